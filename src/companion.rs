@@ -45,6 +45,8 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+use crate::runtime::descriptors;
+use crate::runtime::http::{self as serving, Bounds};
 use crate::runtime::listen::ListenAddress;
 use daemon::{Daemon, SocketAddress};
 use metrics::{Counters, Present};
@@ -92,9 +94,9 @@ pub struct CompanionArgs {
     /// File whose existence ends a drain; empty for none
     #[arg(long, value_name = "PATH", default_value = "", env = "BUILDKIT_OPERATOR_DRAIN_DONE_FILE")]
     pub drain_done_file: String,
-    /// Snapshotter without which the daemon is not ready, for example overlayfs
-    #[arg(long, value_name = "NAME", env = "BUILDKIT_OPERATOR_EXPECT_SNAPSHOTTER")]
-    pub expect_snapshotter: Option<String>,
+    /// Snapshotters, one of which the daemon must use to be ready, for example overlayfs; any when left out
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',', env = "BUILDKIT_OPERATOR_EXPECT_SNAPSHOTTER")]
+    pub expect_snapshotter: Vec<String>,
 }
 
 fn share(text: &str) -> Result<f64, String> {
@@ -130,6 +132,7 @@ const FAREWELL: Duration = Duration::from_millis(500);
 /// # Errors
 /// When it cannot begin, or a listener fails.
 pub async fn run(args: CompanionArgs) -> Result<(), RunCompanion> {
+    descriptors::raise();
     let mut signals = Signals::new().map_err(RunCompanion::HandleSignals)?;
     if let Some(folder) = &args.install_to {
         hook::install(folder).map_err(|error| RunCompanion::Install(folder.clone(), error))?;
@@ -188,7 +191,7 @@ fn begin(args: CompanionArgs, budget: Duration, closing: CancellationToken) -> R
         watch: watch.clone(),
         samples,
         registry: Arc::new(registry),
-        snapshotter: args.expect_snapshotter,
+        snapshotters: args.expect_snapshotter,
         longest: budget,
     };
     let sampling = upkeep::sample(args.cache_dir, daemon.clone(), watch.clock, publish);
@@ -198,10 +201,16 @@ fn begin(args: CompanionArgs, budget: Duration, closing: CancellationToken) -> R
     task(&mut parts, &closing, "observer", observer.run());
     task(&mut parts, &closing, "sampler", sampling);
     task(&mut parts, &closing, "pruner", pruner.run());
-    let http = axum::serve(listener, http::router(sources)).with_graceful_shutdown(closing.clone().cancelled_owned());
-    parts.spawn(async { ("http", http.await) });
-    let control = axum::serve(control, control::router(targets)).with_graceful_shutdown(closing.cancelled_owned());
-    parts.spawn(async { ("control", control.await) });
+    let http = serving::run(listener, http::router(sources), Bounds::companion(), None, closing.clone());
+    parts.spawn(async {
+        http.await;
+        ("http", Ok(()))
+    });
+    let control = serving::run(control, control::router(targets), Bounds::control(), None, closing);
+    parts.spawn(async {
+        control.await;
+        ("control", Ok(()))
+    });
     tracing::info!(http.address = %address, daemon.address = %args.buildkit_addr, "serving");
     Ok((watch, parts))
 }

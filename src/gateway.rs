@@ -1,9 +1,10 @@
 //! The gateway: reads the server name of a TLS ClientHello, maps it to a
 //! daemon, and relays the still-encrypted bytes. It terminates no TLS.
 //!
-//! A connection's way: accept → `peek` (deadlines) → `limits` → `backend`
+//! A connection's way: accept → `peek` (deadlines) → `tally` (limits) → `backend`
 //! (choose, `wake` and hold, dial) → replay → `relay` → end. A refused client
-//! gets an `alert`. Domains and limits are [`rules`], which `reload` changes.
+//! gets an `alert`. Domains and limits are [`rules`], which `reload` changes. A
+//! stream counts as use of its daemon once its TLS handshake has ended.
 //! Parsing ([`crate::sni`]), the choice of a backend and the moving of bytes
 //! know nothing of the event loop that drives them.
 
@@ -21,8 +22,8 @@ mod refusals;
 mod relay;
 pub mod reload;
 pub mod rules;
-mod source;
 pub mod streams;
+mod tally;
 pub mod wake;
 
 use std::sync::Arc;
@@ -36,13 +37,13 @@ use tokio_util::task::TaskTracker;
 
 use crate::sni::Reason;
 use directory::Directory;
-pub use limits::Limits;
-use limits::{Full, Lobby, Tally};
+pub use limits::{Full, LimitArgs, Limits};
 use metrics::Metrics;
 use refusals::Refusals;
 pub use relay::Close;
 use rules::Rules;
 use streams::Streams;
+use tally::Tally;
 use wake::Waker;
 
 /// Keepalive: idle time, interval, probes. Finds a peer that vanished without
@@ -71,6 +72,8 @@ pub struct Config {
     pub hold: Duration,
     /// For one address of a daemon, from its dial. The reference's.
     pub dial: Duration,
+    /// For the TLS handshake of client and daemon, from when the daemon was reached.
+    pub handshake: Duration,
     /// For one half of a stream without a byte, after the other has ended.
     pub half_close: Duration,
     /// For a stream without a byte either way; any time without it.
@@ -86,6 +89,7 @@ impl Default for Config {
             hello: Duration::from_secs(10),
             hold: Duration::from_secs(18),
             dial: Duration::from_secs(10),
+            handshake: Duration::from_secs(30),
             half_close: Duration::from_secs(60),
             idle: None,
         }
@@ -177,7 +181,6 @@ struct Gateway {
     metrics: Arc<Metrics>,
     waker: Arc<Waker>,
     pool: relay::Pool,
-    lobby: Lobby,
     tally: Tally,
     refusals: Refusals,
     lingering: Semaphore,
@@ -195,7 +198,6 @@ impl Gateway {
             metrics,
             waker,
             pool: relay::Pool::default(),
-            lobby: Lobby::default(),
             tally: Tally::default(),
             refusals: Refusals::default(),
             lingering: Semaphore::new(LINGERING),
@@ -265,7 +267,7 @@ mod tests {
         let peer = client.local_addr().unwrap();
         let connection = connection::serve(Arc::new(gateway()), client, peer);
         // Buffers apart, this is what 10,000 idle streams cost 10,000 times.
-        assert!(size_of_val(&connection) <= 1400, "{} bytes", size_of_val(&connection));
+        assert!(size_of_val(&connection) <= 1480, "{} bytes", size_of_val(&connection));
     }
 
     #[tokio::test]

@@ -1,11 +1,16 @@
-//! What every long-running role shares: admin listener, talk among our own
-//! processes, lease, shutdown.
+//! What every long-running role shares: admin listener, serving over HTTP, talk
+//! among our own processes, descriptors, lease, shutdown.
 
+pub(crate) mod accept;
 pub mod admin;
 pub mod clock;
+pub(crate) mod crowd;
+pub mod descriptors;
+pub mod http;
 pub mod internal;
 pub mod lease;
 pub mod listen;
 pub mod network;
 pub mod shutdown;
+pub(crate) mod source;
 pub mod tls;

@@ -6,13 +6,16 @@
 //!
 //! Nothing is decided before the whole ClientHello is there: a half-read hello
 //! has sent connections to a wrong backend in other proxies. What comes behind
-//! the hello is left to the daemon.
+//! the hello is left to the daemon; [`Handshake`] only tells when both sides have
+//! shaken hands.
 
 mod domains;
+mod handshake;
 
 use std::borrow::Cow;
 
 pub use domains::{Domains, DomainsError, Target};
+pub use handshake::Handshake;
 
 /// Most bytes of a ClientHello, its handshake header included.
 pub const MAX_HANDSHAKE: usize = 16 * 1024;

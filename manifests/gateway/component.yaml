@@ -29,8 +29,8 @@ values:
   gateway.maxConnsPerSource:
     type: int
     min: 0
-    default: 0
-    description: Of these, from one IPv4 address, or 64 bits of an IPv6 address; 0 means any number. Wants the clients' addresses, by externalTrafficPolicy Local or proxyFrom
+    default: 256
+    description: Of these, from one IPv4 address, or 64 bits of an IPv6 address; 0 means any number. Unless the gateway sees the clients' addresses, by externalTrafficPolicy Local or proxyFrom, a node is one source
   gateway.maxConnsPerDaemon:
     type: int
     min: 0
@@ -40,12 +40,17 @@ values:
     type: int
     min: 0
     default: 4096
-    description: Connections that have shown no server name yet, of which a newcomer ends the oldest; 0 means any number
+    description: Connections that have shown no server name yet, a quarter of them from one source, of which a newcomer ends the oldest; 0 means any number
   gateway.maxHeld:
     type: int
     min: 0
     default: 1024
     description: Connections that wait for their daemon to wake; 0 means any number
+  gateway.maxHelloBytes:
+    type: int
+    min: 0
+    default: 8388608
+    description: Bytes of all ClientHellos that no daemon has taken yet, of which the largest is ended first; 0 means any number
   gateway.wakesPerSource:
     type: int
     min: 0
@@ -78,6 +83,12 @@ values:
     choices: [LoadBalancer, NodePort, ClusterIP]
     default: LoadBalancer
     description: Type of the gateway's Service
+  gateway.service.aliases:
+    type: list
+    items: string
+    format: label
+    default: []
+    description: Further names of the gateway's Service, as of an installation of another name that was taken over, whose address they keep; with them, these have its type, and the usual one is within the cluster only
   gateway.service.nodePort:
     type: int
     min: 0

@@ -22,3 +22,21 @@ values:
     format: label
     default: []
     description: Namespaces whose pods may dial daemons; those labelled buildkit-operator.socialgouv.github.io/client=true may anyway
+  networkPolicy.apiNamespaces:
+    type: list
+    items: string
+    format: label
+    default: []
+    description: Namespaces whose pods may call the routing API; empty means every namespace. The gateway, and namespaces and pods that may dial daemons, may anyway
+  networkPolicy.apiNetworks:
+    type: list
+    items: string
+    format: cidr
+    default: []
+    description: Addresses outside of the pods that may call the routing API, such as those of nodes with an ingress controller in the host's network
+  networkPolicy.metricsNamespaces:
+    type: list
+    items: string
+    format: label
+    default: []
+    description: Namespaces whose pods may read metrics of the servers, gateways and daemons; those labelled buildkit-operator.socialgouv.github.io/metrics=true may anyway

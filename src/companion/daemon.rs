@@ -240,7 +240,9 @@ impl Daemon {
     /// When the daemon does not finish in time, or refuses.
     pub async fn prune(&self, min_free: Option<u64>, within: Duration) -> Result<Pruned, AskDaemon> {
         let min_free_space = signed(min_free.unwrap_or(0));
-        self.removed(PruneRequest { all: true, min_free_space, ..Default::default() }, within).await
+        // Older daemons drop everything when so much is free by the time that they look, unless they may keep it all.
+        let max_used_space = if min_free.is_some() { i64::MAX } else { 0 };
+        self.removed(PruneRequest { all: true, min_free_space, max_used_space, ..Default::default() }, within).await
     }
 
     /// Removes what is not in use, the least recently used first, until the
@@ -251,6 +253,15 @@ impl Daemon {
     pub async fn prune_to(&self, bytes: u64, within: Duration) -> Result<Pruned, AskDaemon> {
         // Nothing said is nothing kept, and so is 0.
         self.removed(PruneRequest { all: true, max_used_space: signed(bytes), ..Default::default() }, within).await
+    }
+
+    /// Removes every record of a kind, such as `exec.cachemount`, that no build uses.
+    ///
+    /// # Errors
+    /// See [`AskDaemon`].
+    pub async fn prune_kind(&self, kind: &str, within: Duration) -> Result<Pruned, AskDaemon> {
+        let filter = vec![format!("type=={kind}")];
+        self.removed(PruneRequest { all: true, filter, ..Default::default() }, within).await
     }
 
     async fn removed(&self, request: PruneRequest, within: Duration) -> Result<Pruned, AskDaemon> {

@@ -30,8 +30,8 @@ pub struct Sources {
     pub samples: watch::Receiver<Option<Sample>>,
     /// Metrics.
     pub registry: Arc<Registry>,
-    /// Snapshotter without which the daemon is not ready.
-    pub snapshotter: Option<String>,
+    /// Snapshotters, one of which the daemon must use to be ready; any when empty.
+    pub snapshotters: Vec<String>,
     /// Longest that a build may be alive without the daemon answering.
     pub longest: Duration,
 }
@@ -50,7 +50,7 @@ pub fn router(sources: Sources) -> Router {
 
 async fn readyz(State(sources): State<Sources>) -> Response {
     let watch = &sources.watch;
-    verdict(observation::unready(&watch.observation(), watch.gate(), sources.snapshotter.as_deref()))
+    verdict(observation::unready(&watch.observation(), watch.gate(), &sources.snapshotters))
 }
 
 async fn livez(State(sources): State<Sources>) -> Response {

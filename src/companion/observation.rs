@@ -191,7 +191,7 @@ impl Gate {
 }
 
 /// Why the daemon takes no builds; `None` when it does.
-pub fn unready(daemon: &Observation, gate: Gate, expected_snapshotter: Option<&str>) -> Option<String> {
+pub fn unready(daemon: &Observation, gate: Gate, snapshotters: &[String]) -> Option<String> {
     if gate != Gate::Open {
         return Some("draining".to_owned());
     }
@@ -202,9 +202,15 @@ pub fn unready(daemon: &Observation, gate: Gate, expected_snapshotter: Option<&s
         Link::Answering => {}
     }
     let actual = daemon.identity.snapshotter.as_str();
-    expected_snapshotter
-        .filter(|expected| *expected != actual)
-        .map(|expected| format!("the daemon uses the snapshotter \"{actual}\", want \"{expected}\""))
+    // A daemon that does not name its snapshotter cannot be judged by it.
+    let wrong = !snapshotters.is_empty() && !actual.is_empty() && !snapshotters.iter().any(|name| name == actual);
+    wrong.then(|| {
+        format!(
+            "the daemon uses the snapshotter \"{actual}\", want {}: the node's kernel or the cache's file system lacks \
+             what that needs; where \"{actual}\" is wanted, set worker.oci.snapshotter in the ConfigMap buildkitd-config",
+            snapshotters.join(" or ")
+        )
+    })
 }
 
 /// Why the daemon should be restarted; `None` when it should not. Never while
@@ -292,11 +298,14 @@ mod tests {
         let identity = Identity { version: String::new(), snapshotter: "overlayfs".to_owned() };
         let answer = Answer { identity: Some(identity), ..running(&[]) };
         let up = Observation::default().answered(answer, S(1), S(1), wall(1));
+        let nameless = Observation::default().answered(running(&[]), S(1), S(1), wall(1));
         for (observation, gate, snapshotter, ready) in [
             (Observation::default(), Gate::Open, None, false),
             (up.clone(), Gate::Open, None, true),
             (up.clone(), Gate::Open, Some("overlayfs"), true),
+            (up.clone(), Gate::Open, Some("fuse-overlayfs,overlayfs"), true),
             (up.clone(), Gate::Open, Some("native"), false),
+            (nameless.clone(), Gate::Open, Some("native"), true),
             (up.clone(), Gate::Closed, None, false),
             (up.clone(), Gate::ClosedForProcess(1), None, false),
             (up.clone(), Gate::ClosedForProcess(1).seen(1), None, false),
@@ -305,7 +314,8 @@ mod tests {
             (up.silent(S(2), S(5)), Gate::Open, None, false),
             (up.gone(S(2), S(2)), Gate::Open, None, false),
         ] {
-            assert_eq!(unready(&observation, gate, snapshotter).is_none(), ready, "{:?} {gate:?}", observation.link);
+            let snapshotters: Vec<String> = snapshotter.iter().flat_map(|s| s.split(',')).map(str::to_owned).collect();
+            assert_eq!(unready(&observation, gate, &snapshotters).is_none(), ready, "{:?} {gate:?}", observation.link);
         }
     }
 

@@ -28,7 +28,7 @@ impl Volume {
     }
 
     /// Free bytes that only root can write. BuildKit counts them as free.
-    fn reserved(&self) -> u64 {
+    pub fn reserved(&self) -> u64 {
         self.bytes_total.saturating_sub(self.bytes_used).saturating_sub(self.bytes_available)
     }
 }

@@ -63,7 +63,11 @@ pub async fn sample(cache_dir: PathBuf, daemon: Daemon, clock: Clock, publish: w
     }
 }
 
-fn volume(path: &PathBuf) -> std::io::Result<Volume> {
+/// What the file system of a folder holds.
+///
+/// # Errors
+/// The operating system's.
+pub fn volume(path: &Path) -> std::io::Result<Volume> {
     let stat = rustix::fs::statvfs(path)?;
     Ok(Volume {
         bytes_total: stat.f_blocks * stat.f_frsize,

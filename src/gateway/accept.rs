@@ -1,24 +1,14 @@
 //! The accept loop, which outlives every error that a socket can raise.
-#![expect(clippy::disallowed_methods, reason = "spaces out its complaints")]
 
-use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::FutureExt;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::{Gateway, connection};
-
-/// Pause when descriptors or memory have run out: the error would come back at
-/// once, and only connections that end can help.
-const PAUSE: Duration = Duration::from_millis(100);
-
-/// At most one complaint in this time.
-const COMPLAINTS: Duration = Duration::from_secs(60);
+use crate::runtime::accept::Trouble;
 
 /// Accepts and serves until `shutdown`, then takes what the kernel has already
 /// accepted: closing the listener would reset those.
@@ -32,7 +22,7 @@ pub(super) async fn accept(
         gateway.metrics.accepted.inc();
         tasks.spawn(connection::serve(Arc::clone(gateway), client, peer));
     };
-    let mut complained: Option<Instant> = None;
+    let mut trouble = Trouble::of("gateway");
     loop {
         let accepted = tokio::select! {
             biased;
@@ -41,41 +31,14 @@ pub(super) async fn accept(
         };
         match accepted {
             Ok(accepted) => serve(accepted),
-            Err(error) if exhausted(&error) => {
-                if complained.is_none_or(|when| when.elapsed() > COMPLAINTS) {
-                    complained = Some(Instant::now());
-                    tracing::error!(%error, "cannot accept connections: raise the limit of open files or of memory");
-                }
-                tokio::select! {
-                    () = shutdown.cancelled() => break,
-                    () = sleep(PAUSE) => {}
-                }
-            }
-            // One client that left before it was accepted.
-            Err(error) => tracing::debug!(%error, "lost a connection before it was accepted"),
+            Err(error) => tokio::select! {
+                () = shutdown.cancelled() => break,
+                // Whoever has said nothing yet has the descriptors that others want.
+                exhausted = trouble.met(&error) => if exhausted { gateway.tally.make_room() },
+            },
         }
     }
     while let Some(Ok(accepted)) = listener.accept().now_or_never() {
         serve(accepted);
-    }
-}
-
-/// Whether the process or the system has run out of something.
-fn exhausted(error: &io::Error) -> bool {
-    use rustix::io::Errno;
-    let code = error.raw_os_error().map(Errno::from_raw_os_error);
-    matches!(code, Some(Errno::MFILE | Errno::NFILE | Errno::NOBUFS | Errno::NOMEM) | None)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn running_out_is_told_from_a_client_that_left() {
-        let error = |errno: rustix::io::Errno| io::Error::from_raw_os_error(errno.raw_os_error());
-        assert!(exhausted(&error(rustix::io::Errno::MFILE)));
-        assert!(exhausted(&io::Error::other("the reactor is gone")), "no loop without a pause on the unknown");
-        assert!(!exhausted(&error(rustix::io::Errno::CONNABORTED)));
     }
 }

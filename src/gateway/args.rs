@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 
-use super::limits::Limits;
+use super::limits::LimitArgs;
 use crate::names::DAEMON_PORT;
 use crate::runtime::listen::ListenAddress;
 use crate::runtime::network::Networks;
@@ -23,21 +23,6 @@ pub struct GatewayArgs {
     /// File with domains, limits and proxyFrom, which go before the flags; read again when it changes
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Connections with a server name at once; 0 lifts the limit
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    pub max_conns: usize,
-    /// Of these, from one source: an IPv4 address, or 64 bits of an IPv6 address; 0 lifts the limit
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    pub max_conns_per_source: usize,
-    /// Of these, for one daemon; 0 lifts the limit
-    #[arg(long, value_name = "N", default_value_t = 0)]
-    pub max_conns_per_daemon: usize,
-    /// Connections that have shown no server name yet, of which a newcomer ends the oldest; 0 lifts the limit
-    #[arg(long, value_name = "N", default_value_t = 4096)]
-    pub max_unidentified: usize,
-    /// Connections that wait for their daemon; 0 lifts the limit
-    #[arg(long, value_name = "N", default_value_t = 1024)]
-    pub max_held: usize,
     /// Daemons that one source may wake a minute; 0 lifts the limit
     #[arg(long, value_name = "N", default_value_t = 60)]
     pub wakes_per_source: u32,
@@ -50,17 +35,7 @@ pub struct GatewayArgs {
     /// Seconds that streams may go on after the end of a rollout was announced
     #[arg(long, value_name = "SECONDS", default_value_t = 3600)]
     pub drain_seconds: u64,
-}
-
-impl GatewayArgs {
-    /// The limits that the flags set.
-    pub fn limits(&self) -> Limits {
-        Limits {
-            connections: self.max_conns,
-            per_source: self.max_conns_per_source,
-            per_daemon: self.max_conns_per_daemon,
-            unidentified: self.max_unidentified,
-            held: self.max_held,
-        }
-    }
+    /// How much at once.
+    #[command(flatten)]
+    pub limits: LimitArgs,
 }

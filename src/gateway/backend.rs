@@ -11,12 +11,13 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use super::directory::{API, Backend};
-use super::limits::{Full, Held};
+use super::limits::Full;
 use super::metrics::Counted;
-use super::source::Prefix;
+use super::tally::{Held, Place};
 use super::wake::{Pending, TooOften, Verdict};
 use super::{Gateway, Refusal, Rejection, tune};
 use crate::names::DaemonName;
+use crate::runtime::source::Prefix;
 
 /// How long news of a daemon is waited for that refused every connection: one
 /// that has just stopped is still listed for a moment.
@@ -56,7 +57,7 @@ pub(super) struct Backing {
 pub(super) async fn connect(
     gateway: &Gateway,
     daemon: Option<&DaemonName>,
-    source: Prefix,
+    (place, source): (&Place<'_>, Prefix),
     client: &TcpStream,
     deadline: Instant,
 ) -> Result<Backing, Refusal> {
@@ -84,7 +85,7 @@ pub(super) async fn connect(
             Choice::Hold => {
                 refused = None;
                 if hold.is_none() {
-                    hold = Some(Hold::begin(gateway, daemon, source)?);
+                    hold = Some(Hold::begin(gateway, daemon, place, source)?);
                 }
             }
         }
@@ -113,8 +114,13 @@ struct Hold<'a> {
 }
 
 impl<'a> Hold<'a> {
-    fn begin(gateway: &'a Gateway, daemon: Option<&DaemonName>, source: Prefix) -> Result<Self, Refusal> {
-        let held = gateway.tally.hold(&gateway.limits()).map_err(Refusal::Over)?;
+    fn begin(
+        gateway: &Gateway,
+        daemon: Option<&DaemonName>,
+        place: &'a Place<'_>,
+        source: Prefix,
+    ) -> Result<Self, Refusal> {
+        let held = place.hold(&gateway.limits()).map_err(Refusal::Over)?;
         let pending = match daemon {
             Some(daemon) => gateway.waker.wake(daemon, source, &gateway.metrics),
             None => Ok(None),
@@ -158,7 +164,8 @@ async fn wait(
     }
 }
 
-/// The first of `addresses` that accepts.
+/// The first of `addresses` that accepts. One that is no longer listed is given
+/// up at once: nothing answers where a pod has been, not even a refusal.
 async fn dial(
     gateway: &Gateway,
     daemon: &str,
@@ -167,7 +174,11 @@ async fn dial(
 ) -> Option<(SocketAddr, TcpStream)> {
     for address in addresses {
         let began = Instant::now();
-        let error = match timeout_at(deadline.min(began + gateway.config.dial), TcpStream::connect(address)).await {
+        let connected = tokio::select! {
+            connected = timeout_at(deadline.min(began + gateway.config.dial), TcpStream::connect(address)) => connected,
+            () = unlisted(gateway, daemon, *address) => continue,
+        };
+        let error = match connected {
             Ok(Ok(stream)) => {
                 tune(&stream);
                 gateway.metrics.dialled(began.elapsed());
@@ -179,6 +190,20 @@ async fn dial(
         tracing::warn!(daemon.name = daemon, backend.addr = %address, error, "cannot reach a daemon that is listed");
     }
     None
+}
+
+/// Returns when an address is no longer one of the daemon's.
+async fn unlisted(gateway: &Gateway, daemon: &str, address: SocketAddr) {
+    let mut news = gateway.directory.subscribe();
+    let listed = || {
+        let backend = gateway.directory.get(daemon);
+        backend.is_some_and(|backend| backend.ready.iter().chain(&backend.terminating).any(|other| *other == address))
+    };
+    while listed() {
+        if news.changed().await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
 }
 
 #[cfg(test)]

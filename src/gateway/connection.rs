@@ -7,14 +7,14 @@ use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-use super::limits::Ticket;
 use super::metrics::Counted;
-use super::peek::{Hello, peek};
+use super::peek::{Arriving, Hello, peek};
 use super::refusals::Refused;
 use super::relay::{Close, Ended, Relay};
-use super::source::Prefix;
+use super::tally::Place;
 use super::{Full, Gateway, Refusal, Rejection, alert, backend};
 use crate::names::DaemonName;
+use crate::runtime::source::Prefix;
 use crate::sni::Target;
 use backend::Backing;
 
@@ -23,7 +23,8 @@ struct Routed<'a> {
     backing: Backing,
     /// What the client has sent so far.
     received: Vec<u8>,
-    ticket: Ticket<'a>,
+    daemon: Option<DaemonName>,
+    place: Place<'a>,
 }
 
 /// What is known of a client.
@@ -56,7 +57,10 @@ pub(super) async fn serve(gateway: Arc<Gateway>, socket: TcpStream, peer: Socket
             return client.gone();
         }
         Err(Refusal::Rejected(rejection)) => (rejection, None),
-        Err(Refusal::Over(full)) => (Rejection::OverLimit, Some(full)),
+        Err(Refusal::Over(full)) => {
+            gateway.metrics.over(full);
+            (Rejection::OverLimit, Some(full))
+        }
     };
     gateway.metrics.reject(rejection);
     gateway.refusals.tell(&client.refused(rejection, full));
@@ -66,7 +70,9 @@ pub(super) async fn serve(gateway: Arc<Gateway>, socket: TcpStream, peer: Socket
 
 /// Peek → daemon → permit → dial.
 async fn route<'a>(gateway: &'a Gateway, socket: &TcpStream, client: &mut Client) -> Result<Routed<'a>, Refusal> {
-    let Hello { sni, received } = hello(gateway, socket, client).await?;
+    let trusted = gateway.config.rules.borrow().proxy_from.contains(client.peer.ip());
+    let place = gateway.tally.enter(Prefix::of(client.peer.ip()), trusted, &gateway.limits());
+    let Hello { sni, received } = hello(gateway, socket, client, (&place, trusted)).await?;
     let limits = gateway.limits();
     let target = match &sni {
         Some(sni) => gateway.config.rules.borrow().domains.target(sni).ok_or(Rejection::Unmatched),
@@ -76,15 +82,19 @@ async fn route<'a>(gateway: &'a Gateway, socket: &TcpStream, client: &mut Client
     client.sni = sni.map(Into::into);
     let target = target.map_err(Refusal::Rejected)?;
     let source = Prefix::of(client.peer.ip());
-    let daemon = match &target {
+    let daemon = match target {
         Target::Daemon(daemon) => Some(daemon),
         Target::Api => None,
     };
-    let ticket = gateway.tally.admit(source, daemon, &limits).map_err(Refusal::Over)?;
+    place.admit(daemon.as_ref(), &limits).map_err(Refusal::Over)?;
     let deadline = client.accepted + gateway.config.hold;
-    let backing = backend::connect(gateway, ticket.daemon(), source, socket, deadline).await?;
+    let backing = tokio::select! {
+        biased;
+        backing = backend::connect(gateway, daemon.as_ref(), (&place, source), socket, deadline) => backing?,
+        full = place.evicted() => return Err(Refusal::Over(full)),
+    };
     gateway.metrics.routed.inc();
-    Ok(Routed { backing, received, ticket })
+    Ok(Routed { backing, received, daemon, place })
 }
 
 /// The daemon whose address a client dialled.
@@ -93,36 +103,44 @@ fn dialled(gateway: &Gateway, socket: &TcpStream) -> Option<DaemonName> {
 }
 
 /// The ClientHello, unless the socket must make way for another.
-async fn hello(gateway: &Gateway, socket: &TcpStream, client: &mut Client) -> Result<Hello, Refusal> {
+async fn hello(
+    gateway: &Gateway,
+    socket: &TcpStream,
+    client: &mut Client,
+    (place, trusted): (&Place<'_>, bool),
+) -> Result<Hello, Refusal> {
     let _peeking = Counted::new(&gateway.metrics.peeking);
-    let (seats, trusted) = {
-        let rules = gateway.config.rules.borrow();
-        (rules.limits.unidentified, rules.proxy_from.contains(client.peer.ip()))
-    };
-    let seat = gateway.lobby.enter(seats);
+    let arriving = Arriving { peer: &mut client.peer, trusted, place };
     let hello = tokio::select! {
         biased;
-        hello = peek(socket, client.accepted, &gateway.config, &gateway.pool, (&mut client.peer, trusted)) => hello?,
-        () = seat.evicted() => return Err(Refusal::Over(Full::Unidentified)),
+        hello = peek(socket, client.accepted, &gateway.config, &gateway.pool, arriving) => hello?,
+        full = place.evicted() => return Err(Refusal::Over(full)),
     };
     gateway.metrics.hello(client.accepted.elapsed());
     Ok(hello)
 }
 
-async fn relay(gateway: &Gateway, socket: &TcpStream, mut routed: Routed<'_>) -> Ended {
+async fn relay(gateway: &Gateway, socket: &TcpStream, routed: Routed<'_>) -> Ended {
     let Backing { stream: connected, life } = &routed.backing;
-    let stream = routed.ticket.daemon().map(|daemon| gateway.streams.open(daemon));
     let relay = Relay {
         client: socket,
         daemon: connected,
-        stream: stream.as_ref(),
+        streams: &gateway.streams,
+        place: &routed.place,
+        name: routed.daemon.as_ref(),
         pool: &gateway.pool,
         metrics: &gateway.metrics,
         config: &gateway.config,
         cut: &gateway.cut,
         life,
     };
-    relay.run(std::mem::take(&mut routed.received)).await
+    // The daemon's socket has room for a hello, so it is written at once.
+    routed.place.takes(0, &gateway.limits());
+    let ended = relay.run(routed.received).await;
+    if ended.cause == Close::Evicted {
+        gateway.metrics.over(routed.place.evicted_by());
+    }
+    ended
 }
 
 impl Client {

@@ -13,6 +13,7 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 
 use super::Rejection;
+use super::limits::Full;
 use super::relay::Close;
 use super::wake::Verdict;
 
@@ -27,10 +28,14 @@ pub struct Metrics {
     pub peeking: Gauge,
     /// Connections open now that wait for their daemon.
     pub held: Gauge,
+    /// Connections open now that are relayed and whose TLS handshake has not ended.
+    pub handshaking: Gauge,
     /// Connections that a daemon was dialled for.
     pub routed: Counter,
     /// Connections refused with an alert.
     pub rejected: Family<RejectedLabels, Counter>,
+    /// Connections refused or ended because a limit was reached, by the limit.
+    pub over_limit: Family<OverLimitLabels, Counter>,
     /// Connections that ended otherwise.
     pub close: Family<CloseLabels, Counter>,
     /// Bytes from clients to daemons, the ClientHello included.
@@ -52,6 +57,13 @@ pub struct Metrics {
 pub struct RejectedLabels {
     /// Why.
     pub reason: Rejection,
+}
+
+/// Labels of `over_limit`.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct OverLimitLabels {
+    /// Which limit.
+    pub limit: Full,
 }
 
 /// Labels of `close`.
@@ -98,6 +110,12 @@ impl EncodeLabelValue for Rejection {
     }
 }
 
+impl EncodeLabelValue for Full {
+    fn encode(&self, encoder: &mut LabelValueEncoder<'_>) -> Result<(), std::fmt::Error> {
+        EncodeLabelValue::encode(&self.as_str(), encoder)
+    }
+}
+
 impl EncodeLabelValue for Verdict {
     fn encode(&self, encoder: &mut LabelValueEncoder<'_>) -> Result<(), std::fmt::Error> {
         EncodeLabelValue::encode(&self.as_str(), encoder)
@@ -119,8 +137,10 @@ impl Metrics {
             active: Gauge::default(),
             peeking: Gauge::default(),
             held: Gauge::default(),
+            handshaking: Gauge::default(),
             routed: Counter::default(),
             rejected: Family::default(),
+            over_limit: Family::default(),
             close: Family::default(),
             up: bytes.get_or_create_owned(&BytesLabels { direction: Direction::Up }),
             down: bytes.get_or_create_owned(&BytesLabels { direction: Direction::Down }),
@@ -140,8 +160,14 @@ impl Metrics {
         registry.register("active", "Connections open now, in any stage", self.active.clone());
         registry.register("peeking", "Connections open now without a server name", self.peeking.clone());
         registry.register("held", "Connections open now that wait for their daemon", self.held.clone());
+        registry.register(
+            "handshaking",
+            "Connections relayed now whose TLS handshake has not ended",
+            self.handshaking.clone(),
+        );
         registry.register("routed", "Connections that a daemon was dialled for", self.routed.clone());
         registry.register("rejected", "Connections refused with an alert", self.rejected.clone());
+        registry.register("over_limit", "Connections refused or ended by a limit", self.over_limit.clone());
         registry.register("close", "Connections that ended otherwise", self.close.clone());
         registry.register("bytes", "Bytes relayed, up towards daemons, down towards clients", self.bytes.clone());
         registry.register("wakes", "Wakes that the control plane was asked for", self.wakes.clone());
@@ -173,6 +199,10 @@ impl Metrics {
 
     pub(super) fn reject(&self, reason: Rejection) {
         self.rejected.get_or_create(&RejectedLabels { reason }).inc();
+    }
+
+    pub(super) fn over(&self, limit: Full) {
+        self.over_limit.get_or_create(&OverLimitLabels { limit }).inc();
     }
 
     pub(super) fn closed(&self, cause: Close) {

@@ -8,7 +8,9 @@ use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
 use super::relay::Pool;
+use super::tally::Place;
 use super::{Config, Refusal, Rejection, proxy};
+use crate::runtime::source::Prefix;
 use crate::sni::{self, MAX_WIRE, Peek, Reason};
 
 /// A whole ClientHello.
@@ -20,6 +22,19 @@ pub(super) struct Hello {
     pub(super) received: Vec<u8>,
 }
 
+/// Steps in which a buffer grows: a usual hello takes one or two.
+const GROWTH: usize = 1024;
+
+/// Who is peeked at.
+pub(super) struct Arriving<'a> {
+    /// Its address.
+    pub(super) peer: &'a mut SocketAddr,
+    /// Whether its word on another's address is believed.
+    pub(super) trusted: bool,
+    /// Told how many bytes it takes.
+    pub(super) place: &'a Place<'a>,
+}
+
 /// Waits for a ClientHello. Both deadlines count from `accepted`, so that a
 /// client that drips gains nothing by it. A silent socket holds no buffer. When
 /// the peer is `trusted` with it, a PROXY header before the hello is taken away,
@@ -29,7 +44,7 @@ pub(super) async fn peek(
     accepted: Instant,
     config: &Config,
     pool: &Pool,
-    (peer, trusted): (&mut SocketAddr, bool),
+    Arriving { peer, trusted, place }: Arriving<'_>,
 ) -> Result<Hello, Refusal> {
     let (mut received, mut begun, mut header) = (Vec::new(), false, trusted);
     loop {
@@ -39,7 +54,9 @@ pub(super) async fn peek(
             Ok(Err(_)) => return Err(Refusal::Gone),
             Err(_) => return Err(Refusal::Rejected(Rejection::Timeout)),
         }
-        match read(client, &mut received, pool) {
+        let read = read(client, &mut received, pool);
+        place.takes(received.capacity(), &config.rules.borrow().limits);
+        match read {
             Ok(0) if received.is_empty() => return Err(Refusal::Gone),
             // It may still listen for an answer.
             Ok(0) => return Err(Refusal::Rejected(Rejection::Malformed)),
@@ -55,6 +72,7 @@ pub(super) async fn peek(
                 proxy::Peek::Header { length, source } => {
                     received.drain(..length);
                     *peer = source.unwrap_or(*peer);
+                    place.comes_from(Prefix::of(peer.ip()), &config.rules.borrow().limits);
                 }
             }
             header = false;
@@ -74,6 +92,10 @@ fn read(client: &TcpStream, received: &mut Vec<u8>, pool: &Pool) -> io::Result<u
     let room = buffer.len().min(MAX_WIRE - received.len());
     let result = client.try_read(&mut buffer[..room]);
     if let Ok(count) = result {
+        let wanted = (received.len() + count).next_multiple_of(GROWTH);
+        if wanted > received.capacity() {
+            received.reserve_exact(wanted - received.len());
+        }
         received.extend_from_slice(&buffer[..count]);
     }
     pool.give(buffer);

@@ -12,6 +12,8 @@ use std::net::Shutdown;
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
+use futures::FutureExt;
+use futures::future::BoxFuture;
 use socket2::SockRef;
 use tokio::io::{Interest, Ready};
 use tokio::net::TcpStream;
@@ -19,10 +21,14 @@ use tokio::time::{Instant, Sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::Config;
-use super::metrics::Metrics;
-use super::streams::Stream;
+use super::metrics::{Counted, Metrics};
+use super::streams::{Stream, Streams};
+use super::tally::Place;
 pub(super) use half::Pool;
 use half::{Failure, Half, Socket, Wants};
+
+use crate::names::DaemonName;
+use crate::sni::Handshake;
 
 /// How a connection ended that was not rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -37,6 +43,10 @@ pub enum Close {
     HalfCloseTimeout,
     /// No byte moved for as long as is allowed.
     Idle,
+    /// The TLS handshake did not end in time.
+    HandshakeTimeout,
+    /// Made way for others before its handshake had ended.
+    Evicted,
     /// The daemon's pod has left the cluster.
     DaemonGone,
     /// Cut at the end of the drain.
@@ -54,6 +64,8 @@ impl Close {
             Self::DaemonReset => "daemon_reset",
             Self::HalfCloseTimeout => "half_close_timeout",
             Self::Idle => "idle",
+            Self::HandshakeTimeout => "handshake_timeout",
+            Self::Evicted => "evicted",
             Self::DaemonGone => "daemon_gone",
             Self::Cut => "cut",
             Self::Gone => "gone",
@@ -73,8 +85,12 @@ pub(super) struct Ended {
 pub(super) struct Relay<'a> {
     pub(super) client: &'a TcpStream,
     pub(super) daemon: &'a TcpStream,
-    /// Told whenever bytes move.
-    pub(super) stream: Option<&'a Stream<'a>>,
+    /// Told, from the end of the handshake on, whenever bytes move.
+    pub(super) streams: &'a Streams,
+    /// Its place; that of a proven client from the end of the handshake on.
+    pub(super) place: &'a Place<'a>,
+    /// Whose stream it is; nobody's when it is the routing API's.
+    pub(super) name: Option<&'a DaemonName>,
     pub(super) pool: &'a Pool,
     pub(super) metrics: &'a Metrics,
     /// How long a stream, and the half that survives the other, may rest.
@@ -90,8 +106,11 @@ impl Relay<'_> {
     /// stream has ended. Both sockets are to be closed then, which resets them
     /// unless both sides ended by themselves.
     pub(super) async fn run(&self, replay: Vec<u8>) -> Ended {
+        let mut shaking = Shaking::begin(self.metrics, self.place, self.config.handshake);
+        shaking.handshake.client(&replay);
         let (mut up, mut down) = (Half::new(replay), Half::new(Vec::new()));
-        let cause = self.until_ended(&mut up, &mut down).await;
+        let mut stage = Stage::Shaking(shaking);
+        let cause = self.until_ended(&mut up, &mut down, &mut stage).await;
         if cause != Close::Finished {
             reset_on_close(self.client);
             reset_on_close(self.daemon);
@@ -99,14 +118,14 @@ impl Relay<'_> {
         Ended { cause, up: up.written(), down: down.written() }
     }
 
-    async fn until_ended(&self, up: &mut Half, down: &mut Half) -> Close {
+    async fn until_ended<'s>(&'s self, up: &mut Half, down: &mut Half, stage: &mut Stage<'s>) -> Close {
         let mut dead = pin!(self.life.cancelled());
         let mut silence = self.config.idle.map(|idle| Box::pin(tokio::time::sleep(idle)));
         let mut overdue = Close::Idle;
         let mut failed = None;
         loop {
             tokio::task::consume_budget().await;
-            let moved = match self.step(up, down) {
+            let moved = match self.step(up, down, stage) {
                 Ok(moved) => moved,
                 Err(cause) => return cause,
             };
@@ -128,6 +147,7 @@ impl Relay<'_> {
                 ready = self.client.ready(interest(up, down)) => lost(ready).then_some(Close::ClientReset),
                 ready = self.daemon.ready(interest(down, up)) => lost(ready).then_some(Close::DaemonReset),
                 () = expired(&mut silence) => return overdue,
+                cause = makes_way(stage) => return cause,
                 () = &mut dead => return if self.cut.is_cancelled() { Close::Cut } else { Close::DaemonGone },
             };
         }
@@ -143,19 +163,72 @@ impl Relay<'_> {
     }
 
     /// One step of both directions; whether bytes moved.
-    fn step(&self, up: &mut Half, down: &mut Half) -> Result<bool, Close> {
+    fn step<'s>(&'s self, up: &mut Half, down: &mut Half, stage: &mut Stage<'s>) -> Result<bool, Close> {
         let before = (up.written(), down.written());
-        let went_up = up.step(self.client, self.daemon, self.pool);
-        let went_down = down.step(self.daemon, self.client, self.pool);
+        let went_up = up.step(self.client, self.daemon, self.pool, |bytes| stage.sees(bytes, Handshake::client));
+        let went_down = down.step(self.daemon, self.client, self.pool, |bytes| stage.sees(bytes, Handshake::server));
+        if stage.has_ended() {
+            *stage = match self.name {
+                Some(daemon) => {
+                    self.place.prove();
+                    Stage::Proven(self.streams.open(daemon))
+                }
+                None => Stage::Anonymous(self.place.evicted().map(|_| Close::Evicted).boxed()),
+            };
+        }
         self.metrics.up.inc_by(up.written() - before.0);
         self.metrics.down.inc_by(down.written() - before.1);
         let moved = (up.written(), down.written()) != before;
-        if let (true, Some(stream)) = (moved, self.stream) {
+        if let (true, Stage::Proven(stream)) = (moved, &*stage) {
             stream.moves();
         }
         went_up.map_err(|failure| blame(&failure, Close::ClientReset, Close::DaemonReset))?;
         went_down.map_err(|failure| blame(&failure, Close::DaemonReset, Close::ClientReset))?;
         Ok(moved)
+    }
+}
+
+/// What a stream is at.
+enum Stage<'a> {
+    /// In a box of its own, which is gone while the stream lives.
+    Shaking(Box<Shaking<'a>>),
+    /// Client and daemon have shaken hands: the client has a certificate.
+    Proven(Stream<'a>),
+    /// So have client and routing API, which asks for no certificate: it ends
+    /// when the client must make way, as any that has proven nothing.
+    Anonymous(BoxFuture<'a, Close>),
+}
+
+/// A TLS handshake that has not ended.
+struct Shaking<'a> {
+    handshake: Handshake,
+    /// Ends when the client must go.
+    makes_way: BoxFuture<'a, Close>,
+    _counted: Counted,
+}
+
+impl<'a> Shaking<'a> {
+    fn begin(metrics: &Metrics, place: &'a Place<'a>, within: Duration) -> Box<Self> {
+        let makes_way = async move {
+            tokio::select! {
+                _ = place.evicted() => Close::Evicted,
+                () = tokio::time::sleep(within) => Close::HandshakeTimeout,
+            }
+        };
+        let counted = Counted::new(&metrics.handshaking);
+        Box::new(Self { handshake: Handshake::default(), makes_way: makes_way.boxed(), _counted: counted })
+    }
+}
+
+impl Stage<'_> {
+    fn sees(&mut self, bytes: &[u8], side: fn(&mut Handshake, &[u8])) {
+        if let Self::Shaking(shaking) = self {
+            side(&mut shaking.handshake, bytes);
+        }
+    }
+
+    fn has_ended(&self) -> bool {
+        matches!(self, Self::Shaking(shaking) if shaking.handshake.ended())
     }
 }
 
@@ -187,6 +260,15 @@ fn interest(outgoing: &Half, incoming: &Half) -> Interest {
 
 fn lost(ready: io::Result<Ready>) -> bool {
     ready.map_or(true, Ready::is_error)
+}
+
+/// Waits until a client that has proven nothing must go.
+async fn makes_way(stage: &mut Stage<'_>) -> Close {
+    match stage {
+        Stage::Shaking(shaking) => shaking.makes_way.as_mut().await,
+        Stage::Anonymous(makes_way) => makes_way.as_mut().await,
+        Stage::Proven(_) => std::future::pending().await,
+    }
 }
 
 async fn expired(silence: &mut Option<Pin<Box<Sleep>>>) {

@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use super::limits::{Limits, SomeLimits};
 use crate::runtime::network::{Networks, ParseNetwork};
 use crate::sni::{Domains, DomainsError};
+use crate::yaml;
 
 /// What every new connection is held to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,7 +25,7 @@ pub struct Rules {
 pub enum RulesError {
     /// Not what a configuration looks like.
     #[error("{0}")]
-    Syntax(#[source] serde_yaml::Error),
+    Syntax(#[source] yaml::Error),
     /// The domains.
     #[error("domains: {0}")]
     Domains(#[source] DomainsError),
@@ -49,7 +50,7 @@ impl Rules {
     /// # Errors
     /// See [`RulesError`].
     pub fn with(&self, file: &str) -> Result<Self, RulesError> {
-        let File { domains, limits, proxy_from } = serde_yaml::from_str(file).map_err(RulesError::Syntax)?;
+        let File { domains, limits, proxy_from } = yaml::from_str(file).map_err(RulesError::Syntax)?;
         let domains = match domains {
             Some(domains) => Domains::new(domains).map_err(RulesError::Domains)?,
             None => self.domains.clone(),

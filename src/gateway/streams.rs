@@ -1,5 +1,5 @@
-//! Which streams each daemon has through this gateway, and when the last byte
-//! of each moved. The controller asks before it takes a daemon down.
+//! Which streams each daemon has through this gateway, of clients that have shaken
+//! hands with it, and when the last byte of each moved. The controller asks before it takes a daemon down.
 #![expect(clippy::disallowed_methods, reason = "when a byte moved is a point on the monotonic clock")]
 
 use std::collections::HashMap;

@@ -15,8 +15,8 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::metrics::Metrics;
-use super::source::Prefix;
 use crate::names::DaemonName;
+use crate::runtime::source::Prefix;
 
 /// Path of wakes on the servers' admin listeners.
 pub const PATH: &str = "/internal/wake";

@@ -13,6 +13,8 @@ use prometheus_client::registry::Registry;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
+use super::http::{self, Bounds};
+
 /// What must hold before this process takes traffic. Each part reports for
 /// itself; the process is ready when all of them are.
 #[derive(Clone, Debug, Default)]
@@ -33,22 +35,23 @@ impl Readiness {
 }
 
 /// Serves the admin endpoints, and `internal` beside them, until `shutdown`.
-///
-/// # Errors
-/// When the listener fails.
 pub async fn serve(
     listener: TcpListener,
     registry: Arc<Registry>,
     readiness: Readiness,
     internal: Router,
     shutdown: CancellationToken,
-) -> std::io::Result<()> {
-    let app = Router::new()
+) {
+    let app = routes(registry, readiness).merge(internal);
+    http::run(listener, app, Bounds::admin(), None, shutdown).await;
+}
+
+/// The admin endpoints, for a listener that serves more.
+pub fn routes(registry: Arc<Registry>, readiness: Readiness) -> Router {
+    Router::new()
         .route("/healthz", get(|| async { StatusCode::OK }))
         .route("/readyz", get(ready).with_state(readiness))
         .route("/metrics", get(metrics).with_state(registry))
-        .merge(internal);
-    axum::serve(listener, app).with_graceful_shutdown(shutdown.cancelled_owned()).await
 }
 
 async fn ready(State(readiness): State<Readiness>) -> impl IntoResponse {

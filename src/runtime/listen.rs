@@ -46,9 +46,27 @@ impl fmt::Display for ListenAddress {
 const BACKLOG: i32 = 4096;
 
 impl ListenAddress {
+    /// The port; 0 for any.
+    pub fn port(self) -> u16 {
+        match self {
+            Self::Any(port) => port,
+            Self::One(address) => address.port(),
+        }
+    }
+
     /// Whether only this host can reach it.
     pub fn is_loopback(self) -> bool {
         matches!(self, Self::One(address) if address.ip().is_loopback())
+    }
+
+    /// Whether two listeners cannot be there at once.
+    pub fn clashes(self, other: Self) -> bool {
+        let parts = |address| match address {
+            Self::Any(port) => (None, port),
+            Self::One(address) => (Some(address.ip()).filter(|ip| !ip.is_unspecified()), address.port()),
+        };
+        let ((ip, port), (other_ip, other_port)) = (parts(self), parts(other));
+        port == other_port && port != 0 && (ip.is_none() || other_ip.is_none() || ip == other_ip)
     }
 
     /// Binds. Any-address listening is dual-stack where the host has IPv6.
@@ -89,6 +107,14 @@ mod tests {
         for text in ["", "8080", ":", ":99999", "localhost:80"] {
             assert!(text.parse::<ListenAddress>().is_err(), "{text:?}");
         }
+    }
+
+    #[test]
+    fn two_on_one_port_clash_unless_their_addresses_differ() {
+        let clashes = |one: &str, other: &str| one.parse::<ListenAddress>().unwrap().clashes(other.parse().unwrap());
+        assert!(clashes("127.0.0.1:1", "127.0.0.1:1") && clashes(":1", "127.0.0.1:1") && clashes("0.0.0.0:1", ":1"));
+        assert!(!clashes("127.0.0.1:1", "127.0.0.1:2") && !clashes("127.0.0.1:1", "127.0.0.2:1"));
+        assert!(!clashes("127.0.0.1:0", "127.0.0.1:0"));
     }
 
     #[tokio::test]

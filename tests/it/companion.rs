@@ -10,6 +10,7 @@
 
 mod fixture;
 mod histories;
+mod strangers;
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -43,6 +44,19 @@ async fn an_idle_daemon_is_let_go_at_once() {
     companion.terminate();
     let (status, took) = companion.ended(S(5)).await;
     assert!(status.success() && took < SECOND, "{status} after {took:?}");
+}
+
+/// The snapshotter is what the daemon's own worker says of itself.
+#[tokio::test]
+async fn a_daemon_with_another_snapshotter_than_wanted_is_not_ready() {
+    let daemon = Buildkitd::start().await;
+    let companion = Companion::start(&daemon, &["--expect-snapshotter=native,stargz"]).await;
+    let said = async || companion.get("/readyz").await.1.contains("the daemon uses the snapshotter \"overlayfs\"");
+    until("it is told", S(10), said).await;
+    assert_eq!(companion.get("/readyz").await.0, 503);
+    assert_eq!(companion.get("/livez").await.0, 200, "a restart would not mend it");
+    drop(companion);
+    Companion::ready(&daemon, &["--expect-snapshotter=overlayfs,fuse-overlayfs"]).await;
 }
 
 #[tokio::test]

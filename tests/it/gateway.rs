@@ -15,7 +15,7 @@
 //! | G12 | `limits::a_dripping_client_gains_no_time`, `limits::a_silent_client_is_cut_at_the_first_deadline` |
 //! | G16, G17 | `relay::hello_and_body_and_end_in_one_write_are_answered_in_full` |
 //! | G19, G20 | `relay::a_slow_reader_gets_every_byte_before_the_end` |
-//! | G21 | `relay::bulk_never_stalls` |
+//! | G21 | `relay::gigabytes_never_stall` |
 //! | G22 | `relay::a_silent_surviving_half_is_freed` |
 //! | G23, G24 | `limits::a_storm_of_aborted_connections_leaves_nothing_behind` |
 //! | G26 | `limits::clients_that_the_kernel_accepted_before_the_shutdown_are_served`, and `gate` on a node |
@@ -31,6 +31,7 @@
     reason = "a failed step fails the test, and these tests measure time"
 )]
 
+mod anonymous;
 mod farm;
 mod hellos;
 mod limits;

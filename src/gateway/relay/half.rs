@@ -95,7 +95,14 @@ impl Half {
 
     /// Moves bytes until a socket would block, the source has ended, or others
     /// should have their turn. The end is passed on behind the last byte.
-    pub(super) fn step(&mut self, from: &impl Socket, to: &impl Socket, pool: &Pool) -> Result<(), Failure> {
+    /// `look` sees all that is read.
+    pub(super) fn step(
+        &mut self,
+        from: &impl Socket,
+        to: &impl Socket,
+        pool: &Pool,
+        mut look: impl FnMut(&[u8]),
+    ) -> Result<(), Failure> {
         for _ in 0..TURNS {
             if !self.flush(to, pool).map_err(Failure::To)? || self.ended {
                 break;
@@ -108,6 +115,7 @@ impl Half {
             if !self.fill(from, pool).map_err(Failure::From)? {
                 break;
             }
+            look(&self.buffer[..self.end]);
         }
         Ok(())
     }
@@ -209,7 +217,7 @@ mod tests {
         let (from, to, pool) = (source(vec![Ok(b"more".to_vec()), Ok(vec![])]), sink(&[100; 4]), Pool::default());
         let mut half = Half::new(b"hello ".to_vec());
         assert_eq!(half.wants(), Wants::Write);
-        half.step(&from, &to, &pool).unwrap();
+        half.step(&from, &to, &pool, |_| {}).unwrap();
         assert_eq!(*to.written.borrow(), b"hello more");
         assert!(*to.ended.borrow());
         assert_eq!((half.wants(), half.written()), (Wants::Nothing, 10));
@@ -219,14 +227,14 @@ mod tests {
     fn nothing_is_read_while_the_destination_is_full() {
         let (from, to, pool) = (source(vec![Ok(b"abcdef".to_vec()), Ok(vec![])]), sink(&[2]), Pool::default());
         let mut half = Half::new(Vec::new());
-        half.step(&from, &to, &pool).unwrap();
+        half.step(&from, &to, &pool, |_| {}).unwrap();
         assert_eq!((half.wants(), half.written()), (Wants::Write, 2));
-        half.step(&from, &to, &pool).unwrap();
+        half.step(&from, &to, &pool, |_| {}).unwrap();
         assert_eq!(half.written(), 2);
         assert_eq!(*from.calls.borrow(), 1);
         assert!(!*to.ended.borrow(), "the end waits for the bytes before it");
         to.room.borrow_mut().extend([1, 1, 100]);
-        half.step(&from, &to, &pool).unwrap();
+        half.step(&from, &to, &pool, |_| {}).unwrap();
         assert_eq!(*to.written.borrow(), b"abcdef");
         assert!(*to.ended.borrow());
     }
@@ -235,7 +243,7 @@ mod tests {
     fn a_resting_direction_holds_no_buffer() {
         let (from, to, pool) = (source(vec![Ok(b"abc".to_vec())]), sink(&[100]), Pool::default());
         let mut half = Half::new(b"".to_vec());
-        half.step(&from, &to, &pool).unwrap();
+        half.step(&from, &to, &pool, |_| {}).unwrap();
         assert_eq!(half.wants(), Wants::Read);
         assert_eq!(half.buffer.capacity(), 0);
         assert_eq!(pool.0.lock().unwrap().len(), 1);
@@ -246,11 +254,11 @@ mod tests {
         let reads = (0..TURNS * 2).map(|_| Ok(vec![7; BUFFER])).collect();
         let (from, to, pool) = (source(reads), sink(&[usize::MAX; TURNS * 2]), Pool::default());
         let mut half = Half::new(Vec::new());
-        half.step(&from, &to, &pool).unwrap();
+        half.step(&from, &to, &pool, |_| {}).unwrap();
         assert!((1..=(TURNS * BUFFER) as u64).contains(&half.written()));
         assert_ne!(half.wants(), Wants::Nothing);
         for _ in 0..2 {
-            half.step(&from, &to, &pool).unwrap();
+            half.step(&from, &to, &pool, |_| {}).unwrap();
         }
         assert_eq!(half.written(), (TURNS * 2 * BUFFER) as u64);
     }
@@ -259,10 +267,10 @@ mod tests {
     fn it_is_known_which_side_failed() {
         let reset = || Err(io::ErrorKind::ConnectionReset.into());
         let (from, to, pool) = (source(vec![Ok(b"last".to_vec()), reset()]), sink(&[100]), Pool::default());
-        let failure = Half::new(Vec::new()).step(&from, &to, &pool);
+        let failure = Half::new(Vec::new()).step(&from, &to, &pool, |_| {});
         assert!(matches!(failure, Err(Failure::From(error)) if error.kind() == io::ErrorKind::ConnectionReset));
         assert_eq!(*to.written.borrow(), b"last", "what came before the reset was passed on");
-        let failure = Half::new(b"x".to_vec()).step(&source(vec![]), &sink(&[0]), &pool);
+        let failure = Half::new(b"x".to_vec()).step(&source(vec![]), &sink(&[0]), &pool, |_| {});
         assert!(matches!(failure, Err(Failure::To(_))));
     }
 }

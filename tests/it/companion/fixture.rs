@@ -27,9 +27,8 @@ pub(super) async fn until(what: &str, within: Duration, mut holds: impl AsyncFnM
 }
 
 fn tool(name: &str) -> PathBuf {
-    let home = std::env::var("HOME").expect("HOME is set");
-    let path = Path::new(&home).join(".cache/bko/bin").join(name);
-    assert!(path.exists(), "{} is missing: this test needs a real BuildKit", path.display());
+    let path = crate::build::daemon::tools().join(name);
+    assert!(path.exists(), "{} is missing: run `make tools`", path.display());
     path
 }
 

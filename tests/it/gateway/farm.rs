@@ -194,6 +194,26 @@ pub(super) async fn refusing() -> SocketAddr {
     TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap()
 }
 
+/// Passes records through a stream as those of a TLS 1.3 handshake pass: a
+/// ServerHello, and then something encrypted both ways. Bytes that are read are
+/// those that were written.
+pub(super) async fn shake_hands(client: &mut TcpStream, daemon: &mut TcpStream) {
+    // Version and random; no session id; suite; no compression; one extension, which says TLS 1.3.
+    let body = [[3, 3].as_slice(), &[7; 32], &[0, 0x13, 1, 0], &[0, 6, 0, 43, 0, 2, 3, 4]].concat();
+    let length = u8::try_from(body.len()).unwrap();
+    let hello = [[22, 3, 3, 0, length + 4, 2, 0, 0, length].as_slice(), &body].concat();
+    const ENCRYPTED: [u8; 9] = [23, 3, 3, 0, 4, 1, 2, 3, 4];
+    let flight = [hello.as_slice(), &ENCRYPTED].concat();
+    daemon.write_all(&flight).await.unwrap();
+    let mut received = vec![0; flight.len()];
+    within(client.read_exact(&mut received)).await.unwrap();
+    assert_eq!(received, flight);
+    client.write_all(&ENCRYPTED).await.unwrap();
+    let mut received = ENCRYPTED;
+    within(daemon.read_exact(&mut received)).await.unwrap();
+    assert_eq!(received, ENCRYPTED);
+}
+
 pub(super) async fn read_all(stream: &mut (impl AsyncReadExt + Unpin)) -> std::io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     within(stream.read_to_end(&mut bytes)).await?;

@@ -84,7 +84,8 @@ async fn routed_traffic_goes_on_beside_thousands_of_silent_sockets() {
     farm.list("buildkitd-one", &[authority.daemon("").await.address]);
     let mut old = authority.connect(&farm, "buildkitd-one.ci.test").await.unwrap();
     let mut silent = Vec::new();
-    for number in 0..repetitions(8000) {
+    // Each takes two descriptors of this process, which other tests share.
+    for number in 0..2 * repetitions(10_000) {
         silent.push(farm.connect().await);
         if number % 100 == 0 {
             ask(&mut old, "old", "old").await.unwrap();

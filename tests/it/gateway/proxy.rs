@@ -8,10 +8,11 @@ use bko_install::gateway::rules::Rules;
 use bko_install::gateway::{Close, Config, Limits, Rejection, reload};
 use bko_install::sni::Domains;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::farm::{DAEMON, Farm, RawDaemon, alert, config, limited, read_all, ruled, within};
+use super::farm::{DAEMON, Farm, RawDaemon, alert, config, limited, read_all, ruled, shake_hands, within};
 use super::hellos::{self, Made};
 
 const UNRECOGNIZED_NAME: u8 = 112;
@@ -71,6 +72,15 @@ async fn a_proxy_header_of_anybody_else_is_refused() {
     farm.ended().await;
 }
 
+/// A client whose handshake has ended, with what its daemon has of it.
+async fn proven(farm: &Farm, daemon: &RawDaemon, header: &[u8], hello: &[u8]) -> (TcpStream, TcpStream) {
+    let mut client = farm.send(&[header, hello].concat()).await;
+    let mut stream = daemon.accept().await;
+    within(stream.read_exact(&mut vec![0; hello.len()])).await.unwrap();
+    shake_hands(&mut client, &mut stream).await;
+    (client, stream)
+}
+
 #[tokio::test]
 async fn sources_are_limited_by_the_address_that_a_trusted_proxy_tells() {
     let rules = ruled(|rules| {
@@ -79,8 +89,8 @@ async fn sources_are_limited_by_the_address_that_a_trusted_proxy_tells() {
     });
     let (farm, daemon) = (Farm::start(rules).await, RawDaemon::start().await);
     farm.list(DAEMON, &[daemon.address]);
-    let first = (farm.send(&[v2(1), hello()].concat()).await, daemon.accept().await);
-    let _second = (farm.send(&[v2(2), hello()].concat()).await, daemon.accept().await);
+    let first = proven(&farm, &daemon, &v2(1), &hello()).await;
+    let _second = proven(&farm, &daemon, &v2(2), &hello()).await;
     let mut third = farm.send(&[v1("192.0.2.1"), hello()].concat()).await;
     assert_eq!(read_all(&mut third).await.unwrap(), alert(INTERNAL_ERROR));
     drop((first, third));
@@ -96,7 +106,7 @@ async fn one_daemon_cannot_take_the_place_of_all() {
     let (farm, daemon) = (Farm::start(limited(limits)).await, RawDaemon::start().await);
     farm.list(DAEMON, &[daemon.address]);
     farm.list("buildkitd-other", &[daemon.address]);
-    let _first = (farm.send(&hello()).await, daemon.accept().await);
+    let _first = proven(&farm, &daemon, &[], &hello()).await;
     assert_eq!(read_all(&mut farm.send(&hello()).await).await.unwrap(), alert(INTERNAL_ERROR));
     let _other = (farm.send(&Made::new().sni(b"buildkitd-other.ci.test").wire()).await, daemon.accept().await);
     super::farm::until(|| farm.metrics.routed.get() == 2).await;
@@ -186,7 +196,7 @@ async fn streams_to_a_pod_that_has_left_the_cluster_are_reset_at_once() {
     farm.list(DAEMON, &[gone.address]);
     let (mut client, _stream) = (farm.send(&hello()).await, gone.accept().await);
     farm.list("buildkitd-other", &[other.address]);
-    let stays = (farm.send(&Made::new().sni(b"buildkitd-other.ci.test").wire()).await, other.accept().await);
+    let stays = proven(&farm, &other, &[], &Made::new().sni(b"buildkitd-other.ci.test").wire()).await;
     super::farm::until(|| farm.metrics.routed.get() == 2).await;
     let began = Instant::now();
     farm.directory.lose(DAEMON, gone.address.ip());

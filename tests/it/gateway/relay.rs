@@ -9,7 +9,7 @@ use socket2::SockRef;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
-use super::farm::{DAEMON, Farm, RawDaemon, config, read_all, repetitions, until, within};
+use super::farm::{DAEMON, Farm, RawDaemon, config, read_all, repetitions, shake_hands, until, within};
 use super::hellos;
 
 /// A client and its daemon, connected through the gateway, the hello read.
@@ -27,7 +27,9 @@ async fn pair(farm: &Farm, daemon: &RawDaemon) -> (TcpStream, TcpStream) {
 #[tokio::test]
 async fn a_stream_is_told_while_it_is_open() {
     let (farm, daemon) = (Farm::start(config()).await, RawDaemon::start().await);
-    let (client, mut stream) = pair(&farm, &daemon).await;
+    let (mut client, mut stream) = pair(&farm, &daemon).await;
+    assert_eq!(farm.streams.of(DAEMON).open, 0, "a hello is no use of a daemon");
+    shake_hands(&mut client, &mut stream).await;
     assert_eq!(farm.streams.of(DAEMON).open, 1);
     assert_eq!(farm.streams.of("buildkitd-other").open, 0);
     // Real time: that a byte moved is what makes this end.
@@ -115,11 +117,13 @@ async fn both_directions_at_once_lose_nothing() {
     farm.ended().await;
 }
 
+/// One gigabyte, or ten in full.
 #[tokio::test]
-async fn bulk_never_stalls() {
+async fn gigabytes_never_stall() {
     let (farm, daemon) = (Farm::start(config()).await, RawDaemon::start().await);
     let (mut client, mut stream) = pair(&farm, &daemon).await;
-    let megabytes = repetitions(10_000);
+    shake_hands(&mut client, &mut stream).await;
+    let megabytes = repetitions(10 << 10);
     let block = noise(1 << 20);
     let writing = tokio::spawn(async move {
         for _ in 0..megabytes {

@@ -8,7 +8,7 @@ use rustls::AlertDescription;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::farm::{
-    Authority, DAEMON, Farm, RawDaemon, alert, ask, config, connect, limited, read_all, refusing, repetitions, until,
+    Authority, DAEMON, Farm, RawDaemon, alert, ask, config, connect, limited, read_all, refusing, shake_hands, until,
     within,
 };
 use super::hellos::{self, Made, NAME};
@@ -132,7 +132,7 @@ async fn a_post_quantum_hello_in_two_segments_routes_a_thousand_times() {
     farm.list(DAEMON, &[daemon.address]);
     let (_, _, hello) = hellos::captured().swap_remove(0);
     let (first, second) = hello.split_at(1448);
-    for _ in 0..repetitions(1000) {
+    for _ in 0..1000 {
         let mut client = farm.send(first).await;
         tokio::task::yield_now().await;
         client.write_all(second).await.unwrap();
@@ -140,7 +140,7 @@ async fn a_post_quantum_hello_in_two_segments_routes_a_thousand_times() {
         stream.write_all(b"!").await.unwrap();
         assert_eq!(within(client.read_u8()).await.unwrap(), b'!');
     }
-    assert_eq!(farm.metrics.routed.get(), repetitions(1000) as u64);
+    assert_eq!(farm.metrics.routed.get(), 1000);
     farm.ended().await;
 }
 
@@ -297,7 +297,9 @@ async fn a_terminating_daemon_takes_more_connections_of_a_running_build_alone() 
     let (farm, daemon) = (Farm::start(config()).await, RawDaemon::start().await);
     let hello = &hellos::captured()[0].2;
     farm.list(DAEMON, &[daemon.address]);
-    let first = (farm.send(hello).await, daemon.accept().await);
+    let mut first = (farm.send(hello).await, daemon.accept().await);
+    within(first.1.read_exact(&mut vec![0; hello.len()])).await.unwrap();
+    shake_hands(&mut first.0, &mut first.1).await;
     farm.directory.set(DAEMON, Some(Backend { ready: vec![], terminating: vec![daemon.address] }));
     let second = (farm.send(hello).await, daemon.accept().await);
     drop((first, second));

@@ -1,6 +1,7 @@
 //! A client dials a daemon at zero: it is held, the control plane is asked, and
 //! it is relayed once the daemon is ready.
 
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,7 +12,9 @@ use bko_install::gateway::{Close, Config, Rejection};
 use bko_install::names::DaemonName;
 use futures::FutureExt;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
 use tokio::sync::mpsc;
+use tokio::time::timeout;
 
 use super::farm::{Authority, DAEMON, Farm, RawDaemon, alert, ask, config, read_all, until, within};
 use super::hellos;
@@ -103,6 +106,44 @@ async fn a_dial_during_a_scale_down_wakes_and_is_served_by_the_next_pod() {
     farm.list(DAEMON, &[next.address]);
     next.accept().await.write_all(b"!").await.unwrap();
     assert_eq!(within(client.read_u8()).await.unwrap(), b'!');
+    farm.ended().await;
+}
+
+/// Where nobody answers, not even with a refusal: its queue is full.
+async fn silent() -> (socket2::Socket, Vec<TcpStream>, SocketAddr) {
+    let socket = socket2::Socket::new(socket2::Domain::IPV4, socket2::Type::STREAM, None).unwrap();
+    socket.bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into()).unwrap();
+    socket.listen(0).unwrap();
+    let address = socket.local_addr().unwrap().as_socket().unwrap();
+    let mut queued = Vec::new();
+    while let Ok(stream) = timeout(Duration::from_millis(200), TcpStream::connect(address)).await {
+        queued.push(stream.unwrap());
+    }
+    (socket, queued, address)
+}
+
+/// Its address is listed for a moment more, and answers nobody.
+#[tokio::test]
+async fn a_dial_to_where_a_pod_has_been_is_given_up_when_the_pod_is_no_longer_listed() {
+    let (_socket, _queued, gone) = silent().await;
+    let (waker, mut asked) = control_plane(Verdict::Asleep, 0);
+    let farm =
+        Farm::waking(Config { dial: Duration::from_secs(600), hold: Duration::from_secs(600), ..config() }, waker);
+    let (farm, next) = (farm.await, RawDaemon::start().await);
+    farm.list(DAEMON, &[gone]);
+    let mut served = farm.send(&hello()).await;
+    until(|| farm.metrics.held.get() + farm.metrics.peeking.get() == 0 && farm.metrics.active.get() == 1).await;
+    farm.list(DAEMON, &[next.address]);
+    let mut stream = next.accept().await;
+    stream.write_all(b"!").await.unwrap();
+    assert_eq!(within(served.read_u8()).await.unwrap(), b'!');
+    farm.list(DAEMON, &[gone]);
+    let mut refused = farm.send(&hello()).await;
+    until(|| farm.metrics.active.get() == 2 && farm.metrics.peeking.get() == 0).await;
+    farm.list(DAEMON, &[]);
+    assert_eq!(read_all(&mut refused).await.unwrap(), alert(INTERNAL_ERROR));
+    assert!(asked.try_recv().is_ok(), "nobody asked for it");
+    drop((served, refused, stream));
     farm.ended().await;
 }
 

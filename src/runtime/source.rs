@@ -5,12 +5,12 @@ use std::net::{IpAddr, Ipv6Addr};
 
 /// The network that one party is taken to hold: an IPv4 address, or 64 bits of
 /// an IPv6 address, since every host has as many addresses as it likes there.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Prefix(IpAddr);
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Prefix(IpAddr);
 
 impl Prefix {
     /// The network of an address.
-    pub(super) fn of(address: IpAddr) -> Self {
+    pub(crate) fn of(address: IpAddr) -> Self {
         Self(match address.to_canonical() {
             IpAddr::V6(v6) => IpAddr::V6(Ipv6Addr::from_bits(v6.to_bits() & !u128::from(u64::MAX))),
             v4 => v4,

@@ -1,0 +1,217 @@
+//! How many connections a listener has at once, and which makes way for another:
+//! the one that has rested longest, then the oldest that has not asked yet, of
+//! the source that has the most of these. One that is being answered never does.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::Notify;
+
+use crate::runtime::crowd::Crowd;
+use crate::runtime::source::Prefix;
+
+/// The connections of one listener, or of several that share them.
+#[derive(Debug)]
+pub(super) struct Seats {
+    limit: usize,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    next: u64,
+    taken: HashMap<u64, Taken>,
+    /// Those that have not asked, or not all of it.
+    asking: Crowd,
+    /// Those that have been answered, by how long ago.
+    idle: BTreeMap<u64, u64>,
+}
+
+#[derive(Debug)]
+struct Taken {
+    source: Prefix,
+    /// Its entry in `idle`.
+    idle: Option<u64>,
+    evicted: Arc<Notify>,
+}
+
+impl Seats {
+    /// So many; any number when it is 0.
+    pub(super) fn new(limit: usize) -> Self {
+        Self { limit, state: Mutex::default() }
+    }
+
+    /// One more, and whether another had to make way; none when all others are being answered.
+    pub(super) fn take(self: &Arc<Self>, source: Prefix) -> Option<(Seat, bool)> {
+        let mut state = self.lock();
+        let full = self.limit != 0 && state.taken.len() >= self.limit;
+        if full && !state.evict() {
+            return None;
+        }
+        let (number, evicted) = (state.number(), Arc::<Notify>::default());
+        state.taken.insert(number, Taken { source, idle: None, evicted: Arc::clone(&evicted) });
+        state.asking.insert(source, number);
+        Some((Seat { seats: Arc::clone(self), number, evicted }, full))
+    }
+
+    /// Ends an eighth of those that are not being answered: files have run out.
+    pub(super) fn make_room(&self) {
+        let mut state = self.lock();
+        for _ in 0..(state.asking.len() + state.idle.len()).div_ceil(8) {
+            state.evict();
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn number(&mut self) -> u64 {
+        self.next += 1;
+        self.next
+    }
+
+    fn evict(&mut self) -> bool {
+        let rested = self.idle.first_key_value().map(|(_, number)| *number);
+        let Some(taken) = rested.or_else(|| self.asking.oldest_of_most()).and_then(|number| self.leave(number)) else {
+            return false;
+        };
+        taken.evicted.notify_one();
+        true
+    }
+
+    fn leave(&mut self, number: u64) -> Option<Taken> {
+        let taken = self.taken.remove(&number)?;
+        self.asking.remove(taken.source, number);
+        if let Some(since) = taken.idle {
+            self.idle.remove(&since);
+        }
+        Some(taken)
+    }
+
+    /// Neither asks nor rests.
+    fn unlist(&mut self, number: u64) -> Option<&mut Taken> {
+        let taken = self.taken.get_mut(&number)?;
+        self.asking.remove(taken.source, number);
+        if let Some(since) = taken.idle.take() {
+            self.idle.remove(&since);
+        }
+        Some(taken)
+    }
+}
+
+/// One connection's, free again when dropped.
+#[derive(Debug)]
+pub(super) struct Seat {
+    seats: Arc<Seats>,
+    number: u64,
+    evicted: Arc<Notify>,
+}
+
+impl Seat {
+    /// It has begun to ask.
+    pub(super) fn asks(&self) {
+        let state = &mut *self.seats.lock();
+        if let Some(source) = state.unlist(self.number).map(|taken| taken.source) {
+            state.asking.insert(source, self.number);
+        }
+    }
+
+    /// It has asked, and is being answered.
+    pub(super) fn asked(&self) {
+        self.seats.lock().unlist(self.number);
+    }
+
+    /// It has been answered.
+    pub(super) fn rests(&self) {
+        let state = &mut *self.seats.lock();
+        let since = state.number();
+        if let Some(taken) = state.unlist(self.number) {
+            taken.idle = Some(since);
+            state.idle.insert(since, self.number);
+        }
+    }
+
+    /// Waits until it must make way.
+    pub(super) async fn evicted(&self) {
+        self.evicted.notified().await;
+    }
+}
+
+impl Drop for Seat {
+    fn drop(&mut self) {
+        self.seats.lock().leave(self.number);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    fn take(seats: &Arc<Seats>, last: u8) -> Option<Seat> {
+        seats.take(Prefix::of([192, 0, 2, last].into())).map(|(seat, _)| seat)
+    }
+
+    fn evicted(seat: &Seat) -> bool {
+        seat.evicted().now_or_never().is_some()
+    }
+
+    #[test]
+    fn who_rests_makes_way_first_and_then_who_has_not_asked() {
+        let seats = Arc::new(Seats::new(4));
+        let all: Vec<_> = (1..=4).map(|last| take(&seats, last).unwrap()).collect();
+        for seat in [&all[2], &all[1], &all[3]] {
+            seat.asked();
+        }
+        all[2].rests();
+        all[1].rests();
+        let fifth = take(&seats, 5).unwrap();
+        assert_eq!(all.iter().map(evicted).collect::<Vec<_>>(), [false, false, true, false]);
+        let sixth = take(&seats, 6).unwrap();
+        assert!(evicted(&all[1]));
+        let seventh = take(&seats, 7).unwrap();
+        assert_eq!([&all[0], &fifth, &sixth].map(evicted).iter().filter(|evicted| **evicted).count(), 1);
+        // Nobody who is being answered makes way.
+        [&fifth, &sixth, &seventh, &all[0]].into_iter().for_each(Seat::asked);
+        assert!(take(&seats, 8).is_none());
+        drop(all);
+        drop((fifth, sixth, seventh));
+        let state = seats.lock();
+        assert!(state.taken.is_empty() && state.idle.is_empty() && state.asking.len() == 0, "{state:?}");
+    }
+
+    #[test]
+    fn a_source_that_asks_once_stays_beside_one_that_comes_often() {
+        let seats = Arc::new(Seats::new(4));
+        let probe = take(&seats, 1).unwrap();
+        let crowd: Vec<_> = (0..20).map(|_| take(&seats, 2).unwrap()).collect();
+        assert!(!evicted(&probe));
+        assert_eq!(crowd.iter().filter(|seat| !evicted(seat)).count(), 3);
+    }
+
+    #[test]
+    fn who_was_answered_and_asks_again_is_not_resting() {
+        let seats = Arc::new(Seats::new(2));
+        let (one, two) = (take(&seats, 1).unwrap(), take(&seats, 2).unwrap());
+        one.asked();
+        one.rests();
+        one.asks();
+        two.asked();
+        two.rests();
+        let _three = take(&seats, 3).unwrap();
+        assert_eq!((evicted(&one), evicted(&two)), (false, true));
+    }
+
+    #[test]
+    fn zero_is_no_limit_and_files_that_run_out_end_some() {
+        let seats = Arc::new(Seats::new(0));
+        let all: Vec<_> = (0..16).map(|_| take(&seats, 1).unwrap()).collect();
+        all[15].asked();
+        seats.make_room();
+        assert_eq!(all.iter().filter(|seat| evicted(seat)).count(), 2);
+    }
+}

@@ -1,0 +1,57 @@
+//! Silent connections to a companion, whose endpoints steps of builds can reach.
+
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::{TcpStream, UnixStream};
+
+use super::fixture::{BINARY, until};
+
+/// How long a head may take, and the time of a machine that is busy.
+const CLOSED: Duration = Duration::from_secs(20);
+
+/// Says nothing, or half of something, and waits to be sent away.
+async fn stranger(mut stream: impl AsyncRead + AsyncWrite + Unpin, begin: &[u8]) -> Duration {
+    let began = Instant::now();
+    let _ = stream.write_all(begin).await;
+    let mut bytes = [0; 256];
+    while !matches!(stream.read(&mut bytes).await, Ok(0) | Err(_)) {}
+    began.elapsed()
+}
+
+async fn healthy(address: &str) -> bool {
+    let Ok(mut stream) = TcpStream::connect(address).await else { return false };
+    let _ = stream.write_all(b"GET /healthz HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").await;
+    let mut answer = String::new();
+    let _ = stream.read_to_string(&mut answer).await;
+    answer.starts_with("HTTP/1.1 200 ")
+}
+
+#[tokio::test]
+async fn whoever_says_nothing_to_a_companion_is_sent_away() {
+    let folder = tempfile::tempdir().unwrap();
+    let control = folder.path().join("control.sock");
+    let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let _companion = tokio::process::Command::new(BINARY)
+        .args(["companion", "--buildkit-addr=unix:///nowhere", "--listen", &address])
+        .arg("--control-socket")
+        .arg(&control)
+        .arg("--cache-dir")
+        .arg(Path::new("/"))
+        .stderr(std::process::Stdio::null())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    until("it serves", Duration::from_secs(20), async || healthy(&address).await).await;
+    let mut strangers = tokio::task::JoinSet::new();
+    for number in 0..300 {
+        let begin: &[u8] = if number % 2 == 0 { b"" } else { b"GET /healthz HTTP/1.1\r\nHost" };
+        strangers.spawn(stranger(TcpStream::connect(&address).await.unwrap(), begin));
+        strangers.spawn(stranger(UnixStream::connect(&control).await.unwrap(), begin));
+        assert!(number % 100 != 0 || healthy(&address).await, "a probe is not answered beside {number}");
+    }
+    assert!(healthy(&address).await);
+    let all = async { while strangers.join_next().await.is_some() {} };
+    assert!(tokio::time::timeout(CLOSED, all).await.is_ok(), "some were still open after {CLOSED:?}");
+}

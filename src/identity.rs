@@ -21,7 +21,7 @@ use std::num::NonZeroU32;
 use jsonwebtoken::{Validation, decode};
 use serde_json::{Map, Value};
 
-use crate::key::{ProjectKey, Repo};
+use crate::key::{ProjectKey, Repo, RepositoryIds};
 use config::Config;
 use keys::KeySet;
 use provider::Provider;
@@ -43,6 +43,8 @@ pub struct Verified {
     pub untrusted: bool,
     /// The pull or merge request that it works for, if the token names one.
     pub pull_request: Option<NonZeroU32>,
+    /// The repository's ids, if the token has them.
+    pub ids: Option<RepositoryIds>,
 }
 
 impl Verified {

@@ -185,6 +185,13 @@ impl Issuers {
     async fn follow(&self, index: usize) {
         let Inner { config, timing, issuers, metrics } = &*self.0;
         let (provider, issuer) = (&config.providers[index], &issuers[index]);
+        if provider.has_default_audience() {
+            info!(
+                oidc.issuer = provider.issuer.as_str(),
+                "the audience is the default of every farm: one that a job trusts can use its token here; give this farm \
+                 an audience of its own"
+            );
+        }
         let mut failures = 0u32;
         loop {
             let began = Instant::now();

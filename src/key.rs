@@ -4,6 +4,8 @@
 //! same daemon. The key is byte for byte the reference's for every repository
 //! reference that it normalises sanely. Pure; no IO.
 
+mod ids;
+
 use std::fmt;
 use std::num::NonZeroU32;
 use std::str::FromStr;
@@ -12,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use crate::names::{DAEMON_PREFIX, DaemonName};
+pub use ids::RepositoryIds;
 
 /// What a build asks for, normalised: the input of the key.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +31,8 @@ pub struct Project {
     pub untrusted: bool,
     /// The pull request that an untrusted build belongs to, on a provider's word.
     pub pull_request: Option<NonZeroU32>,
+    /// The repository's ids, on a provider's word.
+    pub ids: Option<RepositoryIds>,
 }
 
 /// A normalised repository reference, for example `github.com/acme/shop`.
@@ -66,6 +71,9 @@ pub enum KeyError {
     /// A scheme that is no Git transport.
     #[error("repo has the scheme \"{0}\", want https, http, ssh, git or git+ssh")]
     UnsupportedScheme(String),
+    /// Something like a password, where none is cut off.
+    #[error("repo has an \"@\" behind its host, before which a password may stand")]
+    Credentials,
     /// A URL without a host.
     #[error("repo \"{0}\" is a URL without a host")]
     HostMissing(String),
@@ -95,7 +103,8 @@ impl Repo {
     /// (`user@host:path`), `host[:port]/path` and bare names all converge.
     /// A port is dropped only in URL form and in `host:port/path` without a
     /// user: in scp form the colon begins the path, so digits after it are a
-    /// path segment. Query and fragment are dropped.
+    /// path segment. Query and fragment are dropped. What looks like a password
+    /// elsewhere, as after `https:/`, is refused.
     ///
     /// # Errors
     /// Names the part at fault; see [`KeyError`].
@@ -107,7 +116,7 @@ impl Repo {
             None => (None, reference.as_str()),
         };
         if let Some(scheme) = scheme.filter(|s| !SCHEMES.contains(s)) {
-            return Err(KeyError::UnsupportedScheme(scheme.to_owned()));
+            return Err(KeyError::UnsupportedScheme(shown(scheme)));
         }
         let rest = rest.split(['?', '#']).next().unwrap_or_default();
         let slash = rest.find('/').unwrap_or(rest.len());
@@ -115,9 +124,9 @@ impl Repo {
         let at = if scheme.is_some() { authority.rfind('@') } else { authority.find('@') };
         let host = at.map_or(authority, |at| &authority[at + 1..]);
         if scheme.is_some() && host.is_empty() {
-            return Err(KeyError::HostMissing(reference.clone()));
+            return Err(KeyError::HostMissing(shown(&reference)));
         }
-        let (host, after_host) = split_host(host).ok_or_else(|| KeyError::UnclosedBracket(reference.clone()))?;
+        let (host, after_host) = split_host(host).ok_or_else(|| KeyError::UnclosedBracket(shown(&reference)))?;
         let digits = after_host.strip_prefix(':').unwrap_or(after_host);
         let is_port =
             digits.bytes().all(|b| b.is_ascii_digit()) && (scheme.is_some() || (at.is_none() && path.len() > 1));
@@ -129,12 +138,21 @@ impl Repo {
         if joined.is_empty() {
             return Err(KeyError::RepoRequired);
         }
+        // It would be kept and shown for as long as the project is. A name may begin with one.
+        if joined.split('/').any(|segment| segment.char_indices().any(|(at, c)| c == '@' && at > 0)) {
+            return Err(KeyError::Credentials);
+        }
         Ok(Self(joined.to_owned()))
     }
 
     /// The normalised reference.
     pub fn as_str(&self) -> &str {
         &self.0
+    }
+
+    /// Whether a text names this repository, in whichever spelling.
+    pub fn is(&self, text: &str) -> bool {
+        text == self.0 || Self::normalize(text).is_ok_and(|repo| repo == *self)
     }
 }
 
@@ -178,13 +196,21 @@ impl Project {
     /// # Errors
     /// The first part at fault, in the order repo, name, target, arch.
     pub fn new(repo: &str, name: &str, target: &str, arch: &str, untrusted: bool) -> Result<Self, KeyError> {
-        let repo = Repo::normalize(repo)?;
+        Self::of(Repo::normalize(repo)?, name, target, arch, untrusted)
+    }
+
+    /// The same of a repository that is normalised already, which must not
+    /// happen twice: what a check has seen is what becomes the key.
+    ///
+    /// # Errors
+    /// The first part at fault, in the order name, target, arch.
+    pub fn of(repo: Repo, name: &str, target: &str, arch: &str, untrusted: bool) -> Result<Self, KeyError> {
         let name = lower(name.trim());
         refuse_control("name", &name)?;
         let target = lower(target.trim());
         refuse_control("target", &target)?;
         let target = if target.is_empty() { "default".to_owned() } else { target };
-        Ok(Self { repo, name, target, arch: arch.parse()?, untrusted, pull_request: None })
+        Ok(Self { repo, name, target, arch: arch.parse()?, untrusted, pull_request: None, ids: None })
     }
 
     /// The same of a request, whose parts may not be longer than [`LONGEST`].
@@ -193,13 +219,18 @@ impl Project {
     /// # Errors
     /// See [`Project::new`], and [`KeyError::TooLong`].
     pub fn requested(repo: &str, name: &str, target: &str, arch: &str, untrusted: bool) -> Result<Self, KeyError> {
-        Repo::normalize(repo)?;
-        for ((field, most), value) in LONGEST.into_iter().zip([repo, name, target]) {
-            if value.len() > most {
-                return Err(KeyError::TooLong(field));
-            }
-        }
-        Self::new(repo, name, target, arch, untrusted)
+        let normalised = Repo::normalize(repo)?;
+        within(&[repo, name, target])?;
+        Self::of(normalised, name, target, arch, untrusted)
+    }
+
+    /// The same of a repository that a token has named.
+    ///
+    /// # Errors
+    /// See [`Project::of`], and [`KeyError::TooLong`].
+    pub fn requested_of(repo: &Repo, name: &str, target: &str, arch: &str, untrusted: bool) -> Result<Self, KeyError> {
+        within(&[repo.as_str(), name, target])?;
+        Self::of(repo.clone(), name, target, arch, untrusted)
     }
 
     /// The key that trusted builds share: `p` and the first 16 hex digits of
@@ -258,6 +289,13 @@ impl ProjectKey {
         self.0.starts_with("fork")
     }
 
+    /// The key of the project that a fork is of; any other is its own.
+    pub fn canonical(&self) -> Self {
+        let Some(rest) = self.0.strip_prefix("fork") else { return self.clone() };
+        let key = rest.split_once('-').map_or(rest, |(_, key)| key);
+        Self(key.to_owned())
+    }
+
     /// The pull request whose fork this is the key of.
     pub fn pull_request(&self) -> Option<NonZeroU32> {
         self.0.strip_prefix("fork")?.split_once('-')?.0.parse().ok()
@@ -308,11 +346,21 @@ fn lower(s: &str) -> String {
     s.chars().map(|c| c.to_lowercase().next().unwrap_or(c)).collect()
 }
 
+fn within(parts: &[&str; 3]) -> Result<(), KeyError> {
+    let longer = LONGEST.into_iter().zip(parts).find(|((_, most), value)| value.len() > *most);
+    longer.map_or(Ok(()), |((field, _), _)| Err(KeyError::TooLong(field)))
+}
+
 fn refuse_control(field: &'static str, s: &str) -> Result<(), KeyError> {
     match s.chars().find(|c| c.is_control()) {
         Some(c) => Err(KeyError::ControlCharacter { field, code: u32::from(c) }),
         None => Ok(()),
     }
+}
+
+/// A reference for an error, which may be printed and logged.
+fn shown(reference: &str) -> String {
+    reference.rsplit_once('@').map_or_else(|| reference.to_owned(), |(_, rest)| format!("…@{rest}"))
 }
 
 /// Splits `host[:…]` before the colon; an IPv6 host keeps its brackets.
@@ -353,6 +401,33 @@ mod tests {
     }
 
     #[test]
+    fn no_password_gets_into_a_repository_or_an_error() {
+        for reference in [
+            "https:/alice:hunter2@github.com/acme/shop",
+            "https//alice:hunter2@github.com/acme/shop",
+            "//alice:hunter2@github.com/acme/shop",
+            "/alice:hunter2@github.com/acme/shop",
+            "https:///alice:hunter2@github.com/acme/shop",
+            "https://alice:hunter2/3@github.com/acme/shop",
+            "alice:hunter2@github.com://acme/shop",
+            "github.com/alice:hunter2@x/shop",
+            "git.example.org/hunter2@acme",
+        ] {
+            let error = Repo::normalize(reference).expect_err(reference).to_string();
+            assert!(!error.contains("hunter2"), "{reference}: {error}");
+        }
+        for (reference, want) in [
+            ("https://alice:hunter2@github.com/acme/shop", "github.com/acme/shop"),
+            ("alice:hunter2@github.com/acme/shop", "github.com/acme/shop"),
+            ("https://alice:hunt@er2@github.com/acme/shop", "github.com/acme/shop"),
+            ("git@github.com:acme/shop", "github.com/acme/shop"),
+            ("tangled.example.org/@acme/shop", "tangled.example.org/@acme/shop"),
+        ] {
+            assert_eq!(Repo::normalize(reference).unwrap().as_str(), want, "{reference}");
+        }
+    }
+
+    #[test]
     fn what_the_reference_lets_through_is_normalised_or_refused() {
         for (input, want) in [
             ("git+ssh://git@github.com/acme/shop.git", "github.com/acme/shop"),
@@ -367,7 +442,7 @@ mod tests {
             ("acme/\u{85}shop", "error: repo contains a control character (U+0085)"),
             ("file:///srv/git/x", "error: repo has the scheme \"file\", want https, http, ssh, git or git+ssh"),
             ("https:///acme/shop", "error: repo \"https:///acme/shop\" is a URL without a host"),
-            ("ssh://git@[::1/acme", "error: repo \"ssh://git@[::1/acme\" has an IPv6 host without a closing bracket"),
+            ("ssh://git@[::1/acme", "error: repo \"…@[::1/acme\" has an IPv6 host without a closing bracket"),
             ("https://.git", "error: repo is required"),
             ("  ", "error: repo is required"),
         ] {
@@ -379,6 +454,8 @@ mod tests {
     fn forks_and_clones_are_told_from_projects_by_prefix() {
         let key: ProjectKey = "p41bd34a2227aca39".parse().unwrap_or_else(|e| unreachable!("{e}"));
         assert!(key.fork().is_fork() && !key.is_fork() && !key.clone_number(1).is_fork());
+        assert_eq!((key.canonical(), key.fork().canonical()), (key.clone(), key.clone()));
+        assert_eq!(key.fork_of(NonZeroU32::MIN).canonical(), key);
         assert_eq!(key.clone_number(2).as_str(), "c2p41bd34a2227aca39");
         assert_eq!(key.cache_claim(), "cache-buildkitd-p41bd34a2227aca39-0");
     }

@@ -10,7 +10,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 
 use crate::key::{Project, ProjectKey};
-use project::{Detail, Page, Selection};
+use project::{Detail, Owner, Page, Selection};
 
 /// One build, as its client holds it: 16 lower-case hex digits. Only its hash
 /// is ever stored, so that a reader of the store can release nothing.
@@ -73,6 +73,34 @@ pub enum Released {
     Nothing,
 }
 
+/// Why a build does not get a project that others may get.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Denial {
+    /// Its key is that of another project.
+    Contested,
+    /// Its repository has other ids than the one whose project it is.
+    OtherIds,
+    /// Its repository has as many projects as it may have.
+    TooManyProjects,
+    /// Its repository has as many forks as it may have at once.
+    TooManyForks,
+}
+
+impl Denial {
+    /// All of them.
+    pub const ALL: [Self; 4] = [Self::Contested, Self::OtherIds, Self::TooManyProjects, Self::TooManyForks];
+
+    /// As metrics call it.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Contested => "contested",
+            Self::OtherIds => "other_ids",
+            Self::TooManyProjects => "too_many_projects",
+            Self::TooManyForks => "too_many_forks",
+        }
+    }
+}
+
 /// Why a project could not be provisioned.
 #[derive(Debug, thiserror::Error)]
 pub enum ProvisionError {
@@ -82,6 +110,14 @@ pub enum ProvisionError {
     /// The caller may not have this.
     #[error("{0}")]
     Forbidden(String),
+    /// A rule about whose projects are whose.
+    #[error("{message}")]
+    Denied {
+        /// Which rule.
+        why: Denial,
+        /// Outward message.
+        message: String,
+    },
     /// The store of projects did not answer within the budget.
     #[error("{message}")]
     Unavailable {
@@ -115,7 +151,8 @@ pub enum ProvisionError {
 #[async_trait]
 pub trait Provisioner: Send + Sync + 'static {
     /// Makes the project exist, and, if it is new, wanted: a newborn counts as
-    /// just used. An existing project's settings are left alone.
+    /// just used. An existing project's settings are left alone; it is that of
+    /// its key only if it was made for the same.
     async fn ensure(&self, project: &Project) -> Result<ProjectKey, ProvisionError>;
 
     /// Counts the project as used now, so that its daemon runs for one idle
@@ -130,9 +167,9 @@ pub trait Provisioner: Send + Sync + 'static {
     /// [`Released::Nothing`] and writes nothing.
     async fn end(&self, key: &ProjectKey, build: Option<&BuildId>) -> Result<Released, ProvisionError>;
 
-    /// The repository whose builds the key is for; nothing when there is no
-    /// such project. What cannot be told is an error, never nothing.
-    async fn repo(&self, key: &ProjectKey) -> Result<Option<String>, ProvisionError>;
+    /// Whose builds the key is for; nothing when there is no such project. What
+    /// cannot be told is an error, never nothing.
+    async fn owner(&self, key: &ProjectKey) -> Result<Option<Owner>, ProvisionError>;
 
     /// Whether the daemon can take a build now. Answers from memory.
     fn ready(&self, key: &ProjectKey) -> bool;

@@ -3,7 +3,7 @@
 //! of projects: `/projects`, `/projects/{key}` and `/openapi.json`.
 //!
 //! In go HTTP requests; out come answers, one audit line each, and metrics. It
-//! knows nothing of Kubernetes. A request passes, in this order: identify →
+//! knows nothing of Kubernetes. A request passes, in this order: source → identify →
 //! rate → method → decode → validate → ensure → begin → ready? → queue → wait.
 
 mod answer;
@@ -21,6 +21,7 @@ mod openapi;
 mod projects;
 mod request;
 mod serve;
+mod strangers;
 mod tokens;
 
 use std::num::NonZeroUsize;
@@ -47,7 +48,7 @@ pub struct Config {
     pub auth: Auth,
     /// How often, each caller.
     pub rate: RateLimit,
-    /// How often a source address may have a token verified.
+    /// How often a source address may have a token verified, or present a wrong one or none.
     pub source_rate: RateLimit,
     /// How many routes may wait for a daemon at once; the others queue.
     pub max_cold_starts: NonZeroUsize,
@@ -57,6 +58,8 @@ pub struct Config {
     pub require_build_id: bool,
     /// Whose `X-Forwarded-For` is believed.
     pub trusted_proxies: TrustedProxies,
+    /// How many connections at once, over all its listeners; 0 for any number.
+    pub max_conns: usize,
 }
 
 /// The routing API, ready to be served by [`run`].
@@ -72,6 +75,7 @@ struct Shared {
     provisioner: Arc<dyn Provisioner>,
     cold_starts: ColdStarts,
     metrics: Metrics,
+    strangers: Arc<strangers::Strangers>,
     releases: TaskTracker,
     /// The document of `/openapi.json`.
     document: axum::body::Bytes,
@@ -83,8 +87,10 @@ impl Router {
         let releases = TaskTracker::new();
         let cold_starts = ColdStarts::new(config.max_cold_starts, metrics.clone());
         let document = openapi::document(&config).into();
+        let strangers = Arc::new(strangers::Strangers::new(metrics.clone()));
         let shared =
-            Arc::new(Shared { config, provisioner, cold_starts, metrics, releases: releases.clone(), document });
+            Shared { config, provisioner, cold_starts, metrics, strangers, releases: releases.clone(), document };
+        let shared = Arc::new(shared);
         let app = endpoints::ENDPOINTS
             .iter()
             .fold(axum::Router::new(), |app, endpoint| app.route(endpoint.path, (endpoint.handler)()));

@@ -7,7 +7,8 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::allowlist::{Allowlist, Pattern};
-use super::provider::{Provider, RawProvider, UNTRUSTED_EVENTS};
+use super::provider::{Provider, RawProvider, TRUSTED_EVENTS};
+use crate::yaml;
 
 /// Where the parts come from. Blank counts as absent.
 #[derive(Clone, Debug, Default)]
@@ -20,7 +21,7 @@ pub struct Sources {
     pub repo_allowlist: Option<String>,
     /// `true`, `1` or `yes` switch it all off.
     pub disable: Option<String>,
-    /// Events of [`UNTRUSTED_EVENTS`] that are trusted all the same.
+    /// Events beside [`TRUSTED_EVENTS`] that are trusted, too.
     pub trust_events: Vec<String>,
 }
 
@@ -157,22 +158,38 @@ fn providers(raw: Vec<RawProvider>) -> Result<Vec<Provider>, (usize, String)> {
 
 fn file(text: &str) -> Result<RawFile, String> {
     // An empty file configures nothing.
-    let file: Option<RawFile> = serde_yaml::from_str(text).map_err(|error| error.to_string())?;
+    let file: Option<RawFile> = yaml::from_str(text).map_err(|error| error.to_string())?;
     Ok(file.unwrap_or_default())
 }
 
 fn list(text: &str) -> Result<Vec<RawProvider>, String> {
-    serde_yaml::from_str(text).map_err(|error| format!("want a list of providers in JSON or YAML: {error}"))
+    yaml::from_str(text).map_err(|error| format!("want a list of providers in JSON or YAML: {error}"))
 }
 
 fn trusted_events(names: Vec<String>) -> Result<BTreeSet<String>, ConfigFault> {
     let names: BTreeSet<String> = names.iter().map(|name| name.trim().to_owned()).filter(|n| !n.is_empty()).collect();
-    match names.iter().find(|name| !UNTRUSTED_EVENTS.contains(&name.as_str())) {
-        None => Ok(names),
-        Some(other) => {
-            let known = UNTRUSTED_EVENTS.join(", ");
-            fault("--trust-events", format!("want some of {known}, found {other:?}; other events are trusted anyway"))
+    for name in &names {
+        check_event(name).or_else(|what| fault("--trust-events", what))?;
+    }
+    Ok(names)
+}
+
+/// Checks the name of an event that is to be trusted beside the others. One that
+/// would change nothing is refused.
+///
+/// # Errors
+/// What is wrong with it.
+pub fn check_event(name: &str) -> Result<(), String> {
+    let plain = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'_';
+    match name {
+        _ if name.is_empty() || name.len() > 64 || !name.bytes().all(plain) => {
+            Err(format!("want the name of an event such as issue_comment, found {name:?}"))
         }
+        _ if TRUSTED_EVENTS.contains(&name) => Err(format!("{name} is trusted anyway")),
+        "pull_request" | "pull_request_review" | "pull_request_review_comment" => {
+            Err(format!("{name} runs the code of a pull request (refs/pull/…), which is never trusted"))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -270,7 +287,19 @@ repoAllowlist: [github.com/acme/*]
             ),
             (
                 Sources { trust_events: vec!["push".to_owned()], ..sources(FILE) },
-                "--trust-events: want some of pull_request_target, issue_comment, workflow_run, found \"push\"",
+                "--trust-events: push is trusted anyway",
+            ),
+            (
+                Sources { trust_events: vec!["pull_request".to_owned()], ..sources(FILE) },
+                "--trust-events: pull_request runs the code of a pull request",
+            ),
+            (
+                Sources { trust_events: vec!["Issue-Comment".to_owned()], ..sources(FILE) },
+                "--trust-events: want the name of an event such as issue_comment, found \"Issue-Comment\"",
+            ),
+            (
+                sources("providers: [{type: github, issuer: 'https://ghes.acme.example/_services/token'}]"),
+                "--oidc-config \"oidc.yaml\": providers[0].host: is missing; the issuer",
             ),
         ] {
             let got = Config::read(sources).unwrap_err().to_string();

@@ -5,18 +5,27 @@ use std::num::NonZeroU32;
 use std::path::PathBuf;
 
 use serde::Deserialize;
+use serde_json::Value;
 
 use super::claims::Claims;
 use super::url::Issuer;
 use super::{Refused, Verified};
-use crate::key::Repo;
+use crate::key::{Repo, RepositoryIds};
 
 /// The audience that clients ask for when nobody says otherwise.
 pub const AUDIENCE: &str = "buildkit-operator";
 
-/// Events in which GitHub and Forgejo run a trusted workflow on behalf of
-/// whoever opened or commented: what it builds may be theirs.
-pub const UNTRUSTED_EVENTS: [&str; 3] = ["pull_request_target", "issue_comment", "workflow_run"];
+/// Events of GitHub, Forgejo and Gitea that only somebody who may push can
+/// cause, and whose jobs run on a branch or a tag of the repository itself. In
+/// all others a stranger's proposal, comment or deployment may be what is built.
+pub const TRUSTED_EVENTS: [&str; 7] =
+    ["push", "workflow_dispatch", "schedule", "release", "merge_group", "repository_dispatch", "create"];
+
+/// The issuer of github.com. Enterprises there may have a path of their own below it.
+const GITHUB_ISSUER: &str = "https://token.actions.githubusercontent.com";
+
+/// Most characters of an id.
+const LONGEST_ID: usize = 64;
 
 /// A provider as it is written down.
 #[derive(Clone, Debug, Deserialize)]
@@ -30,6 +39,8 @@ pub struct RawProvider {
     host: Option<String>,
     #[serde(default)]
     strict_unprotected_refs: bool,
+    #[serde(default)]
+    allow_non_ascii: bool,
     ca_file: Option<PathBuf>,
 }
 
@@ -45,6 +56,7 @@ pub struct Provider {
     pub audience: String,
     repo_claim: String,
     host: String,
+    allow_non_ascii: bool,
     /// Whom its address is believed of, instead of the public authorities.
     pub ca_file: Option<PathBuf>,
 }
@@ -66,7 +78,7 @@ impl TryFrom<RawProvider> for Provider {
     fn try_from(raw: RawProvider) -> Result<Self, String> {
         let name = raw.kind.trim().to_owned();
         let (kind, issuer, claim) = match name.as_str() {
-            "github" => (Kind::Actions, Some("https://token.actions.githubusercontent.com"), Some("repository")),
+            "github" => (Kind::Actions, Some(GITHUB_ISSUER), Some("repository")),
             "forgejo" | "gitea" => (Kind::Actions, None, Some("repository")),
             "gitlab" => {
                 (Kind::Gitlab { strict: raw.strict_unprotected_refs }, Some("https://gitlab.com"), Some("project_path"))
@@ -84,7 +96,8 @@ impl TryFrom<RawProvider> for Provider {
         };
         let issuer: Issuer = text("issuer", raw.issuer, issuer)?.parse().map_err(|error| format!("issuer: {error}"))?;
         let host = match name.as_str() {
-            "github" => Some("github.com"),
+            "github" if is_github(&issuer) => Some("github.com"),
+            "github" if raw.host.is_none() => return Err(elsewhere(&issuer)),
             "gitlab" | "forgejo" | "gitea" => Some(issuer.host()),
             _ => None,
         };
@@ -97,6 +110,7 @@ impl TryFrom<RawProvider> for Provider {
             audience: text("audience", raw.audience, Some(AUDIENCE))?,
             repo_claim: text("repoClaim", raw.repo_claim, claim)?,
             host,
+            allow_non_ascii: raw.allow_non_ascii,
             ca_file: raw.ca_file,
             issuer,
             name,
@@ -104,7 +118,28 @@ impl TryFrom<RawProvider> for Provider {
     }
 }
 
+/// Whether an issuer signs for repositories of github.com.
+fn is_github(issuer: &Issuer) -> bool {
+    let rest = issuer.as_str().strip_prefix(GITHUB_ISSUER);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// Repositories of another server must not be taken for those of github.com.
+fn elsewhere(issuer: &Issuer) -> String {
+    let host = issuer.host();
+    let host = host.strip_prefix("token.actions.").unwrap_or(host);
+    format!(
+        "host: is missing; the issuer {:?} is not github.com's, so say whose repositories it signs for: host: {host}",
+        issuer.as_str()
+    )
+}
+
 impl Provider {
+    /// Whether its tokens are for whichever farm has the same default.
+    pub fn has_default_audience(&self) -> bool {
+        self.audience == AUDIENCE
+    }
+
     /// Who a job is, by claims whose signature was checked.
     pub(super) fn identity(&self, claims: &Claims, trusted_events: &BTreeSet<String>) -> Result<Verified, Refused> {
         Ok(Verified {
@@ -113,27 +148,53 @@ impl Provider {
             repo: self.repo(claims)?,
             untrusted: self.untrusted(claims, trusted_events),
             pull_request: self.pull_request(claims),
+            ids: self.ids(claims)?,
         })
     }
 
     fn repo(&self, claims: &Claims) -> Result<Repo, Refused> {
         let path = claims.need_text(&self.repo_claim)?;
-        let wrong = || Refused::Claim(format!("{} is no path of a repository", self.repo_claim));
+        let wrong = |why: &str| Refused::Claim(format!("{} {why}", self.repo_claim));
+        let no_path = || wrong("is no path of a repository");
+        if !path.is_ascii() && !self.allow_non_ascii {
+            return Err(wrong("is not ASCII, which its provider must allow by allowNonAscii"));
+        }
+        if path.chars().any(becomes_ascii) {
+            return Err(wrong("has a letter that would be taken for one of ASCII"));
+        }
         let plain = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.' | '~' | '+');
         let segment = |s: &str| !s.is_empty() && s != "." && s != ".." && s.chars().all(plain);
         if path.len() > 256 || !path.split('/').all(segment) {
-            return Err(wrong());
+            return Err(no_path());
         }
-        Repo::normalize(&format!("{}/{path}", self.host)).map_err(|_| wrong())
+        let repo = Repo::normalize(&format!("{}/{path}", self.host)).map_err(|_| no_path())?;
+        // `shop.git` would be taken for `shop`, which may be somebody else's. And
+        // what normalising once more would change has two names.
+        let ends = path.get(path.len().saturating_sub(4)..).is_some_and(|end| end.eq_ignore_ascii_case(".git"));
+        if ends || Repo::normalize(repo.as_str()).as_ref() != Ok(&repo) {
+            return Err(wrong("ends in .git, which is no part of a repository's name"));
+        }
+        Ok(repo)
     }
 
-    /// What a token does not say counts against it.
+    /// What stays when a repository is renamed, and changes when its name is taken.
+    fn ids(&self, claims: &Claims) -> Result<Option<RepositoryIds>, Refused> {
+        let (repository, owner) = match self.kind {
+            Kind::Actions => ("repository_id", "repository_owner_id"),
+            Kind::Gitlab { .. } => ("project_id", "namespace_id"),
+            Kind::Custom => return Ok(None),
+        };
+        Ok(RepositoryIds::new(id(claims, repository)?, id(claims, owner)?))
+    }
+
+    /// What a token does not say counts against it, and so does an event that
+    /// nobody has listed.
     fn untrusted(&self, claims: &Claims, trusted_events: &BTreeSet<String>) -> bool {
         match self.kind {
             Kind::Actions => {
                 let event = claims.text("event_name").unwrap_or_default();
                 let proposed = claims.text("ref").is_none_or(|name| name.starts_with("refs/pull/"));
-                proposed || (UNTRUSTED_EVENTS.contains(&event) && !trusted_events.contains(event))
+                proposed || !(TRUSTED_EVENTS.contains(&event) || trusted_events.contains(event))
             }
             Kind::Gitlab { strict } => {
                 let protected = claims.get("ref_protected").is_some_and(|it| it == "true" || *it == true);
@@ -155,14 +216,32 @@ impl Provider {
     }
 }
 
+/// Whether a letter outside of ASCII has a small one within: U+212A, the Kelvin sign, has `k`.
+fn becomes_ascii(c: char) -> bool {
+    !c.is_ascii() && c.to_lowercase().any(|small| small.is_ascii())
+}
+
+/// A claim that is an id: text or a whole number; absent and `null` are none.
+fn id(claims: &Claims, name: &str) -> Result<Option<String>, Refused> {
+    let id = match claims.get(name) {
+        None | Some(Value::Null) => return Ok(None),
+        Some(Value::String(text)) => text.clone(),
+        Some(Value::Number(number)) if number.is_u64() => number.to_string(),
+        Some(_) => return Err(Refused::Claim(format!("{name} is no id"))),
+    };
+    let plain = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_');
+    let fits = id.len() <= LONGEST_ID && id.bytes().all(plain);
+    if fits { Ok(Some(id).filter(|id| !id.is_empty())) } else { Err(Refused::Claim(format!("{name} is no id"))) }
+}
+
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, json};
+    use serde_json::json;
 
     use super::*;
 
     fn provider(yaml: &str) -> Result<Provider, String> {
-        serde_yaml::from_str::<RawProvider>(yaml).map_err(|error| error.to_string())?.try_into()
+        crate::yaml::from_str::<RawProvider>(yaml).map_err(|error| error.to_string())?.try_into()
     }
 
     fn identity(yaml: &str, claims: &Value, trusted: &[&str]) -> Result<(String, bool, Option<u32>), Refused> {
@@ -213,6 +292,33 @@ mod tests {
             let got = identity(yaml, &claims, &[]).unwrap();
             assert_eq!((got.0.as_str(), got.1, got.2), want, "{yaml} {claims}");
         }
+        // Only what is listed is trusted; what is missing, or no text, is not.
+        for event in TRUSTED_EVENTS {
+            assert!(!identity("{type: github}", &with("event_name", json!(event)), &[]).unwrap().1, "{event}");
+            assert!(identity("{type: github}", &with("ref", json!("refs/pull/7/merge")), &[event]).unwrap().1);
+        }
+        for event in [
+            json!(null),
+            json!(["push"]),
+            json!({"push": true}),
+            json!(7),
+            json!(""),
+            json!("Push"),
+            json!("push "),
+            json!("issues"),
+            json!("discussion_comment"),
+            json!("deployment_status"),
+            json!("pull_request"),
+            json!("dynamic"),
+        ] {
+            for yaml in ["{type: github}", forgejo] {
+                assert!(identity(yaml, &with("event_name", event.clone()), &[]).unwrap().1, "{yaml} {event}");
+            }
+        }
+        let mut silent = push.clone();
+        silent.as_object_mut().unwrap().remove("event_name");
+        assert!(identity("{type: github}", &silent, &[]).unwrap().1, "no event at all");
+        assert!(!identity("{type: github}", &with("event_name", json!("deployment")), &["deployment"]).unwrap().1);
         let target = with("event_name", json!("pull_request_target"));
         assert!(!identity("{type: github}", &target, &["pull_request_target"]).unwrap().1);
         assert!(identity("{type: github}", &target, &["workflow_run"]).unwrap().1);
@@ -236,9 +342,25 @@ mod tests {
             "a#b",
             "a\\b",
             "https://x/y",
+            "acme/shop.git",
+            "acme/shop.GIT",
+            "acme/shop.git.git",
+            "acme/shop/.git",
+            "acme/.git",
+            "team/\u{212a}it",
+            "\u{130}/shop",
+            "acme/sh\u{f6}p",
         ] {
             let claims = json!({"repository": repo, "ref": "refs/heads/main"});
             assert!(matches!(identity("{type: github}", &claims, &[]), Err(Refused::Claim(_))), "{repo:?}");
+        }
+        // A provider may have letters of all alphabets; none of them becomes one of ASCII.
+        let unicode = "{type: acme, issuer: https://ci.acme.example, repoClaim: repository, host: git.acme.example, \
+                       allowNonAscii: true}";
+        let claims = json!({"repository": "Acme/Sh\u{d6}p"});
+        assert_eq!(identity(unicode, &claims, &[]).unwrap().0, "git.acme.example/acme/sh\u{f6}p");
+        for repo in ["team/\u{212a}it", "\u{130}/shop", "acme/sh\u{f6}p.git"] {
+            assert!(identity(unicode, &json!({"repository": repo}), &[]).is_err(), "{repo:?}");
         }
         for repo in [json!(null), json!(7), json!(["acme/shop"])] {
             let claims = json!({"repository": repo, "ref": "refs/heads/main"});
@@ -253,6 +375,21 @@ mod tests {
             ("{type: acme, issuer: https://ci.acme.example}", "host: is missing; type \"acme\" needs it"),
             ("{type: acme, issuer: https://a.b, host: a.b}", "repoClaim: is missing; type \"acme\" needs it"),
             ("{type: github, audience: ' '}", "audience: is blank"),
+            (
+                "{type: github, issuer: https://ghes.acme.example/_services/token}",
+                "host: is missing; the issuer \"https://ghes.acme.example/_services/token\" is not github.com's, so say \
+                 whose repositories it signs for: host: ghes.acme.example",
+            ),
+            (
+                "{type: github, issuer: https://token.actions.acme.ghe.com}",
+                "host: is missing; the issuer \"https://token.actions.acme.ghe.com\" is not github.com's, so say whose \
+                 repositories it signs for: host: acme.ghe.com",
+            ),
+            (
+                "{type: github, issuer: https://token.actions.githubusercontent.com.evil.example}",
+                "host: is missing; the issuer \"https://token.actions.githubusercontent.com.evil.example\" is not \
+                 github.com's, so say whose repositories it signs for: host: githubusercontent.com.evil.example",
+            ),
             ("{type: github, host: a/b}", "host: want a host such as git.example.org, found \"a/b\""),
             (
                 "{type: github, issuer: http://a.b}",
@@ -266,6 +403,30 @@ mod tests {
         ] {
             assert_eq!(provider(yaml).unwrap_err(), want, "{yaml}");
         }
+        let enterprise = "{type: github, issuer: https://token.actions.githubusercontent.com/acme}";
+        assert_eq!(provider(enterprise).unwrap().host, "github.com");
         assert!(provider("{type: github, isuer: x}").unwrap_err().contains("unknown field `isuer`"));
+    }
+
+    #[test]
+    fn ids_are_those_of_the_tokens_repository() {
+        let ids = |yaml: &str, claims: Value| {
+            let mut all = json!({"repository": "acme/shop", "project_path": "acme/shop"});
+            all.as_object_mut().unwrap().extend(claims.as_object().unwrap().clone());
+            let claims = Claims::parse(all.to_string().as_bytes()).unwrap();
+            let verified = provider(yaml).unwrap().identity(&claims, &BTreeSet::new());
+            verified.map(|verified| verified.ids.map(|ids| ids.to_string()).unwrap_or_default())
+        };
+        let (github, gitlab) = ("{type: github}", "{type: gitlab}");
+        let both = json!({"repository_id": "74", "repository_owner_id": "65"});
+        assert_eq!(ids(github, both.clone()).unwrap(), "repository 74 of owner 65");
+        assert_eq!(ids(github, json!({"repository_id": 74})).unwrap(), "repository 74");
+        assert_eq!(ids(github, json!({"repository_id": null})).unwrap(), "");
+        assert_eq!(ids(gitlab, json!({"project_id": "22", "namespace_id": "7"})).unwrap(), "repository 22 of owner 7");
+        assert_eq!(ids(gitlab, both.clone()).unwrap(), "", "another provider's claims");
+        assert_eq!(ids("{type: a, issuer: https://a.b, repoClaim: repository, host: a.b}", both).unwrap(), "");
+        for odd in [json!([74]), json!(-1), json!(1.5), json!(true), json!("7 4"), json!("7".repeat(65))] {
+            assert!(matches!(ids(github, json!({"repository_id": odd})), Err(Refused::Claim(_))), "{odd}");
+        }
     }
 }

@@ -21,7 +21,8 @@ impl FromStr for HttpsUrl {
     type Err = ParseUrl;
 
     fn from_str(s: &str) -> Result<Self, ParseUrl> {
-        Self::read(s).ok_or_else(|| ParseUrl(s.to_owned()))
+        // A password in it is nobody's business.
+        Self::read(s).ok_or_else(|| ParseUrl(if s.contains('@') { "…@…".to_owned() } else { s.to_owned() }))
     }
 }
 

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
-use crate::key::{Arch, ProjectKey, Repo};
+use crate::key::{Arch, ProjectKey, Repo, RepositoryIds};
 
 /// Where a daemon is in its life.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -74,6 +74,15 @@ fn known<'de, D: Deserializer<'de>, T: DeserializeOwned + Default>(from: D) -> R
     Ok(serde_json::from_value(value).unwrap_or_default())
 }
 
+/// Whose builds a project is for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Owner {
+    /// Normalised repository; empty where nobody has noted it.
+    pub repo: String,
+    /// What that repository is known by since its first use: another may take its name.
+    pub ids: Option<RepositoryIds>,
+}
+
 /// One project and its daemon, in a few lines.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "camelCase")]
@@ -123,6 +132,16 @@ pub struct Summary {
     /// Room on the cache volume; absent until a build has ended there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cache: Option<CacheRoom>,
+    /// What the repository is known by; told to nobody.
+    #[serde(skip)]
+    pub ids: Option<RepositoryIds>,
+}
+
+impl Summary {
+    /// Whose builds it is for.
+    pub fn owner(&self) -> Owner {
+        Owner { repo: self.repo.clone(), ids: self.ids.clone() }
+    }
 }
 
 /// One project and its daemon, with all that is known.
@@ -144,7 +163,7 @@ pub struct Detail {
     pub idle_seconds: u64,
     /// Size that was asked for the cache volume, in GiB.
     pub cache_volume_gi: u32,
-    /// Name of the newest complete snapshot.
+    /// Name of the newest snapshot that the reference has left.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_snapshot: Option<String>,
     /// What serves; absent at zero.
@@ -273,15 +292,15 @@ pub struct Selection<'a> {
     pub after: Option<ProjectKey>,
     /// At most so many.
     pub limit: usize,
-    /// Whether the caller may know of projects of a repository.
-    pub visible: &'a (dyn Fn(&str) -> bool + Sync),
+    /// Whether the caller may know of an owner's project under a key.
+    pub visible: &'a (dyn Fn(&str, &Owner) -> bool + Sync),
 }
 
 impl Selection<'_> {
     /// Whether a project is asked for.
-    pub fn takes(&self, key: &str, repo: &str, phase: Phase) -> bool {
-        (self.visible)(repo)
-            && self.repo.as_ref().is_none_or(|wanted| wanted.as_str() == repo)
+    pub fn takes(&self, key: &str, owner: &Owner, phase: Phase) -> bool {
+        (self.visible)(key, owner)
+            && self.repo.as_ref().is_none_or(|wanted| wanted.is(&owner.repo))
             && self.phase.is_none_or(|wanted| wanted == phase)
             && self.after.as_ref().is_none_or(|after| key > after.as_str())
     }

@@ -11,7 +11,7 @@ use super::coldstart::{ColdStartError, Position};
 use super::request::BadRequest;
 use crate::identity::Refused;
 use crate::key::ProjectKey;
-use crate::provisioner::{BuildId, ProvisionError};
+use crate::provisioner::{BuildId, Denial, ProvisionError};
 
 /// Names the fields of a body that were ignored.
 pub(super) const IGNORED_FIELDS: HeaderName = HeaderName::from_static("x-buildkit-operator-ignored-fields");
@@ -24,6 +24,9 @@ const COLD_START: Duration = Duration::from_secs(10);
 
 /// Builds of a saturated project end now and then.
 const SATURATED: Duration = Duration::from_secs(30);
+
+/// Forks go when they have been idle for some minutes.
+const FORKS: Duration = Duration::from_secs(60);
 
 /// A server lists its projects within a moment of its start.
 const SYNCED: Duration = Duration::from_secs(1);
@@ -190,6 +193,12 @@ impl Refusal {
         match error {
             ProvisionError::Refused(why) => Self::internal(format!("{step}: {why}")),
             ProvisionError::Forbidden(why) => Self::new(StatusCode::FORBIDDEN, why),
+            ProvisionError::Denied { why, message } => match why {
+                Denial::Contested => Self::new(StatusCode::CONFLICT, message),
+                Denial::OtherIds | Denial::TooManyProjects => Self::new(StatusCode::FORBIDDEN, message),
+                // They go by themselves.
+                Denial::TooManyForks => Self::new(StatusCode::TOO_MANY_REQUESTS, message).retry_after(FORKS),
+            },
             ProvisionError::Unavailable { message, retry_after } => {
                 Self::new(StatusCode::SERVICE_UNAVAILABLE, format!("{step}: {message}")).retry_after(retry_after)
             }

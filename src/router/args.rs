@@ -12,6 +12,7 @@ use super::tokens::{TokenDir, TokenDirError};
 use super::{Auth, AuthError, Config, GivenToken, RateError, RateLimit, Secret, TrustedProxies};
 use crate::identity::config::{self, ConfigFault, Sources};
 use crate::issuers::{Issuers, RootsError, Timing};
+use crate::runtime::http::Bounds;
 
 /// Flags of the routing API.
 #[derive(Clone, Debug, Args)]
@@ -27,7 +28,8 @@ pub struct RouteArgs {
     #[arg(long, env = "BUILDKIT_OPERATOR_ADMIN_TOKEN", hide_env_values = true, value_name = "TOKEN")]
     pub admin_token: Option<Secret>,
     /// Let anybody call who can reach the API
-    #[arg(long)]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          default_value_t = false, action = clap::ArgAction::Set)]
     pub auth_open: bool,
     /// File of identity providers, in YAML or JSON
     #[arg(long, value_name = "FILE")]
@@ -45,13 +47,15 @@ pub struct RouteArgs {
     /// Authorities in PEM that are believed of identity providers beside the public ones
     #[arg(long, value_name = "FILE")]
     pub oidc_ca_file: Option<PathBuf>,
-    /// Events whose builds are trusted, of pull_request_target, issue_comment and workflow_run
+    /// Events whose builds are trusted beside push, workflow_dispatch, schedule, release, merge_group,
+    /// repository_dispatch and create
     #[arg(long, value_name = "EVENT,…", value_delimiter = ',')]
     pub trust_events: Vec<String>,
-    /// Tokens of identity providers to verify per second and source address; 0 lifts the limit
+    /// Tokens of identity providers to verify, and calls with a wrong token or none, per second and source address;
+    /// beyond it no token of that address is looked at. 0 lifts the limit
     #[arg(long, value_name = "N", default_value_t = 200.0)]
     pub source_rate_limit: f64,
-    /// Tokens of identity providers to verify at once, before that rate counts
+    /// So many at once, before that rate counts
     #[arg(long, value_name = "N", default_value_t = 1000)]
     pub source_rate_burst: u32,
     /// Calls per second of one caller, fractions allowed; 0 lifts the limit
@@ -66,8 +70,12 @@ pub struct RouteArgs {
     /// Longest time that one route may take, queue included
     #[arg(long, value_name = "DURATION", default_value = "180s", value_parser = humantime::parse_duration)]
     pub route_wait: Duration,
+    /// Connections at once, of which those that do not ask make way for others; 0 lifts the limit
+    #[arg(long, value_name = "N", default_value_t = Bounds::API)]
+    pub api_max_conns: usize,
     /// Refuse a /complete that names no build
-    #[arg(long)]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          default_value_t = false, action = clap::ArgAction::Set)]
     pub require_build_id: bool,
     /// Networks of proxies whose X-Forwarded-For is believed, separated by commas
     #[arg(long, value_name = "CIDR,…", default_value = "", hide_default_value = true)]
@@ -114,8 +122,18 @@ impl TryFrom<RouteArgs> for Config {
         let source = RateLimit::new(args.source_rate_limit, args.source_rate_burst).map_err(ConfigError::SourceRate)?;
         let (max_cold_starts, route_wait) = (args.max_cold_starts, args.route_wait);
         let (require_build_id, trusted_proxies) = (args.require_build_id, args.trusted_proxies.clone());
+        let max_conns = args.api_max_conns;
         let auth = auth(args)?;
-        Ok(Self { auth, rate, source_rate: source, max_cold_starts, route_wait, require_build_id, trusted_proxies })
+        Ok(Self {
+            auth,
+            rate,
+            source_rate: source,
+            max_cold_starts,
+            route_wait,
+            require_build_id,
+            trusted_proxies,
+            max_conns,
+        })
     }
 }
 

@@ -1,5 +1,5 @@
 //! One line in the log for each call, whatever becomes of it: who, what for,
-//! how it ended. Never a token, never a build id.
+//! how it ended. Refusals of strangers are counted, and told now and then. Never a token, never a build id.
 #![expect(clippy::disallowed_methods, reason = "durations are measured here")]
 
 use std::net::IpAddr;
@@ -10,9 +10,13 @@ use tokio::time::Instant;
 use tracing::info;
 
 use super::answer::{Answer, IGNORED_FIELDS, Refusal, header_text};
-use super::identity::Identity;
+use super::identity::{Denied, Identity};
+use super::strangers::Strangers;
 use crate::identity::{Refused, Verified};
 use crate::key::{Project, ProjectKey};
+
+/// Who calls while that is not known.
+const NOBODY: &str = "nobody";
 
 /// Status of a call whose client left before the answer; only ever logged.
 const CLIENT_CLOSED_REQUEST: u16 = 499;
@@ -26,7 +30,9 @@ pub(super) struct Call {
     since: Instant,
     who: &'static str,
     verified: Option<Arc<Verified>>,
-    refused: Option<&'static str>,
+    refused: Option<Refused>,
+    denied: Option<&'static str>,
+    strangers: Arc<Strangers>,
     key: Option<ProjectKey>,
     repo: Option<String>,
     untrusted: bool,
@@ -35,14 +41,16 @@ pub(super) struct Call {
 }
 
 impl Call {
-    pub(super) fn begin(path: &'static str, client: Option<IpAddr>) -> Self {
+    pub(super) fn begin(path: &'static str, client: Option<IpAddr>, strangers: Arc<Strangers>) -> Self {
         Self {
             path,
             client,
             since: Instant::now(),
-            who: "nobody",
+            who: NOBODY,
             verified: None,
             refused: None,
+            denied: None,
+            strangers,
             key: None,
             repo: None,
             untrusted: false,
@@ -65,12 +73,21 @@ impl Call {
         self.verified = identity.verified().cloned();
     }
 
-    /// Why its token gives no identity.
-    pub(super) fn refused(&mut self, why: &Refused) {
-        self.refused = Some(why.as_str());
-        if let Refused::NotAllowed(repo) = why {
+    /// Why it has no identity.
+    pub(super) fn refused(&mut self, denied: &Denied) {
+        self.denied = Some(denied.as_str());
+        if let Denied::Unaccepted(Some(why)) | Denied::NotAllowed(why) = denied {
+            self.refused = Some(why.clone());
+        }
+        if let Denied::NotAllowed(Refused::NotAllowed(repo)) = denied {
             self.repo = Some(repo.to_string());
         }
+    }
+
+    /// Whether nobody knows who calls. Whoever proves a repository that may not
+    /// build is known.
+    fn by_a_stranger(&self) -> bool {
+        self.who == NOBODY && !matches!(self.refused, Some(Refused::NotAllowed(_)))
     }
 
     pub(super) fn about(&mut self, key: &ProjectKey) {
@@ -101,13 +118,17 @@ impl Call {
         response
     }
 
+    /// One line; of what anybody can cause by the thousand, one now and then.
     fn log(&self, status: u16, verdict: &str, waiting_for: Option<&str>) {
+        if self.by_a_stranger() && status >= 400 && !self.strangers.tell(self.denied.unwrap_or("left")) {
+            return;
+        }
         info!(
             path = self.path,
             who = self.who,
             identity.provider = self.verified.as_ref().map(|who| who.provider.as_str()),
             identity.subject = self.verified.as_ref().map(|who| who.subject.as_str()),
-            identity.refused = self.refused,
+            identity.refused = self.refused.as_ref().map(Refused::as_str),
             client.addr = self.client.map(tracing::field::display),
             project.key = self.key.as_ref().map(ProjectKey::as_str),
             repo = self.repo.as_deref(),

@@ -1,5 +1,6 @@
 //! The calls themselves.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::extract::{Request, State};
@@ -11,14 +12,14 @@ use super::Shared;
 use super::answer::{Answer, Refusal};
 use super::audit::Call;
 use super::entry::Entry;
-use super::identity::{Denied, Identity};
+use super::identity::{Denied, Identity, is_owner};
 use super::limit::Caller;
 use super::metrics::{Outcome, RouteTimer};
 use super::request::{self, BadRequest, Fields};
 use super::serve::Arrival;
 use crate::identity::Verified;
-use crate::key::{Project, ProjectKey, Repo};
-use crate::provisioner::{BuildId, Released};
+use crate::key::{Project, ProjectKey};
+use crate::provisioner::{BuildId, ProvisionError, Released};
 
 /// `POST /route`: an endpoint for one build, once its daemon can take it.
 pub(super) async fn route(State(shared): State<Arc<Shared>>, request: Request) -> Response {
@@ -44,7 +45,8 @@ pub(super) async fn complete(State(shared): State<Arc<Shared>>, request: Request
 impl Shared {
     fn call(&self, path: &'static str, request: &Request) -> Call {
         let peer = request.extensions().get::<Arrival>().map(|arrival| arrival.peer.ip());
-        Call::begin(path, peer.map(|peer| self.config.trusted_proxies.client(peer, request.headers())))
+        let client = peer.map(|peer| self.config.trusted_proxies.client(peer, request.headers()));
+        Call::begin(path, client, Arc::clone(&self.strangers))
     }
 
     async fn route(&self, call: &mut Call, request: Request) -> Result<Answer, Refusal> {
@@ -64,10 +66,8 @@ impl Shared {
     /// Makes the project exist and registers a build of it.
     async fn register(&self, call: &mut Call, project: &Project) -> Result<(ProjectKey, Entry), Refusal> {
         let deadline = call.since() + self.config.route_wait;
-        let key = timeout_at(deadline, self.provisioner.ensure(project))
-            .await
-            .map_err(|_| Refusal::out_of_time("ensure project"))?
-            .map_err(|error| Refusal::provisioning("ensure project", error))?;
+        let key =
+            timeout_at(deadline, self.ensure(project)).await.map_err(|_| Refusal::out_of_time("ensure project"))??;
         call.about(&key);
         let build = BuildId::random().map_err(|error| Refusal::internal(format!("draw a build id: {error}")))?;
         let begin = Entry::begin(Arc::clone(&self.provisioner), key.clone(), build, self.releases.clone());
@@ -76,6 +76,16 @@ impl Shared {
             .map_err(|_| Refusal::out_of_time("register build"))?
             .map_err(|error| Refusal::provisioning("register build", error))?;
         Ok((key, entry))
+    }
+
+    /// Makes the project exist, if the caller may have it.
+    async fn ensure(&self, project: &Project) -> Result<ProjectKey, Refusal> {
+        self.provisioner.ensure(project).await.map_err(|error| {
+            if let ProvisionError::Denied { why, .. } = &error {
+                self.metrics.denied(*why);
+            }
+            Refusal::provisioning("ensure project", error)
+        })
     }
 
     /// Waits, if need be, until the daemon can take a build. Queue and wait
@@ -92,13 +102,13 @@ impl Shared {
     }
 
     async fn prewarm(&self, call: &mut Call, request: Request) -> Result<Answer, Refusal> {
-        // Forks are born with their first build: there is nothing to prewarm.
-        let project = Project { untrusted: false, ..self.admit(call, request).await? };
+        // Of unreviewed code this is its fork: it has no effect on the project,
+        // and learns nothing of it.
+        let project = self.admit(call, request).await?;
         call.wants(&project);
         let deadline = call.since() + self.config.route_wait;
         let prewarmed = async {
-            let key =
-                self.provisioner.ensure(&project).await.map_err(|e| Refusal::provisioning("ensure project", e))?;
+            let key = self.ensure(&project).await?;
             self.provisioner.touch(&key).await.map_err(|e| Refusal::provisioning("touch project", e))?;
             Ok::<_, Refusal>(key)
         };
@@ -120,14 +130,26 @@ impl Shared {
 
     /// Who calls, also for the audit log.
     async fn identify(&self, call: &mut Call, headers: &HeaderMap) -> Result<Identity, Denied> {
-        let source = Caller::source(call.client());
-        let identified = self.config.auth.identify(headers, || self.config.source_rate.take(&source)).await;
+        let identified = self.identity(headers, call.client()).await;
         match &identified {
             Ok(identity) => call.by(identity),
-            Err(Denied::Unaccepted(Some(why)) | Denied::NotAllowed(why)) => call.refused(why),
-            Err(_) => {}
+            Err(denied) => call.refused(denied),
         }
         identified
+    }
+
+    /// Who calls from a source. One that has presented too much that was wrong
+    /// is told so before anything of it is looked at; what is right costs nothing.
+    pub(super) async fn identity(&self, headers: &HeaderMap, client: Option<IpAddr>) -> Result<Identity, Denied> {
+        let (source, rate) = (Caller::source(client), &self.config.source_rate);
+        if let Some(wait) = rate.spent(&source) {
+            return Err(Denied::TooMany(wait));
+        }
+        let identified = self.config.auth.identify(headers, || rate.take(&source)).await;
+        match identified {
+            Err(denied) if denied.is_free() => Err(rate.take(&source).err().map_or(denied, Denied::TooMany)),
+            identified => identified,
+        }
     }
 
     async fn complete(&self, call: &mut Call, request: Request) -> Result<Answer, Refusal> {
@@ -149,23 +171,23 @@ impl Shared {
         let Ok(key) = completion.key.parse::<ProjectKey>() else { return completed(identity, Released::Nothing) };
         call.about(&key);
         if let Ok(Identity::Verified(who)) = &identity {
+            // Whether there is such a project is none of its business.
+            if !who.may_touch(&key) {
+                return Err(Refusal::forbidden());
+            }
             self.may_complete(call, who, &key).await?;
         }
         let released = self.release(call, key, build).await?;
         completed(identity, released)
     }
 
-    /// A job ends builds of its own repository alone; one of unreviewed code
-    /// only those of forks, and of no other pull request's. Who cannot be told
-    /// is refused.
+    /// A job ends builds of its own repository alone. Who cannot be told is refused.
     async fn may_complete(&self, call: &Call, who: &Verified, key: &ProjectKey) -> Result<(), Refusal> {
-        let repo = timeout_at(call.since() + self.config.route_wait, self.provisioner.repo(key))
+        let owner = timeout_at(call.since() + self.config.route_wait, self.provisioner.owner(key))
             .await
             .map_err(|_| Refusal::out_of_time("look up project"))?
             .map_err(|error| Refusal::provisioning("look up project", error))?;
-        let Some(repo) = repo else { return Ok(()) };
-        let own = Repo::normalize(&repo).is_ok_and(|repo| repo == who.repo);
-        if own && who.may_touch(key) { Ok(()) } else { Err(Refusal::forbidden()) }
+        if owner.is_none_or(|owner| is_owner(who, &owner)) { Ok(()) } else { Err(Refusal::forbidden()) }
     }
 
     /// Runs to its end even if the caller leaves: half a release is none.
@@ -218,6 +240,7 @@ impl From<Denied> for Refusal {
             Denied::NotAllowed(_) => Self::forbidden(),
             Denied::Unavailable(wait) => Self::identity_unavailable(wait),
             Denied::TooMany(wait) => Self::rate_limited(wait),
+            Denied::Twice(header) => BadRequest::Twice(header).into(),
         }
     }
 }

@@ -15,9 +15,14 @@ use tokio_util::sync::CancellationToken;
 use super::tokens::TokenDir;
 use crate::identity::{Refused, Verified, token};
 use crate::issuers::{Issuers, Metrics, Rejected};
+use crate::key::ProjectKey;
+use crate::provisioner::project::Owner;
 
 /// Carries the admin token.
 pub(super) const ADMIN_HEADER: HeaderName = HeaderName::from_static("x-buildkit-operator-admin-token");
+
+/// As people write it.
+const ADMIN_NAME: &str = "X-Buildkit-Operator-Admin-Token";
 
 /// A token. Only its hash is kept, so that neither a log nor a memory dump
 /// shows it, and so that comparing takes the same time for every length.
@@ -156,14 +161,23 @@ impl Identity {
     }
 }
 
-/// Whether a caller may know of the projects of a repository, given as it is
-/// normalised. The one place where that is decided.
-pub(super) fn may_see(identity: &Identity, repo: &str) -> bool {
+/// Whether a caller may know of a project: that of an owner, under a key. The
+/// one place where that is decided.
+pub(super) fn may_see(identity: &Identity, key: &str, owner: &Owner) -> bool {
     match identity {
-        Identity::Verified(verified) => verified.repo.as_str() == repo,
+        Identity::Verified(verified) => {
+            is_owner(verified, owner) && key.parse::<ProjectKey>().is_ok_and(|key| verified.may_touch(&key))
+        }
         // These may route builds of every repository.
         Identity::Admin | Identity::Bearer | Identity::Open => true,
     }
+}
+
+/// Whether a job is of an owner's repository: of its name, in any spelling, and
+/// of its ids, as far as both are known.
+pub(super) fn is_owner(verified: &Verified, owner: &Owner) -> bool {
+    let ids = verified.ids.as_ref().zip(owner.ids.as_ref());
+    verified.repo.is(&owner.repo) && ids.is_none_or(|(own, pinned)| pinned.agrees(own))
 }
 
 /// Why a caller has no identity.
@@ -180,8 +194,30 @@ pub(super) enum Denied {
     NotAllowed(Refused),
     /// Nobody can tell yet. It may still release a build whose id it knows.
     Unavailable(Duration),
-    /// Presented too many tokens to verify.
+    /// Presented too many tokens to verify, or that were wrong.
     TooMany(Duration),
+    /// Presented two credentials of one kind, of which only one can be meant.
+    Twice(&'static str),
+}
+
+impl Denied {
+    /// As metrics and the log call it.
+    pub(super) fn as_str(&self) -> &'static str {
+        match self {
+            Self::Anonymous => "anonymous",
+            Self::Unaccepted(Some(why)) | Self::NotAllowed(why) => why.as_str(),
+            Self::Unaccepted(None) => "unknown_token",
+            Self::WrongAdmin => "wrong_admin_token",
+            Self::Unavailable(_) => "unavailable",
+            Self::TooMany(_) => "rate_limited",
+            Self::Twice(_) => "given_twice",
+        }
+    }
+
+    /// Whether nothing has been taken from the caller's bucket for it yet.
+    pub(super) fn is_free(&self) -> bool {
+        matches!(self, Self::Anonymous | Self::Unaccepted(None) | Self::WrongAdmin | Self::Twice(_))
+    }
 }
 
 impl Auth {
@@ -238,6 +274,12 @@ impl Auth {
         headers: &HeaderMap,
         may_verify: impl FnOnce() -> Result<(), Duration>,
     ) -> Result<Identity, Denied> {
+        // What others on the way take for the one that counts need not be what counts here.
+        for (name, header) in [("Authorization", header::AUTHORIZATION), (ADMIN_NAME, ADMIN_HEADER)] {
+            if headers.get_all(header).iter().nth(1).is_some() {
+                return Err(Denied::Twice(name));
+            }
+        }
         if let (Some(want), Some(presented)) = (&self.admin_token, headers.get(ADMIN_HEADER)) {
             return if want.matches(presented.as_bytes()) { Ok(Identity::Admin) } else { Err(Denied::WrongAdmin) };
         }
@@ -337,6 +379,24 @@ mod tests {
         ] {
             assert_eq!(identify(&auth, &[("authorization", value)]).await, want, "{value:?}");
         }
+    }
+
+    #[tokio::test]
+    async fn a_credential_that_is_given_twice_is_none() {
+        let auth = auth("s3cret", "root", true).unwrap();
+        let (good, bad) = (("authorization", "Bearer s3cret"), ("authorization", "Bearer nope"));
+        for pair in [[good, bad], [bad, good], [good, good]] {
+            let mut all = HeaderMap::new();
+            for (name, value) in pair {
+                all.append(HeaderName::from_static(name), value.parse().unwrap());
+            }
+            assert_eq!(auth.identify(&all, || Ok(())).await, Err(Denied::Twice("Authorization")), "{pair:?}");
+        }
+        let mut admin = headers(&[good]);
+        for value in ["root", "root"] {
+            admin.append(ADMIN_HEADER, value.parse().unwrap());
+        }
+        assert_eq!(auth.identify(&admin, || Ok(())).await, Err(Denied::Twice(ADMIN_NAME)));
     }
 
     #[tokio::test]

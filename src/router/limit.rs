@@ -1,10 +1,12 @@
 //! One token bucket for each caller. Reads tokio's clock.
 #![expect(clippy::disallowed_methods, reason = "a rate is measured against the clock")]
 
+use std::collections::HashMap;
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
 use std::num::NonZeroU32;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use governor::clock::{Clock, ReasonablyRealtime};
@@ -20,6 +22,8 @@ pub struct RateLimit(Option<Limiter>);
 
 struct Limiter {
     buckets: RateLimiter<Caller, DashMapStateStore<Caller>, RunTime, NoOpMiddleware<Duration>>,
+    /// Whose bucket was found empty, and until when it is.
+    empty: Mutex<HashMap<Caller, Instant>>,
     /// Callers that have come since full buckets were last thrown away.
     calls: AtomicUsize,
 }
@@ -106,17 +110,37 @@ impl RateLimit {
         let period = Duration::from_secs_f64(period).max(Duration::from_nanos(1));
         let quota = Quota::with_period(period).ok_or(RateError::Rate(per_second))?.allow_burst(calls);
         let buckets = RateLimiter::new(quota, DashMapStateStore::default(), RunTime(Instant::now()));
-        Ok(Self(Some(Limiter { buckets, calls: AtomicUsize::new(0) })))
+        Ok(Self(Some(Limiter { buckets, empty: Mutex::default(), calls: AtomicUsize::new(0) })))
     }
 
     /// Takes a token out of the caller's bucket, or says how long until there is one.
     pub(super) fn take(&self, caller: &Caller) -> Result<(), Duration> {
-        let Some(Limiter { buckets, calls }) = &self.0 else { return Ok(()) };
+        let Some(Limiter { buckets, empty, calls }) = &self.0 else { return Ok(()) };
         // A full bucket is as good as none; else anybody could fill the memory.
         if calls.fetch_add(1, Ordering::Relaxed) % SWEEP == SWEEP - 1 {
             buckets.retain_recent();
         }
-        buckets.check_key(caller).map_err(|until| until.wait_time_from(buckets.clock().now()))
+        buckets.check_key(caller).map_err(|until| {
+            let wait = until.wait_time_from(buckets.clock().now());
+            let now = Instant::now();
+            let mut empty = empty.lock().unwrap_or_else(PoisonError::into_inner);
+            if empty.len() >= SWEEP {
+                empty.retain(|_, until| *until > now);
+            }
+            empty.insert(caller.clone(), now + wait);
+            wait
+        })
+    }
+
+    /// How long the caller's bucket stays empty that was found so; takes nothing.
+    pub(super) fn spent(&self, caller: &Caller) -> Option<Duration> {
+        let Limiter { empty, .. } = self.0.as_ref()?;
+        let mut empty = empty.lock().unwrap_or_else(PoisonError::into_inner);
+        let left = empty.get(caller)?.saturating_duration_since(Instant::now());
+        if left.is_zero() {
+            empty.remove(caller);
+        }
+        Some(left).filter(|left| !left.is_zero())
     }
 }
 
@@ -202,6 +226,21 @@ mod tests {
         ] {
             assert_eq!(limit.take(&caller).is_ok(), free, "{caller:?}");
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_bucket_that_was_found_empty_is_known_to_be_until_it_has_something() {
+        let limit = RateLimit::new(1.0, 1).unwrap();
+        let caller = Caller::source(None);
+        assert_eq!(limit.spent(&caller), None);
+        assert!(limit.take(&caller).is_ok());
+        assert_eq!(limit.spent(&caller), None, "nobody has asked for more");
+        assert!(limit.take(&caller).is_err());
+        assert_eq!(limit.spent(&caller), Some(Duration::from_secs(1)));
+        assert_eq!(limit.spent(&Caller::Bearer), None);
+        tokio::time::advance(Duration::from_secs(1)).await;
+        assert_eq!(limit.spent(&caller), None);
+        assert!(limit.take(&caller).is_ok());
     }
 
     #[tokio::test(start_paused = true)]

@@ -10,6 +10,8 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 use tokio::time::Instant;
 
+use crate::provisioner::Denial;
+
 const ROUTE_SECONDS: [f64; 10] = [0.1, 0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 45.0, 90.0, 180.0];
 const COLD_START_SECONDS: [f64; 11] = [1.0, 5.0, 10.0, 20.0, 30.0, 45.0, 60.0, 90.0, 120.0, 180.0, 300.0];
 
@@ -44,6 +46,8 @@ impl Outcome {
 
 type RouteLabels = [(&'static str, &'static str); 1];
 
+type DeniedLabels = [(&'static str, &'static str); 1];
+
 /// The metrics of the routing API; cheap to clone.
 #[derive(Clone, Debug)]
 pub struct Metrics(Arc<Inner>);
@@ -54,6 +58,8 @@ struct Inner {
     route_seconds: Histogram,
     cold_start_seconds: Histogram,
     cold_starts: Gauge,
+    denied: Family<DeniedLabels, Counter>,
+    unidentified: Family<DeniedLabels, Counter>,
 }
 
 impl Default for Metrics {
@@ -63,7 +69,17 @@ impl Default for Metrics {
         for result in [Outcome::Warm, Outcome::Cold, Outcome::Untrusted, Outcome::Error] {
             drop(routes.get_or_create(&result.labels()));
         }
+        let denied = Family::<DeniedLabels, Counter>::default();
+        for why in Denial::ALL {
+            drop(denied.get_or_create(&[("reason", why.as_str())]));
+        }
+        let unidentified = Family::<DeniedLabels, Counter>::default();
+        for why in ["anonymous", "unknown_token", "rate_limited"] {
+            drop(unidentified.get_or_create(&[("reason", why)]));
+        }
         Self(Arc::new(Inner {
+            denied,
+            unidentified,
             routes,
             route_seconds: Histogram::new(ROUTE_SECONDS),
             cold_start_seconds: Histogram::new(COLD_START_SECONDS),
@@ -76,7 +92,7 @@ impl Metrics {
     /// Makes the metrics and registers them under the reference's names.
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();
-        let Inner { routes, route_seconds, cold_start_seconds, cold_starts } = &*metrics.0;
+        let Inner { routes, route_seconds, cold_start_seconds, cold_starts, denied, unidentified } = &*metrics.0;
         // The encoder appends `_total` to the names of counters.
         registry.register("buildkit_operator_routes", "Well-formed calls of /route by result", routes.clone());
         registry.register(
@@ -94,7 +110,27 @@ impl Metrics {
             "Routes that hold one of --max-cold-starts slots",
             cold_starts.clone(),
         );
+        registry.register(
+            "buildkit_operator_denied",
+            "Calls that were denied a project, by the rule: whose key, whose ids, how many",
+            denied.clone(),
+        );
+        registry.register(
+            "buildkit_operator_unidentified_calls",
+            "Calls refused without an identity, by the reason",
+            unidentified.clone(),
+        );
         metrics
+    }
+
+    /// A call was denied a project.
+    pub(super) fn denied(&self, why: Denial) {
+        self.0.denied.get_or_create(&[("reason", why.as_str())]).inc();
+    }
+
+    /// A call was refused without an identity.
+    pub(super) fn unidentified(&self, why: &'static str) {
+        self.0.unidentified.get_or_create(&[("reason", why)]).inc();
     }
 
     /// Begins to measure one route. Counts an error unless told otherwise.

@@ -129,8 +129,11 @@ impl Methods {
 fn operation(endpoint: &Endpoint, method: &HttpMethod, open: bool, identities: bool) -> Operation {
     let mut operation = (endpoint.operation)();
     if !identities {
-        // Only a caller that is bound to a repository can be told that another is not its own.
-        operation.responses.responses.remove(StatusCode::FORBIDDEN.as_str());
+        // Only a caller that is bound to a repository can be told that another is not its own. Whose project
+        // is whose counts for all.
+        if !operation.responses.responses.contains_key(StatusCode::CONFLICT.as_str()) {
+            operation.responses.responses.remove(StatusCode::FORBIDDEN.as_str());
+        }
         if endpoint.methods == Methods::Read {
             // And nothing else that they need can be away.
             operation.responses.responses.remove(StatusCode::SERVICE_UNAVAILABLE.as_str());
@@ -162,6 +165,9 @@ pub(super) fn route() -> Operation {
     refusals(start("route", "An endpoint for one build"), IDENTIFIED)
         .request_body(Some(project_request()))
         .response("200", with_ignored(endpoint.content("application/json", content("Endpoint"))))
+        .response("403", text(NOT_YOURS))
+        .response("409", text(CONTESTED))
+        .response("429", retry("too many calls, too many builds of the project, or too many forks of the repository"))
         .response("500", text("the store of projects refuses, and waiting does not help"))
         .response("503", retry("the store is away, the queue is full, the daemon fails to start, or the issuer's keys are not known yet"))
         .response("504", waiting())
@@ -171,12 +177,15 @@ pub(super) fn route() -> Operation {
 pub(super) fn prewarm() -> Operation {
     let woken = ResponseBuilder::new()
         .description(
-            "the daemon is wanted; `ready` says whether a route would be answered at once, `/projects/{key}` the rest",
+            "the daemon is wanted, of an untrusted build that of its fork; `ready` says whether a route would be answered at once, `/projects/{key}` the rest",
         )
         .content("application/json", content("Endpoint"));
     refusals(start("prewarm", "Wake a project's daemon; wait for nothing, register nothing"), IDENTIFIED)
         .request_body(Some(project_request()))
         .response("202", with_ignored(woken))
+        .response("403", text(NOT_YOURS))
+        .response("409", text(CONTESTED))
+        .response("429", retry("too many calls, or too many forks of the repository"))
         .response("500", text("the store of projects refuses, and waiting does not help"))
         .response("503", retry("the store is away, or the issuer's keys are not known yet"))
         .build()
@@ -212,7 +221,7 @@ pub(super) fn project() -> Operation {
     let key = ParameterBuilder::new().name("key").parameter_in(ParameterIn::Path).required(Required::True);
     let key = key.description(Some("Routing key, as `/route` gives it")).schema(Some(project_key()));
     let found = ResponseBuilder::new().description("all that is known").content(JSON, content("Detail"));
-    refusals(start("project", "All that is known of one project"), &IDENTIFIED[1..])
+    refusals(start("project", "All that is known of one project"), IDENTIFIED)
         .parameter(key)
         .response("200", found)
         .response("404", text("no such project, or none that the caller may know of"))
@@ -233,14 +242,17 @@ pub(super) fn healthz() -> Operation {
         .build()
 }
 
+const NOT_YOURS: &str = "the repository is not on the allowlist, has other ids than the one whose project it is, or as \
+                          many projects as it may have; or the farm takes no such build";
+const CONTESTED: &str = "the key is that of a project of another repository, name, target or architecture";
+
 const JSON: &str = "application/json";
 
 fn start(id: &str, summary: &str) -> OperationBuilder {
     OperationBuilder::new().operation_id(Some(id)).summary(Some(summary))
 }
 
-/// What every call of an identified caller may be answered; the first only
-/// where there is anything to get wrong.
+/// What every call of an identified caller may be answered.
 const IDENTIFIED: &[StatusCode] = &[
     StatusCode::BAD_REQUEST,
     StatusCode::UNAUTHORIZED,

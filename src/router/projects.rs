@@ -15,7 +15,7 @@ use super::limit::Caller;
 use super::request::BadRequest;
 use super::serve::Arrival;
 use crate::key::{ProjectKey, Repo};
-use crate::provisioner::project::Selection;
+use crate::provisioner::project::{Owner, Selection};
 
 /// Projects of a page unless the caller asks for fewer or more.
 pub(super) const PAGE: usize = 100;
@@ -70,9 +70,10 @@ impl Shared {
     /// identify → rate → method.
     async fn reader(&self, asked: &Asked) -> Result<Identity, Refusal> {
         let client = asked.peer.map(|peer| self.config.trusted_proxies.client(peer, &asked.headers));
-        let source = Caller::source(client);
-        let identified = self.config.auth.identify(&asked.headers, || self.config.source_rate.take(&source)).await;
-        let identity = identified.map_err(Refusal::from)?;
+        let identity = self.identity(&asked.headers, client).await.map_err(|denied| {
+            self.metrics.unidentified(denied.as_str());
+            Refusal::from(denied)
+        })?;
         self.config.rate.take(&Caller::of(&identity, client)).map_err(Refusal::rate_limited)?;
         let reads = asked.method == Method::GET || asked.method == Method::HEAD;
         if reads { Ok(identity) } else { Err(Refusal::read_only()) }
@@ -80,7 +81,7 @@ impl Shared {
 
     async fn list(&self, asked: Asked) -> Result<(Answer, Vec<String>), Refusal> {
         let identity = self.reader(&asked).await?;
-        let visible = |repo: &str| may_see(&identity, repo);
+        let visible = |key: &str, owner: &Owner| may_see(&identity, key, owner);
         let (selection, ignored) = selection(&asked.uri, &visible)?;
         self.knows_all()?;
         Ok((Answer::shown(&self.provisioner.projects(&selection))?, ignored))
@@ -97,7 +98,7 @@ impl Shared {
         // Any text may be asked for; what is no key names no project.
         let project = key.parse::<ProjectKey>().ok().and_then(|key| self.provisioner.project(&key));
         // Whether a project exists that the caller may not see is none of its business.
-        let project = project.filter(|project| may_see(&identity, &project.summary.repo));
+        let project = project.filter(|project| may_see(&identity, &project.summary.key, &project.summary.owner()));
         Answer::shown(&project.ok_or_else(Refusal::no_such_project)?)
     }
 }
@@ -105,7 +106,7 @@ impl Shared {
 /// What a query asks for, and which of its parameters were ignored.
 fn selection<'a>(
     uri: &Uri,
-    visible: &'a (dyn Fn(&str) -> bool + Sync),
+    visible: &'a (dyn Fn(&str, &Owner) -> bool + Sync),
 ) -> Result<(Selection<'a>, Vec<String>), BadRequest> {
     let mut selection = Selection { repo: None, phase: None, after: None, limit: PAGE, visible };
     let (mut seen, mut ignored) = (Vec::new(), Vec::new());

@@ -55,6 +55,8 @@ pub(super) enum BadRequest {
     Parameter { name: &'static str, want: &'static str },
     #[error("{0}")]
     Query(#[source] axum::extract::rejection::QueryRejection),
+    #[error("the header {0} is given more than once")]
+    Twice(&'static str),
     #[error("unknown field {0:?}, and no buildId")]
     UnknownWithoutId(String),
 }
@@ -198,8 +200,8 @@ pub(super) fn project(
     let untrusted = fields.flag("untrusted")?;
     let project = match bound {
         None => Project::requested(&repo, &name, &target, &arch, untrusted),
-        Some(who) => Project::requested(who.repo.as_str(), &name, &target, &arch, untrusted || who.untrusted)
-            .map(|project| Project { pull_request: who.pull_request, ..project }),
+        Some(who) => Project::requested_of(&who.repo, &name, &target, &arch, untrusted || who.untrusted)
+            .map(|project| Project { pull_request: who.pull_request, ids: who.ids.clone(), ..project }),
     };
     Ok((project.map_err(BadRequest::Key), fields.unknown()))
 }

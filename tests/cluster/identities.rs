@@ -6,8 +6,11 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bko_install::families::build_farm::api::BuildProject;
+use bko_install::families::build_farm::tenancy::{OWNER_ID, REPOSITORY_ID};
+use bko_install::key::Project;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Service};
+use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -15,7 +18,8 @@ use tokio::net::{TcpListener, TcpStream};
 use crate::farm::{self, KEY, Server};
 use crate::harness::Cluster;
 use crate::issuer::{Issuer, Key};
-use crate::routes::farm;
+use crate::lifecycle::{told, until_told};
+use crate::routes::{Farm, farm};
 
 struct Jobs {
     issuer: Issuer,
@@ -199,5 +203,168 @@ pub(crate) async fn a_rotated_token_is_accepted_without_a_restart(cluster: Arc<C
     };
     tokio::time::timeout(Duration::from_secs(15), rotated).await.context("the new token is not accepted")??;
     ensure!(accepted("one").await?, "the previous one is accepted too");
+    Ok(())
+}
+
+fn projects(cluster: &Cluster, farm: &Farm) -> kube::Api<BuildProject> {
+    kube::Api::namespaced(cluster.client(), &farm.namespace)
+}
+
+/// A project that somebody else has made; returns when the server knows it.
+async fn made(cluster: &Cluster, farm: &Farm, server: &Server, key: &str, fields: Value) -> anyhow::Result<()> {
+    let mut spec = json!({"key": key, "arch": "amd64", "resources": {}, "tier": "warm"});
+    spec.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+    let project: BuildProject = serde_json::from_value(json!({
+        "apiVersion": "buildkit-operator.socialgouv.github.io/v1alpha1", "kind": "BuildProject",
+        "metadata": {"name": key}, "spec": spec,
+    }))?;
+    projects(cluster, farm).create(&PostParams::default(), &project).await?;
+    let known = async {
+        while server.get(&format!("/projects/{key}")).await?.0 != 200 {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        anyhow::Ok(())
+    };
+    tokio::time::timeout(Duration::from_secs(20), known).await.context("the server does not know it")?
+}
+
+pub(crate) async fn a_key_that_is_anothers_is_refused_and_told_beside_its_project(
+    cluster: Arc<Cluster>,
+) -> anyhow::Result<()> {
+    let farm = farm(&cluster, "contest").await?;
+    let server = Server::start(&cluster, &farm.flags(&[])).await?;
+    made(&cluster, &farm, &server, KEY, json!({"repo": "github.com/victim/payments", "target": "release"})).await?;
+    for (path, untrusted) in [("/route", false), ("/prewarm", false), ("/route", true), ("/prewarm", true)] {
+        let body = json!({"repo": farm::REPO, "arch": "amd64", "untrusted": untrusted});
+        let (status, answer) = server.post(path, &body).await?;
+        let told = answer.to_string().contains(&format!("the key {KEY} is another project's"));
+        ensure!(status == 409 && told, "{path} {untrusted}: {status} {answer}");
+    }
+    let told_once = until_told(&cluster, &farm, "KeyContested").await?;
+    ensure!(told_once["KeyContested"] == 1, "{told_once:?}");
+    let series = "buildkit_operator_denied_total{reason=\"contested\"}";
+    ensure!((server.metric(series).await? - 4.0).abs() < 0.1);
+    let there = projects(&cluster, &farm).get(KEY).await?;
+    ensure!(there.spec.repo == "github.com/victim/payments" && there.status_or_default().inflight.is_empty());
+    ensure!(farm::names::<BuildProject>(&cluster, &farm.namespace).await? == [KEY]);
+
+    // What a predecessor has made is taken as it is, however it spelled and whatever it left out.
+    for (name, fields) in [
+        ("", json!({"repo": "github.com/acme/adopted0", "target": "default"})),
+        ("", json!({"repo": "https://GitHub.com/Acme/adopted1.git"})),
+        ("web", json!({"repo": "github.com/acme/adopted2", "target": "default"})),
+        ("", json!({"target": "default"})),
+    ] {
+        let repo = fields["repo"].as_str().unwrap_or("github.com/acme/adopted3").to_owned();
+        let key = Project::new(&repo, name, "", "amd64", false)?.key().to_string();
+        made(&cluster, &farm, &server, &key, fields).await?;
+        let body = json!({"repo": repo, "name": name, "arch": "amd64"});
+        let (status, answer) = server.post("/prewarm", &body).await?;
+        ensure!(status == 202 && answer["key"] == key, "{body}: {status} {answer}");
+    }
+    ensure!(told(&cluster, &farm).await?["KeyContested"] == 1);
+    Ok(())
+}
+
+pub(crate) async fn a_repository_is_known_by_its_ids_and_anothers_needs_the_printed_command(
+    cluster: Arc<Cluster>,
+) -> anyhow::Result<()> {
+    let farm = farm(&cluster, "ids").await?;
+    let jobs = Jobs::new().await;
+    let env = [("BUILDKIT_OPERATOR_ADMIN_TOKEN", "root-tok")];
+    let (one, two) = (
+        jobs.server_with(&cluster, &farm.flags(&[]), &env).await?,
+        jobs.server_with(&cluster, &farm.flags(&[]), &env).await?,
+    );
+    let api = projects(&cluster, &farm);
+    let pins = async |key: &str| -> anyhow::Result<(Option<String>, Option<String>)> {
+        let annotations = api.get(key).await?.metadata.annotations.unwrap_or_default();
+        Ok((annotations.get(REPOSITORY_ID).cloned(), annotations.get(OWNER_ID).cloned()))
+    };
+    let some = |repository: &str, owner: &str| (Some(repository.to_owned()), Some(owner.to_owned()));
+    let ids = |repository: &str, owner: &str| json!({"repository_id": repository, "repository_owner_id": owner});
+    let ask = async |server: &Server, claims: &Value| {
+        server.post_as(Some(&jobs.token(claims)), "/prewarm", &json!({"arch": "amd64"})).await
+    };
+    let pull = |claims: Value| {
+        let mut all = json!({"ref": "refs/pull/7/merge", "event_name": "pull_request"});
+        all.as_object_mut().unwrap().extend(claims.as_object().unwrap().clone());
+        all
+    };
+
+    // One that is there is pinned by the first token that has ids, and by no pull request's.
+    ensure!(ask(&one, &json!({})).await?.0 == 202 && pins(KEY).await? == (None, None));
+    ensure!(ask(&one, &pull(ids("74", "65"))).await?.0 == 202 && pins(KEY).await? == (None, None));
+    ensure!(pins(&format!("fork7-{KEY}")).await? == some("74", "65"), "a fork is its own");
+    ensure!(ask(&one, &ids("74", "65")).await?.0 == 202 && pins(KEY).await? == some("74", "65"));
+    // A new one begins with them.
+    let other = json!({"repository": "acme/other", "repository_id": "5", "repository_owner_id": "65"});
+    let (status, answer) = ask(&one, &other).await?;
+    ensure!(status == 202 && pins(answer["key"].as_str().unwrap_or_default()).await? == some("5", "65"), "{answer}");
+
+    // On every replica, whatever it has seen.
+    let command = format!("kubectl -n {} annotate buildproject {KEY} {REPOSITORY_ID}- {OWNER_ID}-", farm.namespace);
+    for server in [&one, &two] {
+        for claims in [ids("99", "65"), ids("74", "12"), pull(ids("99", "12"))] {
+            let (status, answer) = ask(server, &claims).await?;
+            ensure!(status == 403 && answer.to_string().contains(&command), "{claims}: {status} {answer}");
+        }
+        ensure!(ask(server, &ids("74", "65")).await?.0 == 202 && ask(server, &json!({})).await?.0 == 202);
+    }
+    until_told(&cluster, &farm, "RepositoryChanged").await?;
+    ensure!(pins(KEY).await? == some("74", "65"));
+
+    // The command, as it would be run.
+    let unpin = json!({"metadata": {"annotations": {REPOSITORY_ID: null, OWNER_ID: null}}});
+    api.patch(KEY, &PatchParams::default(), &Patch::Merge(unpin)).await?;
+    let accepted = async {
+        while ask(&two, &ids("99", "65")).await?.0 != 202 {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        anyhow::Ok(())
+    };
+    tokio::time::timeout(Duration::from_secs(20), accepted).await.context("it is not accepted")??;
+    ensure!(pins(KEY).await? == some("99", "65"));
+    let refused = async {
+        while ask(&one, &ids("74", "65")).await?.0 != 403 {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+        anyhow::Ok(())
+    };
+    tokio::time::timeout(Duration::from_secs(20), refused).await.context("the other is still let in")??;
+    Ok(())
+}
+
+pub(crate) async fn a_repository_has_so_many_projects_however_many_are_asked_for_at_once(
+    cluster: Arc<Cluster>,
+) -> anyhow::Result<()> {
+    let farm = farm(&cluster, "bound").await?;
+    let server = Server::start(&cluster, &farm.flags(&["--max-projects-per-repository=5"])).await?;
+    let ask = |n: usize, untrusted: bool| {
+        let body = json!({"repo": farm::REPO, "target": format!("t{n}"), "arch": "amd64", "untrusted": untrusted});
+        let server = &server;
+        async move { anyhow::Ok((n, server.post("/prewarm", &body).await?)) }
+    };
+    let answers = futures::future::try_join_all((0..30).map(|n| ask(n, false))).await?;
+    let made: Vec<_> = answers.iter().filter(|(_, (status, _))| *status == 202).map(|(n, _)| *n).collect();
+    let told = |answer: &Value| answer.to_string().contains("projects.maxPerRepository");
+    ensure!(made.len() == 5, "{answers:?}");
+    ensure!(
+        answers.iter().all(|(_, (status, answer))| *status == 202 || (*status == 403 && told(answer))),
+        "{answers:?}"
+    );
+    ensure!(farm::names::<BuildProject>(&cluster, &farm.namespace).await?.len() == 5);
+    ensure!(ask(made[0], false).await?.1.0 == 202, "what is there is had");
+    // Forks are bounded apart: those of what is there, and one of what is not.
+    for n in &made[..4] {
+        ensure!(ask(*n, true).await?.1.0 == 202);
+    }
+    let strangers = futures::future::try_join_all((100..110).map(|n| ask(n, true))).await?;
+    let statuses: Vec<_> = strangers.iter().map(|(_, (status, _))| *status).collect();
+    ensure!(statuses.iter().filter(|status| **status == 202).count() == 1, "{statuses:?}");
+    ensure!(statuses.iter().all(|status| [202, 429].contains(status)), "{statuses:?}");
+    ensure!(farm::names::<BuildProject>(&cluster, &farm.namespace).await?.len() == 10);
+    let other = json!({"repo": "github.com/acme/other", "arch": "amd64"});
+    ensure!(server.post("/prewarm", &other).await?.0 == 202, "another repository");
     Ok(())
 }

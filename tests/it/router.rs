@@ -56,6 +56,7 @@ pub(crate) fn open() -> Config {
         route_wait: Duration::from_secs(180),
         require_build_id: false,
         trusted_proxies: TrustedProxies::default(),
+        max_conns: 2048,
     }
 }
 

@@ -351,6 +351,8 @@ impl Recorded {
         for provider in providers.as_array_mut().unwrap() {
             provider["issuer"] = issuer.url.as_str().into();
             provider["caFile"] = json!(issuer.ca_file.path());
+            // The recorded server takes every issuer for that of github.com.
+            provider["host"] = "github.com".into();
         }
         *providers = providers.to_string().into();
         Some(Self { issuer, key, stranger })

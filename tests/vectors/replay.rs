@@ -110,6 +110,22 @@ const ADDED: [(&str, &[u16], &str); 3] =
 /// Headers that mean nothing to a comparison, or may be there.
 const FREE: [&str; 3] = ["date", "content-length", "x-buildkit-operator-waiting-for"];
 
+/// Recorded groups that are not replayed: they need a bucket for cold caches,
+/// which this version has no flag for.
+#[allow(dead_code, reason = "one of those who share this file looks at it")]
+pub(crate) const WITHOUT: [&str; 2] = ["s3", "s3-minimal-interval-0"];
+
+/// Every group that was recorded, and how many exchanges it has.
+#[allow(dead_code, reason = "one of those who share this file looks at it")]
+pub(crate) fn recorded() -> BTreeMap<String, usize> {
+    let all: Vec<Value> = serde_json::from_str(include_str!("wire-vectors.json")).unwrap();
+    let mut groups = BTreeMap::new();
+    for exchange in &all {
+        *groups.entry(exchange["group"].as_str().unwrap().to_owned()).or_insert(0) += 1;
+    }
+    groups
+}
+
 /// Exchanges that the record leaves out, but whose entries it counts: each
 /// routed one more build of this project.
 const LEFT_OUT: [(&str, u32); 2] = [("open", 50), ("open", 57)];
@@ -188,7 +204,10 @@ impl<S: Subject> Run<'_, S> {
         }
         if let Some(after) = exchange.after {
             assert_eq!(after.inflight, after.inflight_builds, "{}: an odd record", exchange.name);
-            self.after(exchange, after, &key(&answer, &body)).await;
+            // What was recorded is of the project that the record names, also where ours is about another.
+            let recorded = &exchange.response.body;
+            let named = if recorded["key"].is_string() { recorded } else { &answer };
+            self.after(exchange, after, &key(named, &body)).await;
         }
     }
 

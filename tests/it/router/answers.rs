@@ -5,7 +5,7 @@ use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use bko_install::provisioner::ProvisionError;
+use bko_install::provisioner::{Denial, ProvisionError};
 use bko_install::router::{
     Auth, Config, ConfigError, GivenToken, Metrics, RateLimit, RouteArgs, Router, Secret, Timeouts,
 };
@@ -31,7 +31,16 @@ fn unavailable() -> ProvisionError {
 /// The fault of a step, and its answer: call, status, text, `Retry-After`.
 type Failing = (Step, fn() -> ProvisionError, &'static str, u16, &'static str, Option<&'static str>);
 
-const FAILING: [Failing; 13] = [
+fn denied(why: Denial) -> ProvisionError {
+    ProvisionError::Denied { why, message: "another's".to_owned() }
+}
+
+const FAILING: [Failing; 18] = [
+    (Step::Ensure, || denied(Denial::Contested), "/route", 409, "another's\n", None),
+    (Step::Ensure, || denied(Denial::Contested), "/prewarm", 409, "another's\n", None),
+    (Step::Ensure, || denied(Denial::OtherIds), "/route", 403, "another's\n", None),
+    (Step::Ensure, || denied(Denial::TooManyProjects), "/prewarm", 403, "another's\n", None),
+    (Step::Ensure, || denied(Denial::TooManyForks), "/route", 429, "another's\n", Some("60")),
     (Step::Ensure, || ProvisionError::Refused("forbidden".into()), "/route", 500, "ensure project: forbidden\n", None),
     (Step::Ensure, unavailable, "/route", 503, "ensure project: etcd is away\n", Some("3")),
     (Step::Begin, unavailable, "/route", 503, "register build: etcd is away\n", Some("3")),
@@ -195,6 +204,8 @@ async fn metrics_tell_warm_cold_untrusted_and_error() {
     post(&router, "/route", SHOP).await;
     post(&router, "/route", "not even a request").await;
     post(&router, "/prewarm", SHOP).await;
+    memory.fail(Step::Ensure, || denied(Denial::Contested));
+    post(&router, "/prewarm", SHOP).await;
     let mut text = String::new();
     prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
     for line in [
@@ -207,6 +218,8 @@ async fn metrics_tell_warm_cold_untrusted_and_error() {
         "buildkit_operator_coldstart_seconds_bucket{le=\"300.0\"} 2",
         "buildkit_operator_coldstart_seconds_count 2",
         "buildkit_operator_coldstarts_inflight 0",
+        "buildkit_operator_denied_total{reason=\"contested\"} 1",
+        "buildkit_operator_denied_total{reason=\"too_many_projects\"} 0",
     ] {
         assert!(text.lines().any(|l| l == line), "no {line} in\n{text}");
     }
@@ -277,6 +290,44 @@ async fn each_call_leaves_one_audit_line_and_no_secret() {
     assert!(calls.iter().all(|call| call["duration_ms"].is_u64()));
     for secret in ["s3cret", "root-tok", "guess", &id] {
         assert!(!log.text().contains(secret), "{secret} in {}", log.text());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn refusals_of_strangers_are_counted_and_told_now_and_then() {
+    let log = Log::default();
+    let _capture = log.capture();
+    let mut registry = Registry::default();
+    let memory = Arc::new(Memory::ready());
+    let router = Router::new(tokens(), memory, Metrics::register(&mut registry));
+    let guess = [("Authorization", "Bearer guess")];
+    for _ in 0..2000 {
+        assert_eq!(post(&router, "/route", SHOP).await.status, StatusCode::UNAUTHORIZED);
+        assert_eq!(call(&router, "POST", "/prewarm", &guess, SHOP).await.status, StatusCode::UNAUTHORIZED);
+    }
+    // Whoever is known has a line for each call.
+    for _ in 0..3 {
+        call(&router, "POST", "/route", &[BEARER], SHOP).await;
+    }
+    let who = || log.calls().iter().map(|call| call["who"].as_str().unwrap().to_owned()).collect::<Vec<_>>();
+    assert_eq!(who(), ["nobody", "nobody", "bearer", "bearer", "bearer"], "one line of each kind");
+    tokio::time::sleep(Duration::from_secs(11)).await;
+    let text = log.text();
+    let summed: Vec<serde_json::Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let summed = summed.iter().filter(|line| line["message"] == "refused more calls without an identity");
+    let mut summed: Vec<_> = summed.map(|line| (line["reason"].to_string(), line["calls"].to_string())).collect();
+    summed.sort();
+    let hidden = |reason: &str| (format!("\"{reason}\""), "1999".to_owned());
+    assert_eq!(summed, [hidden("anonymous"), hidden("unknown_token")]);
+    post(&router, "/route", SHOP).await;
+    assert_eq!(who().len(), 6, "the next has a line again");
+    let mut metrics = String::new();
+    prometheus_client::encoding::text::encode(&mut metrics, &registry).unwrap();
+    for line in [
+        "buildkit_operator_unidentified_calls_total{reason=\"anonymous\"} 2001",
+        "buildkit_operator_unidentified_calls_total{reason=\"unknown_token\"} 2000",
+    ] {
+        assert!(metrics.lines().any(|l| l == line), "no {line} in\n{metrics}");
     }
 }
 

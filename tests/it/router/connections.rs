@@ -172,3 +172,65 @@ fn the_time_outs_are_the_reference_s() {
     assert_eq!(timeouts, want);
     assert_eq!(Timeouts::new(Duration::ZERO).write, seconds(30));
 }
+
+/// A listener with so many places.
+async fn crowded(connections: usize) -> (std::net::SocketAddr, tokio_util::sync::CancellationToken) {
+    use bko_install::runtime::http::{self, Bounds};
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let app = axum::Router::new()
+        .route("/healthz", axum::routing::get(|| async { "ok" }))
+        .route("/slow", axum::routing::get(|| async { tokio::time::sleep(Duration::from_millis(600)).await }));
+    let shutdown = tokio_util::sync::CancellationToken::new();
+    tokio::spawn(http::run(listener, app, Bounds::new("test", PATIENT, connections), None, shutdown.clone()));
+    (address, shutdown)
+}
+
+#[tokio::test]
+async fn whoever_asks_is_served_however_many_ask_nothing() {
+    let (address, shutdown) = crowded(20).await;
+    let mut slow = TcpStream::connect(address).await.unwrap();
+    slow.write_all(b"GET /slow HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").await.unwrap();
+    let mut crowd = Vec::new();
+    for number in 0..300 {
+        let mut stream = TcpStream::connect(address).await.unwrap();
+        let begin: [&[u8]; 4] =
+            [b"", b"GET /hea", HEALTH.as_bytes(), b"POST /x HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n{"];
+        let _ = stream.write_all(begin[number % 4]).await;
+        crowd.push(stream);
+        if number % 50 == 0 {
+            // A probe comes in, and is answered.
+            let mut probe = TcpStream::connect(address).await.unwrap();
+            probe.write_all(HEALTH.as_bytes()).await.unwrap();
+            assert!(head(&mut probe).await.starts_with("HTTP/1.1 200 OK\r\n"));
+        }
+    }
+    assert!(rest(&mut slow).await.starts_with("HTTP/1.1 200 OK\r\n"), "one that is being answered is not ended");
+    // The first have long made way.
+    assert_eq!(rest(&mut crowd[0]).await, "");
+    let mut open = 0;
+    for stream in &mut crowd {
+        let silent = tokio::time::timeout(Duration::from_millis(5), async {
+            let mut bytes = [0; 512];
+            while !matches!(stream.read(&mut bytes).await, Ok(0) | Err(_)) {}
+        });
+        open += usize::from(silent.await.is_err());
+    }
+    assert!(open <= 20, "{open} are still open");
+    shutdown.cancel();
+}
+
+#[tokio::test]
+async fn a_head_has_so_many_bytes_and_no_more() {
+    let (address, shutdown) = crowded(20).await;
+    for (bytes, status) in [(12_000, "200"), (40_000, "431")] {
+        let mut stream = TcpStream::connect(address).await.unwrap();
+        let padding = "p".repeat(bytes);
+        let head = format!("GET /healthz HTTP/1.1\r\nHost: x\r\nConnection: close\r\nX-P: {padding}\r\n\r\n");
+        let _ = stream.write_all(head.as_bytes()).await;
+        let mut answer = vec![0; 12];
+        stream.read_exact(&mut answer).await.unwrap();
+        assert_eq!(String::from_utf8(answer).unwrap(), format!("HTTP/1.1 {status}"));
+    }
+    shutdown.cancel();
+}

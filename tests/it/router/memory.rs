@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bko_install::key::{Project, ProjectKey};
 use bko_install::names::BUILDS_NAMESPACE;
-use bko_install::provisioner::project::{Detail, InFlight, Page, Phase, Selection, Summary};
+use bko_install::provisioner::project::{Detail, InFlight, Owner, Page, Phase, Selection, Summary};
 use bko_install::provisioner::{BuildId, ProvisionError, Provisioner, Released};
 use tokio::sync::watch;
 
@@ -212,9 +212,9 @@ impl Provisioner for Memory {
         Ok(released)
     }
 
-    async fn repo(&self, key: &ProjectKey) -> Result<Option<String>, ProvisionError> {
+    async fn owner(&self, key: &ProjectKey) -> Result<Option<Owner>, ProvisionError> {
         self.step(Step::Repo).await?;
-        Ok(self.seen.borrow().projects.get(key.as_str()).map(|daemon| daemon.repo.clone()))
+        Ok(self.seen.borrow().projects.get(key.as_str()).map(owner))
     }
 
     fn ready(&self, key: &ProjectKey) -> bool {
@@ -249,7 +249,7 @@ impl Provisioner for Memory {
     fn projects(&self, selection: &Selection<'_>) -> Page {
         let seen = self.seen.borrow().clone();
         let all = seen.projects.iter().map(|(key, daemon)| self.summary(key, daemon));
-        let taken = all.filter(|project| selection.takes(&project.key, &project.repo, project.phase)).collect();
+        let taken = all.filter(|project| selection.takes(&project.key, &project.owner(), project.phase)).collect();
         selection.page(taken, |project| &project.key, Clone::clone)
     }
 
@@ -293,8 +293,13 @@ impl Memory {
             kept_by: None,
             idle_at: None,
             cache: None,
+            ids: project.ids,
         }
     }
+}
+
+fn owner(daemon: &Daemon) -> Owner {
+    Owner { repo: daemon.repo.clone(), ids: daemon.project.as_ref().and_then(|project| project.ids.clone()) }
 }
 
 /// A memory that a server and a test share.

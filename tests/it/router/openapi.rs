@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_install::provisioner::ProvisionError;
+use bko_install::provisioner::{Denial, ProvisionError};
 use bko_install::router::{Config, Metrics, RateLimit, Router};
 use serde_json::Value;
 
@@ -95,7 +95,10 @@ fn assert_given(document: &Value, path: &str, method: &str, answer: &Answered) {
 
 type Fault = (Step, fn() -> ProvisionError);
 
-const FAULTS: [Fault; 12] = [
+const FAULTS: [Fault; 15] = [
+    (Step::Ensure, || ProvisionError::Denied { why: Denial::Contested, message: "another's".into() }),
+    (Step::Ensure, || ProvisionError::Denied { why: Denial::OtherIds, message: "another's".into() }),
+    (Step::Ensure, || ProvisionError::Denied { why: Denial::TooManyForks, message: "too many".into() }),
     (Step::Ensure, || ProvisionError::Refused("no".into())),
     (Step::Ensure, unavailable),
     (Step::Touch, || ProvisionError::Refused("no".into())),
@@ -129,6 +132,9 @@ async fn every_documented_status_is_given_and_no_other() {
             let api = router(tokens(), &memory);
             note(&call(&api, method, &address(path), &[], body(path)).await);
             note(&call(&api, method, &address(path), &[BEARER], body(path)).await);
+            // Not of what anybody may have.
+            let twice = if path == "/openapi.json" { &[][..] } else { &[BEARER, BEARER] };
+            note(&call(&api, method, &address(path), twice, body(path)).await);
             call(&api, "POST", "/route", &[BEARER], SHOP).await;
             note(&call(&api, method, &address(path), &[BEARER], body(path)).await);
             note(&call(&api, method, &format!("{}?limit=x", address(path)), &[BEARER], "{").await);

@@ -10,7 +10,7 @@ use super::Server;
 use super::differences::DIFFERENCES;
 use super::issuer::Recorded;
 use super::memory::{Memory, Shared};
-use super::replay::{self, Exchange, GROUPS, Subject};
+use super::replay::{self, Exchange, GROUPS, Subject, WITHOUT};
 
 /// The recorded server's flags: the routing API's own, and its provisioner's.
 #[derive(Parser)]
@@ -83,6 +83,19 @@ async fn every_recorded_exchange_comes_out_the_same_or_differs_as_wanted() {
     wanted.sort_unstable();
     differed.sort_unstable();
     assert!(differed.iter().eq(wanted.iter().copied()), "{differed:?} and {wanted:?}");
+}
+
+/// What is not replayed is known, and the page tells it.
+#[test]
+fn every_recorded_group_is_replayed_or_named_with_its_reason() {
+    let recorded = replay::recorded();
+    let known: std::collections::BTreeSet<&str> = GROUPS.into_iter().chain(WITHOUT).collect();
+    assert!(recorded.keys().map(String::as_str).eq(known.iter().copied()), "{recorded:?}");
+    let left_out: usize = WITHOUT.iter().map(|group| recorded[*group]).sum();
+    let all: usize = recorded.values().sum();
+    let page = include_str!("../../../docs/compatibility.md");
+    assert!(page.contains(&format!("{left_out} of the {all} exchanges")), "{left_out} of {all}");
+    assert!(WITHOUT.iter().all(|group| page.contains(&format!("`{group}`"))), "{WITHOUT:?}");
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use axum::body::Body;
 use axum::http::Request;
 use bko_install::identity::config::Sources;
+use bko_install::key::Project;
 use bko_install::provisioner::ProvisionError;
 use bko_install::router::{Arrival, Auth, Config, RateLimit, Secret};
 use serde_json::{Value, json};
@@ -78,6 +79,7 @@ async fn code_of_a_pull_request_gets_a_fork_of_its_own() {
     let trusted_body = r#"{"arch":"amd64","untrusted":false}"#;
     let fork = |number: &str| format!("fork{number}{SHOP_KEY}");
     for (claims, body, want) in [
+        (json!({"event_name": null}), trusted_body, fork("")),
         (json!({"ref": "refs/pull/7/merge", "event_name": "pull_request"}), trusted_body, fork("7-")),
         (json!({"ref": "refs/pull/8/merge", "event_name": "pull_request"}), trusted_body, fork("8-")),
         (json!({"ref": "refs/pull/x/merge"}), trusted_body, fork("")),
@@ -92,8 +94,165 @@ async fn code_of_a_pull_request_gets_a_fork_of_its_own() {
     }
     let comment = jobs.token(&json!({"event_name": "issue_comment"}));
     assert_eq!(trusting.post("/route", &comment, trusted_body).await.json()["key"], SHOP_KEY);
-    let prewarmed = api.post("/prewarm", &jobs.token(&json!({"ref": "refs/pull/9/merge"})), trusted_body).await;
-    assert_eq!(prewarmed.json()["key"], SHOP_KEY, "forks are not prewarmed");
+}
+
+#[tokio::test]
+async fn unreviewed_code_neither_wakes_the_project_nor_learns_of_it() {
+    let jobs = Jobs::new().await;
+    let Auth { token, .. } = tokens().auth;
+    let api = jobs.api(Config { auth: Auth { token, ..Auth::default() }, ..open() }, jobs.sources()).await;
+    let pull = jobs.token(&json!({"ref": "refs/pull/9/merge", "event_name": "pull_request"}));
+    let fork = format!("fork9-{SHOP_KEY}");
+    // Its own fork, and nothing of the project: not even that there is none.
+    let untrusted = r#"{"repo":"github.com/acme/shop","arch":"amd64","untrusted":true}"#;
+    for (token, body, key) in [
+        (pull.as_str(), SHOP, fork.clone()),
+        (pull.as_str(), r#"{"arch":"amd64","untrusted":false}"#, fork.clone()),
+        ("s3cret", untrusted, format!("fork{SHOP_KEY}")),
+    ] {
+        let prewarmed = api.post("/prewarm", token, body).await;
+        assert_eq!((prewarmed.status.as_u16(), &prewarmed.json()["key"]), (202, &json!(key)), "{body}");
+        assert!(!prewarmed.body.contains(&format!("buildkitd-{SHOP_KEY}")), "{}", prewarmed.body);
+    }
+    assert!(!api.memory.seen().projects.contains_key(SHOP_KEY), "the project is not even made");
+    let complete_canonical = complete(SHOP_KEY, &json!("0123456789abcdef"));
+    assert_eq!(api.post("/complete", &pull, &complete_canonical).await.status, 403, "no such project yet");
+
+    let own = jobs.token(&json!({}));
+    assert_eq!(api.route(&own).await.json()["key"], SHOP_KEY);
+    let before = api.memory.seen().projects[SHOP_KEY].touched;
+    assert_eq!(api.post("/prewarm", &pull, SHOP).await.json()["key"], json!(fork));
+    assert_eq!(api.memory.seen().projects[SHOP_KEY].touched, before);
+    assert_eq!(api.memory.seen().projects[&fork].touched, 3);
+    assert_eq!(api.post("/complete", &pull, &complete_canonical).await.status, 403, "and now");
+
+    let get = async |path: &str, token: &str| {
+        let bearer = format!("Bearer {token}");
+        call(&api.router, "GET", path, &[("authorization", &bearer)], "").await
+    };
+    let keys = async |token: &str| {
+        let page = get("/projects", token).await.json();
+        page["projects"].as_array().unwrap().iter().map(|p| p["key"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
+    };
+    let shared = format!("fork{SHOP_KEY}");
+    assert_eq!(keys(&pull).await, [fork.clone(), shared.clone()]);
+    assert_eq!(keys(&own).await, [fork.clone(), shared.clone(), SHOP_KEY.to_owned()]);
+    let other = jobs.token(&json!({"ref": "refs/pull/8/merge"}));
+    assert_eq!(keys(&other).await, [shared], "nor of another pull request");
+    for (token, key, status) in
+        [(&pull, SHOP_KEY, 404), (&pull, fork.as_str(), 200), (&other, fork.as_str(), 404), (&own, SHOP_KEY, 200)]
+    {
+        assert_eq!(get(&format!("/projects/{key}"), token).await.status, status, "{key}");
+    }
+
+    // Where forks are not isolated there is nothing for it.
+    api.memory.fail(Step::Ensure, || ProvisionError::Forbidden("untrusted builds are not isolated here".to_owned()));
+    for path in ["/prewarm", "/route"] {
+        let refused = api.post(path, &pull, SHOP).await;
+        assert_eq!((refused.status.as_u16(), refused.body.as_str()), (403, "untrusted builds are not isolated here\n"));
+    }
+}
+
+#[tokio::test]
+async fn an_event_that_nobody_has_listed_is_untrusted() {
+    let jobs = Jobs::new().await;
+    let api = jobs.api(open(), jobs.sources()).await;
+    let exempt = Sources { trust_events: vec!["deployment".to_owned()], ..jobs.sources() };
+    let exempt = jobs.api(open(), exempt).await;
+    let fork = format!("fork{SHOP_KEY}");
+    for event in [json!(null), json!(["push"]), json!(7), json!(""), json!("issues"), json!("discussion_comment")] {
+        // The issuer takes a claim away that is null here; as a text it stays.
+        let answer = api.route(&jobs.token(&json!({"event_name": event}))).await;
+        assert_eq!(answer.json()["key"], json!(fork), "{event}");
+    }
+    for event in ["push", "workflow_dispatch", "schedule", "release", "merge_group", "repository_dispatch", "create"] {
+        let answer = api.route(&jobs.token(&json!({"event_name": event}))).await;
+        assert_eq!(answer.json()["key"], SHOP_KEY, "{event}");
+    }
+    let deployment = jobs.token(&json!({"event_name": "deployment"}));
+    assert_eq!(api.route(&deployment).await.json()["key"], json!(fork));
+    assert_eq!(exempt.route(&deployment).await.json()["key"], SHOP_KEY);
+}
+
+#[tokio::test]
+async fn what_the_allowlist_saw_is_what_becomes_the_key() {
+    let jobs = Jobs::new().await;
+    let provider = json!({
+        "type": "acme", "issuer": jobs.issuer.url, "host": "git.acme.example", "repoClaim": "repository",
+        "caFile": jobs.issuer.ca_file.path(),
+    });
+    let api = jobs.api(open(), providers(&json!([provider]))).await;
+    let mut allowing = provider;
+    allowing["allowNonAscii"] = true.into();
+    let allowing = jobs.api(open(), providers(&json!([allowing]))).await;
+    let token = |repo: &str| jobs.token(&json!({"repository": repo}));
+    let kit = api.route(&token("team/kit")).await.json()["key"].clone();
+    assert_eq!(kit, Project::new("git.acme.example/team/kit", "", "", "amd64", false).unwrap().key().as_str());
+    for repo in ["team/\u{212a}it", "team/kit.git", "team/kit.git.git", "team/kit/.git", "team/k\u{131}t"] {
+        for (api, allows) in [(&api, false), (&allowing, repo.ends_with("\u{131}t"))] {
+            let answer = api.route(&token(repo)).await;
+            assert_eq!(answer.status, if allows { 200 } else { 401 }, "{repo} {answer:?}");
+            assert!(!answer.body.contains(kit.as_str().unwrap()), "{repo}");
+        }
+    }
+    assert_eq!(
+        why(&api.route(&token("team/k\u{131}t")).await),
+        "the token's claim repository is not ASCII, which its provider must allow by allowNonAscii"
+    );
+}
+
+#[tokio::test]
+async fn the_ids_of_a_token_reach_the_provisioner_and_no_bodys_do() {
+    let jobs = Jobs::new().await;
+    let Auth { token, .. } = tokens().auth;
+    let api = jobs.api(Config { auth: Auth { token, ..Auth::default() }, ..open() }, jobs.sources()).await;
+    let ids = || api.memory.seen().projects[SHOP_KEY].project.as_ref().unwrap().ids.clone().map(|ids| ids.to_string());
+    api.route(&jobs.token(&json!({"repository_id": "74", "repository_owner_id": "65"}))).await;
+    assert_eq!(ids().as_deref(), Some("repository 74 of owner 65"));
+    let body = r#"{"repo":"github.com/acme/shop","arch":"amd64","repository_id":"99"}"#;
+    assert_eq!(api.post("/route", "s3cret", body).await.status, 200);
+    assert_eq!(ids(), None);
+}
+
+#[tokio::test]
+async fn a_farm_that_shares_its_audience_with_all_others_says_so() {
+    let jobs = Jobs::new().await;
+    for (audience, told) in [("buildkit-operator", true), ("https://api.builds.acme.example", false)] {
+        let log = super::super::answers::Log::default();
+        let _capture = log.capture();
+        let mut provider = jobs.issuer.provider("github");
+        provider["audience"] = audience.into();
+        jobs.api(open(), providers(&json!([provider]))).await;
+        assert_eq!(log.text().contains("the audience is the default of every farm"), told, "{audience}");
+    }
+}
+
+#[tokio::test]
+async fn a_credential_that_is_given_twice_is_400() {
+    let jobs = Jobs::new().await;
+    let Auth { token, admin_token, .. } = tokens().auth;
+    let api = jobs.api(Config { auth: Auth { token, admin_token, ..Auth::default() }, ..open() }, jobs.sources()).await;
+    let good = format!("Bearer {}", jobs.token(&json!({})));
+    let admin = "X-Buildkit-Operator-Admin-Token";
+    for headers in [
+        [("authorization", good.as_str()), ("authorization", "Bearer nope")],
+        [("authorization", "Bearer nope"), ("authorization", "Bearer s3cret")],
+        [(admin, "root-tok"), (admin, "root-tok")],
+    ] {
+        let name = if headers[0].0 == admin { admin } else { "Authorization" };
+        for (method, path) in [
+            ("POST", "/route"),
+            ("POST", "/prewarm"),
+            ("POST", "/complete"),
+            ("GET", "/projects"),
+            ("GET", "/projects/p1"),
+        ] {
+            let answer = call(&api.router, method, path, &headers, SHOP).await;
+            let want = format!("bad request: the header {name} is given more than once\n");
+            assert_eq!((answer.status.as_u16(), answer.body), (400, want), "{method} {path} {headers:?}");
+        }
+    }
+    assert!(api.memory.seen().projects.is_empty());
 }
 
 #[tokio::test]
@@ -209,9 +368,12 @@ async fn each_repository_has_its_own_rate_and_unreviewed_code_another() {
     assert_eq!(api.route(&token("acme/shop", main)).await.header("retry-after"), Some("1000"));
 }
 
-/// A call that comes from an address, perhaps through a proxy.
+/// A call that comes from an address, perhaps through a proxy; without a token, if that is empty.
 async fn from(api: &Api, peer: &str, forwarded: Option<&str>, token: &str) -> u16 {
-    let mut request = Request::post("/route").header("authorization", format!("Bearer {token}"));
+    let mut request = Request::post("/route");
+    if !token.is_empty() {
+        request = request.header("authorization", format!("Bearer {token}"));
+    }
     if let Some(forwarded) = forwarded {
         request = request.header("x-forwarded-for", forwarded);
     }
@@ -254,6 +416,24 @@ async fn an_address_may_have_so_many_tokens_verified() {
         jobs.issuer.url
     );
     assert_eq!(api.metric(&metric), 2, "what is limited is not verified");
+}
+
+#[tokio::test]
+async fn an_address_is_limited_before_its_tokens_are_looked_at_and_what_is_right_costs_nothing() {
+    let jobs = Jobs::new().await;
+    let Auth { token, .. } = tokens().auth;
+    let auth = Auth { token, ..Auth::default() };
+    let config = Config { auth, source_rate: RateLimit::new(0.001, 3).unwrap(), ..open() };
+    let api = jobs.api(config, jobs.sources()).await;
+    for _ in 0..10 {
+        assert_eq!(from(&api, "192.0.2.1", None, "s3cret").await, 200, "a right token takes nothing from the bucket");
+    }
+    // Without a token, and with wrong ones: three of them, then nothing is looked at.
+    for (token, want) in [("", 401), ("guess", 401), ("guess", 401), ("guess", 429), ("", 429), ("s3cret", 429)] {
+        assert_eq!(from(&api, "192.0.2.1", None, token).await, want, "{token:?}");
+    }
+    assert_eq!(from(&api, "192.0.2.1", None, &jobs.token(&json!({}))).await, 429);
+    assert_eq!(from(&api, "192.0.2.2", None, "s3cret").await, 200, "another address");
 }
 
 #[tokio::test]

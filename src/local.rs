@@ -6,8 +6,9 @@
 //! per project, what the pure decisions of the build farm say; [`farm`] is the
 //! [`Provisioner`](crate::provisioner::Provisioner). [`runtime`] and [`storage`]
 //! know how daemons are run and caches kept: what comes beside processes and
-//! file systems has its place there. Pure: [`address`], [`layout`], [`record`],
-//! [`recovery`], [`configuration`], [`budget::plan`], [`cgroup::place`].
+//! file systems has its place there; [`steps`] lies between what they build and the
+//! host. Pure: [`address`], [`layout`], [`record`], [`recovery`], [`configuration`],
+//! [`budget::plan`], [`cgroup::place`].
 
 pub mod address;
 pub mod args;
@@ -19,8 +20,12 @@ pub mod clock;
 pub mod configuration;
 pub mod control;
 pub mod core;
+pub mod disk;
+pub mod environment;
 pub mod farm;
 pub mod fetch;
+mod files;
+pub mod folder;
 pub mod index;
 pub mod journal;
 pub mod keeper;
@@ -34,6 +39,7 @@ pub mod programs;
 pub mod record;
 pub mod recovery;
 pub mod runtime;
+pub mod steps;
 pub mod storage;
 pub mod store;
 pub mod up;

@@ -1,9 +1,9 @@
-//! `bko-install logs`, `stop`, `rm` and `prune`: what is done to the daemons of
+//! `bko-install logs`, `stop`, `rm`, `prune` and `accept`: what is done to the daemons of
 //! a farm on this host, over its control socket.
 #![expect(clippy::disallowed_methods, reason = "shell: follows a file, tells ages")]
 
 use std::fs::File;
-use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
+use std::io::{self, IsTerminal as _, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::Path;
 use std::time::Duration;
 
@@ -11,18 +11,23 @@ use anyhow::Context as _;
 use clap::Args;
 use http::{Method, StatusCode};
 use jiff::Timestamp;
+use serde_json::{Value, json};
 
 use super::exit::{Code, Failure};
-use super::{Global, report};
+use super::{Global, Output, OutputArgs, report};
 use crate::key::ProjectKey;
 use crate::local::args::StateArgs;
 use crate::local::client::{AskError, ask};
-use crate::local::control::{Info, Pruned};
+use crate::local::control::{Accepted, Info, Pruned, Stopped};
 use crate::local::layout::Layout;
+use crate::printable::printable;
 use crate::provisioner::project::{Page, Summary};
 
 /// How long an answer may take.
 const PATIENCE: Duration = Duration::from_secs(10);
+
+/// How long a daemon may take to end; the farm waits for 20 s.
+const STOP: Duration = Duration::from_secs(30);
 
 /// How long a cache may take to be pruned.
 const PRUNE: Duration = Duration::from_secs(660);
@@ -54,6 +59,9 @@ pub struct StopArgs {
     /// Where the farm is.
     #[command(flatten)]
     state: StateArgs,
+    /// How to print.
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 /// Remove a project with its cache and snapshots.
@@ -71,6 +79,9 @@ pub struct RmArgs {
     /// Where the farm is.
     #[command(flatten)]
     state: StateArgs,
+    /// How to print.
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 /// Empty the caches of projects that nobody has used for long.
@@ -84,6 +95,23 @@ pub struct PruneArgs {
     /// Where the farm is.
     #[command(flatten)]
     state: StateArgs,
+    /// How to print.
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+/// Let the repository that has a project's name now have its cache, though its ids are others.
+#[derive(Debug, Args)]
+pub struct AcceptArgs {
+    /// Key of the project, as the refusal names it; may be repeated
+    #[arg(required = true)]
+    keys: Vec<ProjectKey>,
+    /// How to print.
+    #[command(flatten)]
+    output: OutputArgs,
+    /// Where the farm is.
+    #[command(flatten)]
+    state: StateArgs,
 }
 
 /// The state folder of these flags.
@@ -91,8 +119,11 @@ pub struct PruneArgs {
 /// # Errors
 /// It cannot be one.
 pub fn layout(state: &StateArgs) -> Result<Layout, Failure> {
-    let folder = state.folder(rustix::process::geteuid().as_raw());
-    Layout::new(folder).map_err(|error| Failure::new(Code::Usage, error))
+    let layout = state.folder(rustix::process::geteuid().as_raw()).and_then(Layout::new);
+    layout.map_err(|error| {
+        let hint = error.hint();
+        Failure::new(Code::Usage, error).hint(hint)
+    })
 }
 
 /// The farm that runs on this host, in the folder that is named, or in the usual one if one does.
@@ -100,7 +131,7 @@ pub fn layout(state: &StateArgs) -> Result<Layout, Failure> {
 /// # Errors
 /// None runs in the folder that is named, or it cannot be asked.
 pub async fn running(state: &StateArgs) -> Result<Option<(Layout, Info)>, Failure> {
-    let named = state.state_dir.is_some();
+    let named = state.named().is_some();
     let layout = match layout(state) {
         Ok(layout) => layout,
         Err(failure) if named => return Err(failure),
@@ -121,6 +152,7 @@ pub fn refused(error: AskError) -> Failure {
             (Code::Failed, Some("start one with `bko-install up`, or name its folder with --state-dir"))
         }
         AskError::Refused(StatusCode::CONFLICT, _) => (Code::Refused, None),
+        AskError::Refused(StatusCode::NOT_FOUND, _) => (Code::Failed, Some(LISTS)),
         _ => (Code::Failed, None),
     };
     let failure = Failure::new(code, error);
@@ -129,6 +161,9 @@ pub fn refused(error: AskError) -> Failure {
         None => failure,
     }
 }
+
+/// Where keys are found.
+const LISTS: &str = "`bko-install ps --all` lists the projects";
 
 /// All projects of the farm on this host.
 ///
@@ -155,11 +190,12 @@ pub fn logs(args: &LogsArgs) -> Result<(), Failure> {
     let layout = layout(&args.state)?;
     let (older, newer) = (layout.older_log(args.key.as_str()), layout.log(args.key.as_str()));
     let mut out = report::stdout();
+    let mut said = Said { terminal: io::stdout().is_terminal(), rest: Vec::new() };
     if older.exists() {
-        io::copy(&mut open(&older)?, &mut out)?;
+        said.copy(&mut open(&older)?, &mut out)?;
     }
-    let mut file = open(&newer).map_err(|failure| failure.hint("`bko-install ps --all` lists the projects"))?;
-    io::copy(&mut file, &mut out)?;
+    let mut file = open(&newer).map_err(|failure| failure.hint(LISTS))?;
+    said.copy(&mut file, &mut out)?;
     if !args.follow {
         return Ok(out.flush()?);
     }
@@ -170,9 +206,7 @@ pub fn logs(args: &LogsArgs) -> Result<(), Failure> {
         if file.stream_position()? > file.metadata()?.len() {
             file.seek(SeekFrom::Start(0))?;
         }
-        let mut more = Vec::new();
-        file.read_to_end(&mut more)?;
-        out.write_all(&more)?;
+        said.copy(&mut file, &mut out)?;
     }
 }
 
@@ -188,10 +222,10 @@ pub fn stop(args: &StopArgs, global: &Global) -> Result<(), Failure> {
     let socket = layout(&args.state)?.control();
     let path = format!("/projects/{}/stop?cut={}", args.key, args.cut_builds);
     super::block_on(async {
-        ask::<()>(&socket, Method::POST, &path, PATIENCE).await.map_err(refused)?;
-        let how = if args.cut_builds { "is stopped" } else { "goes to zero" };
-        report::message(global, &format!("{} {how}", args.key));
-        Ok(())
+        let stopped: Stopped = ask(&socket, Method::POST, &path, STOP).await.map_err(refused)?;
+        let how = if stopped.ended { "is stopped" } else { "still runs, and goes to zero when no build uses it" };
+        let document = json!({"key": args.key.as_str(), "cut": args.cut_builds, "ended": stopped.ended});
+        told(args.output, global, &document, &format!("{} {how}", args.key))
     })
 }
 
@@ -206,7 +240,28 @@ pub fn rm(args: &RmArgs, global: &Global) -> Result<(), Failure> {
             let path = format!("/projects/{key}?cut={}&within={}", args.cut_builds, args.wait.as_secs());
             // The farm answers before.
             ask::<()>(&socket, Method::DELETE, &path, args.wait + PATIENCE).await.map_err(refused)?;
-            report::message(global, &format!("removed {key}"));
+            told(args.output, global, &json!({"key": key.as_str(), "removed": true}), &format!("removed {key}"))?;
+        }
+        Ok(())
+    })
+}
+
+/// Runs `accept`.
+///
+/// # Errors
+/// The farm refuses; what came before is accepted.
+pub fn accept(args: &AcceptArgs, global: &Global) -> Result<(), Failure> {
+    let socket = layout(&args.state)?.control();
+    super::block_on(async {
+        for key in &args.keys {
+            let path = format!("/projects/{key}/accept");
+            let accepted: Accepted = ask(&socket, Method::POST, &path, PATIENCE).await.map_err(refused)?;
+            let what = match accepted.pinned {
+                true => "is the next repository's that proves its name",
+                false => "was pinned to no repository",
+            };
+            let document = json!({"key": key.as_str(), "pinned": accepted.pinned});
+            told(args.output, global, &document, &format!("{key} {what}"))?;
         }
         Ok(())
     })
@@ -222,13 +277,18 @@ pub fn prune(args: &PruneArgs, global: &Global) -> Result<(), Failure> {
         let keys = if args.keys.is_empty() {
             let now = Timestamp::now();
             let projects = projects(&layout).await.map_err(refused)?;
-            projects.into_iter().filter(|project| unused(project, args.unused_for, now)).map(|p| p.key).collect()
+            let (kept, unused): (Vec<_>, Vec<_>) =
+                projects.into_iter().filter(|project| is_unused(project, args.unused_for, now)).partition(is_busy);
+            if let Some(line) = held(&kept) {
+                report::message(global, &line);
+            }
+            if unused.is_empty() && kept.is_empty() {
+                report::message(global, "nothing to prune");
+            }
+            unused.into_iter().map(|project| project.key).collect()
         } else {
             args.keys.iter().map(ToString::to_string).collect::<Vec<_>>()
         };
-        if keys.is_empty() {
-            report::message(global, "nothing to prune");
-        }
         for key in keys {
             let path = format!("/projects/{key}/prune");
             let pruned: Pruned = ask(&layout.control(), Method::POST, &path, PRUNE).await.map_err(refused)?;
@@ -236,16 +296,91 @@ pub fn prune(args: &PruneArgs, global: &Global) -> Result<(), Failure> {
                 Some(bytes) => format!("freed {} MiB", bytes >> 20),
                 None => "removed its cache".to_owned(),
             };
-            report::message(global, &format!("{key}: {what}"));
+            let document = json!({"key": &key, "bytes": pruned.bytes, "removed": pruned.removed});
+            told(args.output, global, &document, &format!("{key}: {what}"))?;
         }
         Ok(())
     })
 }
 
-fn unused(project: &Summary, span: Duration, now: Timestamp) -> bool {
-    let busy = project.in_flight.count > 0 || project.active_builds.as_ref().is_some_and(|active| !active.is_empty());
-    let used = project
-        .last_used
-        .map_or(Duration::MAX, |last| Duration::try_from(now.duration_since(last)).unwrap_or_default());
-    !busy && used >= span
+/// What was done to one project: a message for people, or a line for programs.
+fn told(output: OutputArgs, global: &Global, document: &Value, text: &str) -> Result<(), Failure> {
+    match output.output {
+        Output::Json => report::print_json(document),
+        Output::Text => {
+            report::message(global, text);
+            Ok(())
+        }
+    }
+}
+
+fn is_busy(project: &Summary) -> bool {
+    project.in_flight.count > 0 || project.active_builds.as_ref().is_some_and(|active| !active.is_empty())
+}
+
+fn is_unused(project: &Summary, span: Duration, now: Timestamp) -> bool {
+    let used = project.last_used.map(|last| Duration::try_from(now.duration_since(last)).unwrap_or_default());
+    used.is_none_or(|used| used >= span)
+}
+
+/// Why caches that nobody has used for long stay all the same.
+fn held(projects: &[Summary]) -> Option<String> {
+    let keys: Vec<_> = projects.iter().map(|project| project.key.as_str()).collect();
+    (!keys.is_empty()).then(|| {
+        format!(
+            "not pruned, since builds are in flight there or were never released: {}; `bko-install prune KEY` prunes \
+             what they do not use, `bko-install stop KEY --cut-builds` ends them",
+            keys.join(", ")
+        )
+    })
+}
+
+/// Copies what a daemon has said; to a terminal, without what that would obey.
+struct Said {
+    terminal: bool,
+    /// The begin of a character that is not whole yet.
+    rest: Vec<u8>,
+}
+
+impl Said {
+    fn copy(&mut self, file: &mut File, out: &mut report::Out) -> Result<(), Failure> {
+        if !self.terminal {
+            io::copy(file, out)?;
+            return Ok(());
+        }
+        let mut buffer = vec![0; 1 << 16];
+        loop {
+            match file.read(&mut buffer)? {
+                0 => return Ok(()),
+                count => write!(out, "{}", self.shown(buffer.get(..count).unwrap_or_default()))?,
+            }
+        }
+    }
+
+    fn shown(&mut self, bytes: &[u8]) -> String {
+        self.rest.extend_from_slice(bytes);
+        let whole = match std::str::from_utf8(&self.rest) {
+            Err(error) if error.error_len().is_none() => error.valid_up_to(),
+            _ => self.rest.len(),
+        };
+        let rest = self.rest.split_off(whole);
+        printable(&String::from_utf8_lossy(&std::mem::replace(&mut self.rest, rest)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_terminal_obeys_nothing_that_a_daemon_says() {
+        let mut said = Said { terminal: true, rest: Vec::new() };
+        let mut text = said.shown("a \u{1b}[31mred\u{1b}]0;title\u{7}\n\u{e9}".as_bytes());
+        // A character that comes in two parts is whole all the same.
+        let letter = "\u{20ac}".as_bytes();
+        text += &said.shown(&letter[..1]);
+        text += &said.shown(&letter[1..]);
+        assert_eq!(text, "a \u{fffd}[31mred\u{fffd}]0;title\u{fffd}\n\u{e9}\u{20ac}");
+        assert_eq!(said.shown(b"\xff\xfe\n"), "\u{fffd}\u{fffd}\n");
+    }
 }

@@ -2,6 +2,7 @@
 
 mod view;
 
+use std::cmp::Reverse;
 use std::io::IsTerminal as _;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,14 +11,17 @@ use clap::Args;
 
 use super::exit::{Code, Failure};
 use super::log::LogArgs;
+use super::ps::table;
 use super::screen::{self, Screen, TerminalArgs};
 use super::{Global, report};
-use crate::client::shell;
+use crate::client::{Endpoint, shell};
 use crate::local::args::UpArgs;
 use crate::local::control::Info;
 use crate::local::farm::Farm;
 use crate::local::fetch::FetchError;
+use crate::local::lock::LockError;
 use crate::local::up::{self, UpError};
+use crate::provisioner::project::Summary;
 
 /// Run the farm on this host; needs no cluster.
 #[derive(Debug, Args)]
@@ -68,17 +72,20 @@ pub fn run(command: UpCommand, global: &Global) -> Result<(), Failure> {
     super::block_on(async {
         let mut shown = None;
         let greet = |info: &Info, farm: Arc<Farm>| {
+            let projects = view::projects(&farm);
+            let known = view::Known::new(info, &projects);
+            let greeting = greeting(info) + &builders(info, projects);
             shown = match &screen {
                 Some(screen) => {
                     screen.show(vec![]);
-                    screen.say(&greeting(info));
-                    Some(tokio::spawn(view::draw(farm, screen.clone(), colour)))
+                    screen.say(&greeting);
+                    Some(tokio::spawn(view::draw(farm, known, screen.clone(), colour)))
                 }
                 None if quiet => None,
                 None => {
                     // Whoever does not read it does not want it.
-                    let _ = report::print(&greeting(info));
-                    Some(tokio::spawn(view::tell(farm)))
+                    let _ = report::print(&greeting);
+                    Some(tokio::spawn(view::tell(farm, known)))
                 }
             };
         };
@@ -118,17 +125,18 @@ fn fetched(screen: Option<&Screen>, quiet: bool, said: &AtomicU64, came: u64, to
 fn failure(error: UpError) -> Failure {
     let code = match &error {
         UpError::Layout(_)
-        | UpError::Owner(..)
         | UpError::Route(_)
         | UpError::Domain(_)
         | UpError::NoDomain(_)
         | UpError::PlainApi(_)
+        | UpError::SameAddress(_)
         | UpError::SamePort(_)
         | UpError::NoPort
         | UpError::OpenWithToken
         | UpError::Fetch(FetchError::Mirror(_))
         | UpError::NotBuildkitd { .. } => Code::Usage,
-        UpError::Lock(_) => Code::Refused,
+        UpError::Folder(error) if error.is_refusal() => Code::Usage,
+        UpError::Lock(LockError::Held { .. }) => Code::Refused,
         _ => Code::Failed,
     };
     let hint = error.hint();
@@ -140,7 +148,13 @@ fn failure(error: UpError) -> Failure {
 }
 
 fn greeting(info: &Info) -> String {
-    let Info { api, certificates, buildkit, storage, .. } = info;
+    let Info { socket, certificates, buildkit, storage, .. } = info;
+    let address = info.api.as_ref().map(|api| format!(", {api}")).unwrap_or_default();
+    let api = format!("{}{address}", socket.display());
+    let call = match &info.api {
+        Some(api) => format!("curl -fsS {api}"),
+        None => format!("curl -fsS --unix-socket {} http://localhost", shell::quote(&socket.display().to_string())),
+    };
     let token = info.token.as_ref().map(|path| format!("\n  token          {}", path.display())).unwrap_or_default();
     let bearer = info.token.as_ref().map(|path| {
         let path = shell::quote(&path.display().to_string());
@@ -149,9 +163,7 @@ fn greeting(info: &Info) -> String {
     let bearer = bearer.unwrap_or_default();
     let state = info.state_flag();
     let arch = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
-    let certs = certificates.display();
-    let options = format!("cacert={certs}/ca.pem,cert={certs}/cert.pem,key={certs}/key.pem");
-    let options = shell::quote(&options);
+    let options = shell::quote(&options(info, None));
     let elsewhere = info.domain.as_ref().map(|domain| {
         format!(
             "Other hosts build here, too, once *.{domain} leads to this host, with what this prints:\n  \
@@ -162,21 +174,57 @@ fn greeting(info: &Info) -> String {
     format!(
         "The farm is up.\n  \
          routing API    {api}{token}\n  \
-         certificates   {certs}\n  \
+         certificates   {}\n  \
          daemons        {buildkit}, caches: {storage}\n\n\
          Build with it, in any checkout (docker buildx or buildctl does the work):\n  \
          bko-install build{state} .\n\n\
          Or with any client: ask for the daemon of a repository,\n  \
-         curl -fsS {api}/route -d '{{\"repo\":\"github.com/acme/shop\",\"arch\":\"{arch}\"}}'{bearer}\n\
+         {call}/route -d '{{\"repo\":\"github.com/acme/shop\",\"arch\":\"{arch}\"}}'{bearer}\n\
          and build there:\n  \
          docker buildx create --name shop --driver remote ENDPOINT \\\n    \
          --driver-opt {options}\n  \
          docker buildx build --builder shop .\n\
          and say that the build has ended, with what was answered (the daemon is kept for it until then):\n  \
-         curl -fsS {api}/complete -d '{{\"key\":\"KEY\",\"buildId\":\"BUILD_ID\"}}'{bearer}\n\n\
+         {call}/complete -d '{{\"key\":\"KEY\",\"buildId\":\"BUILD_ID\"}}'{bearer}\n\n\
          {elsewhere}\
-         `bko-install ps{state}` shows what runs where. Ctrl-C ends the farm when its builds have ended."
+         `bko-install ps{state}` shows what runs where. Ctrl-C ends the farm when its builds have ended.",
+        certificates.display()
     )
+}
+
+/// How buildx trusts a daemon and is trusted by it; `name` where it is dialled by an address instead.
+fn options(info: &Info, name: Option<&str>) -> String {
+    let certs = info.certificates.display();
+    let name = name.map(|name| format!(",servername={name}")).unwrap_or_default();
+    format!("cacert={certs}/ca.pem,cert={certs}/cert.pem,key={certs}/key.pem{name}")
+}
+
+/// What makes the daemon of a project a builder of `docker buildx` on this host. Its address never changes.
+fn builder(info: &Info, project: &Summary) -> Option<String> {
+    let mut endpoint = Endpoint::parse(&project.endpoint)?;
+    // DNS need not know here what other hosts call it.
+    endpoint.address = info.gateway;
+    let options = options(info, endpoint.server_name());
+    let url = endpoint.url();
+    let words =
+        ["docker", "buildx", "create", "--name", &project.key, "--driver", "remote", "--driver-opt", &options, &url];
+    Some(format!("{} ({}): {}", table::name(project), project.arch, shell::command_line(&words)))
+}
+
+/// Most projects whose builders are told at the start.
+const BUILDERS: usize = 10;
+
+/// The same for those that were used last, at the start.
+fn builders(info: &Info, mut projects: Vec<Summary>) -> String {
+    projects.retain(|project| !project.fork);
+    projects.sort_by_key(|project| Reverse(project.last_used));
+    let lines: Vec<_> = projects.iter().take(BUILDERS).filter_map(|project| builder(info, project)).collect();
+    let more = projects.len().saturating_sub(BUILDERS);
+    let more = if more > 0 { format!("\n  and {more} more: `bko-install ps --all`") } else { String::new() };
+    match lines.is_empty() {
+        true => String::new(),
+        false => format!("\nBuilders of the projects that are known:\n  {}{more}", lines.join("\n  ")),
+    }
 }
 
 #[cfg(test)]
@@ -189,7 +237,8 @@ mod tests {
             pid: 1,
             state: "/var/lib/bko".into(),
             usual: true,
-            api: "http://127.0.0.1:8080".into(),
+            socket: "/var/lib/bko/api.sock".into(),
+            api: None,
             port: 1234,
             token: Some("/var/lib/bko/token".into()),
             certificates: "/var/lib/bko/certs/client".into(),
@@ -199,6 +248,11 @@ mod tests {
             storage: "reflink".into(),
         };
         insta::assert_snapshot!(greeting(&info));
+        let reached = greeting(&Info { api: Some("http://127.0.0.1:8080".into()), ..info.clone() });
+        assert!(
+            reached.contains("api.sock, http://127.0.0.1:8080\n")
+                && reached.contains("curl -fsS http://127.0.0.1:8080/route")
+        );
         let named = greeting(&Info { domain: Some("builds.example.org".into()), ..info.clone() });
         assert!(
             named.contains("once *.builds.example.org leads to this host")

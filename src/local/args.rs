@@ -2,14 +2,18 @@
 
 mod values;
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 
+use super::environment;
+use super::layout::LayoutError;
 use super::runtime;
 use super::storage::Kind;
 use crate::families::build_farm::settings::Settings;
+use crate::gateway::LimitArgs;
 use crate::names::{DAEMON_PORT, domain_or_nothing};
 use crate::router::RouteArgs;
 use crate::runtime::listen::ListenAddress;
@@ -19,29 +23,41 @@ pub use values::{Buildkit, GatewayListen};
 #[derive(Clone, Debug, Args)]
 pub struct StateArgs {
     /// Folder of everything that the farm keeps [default: /var/lib/bko for root, else ~/.local/state/bko]
+    // A variable that is set to nothing is not set, which clap's own parser of paths refuses.
     #[arg(long, env = "BKO_STATE_DIR", value_name = "DIR")]
-    pub state_dir: Option<PathBuf>,
+    pub state_dir: Option<OsString>,
     /// Where an ordinary user's programs keep state.
     #[arg(long, env = "XDG_STATE_HOME", hide = true, hide_env = true)]
-    pub xdg_state_home: Option<PathBuf>,
+    pub xdg_state_home: Option<OsString>,
     /// An ordinary user's home.
     #[arg(long, env = "HOME", hide = true, hide_env = true)]
-    pub home: Option<PathBuf>,
+    pub home: Option<OsString>,
 }
 
 impl StateArgs {
+    /// The folder that is named, if one is.
+    pub fn named(&self) -> Option<PathBuf> {
+        self.state_dir.as_ref().filter(|folder| !folder.is_empty()).map(PathBuf::from)
+    }
+
+    /// The user's home, if that is known.
+    pub fn home(&self) -> Option<PathBuf> {
+        self.home.as_ref().map(PathBuf::from).filter(|home| home.is_absolute())
+    }
+
     /// The folder, for a user.
-    pub fn folder(&self, uid: u32) -> PathBuf {
-        let own = || {
-            let xdg = self.xdg_state_home.clone().filter(|path| path.is_absolute());
-            let home = || self.home.clone().unwrap_or_default().join(".local/state");
-            xdg.unwrap_or_else(home).join("bko")
-        };
-        match &self.state_dir {
-            Some(folder) => std::path::absolute(folder).unwrap_or_else(|_| folder.clone()),
-            None if uid == 0 => "/var/lib/bko".into(),
-            None => own(),
+    ///
+    /// # Errors
+    /// None is named, and there is no home to keep it in.
+    pub fn folder(&self, uid: u32) -> Result<PathBuf, LayoutError> {
+        match self.named() {
+            Some(folder) => return Ok(std::path::absolute(&folder).unwrap_or(folder)),
+            None if uid == 0 => return Ok("/var/lib/bko".into()),
+            None => {}
         }
+        let xdg = self.xdg_state_home.as_ref().map(PathBuf::from).filter(|path| path.is_absolute());
+        let home = xdg.or_else(|| Some(self.home()?.join(".local/state")));
+        home.map(|state| state.join("bko")).ok_or(LayoutError::NoHome)
     }
 }
 
@@ -58,15 +74,25 @@ pub struct UpArgs {
     #[arg(long, env = "BUILDKIT_OPERATOR_GATEWAY_DOMAIN", value_name = "DOMAIN", default_value = "",
           value_parser = domain_or_nothing)]
     pub domain: String,
-    /// Loopback address of the routing API, without TLS; other hosts use `https://api.<domain>`
-    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8080")]
-    pub api_listen: ListenAddress,
-    /// Address of /metrics, /healthz and /readyz
-    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8081")]
-    pub metrics_addr: ListenAddress,
+    /// Loopback address of the routing API, without TLS, beside its socket in the state folder; other hosts use
+    /// `https://api.<domain>`
+    #[arg(long, value_name = "ADDRESS")]
+    pub api_listen: Option<ListenAddress>,
+    /// Address of /metrics, /healthz and /readyz for whoever reaches it, beside `control.sock` in the state folder
+    #[arg(long, value_name = "ADDRESS")]
+    pub metrics_addr: Option<ListenAddress>,
     /// How long builds may go on after the first Ctrl-C or SIGTERM; the second ends them
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = humantime::parse_duration)]
     pub drain: Duration,
+    /// How many daemons one source may wake a minute by dialling them; 0 lifts the limit
+    #[arg(long, value_name = "N", default_value_t = 60)]
+    pub wakes_per_source: u32,
+    /// How long a stream may rest without a byte; 0s for any time
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = humantime::parse_duration)]
+    pub stream_idle: Duration,
+    /// How much at once.
+    #[command(flatten)]
+    pub limits: LimitArgs,
     /// How daemons are run.
     #[command(flatten)]
     pub daemons: DaemonArgs,
@@ -96,7 +122,7 @@ pub struct DaemonArgs {
     pub buildkit_mirror: Option<String>,
     /// Where Docker keeps credentials of registries.
     #[arg(long, env = "DOCKER_CONFIG", hide = true, hide_env = true)]
-    pub docker_config: Option<PathBuf>,
+    pub docker_config: Option<OsString>,
     /// File of the buildkitd.toml that all daemons begin with
     #[arg(long, value_name = "FILE")]
     pub buildkitd_config: Option<PathBuf>,
@@ -124,6 +150,21 @@ pub struct DaemonArgs {
     /// Let untrusted builds run beside others, though nothing but a process is between them
     #[arg(long)]
     pub allow_unisolated_forks: bool,
+    /// Variable that daemons get beside PATH, HOME, proxies and the like; may be repeated. Steps of builds do not see it
+    #[arg(long, value_name = "NAME", value_parser = environment::name)]
+    pub daemon_env: Vec<String>,
+    /// Let builds use this host's network, with its loopback services, daemons of other projects, and its cloud's
+    /// metadata
+    #[arg(long)]
+    pub allow_host_network: bool,
+    /// Let steps see all processes of this host, and signal those of the user who runs this; only where an ordinary
+    /// user's steps cannot have their own
+    #[arg(long)]
+    pub allow_host_processes: bool,
+    /// TCP port of 127.0.0.1 that builds may reach, such as that of a registry on this host; may be repeated
+    #[arg(long, value_name = "PORT", conflicts_with = "allow_host_network",
+          value_parser = clap::value_parser!(u16).range(1..))]
+    pub host_port: Vec<u16>,
     /// Where programs are looked for.
     #[arg(long, env = "PATH", hide = true, hide_env = true, default_value = "/usr/local/bin:/usr/bin:/bin")]
     pub path: std::ffi::OsString,
@@ -153,6 +194,10 @@ pub struct LifeArgs {
     /// Builds that may be in flight at once on one project
     #[arg(long, value_name = "N", default_value_t = 2000, value_parser = clap::value_parser!(u16).range(1..=2000))]
     pub max_inflight: u16,
+    /// Projects that one repository may have: its names, targets and architectures; and as many forks of pull requests
+    /// at once. 0 for any number
+    #[arg(long, value_name = "N", default_value_t = 200)]
+    pub max_projects_per_repository: u16,
 }
 
 impl UpArgs {
@@ -175,6 +220,7 @@ impl UpArgs {
             max_build: seconds(self.life.max_build_seconds),
             unused_entry: Some(seconds(self.life.unused_entry_seconds)).filter(|age| !age.is_zero()),
             max_inflight: self.life.max_inflight.into(),
+            max_projects_per_repository: self.life.max_projects_per_repository.into(),
             gateway: self.domain().map(|domain| (domain, port)),
             ..Settings::default()
         }
@@ -198,8 +244,14 @@ mod tests {
             (None, Some("/x"), 1000, "/x/bko"),
             (None, Some("relative"), 1000, "/home/ci/.local/state/bko"),
             (Some("/s"), Some("/x"), 1000, "/s"),
+            (Some(""), Some(""), 1000, "/home/ci/.local/state/bko"),
         ] {
-            assert_eq!(args(state, xdg).folder(uid), PathBuf::from(folder));
+            assert_eq!(args(state, xdg).folder(uid), Ok(PathBuf::from(folder)));
+        }
+        for home in [None, Some(""), Some("relative")] {
+            let args = StateArgs { home: home.map(Into::into), ..args(None, None) };
+            assert_eq!(args.folder(1000), Err(LayoutError::NoHome));
+            assert!(args.folder(0).is_ok(), "root's folder is not in a home");
         }
     }
 }

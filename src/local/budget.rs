@@ -86,7 +86,8 @@ async fn prune(core: &Core, key: &str, bytes: u64) -> Result<u64, String> {
     Ok(pruned.bytes)
 }
 
-async fn ready(core: &Core, key: &str) -> Result<(), String> {
+/// Returns when a daemon that was woken is ready.
+pub(super) async fn ready(core: &Core, key: &str) -> Result<(), String> {
     let (deadline, notify) = (Instant::now() + START, core.index.listen(key));
     loop {
         let mut changed = std::pin::pin!(notify.notified());

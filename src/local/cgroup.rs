@@ -175,7 +175,7 @@ fn enterable(folder: &Path) -> io::Result<()> {
     let probe = folder.join(PROBE);
     fs::create_dir(&probe).or_else(|error| if probe.exists() { Ok(()) } else { Err(error) })?;
     let mut command = Command::new("/bin/sh");
-    command.args(["-c", "echo 0 >\"$1\"", "sh"]).arg(probe.join("cgroup.procs"));
+    command.args(["-c", "echo 0 >\"$1\"", "sh"]).arg(probe.join("cgroup.procs")).env_clear();
     let status = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status();
     // Not before the kernel has freed who was there: swept later.
     let _ = fs::remove_dir(&probe);

@@ -1,7 +1,7 @@
 //! How a daemon is run: its `buildkitd.toml` and its command line. Pure.
 
 use std::ffi::OsString;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
@@ -9,15 +9,17 @@ use toml::{Table, Value};
 
 use super::layout::Layout;
 use super::process::Invocation;
+use super::steps::{NAMESERVER, Steps};
 use crate::companion::daemon::{Daemon, SocketAddress};
 use crate::families::build_farm::build::config::{Base, buildkitd_toml};
+use crate::families::build_farm::build::room::{Room, gib};
 
 /// The programs that daemons are made of.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Programs {
     /// `buildkitd`.
     pub buildkitd: PathBuf,
-    /// `buildkit-runc`, or the `runc` of the host; found by buildkitd itself when absent.
+    /// `buildkit-runc`, or the `runc` of the host; looked for on `PATH` when absent.
     pub runc: Option<PathBuf>,
     /// `rootlesskit`, for an ordinary user.
     pub rootlesskit: Option<PathBuf>,
@@ -32,12 +34,18 @@ pub struct Common {
     pub programs: Programs,
     /// What the user gave for all daemons.
     pub base: Base,
+    /// Size of the disk that caches share, in bytes.
+    pub disk: u64,
     /// Port that daemons listen on, each on its own address.
     pub port: u16,
+    /// Variables of daemons; their own come after.
+    pub environment: Vec<(String, OsString)>,
     /// `PATH` of daemons: theirs first, then this process's.
     pub path: OsString,
     /// Name of the user that runs them, where it is known.
     pub user: Option<String>,
+    /// What lies between steps of builds and this host.
+    pub steps: Steps,
 }
 
 /// One daemon.
@@ -58,19 +66,26 @@ impl Common {
         let mut words: Vec<OsString> = Vec::new();
         if let Some(rootlesskit) = &self.programs.rootlesskit {
             words.push(rootlesskit.into());
-            // The network is the host's: what builds may reach is the host's business.
+            // Where the daemon is reached is on the host; its own network is made within.
             words.extend(["--net=host", "--copy-up=/run"].map(OsString::from));
         }
+        words.extend(self.steps.enter(Some(SocketAddrV4::new(address, self.port))));
         words.push((&self.programs.buildkitd).into());
         words.push("--config".into());
         words.push(self.layout.configuration(key).into());
-        let mut environment = vec![("PATH".to_owned(), self.path.clone())];
+        let mut environment = self.environment.clone();
+        environment.push(("PATH".to_owned(), self.path.clone()));
         if self.programs.rootlesskit.is_some() {
             // Where runc keeps what runs, as long as it is told that this is no real root.
             environment.push(("XDG_RUNTIME_DIR".to_owned(), self.layout.daemon(key).join("runtime").into()));
             environment.push(("USER".to_owned(), self.user.clone().unwrap_or_else(|| "user".to_owned()).into()));
         }
         Configuration { toml, invocation: Invocation { words, environment } }
+    }
+
+    /// The room of a cache that may have so many GiB.
+    pub fn room(&self, cache_gi: i32) -> Room {
+        Room::on_disk(gib(cache_gi), self.disk)
     }
 
     /// How a daemon is asked. Needs a runtime to run in.
@@ -83,14 +98,19 @@ impl Common {
     }
 
     fn toml(&self, key: &str, address: Ipv4Addr, cache_gi: i32, steps: Option<String>) -> String {
-        let mut table: Table = buildkitd_toml(&self.base, cache_gi).parse().unwrap_or_default();
+        let mut table: Table = buildkitd_toml(&self.base, self.room(cache_gi)).parse().unwrap_or_default();
         let text = |path: &Path| Value::String(path.display().to_string());
         let certificates = self.layout.daemon(key).join("certs");
         let tls = [("ca", "ca.pem"), ("cert", "cert.pem"), ("key", "key.pem")];
         let tls: Table =
             tls.into_iter().map(|(name, file)| (name.to_owned(), text(&certificates.join(file)))).collect();
         let socket = format!("unix://{}", self.layout.socket(key).display());
-        let addresses = [socket, format!("tcp://{address}:{}", self.port)].map(Value::String).to_vec();
+        let reached = match self.steps.network {
+            // It is handed what listens on this host.
+            Some(_) => "fd://".to_owned(),
+            None => format!("tcp://{address}:{}", self.port),
+        };
+        let addresses = [socket, reached].map(Value::String).to_vec();
         let grpc = table.entry("grpc").or_insert_with(|| Value::Table(Table::new()));
         if let Some(grpc) = grpc.as_table_mut() {
             grpc.insert("address".to_owned(), Value::Array(addresses));
@@ -100,6 +120,13 @@ impl Common {
         let traces = [("socketPath".to_owned(), text(&self.layout.traces(key)))].into_iter().collect();
         table.insert("otel".to_owned(), Value::Table(traces));
         table.insert("root".to_owned(), text(&self.layout.cache(key)));
+        if self.steps.network.is_some() {
+            let dns = table.entry("dns").or_insert_with(|| Value::Table(Table::new()));
+            if let Some(dns) = dns.as_table_mut() {
+                let answers = || Value::Array(vec![Value::String(NAMESERVER.to_owned())]);
+                dns.entry("nameservers").or_insert_with(answers);
+            }
+        }
         let worker = table.entry("worker").or_insert_with(|| Value::Table(Table::new()));
         if let Some(worker) = worker.as_table_mut() {
             let containerd: Table = [("enabled".to_owned(), Value::Boolean(false))].into_iter().collect();
@@ -107,16 +134,17 @@ impl Common {
             let oci = worker.entry("oci").or_insert_with(|| Value::Table(Table::new()));
             if let Some(oci) = oci.as_table_mut() {
                 oci.insert("enabled".to_owned(), Value::Boolean(true));
-                if let Some(runc) = &self.programs.runc {
-                    oci.insert("binary".to_owned(), text(runc));
+                oci.insert("binary".to_owned(), text(&Steps::runtime(&self.layout)));
+                if self.steps.network.is_some() {
+                    // That of the daemon, which is not the host's.
+                    oci.entry("networkMode").or_insert_with(|| Value::String("host".to_owned()));
                 }
                 if let Some(steps) = steps {
                     oci.insert("defaultCgroupParent".to_owned(), Value::String(steps));
                 }
                 if self.programs.rootlesskit.is_some() {
                     oci.insert("rootless".to_owned(), Value::Boolean(true));
-                    // Steps cannot mount a /proc of their own there; they see one another's processes.
-                    oci.insert("noProcessSandbox".to_owned(), Value::Boolean(true));
+                    oci.insert("noProcessSandbox".to_owned(), Value::Boolean(!self.steps.own_processes));
                 }
             }
         }
@@ -125,6 +153,16 @@ impl Common {
 }
 
 impl Configuration {
+    /// Its `buildkitd.toml` while nobody but this process may reach it: it listens on its socket alone.
+    pub fn alone(&self) -> String {
+        let mut table: Table = self.toml.parse().unwrap_or_default();
+        let addresses = table.get_mut("grpc").and_then(|grpc| grpc.get_mut("address")).and_then(Value::as_array_mut);
+        if let Some(addresses) = addresses {
+            addresses.retain(|address| address.as_str().is_some_and(|address| address.starts_with("unix://")));
+        }
+        toml::to_string(&table).unwrap_or_default()
+    }
+
     /// What identifies it, with the certificate that the daemon reads at its start.
     pub fn fingerprint(&self, certificate: &[u8]) -> String {
         let mut hash = Sha256::new();
@@ -141,6 +179,7 @@ impl Configuration {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::local::steps::Network;
 
     fn common(rootless: bool) -> Common {
         Common {
@@ -151,9 +190,16 @@ mod tests {
                 rootlesskit: rootless.then(|| "/usr/bin/rootlesskit".into()),
             },
             base: Base::parse("[registry.\"docker.io\"]\nmirrors = [\"m\"]\n[grpc]\nuid = 5\n", None).unwrap(),
+            disk: 1 << 40,
             port: 1235,
+            environment: vec![],
             path: "/usr/bin".into(),
             user: Some("ci".into()),
+            steps: Steps {
+                program: "/usr/bin/bko-install".into(),
+                network: Some(Network { slirp4netns: "/usr/bin/slirp4netns".into(), host_ports: vec![] }),
+                own_processes: true,
+            },
         }
     }
 
@@ -163,8 +209,11 @@ mod tests {
         insta::assert_snapshot!(daemon.toml, @r#"
         root = "/var/lib/bko/caches/p1"
 
+        [dns]
+        nameservers = ["192.0.2.3"]
+
         [grpc]
-        address = ["unix:///var/lib/bko/run/p1.sock", "tcp://127.1.2.3:1235"]
+        address = ["unix:///var/lib/bko/run/p1.sock", "fd://"]
         uid = 5
 
         [grpc.tls]
@@ -182,9 +231,11 @@ mod tests {
         enabled = false
 
         [worker.oci]
+        binary = "/var/lib/bko/run/step-runtime"
         defaultCgroupParent = "/bko/p1"
         enabled = true
         gc = true
+        networkMode = "host"
 
         [[worker.oci.gcpolicy]]
         all = true
@@ -192,10 +243,51 @@ mod tests {
         minFreeSpace = "6442450944"
         reservedSpace = "25769803776"
         "#);
+        let words: Vec<_> = daemon.invocation.words.iter().map(|word| word.to_string_lossy()).collect();
         assert_eq!(
-            daemon.invocation.words,
-            ["/usr/bin/buildkitd", "--config", "/var/lib/bko/daemons/p1/buildkitd.toml"]
+            words.join(" "),
+            "/usr/bin/bko-install step enter --slirp4netns /usr/bin/slirp4netns --listen=127.1.2.3:1235 -- \
+             /usr/bin/buildkitd --config /var/lib/bko/daemons/p1/buildkitd.toml"
         );
+    }
+
+    #[test]
+    fn a_cache_is_bounded_by_the_disk_that_it_shares() {
+        let small = Common { disk: 1 << 30, ..common(false) };
+        let table: Table = small.daemon("p1", [127, 1, 2, 3].into(), 60, None).toml.parse().unwrap();
+        let policy = &table["worker"]["oci"]["gcpolicy"][0];
+        let bytes = |name: &str| policy[name].as_str().unwrap().parse::<u64>().unwrap();
+        let (floor, ceiling, margin) = (bytes("reservedSpace"), bytes("maxUsedSpace"), bytes("minFreeSpace"));
+        assert!(floor < ceiling && ceiling <= small.disk - margin, "{floor} {ceiling} {margin}");
+    }
+
+    #[test]
+    fn a_daemon_may_be_there_for_nobody_else() {
+        let daemon = common(false).daemon("p1", [127, 1, 2, 3].into(), 60, None);
+        let (whole, alone): (Table, Table) = (daemon.toml.parse().unwrap(), daemon.alone().parse().unwrap());
+        assert_eq!(alone["grpc"]["address"].as_array().unwrap(), &[Value::from("unix:///var/lib/bko/run/p1.sock")]);
+        assert_eq!((&whole["root"], &whole["worker"]), (&alone["root"], &alone["worker"]));
+    }
+
+    #[test]
+    fn with_the_hosts_network_it_listens_itself_and_steps_keep_their_processes() {
+        let mut common = common(true);
+        (common.steps.network, common.steps.own_processes) = (None, false);
+        let daemon = common.daemon("p1", [127, 1, 2, 3].into(), 60, None);
+        assert!(!daemon.invocation.words.contains(&"enter".into()));
+        let table: Table = daemon.toml.parse().unwrap();
+        assert_eq!(table["grpc"]["address"][1].as_str(), Some("tcp://127.1.2.3:1235"));
+        assert!(table.get("dns").is_none() && table["worker"]["oci"].get("networkMode").is_none());
+        assert_eq!(table["worker"]["oci"]["noProcessSandbox"].as_bool(), Some(true));
+        assert_eq!(table["worker"]["oci"]["binary"].as_str(), Some("/var/lib/bko/run/step-runtime"));
+    }
+
+    #[test]
+    fn what_the_user_gave_for_names_is_kept() {
+        let mut common = common(false);
+        common.base = Base::parse("[dns]\nnameservers = [\"9.9.9.9\"]\noptions = [\"ndots:1\"]\n", None).unwrap();
+        let table: Table = common.daemon("p1", [127, 1, 2, 3].into(), 60, None).toml.parse().unwrap();
+        assert_eq!(table["dns"]["nameservers"][0].as_str(), Some("9.9.9.9"));
     }
 
     #[test]
@@ -207,9 +299,9 @@ mod tests {
         assert_eq!(environment, ["PATH", "XDG_RUNTIME_DIR", "USER"]);
         let table: Table = daemon.toml.parse().unwrap();
         let oci = &table["worker"]["oci"];
-        assert_eq!(oci["noProcessSandbox"].as_bool(), Some(true));
+        assert_eq!(oci["noProcessSandbox"].as_bool(), Some(false));
         assert!(oci.get("defaultCgroupParent").is_none());
-        assert_eq!(oci["binary"].as_str(), Some("/var/lib/bko/bin/buildkit-runc"));
+        assert!(words.contains(&"--listen=127.1.2.3:1235".into()), "{words:?}");
         assert_ne!(daemon.fingerprint(b"a"), daemon.fingerprint(b"b"));
         assert_ne!(
             daemon.fingerprint(b"a"),

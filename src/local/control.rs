@@ -1,5 +1,5 @@
-//! The farm's own socket in the state folder: for `ps`, `logs`, `stop`, `rm`
-//! and `prune` of whoever may open it. Plain HTTP.
+//! The farm's own socket in the state folder: for `ps`, `logs`, `stop`, `rm`,
+//! `prune` and `accept` of whoever may open it, and for what watches it. Plain HTTP.
 #![expect(clippy::disallowed_methods, reason = "shell: judges entries at the time of asking")]
 
 use std::io;
@@ -41,8 +41,11 @@ pub struct Info {
     pub state: PathBuf,
     /// Whether that is the usual one of its user.
     pub usual: bool,
-    /// Address of the routing API.
-    pub api: String,
+    /// Socket of the routing API, which its owner opens.
+    pub socket: PathBuf,
+    /// Its address on this host, if it has one.
+    #[serde(default)]
+    pub api: Option<String>,
     /// Port that builds connect to.
     pub port: u16,
     /// Where its token is; none when anybody may call.
@@ -61,12 +64,22 @@ pub struct Info {
 }
 
 impl Info {
+    /// Where clients of this host reach the routing API.
+    pub fn base(&self) -> String {
+        format!("unix://{}", self.socket.display())
+    }
+
     /// How its folder is named to commands, with a space before; nothing where it is the usual one.
     pub fn state_flag(&self) -> String {
-        match self.usual {
-            true => String::new(),
-            false => format!(" --state-dir {}", quote(&self.state.display().to_string())),
-        }
+        state_flag(self.usual, &self.state)
+    }
+}
+
+/// How a state folder is named to commands, with a space before; nothing where it is the usual one.
+pub fn state_flag(usual: bool, folder: &Path) -> String {
+    match usual {
+        true => String::new(),
+        false => format!(" --state-dir {}", quote(&folder.display().to_string())),
     }
 }
 
@@ -81,7 +94,7 @@ pub struct Control {
     pub info: Info,
 }
 
-/// Binds the socket, which only its owner may open. One that an earlier run left is replaced.
+/// Binds a socket, which only its owner may open. One that an earlier run left is replaced.
 ///
 /// # Errors
 /// The operating system's.
@@ -103,6 +116,7 @@ pub fn router(control: Control) -> Router {
         .route("/projects/{key}", get(project).delete(remove))
         .route("/projects/{key}/stop", post(stop))
         .route("/projects/{key}/prune", post(prune))
+        .route("/projects/{key}/accept", post(accept))
         .with_state(Arc::new(control))
 }
 
@@ -114,8 +128,9 @@ const LATE: Duration = Duration::from_secs(2);
 /// Pause between two looks at that.
 const LOOK: Duration = Duration::from_millis(20);
 
-/// How long the end of a daemon is waited for; whoever asks waits for 10 s.
-const ENDED: Duration = Duration::from_secs(8);
+/// How long the end of a daemon is waited for: one that did not say at once that nothing runs there is asked again
+/// after 10 s, and has to be quiet for two.
+const ENDED: Duration = Duration::from_secs(20);
 
 async fn info(State(control): Shared) -> Json<Info> {
     Json(control.info.clone())
@@ -130,7 +145,7 @@ struct Asked {
 async fn projects(State(control): Shared, Query(asked): Query<Asked>) -> Response {
     let after = asked.after.map(|key| key.parse::<ProjectKey>()).transpose();
     let Ok(after) = after else { return (StatusCode::BAD_REQUEST, "continue is no key\n").into_response() };
-    let selection = Selection { repo: None, phase: None, after, limit: 500, visible: &|_| true };
+    let selection = Selection { repo: None, phase: None, after, limit: 500, visible: &|_, _| true };
     Json(control.farm.projects(&selection)).into_response()
 }
 
@@ -195,8 +210,8 @@ impl Control {
         }
     }
 
-    /// Returns when no daemon of a project runs any more, or that takes too long.
-    async fn ended(&self, key: &ProjectKey) {
+    /// Returns when no daemon of a project runs any more; `false` when that takes too long.
+    async fn ended(&self, key: &ProjectKey) -> bool {
         let (index, key) = (&self.core.index, key.as_str());
         let notify = index.listen(key);
         let ended = async {
@@ -210,9 +225,29 @@ impl Control {
                 changed.await;
             }
         };
-        if timeout(ENDED, ended).await.is_err() {
+        let ended = timeout(ENDED, ended).await.is_ok();
+        if !ended {
             tracing::warn!(project.key = key, "a daemon that was stopped still runs");
         }
+        ended
+    }
+}
+
+impl Control {
+    /// Removes a cache whole whose daemon has no room to prune it, after it was sent to zero.
+    async fn remove_idle(&self, key: &ProjectKey) -> Result<Json<Pruned>, Refusal> {
+        self.free(key).await?;
+        if self.core.writer.submit(key.as_str(), Change::Rest { cut: false }).await? == Outcome::StillWanted {
+            return Err(Refusal::building(self.builds(&self.find(key.as_str())?.1).0));
+        }
+        let Ok(_cache) = timeout(ENDED, self.core.caches.take(key.as_str())).await else {
+            let why = "the disk is full, and the daemon has not ended yet: try again";
+            return Err(Refusal::Failed(why.to_owned()));
+        };
+        self.core.clear(key.as_str()).await;
+        let removed = self.core.storage.remove(&self.core.common.layout.cache(key.as_str())).await;
+        removed.map_err(|error| Refusal::Failed(error.to_string()))?;
+        Ok(Json(Pruned { bytes: None, removed: true }))
     }
 }
 
@@ -241,7 +276,7 @@ async fn stop(
     State(control): Shared,
     Segment(key): Segment<String>,
     Query(Manner { cut, .. }): Query<Manner>,
-) -> Result<StatusCode, Refusal> {
+) -> Result<Json<Stopped>, Refusal> {
     let (key, _) = control.find(&key)?;
     if !cut {
         control.free(&key).await?;
@@ -254,10 +289,19 @@ async fn stop(
         // After its builds are forgotten: it would be started again for them.
         core.cut(key.as_str());
         core.index.poke(key.as_str());
-        control.ended(&key).await;
+    }
+    let ended = control.ended(&key).await;
+    if cut {
         core.uncut(key.as_str());
     }
-    Ok(StatusCode::ACCEPTED)
+    Ok(Json(Stopped { ended }))
+}
+
+/// What a stop came to.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Stopped {
+    /// Whether its daemon has ended; if not, a build has come, or it takes its time.
+    pub ended: bool,
 }
 
 /// Removes a project with its cache: 200 when both are gone.
@@ -293,6 +337,20 @@ async fn remove(
     }
 }
 
+/// What accepting came to.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Accepted {
+    /// Whether the project was pinned to a repository.
+    pub pinned: bool,
+}
+
+/// Forgets which repository a project was pinned to: the next that has its name gets it.
+async fn accept(State(control): Shared, Segment(key): Segment<String>) -> Result<Json<Accepted>, Refusal> {
+    let (key, _) = control.find(&key)?;
+    let outcome = control.core.writer.submit(key.as_str(), Change::Unpin).await?;
+    Ok(Json(Accepted { pinned: outcome == Outcome::Done }))
+}
+
 /// What pruning one cache came to.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Pruned {
@@ -317,6 +375,14 @@ async fn prune(State(control): Shared, Segment(key): Segment<String>) -> Result<
         return Ok(Json(Pruned { bytes: None, removed: true }));
     }
     let daemon = core.common.client(key.as_str()).map_err(Refusal::Failed)?;
-    let pruned = daemon.prune(None, PRUNE).await.map_err(|error| Refusal::Failed(error.to_string()))?;
-    Ok(Json(Pruned { bytes: Some(pruned.bytes), removed: false }))
+    let mut pruned = daemon.prune(None, PRUNE).await;
+    // BuildKit writes even to prune.
+    if matches!(&pruned, Err(error) if error.lacks_room()) && core.disk.give_reserve() {
+        pruned = daemon.prune(None, PRUNE).await;
+    }
+    match pruned {
+        Ok(pruned) => Ok(Json(Pruned { bytes: Some(pruned.bytes), removed: false })),
+        Err(error) if error.lacks_room() => control.remove_idle(&key).await,
+        Err(error) => Err(Refusal::Failed(error.to_string())),
+    }
 }

@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::certificates::Certificates;
 use super::configuration::Common;
+use super::disk::Disk;
 use super::index::Index;
 use super::record::Record;
 use super::runtime::Runtime;
@@ -41,6 +42,8 @@ pub struct Core {
     pub certificates: Certificates,
     /// Caches.
     pub storage: Storage,
+    /// The disk that caches share.
+    pub disk: Disk,
     /// What the gateway is told of daemons.
     pub directory: Arc<Directory>,
     /// What the gateway tells.

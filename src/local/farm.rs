@@ -10,6 +10,7 @@ use k8s_openapi::api::core::v1::ResourceRequirements;
 use tokio::time::{Instant, timeout_at};
 
 use super::core::Core;
+use super::disk;
 use super::index::Live;
 use super::writer::{Change, WriteError};
 use crate::companion::observation::Link;
@@ -18,12 +19,16 @@ use crate::families::build_farm::figures::Told;
 use crate::families::build_farm::health::DaemonState;
 use crate::families::build_farm::ledger::{Operation, Outcome};
 use crate::families::build_farm::project::{self, Known};
-use crate::key::{Arch, Project, ProjectKey};
-use crate::provisioner::project::{BuildKit, Detail, Page, Selection};
+use crate::families::build_farm::tenancy::{self, Denied};
+use crate::key::{Arch, Project, ProjectKey, RepositoryIds};
+use crate::provisioner::project::{BuildKit, Detail, Owner, Page, Selection};
 use crate::provisioner::{BuildId, ProvisionError, Provisioner, Released};
 
 /// When to try again what the store could not keep.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
+
+/// The same after no cache could make room on the disk.
+const FULL_RETRY_AFTER: Duration = Duration::from_secs(30);
 
 /// How new projects are made.
 #[derive(Clone, Copy, Debug, Default)]
@@ -47,6 +52,11 @@ fn gone(key: &ProjectKey) -> ProvisionError {
     ProvisionError::Unavailable { message, retry_after: Duration::from_secs(1) }
 }
 
+/// What gives a cache to a repository that has other ids.
+fn accept(key: &ProjectKey) -> String {
+    format!("bko-install accept {key}")
+}
+
 impl Farm {
     /// Over what the keepers work with, too.
     pub fn new(core: Arc<Core>, terms: Terms) -> Self {
@@ -57,10 +67,14 @@ impl Farm {
         self.core.writer.submit(key.as_str(), change).await.map_err(|error| match error {
             WriteError::Gone => gone(key),
             WriteError::NoAddress => ProvisionError::Refused(error.to_string()),
-            WriteError::Store(_) | WriteError::Ended => {
-                ProvisionError::Unavailable { message: error.to_string(), retry_after: RETRY_AFTER }
-            }
+            WriteError::Denied(denied) => denied.or_accept(&accept(key)).into(),
+            WriteError::Store(_) | WriteError::Ended => self.unavailable(&error),
         })
+    }
+
+    fn unavailable(&self, error: &WriteError) -> ProvisionError {
+        let message = self.core.disk.explain(error.to_string());
+        ProvisionError::Unavailable { message, retry_after: RETRY_AFTER }
     }
 
     /// New builds are sent elsewhere, or later, while the farm ends.
@@ -86,6 +100,24 @@ impl Farm {
             return Err(ProvisionError::Forbidden(format!("this host builds {own} only, not {}", project.arch)));
         }
         Ok(())
+    }
+
+    /// Whether the project that is there, if any is, may serve this; and the ids
+    /// that it has to be pinned to.
+    fn check(&self, project: &Project, key: &ProjectKey) -> Result<Option<RepositoryIds>, ProvisionError> {
+        let Some(record) = self.core.index.get(key.as_str()) else { return Ok(None) };
+        let there = &record.project;
+        let checked = tenancy::check(project, there);
+        let ids = checked.and_then(|()| tenancy::merged(project.ids.as_ref(), &there.metadata, key.as_str()));
+        ids.map_err(|denied: Denied| {
+            tracing::warn!(
+                project.key = key.as_str(),
+                repo = project.repo.as_str(),
+                why = denied.why.as_str(),
+                "denied a project"
+            );
+            denied.or_accept(&accept(key)).into()
+        })
     }
 
     fn spec(&self, project: &Project, key: &ProjectKey) -> BuildProjectSpec {
@@ -121,8 +153,13 @@ impl Provisioner for Farm {
         self.open()?;
         let key = project.key();
         self.accept(project, &key)?;
+        // A fork begins with the cache of its project.
+        self.check(project, &project.canonical_key())?;
         if self.core.index.get(key.as_str()).is_none() {
             self.submit(&key, Change::Create(Box::new(self.spec(project, &key)))).await?;
+        }
+        if let Some(ids) = self.check(project, &key)? {
+            self.submit(&key, Change::Pin(ids)).await?;
         }
         Ok(key)
     }
@@ -134,6 +171,9 @@ impl Provisioner for Farm {
 
     async fn begin(&self, key: &ProjectKey, build: &BuildId) -> Result<(), ProvisionError> {
         self.open()?;
+        disk::before_build(&self.core, key.as_str())
+            .await
+            .map_err(|full| ProvisionError::Unavailable { message: full.to_string(), retry_after: FULL_RETRY_AFTER })?;
         match self.submit(key, Change::Apply(Operation::Begin { id: build.digest() })).await? {
             Outcome::Saturated(inflight) => Err(ProvisionError::Saturated { inflight }),
             _ => Ok(()),
@@ -145,12 +185,12 @@ impl Provisioner for Farm {
         match self.core.writer.submit(key.as_str(), Change::Apply(operation)).await {
             Ok(Outcome::Done) => Ok(Released::Entry),
             Ok(_) | Err(WriteError::Gone) => Ok(Released::Nothing),
-            Err(error) => Err(ProvisionError::Unavailable { message: error.to_string(), retry_after: RETRY_AFTER }),
+            Err(error) => Err(self.unavailable(&error)),
         }
     }
 
-    async fn repo(&self, key: &ProjectKey) -> Result<Option<String>, ProvisionError> {
-        Ok(self.core.index.get(key.as_str()).map(|record| record.project.spec.repo.clone()))
+    async fn owner(&self, key: &ProjectKey) -> Result<Option<Owner>, ProvisionError> {
+        Ok(self.core.index.get(key.as_str()).map(|record| tenancy::owner(&record.project)))
     }
 
     fn ready(&self, key: &ProjectKey) -> bool {
@@ -169,7 +209,10 @@ impl Provisioner for Farm {
             }
             let last = match self.core.index.daemon(key.as_str()) {
                 DaemonState::Ready => return Ok(()),
-                DaemonState::Failed(fault) => return Err(ProvisionError::Failed { reason: fault.to_string() }),
+                DaemonState::Failed(fault) => {
+                    let reason = self.core.disk.explain(fault.to_string());
+                    return Err(ProvisionError::Failed { reason });
+                }
                 DaemonState::Troubled(fault, _) => fault.to_string(),
                 DaemonState::Starting(why) => why,
             };
@@ -191,8 +234,8 @@ impl Provisioner for Farm {
         let now = Timestamp::now();
         let mut taken = self.core.index.all();
         taken.retain(|record| {
-            let spec = &record.project.spec;
-            selection.takes(&spec.key, &spec.repo, project::phase(&record.project))
+            let project = &record.project;
+            selection.takes(&project.spec.key, &tenancy::owner(project), project::phase(project))
         });
         selection.page(
             taken,

@@ -3,6 +3,7 @@
 #![expect(clippy::disallowed_methods, reason = "shell: reads and writes files")]
 
 mod credentials;
+mod manifest;
 mod pins;
 mod unpack;
 
@@ -14,10 +15,14 @@ use std::time::Duration;
 use futures::TryStreamExt as _;
 use oci_client::client::{BlobResponse, Client, ClientConfig, ClientProtocol};
 use oci_client::errors::{OciDistributionError, OciErrorCode};
-use oci_client::manifest::{OciDescriptor, OciImageManifest};
+use oci_client::manifest::OciDescriptor;
 use oci_client::{Reference, RegistryOperation};
 use sha2::{Digest, Sha256};
 use tokio::time::sleep;
+
+use super::certificates::replace;
+use super::files;
+use manifest::Layer;
 
 /// The stock image that `--buildkit auto` falls back to. A digest belongs behind
 /// the tag, `…:v0.34.2-rootless@sha256:…`: nothing else is accepted then. Without
@@ -83,6 +88,14 @@ pub enum FetchError {
         digest: String,
         /// What came.
         came: String,
+    },
+    /// What it says of itself cannot be.
+    #[error("cannot pull \"{image}\": its manifest is refused: {why}")]
+    Manifest {
+        /// The image, as asked for.
+        image: String,
+        /// What is wrong with it.
+        why: String,
     },
     /// A layer cannot be unpacked.
     #[error("cannot unpack {0}: {1}")]
@@ -161,16 +174,18 @@ pub async fn fetch(source: &Source, bin: &Path, progress: Progress<'_>) -> Resul
     let pulled = client.pull_image_manifest_and_list_digest(&place, &auth).await;
     let (manifest, digest, index) = pulled.map_err(pull)?;
     let digest = index.unwrap_or(digest);
+    let refused = |why| FetchError::Manifest { image: name.clone(), why };
+    let layers = manifest::layers(&digest, &manifest).map_err(refused)?;
     tracing::info!(image.name = name, image.digest = digest, "pulling BuildKit");
     let downloads = bin.with_file_name("download");
     fs::create_dir_all(&downloads).map_err(|error| FetchError::File(downloads.clone(), error))?;
     let pulling = Pulling { client: &client, place: &place, name: &name, downloads: &downloads, progress };
-    let files = pulling.layers(&manifest).await?;
+    let files = pulling.layers(layers).await?;
     let (target, image) = (bin.to_owned(), name.clone());
     let unpacked = tokio::task::spawn_blocking(move || unpack::programs(&files, &target, &image)).await;
     unpacked.map_err(|error| FetchError::Unpack(name.clone(), error.to_string()))??;
     pins::hold(&pinned, &name, &digest).map_err(pins)?;
-    fs::write(&noted, format!("{name} {digest}\n")).map_err(|error| FetchError::File(noted, error))?;
+    replace(&noted, format!("{name} {digest}\n").as_bytes()).map_err(|error| FetchError::File(noted, error))?;
     let _ = fs::remove_dir_all(&downloads);
     Ok(digest)
 }
@@ -212,29 +227,29 @@ struct Pulling<'a> {
 
 impl Pulling<'_> {
     /// All layers, in order, each a verified file.
-    async fn layers(&self, manifest: &OciImageManifest) -> Result<Vec<(PathBuf, String)>, FetchError> {
-        let total = manifest.layers.iter().map(|layer| u64::try_from(layer.size).unwrap_or(0)).sum();
+    async fn layers(&self, layers: Vec<Layer<'_>>) -> Result<Vec<(PathBuf, String)>, FetchError> {
+        let total = layers.iter().map(|layer| layer.size).sum();
         let (mut files, mut before) = (Vec::new(), 0);
-        for layer in &manifest.layers {
-            let file = self.downloads.join(layer.digest.replace(':', "-"));
-            self.layer(layer, &file, &|came| (self.progress)(before + came, total)).await?;
-            before += u64::try_from(layer.size).unwrap_or(0);
-            files.push((file, layer.media_type.clone()));
+        for layer in layers {
+            let file = self.downloads.join(&layer.file);
+            self.layer(&layer, &file, &|came| (self.progress)(before + came, total)).await?;
+            before += layer.size;
+            files.push((file, layer.descriptor.media_type.clone()));
         }
         Ok(files)
     }
 
     /// Goes on where an earlier try, or an earlier run, was cut.
-    async fn layer(&self, layer: &OciDescriptor, file: &Path, came: &(dyn Fn(u64) + Sync)) -> Result<(), FetchError> {
+    async fn layer(&self, layer: &Layer<'_>, file: &Path, came: &(dyn Fn(u64) + Sync)) -> Result<(), FetchError> {
         let io = |error| FetchError::File(file.to_owned(), error);
-        let size = u64::try_from(layer.size).unwrap_or(0);
+        let Layer { descriptor: layer, size, .. } = *layer;
         let (mut tries, mut pause) = (0, PAUSE);
         loop {
-            let have = fs::metadata(file).map_or(0, |metadata| metadata.len());
+            let have = fs::symlink_metadata(file).map_or(0, |metadata| metadata.len());
             if have >= size {
                 break;
             }
-            let error = match self.rest(layer, file, have, came).await {
+            let error = match self.rest(layer, file, (have, size), came).await {
                 Ok(()) => continue,
                 Err(Rest::File(error)) => return Err(io(error)),
                 Err(Rest::Registry(error)) if !passes(&error) => {
@@ -243,7 +258,7 @@ impl Pulling<'_> {
                 Err(Rest::Registry(error)) => io::Error::other(error),
                 Err(Rest::Connection(error)) => error,
             };
-            let more = fs::metadata(file).map_or(0, |metadata| metadata.len()) > have;
+            let more = fs::symlink_metadata(file).map_or(0, |metadata| metadata.len()) > have;
             (tries, pause) = if more { (0, PAUSE) } else { (tries + 1, pause * 2) };
             if tries >= TRIES {
                 let (image, digest) = (self.name.to_owned(), layer.digest.clone());
@@ -265,7 +280,7 @@ impl Pulling<'_> {
         &self,
         layer: &OciDescriptor,
         file: &Path,
-        have: u64,
+        (have, size): (u64, u64),
         came: &(dyn Fn(u64) + Sync),
     ) -> Result<(), Rest> {
         let answer = self.client.pull_blob_stream_partial(self.place, layer, have, None).await;
@@ -273,7 +288,7 @@ impl Pulling<'_> {
             BlobResponse::Partial(stream) => (stream.stream, have),
             BlobResponse::Full(stream) => (stream.stream, 0),
         };
-        let mut out = OpenOptions::new().create(true).append(true).open(file).map_err(Rest::File)?;
+        let mut out = files::open(file, OpenOptions::new().append(true)).map_err(Rest::File)?;
         if have == 0 {
             out.set_len(0).map_err(Rest::File)?;
         }
@@ -281,6 +296,10 @@ impl Pulling<'_> {
             out.write_all(&bytes).map_err(Rest::File)?;
             have += bytes.len() as u64;
             came(have);
+            if have > size {
+                // What it is will not be what was promised.
+                return Ok(());
+            }
         }
         Ok(())
     }

@@ -108,6 +108,11 @@ impl Index {
         self.live.read().unwrap_or_else(PoisonError::into_inner).get(key).cloned()
     }
 
+    /// Whether any daemon is not at zero.
+    pub fn any_live(&self) -> bool {
+        !self.live.read().unwrap_or_else(PoisonError::into_inner).is_empty()
+    }
+
     /// Takes over what a keeper knows of its daemon.
     pub(super) fn set_live(&self, key: &str, live: Option<Live>) {
         {

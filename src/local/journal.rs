@@ -3,16 +3,19 @@
 //! power cut may take what the kernel has not written yet.
 //!
 //! An entry is its length (4 bytes, little endian), the first 8 bytes of its
-//! SHA-256, and JSON. The first entry that is not whole ends the journal.
+//! SHA-256, and JSON. A length of 0, or the first entry that is not whole, ends
+//! the journal. What is behind that is of the past: the file is written over and
+//! never shortened, so that its blocks stay its own when the disk is full.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
+use rustix::fs::{FallocateFlags, fallocate};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use super::files;
 use super::record::Record;
 
 /// One change: the record as it is now; none when it is gone.
@@ -38,23 +41,31 @@ pub struct Journal {
 
 const HEAD: usize = 12;
 
+/// What ends the journal: the length of no entry.
+const END: [u8; 4] = [0; 4];
+
+/// Room that it has whatever else fills the disk: for hundreds of changes.
+const ROOM: u64 = 1 << 20;
+
 impl Journal {
     /// Opens the journal and reads what is in it. A torn end is cut off.
     ///
     /// # Errors
     /// The operating system's.
     pub fn open(path: &Path) -> io::Result<(Self, Vec<Entry>)> {
-        let mut options = OpenOptions::new();
-        let mut file = options.read(true).write(true).create(true).truncate(false).mode(0o600).open(path)?;
+        let mut file = files::open(path, OpenOptions::new().read(true).write(true))?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes)?;
         let (entries, end) = read(&bytes);
+        let is_torn = !bytes[end..].iter().take(END.len()).all(|byte| *byte == 0);
         let end = end as u64;
-        if end < bytes.len() as u64 {
+        if is_torn {
             tracing::warn!(journal.bytes = bytes.len() as u64 - end, "cutting a torn end off the journal");
             file.set_len(end)?;
         }
-        Ok((Self { file, end, broken: false }, entries))
+        let journal = Self { file, end, broken: false };
+        journal.keep_room();
+        Ok((journal, entries))
     }
 
     /// Appends entries, all or none.
@@ -73,13 +84,25 @@ impl Journal {
             bytes.extend_from_slice(&Sha256::digest(&json)[..8]);
             bytes.extend_from_slice(&json);
         }
+        let length = bytes.len() as u64;
+        bytes.extend_from_slice(&END);
         let written = self.file.seek(SeekFrom::Start(self.end)).and_then(|_| self.file.write_all(&bytes));
         if let Err(error) = written {
-            self.broken = self.file.set_len(self.end).is_err();
+            self.broken = self.finish().or_else(|_| self.file.set_len(self.end)).is_err();
             return Err(error);
         }
-        self.end += bytes.len() as u64;
+        self.end += length;
         Ok(())
+    }
+
+    /// Ends the journal where its last entry does.
+    fn finish(&mut self) -> io::Result<()> {
+        self.file.seek(SeekFrom::Start(self.end)).and_then(|_| self.file.write_all(&END))
+    }
+
+    /// Without it a full disk only fails sooner.
+    fn keep_room(&self) {
+        let _ = fallocate(&self.file, FallocateFlags::KEEP_SIZE, 0, ROOM);
     }
 
     /// Whether it has no entry.
@@ -92,9 +115,13 @@ impl Journal {
     /// # Errors
     /// The operating system's.
     pub fn clear(&mut self) -> io::Result<()> {
-        self.file.set_len(0)?;
         self.end = 0;
+        self.finish().or_else(|_| self.file.set_len(0))?;
         self.broken = false;
+        if self.file.metadata()?.len() > ROOM {
+            self.file.set_len(ROOM)?;
+        }
+        self.keep_room();
         Ok(())
     }
 }
@@ -160,7 +187,7 @@ mod tests {
         let (mut journal, _) = Journal::open(&path).unwrap();
         journal.append(&[entry("p1"), entry("p2")]).unwrap();
         let whole = std::fs::read(&path).unwrap();
-        std::fs::write(&path, &whole[..whole.len() - 3]).unwrap();
+        std::fs::write(&path, &whole[..whole.len() - END.len() - 3]).unwrap();
         let (mut journal, entries) = Journal::open(&path).unwrap();
         assert_eq!(keys(&entries), ["p1"]);
         journal.append(&[entry("p3")]).unwrap();
@@ -168,6 +195,24 @@ mod tests {
         journal.clear().unwrap();
         journal.append(&[entry("p4")]).unwrap();
         assert_eq!(keys(&Journal::open(&path).unwrap().1), ["p4"]);
+    }
+
+    #[test]
+    fn what_was_forgotten_stays_so_and_leaves_its_room() {
+        use std::os::unix::fs::MetadataExt as _;
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("journal");
+        let (mut journal, _) = Journal::open(&path).unwrap();
+        let blocks = || std::fs::metadata(&path).unwrap().blocks() * 512;
+        let before = blocks();
+        // Of one length, so that what is written over it ends where an old one begins.
+        journal.append(&[entry("p1"), entry("p2"), entry("p3")]).unwrap();
+        journal.clear().unwrap();
+        assert_eq!(keys(&Journal::open(&path).unwrap().1), [""; 0]);
+        journal.append(&[entry("p4")]).unwrap();
+        assert_eq!(keys(&Journal::open(&path).unwrap().1), ["p4"]);
+        // Not every file system can set room aside.
+        assert!(blocks() >= before, "{} of {before}", blocks());
     }
 
     #[test]

@@ -266,7 +266,7 @@ impl Keeper {
     }
 
     async fn report(&self, replicas: i32, roll_held: bool) -> Result<(), WriteError> {
-        let facts = Facts { replicas, daemon: &self.state, roll_held, base: None };
+        let facts = Facts { replicas, daemon: &self.state, roll_held, base: None, volume: None };
         let report = Report::new(facts, self.core.endpoint(&self.key), 1);
         self.core.writer.submit(self.key.as_str(), Change::Apply(Operation::Report(Box::new(report)))).await.map(drop)
     }

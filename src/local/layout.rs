@@ -11,6 +11,9 @@ pub struct Layout {
 /// Why a folder cannot hold the state.
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 pub enum LayoutError {
+    /// There is no usual one.
+    #[error("no state folder: HOME is not set to a folder, and an ordinary user's state is below it")]
+    NoHome,
     /// Its sockets would not fit.
     #[error(
         "the state folder \"{0}\" has a path of {1} bytes, and its sockets would be longer than a socket's path may \
@@ -23,6 +26,16 @@ pub enum LayoutError {
     /// Their configuration is text.
     #[error("the state folder \"{0}\" is not UTF-8 without control characters, quotes or backslashes")]
     NotText(String),
+}
+
+impl LayoutError {
+    /// How to mend it.
+    pub fn hint(&self) -> String {
+        match self {
+            Self::NoHome => "set HOME, or name a folder with --state-dir".to_owned(),
+            _ => "choose another folder with --state-dir".to_owned(),
+        }
+    }
 }
 
 /// 107 bytes of a socket's path, less `/run/`, the longest key that we make, and `.sock`.
@@ -69,6 +82,11 @@ impl Layout {
     /// Where `ps`, `stop` and others reach the farm.
     pub fn control(&self) -> PathBuf {
         self.root.join("control.sock")
+    }
+
+    /// Where clients on this host reach the routing API.
+    pub fn api(&self) -> PathBuf {
+        self.root.join("api.sock")
     }
 
     /// The routing API's token.

@@ -3,8 +3,9 @@
 
 use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, Seek, Write};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+
+use super::files;
 
 /// Held until it is dropped, or the process ends, however it ends.
 #[derive(Debug)]
@@ -24,7 +25,7 @@ pub enum LockError {
         holder: String,
     },
     /// The file cannot be used.
-    #[error("lock \"{}\"", .0.display())]
+    #[error("cannot use the lock \"{}\"", .0.display())]
     Io(PathBuf, #[source] io::Error),
 }
 
@@ -35,9 +36,7 @@ impl Lock {
     /// See [`LockError`].
     pub fn take(path: &Path) -> Result<Self, LockError> {
         let io = |error| LockError::Io(path.to_owned(), error);
-        let mut options = OpenOptions::new();
-        options.read(true).write(true).create(true).truncate(false).mode(0o600);
-        let mut file = options.open(path).map_err(io)?;
+        let mut file = files::open(path, OpenOptions::new().read(true).write(true)).map_err(io)?;
         match file.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {

@@ -4,6 +4,7 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom};
 use std::path::Path;
 
+use super::files;
 use super::layout::Layout;
 
 /// One file may grow to this; there are two.
@@ -23,8 +24,10 @@ pub fn bound(layout: &Layout, key: &str) -> io::Result<()> {
     if fs::metadata(&log)?.len() < LIMIT {
         return Ok(());
     }
-    fs::copy(&log, layout.older_log(key))?;
-    OpenOptions::new().write(true).open(&log)?.set_len(0)
+    let mut older = files::open(&layout.older_log(key), OpenOptions::new().write(true))?;
+    older.set_len(0)?;
+    io::copy(&mut File::open(&log)?, &mut older)?;
+    files::open(&log, OpenOptions::new().write(true))?.set_len(0)
 }
 
 /// The last lines, from a position on.
@@ -51,7 +54,7 @@ pub fn last_word(path: &Path, from: u64) -> io::Result<Option<String>> {
     let text = tail(path, from, usize::MAX)?;
     let lines: Vec<_> = text.lines().filter(|line| !line.starts_with(char::is_whitespace)).collect();
     let last = |says: &dyn Fn(&str) -> bool| lines.iter().rev().find(|line| says(line)).copied();
-    let own = last(&|line| line.starts_with("buildkitd: "));
+    let own = last(&|line| line.starts_with("buildkitd: ") || line.starts_with("bko-install: "));
     let logged = || last(&|line| line.contains("level=fatal") || line.contains("level=error"));
     let helper = || last(&|line| line.contains("error:"));
     let line = own.or_else(logged).or_else(helper).or_else(|| lines.last().copied());
@@ -80,6 +83,8 @@ mod tests {
         assert_eq!(word(logged).as_deref(), Some("time=1 level=error msg=\"no disk\""));
         let helper = "[rootlesskit:child ] error: exit status 1\n[rootlesskit:parent] error: child exited\n";
         assert_eq!(word(helper).as_deref(), Some("[rootlesskit:parent] error: child exited"));
+        let entering = format!("bko-install: listen on 127.1.2.3:1235: Address already in use\n{helper}");
+        assert_eq!(word(&entering).as_deref(), Some("bko-install: listen on 127.1.2.3:1235: Address already in use"));
         let trace = format!(
             "{logged}buildkitd: listen tcp 127.1.2.3:1235: bind: address already in use\nmain.main\n\tmain.go:1\n{helper}"
         );

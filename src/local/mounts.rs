@@ -77,7 +77,13 @@ pub fn detach(folder: &Path) -> io::Result<usize> {
 /// Processes whose root is made of layers below a folder: steps that outlived their daemon.
 pub fn strays(folder: &Path) -> Vec<ProcessId> {
     let Ok(folder) = folder.canonicalize() else { return vec![] };
+    // Steps of root's daemons are in its own user namespace. In another, anybody mounts what looks like a step's root.
+    let namespace = |pid: &str| std::fs::read_link(format!("/proc/{pid}/ns/user")).ok();
+    let own = namespace("self").filter(|_| rustix::process::geteuid().is_root());
     let roots = |seen: &procfs::Seen| {
+        if own.is_some() && namespace(&seen.id.pid.to_string()) != own {
+            return false;
+        }
         // Those of others cannot be read, and are none of ours.
         std::fs::read_to_string(format!("/proc/{}/mountinfo", seen.id.pid)).is_ok_and(|text| rooted(&text, &folder))
     };

@@ -2,11 +2,11 @@
 //! It lives in a process group of its own, with its output in a file, so that
 //! it notices neither the end of this process nor Ctrl-C in its terminal.
 
+use std::borrow::Cow;
 use std::ffi::OsString;
 use std::fs::{File, OpenOptions};
 use std::io;
 use std::os::fd::OwnedFd;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
@@ -18,15 +18,17 @@ use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
 use super::cgroup::Group;
+use super::files;
 use super::procfs;
 use super::record::ProcessId;
+use crate::runtime::descriptors;
 
 /// A program with its arguments; the same for every start.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Invocation {
     /// The executable, then its arguments.
     pub words: Vec<OsString>,
-    /// Set beside what this process was given.
+    /// All of its environment: nothing is taken over from this process.
     pub environment: Vec<(String, OsString)>,
 }
 
@@ -68,9 +70,10 @@ impl Process {
         let log = open_log(log)?;
         let entering = group.as_ref().map(|group| group.enter(&invocation.words));
         let words = entering.as_ref().unwrap_or(&invocation.words);
+        let words = limited(words);
         let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
         let mut command = Command::new(program);
-        command.args(arguments).envs(invocation.environment.iter().map(|(name, value)| (name, value)));
+        command.args(arguments).env_clear().envs(invocation.environment.iter().map(|(name, value)| (name, value)));
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).process_group(0);
         let mut child = command.spawn()?;
         let attach = || {
@@ -161,8 +164,17 @@ fn handle(number: u32) -> io::Result<AsyncFd<OwnedFd>> {
     AsyncFd::with_interest(pidfd_open(pid, PidfdFlags::empty())?, Interest::READABLE)
 }
 
+/// The command line within the limit of open files that this process was started
+/// with, where it has raised its own since.
+fn limited(words: &[OsString]) -> Cow<'_, [OsString]> {
+    let Some(given) = descriptors::given() else { return Cow::Borrowed(words) };
+    let script = "ulimit -S -n \"$0\"; exec \"$@\"";
+    let head = ["/bin/sh", "-c", script, &given.to_string()].map(OsString::from);
+    Cow::Owned(head.into_iter().chain(words.iter().cloned()).collect())
+}
+
 fn open_log(path: &Path) -> io::Result<File> {
-    OpenOptions::new().create(true).append(true).mode(0o600).open(path)
+    files::open(path, OpenOptions::new().append(true))
 }
 
 #[cfg(test)]
@@ -171,7 +183,8 @@ mod tests {
     use super::*;
 
     fn shell(script: &str) -> Invocation {
-        Invocation { words: ["sh", "-c", script].map(OsString::from).to_vec(), environment: vec![] }
+        let environment = vec![("PATH".to_owned(), "/usr/bin:/bin".into())];
+        Invocation { words: ["/bin/sh", "-c", script].map(OsString::from).to_vec(), environment }
     }
 
     fn log() -> (tempfile::TempDir, std::path::PathBuf) {

@@ -1,6 +1,9 @@
 //! What `/proc` says of processes. Parsing is pure; [`all`] and [`one`] read.
 #![expect(clippy::disallowed_methods, reason = "shell: reads /proc")]
 
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
 use super::record::ProcessId;
 
 /// One process.
@@ -47,6 +50,34 @@ pub fn one(pid: u32) -> Option<Seen> {
     stat(&String::from_utf8_lossy(&text), &arguments)
 }
 
+/// Who runs a process, and what it runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Identity {
+    /// Its real user.
+    pub user: u32,
+    /// Its executable, by device and inode: a path can be another file to a container. None where that is not shown.
+    pub executable: Option<(u64, u64)>,
+}
+
+/// Who runs a process, unless another has its number by now.
+pub fn identity(of: ProcessId) -> Option<Identity> {
+    let status = std::fs::read_to_string(format!("/proc/{}/status", of.pid)).ok()?;
+    let executable = file(Path::new(&format!("/proc/{}/exe", of.pid)));
+    let same = one(of.pid).is_some_and(|seen| seen.id == of);
+    Some(Identity { user: user(&status)?, executable }).filter(|_| same)
+}
+
+/// The first of four numbers is the real user.
+fn user(status: &str) -> Option<u32> {
+    status.lines().find_map(|line| line.strip_prefix("Uid:"))?.split_ascii_whitespace().next()?.parse().ok()
+}
+
+/// What a path leads to, by device and inode.
+pub fn file(path: &Path) -> Option<(u64, u64)> {
+    let metadata = std::fs::metadata(path).ok()?;
+    Some((metadata.dev(), metadata.ino()))
+}
+
 /// Every process that can be seen.
 pub fn all() -> Vec<Seen> {
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
@@ -91,6 +122,10 @@ mod tests {
         let own = one(std::process::id()).unwrap();
         assert!(!own.ended && !own.arguments.is_empty());
         let mut child = std::process::Command::new("sleep").arg("60").spawn().unwrap();
+        let identity = identity(own.id).unwrap();
+        assert_eq!(identity.user, rustix::process::getuid().as_raw());
+        assert_eq!(identity.executable, file(&std::env::current_exe().unwrap()));
+        assert_eq!(super::identity(ProcessId { started: own.id.started + 1, ..own.id }), None);
         let family = descendants(own.id.pid, &all());
         assert!(family.iter().any(|id| id.pid == child.id()), "{family:?}");
         child.kill().unwrap();

@@ -2,7 +2,7 @@
 //! or a folder or file that was named.
 
 use std::ffi::OsStr;
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _};
 use std::path::{Path, PathBuf};
 
 use super::configuration::Programs;
@@ -16,9 +16,27 @@ pub enum ProgramsError {
     /// What was named cannot be run.
     #[error("--buildkit: \"{}\" is no executable buildkitd, and no folder with one", .0.display())]
     NotBuildkit(PathBuf),
+    /// What was named is not believed.
+    #[error("--buildkit: \"{}\" is not run, {why}", file.display())]
+    NotSafe {
+        /// What was named.
+        file: PathBuf,
+        /// Why not.
+        why: String,
+    },
     /// An ordinary user needs more.
-    #[error("an ordinary user runs buildkitd within a user namespace, and that needs {0}")]
-    Rootless(String),
+    #[error("an ordinary user runs buildkitd within a user namespace, and that needs the program {0}")]
+    Rootless(&'static str),
+    /// And ids to give away.
+    #[error("an ordinary user runs buildkitd within a user namespace, and that needs a range of ids for \"{who}\" in {}", .files.join(" and "))]
+    NoRange {
+        /// The user.
+        who: String,
+        /// Where there is none.
+        files: Vec<&'static str>,
+        /// What makes one.
+        command: String,
+    },
 }
 
 impl ProgramsError {
@@ -32,9 +50,15 @@ impl ProgramsError {
             Self::Missing(..) => "leave out --buildkit, which fetches the stock image, or install BuildKit \
                  (https://github.com/moby/buildkit/releases)"
                 .to_owned(),
+            Self::NotSafe { .. } => {
+                "whoever can write to it decides what this farm runs: copy it to a folder that only \
+                                     you and root can write to"
+                    .to_owned()
+            }
             Self::NotBuildkit(_) => "name the file buildkitd, or the folder that has it".to_owned(),
-            Self::Rootless(_) => {
-                "see https://rootlesscontaine.rs/getting-started/common, or run this as root".to_owned()
+            Self::Rootless(_) => "install it (Debian: apt-get install uidmap), or run this as root".to_owned(),
+            Self::NoRange { command, .. } => {
+                format!("run `{command}` as root; these ids are nobody's. Or run `up` as root")
             }
         }
     }
@@ -65,11 +89,14 @@ pub fn find(named: Option<&Path>, own: &Path, path: &OsStr, user: &User) -> Resu
                 return Err(ProgramsError::NotBuildkit(named.to_owned()));
             }
             let file = file.canonicalize().unwrap_or(file);
+            if let Some(why) = unsafe_for(&file, user.uid) {
+                return Err(ProgramsError::NotSafe { file, why });
+            }
             let beside = file.parent().map(Path::to_owned);
             (file, beside)
         }
         None => {
-            let file = search(&folders, "buildkitd");
+            let file = search(&folders, "buildkitd", user.uid);
             let file = file.ok_or_else(|| ProgramsError::Missing("buildkitd", own.to_owned()))?;
             let beside = file.parent().map(Path::to_owned);
             (file, beside)
@@ -77,12 +104,14 @@ pub fn find(named: Option<&Path>, own: &Path, path: &OsStr, user: &User) -> Resu
     };
     folders.splice(0..0, beside);
     let missing = |name| ProgramsError::Missing(name, own.to_owned());
-    let runc = search(&folders, "buildkit-runc").or_else(|| search(&folders, "runc")).ok_or_else(|| missing("runc"))?;
+    let runc = search(&folders, "buildkit-runc", user.uid)
+        .or_else(|| search(&folders, "runc", user.uid))
+        .ok_or_else(|| missing("runc"))?;
     let rootlesskit = match user.uid {
         0 => None,
         _ => {
             may_map(&folders, user)?;
-            Some(search(&folders, "rootlesskit").ok_or_else(|| missing("rootlesskit"))?)
+            Some(search(&folders, "rootlesskit", user.uid).ok_or_else(|| missing("rootlesskit"))?)
         }
     };
     Ok(Programs { buildkitd, runc: Some(runc), rootlesskit })
@@ -91,35 +120,93 @@ pub fn find(named: Option<&Path>, own: &Path, path: &OsStr, user: &User) -> Resu
 /// Whether a user may have more than one id within its user namespace.
 fn may_map(folders: &[PathBuf], user: &User) -> Result<(), ProgramsError> {
     for program in ["newuidmap", "newgidmap"] {
-        if search(folders, program).is_none() {
-            return Err(ProgramsError::Rootless(format!("the program {program} (Debian: uidmap)")));
+        if search(folders, program, user.uid).is_none() {
+            return Err(ProgramsError::Rootless(program));
         }
+    }
+    #[expect(clippy::disallowed_methods, reason = "shell: reads what the host allows")]
+    let read = |file: &str| std::fs::read_to_string(file).unwrap_or_default();
+    has_ranges(&read(SUBUID), &read(SUBGID), user)
+}
+
+const SUBUID: &str = "/etc/subuid";
+const SUBGID: &str = "/etc/subgid";
+
+/// Ids that a range must have: those of most images.
+const RANGE: u64 = 65_536;
+
+/// The first id that distributions give away.
+const FIRST: u64 = 100_000;
+
+/// Whether a user has ids of both kinds; else what gives it those that it lacks.
+fn has_ranges(subuid: &str, subgid: &str, user: &User) -> Result<(), ProgramsError> {
+    let lacks = [(SUBUID, subuid, "subuids"), (SUBGID, subgid, "subgids")];
+    let lacks: Vec<_> = lacks.into_iter().filter(|(_, text, _)| !has_range(text, user)).collect();
+    if lacks.is_empty() {
+        return Ok(());
     }
     let who = user.name.clone().unwrap_or_else(|| user.uid.to_string());
-    for file in ["/etc/subuid", "/etc/subgid"] {
-        #[expect(clippy::disallowed_methods, reason = "shell: reads what the host allows")]
-        let text = std::fs::read_to_string(file).unwrap_or_default();
-        if !has_range(&text, user) {
-            let line =
-                format!("a line \"{who}:100000:65536\" in {file} (or: usermod --add-subuids 100000-165535 {who})");
-            return Err(ProgramsError::Rootless(line));
-        }
-    }
-    Ok(())
+    let start = free(&[subuid, subgid]);
+    let flags: Vec<_> = lacks.iter().map(|(.., ids)| format!("--add-{ids} {start}-{}", start + RANGE - 1)).collect();
+    let command = format!("usermod {} {who}", flags.join(" "));
+    Err(ProgramsError::NoRange { who, files: lacks.iter().map(|(file, ..)| *file).collect(), command })
+}
+
+/// Where a range begins that is nobody's in any of these files.
+fn free(files: &[&str]) -> u64 {
+    let mut taken: Vec<_> = files.iter().flat_map(|text| text.lines().filter_map(range)).collect();
+    taken.sort_unstable();
+    taken.into_iter().fold(FIRST, |start, (from, count)| match from < start + RANGE {
+        true => start.max(from.saturating_add(count)),
+        false => start,
+    })
+}
+
+/// One line: `name:first:count`; what it gives away.
+fn range(line: &str) -> Option<(u64, u64)> {
+    let mut fields = line.trim().split(':').skip(1).map(|field| field.parse().ok());
+    Some((fields.next()??, fields.next()??))
 }
 
 fn has_range(text: &str, user: &User) -> bool {
     let uid = user.uid.to_string();
     text.lines().any(|line| {
-        let mut fields = line.trim().split(':');
-        let owner = fields.next().unwrap_or_default();
-        let count = fields.nth(1).and_then(|count| count.parse::<u64>().ok()).unwrap_or(0);
-        (owner == uid || Some(owner) == user.name.as_deref()) && count > 0
+        let owner = line.trim().split(':').next().unwrap_or_default();
+        let some = range(line).is_some_and(|(_, count)| count > 0);
+        some && (owner == uid || Some(owner) == user.name.as_deref())
     })
 }
 
-fn search(folders: &[PathBuf], name: &str) -> Option<PathBuf> {
-    folders.iter().map(|folder| folder.join(name)).find(|file| is_executable(file))
+/// A program of `PATH`, or of where administrators' programs are.
+pub fn on_path(path: &OsStr, name: &str, user: u32) -> Option<PathBuf> {
+    let folders: Vec<_> = std::env::split_paths(path).chain(["/usr/sbin", "/sbin"].map(PathBuf::from)).collect();
+    search(&folders, name, user)
+}
+
+/// The first that is there and is believed. A folder that is given relative to wherever this runs is not looked into.
+fn search(folders: &[PathBuf], name: &str, user: u32) -> Option<PathBuf> {
+    let files = folders.iter().filter(|folder| folder.is_absolute()).map(|folder| folder.join(name));
+    files.filter(|file| is_executable(file)).find(|file| {
+        let why = unsafe_for(file, user);
+        if let Some(why) = &why {
+            tracing::warn!("\"{}\" is not run, {why}", file.display());
+        }
+        why.is_none()
+    })
+}
+
+/// Why a program is not run: everybody could write to it or to its folder, or somebody else could.
+fn unsafe_for(file: &Path, user: u32) -> Option<String> {
+    let of = |path: &Path, what: &str| {
+        let metadata = path.metadata().ok()?;
+        let (mode, owner) = (metadata.mode() & 0o7777, metadata.uid());
+        if mode & 0o002 != 0 {
+            return Some(format!("since everybody may write to {what} (mode {mode:04o})"));
+        }
+        // Of another user namespace, users are not known.
+        (![0, user, 65_534].contains(&owner)).then(|| format!("since {what} belongs to user {owner}"))
+    };
+    of(file, "it").or_else(|| of(file.parent()?, "its folder"))
 }
 
 fn is_executable(file: &Path) -> bool {
@@ -156,11 +243,61 @@ mod tests {
     }
 
     #[test]
+    fn what_others_can_write_to_is_not_run() {
+        let [open, own] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let user = rustix::process::geteuid().as_raw();
+        let (theirs, ours) = (program(open.path(), "buildkitd"), program(own.path(), "buildkitd"));
+        let folders = [open.path().to_owned(), own.path().to_owned()];
+        let found = || search(&folders, "buildkitd", user);
+        let mode = |path: &Path, mode| std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
+        assert_eq!(found().as_ref(), Some(&theirs));
+        mode(open.path(), 0o777);
+        assert_eq!(found().as_ref(), Some(&ours));
+        mode(open.path(), 0o755);
+        mode(&theirs, 0o757);
+        assert_eq!(found().as_ref(), Some(&ours));
+        let named = find(Some(&theirs), own.path(), OsStr::new("/nowhere"), &User { uid: user, name: None });
+        assert!(matches!(named, Err(ProgramsError::NotSafe { .. })));
+        assert_eq!(search(&["".into(), ".".into()], "sh", user), None);
+    }
+
+    #[test]
     fn a_user_without_a_range_of_ids_is_told_what_to_write_where() {
         let user = User { uid: 1000, name: Some("ci".into()) };
         assert!(has_range("root:1:1\nci:100000:65536\n", &user) && has_range("1000:100000:65536", &user));
         for text in ["", "ci", "ci:100000", "ci:100000:0", "cie:100000:65536", "10000:1:9"] {
             assert!(!has_range(text, &user), "{text:?}");
+        }
+    }
+
+    #[test]
+    fn a_user_is_told_the_command_for_what_is_missing_with_ids_that_are_free() {
+        let user = User { uid: 1000, name: Some("ci".into()) };
+        let told = |subuid: &str, subgid: &str| match has_ranges(subuid, subgid, &user) {
+            Err(ProgramsError::NoRange { files, command, .. }) => format!("{}: {command}", files.join(" ")),
+            other => format!("{other:?}"),
+        };
+        for (subuid, subgid, wanted) in [
+            ("ci:100000:65536", "ci:100000:65536", "Ok(())"),
+            ("", "", "/etc/subuid /etc/subgid: usermod --add-subuids 100000-165535 --add-subgids 100000-165535 ci"),
+            ("ci:100000:65536", "", "/etc/subgid: usermod --add-subgids 165536-231071 ci"),
+            ("", "other:100000:65536\nci:300000:65536", "/etc/subuid: usermod --add-subuids 165536-231071 ci"),
+            // A gap that is too small, whichever file has its borders.
+            (
+                "a:100000:65536\nb:200000:1",
+                "c:230000:70000",
+                "/etc/subuid /etc/subgid: usermod --add-subuids \
+              300000-365535 --add-subgids 300000-365535 ci",
+            ),
+            // One that is large enough is used.
+            (
+                "a:100000:65536\nb:231072:65536",
+                "",
+                "/etc/subuid /etc/subgid: usermod --add-subuids 165536-231071 \
+              --add-subgids 165536-231071 ci",
+            ),
+        ] {
+            assert_eq!(told(subuid, subgid), wanted);
         }
     }
 }

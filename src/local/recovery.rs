@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use super::layout::Layout;
-use super::procfs::Seen;
+use super::procfs::{Identity, Seen};
 use super::record::ProcessId;
 
 /// What was found.
@@ -13,24 +13,50 @@ pub struct Found {
     pub daemons: HashMap<String, ProcessId>,
     /// Nobody's any more, with the project that they were of.
     pub orphans: Vec<(String, ProcessId)>,
+    /// What only claims to be a daemon of ours, and is left alone.
+    pub strangers: Vec<ProcessId>,
+}
+
+/// Whose processes are ours.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Owner {
+    /// Who runs this.
+    pub user: u32,
+    /// What daemons are started with, by device and inode.
+    pub programs: Vec<(u64, u64)>,
+}
+
+impl Owner {
+    /// Whether a process that names one of our configurations is ours: anybody can give a process such a command
+    /// line. `noted` is whether it is the very one that was started for that project; its program may have been
+    /// replaced since.
+    pub fn has(&self, who: Identity, noted: bool) -> bool {
+        let known = || who.executable.is_some_and(|file| self.programs.contains(&file));
+        who.user == self.user && (noted || known())
+    }
 }
 
 /// Sorts the processes of the host. `recorded` has every project, and the
-/// process that was last noted for it.
+/// process that was last noted for it; `is_ours` says of a process, and of
+/// whether it is the one that was noted, whether it is believed.
 ///
 /// Ours are those whose command line names a configuration below the state
-/// folder; of those that started one another, the first. Where two claim a
-/// project, the recorded one has it, else the older.
-pub fn sort(layout: &Layout, recorded: &HashMap<String, Option<ProcessId>>, all: &[Seen]) -> Found {
-    let ours: Vec<_> = all
-        .iter()
-        .filter(|seen| !seen.ended)
-        .filter_map(|seen| Some((layout.owner(seen.configuration()?)?, seen)))
-        .collect();
+/// folder, if they are believed; of those that started one another, the first.
+/// Where two claim a project, the recorded one has it, else the older.
+pub fn sort(
+    layout: &Layout,
+    recorded: &HashMap<String, Option<ProcessId>>,
+    all: &[Seen],
+    is_ours: impl Fn(&Seen, bool) -> bool,
+) -> Found {
+    let claims =
+        all.iter().filter(|seen| !seen.ended).filter_map(|seen| Some((layout.owner(seen.configuration()?)?, seen)));
+    let noted = |key: &str, seen: &Seen| recorded.get(key) == Some(&Some(seen.id));
+    let (ours, strangers): (Vec<_>, Vec<_>) = claims.partition(|(key, seen)| is_ours(seen, noted(key, seen)));
     let pids: HashSet<_> = ours.iter().map(|(_, seen)| seen.id.pid).collect();
     let mut first: Vec<_> = ours.into_iter().filter(|(_, seen)| !pids.contains(&seen.parent)).collect();
     first.sort_by_key(|(key, seen)| (recorded.get(key) != Some(&Some(seen.id)), seen.id.started));
-    let mut found = Found::default();
+    let mut found = Found { strangers: strangers.iter().map(|(_, seen)| seen.id).collect(), ..Found::default() };
     for (key, seen) in first {
         if recorded.contains_key(&key) && !found.daemons.contains_key(&key) {
             found.daemons.insert(key, seen.id);
@@ -70,15 +96,35 @@ mod tests {
                 ..seen(40, 1, "p1", 100)
             },
             Seen { ended: true, ..seen(50, 1, "p4", 100) },
+            // Older than the daemon that it pretends to be.
+            seen(60, 1, "p1", 1),
         ];
         let recorded = [("p1", None), ("p2", Some(id(21, 101))), ("p4", Some(id(50, 100)))];
         let recorded = recorded.map(|(key, process)| (key.to_owned(), process)).into();
-        let mut found = sort(&layout, &recorded, &all);
+        let mut found = sort(&layout, &recorded, &all, |seen, _| seen.id.pid != 60);
         found.orphans.sort_by_key(|(_, id)| id.pid);
         let daemons = [("p1".to_owned(), id(10, 100)), ("p2".to_owned(), id(21, 101))].into();
         assert_eq!(
             found,
-            Found { daemons, orphans: vec![("p2".to_owned(), id(20, 100)), ("p3".to_owned(), id(30, 100))] }
+            Found {
+                daemons,
+                orphans: vec![("p2".to_owned(), id(20, 100)), ("p3".to_owned(), id(30, 100))],
+                strangers: vec![id(60, 1)]
+            }
         );
+    }
+
+    #[test]
+    fn a_process_is_ours_by_its_user_and_what_it_runs_or_by_when_it_was_started() {
+        let owner = Owner { user: 7, programs: vec![(1, 2)] };
+        let who = |user, executable| Identity { user, executable };
+        assert!(owner.has(who(7, Some((1, 2))), false));
+        // BuildKit was replaced under a daemon that we started.
+        assert!(owner.has(who(7, Some((1, 3))), true) && owner.has(who(7, None), true));
+        for (user, executable, noted) in
+            [(7, Some((1, 3)), false), (7, None, false), (8, Some((1, 2)), false), (8, Some((1, 2)), true)]
+        {
+            assert!(!owner.has(who(user, executable), noted), "{user} {executable:?} {noted}");
+        }
     }
 }

@@ -17,6 +17,7 @@ use clap::ValueEnum;
 use rustix::fs::statfs;
 use tokio::process::Command;
 
+use super::environment;
 use super::layout::Layout;
 use super::mounts;
 
@@ -267,7 +268,7 @@ impl Storage {
             }
             None => Command::new(program),
         };
-        command.args(arguments).stdin(Stdio::null()).kill_on_drop(true);
+        environment::restrict(&mut command).args(arguments).stdin(Stdio::null()).kill_on_drop(true);
         let shown = || {
             let words = arguments.iter().map(|word| word.to_string_lossy());
             std::iter::once(program.into()).chain(words).collect::<Vec<_>>().join(" ")

@@ -5,13 +5,13 @@
 use std::collections::{HashMap, HashSet};
 use std::fs::OpenOptions;
 use std::io;
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use redb::{Database, DatabaseError, ReadableDatabase, ReadableTable, StorageError, TableDefinition};
 
+use super::files;
 use super::journal::{Entry, Journal};
 use super::layout::Layout;
 use super::record::Record;
@@ -49,6 +49,11 @@ pub enum StoreError {
 }
 
 impl StoreError {
+    /// Whether the disk is full.
+    pub fn lacks_room(&self) -> bool {
+        matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::StorageFull)
+    }
+
     /// How to mend it, where there is a way.
     pub fn hint(&self) -> Option<String> {
         match self {
@@ -57,9 +62,11 @@ impl StoreError {
                  its own with its next build; only settings of single projects and builds in flight are forgotten",
                 path.display()
             )),
-            Self::Io { source, .. } if source.kind() == io::ErrorKind::StorageFull => {
-                Some("make room on the disk of the state folder, for example with `bko-install prune`".to_owned())
-            }
+            error if error.lacks_room() => Some(
+                "make room on the disk of the state folder: what is below its folder \"caches\" makes itself again, and \
+                 may be removed while no `up` runs on it"
+                    .to_owned(),
+            ),
             _ => None,
         }
     }
@@ -150,8 +157,7 @@ impl Store {
 }
 
 fn open(path: &Path) -> Result<Database, StoreError> {
-    let mut options = OpenOptions::new();
-    let file = options.read(true).write(true).create(true).truncate(false).mode(0o600).open(path);
+    let file = files::open(path, OpenOptions::new().read(true).write(true));
     file.map_err(|source| StoreError::Io { path: path.to_owned(), source })?;
     // What it takes for impossible in a file of its own it panics about.
     let opened = std::panic::catch_unwind(|| Database::create(path));

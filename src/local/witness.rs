@@ -12,7 +12,7 @@ const HEARSAY: Duration = Duration::from_secs(5);
 
 /// What both say now. Without an observation there is no process.
 pub(super) fn answers(observation: Option<&Observation>, streams: Summary, now: Moment) -> Answers {
-    let here = Gateway { name: "here".to_owned(), gone: None, said: Ok(streams) };
+    let here = Gateway { name: "here".to_owned(), gone: None, said: Ok(streams), foreign: false };
     Answers { daemon: observation.map_or(Daemon::Absent, |seen| daemon(seen, now)), gateways: Some(vec![here]) }
 }
 

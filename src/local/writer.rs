@@ -15,11 +15,14 @@ use tokio::sync::oneshot;
 use super::address;
 use super::index::Index;
 use super::record::{ProcessId, Record};
-use super::store::{Store, StoreError};
+use super::store::{self, Store, StoreError};
+use crate::companion::reserve::Reserve;
 use crate::families::build_farm::api::{BuildProjectSpec, CacheRoom};
 use crate::families::build_farm::ledger::{self, Operation, Outcome};
 use crate::families::build_farm::lifecycle;
 use crate::families::build_farm::settings::Settings;
+use crate::families::build_farm::tenancy::{self, Denied};
+use crate::key::{ProjectKey, Repo, RepositoryIds};
 
 /// What is asked of the writer.
 #[derive(Debug)]
@@ -28,6 +31,10 @@ pub enum Change {
     Apply(Operation),
     /// A project that may not exist yet. It counts as just made.
     Create(Box<BuildProjectSpec>),
+    /// It is of the repository with these ids from now on.
+    Pin(RepositoryIds),
+    /// It is of whichever repository asks for it next.
+    Unpin,
     /// Its daemon is this process, or none.
     Process(Option<ProcessId>),
     /// It counts as not used lately, unless builds are in flight; these are forgotten when they are cut.
@@ -59,6 +66,9 @@ pub enum WriteError {
     /// No address is left.
     #[error("no loopback address is free for another project")]
     NoAddress,
+    /// A rule about whose projects are whose.
+    #[error(transparent)]
+    Denied(Denied),
     /// The farm is ending.
     #[error("the farm is ending")]
     Ended,
@@ -87,10 +97,15 @@ impl Writer {
     ///
     /// # Errors
     /// When the system has no room for one.
-    pub fn start(store: Store, index: Arc<Index>, settings: Arc<Settings>) -> std::io::Result<Arc<Self>> {
+    pub fn start(
+        store: Store,
+        index: Arc<Index>,
+        settings: Arc<Settings>,
+        reserve: Reserve,
+    ) -> std::io::Result<Arc<Self>> {
         let (requests, received) = channel();
         let thread = std::thread::Builder::new().name("writer".to_owned());
-        let desk = Desk { store, index, settings };
+        let desk = Desk { store, index, settings, reserve };
         let thread = thread.spawn(move || desk.work(&received))?;
         Ok(Arc::new(Self { requests: Mutex::new(Some(requests)), thread: Mutex::new(Some(thread)) }))
     }
@@ -125,6 +140,8 @@ struct Desk {
     store: Store,
     index: Arc<Index>,
     settings: Arc<Settings>,
+    /// Room that is given back when the disk is full: a build that cannot be released would count for ever.
+    reserve: Reserve,
 }
 
 /// Records as they will be once the batch is written.
@@ -175,7 +192,7 @@ impl Desk {
         draft.retain(|key, record| self.index.get(key).as_deref() != record.as_deref());
         let changes: Vec<_> = draft.into_iter().collect();
         if !changes.is_empty() {
-            if let Err(error) = self.store.write(&changes) {
+            if let Err(error) = self.write(&changes) {
                 let error = WriteError::Store(with_cause(&error));
                 tracing::error!(%error, "nothing can be changed");
                 return answers.into_iter().for_each(|(answer, _)| drop(answer.send(Err(error.clone()))));
@@ -191,11 +208,23 @@ impl Desk {
         }
     }
 
+    /// Writes changes, if need be into the room that was kept for that.
+    fn write(&mut self, changes: &[store::Change]) -> Result<(), StoreError> {
+        match self.store.write(changes) {
+            Err(error) if error.lacks_room() && self.reserve.give().unwrap_or(false) => {
+                tracing::warn!("the disk is full: the state is written into the room that was kept for it");
+                self.store.write(changes)
+            }
+            written => written,
+        }
+    }
+
     fn apply(&self, draft: &mut Draft, key: String, change: Change, now: Timestamp) -> Answer {
         let known = draft.get(&key).cloned().unwrap_or_else(|| self.index.get(&key));
         let (next, outcome) = match (change, known) {
             (Change::Create(_), Some(_)) => return Ok(Outcome::Nothing),
             (Change::Create(spec), None) => {
+                self.room(draft, &spec).map_err(WriteError::Denied)?;
                 let drafted = |a| draft.values().flatten().any(|record| record.address == a);
                 let address = address::choose(&key, |a| drafted(a) || self.index.takes(a));
                 let record = Record::new(&key, *spec, address.ok_or(WriteError::NoAddress)?, now);
@@ -206,6 +235,20 @@ impl Desk {
                 let mut record = (*known).clone();
                 let outcome = ledger::apply(&mut record.project, &operation, &self.settings, now);
                 (Some(record), outcome)
+            }
+            (Change::Pin(ids), Some(known)) => {
+                let mut record = (*known).clone();
+                let metadata = &mut record.project.metadata;
+                let Some(all) = tenancy::merged(Some(&ids), metadata, &key).map_err(WriteError::Denied)? else {
+                    return Ok(Outcome::Nothing);
+                };
+                metadata.annotations.get_or_insert_default().extend(tenancy::annotations(&all));
+                (Some(record), Outcome::Done)
+            }
+            (Change::Unpin, Some(known)) => {
+                let mut record = (*known).clone();
+                let had = tenancy::unpin(&mut record.project.metadata);
+                (Some(record), if had { Outcome::Done } else { Outcome::Nothing })
             }
             (Change::Process(process), Some(known)) => (Some(Record { process, ..(*known).clone() }), Outcome::Done),
             (Change::Reap, Some(known)) if !lifecycle::reap(&known.project, &self.settings, now) => {
@@ -240,6 +283,18 @@ impl Desk {
         };
         draft.insert(key, next.map(Arc::new));
         Ok(outcome)
+    }
+}
+
+impl Desk {
+    /// Whether its repository may have one project more.
+    fn room(&self, draft: &Draft, spec: &BuildProjectSpec) -> Result<(), Denied> {
+        let (Ok(key), Ok(repo)) = (spec.key.parse::<ProjectKey>(), Repo::normalize(&spec.repo)) else { return Ok(()) };
+        let known = self.index.all();
+        let drafted = draft.values().flatten();
+        let all = known.iter().chain(drafted).map(|record| &record.project.spec);
+        let all = all.map(|spec| (spec.key.as_str(), spec.repo.as_str()));
+        tenancy::room(all, &key, &repo, self.settings.max_projects_per_repository)
     }
 }
 

@@ -47,7 +47,8 @@ pub(crate) async fn a_taken_port_is_named_with_its_flag(machine: Arc<Machine>) -
     let taken = TcpListener::bind(("0.0.0.0", farm.ports.daemon))?;
     farm.start().await?;
     let (status, said) = route(&farm)?;
-    ensure!(status == 503 && said.contains("address already in use"), "{status} {said}");
+    ensure!(status == 503 && said.contains("Address already in use"), "{status} {said}");
+    ensure!(said.contains("give this one its own --daemon-port"), "{said}");
     drop(taken);
     farm.until("the daemon starts", Duration::from_secs(20), |farm| Ok(route(farm)?.0 == 200)).await
 }
@@ -126,7 +127,8 @@ pub(crate) async fn a_damaged_state_is_told_and_caches_are_found_again(machine: 
 pub(crate) async fn a_full_disk_refuses_routes_and_loses_nothing(machine: Arc<Machine>) -> anyhow::Result<()> {
     let state = std::path::PathBuf::from("/tmp/hostpath_pv/small");
     std::fs::create_dir_all(&state)?;
-    let mounted = Command::new("mount").args(["-t", "tmpfs", "-o", "size=24m", "tmpfs"]).arg(&state).status()?;
+    let mounted =
+        Command::new("mount").args(["-t", "tmpfs", "-o", "size=24m,mode=700", "tmpfs"]).arg(&state).status()?;
     ensure!(mounted.success());
     let mut farm = Farm::at(&machine.tools, Who::Root, &[], state.clone())?;
     farm.start().await?;

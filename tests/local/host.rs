@@ -2,8 +2,8 @@
 
 use std::ffi::OsString;
 use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
 use std::os::unix::fs::{PermissionsExt as _, chown};
+use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
@@ -20,13 +20,13 @@ use crate::harness::sandbox;
 use crate::harness::tools::Tools;
 
 /// Where overlays can be made, which the sandbox's own folders are.
-const ROOM: &str = "/tmp/hostpath_pv";
+pub(crate) const ROOM: &str = "/tmp/hostpath_pv";
 
 /// The ordinary user.
 pub(crate) const USER: u32 = 4242;
 
 /// Programs that the ordinary user can reach.
-const PROGRAMS: &str = "/tmp/hostpath_pv/bin";
+pub(crate) const PROGRAMS: &str = "/tmp/hostpath_pv/bin";
 
 /// Makes the ordinary user, and what builds need.
 pub(crate) fn furnish(tools: &Tools) -> anyhow::Result<()> {
@@ -40,10 +40,18 @@ pub(crate) fn furnish(tools: &Tools) -> anyhow::Result<()> {
     append("/etc/subuid", "builder:200000:65536\n")?;
     append("/etc/subgid", "builder:200000:65536\n")?;
     std::fs::create_dir_all(PROGRAMS)?;
-    for name in ["buildkitd", "buildctl", "rootlesskit"] {
+    for name in ["buildkitd", "buildctl", "buildx", "rootlesskit"] {
         std::fs::copy(tools.file(name), Path::new(PROGRAMS).join(name))?;
     }
     std::fs::copy(executable()?, Path::new(PROGRAMS).join("bko-install"))?;
+    // As udev makes it: for everybody.
+    for (program, arguments) in [
+        ("mkdir", &["-p", "/dev/net"][..]),
+        ("mount", &["-t", "tmpfs", "tmpfs", "/dev/net"]),
+        ("mknod", &["-m", "666", "/dev/net/tun", "c", "10", "200"]),
+    ] {
+        ensure!(Command::new(program).args(arguments).status()?.success(), "{program}, for /dev/net/tun");
+    }
     let context = Path::new(ROOM).join("context");
     std::fs::create_dir_all(&context)?;
     std::fs::copy("/usr/bin/busybox", context.join("busybox")).context("copying busybox")?;
@@ -73,8 +81,11 @@ pub(crate) struct Farm {
     cgroup: String,
     within: bool,
     only_v2: bool,
+    sockets_only: bool,
     program: PathBuf,
     env: Vec<(&'static str, PathBuf)>,
+    /// How many files `up` may open when it begins.
+    open_files: Option<u64>,
 }
 
 /// Each farm has its own.
@@ -117,8 +128,24 @@ impl Farm {
         let (buildctl, buildx) = (tools.file("buildctl"), tools.file("buildx"));
         let cgroup = format!("{}/s{n}", sandbox::cgroup());
         let program = Path::new(PROGRAMS).join("bko-install");
-        let (within, only_v2, env) = (false, false, vec![]);
-        Ok(Self { state, ports, who, flags, child: None, buildctl, buildx, cgroup, within, only_v2, program, env })
+        let (child, env, open_files) = (None, vec![], None);
+        let (within, only_v2, sockets_only) = (false, false, false);
+        Ok(Self {
+            state,
+            ports,
+            who,
+            flags,
+            child,
+            buildctl,
+            buildx,
+            cgroup,
+            within,
+            only_v2,
+            sockets_only,
+            program,
+            env,
+            open_files,
+        })
     }
 
     /// A farm that is up.
@@ -141,6 +168,16 @@ impl Farm {
     /// `up` sees no cgroups but those of v2, whatever else this machine has.
     pub(crate) fn see_only_v2(&mut self) {
         self.only_v2 = true;
+    }
+
+    /// `up` begins with a soft limit of open files.
+    pub(crate) fn limit_open_files(&mut self, limit: u64) {
+        self.open_files = Some(limit);
+    }
+
+    /// From its next start on, nothing but the gateway has a port.
+    pub(crate) fn use_sockets_only(&mut self) {
+        self.sockets_only = true;
     }
 
     /// Other flags, from its next start on.
@@ -166,6 +203,12 @@ impl Farm {
             Who::Root if self.only_v2 && verb == "up" => {
                 let mut command = Command::new("unshare");
                 command.args(["--mount", "sh", "-c", ONLY_V2, "sh"]).arg(program);
+                command
+            }
+            Who::Root if self.open_files.is_some() && verb == "up" => {
+                let mut command = Command::new("sh");
+                let limit = self.open_files.unwrap_or_default().to_string();
+                command.args(["-c", "ulimit -Sn $0; exec \"$@\"", &limit]).arg(program);
                 command
             }
             Who::Root => Command::new(program),
@@ -202,8 +245,10 @@ impl Farm {
     pub(crate) fn up_command(&self) -> Command {
         let mut command = self.command("up");
         let Ports { gateway, api, admin, daemon } = self.ports;
-        command.arg(format!("--listen=lo:{gateway}")).arg(format!("--api-listen=127.0.0.1:{api}"));
-        command.arg(format!("--metrics-addr=127.0.0.1:{admin}")).arg(format!("--daemon-port={daemon}"));
+        command.arg(format!("--listen=lo:{gateway}")).arg(format!("--daemon-port={daemon}"));
+        if !self.sockets_only {
+            command.arg(format!("--api-listen=127.0.0.1:{api}")).arg(format!("--metrics-addr=127.0.0.1:{admin}"));
+        }
         // The keeper of the sandbox removes what is below.
         if !self.flags.iter().any(|flag| flag.to_string_lossy().starts_with("--cgroup=")) {
             command.arg(format!("--cgroup=/{}", self.cgroup));
@@ -315,14 +360,27 @@ impl Farm {
         path: &str,
         body: &str,
     ) -> anyhow::Result<(u16, String)> {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.ports.api))?;
+        self.request_on("api.sock", token, method, path, body)
+    }
+
+    /// One request over a socket of its state folder; status and body.
+    pub(crate) fn request_on(
+        &self,
+        socket: &str,
+        token: &str,
+        method: &str,
+        path: &str,
+        body: &str,
+    ) -> anyhow::Result<(u16, String)> {
+        let mut stream = UnixStream::connect(self.state.join(socket))?;
         stream.set_read_timeout(Some(Duration::from_secs(60)))?;
-        write!(
-            stream,
+        let request = format!(
             "{method} {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\nAuthorization: Bearer {}\r\nContent-Length: {}\r\n\r\n{body}",
             token.trim(),
             body.len()
-        )?;
+        );
+        // In one piece: some requests are answered, and the connection closed, before their body is read.
+        stream.write_all(request.as_bytes())?;
         let mut answer = String::new();
         stream.read_to_string(&mut answer)?;
         let status = answer.split_whitespace().nth(1).context("no status")?.parse()?;
@@ -379,19 +437,43 @@ impl Farm {
 
     /// `buildctl build` of a context of its own whose step runs for `seconds`.
     pub(crate) fn buildctl(&self, endpoint: &str, name: &str, seconds: f32) -> anyhow::Result<Command> {
-        let context = context(name, seconds)?;
-        let certificates = self.state.join("certs/client");
-        let mut command = Command::new(&self.buildctl);
-        command.env_clear().env("HOME", ROOM).args(["--addr", endpoint]);
-        for (flag, file) in [("--tlscacert", "ca.pem"), ("--tlscert", "cert.pem"), ("--tlskey", "key.pem")] {
-            command.arg(flag).arg(certificates.join(file));
-        }
+        self.buildctl_step(endpoint, name, &format!("/bin/busybox sleep {seconds}"))
+    }
+
+    /// `buildctl build` of a context of its own whose step runs a line of shell.
+    pub(crate) fn buildctl_step(&self, endpoint: &str, name: &str, step: &str) -> anyhow::Result<Command> {
+        let context = context_of(name, step)?;
+        let mut command = self.asked(endpoint);
         command.args(["build", "--progress=plain", "--frontend=dockerfile.v0"]);
         for part in ["context", "dockerfile"] {
             command.arg(format!("--local={part}={}", context.display()));
         }
         command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         Ok(command)
+    }
+
+    /// `buildctl` with the credentials of this farm's clients.
+    pub(crate) fn asked(&self, endpoint: &str) -> Command {
+        let certificates = self.state.join("certs/client");
+        let mut command = Command::new(&self.buildctl);
+        command.env_clear().env("HOME", ROOM).args(["--addr", endpoint]);
+        for (flag, file) in [("--tlscacert", "ca.pem"), ("--tlscert", "cert.pem"), ("--tlskey", "key.pem")] {
+            command.arg(flag).arg(certificates.join(file));
+        }
+        command
+    }
+
+    /// The folder that builds of this name build.
+    pub(crate) fn build_context(&self, name: &str) -> anyhow::Result<PathBuf> {
+        context(name, 0.1)
+    }
+
+    /// A build of a Dockerfile that begins with `FROM scratch` and busybox; what it printed.
+    pub(crate) async fn build_steps(&self, endpoint: &str, name: &str, steps: &str) -> anyhow::Result<String> {
+        let mut command = tokio::process::Command::from(self.buildctl(endpoint, name, 0.1)?);
+        let file = Path::new(ROOM).join(format!("contexts/{name}/Dockerfile"));
+        std::fs::write(file, format!("FROM scratch\nCOPY busybox /bin/busybox\n{steps}\n"))?;
+        printed(command.output().await?).with_context(|| format!("buildctl\n{}", self.said()))
     }
 
     /// A build that succeeds; what it printed.
@@ -458,7 +540,11 @@ fn furnished(command: &mut Command) -> &mut Command {
 }
 
 /// A folder to build: `name` makes its step one of its own.
-fn context(name: &str, seconds: f32) -> anyhow::Result<PathBuf> {
+pub(crate) fn context(name: &str, seconds: f32) -> anyhow::Result<PathBuf> {
+    context_of(name, &format!("/bin/busybox sleep {seconds}"))
+}
+
+fn context_of(name: &str, shell: &str) -> anyhow::Result<PathBuf> {
     let folder = Path::new(ROOM).join(format!("contexts/{name}"));
     std::fs::create_dir_all(&folder)?;
     let busybox = folder.join("busybox");
@@ -466,7 +552,7 @@ fn context(name: &str, seconds: f32) -> anyhow::Result<PathBuf> {
         std::fs::copy(Path::new(ROOM).join("context/busybox"), &busybox)?;
         std::fs::set_permissions(&busybox, std::fs::Permissions::from_mode(0o755))?;
     }
-    let step = format!("RUN [\"/bin/busybox\", \"sh\", \"-c\", \"echo {name}; /bin/busybox sleep {seconds}\"]");
+    let step = format!("RUN [\"/bin/busybox\", \"sh\", \"-c\", \"echo {name}; {shell}\"]");
     std::fs::write(folder.join("Dockerfile"), format!("FROM scratch\nCOPY busybox /bin/busybox\n{step}\n"))?;
     Ok(folder)
 }

@@ -40,15 +40,26 @@ pub(crate) async fn an_idle_daemon_goes_to_zero_and_a_dial_wakes_it(machine: Arc
     farm.build(&routed.endpoint, "idle").await?;
     tokio::time::sleep(Duration::from_secs(5)).await;
     ensure!(farm.daemons().len() == 1, "a build in flight does not hold its daemon");
-    farm.complete(&routed)?;
-    farm.until("the daemon goes to zero", SOON, |farm| Ok(farm.daemons().is_empty())).await?;
-    farm.until("zero is told", SOON, |farm| Ok(farm.project(&routed.key)?.summary.phase == Phase::Idle)).await?;
-    let begun = Instant::now();
-    let woken = farm.build(&routed.endpoint, "idle").await?;
-    let took = begun.elapsed();
-    eprintln!("from zero to the end of a cached build: {} ms", took.as_millis());
-    ensure!(cached(&woken), "the cache did not outlive its daemon:\n{woken}");
-    ensure!(took < Duration::from_millis(4500), "{took:?}");
+    let mut all = vec![routed];
+    for name in ["second", "third"] {
+        let routed = farm.route(&format!("github.com/acme/{name}"))?;
+        farm.build(&routed.endpoint, "idle").await?;
+        all.push(routed);
+    }
+    all.iter().try_for_each(|routed| farm.complete(routed))?;
+    farm.until("the daemons go to zero", SOON, |farm| Ok(farm.daemons().is_empty())).await?;
+    let mut fastest = Duration::MAX;
+    for routed in all {
+        farm.until("zero is told", SOON, |farm| Ok(farm.project(&routed.key)?.summary.phase == Phase::Idle)).await?;
+        let begun = Instant::now();
+        let woken = farm.build(&routed.endpoint, "idle").await?;
+        let took = begun.elapsed();
+        eprintln!("from zero to the end of a cached build: {} ms", took.as_millis());
+        ensure!(cached(&woken), "the cache did not outlive its daemon:\n{woken}");
+        fastest = fastest.min(took);
+    }
+    // One of them is not held up by what else this machine does.
+    ensure!(fastest < Duration::from_millis(1500), "{fastest:?}");
     Ok(())
 }
 
@@ -180,7 +191,7 @@ pub(crate) async fn an_entry_that_nobody_uses_does_not_hold_the_end(machine: Arc
 }
 
 pub(crate) async fn what_is_removed_is_removed_whoever_routes_meanwhile(machine: Arc<Machine>) -> anyhow::Result<()> {
-    let farm = Farm::up(&machine.tools, Who::Root, &[]).await?;
+    let farm = Farm::up(&machine.tools, Who::Root, &["--api-rate-limit=0"]).await?;
     for round in 0..10 {
         let routed = farm.route(REPO)?;
         let marker = farm.state.join("caches").join(&routed.key).join("marker");
@@ -210,7 +221,7 @@ pub(crate) async fn stop_logs_rm_and_prune_do_what_they_say(machine: Arc<Machine
     farm.complete(&routed)?;
     // Its daemon says a moment after the client that the build has ended: that is waited for.
     crate::host::printed(farm.run("stop", &[key])?)?;
-    farm.until("the daemon goes to zero", SOON, |farm| Ok(farm.daemons().is_empty())).await?;
+    ensure!(farm.daemons().is_empty(), "it returned before the daemon had ended");
     let logs = farm.run("logs", &[key])?;
     ensure!(String::from_utf8_lossy(&logs.stdout).contains("running server on"), "{logs:?}");
     let again = farm.route(REPO)?;
@@ -237,7 +248,10 @@ pub(crate) async fn stop_logs_rm_and_prune_do_what_they_say(machine: Arc<Machine
     })
     .await?;
     let unknown = farm.run("stop", &[key])?;
-    ensure!(String::from_utf8_lossy(&unknown.stderr).contains("there is no project"), "{unknown:?}");
+    ensure!(
+        String::from_utf8_lossy(&unknown.stderr).contains("`bko-install ps --all` lists the projects"),
+        "{unknown:?}"
+    );
     farm.stop().await?;
     let nobody = farm.run("stop", &[key])?;
     ensure!(String::from_utf8_lossy(&nobody.stderr).contains("no farm runs on"), "{nobody:?}");

@@ -9,9 +9,12 @@ mod shared {
     pub(crate) mod harness;
 }
 
+mod anonymous;
 mod builds;
 mod cgroups;
+mod clients;
 mod clock;
+mod disk;
 mod faults;
 mod fetch;
 mod host;
@@ -21,6 +24,10 @@ mod issuer;
 mod killed;
 mod lifecycle;
 mod mounts;
+mod neighbours;
+mod rows;
+mod sockets;
+mod steps;
 mod storage;
 mod terminal;
 mod unit;
@@ -52,6 +59,13 @@ impl harness::Tier for Machine {
         "busybox",
         "setpriv",
         "cc",
+        "script",
+        "systemd-analyze",
+        "mkfs.ext4",
+        "mkfs.xfs",
+        "mkfs.btrfs",
+        "slirp4netns",
+        "ip",
     ];
 
     async fn start(tools: Arc<Tools>) -> anyhow::Result<Self> {
@@ -66,6 +80,11 @@ fn tests() -> Vec<Test<Machine>> {
         test!(builds::an_ordinary_user_runs_a_farm),
         test!(builds::names_below_a_domain_lead_there_too),
         test!(builds::untrusted_builds_are_refused_unless_they_are_allowed),
+        test!(clients::bake_and_compose_build_on_the_daemon_of_the_project),
+        // Others have builders of their own meanwhile.
+        test!(clients::no_builder_is_left_that_wakes_a_daemon).serial(),
+        test!(clients::a_registry_without_tls_or_with_an_authority_of_its_own_is_told_and_then_used),
+        test!(clients::a_password_in_a_malformed_url_is_kept_nowhere),
         test!(lifecycle::two_first_routes_start_one_daemon),
         test!(lifecycle::an_idle_daemon_goes_to_zero_and_a_dial_wakes_it),
         test!(lifecycle::a_build_that_nobody_registered_keeps_its_daemon),
@@ -90,15 +109,44 @@ fn tests() -> Vec<Test<Machine>> {
         test!(faults::a_clock_that_was_put_back_is_told_and_keeps_no_daemon),
         test!(clock::a_clock_that_jumps_under_a_running_farm_cuts_nothing_and_loses_nothing),
         test!(identities::a_job_builds_with_its_identity_and_nothing_else),
+        test!(identities::a_pull_request_finds_no_way_into_the_cache_of_main),
+        test!(identities::many_targets_make_no_more_projects_than_a_repository_may_have),
+        test!(identities::a_repository_that_took_anothers_name_gets_its_cache_only_when_that_is_accepted),
+        test!(identities::a_key_that_is_anothers_opens_no_other_cache),
+        test!(anonymous::a_hello_keeps_no_daemon_from_zero),
+        test!(anonymous::a_farm_opens_as_many_files_as_it_may_and_steps_as_many_as_before),
+        test!(anonymous::fifteen_thousand_strangers_at_each_listener_stop_no_build)
+            .serial()
+            .limit(Duration::from_secs(400)),
         test!(cgroups::each_daemon_has_its_own_and_ends_with_all_that_is_in_it),
         test!(cgroups::v2_alone_will_do),
         test!(cgroups::an_ordinary_user_has_some_where_it_may_make_them),
+        test!(steps::a_step_of_roots_reaches_nothing_of_this_host_and_the_network).serial(),
+        test!(steps::a_step_of_an_ordinary_users_reaches_nothing_of_this_host_and_the_network).serial(),
+        test!(steps::a_step_sees_and_ends_no_process_but_its_own).serial(),
+        test!(steps::a_step_cannot_take_the_address_of_another_project),
+        test!(steps::what_buildkit_fetches_for_a_build_is_kept_from_this_host_too).serial(),
+        test!(steps::nothing_of_a_daemons_network_outlives_it).limit(Duration::from_secs(240)),
+        test!(steps::the_hosts_network_is_given_only_to_who_accepts_that),
         test!(mounts::what_a_killed_daemon_left_is_in_nobodys_way).limit(Duration::from_secs(240)),
         test!(mounts::a_cache_that_cannot_be_removed_keeps_nothing_down),
         test!(terminal::up_draws_on_a_terminal_and_tells_elsewhere),
         test!(unit::systemd_finds_nothing_wrong_with_the_units),
         test!(unit::nothing_in_the_units_reaches_the_steps_of_builds),
         test!(fetch::buildkit_comes_out_of_its_image_however_often_the_registry_cuts).limit(Duration::from_secs(240)),
+        test!(disk::idle_caches_make_room_on_a_small_disk).serial().limit(Duration::from_secs(1200)),
+        test!(disk::garbage_collection_knows_the_disk_that_there_is).serial().limit(Duration::from_secs(300)),
+        test!(disk::a_full_disk_can_be_freed_and_keeps_no_entry).serial(),
+        test!(neighbours::a_folder_that_others_could_have_planted_in_is_refused_and_left_as_it_is),
+        test!(neighbours::a_registry_names_no_file_outside_the_download_folder),
+        test!(neighbours::a_process_that_only_looks_like_a_daemon_is_left_alone_and_delays_nothing),
+        test!(neighbours::daemons_get_named_variables_and_nothing_else),
+        test!(neighbours::a_fork_sees_no_cache_mount_and_no_history_of_its_project).limit(Duration::from_secs(240)),
+        test!(sockets::the_routing_api_is_a_socket_of_its_owner_and_nothing_listens_beside_it),
+        test!(sockets::a_client_whose_farm_is_killed_is_told_and_ends_soon),
+        test!(rows::the_builder_line_that_is_printed_builds),
+        test!(rows::what_cannot_begin_says_what_to_set),
+        test!(rows::names_are_whole_off_a_terminal_and_kept_caches_are_told),
         test!(storage::every_file_system_keeps_and_copies_caches).serial(),
     ]
 }

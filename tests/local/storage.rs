@@ -5,7 +5,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 
 use crate::Machine;
 use crate::host::{Farm, Who, cached, printed};
@@ -13,18 +13,31 @@ use crate::host::{Farm, Who, cached, printed};
 const REPO: &str = "github.com/acme/shop";
 
 /// A file system in a file of this sandbox, gone with it.
-fn mount(name: &str, make: &[&str]) -> anyhow::Result<Option<PathBuf>> {
-    if Command::new(make[0]).arg("--version").output().is_err() {
-        eprintln!("{name}: {} is not installed, left out", make[0]);
-        return Ok(None);
-    }
+pub(crate) fn mount(name: &str, make: &[&str], bytes: u64) -> anyhow::Result<PathBuf> {
+    // A file system that nobody can make here was not tried.
+    Command::new(make[0]).arg("--version").output().with_context(|| format!("{} is not installed", make[0]))?;
     let image = Path::new("/tmp/hostpath_pv").join(format!("{name}.img"));
     let folder = Path::new("/tmp/hostpath_pv").join(name);
-    std::fs::File::create(&image)?.set_len(600 << 20)?;
+    std::fs::File::create(&image)?.set_len(bytes)?;
     std::fs::create_dir_all(&folder)?;
     printed(Command::new(make[0]).args(&make[1..]).arg(&image).output()?)?;
     printed(Command::new("mount").args(["-o", "loop"]).arg(&image).arg(&folder).output()?)?;
-    Ok(Some(folder))
+    Ok(folder)
+}
+
+/// Whether the file system keeps what a step has found in a copied cache once only.
+fn shares_blocks(cache: &Path) -> anyhow::Result<bool> {
+    let found = printed(Command::new("find").arg(cache).args(["-path", "*/fs/bin/busybox", "-type", "f"]).output()?)?;
+    let files: Vec<_> = found.lines().collect();
+    ensure!(!files.is_empty(), "no layer in \"{}\"", cache.display());
+    let mut shared = Vec::new();
+    for file in &files {
+        // `-s`: what is not written yet has no place.
+        let extents = printed(Command::new("filefrag").args(["-s", "-v", file]).output()?)?;
+        shared.push(extents.lines().any(|line| line.contains("shared")));
+    }
+    ensure!(shared.iter().all(|one| *one == shared[0]), "some of it only: {files:?} {shared:?}");
+    Ok(shared[0])
 }
 
 pub(crate) async fn every_file_system_keeps_and_copies_caches(machine: Arc<Machine>) -> anyhow::Result<()> {
@@ -34,7 +47,7 @@ pub(crate) async fn every_file_system_keeps_and_copies_caches(machine: Arc<Machi
         ("btrfs", "btrfs", vec!["mkfs.btrfs", "-q"]),
     ];
     for (name, kind, make) in systems {
-        let Some(folder) = mount(name, &make)? else { continue };
+        let folder = mount(name, &make, 600 << 20)?;
         let flags = [
             "--allow-unisolated-forks",
             "--idle-seconds=1",
@@ -71,6 +84,10 @@ pub(crate) async fn every_file_system_keeps_and_copies_caches(machine: Arc<Machi
         let own = farm.route(REPO)?;
         let fork = farm.route_as(REPO, true)?;
         ensure!(cached(&farm.build(&fork.endpoint, "stored").await?), "{name}: the fork began without a cache");
+        let newest = std::fs::read_dir(&snapshots)?.flatten().map(|entry| entry.path()).max();
+        for copy in newest.into_iter().chain([farm.state.join("caches").join(&fork.key)]) {
+            ensure!(shares_blocks(&copy)? == (kind != "dir"), "{name}: whether \"{}\" shares blocks", copy.display());
+        }
         farm.complete(&fork)?;
         farm.complete(&own)?;
         printed(farm.run("rm", &["--cut-builds", &key])?)?;

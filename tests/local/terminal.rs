@@ -21,10 +21,6 @@ pub(crate) async fn up_draws_on_a_terminal_and_tells_elsewhere(machine: Arc<Mach
     farm.until("a line tells of the build", SOON, |farm| Ok(farm.said().contains("done in "))).await?;
     ensure!(farm.said().contains(&format!("Z  {REPO}  warm")) && !farm.said().contains('\x1b'), "{}", farm.said());
     farm.stop().await?;
-    if Command::new("script").arg("--version").output().is_err() {
-        eprintln!("the view of `up`: script is not installed (Debian: bsdutils), left out");
-        return Ok(());
-    }
     for colour in [true, false] {
         let shown = farm.state.with_extension(format!("shown-{colour}"));
         let words: Vec<_> = farm.up_command().get_args().map(|word| word.to_string_lossy().into_owned()).collect();

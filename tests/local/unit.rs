@@ -70,10 +70,6 @@ pub(crate) async fn nothing_in_the_units_reaches_the_steps_of_builds(_machine: A
 }
 
 pub(crate) async fn systemd_finds_nothing_wrong_with_the_units(_machine: Arc<Machine>) -> anyhow::Result<()> {
-    if Command::new("systemd-analyze").arg("--version").output().is_err() {
-        eprintln!("examples/systemd: systemd-analyze is not installed (Debian: systemd), left out");
-        return Ok(());
-    }
     for (name, program, flags) in [
         ("bko.service", "/usr/local/bin/bko-install", &["verify"][..]),
         ("user/bko.service", "%h/.local/bin/bko-install", &["--user", "verify"]),

@@ -2,6 +2,7 @@
 //! project, elsewhere a line for everything that begins and ends.
 #![expect(clippy::disallowed_methods, reason = "shell: ages are told as of now")]
 
+use std::collections::HashSet;
 use std::io::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +15,7 @@ use crate::cli::ps::changes::Changes;
 use crate::cli::ps::table::{self, Look};
 use crate::cli::report;
 use crate::cli::screen::{Screen, Size, size};
+use crate::local::control::Info;
 use crate::local::farm::Farm;
 use crate::provisioner::Provisioner as _;
 use crate::provisioner::project::{Phase, Selection, Summary};
@@ -22,7 +24,7 @@ use crate::provisioner::project::{Phase, Selection, Summary};
 const EVERY: Duration = Duration::from_secs(1);
 
 /// The block, for as long as the farm runs.
-pub(super) async fn draw(farm: Arc<Farm>, screen: Screen, colour: bool) {
+pub(super) async fn draw(farm: Arc<Farm>, mut known: Known, screen: Screen, colour: bool) {
     let mut ticks = ticks();
     let Ok(mut resized) = signal(SignalKind::window_change()) else { return };
     loop {
@@ -30,26 +32,53 @@ pub(super) async fn draw(farm: Arc<Farm>, screen: Screen, colour: bool) {
             _ = ticks.tick() => {}
             _ = resized.recv() => {}
         }
-        screen.show(block(projects(&farm), Timestamp::now(), size(), colour));
+        let projects = projects(&farm);
+        known.news(&projects).iter().for_each(|line| screen.say(line));
+        screen.show(block(projects, Timestamp::now(), size(), colour));
     }
 }
 
 /// The lines, for as long as the farm runs.
-pub(super) async fn tell(farm: Arc<Farm>) {
+pub(super) async fn tell(farm: Arc<Farm>, mut known: Known) {
     let (mut ticks, mut changes, mut first) = (ticks(), Changes::default(), true);
     loop {
         ticks.tick().await;
-        let lines = changes.lines(projects(&farm), Timestamp::now());
+        let projects = projects(&farm);
+        let mut builders = known.news(&projects);
+        let lines = changes.lines(projects, Timestamp::now());
         // What was there when the farm began is no news.
-        if std::mem::take(&mut first) {
-            continue;
+        if !std::mem::take(&mut first) {
+            builders.extend(lines);
         }
         let mut out = report::stdout();
-        for line in lines {
+        for line in builders {
             // Whoever does not read it does not want it.
             let _ = writeln!(out, "{line}");
         }
         let _ = out.flush();
+    }
+}
+
+/// Projects whose builders were told.
+pub(super) struct Known {
+    info: Info,
+    keys: HashSet<String>,
+}
+
+impl Known {
+    /// Those of the greeting.
+    pub(super) fn new(info: &Info, projects: &[Summary]) -> Self {
+        let keys = projects.iter().map(|project| project.key.clone()).collect();
+        Self { info: info.clone(), keys }
+    }
+
+    /// Builders of projects that have come since.
+    fn news(&mut self, projects: &[Summary]) -> Vec<String> {
+        let new: Vec<_> =
+            projects.iter().filter(|project| !project.fork && !self.keys.contains(&project.key)).collect();
+        let lines = new.iter().filter_map(|project| super::builder(&self.info, project)).collect();
+        *self = Self::new(&self.info, projects);
+        lines
     }
 }
 
@@ -59,10 +88,10 @@ fn ticks() -> tokio::time::Interval {
     ticks
 }
 
-fn projects(farm: &Farm) -> Vec<Summary> {
+pub(super) fn projects(farm: &Farm) -> Vec<Summary> {
     let (mut all, mut after) = (Vec::new(), None);
     loop {
-        let selection = Selection { repo: None, phase: None, after, limit: 500, visible: &|_| true };
+        let selection = Selection { repo: None, phase: None, after, limit: 500, visible: &|_, _| true };
         let page = farm.projects(&selection);
         all.extend(page.projects);
         after = page.next.and_then(|key| key.parse().ok());

@@ -56,6 +56,14 @@ pub enum GatewayListen {
 }
 
 impl GatewayListen {
+    /// The port; 0 for any.
+    pub fn port(self) -> u16 {
+        match self {
+            Self::Loopback(port) => port,
+            Self::Address(address) => address.port(),
+        }
+    }
+
     /// Where it is reached from this host.
     pub fn from_here(self) -> IpAddr {
         match self {
@@ -92,6 +100,11 @@ impl std::fmt::Display for GatewayListen {
     }
 }
 
+/// What cannot hold a single layer was meant otherwise: 300 for 300Gi.
+const FEWEST: u64 = 1 << 20;
+
+const WANT: &str = "want a number with Ki, Mi, Gi or Ti, such as 200Gi";
+
 /// A number of bytes, with or without Ki, Mi, Gi or Ti.
 pub(super) fn bytes(text: &str) -> Result<u64, String> {
     let digits = text.trim_end_matches(|c: char| !c.is_ascii_digit());
@@ -101,12 +114,13 @@ pub(super) fn bytes(text: &str) -> Result<u64, String> {
         "Mi" => 20,
         "Gi" => 30,
         "Ti" => 40,
-        _ => return Err("want a number of bytes, such as 200Gi".to_owned()),
+        _ => return Err(WANT.to_owned()),
     };
     let number = digits.parse::<u64>().ok().and_then(|number| number.checked_mul(1 << shift));
     match number {
         Some(0) => Err("want more than 0 bytes; leave it out for no bound".to_owned()),
-        number => number.ok_or_else(|| "want a number of bytes, such as 200Gi".to_owned()),
+        Some(number) if number < FEWEST => Err(format!("{number} bytes hold no cache; {WANT}")),
+        number => number.ok_or_else(|| WANT.to_owned()),
     }
 }
 
@@ -132,8 +146,9 @@ mod tests {
 
     #[test]
     fn bytes_have_units() {
-        assert_eq!(["7", "2Ki", "3Mi", "200Gi", "1Ti"].map(bytes), [7, 2 << 10, 3 << 20, 200 << 30, 1 << 40].map(Ok));
-        for text in ["", "Gi", "1G", "1.5Gi", "-1", "99999999Ti", "0", "0Gi"] {
+        let sizes = ["1048576", "2048Ki", "3Mi", "200Gi", "1Ti"].map(bytes);
+        assert_eq!(sizes, [1 << 20, 2 << 20, 3 << 20, 200 << 30, 1 << 40].map(Ok));
+        for text in ["", "300", "300Ki", "300M", "Gi", "1G", "1.5Gi", "-1", "99999999Ti", "0", "0Gi"] {
             assert!(bytes(text).is_err(), "{text:?}");
         }
     }

@@ -78,6 +78,10 @@ async fn ask(helper: &str, name: &str) -> Option<RegistryAuth> {
         return None;
     }
     let mut command = Command::new(format!("docker-credential-{helper}"));
+    // Helpers need what their users have set for them, such as `AWS_PROFILE`; not who we are.
+    for name in crate::client::secrets(std::env::vars_os().map(|(name, _)| name)) {
+        command.env_remove(name);
+    }
     command.arg("get").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true);
     let mut child = command.spawn().ok()?;
     let mut input = child.stdin.take()?;

@@ -15,6 +15,10 @@ use super::FetchError;
 const PROGRAMS: [(&str, bool); 4] =
     [("buildkitd", true), ("buildkit-runc", true), ("buildctl", false), ("rootlesskit", false)];
 
+/// Bytes of a layer that are read, and of a program that are written: a small file may hold a lot of nothing.
+const LAYER_MAX: u64 = 4 << 30;
+const PROGRAM_MAX: u64 = 512 << 20;
+
 /// Unpacks layers, lowest first, into a folder that appears whole or not at all.
 pub(super) fn programs(layers: &[(PathBuf, String)], bin: &Path, image: &str) -> Result<(), FetchError> {
     let draft = bin.with_file_name("bin.unfinished");
@@ -30,8 +34,8 @@ pub(super) fn programs(layers: &[(PathBuf, String)], bin: &Path, image: &str) ->
         let failed = |error: io::Error| FetchError::Unpack(layer.display().to_string(), error.to_string());
         let input = File::open(layer).map_err(failed)?;
         match media_type.rsplit(['.', '+']).next() {
-            Some("gzip") => unpack(GzDecoder::new(input), &draft).map_err(failed)?,
-            Some("tar") => unpack(input, &draft).map_err(failed)?,
+            Some("gzip") => unpack(GzDecoder::new(input).take(LAYER_MAX), &draft).map_err(failed)?,
+            Some("tar") => unpack(input.take(LAYER_MAX), &draft).map_err(failed)?,
             _ => return Err(FetchError::Unpack(image.to_owned(), format!("its layers are {media_type}, want gzip"))),
         }
     }
@@ -62,6 +66,12 @@ fn unpack(input: impl Read, draft: &Path) -> io::Result<()> {
             fs::remove_file(&target)?;
         }
         if !gone && entry.header().entry_type().is_file() {
+            if entry.size() > PROGRAM_MAX {
+                return Err(io::Error::other(format!(
+                    "{name} has {} bytes, which no program of BuildKit has",
+                    entry.size()
+                )));
+            }
             let mut out = OpenOptions::new().write(true).create_new(true).mode(0o755).open(&target)?;
             io::copy(&mut entry, &mut out)?;
             out.sync_all()?;

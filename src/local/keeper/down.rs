@@ -241,10 +241,10 @@ impl Keeper {
         let key = self.key.as_str();
         let (Some(running), Some(record)) = (&mut self.running, self.core.index.get(key)) else { return };
         let Ok(Some(cache)) = running.daemon.cache(USAGE).await else { return };
-        let gi = u64::try_from(record.project.spec.cache_volume_gi).unwrap_or(0);
-        running.cache = Some(CacheRoom { bytes_used: cache.bytes, bytes_total: gi << 30 });
+        let size = self.core.common.room(record.project.spec.cache_volume_gi).size;
+        running.cache = Some(CacheRoom { bytes_used: cache.bytes, bytes_total: size });
         let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
-        let room = api::CacheRoom { bytes_used: signed(cache.bytes), bytes_total: signed(gi << 30) };
+        let room = api::CacheRoom { bytes_used: signed(cache.bytes), bytes_total: signed(size) };
         if let Err(error) = self.core.writer.submit(key, Change::Room(room)).await {
             tracing::warn!(project.key = key, %error, "the size of a cache could not be noted");
         }

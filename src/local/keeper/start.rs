@@ -2,6 +2,7 @@
 #![expect(clippy::disallowed_methods, reason = "shell: reads and writes what a daemon is started with")]
 
 use std::fs::{self, DirBuilder};
+use std::io;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -25,6 +26,10 @@ const START: Duration = Duration::from_secs(60);
 
 /// How long a fork waits for a cache whose daemon is going to zero.
 const ENDING: Duration = Duration::from_secs(5);
+
+/// How long a daemon may take to prune what a fork must not see, and then to end.
+const PRUNE: Duration = Duration::from_secs(60);
+const STOP: Duration = Duration::from_secs(10);
 
 /// Pause between two looks at one that starts, first and last.
 const LOOK: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
@@ -66,9 +71,10 @@ impl Keeper {
         let pause = BACKOFF.0.saturating_mul(1 << self.failures.min(6)).min(BACKOFF.1);
         self.failures += 1;
         self.not_before = Some(instant() + pause);
+        let why = explained(why, self.core.common.port);
         tracing::error!(project.key = self.key.as_str(), error = why, "the daemon did not start");
-        let message = why.to_owned();
-        self.state = DaemonState::Failed(Fault { reason: "DaemonNotStarted", message, patience: None });
+        self.state =
+            DaemonState::Failed(Fault { reason: "DaemonNotStarted", message: why, patience: None, heard: None });
         self.publish(record, Some(self.live()), Announced::Away);
         self.report(1, false).await?;
         Ok(Next::Wait(Some(pause)))
@@ -82,13 +88,19 @@ impl Keeper {
         let folder = layout.daemon(key);
         let made = DirBuilder::new().recursive(true).mode(0o700).create(folder.join("runtime"));
         made.map_err(|error| format!("cannot make \"{}\": {error}", folder.display()))?;
-        self.seed(record).await?;
+        self.seed(record, &folder).await?;
         let certificate = core.certificates.daemon(&self.key, record.address).map_err(|error| chain(&error))?;
         let daemon = self.configuration(record);
         let fingerprint = daemon.fingerprint(&certificate);
         let write = |path: PathBuf, content: &str| {
             replace(&path, content.as_bytes()).map_err(|error| format!("cannot write \"{}\": {error}", path.display()))
         };
+        if seeded(&folder).exists() {
+            write(layout.configuration(key), &daemon.alone())?;
+            self.forget(&daemon, &folder)
+                .await
+                .map_err(|why| format!("cannot take from a copy what is not for it: {why}"))?;
+        }
         write(layout.configuration(key), &daemon.toml)?;
         write(running_as(&folder), &fingerprint)?;
         let _ = fs::remove_file(layout.socket(key));
@@ -123,8 +135,33 @@ impl Keeper {
         Err(why)
     }
 
+    /// Takes from the copy that a fork begins with what its layers do not hold, but builds of its project have written:
+    /// cache mounts, which may hold whatever a step has left there. Its daemon does so, before anybody else reaches it.
+    async fn forget(&self, daemon: &Configuration, folder: &Path) -> Result<(), String> {
+        let (core, key) = (&self.core, self.key.as_str());
+        let layout = &core.common.layout;
+        let _ = fs::remove_file(layout.socket(key));
+        let client = core.common.client(key)?;
+        let mut process =
+            core.runtime.start(key, &daemon.invocation, &layout.log(key)).map_err(|error| error.to_string())?;
+        let pruning = async {
+            timeout(START, serves(&client)).await.map_err(|_| "buildkitd did not serve".to_owned())?;
+            client.prune_kind("exec.cachemount", PRUNE).await.map_err(|error| chain(&error))
+        };
+        let pruned = tokio::select! {
+            exit = process.ended() => Err(format!("buildkitd {exit}")),
+            () = core.cutting.cancelled() => Err("the farm is ending".to_owned()),
+            pruned = pruning => pruned,
+        };
+        process.stop(STOP).await;
+        core.clear(key).await;
+        let pruned = pruned?;
+        tracing::debug!(project.key = key, records = pruned.records, "a copy begins without cache mounts");
+        fs::remove_file(seeded(folder)).map_err(|error| error.to_string())
+    }
+
     /// Makes the cache: a fork's from the cache that it is a fork of.
-    async fn seed(&self, record: &Record) -> Result<(), String> {
+    async fn seed(&self, record: &Record, folder: &Path) -> Result<(), String> {
         let (core, key) = (&self.core, self.key.as_str());
         let parent = key.find('p').filter(|_| self.key.is_fork()).map(|at| &key[at..]);
         let (mut seed, mut guard) = (None, None);
@@ -145,9 +182,27 @@ impl Keeper {
         } else if let Some(name) = &record.project.spec.restore_from_snapshot {
             seed = Some(core.common.layout.snapshots(key).join(name));
         }
+        let cache = core.common.layout.cache(key);
+        let copied = parent.is_some() && seed.is_some() && !cache.exists();
+        if copied {
+            // Before the copy: one that a kill leaves must not be taken for one that is done with.
+            let noted = replace(&seeded(folder), b"");
+            noted.map_err(|error| format!("cannot write to \"{}\": {error}", folder.display()))?;
+        }
         let prepared = core.storage.prepare(key, seed.as_deref()).await;
         drop(guard);
-        prepared.map_err(|error| chain(&error))
+        prepared.map_err(|error| chain(&error))?;
+        if seeded(folder).exists() {
+            // What builds of the project have said; a daemon makes another.
+            let history = cache.join("history.db");
+            match fs::remove_file(&history) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                    return Err(format!("cannot remove \"{}\": {error}", history.display()));
+                }
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     /// Takes over the daemon of an earlier run.
@@ -159,6 +214,12 @@ impl Keeper {
         let folder = core.common.layout.daemon(key);
         let fingerprint = fs::read_to_string(running_as(&folder)).unwrap_or_default();
         let pid = process.id().pid;
+        if seeded(&folder).exists() {
+            // One that was started for us alone, and is not done.
+            let mut process = process;
+            process.kill().await;
+            return;
+        }
         let mut running = Running::new(core, process, client.clone(), fingerprint, cache);
         // One that was cut half-way through its start may never serve.
         let serving = tokio::select! {
@@ -232,6 +293,19 @@ fn running_as(folder: &Path) -> PathBuf {
     folder.join("running-as")
 }
 
+/// Where it is noted that a cache is a copy that holds what is not for its builds.
+fn seeded(folder: &Path) -> PathBuf {
+    folder.join("seeded")
+}
+
+/// Why a daemon did not start, with what to do about it where only we know.
+fn explained(why: &str, port: u16) -> String {
+    let taken = why.to_ascii_lowercase().contains("address already in use") && why.contains(&format!(":{port}"));
+    let what =
+        || format!("; another farm or program on this host has port {port}: give this one its own --daemon-port");
+    if taken { format!("{why}{}", what()) } else { why.to_owned() }
+}
+
 /// An error and its causes in one line.
 pub(in crate::local) fn chain(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
@@ -241,4 +315,19 @@ pub(in crate::local) fn chain(error: &dyn std::error::Error) -> String {
         cause = error.source();
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::explained;
+
+    #[test]
+    fn a_port_that_another_farm_has_is_named_with_its_flag() {
+        let why =
+            "buildkitd ended with exit code 1: buildkitd: listen tcp 127.1.2.3:1235: bind: address already in use";
+        assert!(explained(why, 1235).ends_with("give this one its own --daemon-port"));
+        for other in ["buildkitd: no such luck", "listen unix /run/a.sock: bind: address already in use"] {
+            assert_eq!(explained(other, 1235), other);
+        }
+    }
 }

@@ -6,10 +6,12 @@ use std::process::Stdio;
 
 use tokio::process::Command;
 
-use super::UpError;
+use super::{UpError, steps};
 use crate::families::build_farm::build::config::Base;
 use crate::local::args::{Buildkit, UpArgs};
 use crate::local::configuration::{Common, Programs};
+use crate::local::disk;
+use crate::local::environment;
 use crate::local::fetch::{self, Progress, STOCK, Source};
 use crate::local::layout::Layout;
 use crate::local::programs::{self, ProgramsError, User};
@@ -34,7 +36,13 @@ pub(super) async fn common(
     let folders = beside.into_iter().chain(std::env::split_paths(&args.daemons.path));
     let folders = folders.chain(["/usr/sbin", "/sbin"].map(PathBuf::from));
     let path = std::env::join_paths(folders).unwrap_or_else(|_| args.daemons.path.clone());
-    Ok(Common { layout: layout.clone(), programs, base, port: args.daemons.daemon_port, path, user: user.name })
+    let disk = disk::total(&layout.caches()).map_err(|error| UpError::System("measure the disk", error))?;
+    let environment = environment::of_this_process(&args.daemons.daemon_env);
+    let steps = steps::find(args, &programs, &base, &user)?;
+    let (layout, port) = (layout.clone(), args.daemons.daemon_port);
+    let common = Common { layout, programs, base, disk, port, environment, path, user: user.name, steps };
+    steps::check(&common).await?;
+    Ok(common)
 }
 
 /// On this host, else out of an image.
@@ -60,8 +68,8 @@ async fn find_programs(
         Buildkit::Image(image) => Some(image.clone()),
     };
     if let Some(image) = image {
-        let config = args.daemons.docker_config.clone();
-        let config = config.or_else(|| Some(args.state.home.as_ref()?.join(".docker")));
+        let config = args.daemons.docker_config.as_ref().filter(|folder| !folder.is_empty()).map(PathBuf::from);
+        let config = config.or_else(|| Some(args.state.home()?.join(".docker")));
         let (mirror, docker_config) =
             (args.daemons.buildkit_mirror.clone(), config.map(|folder| folder.join("config.json")));
         let name = image.whole();
@@ -83,7 +91,8 @@ fn user_name(uid: u32) -> Option<String> {
 
 pub(super) async fn version(buildkitd: &Path) -> Result<String, UpError> {
     let failed = |why: String| UpError::Buildkit(buildkitd.to_owned(), why);
-    let output = Command::new(buildkitd).arg("--version").stdin(Stdio::null()).output().await;
+    let mut command = Command::new(buildkitd);
+    let output = environment::restrict(&mut command).arg("--version").stdin(Stdio::null()).output().await;
     let output = output.map_err(|error| failed(error.to_string()))?;
     if !output.status.success() {
         return Err(failed(String::from_utf8_lossy(&output.stderr).trim().to_owned()));

@@ -7,6 +7,7 @@ use crate::families::build_farm::build::config::BaseError;
 use crate::local::args::GatewayListen;
 use crate::local::certificates::CertificatesError;
 use crate::local::fetch::FetchError;
+use crate::local::folder::FolderError;
 use crate::local::layout::LayoutError;
 use crate::local::lock::LockError;
 use crate::local::programs::ProgramsError;
@@ -18,18 +19,19 @@ use crate::runtime::listen::ListenAddress;
 use crate::runtime::tls::TlsError;
 use crate::sni::DomainsError;
 
+/// The way around a network of their own.
+const HOST_NETWORK: &str = "accept with --allow-host-network that builds reach what this host does: its loopback \
+    services, daemons of other projects, its cloud's metadata";
+
 /// Why the farm does not come up.
 #[derive(Debug, thiserror::Error)]
 pub enum UpError {
     /// The state folder's path.
-    #[error("--state-dir: {0}")]
+    #[error(transparent)]
     Layout(#[from] LayoutError),
     /// The state folder.
-    #[error("cannot make the state folder \"{}\"", .0.display())]
-    Folder(PathBuf, #[source] io::Error),
-    /// It is another's.
-    #[error("the state folder \"{}\" belongs to user {}, not to user {} who runs this", .0.display(), .1, .2)]
-    Owner(PathBuf, u32, u32),
+    #[error(transparent)]
+    Folder(#[from] FolderError),
     /// Somebody has it.
     #[error(transparent)]
     Lock(#[from] LockError),
@@ -75,6 +77,9 @@ pub enum UpError {
     /// Whoever is on the way could read tokens.
     #[error("--api-listen {0}: it has no TLS, so it is for loopback addresses only")]
     PlainApi(ListenAddress),
+    /// Two things on one address.
+    #[error("--api-listen and --metrics-addr are both {0}: each needs a port of its own")]
+    SameAddress(ListenAddress),
     /// Two things on one port.
     #[error("--daemon-port {0} is the port that builds connect to, too")]
     SamePort(u16),
@@ -95,6 +100,27 @@ pub enum UpError {
         /// Its first line.
         said: String,
     },
+    /// No way out of the network that daemons have.
+    #[error("builds have a network of their own, and that needs the program slirp4netns, which is not on PATH")]
+    NoWayOut,
+    /// There is one, and yet no network.
+    #[error("builds cannot have a network of their own here: {0}")]
+    NoNetwork(String),
+    /// Steps would see everything.
+    #[error("steps cannot have a /proc of their own here: {0}")]
+    NoProcesses(String),
+    /// A right that gives nothing.
+    #[error("--buildkitd-config: the entitlement \"network.host\" has no effect: builds have a network of their own")]
+    NoHostNetwork,
+    /// A flag that gives nothing.
+    #[error("--allow-host-processes has no effect: steps of root's builds never see this host's processes")]
+    OwnProcesses,
+    /// The farm's own.
+    #[error("--host-port {0}: the farm itself has this port, and builds must not reach it")]
+    HostPort(u16),
+    /// What runs steps cannot be written.
+    #[error("cannot write what steps are run with below \"{}\"", .0.display())]
+    StepRuntime(PathBuf, #[source] io::Error),
     /// A port is taken.
     #[error("listen on {address} ({flag})")]
     Listen {
@@ -117,31 +143,42 @@ impl UpError {
     /// How to mend it, where there is a way.
     pub fn hint(&self) -> Option<String> {
         match self {
+            Self::Layout(error) => Some(error.hint()),
+            Self::Folder(error) => error.hint(),
             Self::Programs(error) => Some(error.hint()),
             Self::Fetch(error) => error.hint(),
+            Self::NoWayOut => Some(format!("install it (Debian: apt-get install slirp4netns), or {HOST_NETWORK}")),
+            Self::NoNetwork(_) => Some(format!(
+                "this needs network namespaces, and /dev/net/tun that this user may open (`modprobe tun`); or \
+                 {HOST_NETWORK}"
+            )),
+            Self::NoProcesses(_) => Some(
+                "within a container, /proc must not be masked (Docker: --security-opt systempaths=unconfined); or accept \
+                 with --allow-host-processes that steps see all processes here, and may end yours"
+                    .to_owned(),
+            ),
+            Self::NoHostNetwork => Some(format!("leave it out, or {HOST_NETWORK}")),
+            Self::OwnProcesses => Some("leave it out".to_owned()),
+            Self::HostPort(_) => Some("name the port of another service, such as a registry".to_owned()),
             Self::Store(error) => error.hint(),
             Self::Certificates(error) => error.hint(),
             Self::OddToken(_) => Some(
                 "leave one line with the token alone in it, or remove the file: another one is made then".to_owned(),
             ),
             Self::NotBuildkitd { .. } => Some("name the file buildkitd, or the folder that has it".to_owned()),
+            Self::Lock(LockError::Io(_, error)) | Self::Token(_, error) if error.kind() == io::ErrorKind::StorageFull => {
+                Some("make room on the disk of the state folder".to_owned())
+            }
             Self::Lock(LockError::Held { .. }) => Some(
                 "use that one, or give this one a folder of its own with --state-dir, and its own ports".to_owned(),
             ),
             Self::Listen { flag, source, .. } if source.kind() == io::ErrorKind::AddrInUse => {
                 Some(format!("another program has that port: choose another with {flag}"))
             }
-            Self::Owner(folder, ..) => Some(format!(
-                "choose another folder with --state-dir, or make this one yours: chown -R \"$(id -u)\" \"{}\"",
-                folder.display()
-            )),
             Self::PlainApi(_) => Some(
                 "other hosts reach the routing API with TLS, as https://api.DOMAIN:PORT: --listen 0.0.0.0 --domain DOMAIN"
                     .to_owned(),
             ),
-            Self::Folder(_, error) if error.kind() == io::ErrorKind::PermissionDenied => {
-                Some("choose a folder that you may write with --state-dir".to_owned())
-            }
             _ => None,
         }
     }

@@ -2,10 +2,10 @@
 //! state folder, its lock, a token, and the ports.
 #![expect(clippy::disallowed_methods, reason = "shell: reads and makes what the state folder holds")]
 
-use std::fs::{self, DirBuilder, Permissions};
+use std::fs::{self, DirBuilder};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
-use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
 use socket2::{Domain, Protocol, Socket, Type};
@@ -14,6 +14,7 @@ use tokio::net::TcpListener;
 use super::UpError;
 use crate::local::args::{GatewayListen, UpArgs};
 use crate::local::certificates::replace;
+use crate::local::folder::{self, FolderError};
 use crate::local::layout::Layout;
 use crate::local::lock::Lock;
 use crate::router::{self, GivenToken};
@@ -24,8 +25,8 @@ pub(super) struct Prepared {
     pub(super) layout: Layout,
     pub(super) lock: Lock,
     pub(super) gateway: TcpListener,
-    pub(super) api: TcpListener,
-    pub(super) admin: TcpListener,
+    pub(super) api: Option<TcpListener>,
+    pub(super) admin: Option<TcpListener>,
     pub(super) route: router::Config,
     pub(super) token: Option<PathBuf>,
     pub(super) port: u16,
@@ -33,22 +34,25 @@ pub(super) struct Prepared {
 
 /// Flags, folder, lock and ports, in an order in which nothing is done in vain.
 pub(super) fn prepare(args: &UpArgs, uid: u32) -> Result<Prepared, UpError> {
-    let layout = Layout::new(args.state.folder(uid))?;
+    let layout = Layout::new(args.state.folder(uid)?)?;
     if args.domain().is_none() && matches!(args.listen, GatewayListen::Address(_)) {
         return Err(UpError::NoDomain(args.listen));
     }
-    if !args.api_listen.is_loopback() {
-        return Err(UpError::PlainApi(args.api_listen));
+    if let Some(address) = args.api_listen.filter(|address| !address.is_loopback()) {
+        return Err(UpError::PlainApi(address));
+    }
+    if let (Some(api), Some(metrics)) = (args.api_listen, args.metrics_addr)
+        && api.clashes(metrics)
+    {
+        return Err(UpError::SameAddress(metrics));
     }
     if args.daemons.daemon_port == 0 {
         return Err(UpError::NoPort);
     }
-    for folder in [layout.root().to_owned(), layout.run(), layout.caches()] {
+    folder::take(layout.root(), uid)?;
+    for folder in [layout.run(), layout.caches()] {
         let made = DirBuilder::new().recursive(true).mode(0o700).create(&folder);
-        made.map_err(|error| UpError::Folder(folder.clone(), error))?;
-        if folder == layout.root() {
-            close(&folder, uid)?;
-        }
+        made.map_err(|error| FolderError::Io(folder, error))?;
     }
     let lock = Lock::take(&layout.lock())?;
     let (route, token) = route(args, &layout)?;
@@ -67,23 +71,9 @@ pub(super) fn prepare(args: &UpArgs, uid: u32) -> Result<Prepared, UpError> {
     if port == args.daemons.daemon_port {
         return Err(UpError::SamePort(port));
     }
-    let (api, admin) = (listen(args.api_listen, "--api-listen")?, listen(args.metrics_addr, "--metrics-addr")?);
+    let api = args.api_listen.map(|address| listen(address, "--api-listen")).transpose()?;
+    let admin = args.metrics_addr.map(|address| listen(address, "--metrics-addr")).transpose()?;
     Ok(Prepared { layout, lock, gateway, api, admin, route, token, port })
-}
-
-/// A folder that was there already must be ours, and is nobody else's business from now on.
-fn close(folder: &Path, uid: u32) -> Result<(), UpError> {
-    let failed = |error| UpError::Folder(folder.to_owned(), error);
-    let metadata = fs::metadata(folder).map_err(failed)?;
-    if metadata.uid() != uid {
-        return Err(UpError::Owner(folder.to_owned(), metadata.uid(), uid));
-    }
-    let mode = metadata.mode() & 0o7777;
-    if mode & 0o077 != 0 {
-        fs::set_permissions(folder, Permissions::from_mode(0o700)).map_err(failed)?;
-        tracing::warn!("the state folder was open to others (mode {mode:04o}), and is its owner's alone now (0700)");
-    }
-    Ok(())
 }
 
 /// Without any word on who may call: whoever can read the token that is made here.

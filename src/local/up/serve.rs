@@ -32,9 +32,10 @@ use crate::local::farm::{Farm, Terms};
 use crate::local::keeper::Keepers;
 use crate::local::process::Process;
 use crate::local::writer::{Change, WriteError};
-use crate::local::{budget, clock, storage};
-use crate::router::{self, Router, Timeouts};
+use crate::local::{budget, clock, disk, storage};
+use crate::router::{self, Router};
 use crate::runtime::admin::{self, Readiness};
+use crate::runtime::http::{self, Bounds};
 use crate::runtime::tls::{Certificate, Files};
 use crate::sni::Domains;
 
@@ -51,6 +52,8 @@ pub(super) async fn serve(
     let mut signals = Signals::new().map_err(|error| UpError::System("handle signals", error))?;
     let control =
         control::bind(&layout.control()).map_err(|error| UpError::System("make the control socket", error))?;
+    let socket =
+        control::bind(&layout.api()).map_err(|error| UpError::System("make the socket of the routing API", error))?;
     let (closing, tasks, readiness) = (CancellationToken::new(), TaskTracker::new(), Readiness::default());
     let mut registry = Registry::default();
     core.counters.register(&mut registry);
@@ -63,21 +66,28 @@ pub(super) async fn serve(
 
     tasks.spawn(clock::watch(core.clone()));
     tasks.spawn(sweep(core.clone()));
+    let disk_watch = tokio::spawn(disk::watch(core.clone()));
     if let Some(budget) = args.daemons.cache_budget {
         tasks.spawn(budget::keep(core.clone(), budget, args.daemons.cache_budget_every));
     }
-    let timeouts = Timeouts::new(route.route_wait);
+    let bounds = Bounds::api(route.route_wait, route.max_conns);
     route.auth.register_metrics(&mut registry);
     tasks.spawn(route.auth.clone().keep_fresh(closing.clone()));
     let router = Router::new(route, farm.clone(), router::Metrics::register(&mut registry));
-    api_over_tls(&core, &router, timeouts, &tasks, &closing).await?;
-    tasks.spawn(router::run(api, router, timeouts, None, closing.clone()));
+    api_over_tls(&core, &router, bounds.clone(), &tasks, &closing).await?;
+    if let Some(api) = api {
+        tasks.spawn(router::run(api, router.clone(), bounds.clone(), None, closing.clone()));
+    }
+    tasks.spawn(router::run(socket, router, bounds, None, closing.clone()));
     serve_gateway(args, &core, gateway, &mut registry, &tasks, &closing)?;
     let calls = control::router(Control { core: core.clone(), farm: farm.clone(), info: info.clone() });
-    tokio::spawn(axum::serve(control, calls).into_future());
-    let admin = admin::serve(admin, Arc::new(registry), readiness.clone(), axum::Router::new(), closing.clone());
-    tokio::spawn(admin);
-    tracing::info!(state = %layout.root().display(), api = info.api, version = crate::VERSION, "serving");
+    let registry = Arc::new(registry);
+    let calls = calls.merge(admin::routes(registry.clone(), readiness.clone()));
+    tokio::spawn(http::run(control, calls, Bounds::control(), None, CancellationToken::new()));
+    if let Some(admin) = admin {
+        tokio::spawn(admin::serve(admin, registry, readiness.clone(), axum::Router::new(), closing.clone()));
+    }
+    tracing::info!(state = %layout.root().display(), api = info.base(), version = crate::VERSION, "serving");
     greet(&info, farm);
 
     signals.next().await;
@@ -95,6 +105,8 @@ pub(super) async fn serve(
         cutting.cancel();
     });
     let kept = keepers.await;
+    // Until then: builds go on while the farm ends.
+    disk_watch.abort();
     closing.cancel();
     tasks.close();
     tasks.wait().await;
@@ -114,7 +126,7 @@ async fn sweep(core: Arc<Core>) {
 async fn api_over_tls(
     core: &Arc<Core>,
     router: &Router,
-    timeouts: Timeouts,
+    bounds: Bounds,
     tasks: &TaskTracker,
     closing: &CancellationToken,
 ) -> Result<(), UpError> {
@@ -125,7 +137,7 @@ async fn api_over_tls(
     let listener = listener.map_err(|error| UpError::System("listen for the gateway", error))?;
     let address = listener.local_addr().map_err(|error| UpError::System("tell an address", error))?;
     let acceptor = certificate.acceptor().map_err(|error| UpError::System("use TLS", io::Error::other(error)))?;
-    tasks.spawn(router::run(listener, router.clone(), timeouts, Some(acceptor), closing.clone()));
+    tasks.spawn(router::run(listener, router.clone(), bounds, Some(acceptor), closing.clone()));
     tokio::spawn(certificate.follow(closing.clone()));
     core.directory.set(API, Some(Backend { ready: vec![address], terminating: vec![] }));
     Ok(())
@@ -141,14 +153,15 @@ fn serve_gateway(
 ) -> Result<(), UpError> {
     let domains = args.domain().map(|domain| Domains::new(vec![domain])).transpose()?.unwrap_or_default();
     let config = gateway::Config {
-        rules: Rules { domains, ..Rules::default() }.fixed(),
+        rules: Rules { domains, limits: args.limits.into(), ..Rules::default() }.fixed(),
+        idle: Some(args.stream_idle).filter(|idle| !idle.is_zero()),
         // Nothing runs any more when it is closed.
         drain: Duration::from_secs(2),
         ..gateway::Config::default()
     };
     let (directory, streams): (Arc<Directory>, Arc<Streams>) = (core.directory.clone(), core.streams.clone());
     let metrics = Arc::new(gateway::metrics::Metrics::register(registry));
-    let waker = Arc::new(Waker::new(Some(ask(core.clone())), 0));
+    let waker = Arc::new(Waker::new(Some(ask(core.clone())), args.wakes_per_source));
     tasks.spawn(gateway::run(listener, config, Links { directory, streams, metrics, waker }, closing.clone()));
     Ok(())
 }

@@ -5,9 +5,10 @@ use super::super::store::tests::record;
 use super::*;
 
 fn start(folder: &tempfile::TempDir) -> (Arc<Writer>, Arc<Index>) {
-    let (store, records) = Store::open(&Layout::new(folder.path().to_owned()).unwrap()).unwrap();
+    let layout = Layout::new(folder.path().to_owned()).unwrap();
+    let (store, records) = Store::open(&layout).unwrap();
     let (index, _) = Index::new(records);
-    (Writer::start(store, index.clone(), Arc::default()).unwrap(), index)
+    (Writer::start(store, index.clone(), Arc::default(), Reserve::new(layout.root())).unwrap(), index)
 }
 
 fn spec(key: &str) -> Change {

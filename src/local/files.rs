@@ -1,0 +1,78 @@
+//! Files of the state folder, opened for writing: never through a link, and
+//! never one that is also somewhere else, or somebody else's.
+
+use std::fs::{File, OpenOptions};
+use std::io;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
+use std::path::Path;
+
+use rustix::fs::OFlags;
+
+/// Opens a file of the state folder, or makes it. `options` must not truncate: what is
+/// opened is looked at first, and [`File::set_len`] comes after.
+///
+/// # Errors
+/// The operating system's; or the file is not a plain one that belongs to this user alone.
+pub(super) fn open(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
+    // Without waiting for whoever reads a pipe that was put there.
+    let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK;
+    let flags = i32::try_from(flags.bits()).map_err(io::Error::other)?;
+    let opened = options.create(true).mode(0o600).custom_flags(flags).open(path);
+    let file = opened.map_err(|error| match error.raw_os_error() == Some(rustix::io::Errno::LOOP.raw_os_error()) {
+        true => refused("a symbolic link"),
+        false => error,
+    })?;
+    let metadata = file.metadata()?;
+    if !metadata.is_file() {
+        return Err(refused("no plain file"));
+    }
+    if metadata.uid() != rustix::process::geteuid().as_raw() {
+        return Err(refused("another user's"));
+    }
+    if metadata.nlink() > 1 {
+        return Err(refused("also somewhere else, by a hard link"));
+    }
+    Ok(file)
+}
+
+fn refused(what: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::PermissionDenied, format!("it is {what}, so nothing is written to it; remove it"))
+}
+
+#[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "tests read and write files")]
+mod tests {
+    use std::fs;
+    use std::io::Write as _;
+
+    use super::*;
+
+    #[test]
+    fn nothing_is_written_through_a_link_or_into_a_pipe() {
+        let folder = tempfile::tempdir().unwrap();
+        let (victim, path) = (folder.path().join("victim"), folder.path().join("lock"));
+        fs::write(&victim, "theirs").unwrap();
+        let write = || {
+            let mut file = open(&path, OpenOptions::new().append(true))?;
+            file.write_all(b"ours")
+        };
+        let refused = |what: &str| {
+            let error = write().unwrap_err().to_string();
+            assert!(error.contains(what), "{error}");
+            assert_eq!(fs::read_to_string(&victim).unwrap(), "theirs");
+            fs::remove_file(&path).unwrap();
+        };
+        std::os::unix::fs::symlink(&victim, &path).unwrap();
+        refused("a symbolic link");
+        fs::hard_link(&victim, &path).unwrap();
+        refused("by a hard link");
+        std::os::unix::fs::symlink(folder.path().join("nowhere"), &path).unwrap();
+        refused("a symbolic link");
+        assert!(!folder.path().join("nowhere").exists());
+        assert!(std::process::Command::new("mkfifo").arg(&path).status().unwrap().success());
+        assert!(write().is_err());
+        fs::remove_file(&path).unwrap();
+        write().unwrap();
+        assert_eq!(fs::read_to_string(&path).unwrap(), "ours");
+    }
+}

@@ -1,0 +1,371 @@
+//! Whether a state folder is believed: what others could have put there, or
+//! could put there at any time, is not. What decides is pure; `take` looks,
+//! makes the folder, or closes it.
+
+use std::fs::{self, DirBuilder, Metadata, Permissions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, PermissionsExt as _};
+use std::path::{Path, PathBuf};
+
+/// Why a folder is not used.
+#[derive(Debug, thiserror::Error)]
+pub enum FolderError {
+    /// Another user's.
+    #[error("the state folder \"{}\" belongs to user {owner}, not to user {user} who runs this", folder.display())]
+    Owner {
+        /// The folder.
+        folder: PathBuf,
+        /// Whose it is.
+        owner: u32,
+        /// Who runs this.
+        user: u32,
+    },
+    /// A folder for everybody's files, as `/tmp` is.
+    #[error("the state folder \"{}\" is one for everybody's files (mode {mode:04o})", folder.display())]
+    Shared {
+        /// The folder.
+        folder: PathBuf,
+        /// Its mode.
+        mode: u32,
+    },
+    /// Others may write to it, and it holds something.
+    #[error(
+        "others may write to the state folder \"{}\" (mode {mode:04o}), so what it holds may be theirs",
+        folder.display()
+    )]
+    Open {
+        /// The folder.
+        folder: PathBuf,
+        /// Its mode.
+        mode: u32,
+    },
+    /// Others may enter it, and it is no state folder: closing it would lock them out.
+    #[error("the folder \"{}\" holds other things than the state of a farm, and others use it", .0.display())]
+    NoState(PathBuf),
+    /// Something in it is another's.
+    #[error("\"{}\" in the state folder belongs to user {owner}, not to user {user} who runs this", entry.display())]
+    Foreign {
+        /// What it is.
+        entry: PathBuf,
+        /// Whose.
+        owner: u32,
+        /// Who runs this.
+        user: u32,
+    },
+    /// Something in it could be changed by others.
+    #[error("others may write to \"{}\" in the state folder (mode {mode:04o}), so it may be theirs", entry.display())]
+    Writable {
+        /// What it is.
+        entry: PathBuf,
+        /// Its mode.
+        mode: u32,
+    },
+    /// A folder above could be changed by others, who could put another one in its place.
+    #[error("the state folder is not safe below \"{}\", {why}", folder.display())]
+    Above {
+        /// The folder above.
+        folder: PathBuf,
+        /// Why.
+        why: String,
+    },
+    /// It cannot be looked at, made or closed.
+    #[error("cannot use the state folder \"{}\"", .0.display())]
+    Io(PathBuf, #[source] io::Error),
+}
+
+impl FolderError {
+    /// How to mend it.
+    pub fn hint(&self) -> Option<String> {
+        let look = "look through it, since programs and tokens in it would be used";
+        Some(match self {
+            Self::Owner { folder, .. } => format!(
+                "choose another folder with --state-dir, or make this one yours: chown -R \"$(id -u)\" \"{}\"",
+                folder.display()
+            ),
+            Self::Shared { folder, .. } => {
+                format!("name a folder of its own: --state-dir \"{}\"", folder.join("bko").display())
+            }
+            Self::Open { folder, .. } => format!(
+                "choose a new folder with --state-dir; or {look}, and then say that it is yours alone: chmod 0700 \"{}\"",
+                folder.display()
+            ),
+            Self::NoState(folder) => format!(
+                "name a folder of its own, such as --state-dir \"{}\"; or let nobody else in: chmod 0700 \"{}\"",
+                folder.join("bko").display(),
+                folder.display()
+            ),
+            Self::Foreign { entry, .. } => format!(
+                "{look}: remove it, or make it yours: chown -h \"$(id -u)\" \"{}\"; or choose a new folder with \
+                 --state-dir",
+                entry.display()
+            ),
+            Self::Writable { entry, .. } => format!(
+                "{look}: remove it, or close it: chmod go-w \"{}\"; or choose a new folder with --state-dir",
+                entry.display()
+            ),
+            Self::Above { .. } => {
+                "choose a folder with --state-dir below folders that only you and root can write to".to_owned()
+            }
+            Self::Io(_, error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                "choose a folder that you may write with --state-dir".to_owned()
+            }
+            Self::Io(_, error) if error.kind() == io::ErrorKind::StorageFull => "make room on its disk".to_owned(),
+            Self::Io(..) => return None,
+        })
+    }
+
+    /// Whether the folder itself is refused, and no system call failed.
+    pub fn is_refusal(&self) -> bool {
+        !matches!(self, Self::Io(..))
+    }
+}
+
+/// What is known of a folder, or of an entry of it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Entry {
+    path: PathBuf,
+    owner: u32,
+    mode: u32,
+    kind: Kind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    File,
+    Folder,
+    Other,
+}
+
+impl Entry {
+    fn new(path: PathBuf, metadata: &Metadata) -> Self {
+        let kind = match metadata.file_type() {
+            kind if kind.is_file() => Kind::File,
+            kind if kind.is_dir() => Kind::Folder,
+            _ => Kind::Other,
+        };
+        Self { path, owner: metadata.uid(), mode: metadata.mode() & 0o7777, kind }
+    }
+
+    fn is(&self, name: &str) -> bool {
+        self.path.file_name().is_some_and(|own| own == name)
+    }
+
+    /// What file systems make by themselves in their topmost folder.
+    fn is_of_the_system(&self) -> bool {
+        self.owner == 0 && self.kind == Kind::Folder && self.is("lost+found")
+    }
+}
+
+/// What makes a folder the state of a farm: the first two are made at once, the last is what a backup has.
+const MARKS: [&str; 3] = ["state.redb", "journal", "token"];
+
+/// What has to be done with a folder before it is used.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Verdict {
+    Keep,
+    Close,
+}
+
+/// Decides. `held` is what the folder holds, and some of what that holds.
+fn judge(folder: &Entry, held: &[Entry], user: u32) -> Result<Verdict, FolderError> {
+    let (path, mode) = (folder.path.clone(), folder.mode);
+    if folder.owner != user {
+        return Err(FolderError::Owner { folder: path, owner: folder.owner, user });
+    }
+    let held: Vec<_> = held.iter().filter(|entry| !entry.is_of_the_system()).collect();
+    let (others, writers) = (mode & 0o077 != 0, mode & 0o022 != 0);
+    if writers && mode & 0o1000 != 0 {
+        return Err(FolderError::Shared { folder: path, mode });
+    }
+    if writers && !held.is_empty() {
+        return Err(FolderError::Open { folder: path, mode });
+    }
+    let state = held.iter().any(|entry| entry.kind == Kind::File && MARKS.iter().any(|mark| entry.is(mark)));
+    if others && !held.is_empty() && !state {
+        return Err(FolderError::NoState(path));
+    }
+    if let Some(entry) = held.iter().find(|entry| entry.owner != user) {
+        return Err(FolderError::Foreign { entry: entry.path.clone(), owner: entry.owner, user });
+    }
+    // Where nobody else can enter, modes below say nothing.
+    let writable = |entry: &&&Entry| entry.kind != Kind::Other && entry.mode & 0o022 != 0;
+    if let Some(entry) = held.iter().find(writable).filter(|_| others) {
+        return Err(FolderError::Writable { entry: entry.path.clone(), mode: entry.mode });
+    }
+    Ok(if others { Verdict::Close } else { Verdict::Keep })
+}
+
+/// What users and files of other user namespaces look like from within one.
+const UNKNOWN: u32 = 65_534;
+
+/// Why others could exchange what is below a folder.
+fn exchangeable(folder: &Entry, user: u32) -> Option<String> {
+    if folder.mode & 0o1002 == 0o002 {
+        return Some(format!("which everybody may write to (mode {:04o})", folder.mode));
+    }
+    let known = [0, user, UNKNOWN].contains(&folder.owner);
+    (!known).then(|| format!("which belongs to user {}", folder.owner))
+}
+
+/// Makes the folder, or looks at one that is there, and closes it to others where that is all it needs.
+///
+/// # Errors
+/// See [`FolderError`]; nothing in it was touched then.
+pub(super) fn take(root: &Path, user: u32) -> Result<(), FolderError> {
+    let io = |error| FolderError::Io(root.to_owned(), error);
+    above(root, user)?;
+    match fs::symlink_metadata(root) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            return DirBuilder::new().recursive(true).mode(0o700).create(root).map_err(io);
+        }
+        // A link is as good as whoever made it.
+        Ok(link) if link.is_symlink() && ![0, user].contains(&link.uid()) => {
+            return Err(FolderError::Owner { folder: root.to_owned(), owner: link.uid(), user });
+        }
+        looked => {
+            looked.map_err(io)?;
+        }
+    }
+    let metadata = fs::metadata(root).map_err(io)?;
+    if !metadata.is_dir() {
+        return Err(io(io::ErrorKind::NotADirectory.into()));
+    }
+    let folder = Entry::new(root.to_owned(), &metadata);
+    if judge(&folder, &held(root).map_err(io)?, user)? == Verdict::Close {
+        fs::set_permissions(root, Permissions::from_mode(0o700)).map_err(io)?;
+        // What came in between, nobody has looked at.
+        judge(&folder, &held(root).map_err(io)?, user)?;
+        tracing::warn!(
+            "the state folder was open to others (mode {:04o}), and is its owner's alone now (0700)",
+            folder.mode
+        );
+    }
+    Ok(())
+}
+
+/// Looks at every folder that leads there, by the names that are given and by those that links lead to.
+fn above(root: &Path, user: u32) -> Result<(), FolderError> {
+    let there = root.ancestors().skip(1).find(|folder| folder.exists()).unwrap_or(Path::new("/"));
+    let real = there.canonicalize().map_err(|error| FolderError::Io(there.to_owned(), error))?;
+    // Where the folder itself is a link, those that it leads to.
+    let behind = root.canonicalize().ok().and_then(|path| path.parent().map(Path::to_owned));
+    let behind = behind.as_deref().unwrap_or(&real);
+    for folder in there.ancestors().chain(real.ancestors()).chain(behind.ancestors()) {
+        let metadata = fs::metadata(folder).map_err(|error| FolderError::Io(folder.to_owned(), error))?;
+        if let Some(why) = exchangeable(&Entry::new(folder.to_owned(), &metadata), user) {
+            return Err(FolderError::Above { folder: folder.to_owned(), why });
+        }
+    }
+    Ok(())
+}
+
+/// Everything in the folder, and what is used of what that holds: programs, certificates, daemons and caches.
+fn held(root: &Path) -> io::Result<Vec<Entry>> {
+    let mut all = entries(root)?;
+    for (name, levels) in [("bin", 1), ("certs", 2), ("daemons", 1), ("caches", 1), ("download", 1)] {
+        let mut folders = vec![root.join(name)];
+        for _ in 0..levels {
+            let mut below = Vec::new();
+            for folder in folders.iter().filter(|folder| folder.is_dir()) {
+                below.extend(entries(folder)?);
+            }
+            folders = below.iter().map(|entry| entry.path.clone()).collect();
+            all.extend(below);
+        }
+    }
+    Ok(all)
+}
+
+fn entries(folder: &Path) -> io::Result<Vec<Entry>> {
+    fs::read_dir(folder)?
+        .map(|entry| {
+            let entry = entry?;
+            Ok(Entry::new(entry.path(), &entry.metadata()?))
+        })
+        .collect()
+}
+
+#[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "tests read and write files")]
+mod tests {
+    use super::*;
+
+    fn entry(path: &str, owner: u32, mode: u32, kind: Kind) -> Entry {
+        Entry { path: path.into(), owner, mode, kind }
+    }
+
+    #[test]
+    fn a_folder_that_others_could_have_touched_is_not_believed() {
+        let state = entry("/s/state.redb", 7, 0o600, Kind::File);
+        let caches = entry("/s/caches", 7, 0o700, Kind::Folder);
+        let planted = entry("/s/bin/buildkitd", 8, 0o755, Kind::File);
+        let lost = entry("/s/lost+found", 0, 0o700, Kind::Folder);
+        let loose = entry("/s/bin", 7, 0o777, Kind::Folder);
+        let other = entry("/s/www", 7, 0o755, Kind::Folder);
+        let verdict = |mode: u32, held: &[&Entry]| {
+            let held: Vec<_> = held.iter().map(|entry| (*entry).clone()).collect();
+            match judge(&entry("/s", 7, mode, Kind::Folder), &held, 7) {
+                Ok(verdict) => format!("{verdict:?}"),
+                Err(error) => {
+                    assert!(error.hint().is_some() && error.is_refusal());
+                    format!("{error:?}").split([' ', '(']).next().unwrap_or_default().to_owned()
+                }
+            }
+        };
+        for (mode, held, want) in [
+            (0o700, &[][..], "Keep"),
+            (0o700, &[&state, &caches, &other], "Keep"),
+            (0o700, &[&state, &loose], "Keep"),
+            (0o755, &[], "Close"),
+            (0o777, &[], "Close"),
+            (0o755, &[&lost], "Close"),
+            (0o755, &[&state, &caches], "Close"),
+            // Others may write.
+            (0o777, &[&state], "Open"),
+            (0o770, &[&caches], "Open"),
+            (0o1777, &[], "Shared"),
+            (0o1777, &[&state], "Shared"),
+            // Closing it would lock others out of what is theirs.
+            (0o755, &[&other], "NoState"),
+            // Others have written while they could.
+            (0o700, &[&state, &planted], "Foreign"),
+            (0o755, &[&state, &planted], "Foreign"),
+            (0o755, &[&state, &loose], "Writable"),
+        ] {
+            assert_eq!(verdict(mode, held), want, "{mode:o} {held:?}");
+        }
+        let theirs = judge(&entry("/s", 8, 0o700, Kind::Folder), &[], 7);
+        assert!(matches!(theirs, Err(FolderError::Owner { owner: 8, user: 7, .. })));
+    }
+
+    #[test]
+    fn nobody_else_can_exchange_the_folder() {
+        let above = |owner, mode| exchangeable(&entry("/a", owner, mode, Kind::Folder), 7).is_none();
+        assert!(above(0, 0o755) && above(7, 0o775) && above(0, 0o1777) && above(UNKNOWN, 0o755));
+        assert!(!above(0, 0o777) && !above(8, 0o755));
+    }
+
+    #[test]
+    fn what_is_refused_is_left_as_it_is() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path().join("state");
+        let user = rustix::process::geteuid().as_raw();
+        take(&root, user).unwrap();
+        assert_eq!(fs::metadata(&root).unwrap().mode() & 0o7777, 0o700);
+        fs::write(root.join("file"), "").unwrap();
+        for mode in [0o777, 0o1777, 0o755] {
+            fs::set_permissions(&root, Permissions::from_mode(mode)).unwrap();
+            take(&root, user).unwrap_err();
+            assert_eq!(fs::metadata(&root).unwrap().mode() & 0o7777, mode);
+        }
+        fs::rename(root.join("file"), root.join("token")).unwrap();
+        take(&root, user).unwrap();
+        assert_eq!(fs::metadata(&root).unwrap().mode() & 0o7777, 0o700);
+        // Nor is a folder believed that another could be put in the place of.
+        fs::set_permissions(folder.path(), Permissions::from_mode(0o777)).unwrap();
+        assert!(matches!(take(&root, user), Err(FolderError::Above { .. })));
+        assert!(matches!(take(&folder.path().join("new"), user), Err(FolderError::Above { .. })));
+        assert!(!folder.path().join("new").exists());
+        fs::set_permissions(folder.path(), Permissions::from_mode(0o700)).unwrap();
+    }
+}

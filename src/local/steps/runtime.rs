@@ -1,0 +1,126 @@
+//! What BuildKit runs steps with: takes rights from a step that it does not need, and becomes runc.
+//! `confine` is pure.
+#![expect(clippy::disallowed_methods, reason = "shell: reads and writes what runc reads")]
+
+use std::ffi::{OsStr, OsString};
+use std::io;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use clap::Args;
+use serde_json::Value;
+
+/// What runc is started with.
+#[derive(Debug, Args)]
+pub struct RunArgs {
+    /// The program runc
+    #[arg(long, value_name = "FILE")]
+    runc: PathBuf,
+    /// Its arguments
+    #[arg(last = true, value_name = "WORD")]
+    words: Vec<OsString>,
+}
+
+/// Why a step does not run.
+#[derive(Debug, thiserror::Error)]
+pub enum RunError {
+    /// What it is cannot be read or written.
+    #[error("cannot take rights from a step in \"{}\"", .0.display())]
+    Confine(PathBuf, #[source] io::Error),
+    /// Nothing runs it.
+    #[error("cannot run \"{}\"", .0.display())]
+    Run(PathBuf, #[source] io::Error),
+}
+
+/// Packets of any making, and those of others: whoever shares the network, such as the daemon, would be overheard.
+const TAKEN: [&str; 1] = ["CAP_NET_RAW"];
+
+/// Never returns when all went well: this process has become runc.
+///
+/// # Errors
+/// See [`RunError`].
+pub fn run(args: &RunArgs) -> Result<(), RunError> {
+    if let Some(file) = description(&args.words) {
+        rewrite(&file).map_err(|error| RunError::Confine(file, error))?;
+    }
+    let error = Command::new(&args.runc).args(&args.words).exec();
+    Err(RunError::Run(args.runc.clone(), error))
+}
+
+fn rewrite(file: &Path) -> io::Result<()> {
+    let mut description: Value = serde_json::from_slice(&std::fs::read(file)?)?;
+    confine(&mut description);
+    std::fs::write(file, serde_json::to_vec(&description)?)
+}
+
+/// The file that says what is about to run; none where nothing is.
+fn description(words: &[OsString]) -> Option<PathBuf> {
+    let (at, verb) = words.iter().enumerate().find_map(|(at, word)| match word.to_str()? {
+        verb @ ("run" | "create" | "restore" | "exec") => Some((at, verb)),
+        _ => None,
+    })?;
+    let rest = words.get(at + 1..).unwrap_or_default();
+    match verb {
+        // One without inherits what its container may.
+        "exec" => value(rest, "--process", "-p").map(PathBuf::from),
+        _ => Some(value(rest, "--bundle", "-b").map_or_else(PathBuf::new, PathBuf::from).join("config.json")),
+    }
+}
+
+fn value<'a>(words: &'a [OsString], long: &str, short: &str) -> Option<&'a OsStr> {
+    words.iter().enumerate().find_map(|(at, word)| {
+        if word == long || word == short {
+            return words.get(at + 1).map(OsString::as_os_str);
+        }
+        word.to_str()?.strip_prefix(long)?.strip_prefix('=').map(OsStr::new)
+    })
+}
+
+/// Takes rights from the process of a container, or from one that joins it.
+fn confine(description: &mut Value) {
+    for at in ["/process/capabilities", "/capabilities"] {
+        let sets = description.pointer_mut(at).and_then(Value::as_object_mut);
+        for set in sets.into_iter().flat_map(|sets| sets.values_mut()).filter_map(Value::as_array_mut) {
+            set.retain(|right| right.as_str().is_none_or(|right| !TAKEN.contains(&right)));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn no_step_may_read_or_make_packets() {
+        let sets = || json!({"bounding": ["CAP_CHOWN", "CAP_NET_RAW"], "effective": ["CAP_NET_RAW"], "ambient": []});
+        let left = json!({"bounding": ["CAP_CHOWN"], "effective": [], "ambient": []});
+        let mut container = json!({"process": {"args": ["x"], "capabilities": sets()}, "linux": {"devices": []}});
+        confine(&mut container);
+        let wanted = json!({"process": {"args": ["x"], "capabilities": left}, "linux": {"devices": []}});
+        assert_eq!(container, wanted);
+        let mut joining = json!({"args": ["x"], "capabilities": sets()});
+        confine(&mut joining);
+        assert_eq!(joining, json!({"args": ["x"], "capabilities": left}));
+    }
+
+    #[test]
+    fn what_runs_is_found_where_runc_looks_for_it() {
+        for (words, file) in [
+            ("--log /run/l --log-format json run --bundle /b --keep id", Some("/b/config.json")),
+            ("create -b /b id", Some("/b/config.json")),
+            ("run --bundle=/b id", Some("/b/config.json")),
+            ("run id", Some("config.json")),
+            ("--log l exec --process /p.json --detach id", Some("/p.json")),
+            ("exec id sh", None),
+            ("delete id", None),
+            ("kill --all id 9", None),
+            ("", None),
+        ] {
+            let split: Vec<OsString> = words.split_whitespace().map(OsString::from).collect();
+            assert_eq!(description(&split), file.map(PathBuf::from), "{words}");
+        }
+    }
+}

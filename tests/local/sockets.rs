@@ -1,0 +1,107 @@
+//! How commands and clients on this host reach the farm.
+
+use std::collections::HashSet;
+use std::os::unix::fs::PermissionsExt as _;
+use std::process::{Command, Stdio};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, ensure};
+
+use crate::Machine;
+use crate::host::{Farm, USER, Who, printed};
+
+const REPO: &str = "github.com/acme/shop";
+
+/// TCP ports that a process listens on.
+fn listening(pid: u32) -> anyhow::Result<Vec<u16>> {
+    let files = std::fs::read_dir(format!("/proc/{pid}/fd"))?.flatten();
+    let links = files.filter_map(|file| std::fs::read_link(file.path()).ok());
+    let sockets: HashSet<_> =
+        links.filter_map(|link| Some(link.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.to_owned())).collect();
+    let mut ports = Vec::new();
+    for table in ["tcp", "tcp6"] {
+        for line in std::fs::read_to_string(format!("/proc/{pid}/net/{table}"))?.lines().skip(1) {
+            let fields: Vec<_> = line.split_whitespace().collect();
+            if fields[3] == "0A" && sockets.contains(fields[9]) {
+                let port = fields[1].rsplit_once(':').context("no port")?.1;
+                ports.push(u16::from_str_radix(port, 16)?);
+            }
+        }
+    }
+    Ok(ports)
+}
+
+pub(crate) async fn the_routing_api_is_a_socket_of_its_owner_and_nothing_listens_beside_it(
+    machine: Arc<Machine>,
+) -> anyhow::Result<()> {
+    for who in [Who::Root, Who::Ordinary] {
+        let mut farm = Farm::new(&machine.tools, who, &[])?;
+        farm.use_sockets_only();
+        farm.start().await?;
+        let ports = listening(farm.pid().context("it does not run")?)?;
+        ensure!(ports == [farm.ports.gateway], "{who:?}: {ports:?}");
+        for name in ["api.sock", "control.sock"] {
+            let mode = std::fs::metadata(farm.state.join(name))?.permissions().mode() & 0o777;
+            ensure!(mode == 0o600, "{name}: {mode:o}");
+        }
+        // Its permissions are not all there is.
+        ensure!(farm.request_as("", "GET", "/projects", "")?.0 == 401);
+        let other = if who == Who::Root { USER } else { 4343 }.to_string();
+        let socket = farm.state.join("api.sock").display().to_string();
+        let mut neighbour = Command::new("setpriv");
+        neighbour.args(["--reuid", &other, "--regid", &other, "--clear-groups", "--", "curl", "-sS", "--unix-socket"]);
+        let refused = neighbour.args([&socket, "http://localhost/healthz"]).output()?;
+        ensure!(!refused.status.success(), "{refused:?}");
+
+        // Commands find it by themselves, and so does `curl`.
+        let curl =
+            Command::new("curl").args(["-fsS", "--unix-socket", &socket, "http://localhost/healthz"]).output()?;
+        ensure!(curl.status.success(), "{curl:?}");
+        let context = farm.state.with_extension("context");
+        std::fs::create_dir_all(&context)?;
+        std::fs::write(context.join("Dockerfile"), "FROM scratch\nCOPY Dockerfile /\n")?;
+        let context = context.display().to_string();
+        printed(farm.run("build", &["--repo", REPO, "--builder", "buildctl", &context])?)?;
+        ensure!(printed(farm.run("ps", &["--all"])?)?.contains(REPO));
+        let given = format!("unix://{socket}");
+        let token = std::fs::read_to_string(farm.state.join("token"))?;
+        let mut ps = farm.elsewhere("ps");
+        ps.args(["--all", "--buildd-url", &given]).env("BUILDKIT_OPERATOR_TOKEN", token.trim());
+        ensure!(printed(ps.output()?)?.contains(REPO));
+        let credentials = printed(farm.run("credentials", &["--format=json"])?)?;
+        ensure!(credentials.contains(&given) && credentials.contains("on this host"), "{credentials}");
+        let (status, metrics) = farm.request_on("control.sock", "", "GET", "/metrics", "")?;
+        ensure!(status == 200 && metrics.contains("# EOF"), "{status} {metrics}");
+        farm.stop().await?;
+        ensure!(!farm.state.join("api.sock").exists());
+    }
+    Ok(())
+}
+
+pub(crate) async fn a_client_whose_farm_is_killed_is_told_and_ends_soon(machine: Arc<Machine>) -> anyhow::Result<()> {
+    let mut farm = Farm::up(&machine.tools, Who::Root, &[]).await?;
+    let context = farm.state.with_extension("context");
+    std::fs::create_dir_all(&context)?;
+    std::fs::copy("/usr/bin/busybox", context.join("busybox"))?;
+    let step = "RUN [\"/bin/busybox\", \"sleep\", \"100\"]";
+    std::fs::write(context.join("Dockerfile"), format!("FROM scratch\nCOPY busybox /bin/busybox\n{step}\n"))?;
+    let context = context.display().to_string();
+    let mut command = farm.prepared("build", &["--repo", REPO, "--builder", "buildctl", "--retries=0", &context]);
+    let build = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
+    farm.until("the build runs", Duration::from_secs(30), |farm| {
+        let page = farm.projects()?;
+        Ok(page.projects.iter().any(|project| {
+            project.key.starts_with('p') && project.active_builds.as_ref().is_some_and(|active| !active.is_empty())
+        }))
+    })
+    .await?;
+    farm.kill()?;
+    let begun = Instant::now();
+    let output = tokio::task::spawn_blocking(move || build.wait_with_output()).await??;
+    let (took, said) = (begun.elapsed(), String::from_utf8_lossy(&output.stderr).into_owned());
+    eprintln!("from the end of `up` to that of its client: {:.1} s", took.as_secs_f32());
+    ensure!(!output.status.success() && took < Duration::from_secs(15), "{took:?}: {said}");
+    ensure!(said.contains("releasing the build, for 8 s at most"), "{said}");
+    Ok(())
+}

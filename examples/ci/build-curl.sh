@@ -48,11 +48,16 @@ name=$(given NAME) target=$(given TARGET)
 [ -z "$(given SECRETS)" ] ||
     fail "BUILDKIT_OPERATOR_SECRETS is for \`bko-install build\`: here, unset it and pass --secret id=NAME,env=VARIABLE"
 
-case $(given UNTRUSTED | tr '[:upper:]' '[:lower:]') in
-'' | 0 | f | false | n | no | off) untrusted=false ;;
-1 | t | true | y | yes | on) untrusted=true ;;
-*) fail "BUILDKIT_OPERATOR_UNTRUSTED: want true or false" ;;
-esac
+# Whether a variable says yes.
+said() {
+    case $(given "$1" | tr '[:upper:]' '[:lower:]') in
+    '' | 0 | f | false | n | no | off) echo false ;;
+    1 | t | true | y | yes | on) echo true ;;
+    *) fail "BUILDKIT_OPERATOR_$1: want true or false" ;;
+    esac
+}
+untrusted=$(said UNTRUSTED)
+warm=$(said WAIT_WARM)
 
 arch=$(given ARCH)
 arch=${arch#linux/}
@@ -62,17 +67,23 @@ amd64 | x86_64) arch=amd64 ;;
 *) fail "BUILDKIT_OPERATOR_ARCH: want amd64 or arm64; several at once are for \`bko-install build\`" ;;
 esac
 
-patience=$(given ROUTE_WAIT)
-patience=${patience:-300}
-number=${patience%[smh]}
-case $number in
-'' | *[!0-9]* | 0?* | ????????*) fail "BUILDKIT_OPERATOR_ROUTE_WAIT: want seconds, or a number with s, m or h, such as 5m" ;;
-esac
-case $patience in
-*m) patience=$((number * 60)) ;;
-*h) patience=$((number * 3600)) ;;
-*) patience=$number ;;
-esac
+# Seconds of a variable, or so many.
+seconds() {
+    found=$(given "$1")
+    found=${found:-$2}
+    number=${found%[smh]}
+    case $number in
+    '' | *[!0-9]* | 0?* | ????????*) fail "BUILDKIT_OPERATOR_$1: want seconds, or a number with s, m or h, such as 5m" ;;
+    esac
+    case $found in
+    *m) echo $((number * 60)) ;;
+    *h) echo $((number * 3600)) ;;
+    *) echo "$number" ;;
+    esac
+}
+patience=$(seconds ROUTE_WAIT 300)
+# Of one call; 0 is no bound.
+limit=$(seconds API_TIMEOUT 0)
 
 host=$(given GATEWAY_HOST) port=$(given GATEWAY_PORT) ip=$(given GATEWAY_IP)
 case $host in *[!a-zA-Z0-9.-]*) fail "BUILDKIT_OPERATOR_GATEWAY_HOST: want a domain such as builds.example.org" ;; esac
@@ -104,7 +115,7 @@ authorize() {
 post() {
     path=$1 seconds=$2 body=$3
     set -- -sS --fail-with-body -H @"$work/authorization" -d "$body" \
-        --retry 100 --retry-max-time "$seconds" --retry-connrefused
+        --retry 100 --retry-max-time "$seconds" --retry-connrefused --max-time "$limit"
     case $url in https:*) set -- "$@" --cacert "$work/api-ca.pem" ;; esac
     if [ -n "$ip" ]; then
         case $url in *://api.*) set -- "$@" --connect-to "::$ip:" ;; esac
@@ -175,6 +186,15 @@ json() { printf %s "$1" | sed 's/[\\"]/\\&/g'; }
 
 request="{\"repo\":\"$(json "$repo")\",\"name\":\"$(json "$name")\",\"target\":\"$(json "$target")\""
 request="$request,\"arch\":\"$arch\",\"untrusted\":$untrusted}"
+# Where long answers are cut: asked for once the daemon is ready. What /prewarm refuses, /route explains.
+waited=0
+while [ "$warm" = true ] && [ "$waited" -lt "$patience" ]; do
+    authorize
+    answer=$(post /prewarm "$patience" "$request" 2>/dev/null) || break
+    case $answer in *'"ready":true'*) break ;; esac
+    sleep 5
+    waited=$((waited + 5))
+done
 authorize
 answer=$(post /route "$patience" "$request") || {
     echo "error: no daemon: ${answer:-no answer}" >&2

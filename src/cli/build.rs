@@ -1,19 +1,21 @@
 //! `bko-install build`.
 
-mod args;
-mod check;
-mod fail;
+pub(super) mod args;
+pub(super) mod check;
+pub(super) mod fail;
 mod origin;
-mod plan;
-mod secrets;
+pub(super) mod secrets;
+mod spec;
+pub(super) mod trip;
 
 pub use args::BuildArgs;
 
 use std::process::ExitCode;
 
-use super::exit::{self, Failure};
-use super::{Global, block_on, host, report};
-use crate::client::{self, Narrator};
+use super::{Global, block_on, exit};
+use crate::client::Narrator;
+use crate::client::builder::{Job, find};
+use trip::{Cargo, Trip};
 
 /// Runs the command; the exit code is the builder's.
 pub fn run(args: BuildArgs, global: &Global) -> ExitCode {
@@ -23,21 +25,13 @@ pub fn run(args: BuildArgs, global: &Global) -> ExitCode {
     }
 }
 
-async fn build(mut args: BuildArgs, global: &Global) -> Result<u8, Failure> {
+async fn build(mut args: BuildArgs, global: &Global) -> Result<u8, exit::Failure> {
     let narrator = Narrator::new(global.quiet);
-    let mut local = None;
-    if args.access.api.base()?.is_none() {
-        local = host::running(&args.access.state).await?.map(|(_, info)| info);
-    }
-    if let Some(info) = &local {
-        let given = args.access.cert.is_some();
-        args.access.api.use_host(info, given)?;
-    }
-    if args.dry_run {
-        report::print(&plan::rehearsal(&args, global, &narrator).await?)?;
-        return Ok(0);
-    }
-    let build = plan::plan(&args, global, &narrator).await?;
-    let shown = build.api.token.shown();
-    client::run(build, &narrator).await.map_err(|error| fail::failure(error, shown, local.as_ref()))
+    let local = trip::host(&mut args.access).await?;
+    let context = spec::context(&args, global)?;
+    let cargo = Cargo { context: &context, digest_file: args.image.digest_file.clone() };
+    let job = |keep: &mut trip::Keep<'_>| Ok(Job::Build(spec::spec(&args, context.clone(), &narrator, keep)?));
+    let builder = async || find(args.builder, &trip::surroundings(global)).await.map_err(fail::no_builder);
+    let trip = Trip { route: &args.route, access: &args.access, run: &args.run, global, local };
+    trip.go(cargo, job, builder, &narrator).await
 }

@@ -1,6 +1,8 @@
 //! The routing API as a client sees it: one call each, no repetition.
 
 use std::fmt;
+use std::net::IpAddr;
+use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -17,11 +19,31 @@ const WAITING_FOR: &str = "x-buildkit-operator-waiting-for";
 
 /// Where the routing API is.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BaseUrl(String);
+pub struct BaseUrl(Place);
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Place {
+    Url(String),
+    /// A socket of this host.
+    Socket(PathBuf),
+}
+
+impl BaseUrl {
+    /// The socket that it is reached by, if it is one.
+    pub fn socket(&self) -> Option<&Path> {
+        match &self.0 {
+            Place::Url(_) => None,
+            Place::Socket(path) => Some(path),
+        }
+    }
+}
 
 /// Not the address of an API.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-#[error("\"{0}\" is no address of a routing API: want http://HOST:PORT or https://HOST:PORT, without a password")]
+#[error(
+    "\"{0}\" is no address of a routing API: want http://HOST:PORT, https://HOST:PORT or unix:///SOCKET, without a \
+     password"
+)]
 pub struct ParseBaseUrl(String);
 
 impl FromStr for BaseUrl {
@@ -29,6 +51,10 @@ impl FromStr for BaseUrl {
 
     /// With or without `/route` at its end, as other commands print it.
     fn from_str(text: &str) -> Result<Self, Self::Err> {
+        if let Some(path) = text.trim().strip_prefix("unix://") {
+            let plain = path.starts_with('/') && !path.ends_with('/') && !path.chars().any(char::is_control);
+            return if plain { Ok(Self(Place::Socket(path.into()))) } else { Err(ParseBaseUrl(text.to_owned())) };
+        }
         let trimmed = text.trim().trim_end_matches('/');
         let base = trimmed.strip_suffix("/route").unwrap_or(trimmed);
         // A password may be in it, with or without a scheme before.
@@ -36,13 +62,28 @@ impl FromStr for BaseUrl {
         let uri: Uri = base.parse().map_err(|_| refuse())?;
         let host = uri.host().is_some_and(|host| !host.is_empty()) && !base.contains('@');
         let scheme = matches!(uri.scheme_str(), Some("http" | "https"));
-        if host && scheme && uri.query().is_none() { Ok(Self(base.to_owned())) } else { Err(refuse()) }
+        if host && scheme && uri.query().is_none() { Ok(Self(Place::Url(base.to_owned()))) } else { Err(refuse()) }
+    }
+}
+
+impl BaseUrl {
+    /// Whether nobody on the way can change what it answers: by TLS, or because
+    /// there is no way.
+    pub fn is_protected(&self) -> bool {
+        let Place::Url(url) = &self.0 else { return true };
+        let Ok(uri) = url.parse::<Uri>() else { return false };
+        let host = uri.host().unwrap_or_default().trim_start_matches('[').trim_end_matches(']');
+        let local = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
+        uri.scheme_str() == Some("https") || local
     }
 }
 
 impl fmt::Display for BaseUrl {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        match &self.0 {
+            Place::Url(url) => f.write_str(url),
+            Place::Socket(path) => write!(f, "unix://{}", path.display()),
+        }
     }
 }
 
@@ -85,6 +126,14 @@ impl fmt::Debug for Routed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Routed").field("key", &self.key).field("endpoint", &self.endpoint).finish_non_exhaustive()
     }
+}
+
+/// How far a daemon is that was woken.
+#[derive(Clone, Copy, Debug, Deserialize)]
+pub(super) struct Warmth {
+    /// Whether a build could begin.
+    #[serde(default)]
+    pub(super) ready: bool,
 }
 
 /// A cache in a bucket.
@@ -168,6 +217,13 @@ impl Api {
         answer(&self.post("/route", request).await?, "/route")
     }
 
+    /// Wakes a daemon, and waits for nothing.
+    pub(super) async fn prewarm(&self, request: &RouteRequest) -> Result<Warmth, ApiError> {
+        let response = self.post("/prewarm", request).await?;
+        // The one call that is accepted only.
+        if response.status == StatusCode::ACCEPTED { read(&response, "/prewarm") } else { Err(refusal(&response)) }
+    }
+
     /// Ends a build.
     pub(super) async fn complete(&self, routed: &Routed) -> Result<(), ApiError> {
         let body = Completion { key: &routed.key, build_id: &routed.build_id };
@@ -189,6 +245,9 @@ impl Api {
         body: Vec<u8>,
     ) -> Result<Response, ApiError> {
         headers.extend(self.token.headers(&self.http, self.admin.as_ref()).await.map_err(ApiError::Token)?);
+        if let Some(socket) = self.base.socket() {
+            return self.http.send_to(socket, method, path, headers, body).await.map_err(ApiError::Http);
+        }
         let url = format!("{}{path}", self.base);
         let url = url.parse().map_err(|_| ApiError::Http(HttpError::Url(url)))?;
         self.http.send(method, &url, headers, body).await.map_err(ApiError::Http)
@@ -196,9 +255,10 @@ impl Api {
 }
 
 fn answer<T: DeserializeOwned>(response: &Response, path: &str) -> Result<T, ApiError> {
-    if response.status != StatusCode::OK {
-        return Err(refusal(response));
-    }
+    if response.status == StatusCode::OK { read(response, path) } else { Err(refusal(response)) }
+}
+
+fn read<T: DeserializeOwned>(response: &Response, path: &str) -> Result<T, ApiError> {
     let known = serde_json::from_slice(&response.body);
     known.map_err(|error| {
         ApiError::Foreign(format!("the answer of {path} cannot be read: {error}{}", through(response)))
@@ -236,7 +296,7 @@ fn refusal(response: &Response) -> ApiError {
 }
 
 /// Most characters of what a server says that are shown.
-const LONGEST: usize = 300;
+const LONGEST: usize = 500;
 
 fn through(response: &Response) -> String {
     response.proxy.as_ref().map_or_else(String::new, |proxy| format!(" (asked through the proxy {proxy})"))
@@ -260,10 +320,34 @@ mod tests {
             ("http://a:8080/route", "http://a:8080"),
             ("https://a/farm/route/", "https://a/farm"),
             ("http://[::1]:8080", "http://[::1]:8080"),
+            ("unix:///var/lib/bko/api.sock", "unix:///var/lib/bko/api.sock"),
         ] {
             assert_eq!(text.parse::<BaseUrl>().unwrap().to_string(), want);
         }
-        for bad in ["", "a:8080", "ftp://a", "http://", "/route", "http://a?x=1", "http://a b"] {
+        for (text, protected) in [
+            ("https://a", true),
+            ("unix:///run/api.sock", true),
+            ("http://127.0.0.1:8080", true),
+            ("http://[::1]:8080", true),
+            ("http://localhost:8080", true),
+            ("http://a:8080", false),
+            ("http://localhost.example.org", false),
+            ("http://10.0.0.1", false),
+        ] {
+            assert_eq!(text.parse::<BaseUrl>().unwrap().is_protected(), protected, "{text}");
+        }
+        for bad in [
+            "",
+            "a:8080",
+            "ftp://a",
+            "http://",
+            "/route",
+            "http://a?x=1",
+            "http://a b",
+            "unix://a",
+            "unix:///a/",
+            "unix:/a",
+        ] {
             assert!(bad.parse::<BaseUrl>().is_err(), "{bad}");
         }
         let error = "http://user:hunter2@a".parse::<BaseUrl>().unwrap_err().to_string();

@@ -1,9 +1,11 @@
 //! The command lines of stock builders: what is printed is what is run. Pure,
 //! but for [`find()`].
 
+mod bake;
 mod buildctl;
 mod buildx;
 mod find;
+pub mod stale;
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -12,8 +14,60 @@ use super::Paths;
 use super::api::Cache;
 use super::dial::Endpoint;
 
+pub use bake::Bake;
 pub use buildctl::Unsupported;
 pub use find::{FindError, Wanted, find};
+
+/// What the builder has to do.
+#[derive(Clone, Debug)]
+pub enum Job {
+    /// One image.
+    Build(Spec),
+    /// What a bake file, or one of Compose, says.
+    Bake(Bake),
+}
+
+impl Job {
+    /// How the builder shows its progress, if that was said.
+    pub fn progress(&self) -> Option<&str> {
+        match self {
+            Self::Build(spec) => spec.progress.as_deref(),
+            Self::Bake(bake) => bake.progress.as_deref(),
+        }
+    }
+
+    /// Where the builder writes what was built.
+    pub fn metadata_file(&mut self) -> &mut Option<PathBuf> {
+        match self {
+            Self::Build(spec) => &mut spec.metadata_file,
+            Self::Bake(bake) => &mut bake.metadata_file,
+        }
+    }
+
+    /// Whether it is handed to Docker.
+    fn loads(&self) -> bool {
+        match self {
+            Self::Build(spec) => spec.load,
+            Self::Bake(bake) => bake.load,
+        }
+    }
+
+    /// The same, with the caches that its daemons have elsewhere.
+    fn cached(&self, nodes: &[Node]) -> Self {
+        let mut job = self.clone();
+        let (from, to) = match &mut job {
+            Self::Build(spec) => (&mut spec.cache_from, &mut spec.cache_to),
+            Self::Bake(bake) => (&mut bake.cache_from, &mut bake.cache_to),
+        };
+        from.extend(nodes.iter().filter_map(|node| node.cache.as_ref()).filter_map(import));
+        if let [node] = nodes {
+            // Of several daemons each would write the caches of all.
+            to.extend(node.cache.as_ref().and_then(export));
+        }
+        to.iter_mut().for_each(forgive);
+        job
+    }
+}
 
 /// What to build, and what to do with it: what both builders understand.
 #[derive(Clone, Debug, Default)]
@@ -88,51 +142,59 @@ pub struct Commands {
     pub create: Vec<Command>,
     /// Builds.
     pub build: Command,
-    /// Forgets the daemons.
+    /// Forgets the daemons: `docker buildx ls` dials every one that it knows,
+    /// and so wakes it. None for buildctl.
     pub remove: Option<Command>,
 }
 
 impl Builder {
-    /// What to run to build on these daemons. A build whose certificate does
-    /// not outlast it leaves nothing behind.
+    /// What to run to build on these daemons. `nonce` tells builds at once from
+    /// one another: each has a builder of its own, which ends with it.
     ///
     /// # Errors
     /// The builder cannot do something of what is asked.
-    pub fn commands(&self, spec: &Spec, nodes: &[Node], paths: &Paths, lasting: bool) -> Result<Commands, Unsupported> {
-        let mut spec = spec.clone();
-        spec.cache_from.extend(nodes.iter().filter_map(|node| node.cache.as_ref()).filter_map(import));
-        if let [node] = nodes {
-            // Of several daemons each would write the caches of all.
-            spec.cache_to.extend(node.cache.as_ref().and_then(export));
+    pub fn commands(&self, job: &Job, nodes: &[Node], paths: &Paths, nonce: &str) -> Result<Commands, Unsupported> {
+        let job = job.cached(nodes);
+        let program = match (self, &job) {
+            (Self::Buildctl(program), Job::Build(spec)) => {
+                let build = buildctl::build(program, spec, nodes, paths)?;
+                return Ok(Commands { create: Vec::new(), build, remove: None });
+            }
+            (Self::Buildctl(_), Job::Bake(_)) => return Err(Unsupported::Bake),
+            (Self::Buildx(program), _) => program,
+        };
+        if let Some(export) = archive(&job).filter(|_| nodes.len() > 1) {
+            return Err(Unsupported::Archive(export));
         }
-        spec.cache_to.iter_mut().for_each(forgive);
+        let name = buildx::name(nodes, paths, nonce);
+        let build = match &job {
+            Job::Build(spec) => buildx::build(program, &name, spec, nodes),
+            Job::Bake(bake) => bake.command(program, &name, nodes),
+        };
+        let create = buildx::create(program, &name, nodes, paths);
+        Ok(Commands { create, build, remove: Some(buildx::remove(program, &[&name])) })
+    }
+
+    /// What forgets builders by their names, if this one knows any.
+    pub fn forget(&self, names: &[&str]) -> Option<Command> {
         match self {
-            Self::Buildctl(program) => {
-                let build = buildctl::build(program, &spec, nodes, paths)?;
-                Ok(Commands { create: Vec::new(), build, remove: None })
-            }
-            Self::Buildx(program) => {
-                if let Some(export) = archive(&spec).filter(|_| nodes.len() > 1) {
-                    return Err(Unsupported::Archive(export));
-                }
-                let name = buildx::name(nodes, paths);
-                Ok(Commands {
-                    create: buildx::create(program, &name, nodes, paths),
-                    build: buildx::build(program, &name, &spec, nodes),
-                    remove: (!lasting).then(|| buildx::remove(program, &name)),
-                })
-            }
+            Self::Buildx(program) if !names.is_empty() => Some(buildx::remove(program, names)),
+            _ => None,
         }
     }
 }
 
 /// An export that buildx takes from one daemon alone.
-fn archive(spec: &Spec) -> Option<String> {
+fn archive(job: &Job) -> Option<String> {
     let kinds = ["type=oci", "type=docker", "type=tar"];
     let is_archive =
         |output: &&String| *output == "-" || output.split(',').any(|field| kinds.contains(&field.trim_matches('"')));
-    let output = spec.outputs.iter().find(is_archive).map(|output| format!("--output \"{output}\""));
-    output.or_else(|| spec.load.then(|| "--load".to_owned()))
+    let outputs = match job {
+        Job::Build(spec) => spec.outputs.as_slice(),
+        Job::Bake(_) => &[],
+    };
+    let output = outputs.iter().find(is_archive).map(|output| format!("--output \"{output}\""));
+    output.or_else(|| job.loads().then(|| "--load".to_owned()))
 }
 
 fn import(cache: &Cache) -> Option<String> {
@@ -222,8 +284,12 @@ mod tests {
         }
     }
 
-    fn printed(builder: &Builder, spec: &Spec, nodes: &[Node], lasting: bool) -> String {
-        let commands = builder.commands(spec, nodes, &paths(), lasting).unwrap();
+    fn printed(builder: &Builder, spec: &Spec, nodes: &[Node]) -> String {
+        told(builder, &Job::Build(spec.clone()), nodes)
+    }
+
+    fn told(builder: &Builder, job: &Job, nodes: &[Node]) -> String {
+        let commands = builder.commands(job, nodes, &paths(), "").unwrap();
         let all = commands.create.iter().chain([&commands.build]).chain(&commands.remove);
         all.map(|words| command_line(words)).collect::<Vec<_>>().join("\n")
     }
@@ -234,20 +300,20 @@ mod tests {
 
     #[test]
     fn buildx_is_told_everything() {
-        insta::assert_snapshot!(printed(&buildx(), &everything(), &[node("amd64")], true));
+        insta::assert_snapshot!(printed(&buildx(), &everything(), &[node("amd64")]));
     }
 
     #[test]
     fn buildctl_is_told_everything() {
-        insta::assert_snapshot!(printed(&Builder::Buildctl("buildctl".into()), &everything(), &[node("amd64")], true));
+        insta::assert_snapshot!(printed(&Builder::Buildctl("buildctl".into()), &everything(), &[node("amd64")]));
     }
 
     #[test]
     fn each_architecture_is_a_node_that_is_appended() {
         let spec = Spec { context: ".".into(), ..Spec::default() };
-        insta::assert_snapshot!(printed(&buildx(), &spec, &[node("amd64"), node("arm64")], false));
-        let error =
-            Builder::Buildctl("buildctl".into()).commands(&spec, &[node("amd64"), node("arm64")], &paths(), true);
+        insta::assert_snapshot!(printed(&buildx(), &spec, &[node("amd64"), node("arm64")]));
+        let job = Job::Build(spec);
+        let error = Builder::Buildctl("buildctl".into()).commands(&job, &[node("amd64"), node("arm64")], &paths(), "");
         assert_eq!(error, Err(Unsupported::Architectures));
     }
 
@@ -256,10 +322,10 @@ mod tests {
         let mut node = node("amd64");
         node.endpoint.address = Some("192.0.2.7".parse().unwrap());
         let spec = Spec { context: ".".into(), ..Spec::default() };
-        let text = printed(&buildx(), &spec, std::slice::from_ref(&node), true);
+        let text = printed(&buildx(), &spec, std::slice::from_ref(&node));
         assert!(text.contains("tcp://192.0.2.7:1234"), "{text}");
         assert!(text.contains(",servername=buildkitd-pamd64.builds.example.org"), "{text}");
-        let text = printed(&Builder::Buildctl("buildctl".into()), &spec, &[node], true);
+        let text = printed(&Builder::Buildctl("buildctl".into()), &spec, &[node]);
         assert!(text.contains("--tlsservername buildkitd-pamd64.builds.example.org"), "{text}");
     }
 
@@ -277,24 +343,60 @@ mod tests {
         let spec = Spec { context: ".".into(), ..Spec::default() };
         let fields = "type=s3,region=r,bucket=b,name=p1,endpoint_url=http://minio:9000,use_path_style=true";
         for builder in [buildx(), Builder::Buildctl("buildctl".into())] {
-            let text = printed(&builder, &spec, &[with(cache.clone())], true);
+            let text = printed(&builder, &spec, &[with(cache.clone())]);
             assert!(text.contains(&format!(" {fields} ")), "{text}");
             assert!(text.contains(&format!(" {fields},mode=max,ignore-error=true")), "{text}");
-            let text = printed(&builder, &spec, &[with(Cache { skip_export: true, ..cache.clone() })], true);
+            let text = printed(&builder, &spec, &[with(Cache { skip_export: true, ..cache.clone() })]);
             assert!(text.contains(fields) && !text.contains("mode=max"), "{text}");
-            let text = printed(&builder, &spec, &[with(Cache { kind: "later".into(), ..cache.clone() })], true);
+            let text = printed(&builder, &spec, &[with(Cache { kind: "later".into(), ..cache.clone() })]);
             assert!(!text.contains("cache"), "{text}");
         }
     }
 
     #[test]
-    fn builds_on_other_daemons_or_with_other_certificates_have_builders_of_their_own() {
-        let name = |node: &Node, paths: &Paths| buildx::name(std::slice::from_ref(node), paths);
+    fn every_build_has_a_builder_of_its_own_that_ends_with_it() {
+        let name = |node: &Node, nonce: &str| buildx::name(std::slice::from_ref(node), &paths(), nonce);
         let (amd64, arm64) = (node("amd64"), node("arm64"));
-        let other = Paths { ca: "/d/ca.pem".into(), ..paths() };
-        assert_eq!(name(&amd64, &paths()), name(&amd64, &paths()));
-        assert_ne!(name(&amd64, &paths()), name(&arm64, &paths()));
-        assert_ne!(name(&amd64, &paths()), name(&amd64, &other));
+        assert_eq!(name(&amd64, "a"), name(&amd64, "a"));
+        assert_ne!(name(&amd64, "a"), name(&amd64, "b"));
+        assert_ne!(name(&amd64, "a"), name(&arm64, "a"));
+        let spec = Job::Build(Spec { context: ".".into(), ..Spec::default() });
+        let commands = buildx().commands(&spec, &[amd64], &paths(), "a").unwrap();
+        let made = commands.create[0][4].clone();
+        assert_eq!(
+            commands.remove.unwrap(),
+            words(&["docker", "buildx", "rm", "--keep-daemon", &made.to_string_lossy()])
+        );
+    }
+
+    #[test]
+    fn bake_is_told_everything() {
+        let list = |items: &[&str]| items.iter().map(|item| (*item).to_owned()).collect::<Vec<_>>();
+        let bake = Bake {
+            targets: list(&["web", "api"]),
+            files: vec!["docker-bake.hcl".into(), "more.json".into()],
+            overrides: list(&["web.args.A=1 2"]),
+            variables: list(&["TAG=1"]),
+            push: true,
+            load: false,
+            secrets: list(&["id=npm,src=/tmp/s"]),
+            provenance: Some("mode=max".into()),
+            sbom: Some("true".into()),
+            cache_from: Vec::new(),
+            cache_to: list(&["type=registry,ref=r/c"]),
+            metadata_file: Some("m.json".into()),
+            progress: Some("plain".into()),
+            no_cache: true,
+            extra: vec!["--allow=network.host".into()],
+        };
+        let job = Job::Bake(bake);
+        insta::assert_snapshot!("bake", told(&buildx(), &job, &[node("amd64")]));
+        insta::assert_snapshot!("bake_of_two", told(&buildx(), &job, &[node("amd64"), node("arm64")]));
+        let error = Builder::Buildctl("buildctl".into()).commands(&job, &[node("amd64")], &paths(), "");
+        assert_eq!(error, Err(Unsupported::Bake));
+        let loading = Job::Bake(Bake { load: true, ..Bake::default() });
+        let error = buildx().commands(&loading, &[node("amd64"), node("arm64")], &paths(), "");
+        assert_eq!(error, Err(Unsupported::Archive("--load".into())));
     }
 
     #[test]
@@ -303,7 +405,7 @@ mod tests {
         let export = |outputs: &[&str], push| {
             let outputs = outputs.iter().map(|output| (*output).to_owned()).collect();
             let spec = Spec { context: ".".into(), tags: tags(), outputs, push, ..Spec::default() };
-            let text = printed(&Builder::Buildctl("buildctl".into()), &spec, &[node("amd64")], true);
+            let text = printed(&Builder::Buildctl("buildctl".into()), &spec, &[node("amd64")]);
             text.split(" --output ")
                 .skip(1)
                 .map(|part| part.split(" --").next().unwrap().to_owned())

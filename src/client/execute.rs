@@ -10,6 +10,7 @@ use tokio::process::{Child, ChildStderr, Command as Process};
 use tokio::time::sleep_until;
 
 use super::builder::Command;
+use super::environment::Surroundings;
 use super::output::Progress;
 use super::platform::{self, Stop, Stops};
 use super::{now, shell};
@@ -53,13 +54,11 @@ pub(super) struct Ended {
     pub(super) progress: Option<Progress>,
 }
 
-fn process(command: &Command, hidden: &[&str]) -> Process {
+fn process(command: &Command, surroundings: &Surroundings) -> Process {
     let mut words = command.iter();
     let mut process = Process::new(words.next().cloned().unwrap_or_default());
     process.args(words).kill_on_drop(true);
-    for name in hidden {
-        process.env_remove(name);
-    }
+    surroundings.apply(&mut process);
     process
 }
 
@@ -67,11 +66,11 @@ fn process(command: &Command, hidden: &[&str]) -> Process {
 /// byte for byte; on one they must not, or they would not be drawn.
 pub(super) async fn attached(
     command: &Command,
-    hidden: &[&str],
+    surroundings: &Surroundings,
     watched: bool,
     stops: &mut Stops,
 ) -> Result<Ended, ExecuteError> {
-    let mut process = process(command, hidden);
+    let mut process = process(command, surroundings);
     if watched {
         process.stderr(Stdio::piped());
     }
@@ -131,9 +130,12 @@ async fn pass_through(mut stderr: ChildStderr) -> Progress {
 }
 
 /// Runs a short command whose output nobody needs if it succeeds.
-pub(super) async fn quietly(command: &Command, hidden: &[&str]) -> Result<(), ExecuteError> {
+///
+/// # Errors
+/// It fails, with its last line; it does not run, or not end.
+pub async fn quietly(command: &Command, surroundings: &Surroundings) -> Result<(), ExecuteError> {
     let shown = || shell::command_line(command);
-    let mut process = process(command, hidden);
+    let mut process = process(command, surroundings);
     let output = tokio::time::timeout(SHORT, process.stdin(Stdio::null()).output())
         .await
         .map_err(|_| ExecuteError::Failed { command: shown(), said: "it does not end".into() })?

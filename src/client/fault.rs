@@ -53,6 +53,14 @@ pub enum BuildError {
     /// Signals cannot be had.
     #[error("cannot listen to signals")]
     Signals(#[source] std::io::Error),
+    /// What an earlier build wrote would stay.
+    #[error("cannot remove \"{}\", which an earlier build wrote", path.display())]
+    Old {
+        /// The file.
+        path: PathBuf,
+        /// Why.
+        source: std::io::Error,
+    },
     /// What was built cannot be told.
     #[error("cannot write what was built to \"{}\"", path.display())]
     Metadata {

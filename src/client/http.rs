@@ -4,6 +4,7 @@
 mod fault;
 
 use std::net::IpAddr;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +22,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
+use super::platform;
 use crate::VERSION;
 pub use fault::HttpError;
 use fault::broken;
@@ -83,17 +85,8 @@ impl Http {
         body: Vec<u8>,
     ) -> Result<Response, HttpError> {
         let target = Target::of(url)?;
-        let mut request = Request::new(Full::new(Bytes::from(body)));
-        *request.method_mut() = method;
-        *request.headers_mut() = headers;
         let origin = url.path_and_query().map_or("/", |path| path.as_str());
-        *request.uri_mut() = origin.parse().map_err(|_| HttpError::Url(url.to_string()))?;
-        if let Ok(host) = HeaderValue::try_from(target.authority()) {
-            request.headers_mut().insert(HOST, host);
-        }
-        if let Ok(agent) = HeaderValue::try_from(format!("bko-install/{VERSION}")) {
-            request.headers_mut().insert(USER_AGENT, agent);
-        }
+        let request = request(method, &target.authority(), origin, headers, body)?;
         let pinned = self.pinned.as_ref().filter(|pinned| pinned.matches(&target.host)).map(|pinned| pinned.address);
         let Some(proxy) = self.proxies.intercept(url).filter(|_| pinned.is_none()) else {
             let stream = dial(&target.host, target.port, pinned).await?;
@@ -108,6 +101,23 @@ impl Http {
             Ok(response) => Ok(Response { proxy: Some(shown), ..response }),
             Err(error) => Err(HttpError::Through { proxy: shown, source: Box::new(error) }),
         }
+    }
+
+    /// The same over a socket of this host.
+    pub(super) async fn send_to(
+        &self,
+        socket: &Path,
+        method: Method,
+        path: &str,
+        headers: HeaderMap,
+        body: Vec<u8>,
+    ) -> Result<Response, HttpError> {
+        let address = socket.display().to_string();
+        let request = request(method, "localhost", path, headers, body)?;
+        let connected = tokio::time::timeout(CONNECT, platform::connect(socket)).await;
+        let connected = connected.unwrap_or_else(|late| Err(late.into()));
+        let stream = connected.map_err(|source| HttpError::Connect { address: address.clone(), source })?;
+        exchange(stream, request, &address).await
     }
 
     async fn send_through(
@@ -147,6 +157,25 @@ impl Http {
             Err(late) => Err(broken(&target.host, late)),
         }
     }
+}
+
+fn request(
+    method: Method,
+    host: &str,
+    path: &str,
+    headers: HeaderMap,
+    body: Vec<u8>,
+) -> Result<Request<Full<Bytes>>, HttpError> {
+    let mut request = Request::new(Full::new(Bytes::from(body)));
+    *request.method_mut() = method;
+    *request.headers_mut() = headers;
+    *request.uri_mut() = path.parse().map_err(|_| HttpError::Url(path.to_owned()))?;
+    for (name, value) in [(HOST, host.to_owned()), (USER_AGENT, format!("bko-install/{VERSION}"))] {
+        if let Ok(value) = HeaderValue::try_from(value) {
+            request.headers_mut().insert(name, value);
+        }
+    }
+    Ok(request)
 }
 
 struct Target {
@@ -260,7 +289,15 @@ where
     // Ended with this function, so that a caller who leaves leaves at once.
     let connection = tokio::spawn(connection);
     let _ended = AbortOnDrop(connection.abort_handle());
-    let response = sender.send_request(request).await.map_err(|e| broken(host, e))?;
+    let response = match sender.send_request(request).await {
+        Ok(response) => response,
+        // It had ended before it took the request, and knows why: an alert, for example.
+        Err(error) if error.is_canceled() => {
+            let cause = tokio::time::timeout(CONNECT, connection).await.ok().and_then(Result::ok).and_then(Result::err);
+            return Err(broken(host, cause.unwrap_or(error)));
+        }
+        Err(error) => return Err(broken(host, error)),
+    };
     let (head, body) = response.into_parts();
     let body = Limited::new(body, BODY_LIMIT).collect().await.map_err(|e| broken(host, e))?.to_bytes();
     Ok(Response { proxy: None, status: head.status, headers: head.headers, body })

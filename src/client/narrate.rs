@@ -35,6 +35,11 @@ impl Narrator {
         }
     }
 
+    /// How to mend what the builder has complained of, after a blank line; also when quiet.
+    pub(super) fn hint(&self, text: &str) {
+        self.write(&format!("{}\nhint: {}\n", self.clear(), printable(text)));
+    }
+
     /// A line that stays, also when quiet.
     pub fn warn(&self, text: &str) {
         self.write(&format!("{}warning: {}\n", self.clear(), printable(text)));

@@ -12,6 +12,53 @@ pub struct Progress {
     pub lost: bool,
     /// Something took too long: before the first step, most likely the connection.
     pub late: bool,
+    /// What the builder ended with, if it is known how that is mended.
+    pub trouble: Option<Trouble>,
+}
+
+/// A complaint of stock builders whose words do not say how to mend it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trouble {
+    /// The daemon does not know who signed the certificate of a registry.
+    Distrusted,
+    /// A registry has no TLS.
+    NoTls,
+    /// The Dockerfile has no such stage.
+    NoStage,
+}
+
+impl Trouble {
+    /// The last line of a builder, which begins with `ERROR:` or `error:`; a
+    /// step that prints the same does not.
+    fn of(line: &str) -> Option<Self> {
+        let said = line.strip_prefix("ERROR: ").or_else(|| line.strip_prefix("error: "))?;
+        [
+            ("x509: certificate signed by unknown authority", Self::Distrusted),
+            ("server gave HTTP response to HTTPS client", Self::NoTls),
+            ("target stage \"", Self::NoStage),
+        ]
+        .into_iter()
+        .find_map(|(words, trouble)| said.contains(words).then_some(trouble))
+    }
+
+    /// How to mend it.
+    pub fn hint(self) -> &'static str {
+        match self {
+            Self::Distrusted => {
+                "the daemon does not know the authority of that registry: give it to the farm with `up \
+                 --buildkitd-config FILE` on one host, with `registries.caBundle` in a cluster; docs/registries.md"
+            }
+            Self::NoTls => {
+                "that registry has no TLS: tell the farm with `up --buildkitd-config FILE` on one host, with the \
+                 ConfigMap buildkitd-config in a cluster; docs/registries.md"
+            }
+            Self::NoStage => {
+                "the Dockerfile has no such stage. If it was named with --target, that made a project of its own: \
+                 `bko-install rm KEY` on one host, `kubectl delete buildproject KEY` in a cluster remove it, and \
+                 `bko-install ps --all` lists the keys"
+            }
+        }
+    }
 }
 
 /// A line is judged by its beginning.
@@ -64,6 +111,7 @@ impl Progress {
             self.began |= inside.is_some_and(|inside| inside != "internal" && !inside.ends_with(" internal"));
             return;
         }
+        self.trouble = Trouble::of(line).or(self.trouble);
         self.late |= line.contains("context deadline exceeded");
         self.lost |= LOST.iter().any(|sign| line.contains(sign));
     }
@@ -107,6 +155,27 @@ mod tests {
         assert!(lost.lost && !lost.began);
         assert!(!after("#5 0.212 curl: connection refused\nERROR: process \"curl\" did not complete\n").lost);
         assert!(after("error: dial tcp 127.0.0.1:1: connect: connection refused").lost, "without a last line break");
+    }
+
+    #[test]
+    fn complaints_that_do_not_say_how_to_mend_them_are_known() {
+        let push = "failed to build: failed to solve: failed to push 192.0.2.7:5000/a:1: failed to do request: Head \
+                    \"https://192.0.2.7:5000/v2/a/blobs/sha256:ab\": ";
+        for (line, want) in [
+            (
+                format!(
+                    "ERROR: {push}tls: failed to verify certificate: x509: certificate signed by unknown authority"
+                ),
+                Some(Trouble::Distrusted),
+            ),
+            (format!("error: {push}http: server gave HTTP response to HTTPS client"), Some(Trouble::NoTls)),
+            ("ERROR: failed to solve: target stage \"tset\" could not be found".into(), Some(Trouble::NoStage)),
+            ("#5 0.212 ERROR: x509: certificate signed by unknown authority".into(), None),
+            ("0.212 curl: x509: certificate signed by unknown authority".into(), None),
+            ("ERROR: failed to solve: process \"make\" did not complete".into(), None),
+        ] {
+            assert_eq!(after(&format!("#1 [internal] load\n{line}\n")).trouble, want, "{line}");
+        }
     }
 
     #[test]

@@ -127,6 +127,24 @@ pub fn code(status: std::process::ExitStatus) -> u8 {
     status.code().map_or(1, |code| u8::try_from(code).unwrap_or(1))
 }
 
+/// Connects to a socket of this host.
+///
+/// # Errors
+/// The operating system's.
+#[cfg(unix)]
+pub async fn connect(socket: &Path) -> io::Result<tokio::net::UnixStream> {
+    tokio::net::UnixStream::connect(socket).await
+}
+
+/// Connects to a socket of this host.
+///
+/// # Errors
+/// There are none here.
+#[cfg(not(unix))]
+pub async fn connect(_socket: &Path) -> io::Result<tokio::io::DuplexStream> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 /// Lets nobody else into a directory.
 ///
 /// # Errors

@@ -1,17 +1,17 @@
 //! One build from its route to its release.
-#![expect(clippy::disallowed_methods, reason = "reads what the builder wrote of the image")]
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use futures::future::try_join_all;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
-use super::api::{Api, RouteRequest, Routed};
-use super::builder::{Builder, Commands, Node, Spec};
+use super::api::{Api, ApiError, RouteRequest, Routed};
+use super::builder::{Builder, Commands, Job, Node};
 use super::certificates::{Certificates, Private};
 use super::dial::{self, DialError, Endpoint};
+use super::environment::Surroundings;
 use super::execute::{self, Ended, ExecuteError};
 use super::fault::BuildError;
 use super::gateway::Gateway;
@@ -21,11 +21,18 @@ use super::output::{self, Progress};
 use super::patience::{Next, Patience, reason};
 use super::platform::{Stop, Stops};
 use super::tls;
+use super::{leftovers, results};
 use crate::key::Project;
 
 /// How long a release may take; with somebody waiting for us to end, less.
 const RELEASE: Duration = Duration::from_secs(30);
 const HASTY_RELEASE: Duration = Duration::from_secs(8);
+/// How long one call of it may take, unless that is said.
+const RELEASE_CALL: Duration = Duration::from_secs(10);
+/// Pause between two looks whether a daemon is warm.
+const WARMING: Duration = Duration::from_secs(5);
+/// Pause after a call that we cut off.
+const SOON: Duration = Duration::from_secs(1);
 
 /// What to build, where, and with whom.
 #[derive(Debug)]
@@ -35,7 +42,7 @@ pub struct Build {
     /// One for each architecture.
     pub requests: Vec<RouteRequest>,
     /// What the builder is told.
-    pub spec: Spec,
+    pub job: Job,
     /// The client's certificate.
     pub certificates: Certificates,
     /// What must be a file for the time of the build.
@@ -46,12 +53,18 @@ pub struct Build {
     pub gateway: Gateway,
     /// How long a daemon may take to wake.
     pub route_wait: Duration,
+    /// How long one call of the routing API may take, if not as long as that.
+    pub api_timeout: Option<Duration>,
+    /// Whether to ask for a build only once its daemon is ready.
+    pub wait_warm: bool,
     /// How often a build whose daemon goes away is repeated.
     pub retries: u32,
     /// Where to write the image's digest.
     pub digest_file: Option<PathBuf>,
-    /// Variables that builders need not see.
-    pub hidden: &'static [&'static str],
+    /// What builders get of our environment.
+    pub surroundings: Surroundings,
+    /// Where buildx keeps its builders, if that is known.
+    pub builders: Option<PathBuf>,
 }
 
 enum Attempt {
@@ -65,7 +78,9 @@ enum Attempt {
 /// When nothing was built, and no signal is the reason.
 pub async fn run(mut build: Build, narrator: &Narrator) -> Result<u8, BuildError> {
     let mut stops = Stops::listen().map_err(BuildError::Signals)?;
-    let metadata = build.keep_metadata();
+    results::forget(&mut build).map_err(|(path, source)| BuildError::Old { path, source })?;
+    let metadata = results::keep_metadata(&mut build);
+    leftovers::remove(&build, narrator).await;
     let mut repeated = 0;
     loop {
         let routes = Mutex::new(Vec::new());
@@ -76,8 +91,7 @@ pub async fn run(mut build: Build, narrator: &Narrator) -> Result<u8, BuildError
         match (result?, again) {
             (Attempt::Ended { code, stopped: None }, None) => {
                 if code == 0 {
-                    build.write_metadata(metadata)?;
-                    build.write_digest()?;
+                    results::write(&mut build, metadata)?;
                 }
                 return Ok(code);
             }
@@ -115,11 +129,11 @@ impl Build {
             }
             Err(error) => return Err(error),
         };
-        let commands =
-            self.builder.commands(&self.spec, &nodes, &self.certificates.paths, self.certificates.lasting)?;
+        let nonce = self.private.path("").display().to_string();
+        let commands = self.builder.commands(&self.job, &nodes, &self.certificates.paths, &nonce)?;
         let ended = self.work(&commands, stops, !narrator.terminal()).await;
         if let Some(remove) = &commands.remove
-            && let Err(error) = execute::quietly(remove, self.hidden).await
+            && let Err(error) = execute::quietly(remove, &self.surroundings).await
         {
             narrator.warn(&error.to_string());
         }
@@ -129,6 +143,9 @@ impl Build {
             if output::repeats(&progress, repeated, self.retries) {
                 return Ok(Attempt::Again("the daemon has gone away".to_owned()));
             }
+            if let Some(trouble) = progress.trouble {
+                narrator.hint(trouble.hint());
+            }
         }
         Ok(Attempt::Ended { code: ended.code, stopped: ended.stopped })
     }
@@ -136,7 +153,7 @@ impl Build {
     async fn work(&self, commands: &Commands, stops: &mut Stops, watched: bool) -> Result<Ended, ExecuteError> {
         let create = async {
             for create in &commands.create {
-                execute::quietly(create, self.hidden).await?;
+                execute::quietly(create, &self.surroundings).await?;
             }
             Ok(())
         };
@@ -145,13 +162,13 @@ impl Build {
             stop = stops.next() => return Ok(Ended { code: stop.code(), stopped: Some(stop), progress: None }),
             created = create => created?,
         }
-        execute::attached(&commands.build, self.hidden, watched, stops).await
+        execute::attached(&commands.build, &self.surroundings, watched, stops).await
     }
 
     /// What became of a build that failed. What was drawn on a terminal is not
     /// known here: its steps count as begun, and the daemon is asked itself.
     async fn judge(&self, progress: Option<Progress>, nodes: &[Node]) -> Result<Progress, BuildError> {
-        let mute = matches!(self.spec.progress.as_deref(), Some("quiet" | "none" | "rawjson"));
+        let mute = matches!(self.job.progress(), Some("quiet" | "none" | "rawjson"));
         match progress {
             Some(progress) if !mute => Ok(progress),
             _ if self.retries == 0 => Ok(Progress { began: true, ..Progress::default() }),
@@ -180,29 +197,77 @@ impl Build {
                 .wait(&what, dial::probe(&endpoint, &tls))
                 .await
                 .map_err(|source| BuildError::Dial { key: routed.key.clone(), source })?;
-            Ok(Node { arch: request.arch.clone(), endpoint, cache: routed.cache })
+            let cache = routed.cache.filter(|_| self.believes_caches(narrator));
+            Ok(Node { arch: request.arch.clone(), endpoint, cache })
         });
         try_join_all(all).await
     }
 
+    /// A bucket that somebody on the way names would get the cache, and give what
+    /// builds begin with.
+    fn believes_caches(&self, narrator: &Narrator) -> bool {
+        let protected = self.api.base.is_protected();
+        if !protected {
+            let base = &self.api.base;
+            narrator.warn(&format!("the cold cache that {base} names is not used: reach the API over https for that"));
+        }
+        protected
+    }
+
     async fn route(&self, request: &RouteRequest, narrator: &Narrator) -> Result<Routed, BuildError> {
-        let what = describe(request);
         let begun = now();
+        if self.wait_warm {
+            self.warm(request, begun, narrator).await?;
+        }
+        let routed = self.ask(request, begun, narrator, async || Some(self.api.route(request).await)).await?;
+        check_key(request, &routed, self.api.token.vouches(), narrator);
+        Ok(routed)
+    }
+
+    /// Returns when the daemon is ready. Where nothing can be woken ahead of a
+    /// build, as for forks, the build is asked for right away: its answer says
+    /// whatever there is to say.
+    async fn warm(&self, request: &RouteRequest, begun: Instant, narrator: &Narrator) -> Result<(), BuildError> {
+        let prewarm = async || match self.api.prewarm(request).await {
+            Ok(warmth) if !warmth.ready => None,
+            Ok(_) => Some(Ok(())),
+            Err(ApiError::Refused { status, .. }) if status.is_client_error() && status.as_u16() != 429 => Some(Ok(())),
+            Err(error) => Some(Err(error)),
+        };
+        self.ask(request, begun, narrator, prewarm).await
+    }
+
+    /// Calls until there is an answer, as long as that may help and there is
+    /// time; `None` is one that says: later.
+    async fn ask<T>(
+        &self,
+        request: &RouteRequest,
+        begun: Instant,
+        narrator: &Narrator,
+        mut call: impl AsyncFnMut() -> Option<Result<T, ApiError>>,
+    ) -> Result<T, BuildError> {
+        let what = describe(request);
         let mut patience = Patience::new(self.route_wait);
         let mut waiting_for = format!("waiting for a daemon for {what}");
         let mut last = None;
         loop {
             let left = self.route_wait.saturating_sub(begun.elapsed());
-            let answer = narrator.wait(&waiting_for, timeout(left, self.api.route(request))).await;
-            let Ok(answer) = answer else {
-                return Err(BuildError::NotInTime { what, waited: begun.elapsed(), source: last });
-            };
-            let error = match answer {
-                Ok(routed) => {
-                    check_key(request, &routed, self.api.token.vouches(), narrator);
-                    return Ok(routed);
+            let within = self.api_timeout.map_or(left, |most| most.min(left));
+            let error = match narrator.wait(&waiting_for, timeout(within, call())).await {
+                Ok(Some(Ok(answer))) => return Ok(answer),
+                Ok(Some(Err(error))) => error,
+                // Cut by us: the server wakes the daemon all the same.
+                Err(_) if within < left => {
+                    narrator.wait(&waiting_for, sleep(SOON)).await;
+                    continue;
                 }
-                Err(error) => error,
+                Ok(None) if left > WARMING => {
+                    narrator.wait(&waiting_for, sleep(WARMING)).await;
+                    continue;
+                }
+                Ok(None) | Err(_) => {
+                    return Err(BuildError::NotInTime { what, waited: begun.elapsed(), source: last });
+                }
             };
             match patience.after(&error, begun.elapsed()) {
                 Next::Again(pause) => {
@@ -220,8 +285,10 @@ impl Build {
 
     /// Releases what was routed; a signal meanwhile ends the wait.
     async fn release(&self, routes: &[Routed], hasty: bool, stops: &mut Stops, narrator: &Narrator) -> Option<Stop> {
-        let budget = if hasty { HASTY_RELEASE } else { RELEASE };
-        let all = futures::future::join_all(routes.iter().map(|routed| self.release_one(routed, budget)));
+        // Where nobody listens on this host, it is because `up` has ended: whoever comes next starts it within seconds.
+        let budget = if hasty || self.api.base.socket().is_some() { HASTY_RELEASE } else { RELEASE };
+        let all = routes.iter().map(|routed| self.release_one(routed, budget, narrator));
+        let all = futures::future::join_all(all);
         let results = tokio::select! {
             results = all => results,
             stop = stops.next() => {
@@ -235,54 +302,26 @@ impl Build {
         None
     }
 
-    async fn release_one(&self, routed: &Routed, budget: Duration) -> Option<String> {
+    async fn release_one(&self, routed: &Routed, budget: Duration, narrator: &Narrator) -> Option<String> {
         let begun = now();
         let mut patience = Patience::new(budget);
         loop {
-            let left = budget.saturating_sub(begun.elapsed()).min(Duration::from_secs(10));
+            let most = self.api_timeout.unwrap_or(RELEASE_CALL);
+            let left = budget.saturating_sub(begun.elapsed()).min(most);
             let error = match timeout(left, self.api.complete(routed)).await {
                 Ok(Ok(())) => return None,
                 Ok(Err(error)) => error,
                 Err(_) => return Some("no answer in time".into()),
             };
             match patience.after(&error, begun.elapsed()) {
-                Next::Again(pause) => sleep(pause).await,
+                Next::Again(pause) => {
+                    let what = format!("releasing the build, for {} s at most: {}", budget.as_secs(), reason(&error));
+                    narrator.wait(&what, sleep(pause)).await;
+                }
                 Next::GiveUp | Next::TimeIsUp => return Some(reason(&error)),
             }
         }
     }
-
-    /// Who wants the digest needs what was built; and buildctl makes a file
-    /// that everybody can write, whatever the umask is: it gets a private one.
-    /// Returns where to that one has to go.
-    fn keep_metadata(&mut self) -> Option<PathBuf> {
-        let buildctl = matches!(self.builder, Builder::Buildctl(_));
-        let wanted = self.spec.metadata_file.take_if(|_| buildctl);
-        if wanted.is_some() || (self.digest_file.is_some() && self.spec.metadata_file.is_none()) {
-            self.spec.metadata_file = Some(self.private.path("metadata.json"));
-        }
-        wanted
-    }
-
-    fn write_metadata(&self, wanted: Option<PathBuf>) -> Result<(), BuildError> {
-        let (Some(path), Some(kept)) = (wanted, &self.spec.metadata_file) else { return Ok(()) };
-        let written = std::fs::read(kept).and_then(|text| std::fs::write(&path, text));
-        written.map_err(|source| BuildError::Metadata { path, source })
-    }
-
-    fn write_digest(&self) -> Result<(), BuildError> {
-        let (Some(path), Some(metadata)) = (&self.digest_file, &self.spec.metadata_file) else { return Ok(()) };
-        let failed = |why: String| BuildError::Digest { path: path.clone(), why };
-        let digest = digest(metadata).map_err(failed)?;
-        std::fs::write(path, format!("{digest}\n")).map_err(|error| failed(error.to_string()))
-    }
-}
-
-fn digest(metadata: &Path) -> Result<String, String> {
-    let text = std::fs::read_to_string(metadata).map_err(|error| error.to_string())?;
-    let json: serde_json::Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
-    let digest = json["containerimage.digest"].as_str().map(str::to_owned);
-    digest.ok_or_else(|| "the builder names none: nothing was exported as an image".into())
 }
 
 fn describe(request: &RouteRequest) -> String {

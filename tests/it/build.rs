@@ -11,6 +11,7 @@
 )]
 
 mod access;
+mod bake;
 mod builders;
 mod ci;
 pub(crate) mod daemon;

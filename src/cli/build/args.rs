@@ -38,15 +38,29 @@ pub struct BuildArgs {
     /// Which builder to use
     #[arg(long, value_enum, default_value_t = Wanted::Auto)]
     pub(super) builder: Wanted,
+    /// How it is done.
+    #[command(flatten)]
+    pub(super) run: RunArgs,
+}
+
+/// How a build is done, whatever is built.
+#[derive(Debug, Args)]
+pub(in crate::cli) struct RunArgs {
     /// How the builder shows its progress
     #[arg(long, value_name = "HOW", value_parser = ["auto", "plain", "tty", "rawjson", "quiet", "none"])]
-    pub(super) progress: Option<String>,
+    pub(in crate::cli) progress: Option<String>,
     /// Repeat a build this often when its daemon goes away, even if steps had begun
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(super) retries: u32,
     /// Check what can be checked here, print the commands that would be run, and call nobody
     #[arg(long)]
-    pub(super) dry_run: bool,
+    pub(in crate::cli) dry_run: bool,
+    /// Where buildx keeps its builders
+    #[arg(long, env = "BUILDX_CONFIG", hide = true, value_name = "DIR")]
+    pub(super) buildx_config: Option<String>,
+    /// Where Docker keeps its configuration
+    #[arg(long, env = "DOCKER_CONFIG", hide = true, value_name = "DIR")]
+    pub(super) docker_config: Option<String>,
 }
 
 /// What the image shall be.
@@ -74,16 +88,12 @@ pub(super) struct ImageArgs {
     /// Label of the image; may be repeated
     #[arg(long = "label", value_name = "NAME=VALUE")]
     pub(super) labels: Vec<String>,
-    /// Secret of the build: NAME=VALUE, or id=NAME,src=FILE, or id=NAME,env=VARIABLE; may be repeated
-    ///
-    /// A value on a command line can be read by everybody on the machine: better in the variable
-    /// BUILDKIT_OPERATOR_SECRETS, one on each line. Values reach the builder in files that only
-    /// their owner can read.
-    #[arg(long = "secret", value_name = "SECRET")]
-    pub(super) secrets: Vec<String>,
-    /// Secrets of the build, one on each line, as a variable of the CI system holds them
-    #[arg(long = "secrets", env = "BUILDKIT_OPERATOR_SECRETS", hide = true, hide_env_values = true)]
-    pub(super) secret_lines: Option<String>,
+    /// Stage of the Dockerfile to build, on the daemon of the whole project: it is no part of the project's key
+    #[arg(long, value_name = "NAME")]
+    pub(super) stage: Option<String>,
+    /// What it shall not know by its Dockerfile.
+    #[command(flatten)]
+    pub(super) secrets: SecretArgs,
     /// SSH agent or keys for the build, such as default; may be repeated
     #[arg(long, value_name = "SSH")]
     pub(super) ssh: Vec<String>,
@@ -110,10 +120,25 @@ pub(super) struct ImageArgs {
     pub(super) digest_file: Option<PathBuf>,
 }
 
+/// What only the build itself may know.
+#[derive(Debug, Args)]
+pub(in crate::cli) struct SecretArgs {
+    /// Secret of the build: NAME=VALUE, or id=NAME,src=FILE, or id=NAME,env=VARIABLE; may be repeated
+    ///
+    /// A value on a command line can be read by everybody on the machine: better in the variable
+    /// BUILDKIT_OPERATOR_SECRETS, one on each line. Values reach the builder in files that only
+    /// their owner can read.
+    #[arg(long = "secret", value_name = "SECRET")]
+    pub(super) secrets: Vec<String>,
+    /// Secrets of the build, one on each line, as a variable of the CI system holds them
+    #[arg(long = "secrets", env = "BUILDKIT_OPERATOR_SECRETS", hide = true, hide_env_values = true)]
+    pub(super) secret_lines: Option<String>,
+}
+
 /// Where the build goes.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Routing")]
-pub(super) struct RouteArgs {
+pub(in crate::cli) struct RouteArgs {
     /// Repository that the build belongs to [default: the remote "origin" of the context]
     // Often the URL of a checkout, which holds a token.
     #[arg(long, env = "BUILDKIT_OPERATOR_REPO", value_name = "REPO", hide_env_values = true)]
@@ -121,7 +146,7 @@ pub(super) struct RouteArgs {
     /// Component of a monorepo
     #[arg(long, env = "BUILDKIT_OPERATOR_NAME", value_name = "NAME")]
     pub(super) name: Option<String>,
-    /// Target of the Dockerfile
+    /// Target that has a daemon of its own; of a build also the stage of the Dockerfile, unless --stage names another
     #[arg(long, env = "BUILDKIT_OPERATOR_TARGET", value_name = "TARGET")]
     pub(super) target: Option<String>,
     /// Architecture to build natively: amd64, arm64; several make one image for all, with docker
@@ -140,17 +165,23 @@ pub(super) struct RouteArgs {
         value_parser = duration
     )]
     pub(super) route_wait: Duration,
+    /// Ask for the build only once the daemon is ready: where a proxy cuts answers that take long
+    #[arg(long, env = "BUILDKIT_OPERATOR_WAIT_WARM", value_parser = yes_or_no)]
+    pub(super) wait_warm: bool,
+    /// How long one call of the routing API may take, which is repeated then [default: as long as --route-wait; 10 s to release a build]
+    #[arg(long, env = "BUILDKIT_OPERATOR_API_TIMEOUT", value_name = "DURATION", value_parser = call)]
+    pub(super) api_timeout: Option<Maybe<Duration>>,
 }
 
 /// How to get there: `bko-install credentials` prints all of it; a farm on this host is found without.
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Access")]
-pub(super) struct AccessArgs {
+pub(in crate::cli) struct AccessArgs {
     #[command(flatten)]
-    pub(super) api: ApiArgs,
+    pub(in crate::cli) api: ApiArgs,
     /// Client certificate, without a folder: PEM, PEM in base64, or a file
     #[arg(long, env = "BUILDKIT_OPERATOR_CERT", value_name = "PEM|FILE", hide_env_values = true)]
-    pub(super) cert: Option<String>,
+    pub(in crate::cli) cert: Option<String>,
     /// Its key, likewise
     #[arg(long, env = "BUILDKIT_OPERATOR_KEY", value_name = "PEM|FILE", hide_env_values = true)]
     pub(super) key: Option<String>,
@@ -159,20 +190,8 @@ pub(super) struct AccessArgs {
     pub(super) gateway_port: Option<Maybe<u16>>,
     /// A farm on this host, used when no address of a routing API is given.
     #[command(flatten)]
-    pub(super) state: StateArgs,
+    pub(in crate::cli) state: StateArgs,
 }
-
-/// Variables that a builder need not see.
-pub(super) const HIDDEN: [&str; 8] = [
-    "BUILDKIT_OPERATOR_SECRETS",
-    "BUILDKIT_OPERATOR_CA",
-    "BUILDKIT_OPERATOR_CERT",
-    "BUILDKIT_OPERATOR_KEY",
-    "BUILDKIT_OPERATOR_API_CA",
-    "BUILDKIT_OPERATOR_TOKEN",
-    "BUILDKIT_OPERATOR_ADMIN_TOKEN",
-    "BUILDKIT_OPERATOR_ID_TOKEN",
-];
 
 /// Seconds, or a duration with units; blank is the default.
 fn duration(text: &str) -> Result<Duration, String> {
@@ -183,6 +202,14 @@ fn duration(text: &str) -> Result<Duration, String> {
             Err(_) => humantime::parse_duration(text).map_err(|error| error.to_string()),
         },
     }
+}
+
+/// Not nothing: a call without any time fails.
+fn call(text: &str) -> Result<Option<Duration>, String> {
+    or_nothing(text, |text| {
+        let time = duration(text)?;
+        if time.is_zero() { Err("want more than nothing".to_owned()) } else { Ok(time) }
+    })
 }
 
 fn port(text: &str) -> Result<Option<u16>, String> {

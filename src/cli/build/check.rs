@@ -11,6 +11,7 @@ use anyhow::{Context as _, anyhow};
 use super::args::BuildArgs;
 use crate::cli::exit::{Code, Failure};
 use crate::client::builder::{Spec, is_remote};
+use crate::client::shell::quote;
 
 /// Refuses what cannot work, and returns what to warn of.
 pub(super) fn check(args: &BuildArgs, spec: &Spec) -> Result<Vec<String>, Failure> {
@@ -21,8 +22,7 @@ pub(super) fn check(args: &BuildArgs, spec: &Spec) -> Result<Vec<String>, Failur
     spec.ssh.iter().try_for_each(|ssh| reachable(ssh))?;
     for (flag, path) in [("--metadata-file", &spec.metadata_file), ("--digest-file", &args.image.digest_file)] {
         if let Some(path) = path {
-            writable(path)
-                .map_err(|error| Failure::new(Code::Usage, error.context(format!("{flag} cannot be written"))))?;
+            to_write(flag, path)?;
         }
     }
     exports(args, spec)
@@ -42,6 +42,11 @@ fn sources(spec: &Spec) -> Result<(), Failure> {
         ));
     }
     let missing = |path: &Path| anyhow!("there is no Dockerfile \"{}\"", path.display());
+    if let Some(file) = spec.file.as_ref().filter(|file| is_definition(file)) {
+        let error = anyhow!("\"{}\" is a file for bake or Compose, and no Dockerfile", file.display());
+        let hint = format!("`bko-install bake --file {}` builds what it says", quote(&file.to_string_lossy()));
+        return Err(usage(error, &hint));
+    }
     match &spec.file {
         None if gives(&spec.extra, "f", "file") => Ok(()),
         None if ["Dockerfile", "dockerfile"].iter().any(|name| folder.join(name).is_file()) => Ok(()),
@@ -54,6 +59,14 @@ fn sources(spec: &Spec) -> Result<(), Failure> {
         }
         Some(file) => Err(usage(missing(file), "--file counts from here and not from the context")),
     }
+}
+
+/// Whether a file has the name of one for bake, or for Compose.
+fn is_definition(file: &Path) -> bool {
+    let name = file.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
+    let of_compose = ["compose.", "docker-compose."].iter().any(|start| name.starts_with(start));
+    let listed = [".yaml", ".yml"].iter().any(|end| name.ends_with(end));
+    name.ends_with(".hcl") || (name.starts_with("docker-bake.") && name.ends_with(".json")) || (of_compose && listed)
 }
 
 /// Whether the builder's own arguments hold this one.
@@ -94,6 +107,11 @@ fn reachable(ssh: &str) -> Result<(), Failure> {
         None => return Ok(()),
     };
     Err(usage(error, "want default with an agent (ssh-agent, ssh-add), or NAME=KEY with the file of a key"))
+}
+
+/// Whether a file that a flag names can be written.
+pub(in crate::cli) fn to_write(flag: &str, path: &Path) -> Result<(), Failure> {
+    writable(path).map_err(|error| Failure::new(Code::Usage, error.context(format!("{flag} cannot be written"))))
 }
 
 /// Leaves what is there as it is.
@@ -148,6 +166,18 @@ mod tests {
             ["", "https://r.example.org/a", "r.example.org/Shop:1", "a b", "a\n", "r.example.org/", ":1", "a:b:c"]
         {
             assert!(named(tag).is_err(), "{tag}");
+        }
+    }
+
+    #[test]
+    fn files_of_bake_and_of_compose_are_told_from_dockerfiles() {
+        for file in
+            ["docker-bake.hcl", "x/all.HCL", "docker-bake.override.json", "compose.yaml", "docker-compose.dev.yml"]
+        {
+            assert!(is_definition(Path::new(file)), "{file}");
+        }
+        for file in ["Dockerfile", "compose.Dockerfile", "web.json", "Dockerfile.yaml", "-"] {
+            assert!(!is_definition(Path::new(file)), "{file}");
         }
     }
 

@@ -7,23 +7,37 @@ use crate::client::{ApiError, BuildError, DialError, Shown};
 use crate::local::control::Info;
 
 /// `local`: of the farm on this host.
-pub(super) fn failure(error: BuildError, shown: Shown, local: Option<&Info>) -> Failure {
+pub(in crate::cli) fn failure(error: BuildError, shown: Shown, local: Option<&Info>) -> Failure {
     let code = match &error {
         BuildError::NotInTime { .. } => Code::NotReady,
         BuildError::Unsupported(_) | BuildError::Tls(_) => Code::Usage,
+        BuildError::Old { .. } => Code::Usage,
         _ => Code::Failed,
     };
     let hint = hint(&error, shown, local);
     Failure { hint, ..Failure::new(code, error) }
 }
 
-const BUILDX: &str = "choose the builder with --builder buildx";
-
-pub(super) fn unsupported(error: Unsupported) -> Failure {
-    Failure::new(Code::Usage, error).hint(BUILDX)
+/// What mends each.
+fn instead(error: &Unsupported) -> &'static str {
+    match error {
+        Unsupported::Archive(_) => {
+            "push it with --push, or build each architecture by itself: --arch amd64, then arm64"
+        }
+        Unsupported::BuildArgument(_) => "write its value, as in NAME=VALUE, or choose --builder buildx",
+        Unsupported::Bake => "install Docker with buildx, or buildx: https://github.com/docker/buildx",
+        Unsupported::Architectures | Unsupported::Load | Unsupported::StandardInput => {
+            "choose the builder with --builder buildx"
+        }
+    }
 }
 
-pub(super) fn no_builder(error: FindError) -> Failure {
+pub(in crate::cli) fn unsupported(error: Unsupported) -> Failure {
+    let hint = instead(&error);
+    Failure::new(Code::Usage, error).hint(hint)
+}
+
+pub(in crate::cli) fn no_builder(error: FindError) -> Failure {
     Failure::new(Code::Failed, error).hint(
         "install Docker with buildx, or buildx, or buildctl: https://github.com/docker/buildx, \
          https://github.com/moby/buildkit/releases",
@@ -65,7 +79,7 @@ fn hint(error: &BuildError, shown: Shown, local: Option<&Info>) -> Option<String
             "is the gateway's port open to you? `bko-install cluster status` says whether it is ready".into()
         }
         BuildError::Tls(_) => RENEW.into(),
-        BuildError::Unsupported(_) => BUILDX.into(),
+        BuildError::Unsupported(error) => instead(error).into(),
         _ => return None,
     })
 }
@@ -81,7 +95,8 @@ mod tests {
             pid: 1,
             state: "/my farm".into(),
             usual: false,
-            api: String::new(),
+            socket: "/my farm/api.sock".into(),
+            api: None,
             port: 1,
             token: None,
             certificates: "/c".into(),

@@ -71,6 +71,9 @@ fn of_url(context: &str) -> Result<String, OriginError> {
 async fn origin(context: &str) -> Result<String, OriginError> {
     let folder = std::path::absolute(context).unwrap_or_else(|_| Path::new(context).to_owned());
     let mut git = tokio::process::Command::new("git");
+    for name in crate::client::secrets(std::env::vars_os().map(|(name, _)| name)) {
+        git.env_remove(name);
+    }
     git.current_dir(&folder).args(["remote", "get-url", "origin"]).env("LC_ALL", "C");
     let output = git.stdin(Stdio::null()).kill_on_drop(true).output().await;
     let output = output.map_err(|error| match error.kind() {

@@ -4,7 +4,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::args::{HIDDEN, ImageArgs};
+use super::args::SecretArgs;
 use crate::cli::exit::{Code, Failure};
 
 /// Names on the builder's command line; a line of base64 is longer.
@@ -49,13 +49,13 @@ enum Secret<'a> {
 }
 
 /// What the builder is told; `keep` makes a value a file.
-pub(super) fn secrets(
-    image: &ImageArgs,
+pub(in crate::cli) fn secrets(
+    given: &SecretArgs,
     keep: &mut dyn FnMut(&str, &str) -> Result<PathBuf, Failure>,
 ) -> Result<Vec<String>, Failure> {
-    let variable = image.secret_lines.as_deref().unwrap_or_default();
+    let variable = given.secret_lines.as_deref().unwrap_or_default();
     let lines = file(variable).map_err(|fault| refuse("the variable BUILDKIT_OPERATOR_SECRETS", fault))?;
-    let flags = image.secrets.iter().enumerate().map(|(i, text)| (format!("--secret {}", i + 1), text.as_str(), true));
+    let flags = given.secrets.iter().enumerate().map(|(i, text)| (format!("--secret {}", i + 1), text.as_str(), true));
     let lines = lines.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
     let lines = lines.map(|(i, line)| (format!("line {} of BUILDKIT_OPERATOR_SECRETS", i + 1), line, false));
     let (mut told, mut ids) = (Vec::new(), Vec::new());
@@ -142,7 +142,7 @@ fn reference(text: &str, flag: bool) -> Result<Secret<'_>, Fault> {
     match (source, variable) {
         (Some(path), None) if !Path::new(&path).exists() => Err(Fault::NoFile),
         (Some(path), None) if !file(&path) => Err(Fault::NotFile),
-        (_, Some(name)) if HIDDEN.contains(&name.as_str()) => Err(Fault::Hidden),
+        (_, Some(name)) if crate::client::is_secret(&name) => Err(Fault::Hidden),
         (_, Some(name)) if !set(&name) => Err(Fault::NoVariable),
         // Docker looks for a variable and a file of that name. In a variable it is
         // as likely a value whose name is "id".

@@ -23,6 +23,9 @@ pub enum Unsupported {
     /// It reads neither a context nor a Dockerfile from a pipe.
     #[error("buildctl reads nothing from standard input: that needs `docker buildx`")]
     StandardInput,
+    /// It knows no bake files.
+    #[error("buildctl knows neither bake files nor Compose: they need `docker buildx`")]
+    Bake,
     /// It does not read variables by itself.
     #[error("build argument \"{0}\" has no value, and buildctl takes none from the environment: want NAME=VALUE")]
     BuildArgument(String),

@@ -4,13 +4,15 @@ use std::ffi::OsString;
 
 use sha2::{Digest as _, Sha256};
 
+use super::stale::PREFIX;
 use super::{Command, Node, Spec, csv, words};
 use crate::client::Paths;
 
-/// One name for the same daemons and certificates, another for any other: two
-/// builds at once never change one another's builder.
-pub(super) fn name(nodes: &[Node], paths: &Paths) -> String {
+/// One name for the same daemons, certificates and build, another for any
+/// other: two builds at once never change one another's builder.
+pub(super) fn name(nodes: &[Node], paths: &Paths, nonce: &str) -> String {
     let mut hash = Sha256::new();
+    hash.update(nonce);
     for node in nodes {
         hash.update(format!("{}\0{}\0{}\0", node.arch, node.endpoint.url(), node.endpoint.host));
     }
@@ -19,7 +21,7 @@ pub(super) fn name(nodes: &[Node], paths: &Paths) -> String {
         hash.update([0]);
     }
     let digest = hex::encode(hash.finalize());
-    format!("bko-{}", digest.get(..16).unwrap_or_default())
+    format!("{PREFIX}{}", digest.get(..16).unwrap_or_default())
 }
 
 /// With a node's name, creating is the same as bringing up to date.
@@ -99,6 +101,6 @@ pub(super) fn build(program: &[OsString], name: &str, spec: &Spec, nodes: &[Node
 }
 
 /// The daemon itself is not ours to stop.
-pub(super) fn remove(program: &[OsString], name: &str) -> Command {
-    [program, &words(&["rm", "--keep-daemon", name])].concat()
+pub(super) fn remove(program: &[OsString], names: &[&str]) -> Command {
+    [program, &words(&["rm", "--keep-daemon"]), &words(names)].concat()
 }

@@ -4,6 +4,7 @@ use std::io;
 use std::process::Stdio;
 
 use super::{Builder, words};
+use crate::client::environment::Surroundings;
 use crate::printable::line;
 
 /// Which builder is wanted.
@@ -27,18 +28,18 @@ pub struct FindError(Vec<String>);
 ///
 /// # Errors
 /// Names what was tried.
-pub async fn find(wanted: Wanted) -> Result<Builder, FindError> {
+pub async fn find(wanted: Wanted, surroundings: &Surroundings) -> Result<Builder, FindError> {
     let buildx: &[&[&str]] = &[&["docker", "buildx"], &["buildx"]];
     let programs = if wanted == Wanted::Buildctl { &[] } else { buildx };
     let mut tried = Vec::new();
     for program in programs {
-        match runs(program, "version").await {
+        match runs(program, "version", surroundings).await {
             Ok(()) => return Ok(Builder::Buildx(words(program))),
             Err(why) => tried.push(why),
         }
     }
     if wanted != Wanted::Buildx {
-        match runs(&["buildctl"], "--version").await {
+        match runs(&["buildctl"], "--version", surroundings).await {
             Ok(()) => return Ok(Builder::Buildctl("buildctl".into())),
             Err(why) => tried.push(why),
         }
@@ -46,10 +47,11 @@ pub async fn find(wanted: Wanted) -> Result<Builder, FindError> {
     Err(FindError(tried))
 }
 
-async fn runs(program: &[&str], version: &str) -> Result<(), String> {
+async fn runs(program: &[&str], version: &str, surroundings: &Surroundings) -> Result<(), String> {
     let shown = format!("`{}`", program.join(" "));
     let [name, arguments @ ..] = program else { return Err(shown) };
     let mut command = tokio::process::Command::new(name);
+    surroundings.apply(&mut command);
     command.args(arguments).arg(version).stdin(Stdio::null()).kill_on_drop(true);
     match command.output().await {
         Ok(output) if output.status.success() => Ok(()),

@@ -81,7 +81,8 @@ impl HttpError {
         match self.innermost() {
             // Of other answers it will not change its mind.
             Self::Proxy(status) => matches!(status.as_u16(), 502..=504),
-            error => matches!(error, Self::Resolve { .. } | Self::Connect { .. } | Self::Exchange { .. }),
+            Self::Connect { source, .. } => source.kind() != io::ErrorKind::PermissionDenied,
+            error => matches!(error, Self::Resolve { .. } | Self::Exchange { .. }),
         }
     }
 

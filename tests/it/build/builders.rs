@@ -2,6 +2,8 @@
 
 use std::net::SocketAddr;
 use std::os::unix::fs::MetadataExt as _;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::net::{TcpListener, TcpStream};
 
@@ -88,22 +90,73 @@ async fn further_arguments_reach_the_builder() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_builder_is_kept_while_its_certificate_is_and_no_longer() {
-    let farm = Farm::start().await;
-    for _ in 0..2 {
-        ends_with(0, farm.build(&[])).await;
-        assert_eq!(farm.builders().len(), 1, "{:?}", farm.builders());
+async fn no_builder_outlives_its_build_and_none_is_dialled_afterwards() {
+    let (gateway, dialled) = counted().await;
+    let farm = Farm::behind(gateway).await;
+    for variables in [false, true] {
+        let mut command = farm.build(&[]);
+        if variables {
+            farm.certificates_in_variables(&mut command);
+        }
+        ends_with(0, command).await;
+        assert!(farm.builders().is_empty(), "{:?}", farm.builders());
     }
-    let kept = farm.builders();
-    // Another daemon has a builder of its own, and the first stays as it is.
-    ends_with(0, farm.build(&["--name", "web"])).await;
-    assert_eq!(farm.builders().len(), 2);
-    assert!(kept.iter().all(|name| farm.builders().contains(name)));
-    let mut command = farm.build(&["--name", "other"]);
-    farm.certificates_in_variables(&mut command);
-    ends_with(0, command).await;
-    assert_eq!(farm.builders().len(), 2, "files that are gone can be used by nobody");
+    farm.dockerfile("RUN exit 7");
+    ends_with(1, farm.build(&[])).await;
+    assert!(farm.builders().is_empty(), "{:?}", farm.builders());
+    // Who lists the builders asks each of them, and so would wake its daemon.
+    let before = dialled.load(Ordering::SeqCst);
+    let listed = ends(farm.docker_buildx(&["ls"])).await;
+    assert!(listed.status.success(), "{}", stderr(&listed));
+    assert_eq!(dialled.load(Ordering::SeqCst), before, "{}", String::from_utf8_lossy(&listed.stdout));
     farm.is_clean();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn builders_that_earlier_versions_and_killed_builds_left_are_forgotten_undialled() {
+    let (gateway, dialled) = counted().await;
+    let farm = Farm::start().await;
+    let names =
+        ["bko-2394217d915b54f3", "bko-build-2394217d915b54f3", "bko-build-a394217d915b54f3", "bko-mine", "other"];
+    for name in names {
+        let create = farm.docker_buildx(&["create", "--name", name, "--driver", "remote", &format!("tcp://{gateway}")]);
+        let created = ends(create).await;
+        assert!(created.status.success(), "{}", stderr(&created));
+    }
+    let instances = farm.path("docker/buildx/instances");
+    let file = std::fs::File::options().write(true).open(instances.join(names[1])).unwrap();
+    file.set_modified(std::time::SystemTime::now() - std::time::Duration::from_secs(25 * 60 * 60)).unwrap();
+    // Whoever makes one dials it.
+    let before = dialled.load(Ordering::SeqCst);
+    let printed = ends_with(0, farm.build(&[])).await;
+    for name in &names[..2] {
+        assert!(printed.contains(name), "{printed}");
+    }
+    let mut left = farm.builders();
+    left.sort();
+    // That of a build that may still run, and those of somebody else, stay.
+    assert_eq!(left, names[2..]);
+    assert_eq!(dialled.load(Ordering::SeqCst), before);
+    let printed = ends_with(0, farm.build(&[])).await;
+    assert!(!printed.contains("earlier builds left"), "{printed}");
+}
+
+/// An address before the daemon that counts who dials it.
+async fn counted() -> (SocketAddr, Arc<AtomicUsize>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let count = Arc::new(AtomicUsize::new(0));
+    let dialled = count.clone();
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            count.fetch_add(1, Ordering::SeqCst);
+            tokio::spawn(async move {
+                let mut daemon = TcpStream::connect(super::daemon::daemon().address).await.unwrap();
+                let _ = tokio::io::copy_bidirectional(&mut client, &mut daemon).await;
+            });
+        }
+    });
+    (address, dialled)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -123,7 +176,7 @@ async fn builds_at_once_do_not_disturb_one_another() {
 }
 
 /// One address before two daemons: a client that asks for this name gets the second.
-async fn two_daemons(name: &'static str) -> SocketAddr {
+pub(super) async fn two_daemons(name: &'static str) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
@@ -155,10 +208,96 @@ async fn several_architectures_are_one_image_from_one_builder() {
     let keys: Vec<_> = farm.memory.seen().projects.keys().cloned().collect();
     assert!(keys.len() == 2 && keys.contains(&KEY.to_owned()), "{keys:?}");
     farm.is_clean();
+    assert!(farm.builders().is_empty(), "{:?}", farm.builders());
     farm.remove_tool("docker");
     let printed = ends_with(2, farm.build(&args)).await;
     assert!(printed.contains("several need `docker buildx`"), "{printed}");
     farm.is_clean();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_lines_of_a_rehearsal_make_one_builder_with_a_node_for_each_architecture() {
+    let farm = Farm::start().await;
+    let output = ends(farm.build(&["--dry-run", "--arch", "amd64,arm64"])).await;
+    let printed = String::from_utf8(output.stdout).unwrap();
+    let lines: Vec<&str> = printed.lines().filter(|line| line.starts_with("docker buildx ")).collect();
+    let [create, append, build, remove] = lines[..] else { panic!("{printed}") };
+    assert!(create.contains(" --platform linux/amd64 ") && append.contains(" create --append "), "{printed}");
+    assert!(append.contains(" --platform linux/arm64 ") && build.contains(" --platform linux/amd64,linux/arm64"));
+    for line in [create, append] {
+        let mut shell = tokio::process::Command::new("/bin/sh");
+        shell.args(["-c", line]).current_dir(farm.path("context"));
+        farm.environment(&mut shell);
+        ends_with(0, shell).await;
+    }
+    let [name] = &farm.builders()[..] else { panic!("{:?}", farm.builders()) };
+    let made = std::fs::read_to_string(farm.path("docker/buildx/instances").join(name)).unwrap();
+    let made: serde_json::Value = serde_json::from_str(&made).unwrap();
+    let nodes: Vec<_> =
+        made["Nodes"].as_array().unwrap().iter().map(|node| &node["Platforms"][0]["architecture"]).collect();
+    assert_eq!(nodes, ["amd64", "arm64"]);
+    let mut shell = tokio::process::Command::new("/bin/sh");
+    shell.args(["-c", remove]);
+    farm.environment(&mut shell);
+    ends_with(0, shell).await;
+    assert!(farm.builders().is_empty(), "{:?}", farm.builders());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stage_is_built_on_the_daemon_of_the_project_and_a_target_on_its_own() {
+    let farm = Farm::start().await;
+    farm.dockerfile("RUN echo staged > /result");
+    for builder in ["buildx", "buildctl"] {
+        let args = ["--builder", builder, "--stage", "build", "--output", "type=local,dest=stage"];
+        ends_with(0, farm.build(&args)).await;
+        assert!(farm.path("context/stage/bin/busybox").exists(), "{builder} built another stage");
+        std::fs::remove_dir_all(farm.path("context/stage")).unwrap();
+    }
+    assert_eq!(farm.memory.seen().projects.keys().collect::<Vec<_>>(), [KEY]);
+    // Both: the target says where, the stage what.
+    ends_with(0, farm.build(&["--target", "web", "--stage", "build"])).await;
+    assert_eq!(farm.memory.seen().projects.len(), 2);
+    let printed = ends_with(1, farm.build(&["--stage", "biuld"])).await;
+    assert!(printed.contains("hint: the Dockerfile has no such stage"), "{printed}");
+    assert_eq!(farm.memory.seen().projects.len(), 2, "a mistyped stage makes no project");
+    farm.is_clean();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_build_that_fails_leaves_no_digest_of_an_earlier_one() {
+    for kind in [Kind::Buildctl, Kind::Docker] {
+        let farm = Farm::start().await.only(kind);
+        let args = ["--output", "type=image,name=shop", "--digest-file", "digest", "--metadata-file", "metadata.json"];
+        let files = ["context/digest", "context/metadata.json"].map(|file| farm.path(file));
+        ends_with(0, farm.build(&args)).await;
+        assert!(files.iter().all(|file| file.exists()));
+        farm.dockerfile("RUN exit 7");
+        ends_with(1, farm.build(&args)).await;
+        assert!(files.iter().all(|file| !file.exists()), "{kind:?}");
+        // Nor one that is refused a daemon.
+        files.iter().for_each(|file| std::fs::write(file, "sha256:old").unwrap());
+        let mut refused = farm.build(&args);
+        refused.env("BUILDKIT_OPERATOR_TOKEN", "wrong");
+        ends_with(1, refused).await;
+        assert!(files.iter().all(|file| !file.exists()), "{kind:?}");
+        // A rehearsal leaves them as they are.
+        files.iter().for_each(|file| std::fs::write(file, "sha256:old").unwrap());
+        ends_with(0, farm.build(&[&args[..], &["--dry-run"]].concat())).await;
+        assert!(files.iter().all(|file| file.exists()), "{kind:?}");
+        farm.is_clean();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_color_is_for_the_builder_too() {
+    let farm = Farm::start().await;
+    farm.remove_tool("docker");
+    let script = "#!/bin/sh\n[ \"$2\" != build ] || echo \"<${NO_COLOR-unset}>\" >>\"$HOME/colour\"\n";
+    std::fs::write(farm.path("bin/docker"), script).unwrap();
+    std::fs::set_permissions(farm.path("bin/docker"), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    ends_with(0, farm.build(&[])).await;
+    ends_with(0, farm.build(&["--no-color"])).await;
+    assert_eq!(std::fs::read_to_string(farm.path("home/colour")).unwrap(), "<unset>\n<1>\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -105,6 +105,31 @@ fn example(name: &str) -> Value {
     serde_yaml::from_str(&std::fs::read_to_string(Path::new(FOLDER).join(name)).unwrap()).unwrap()
 }
 
+#[test]
+fn every_action_of_an_example_is_one_commit_with_its_version_beside_it() {
+    let (mut folders, mut pinned) = (vec![std::path::PathBuf::from("examples")], 0);
+    while let Some(folder) = folders.pop() {
+        for entry in folder.read_dir().unwrap().map(|entry| entry.unwrap().path()) {
+            if entry.is_dir() {
+                folders.push(entry);
+                continue;
+            }
+            let text = std::fs::read_to_string(&entry).unwrap();
+            for line in text.lines().filter(|line| line.trim_start_matches([' ', '-']).starts_with("uses:")) {
+                let (action, version) =
+                    line.split_once(" # v").unwrap_or_else(|| panic!("{}: {line}", entry.display()));
+                let (_, commit) = action.rsplit_once('@').unwrap_or_else(|| panic!("{}: {line}", entry.display()));
+                let hex = commit.bytes().all(|byte| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte));
+                let parts: Vec<_> = version.split('.').map(str::parse::<u32>).collect();
+                assert!(commit.len() == 40 && hex, "{}: {line}", entry.display());
+                assert!(parts.len() == 3 && parts.iter().all(Result::is_ok), "{}: {line}", entry.display());
+                pinned += 1;
+            }
+        }
+    }
+    assert!(pinned >= 6, "{pinned}");
+}
+
 /// `${{ name }}` as the CI system fills it in; an unknown name is a mistake of the example.
 fn filled(text: &str, values: &BTreeMap<&str, String>) -> String {
     let mut parts = text.split("${{");
@@ -319,6 +344,8 @@ async fn the_script_honours_every_variable() {
     let own = |name: &str, value: &str| (format!("BUILDKIT_OPERATOR_{name}"), value.to_owned());
     let cases = [
         (vec![own("UNTRUSTED", "true")], key("", "", "amd64", true), ""),
+        (vec![own("UNTRUSTED", "true"), own("WAIT_WARM", "1")], key("", "", "amd64", true), ""),
+        (vec![own("WAIT_WARM", "yes"), own("API_TIMEOUT", "1m")], KEY.to_owned(), ""),
         (vec![own("UNTRUSTED", "No"), own("NAME", "web")], key("web", "", "amd64", false), ""),
         (
             vec![own("TARGET", "build"), own("ARCH", "linux/arm64")],
@@ -403,7 +430,9 @@ fn every_documented_variable_is_in_the_script() {
     for name in names {
         // `BUILDKIT_OPERATOR_GATEWAY_HOST`, `_PORT`: the second one is GATEWAY_PORT.
         let name = first(name).map(|name| if name == "PORT" { "GATEWAY_PORT".to_owned() } else { name }).unwrap();
-        let read = ["given", "need", "secret", "pem"].iter().any(|how| script.contains(&format!("{how} {name}")));
+        let read = ["given", "need", "secret", "pem", "said", "seconds"]
+            .iter()
+            .any(|how| script.contains(&format!("{how} {name}")));
         assert!(read, "the script does not read BUILDKIT_OPERATOR_{name}");
     }
 }

@@ -111,10 +111,23 @@ impl Farm {
 
     /// `bko-install build` on the machine, which knows nothing but its variables.
     pub(crate) fn build(&self, args: &[&str]) -> Command {
+        self.verb("build", args)
+    }
+
+    /// Another command of a client.
+    pub(crate) fn verb(&self, verb: &str, args: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_bko-install"));
-        command.arg("build").args(args).current_dir(self.path("context"));
+        command.arg(verb).args(args).current_dir(self.path("context"));
         self.environment(&mut command);
         command.env("BUILDKIT_OPERATOR_CLIENT_CERTS", self.path("certs"));
+        command
+    }
+
+    /// `docker buildx` of whoever works on the machine.
+    pub(crate) fn docker_buildx(&self, args: &[&str]) -> Command {
+        let mut command = Command::new(self.path("bin/docker"));
+        command.arg("buildx").args(args).current_dir(self.path("context"));
+        self.environment(&mut command);
         command
     }
 

@@ -42,7 +42,10 @@ async fn what_cannot_work_wakes_nobody_and_a_rehearsal_says_the_same() {
         (&["--digest-file", "digest", "--output", "out"], &["nothing else has a digest"]),
         (&["--arch", "amd64,arm64", "--output", "type=oci,dest=a"], &["one archive, as --output \"type=oci,dest=a\""]),
         (&["--arch", "amd64,arm64", "--output", "type=tar,dest=a"], &["one archive"]),
-        (&["--arch", "amd64,arm64", "--load", "--tag", "a"], &["one archive, as --load asks"]),
+        (
+            &["--arch", "amd64,arm64", "--load", "--tag", "a"],
+            &["one archive, as --load asks", "hint: push it with --push, or build each architecture by itself"],
+        ),
         (&["--secret", "id=a,src=/"], &["--secret 1 names a folder"]),
         (&["--secrets", "/hunter2/secrets"], &["BUILDKIT_OPERATOR_SECRETS looks like the path of a file"]),
         (&["--ssh", "default"], &["SSH_AUTH_SOCK is not set", "ssh-agent"]),

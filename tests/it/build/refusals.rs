@@ -59,7 +59,7 @@ async fn a_wrong_address_is_told() {
     let farm = Farm::start().await;
     for (url, code, parts) in [
         ("nonsense", 2, &["no address of a routing API: want http://HOST:PORT"][..]),
-        ("", 2, &["no address of the routing API", "BUILDKIT_OPERATOR_BUILDD_URL"]),
+        ("", 2, &["no farm: none runs on this host", "`bko-install up`", "BUILDKIT_OPERATOR_BUILDD_URL"]),
         ("http://127.0.0.1:1", 4, &["cannot connect to 127.0.0.1:1", "BUILDKIT_OPERATOR_BUILDD_URL"]),
         ("http://nowhere.invalid", 4, &["cannot resolve \"nowhere.invalid\"", "BUILDKIT_OPERATOR_BUILDD_URL"]),
         (&format!("http://{}/else/where", farm.server.address), 1, &["answers 404", "is that the address"]),
@@ -170,4 +170,97 @@ async fn arguments_that_make_no_sense_are_told() {
         assert!(!printed.contains("hunter2"), "{printed}");
     }
     farm.is_clean();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pull_request_from_a_fork_is_told_that_it_has_no_secrets() {
+    let farm = Farm::start().await;
+    // As GitHub hands over variables, but no secrets, and no identity either.
+    let mut command = farm.build(&[]);
+    farm.certificates_in_variables(&mut command);
+    command.env("BUILDKIT_OPERATOR_KEY", "").env("BUILDKIT_OPERATOR_TOKEN", "");
+    let printed = ends_with(2, command).await;
+    has(
+        &printed,
+        &["BUILDKIT_OPERATOR_KEY is not set", "A pull request from a fork is given no secrets: docs/build.md"],
+    );
+    let mut command = farm.build(&[]);
+    command.env_remove("BUILDKIT_OPERATOR_CLIENT_CERTS").env("BUILDKIT_OPERATOR_TOKEN", "");
+    has(&ends_with(2, command).await, &["no client certificate", "A pull request from a fork"]);
+    assert!(farm.memory.seen().calls.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_call_may_be_bounded_and_is_made_again() {
+    let farm = Farm::start().await;
+    farm.memory.hold(Step::Ensure);
+    let build = Running::start(farm.build(&["--api-timeout", "1", "--route-wait", "60s"]));
+    farm.memory.until(|seen| seen.calls.get(&Step::Ensure) >= Some(&3)).await;
+    farm.memory.let_go(Step::Ensure);
+    let (code, printed) = build.ends().await;
+    assert_eq!(code, Some(0), "{printed}");
+    farm.is_clean();
+    // All together they may not take longer.
+    farm.memory.hold(Step::Ensure);
+    let printed = ends_with(4, farm.build(&["--api-timeout", "1s", "--route-wait", "3s"])).await;
+    has(&printed, &["no daemon for github.com/acme/shop amd64 after 3 s"]);
+    for wrong in ["0", "soon"] {
+        ends_with(2, farm.build(&["--api-timeout", wrong])).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_build_may_be_asked_for_once_its_daemon_is_warm() {
+    let farm = Farm::asleep().await;
+    let mut command = farm.build(&[]);
+    command.env("BUILDKIT_OPERATOR_WAIT_WARM", "1");
+    let build = Running::start(command);
+    farm.memory.until(|seen| seen.calls.get(&Step::Touch) >= Some(&2)).await;
+    let seen = farm.memory.seen();
+    assert!(seen.persisted == 0 && !seen.calls.contains_key(&Step::Wait), "it was asked for before: {seen:?}");
+    farm.memory.let_pods_become_ready();
+    let (code, printed) = build.ends().await;
+    assert_eq!((code, farm.memory.seen().persisted), (Some(0), 1), "{printed}");
+    // A fork is born with its build: there is nothing to warm, and the answer is that of /route.
+    ends_with(0, farm.build(&["--wait-warm", "--untrusted"])).await;
+    farm.is_clean();
+    let asleep = Farm::asleep().await;
+    ends_with(4, asleep.build(&["--wait-warm", "--route-wait", "2s"])).await;
+    assert_eq!(asleep.memory.seen().persisted, 0);
+}
+
+/// A routing API of another version, which answers every route with this key.
+async fn of_another_version(key: &'static str, farm: &Farm) -> std::net::SocketAddr {
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let (address, port) = (listener.local_addr().unwrap(), farm.gateway.port());
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let mut head = vec![0; 4096];
+            let length = stream.read(&mut head).await.unwrap();
+            let answer = if head[..length].starts_with(b"POST /route ") {
+                let endpoint = format!("tcp://buildkitd-{key}.{}:{port}", super::daemon::DOMAIN);
+                let body = format!(r#"{{"key":"{key}","buildId":"b1","endpoint":"{endpoint}"}}"#);
+                format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\nConnection: close\r\n\r\n{body}", body.len())
+            } else {
+                "HTTP/1.1 204 No Content\r\nConnection: close\r\n\r\n".to_owned()
+            };
+            stream.write_all(answer.as_bytes()).await.unwrap();
+        }
+    });
+    address
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_server_that_computes_another_key_is_warned_of() {
+    let farm = Farm::start().await;
+    let warning = "warning: the server routes to p0000000000000000, but this version computes p41bd34a2227aca39";
+    for (key, warned) in [("p0000000000000000", true), ("p41bd34a2227aca39", false), ("c1p41bd34a2227aca39", false)] {
+        let mut command = farm.build(&[]);
+        let address = of_another_version(key, &farm).await;
+        command.env("BUILDKIT_OPERATOR_BUILDD_URL", format!("http://{address}"));
+        let printed = ends_with(0, command).await;
+        assert_eq!(printed.contains(warning), warned, "{printed}");
+        assert_eq!(printed.contains("this version computes"), warned, "{printed}");
+    }
 }

@@ -1,0 +1,97 @@
+//! `docker buildx bake`: what a bake file, or one of Compose, says. Pure.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+
+use super::{Command, Node, words};
+
+/// What to bake, and what differs from the file.
+#[derive(Clone, Debug, Default)]
+pub struct Bake {
+    /// Targets or groups; before them, the URL of a repository with the file.
+    pub targets: Vec<String>,
+    /// The files; those that buildx looks for when there is none.
+    pub files: Vec<PathBuf>,
+    /// `TARGET.FIELD=VALUE`.
+    pub overrides: Vec<String>,
+    /// `NAME=VALUE` of variables of the file.
+    pub variables: Vec<String>,
+    /// Whether to push the images.
+    pub push: bool,
+    /// Whether to hand the images to Docker.
+    pub load: bool,
+    /// `id=NAME,src=FILE` and the like, for every target; never a value.
+    pub secrets: Vec<String>,
+    /// `mode=max`, `false`.
+    pub provenance: Option<String>,
+    /// `true`, or a generator.
+    pub sbom: Option<String>,
+    /// Caches to read, for every target.
+    pub cache_from: Vec<String>,
+    /// Caches to write, for every target.
+    pub cache_to: Vec<String>,
+    /// Where to write what was built, as JSON.
+    pub metadata_file: Option<PathBuf>,
+    /// `auto`, `plain`, `tty`, `rawjson`, `quiet`.
+    pub progress: Option<String>,
+    /// Repeats every step.
+    pub no_cache: bool,
+    /// Further arguments of bake, untouched.
+    pub extra: Vec<OsString>,
+}
+
+impl Bake {
+    /// Bakes on the builder of this name.
+    pub(super) fn command(&self, program: &[OsString], name: &str, nodes: &[Node]) -> Command {
+        let mut command = [program, &words(&["bake", "--builder", name])].concat();
+        if nodes.len() > 1 {
+            let platforms: Vec<_> = nodes.iter().map(|node| format!("linux/{}", node.arch)).collect();
+            command.extend(words(&["--set", &format!("*.platform={}", platforms.join(","))]));
+        }
+        command.extend(self.definition(&self.secrets));
+        for (name, value) in
+            [("--provenance", &self.provenance), ("--sbom", &self.sbom), ("--progress", &self.progress)]
+        {
+            value.iter().for_each(|value| command.extend(words(&[name, value])));
+        }
+        if let Some(path) = &self.metadata_file {
+            command.extend(["--metadata-file".into(), path.clone().into_os_string()]);
+        }
+        let switches = [("--push", self.push), ("--load", self.load), ("--no-cache", self.no_cache)];
+        command.extend(switches.iter().filter(|(_, on)| *on).map(|(name, _)| OsString::from(name)));
+        self.ended(command)
+    }
+
+    /// Says what would be baked, and so whether the file, its targets and the
+    /// overrides are as they must be. Needs no daemon, unless the file is
+    /// somewhere else; what comes through a pipe can be read only once. Of
+    /// secrets there may be no files yet.
+    pub fn rehearsal(&self, program: &[OsString]) -> Option<Command> {
+        let elsewhere = self.targets.first().is_some_and(|target| super::is_remote(target));
+        let piped = self.files.iter().any(|file| file.as_os_str() == "-");
+        let command = [program, &words(&["bake", "--print", "--progress", "quiet"]), &self.definition(&[])].concat();
+        (!elsewhere && !piped).then(|| self.ended(command))
+    }
+
+    fn definition(&self, secrets: &[String]) -> Command {
+        let mut command = Command::new();
+        for file in &self.files {
+            command.extend(["--file".into(), file.clone().into_os_string()]);
+        }
+        let mut flag = |name: &str, value: &str| command.extend(words(&[name, value]));
+        self.overrides.iter().for_each(|value| flag("--set", value));
+        self.variables.iter().for_each(|value| flag("--var", value));
+        for (field, values) in
+            [("secrets", secrets), ("cache-from", self.cache_from.as_slice()), ("cache-to", &self.cache_to)]
+        {
+            values.iter().for_each(|value| flag("--set", &format!("*.{field}+={value}")));
+        }
+        command
+    }
+
+    fn ended(&self, mut command: Command) -> Command {
+        command.extend(self.extra.iter().cloned());
+        command.extend(self.targets.iter().map(OsString::from));
+        command
+    }
+}

@@ -1,0 +1,150 @@
+//! `bko-install bake`: bake and Compose files, with the real `docker buildx`.
+
+use super::builders::two_daemons;
+use super::farm::{Farm, KEY, Running, ends, ends_with, stderr};
+use super::refusals::has;
+
+const HCL: &str = r#"
+variable "WHO" { default = "nobody" }
+group "default" { targets = ["web", "api"] }
+target "web" {
+  args = { WHO = WHO }
+  output = ["type=local,dest=web"]
+}
+target "api" {
+  inherits = ["web"]
+  output = ["type=local,dest=api"]
+}
+"#;
+
+const COMPOSE: &str = "services: {web: {image: shop, build: {context: ., args: {WHO: compose}}}}\n";
+
+async fn furnished() -> Farm {
+    let farm = Farm::start().await;
+    farm.dockerfile("ARG WHO\nRUN --mount=type=secret,id=npm echo $WHO $(cat /run/secrets/npm) > /result");
+    std::fs::write(farm.path("context/docker-bake.hcl"), HCL).unwrap();
+    farm
+}
+
+fn result(farm: &Farm, target: &str) -> String {
+    std::fs::read_to_string(farm.path("context").join(target).join("result")).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bake_file_is_built_on_the_daemon_of_its_project() {
+    let farm = furnished().await;
+    let mut command = farm.verb("bake", &["--var", "WHO=a farm", "--metadata-file", "m.json", "--no-cache"]);
+    command.env("BUILDKIT_OPERATOR_SECRETS", "npm=s3cr3t,x");
+    let printed = ends_with(0, command).await;
+    assert_eq!([result(&farm, "web"), result(&farm, "api")], ["a farm s3cr3t,x\n", "a farm s3cr3t,x\n"]);
+    assert!(!printed.contains("s3cr3t"), "{printed}");
+    let metadata = std::fs::read_to_string(farm.path("context/m.json")).unwrap();
+    has(&metadata, &["\"web\"", "\"api\""]);
+    let seen = farm.memory.seen();
+    assert_eq!((seen.persisted, seen.projects.keys().collect::<Vec<_>>()), (1, vec![&KEY.to_owned()]));
+    farm.is_clean();
+    assert!(farm.builders().is_empty(), "{:?}", farm.builders());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_compose_file_is_too_with_other_values_where_they_are_wanted() {
+    let farm = furnished().await;
+    std::fs::write(farm.path("context/compose.yaml"), COMPOSE).unwrap();
+    let args = ["--file", "compose.yaml", "--set", "*.output=type=local,dest=composed", "web"];
+    ends_with(0, farm.verb("bake", &args)).await;
+    assert_eq!(result(&farm, "composed"), "compose\n");
+    // Further arguments are those of the builder's own command.
+    let args = ["web", "--", "--set", "*.output=type=local,dest=other", "--set", "*.args.WHO=arguments"];
+    ends_with(0, farm.verb("bake", &[&["-f", "docker-bake.hcl"], &args[..]].concat())).await;
+    assert_eq!(result(&farm, "other"), "arguments\n");
+    farm.is_clean();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_cannot_be_baked_wakes_nobody() {
+    let farm = furnished().await;
+    for (args, parts) in [
+        (&["wbe"][..], &["nothing can be baked", "wbe", "hint: `docker buildx bake --print`"][..]),
+        (&["--file", "none.hcl"], &["there is no bake or Compose file \"none.hcl\""]),
+        (&["--set", "web"], &["nothing can be baked", "web"]),
+        (&["--arch", "amd64,arm64", "--load"], &["one archive, as --load asks", "--arch amd64, then arm64"]),
+        (&["--metadata-file", "."], &["--metadata-file cannot be written"]),
+        (&["--context", "x"], &["--context means nothing to bake"]),
+        (&["--secret", "hunter2"], &["--secret 1 is not NAME=VALUE"]),
+    ] {
+        for rehearsal in [&[][..], &["--dry-run"]] {
+            let printed = ends_with(2, farm.verb("bake", &[rehearsal, args].concat())).await;
+            has(&printed, parts);
+            assert!(!printed.contains("hunter2"), "{printed}");
+        }
+    }
+    std::fs::remove_file(farm.path("context/docker-bake.hcl")).unwrap();
+    has(&ends_with(2, farm.verb("bake", &[])).await, &["couldn't find a bake definition"]);
+    farm.remove_tool("docker");
+    let printed = ends_with(1, farm.verb("bake", &[])).await;
+    has(
+        &printed,
+        &["bake needs docker buildx, and buildctl does not do it instead", "hint: install Docker with buildx"],
+    );
+    assert!(farm.memory.seen().calls.is_empty());
+    farm.is_clean();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_build_of_such_a_file_is_told_the_way() {
+    let farm = furnished().await;
+    for file in ["docker-bake.hcl", "compose.yaml"] {
+        let printed = ends_with(2, farm.build(&["-f", file])).await;
+        has(
+            &printed,
+            &["is a file for bake or Compose, and no Dockerfile", &format!("`bko-install bake --file {file}`")],
+        );
+    }
+    assert!(farm.memory.seen().calls.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn however_a_bake_ends_it_is_released() {
+    let farm = furnished().await;
+    farm.dockerfile("RUN exit 7");
+    ends_with(1, farm.verb("bake", &[])).await;
+    farm.is_clean();
+    farm.dockerfile("RUN echo \"be\"gun && sleep 60 && echo x > /result");
+    for (signal, code) in [("INT", 130), ("TERM", 143)] {
+        let mut build = Running::start(farm.verb("bake", &["--no-cache", "--progress", "plain"]));
+        build.until("begun").await;
+        assert_eq!(farm.inflight(), 1);
+        build.signal(signal);
+        let (ended, printed) = build.ends().await;
+        assert_eq!(ended, Some(code), "{printed}");
+        farm.is_clean();
+        assert!(farm.builders().is_empty(), "{:?}", farm.builders());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn several_architectures_are_baked_on_a_daemon_each() {
+    let farm = Farm::behind(two_daemons("buildkitd-p2611681bb1b2345e").await).await;
+    std::fs::write(farm.path("context/Dockerfile"), "FROM scratch\nCOPY Dockerfile /\n").unwrap();
+    std::fs::write(farm.path("context/docker-bake.hcl"), "target \"default\" {}\n").unwrap();
+    let printed = ends_with(0, farm.verb("bake", &["--arch", "amd64,arm64", "--progress", "plain"])).await;
+    has(&printed, &["[linux/amd64 1/1] COPY Dockerfile /", "[linux/arm64 1/1] COPY Dockerfile /"]);
+    assert_eq!(farm.memory.seen().projects.len(), 2);
+    farm.is_clean();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rehearsal_prints_the_lines() {
+    let farm = furnished().await;
+    let mut command = farm.verb("bake", &["--dry-run", "--push", "--arch", "amd64,arm64", "api"]);
+    farm.certificates_in_variables(&mut command);
+    command
+        .env("BUILDKIT_OPERATOR_BUILDD_URL", "https://api.builds.example.test:1234")
+        .env("BUILDKIT_OPERATOR_GATEWAY_HOST", "builds.example.test")
+        .env("BUILDKIT_OPERATOR_GATEWAY_IP", "")
+        .env("BUILDKIT_OPERATOR_SECRETS", "npm=hunter2");
+    let output = ends(command).await;
+    assert_eq!(output.status.code(), Some(0), "{}", stderr(&output));
+    insta::assert_snapshot!(String::from_utf8_lossy(&output.stdout));
+    assert!(farm.memory.seen().calls.is_empty());
+}

@@ -9,6 +9,7 @@ mod creation;
 mod culprit;
 mod declared;
 mod network;
+mod past;
 mod pod;
 mod storage;
 mod workload;
@@ -16,8 +17,9 @@ mod workload;
 use serde_json::Value;
 
 pub use creation::Around;
-pub use culprit::{Culprit, culprit};
+pub use culprit::{Culprit, culprit, is_owned_by};
 pub use declared::Declared;
+pub use past::Said;
 pub use pod::{Trouble, Why, trouble};
 
 /// What is known about an object's readiness.
@@ -41,6 +43,8 @@ pub struct Pin {
     /// When it began to fail to make pods, if it did so before anything that
     /// is waited for was changed.
     pub failing_since: Option<String>,
+    /// What its conditions said then.
+    pub said: Vec<past::Said>,
 }
 
 impl Pin {
@@ -50,6 +54,7 @@ impl Pin {
             uid: object.pointer("/metadata/uid").and_then(Value::as_str).map(str::to_owned),
             generation: object.pointer("/metadata/generation").and_then(Value::as_i64),
             failing_since: creation::began(object),
+            said: past::said(object),
         }
     }
 }
@@ -100,8 +105,8 @@ pub fn assess_among(object: Option<&Value>, pin: &Pin, declared: Option<&Declare
     let api_version = text(object, "/apiVersion").unwrap_or_default();
     let group = api_version.rsplit_once('/').map_or("", |(group, _)| group);
     match (rule(group, text(object, "/kind").unwrap_or_default()), declared) {
-        (Some(rule), _) => creation::weighed(rule(object), object, pin, around),
-        (None, Some(declared)) => declared.assess(object),
+        (Some(rule), _) => past::weighed(creation::weighed(rule(object), object, pin, around), object, pin),
+        (None, Some(declared)) => past::weighed(declared.assess(object), object, pin),
         (None, None) => State::Ready,
     }
 }

@@ -3,6 +3,7 @@
 #![expect(clippy::disallowed_methods, reason = "shell: a process has an identity of its own")]
 
 mod api;
+mod names;
 mod relay;
 mod renewal;
 
@@ -36,10 +37,11 @@ use crate::gateway::rules::Rules;
 use crate::gateway::streams::{self, Streams};
 use crate::gateway::wake::Waker;
 use crate::gateway::{self, Links, args::GatewayArgs};
-use crate::names::{GROUP, OPERATOR_NAMESPACE};
+use crate::names::{GROUP, LEASE, OPERATOR_NAMESPACE};
 use crate::router::{self, RouteArgs};
 use crate::runtime::admin::{self, Readiness};
 use crate::runtime::clock::Clock;
+use crate::runtime::descriptors;
 use crate::runtime::internal::{self, InternalToken};
 use crate::runtime::lease;
 use crate::runtime::listen::ListenAddress;
@@ -67,7 +69,7 @@ pub struct ServerArgs {
     #[arg(long, value_enum, value_delimiter = ',', default_value = "controller,route,gateway")]
     pub roles: Vec<Role>,
     /// Address of /metrics, /healthz and /readyz
-    #[arg(long, value_name = "ADDRESS", default_value_t = ListenAddress::Any(8081))]
+    #[arg(long, visible_alias = "health-listen", value_name = "ADDRESS", default_value_t = ListenAddress::Any(8081))]
     pub metrics_addr: ListenAddress,
     /// Address of the routing API
     #[arg(long, value_name = "ADDRESS", default_value_t = ListenAddress::Any(8080))]
@@ -175,10 +177,6 @@ pub struct Plan {
     gateway: Option<Told>,
 }
 
-/// Name of the leader's Lease: the reference's, so that an old and a new
-/// controller never work at once.
-const LEASE: &str = "buildkit-operator-buildd";
-
 impl TryFrom<ServerArgs> for Plan {
     type Error = PlanError;
 
@@ -211,7 +209,7 @@ fn rules(args: &GatewayArgs) -> Result<Rules, PlanError> {
         (true, Some(_)) => Domains::default(),
         (false, _) => Domains::new(domains).map_err(PlanError::Domains)?,
     };
-    Ok(Rules { domains, limits: args.limits(), proxy_from: args.proxy_from.clone() })
+    Ok(Rules { domains, limits: args.limits.into(), proxy_from: args.proxy_from.clone() })
 }
 
 /// Runs the roles until a signal, then drains.
@@ -219,6 +217,7 @@ fn rules(args: &GatewayArgs) -> Result<Rules, PlanError> {
 /// # Errors
 /// When an address cannot be bound.
 pub async fn run(plan: Plan, client: Client) -> Result<(), ServerError> {
+    descriptors::raise();
     let Plan { roles, args, settings, route, gateway } = plan;
     let (shutdown, readiness, tasks) = (Shutdown::default(), Readiness::default(), TaskTracker::new());
     let mut registry = Registry::default();
@@ -240,6 +239,10 @@ pub async fn run(plan: Plan, client: Client) -> Result<(), ServerError> {
         tasks.spawn(synced(view.clone(), readiness.clone(), shutdown.closing.clone()));
         internal = internal.merge(wake::router(writer.clone()));
         own_writer = Some(writer.clone());
+        let (looking, told) = (client.clone(), settings.clone());
+        tasks.spawn(
+            shutdown.leaving.clone().run_until_cancelled_owned(async move { names::look(looking, &told).await }),
+        );
         if let Some(api) = api {
             let wait = api.config.route_wait;
             let farm = Farm::new(client.clone(), view.clone(), writer.clone(), figures.clone(), settings.clone(), wait);

@@ -2,7 +2,8 @@
 //!
 //! The reconcile is observe → validate → build → apply → status. What decides
 //! is pure: [`lifecycle`], [`roll`], [`health`], [`validate`], [`build`],
-//! [`status`], [`moment`], [`ledger`], [`truth`], [`project`] and [`defaults`].
+//! [`status`], [`moment`], [`ledger`], [`truth`], [`project`], [`tenancy`] and
+//! [`defaults`].
 //! The rest carries it out.
 
 pub mod api;
@@ -26,7 +27,9 @@ pub mod servers;
 pub mod settings;
 pub mod signs;
 pub mod status;
+pub mod tenancy;
 pub mod truth;
+pub mod unplaced;
 pub mod validate;
 pub mod view;
 pub mod wake;

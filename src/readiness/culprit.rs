@@ -12,6 +12,8 @@ pub struct Culprit {
     pub pod: String,
     /// Namespace of the pod.
     pub namespace: String,
+    /// Its uid: a pod of the same name may have been there before.
+    pub uid: String,
     /// What is wrong with it.
     pub trouble: Trouble,
     /// Further pods of the workload that are not ready.
@@ -34,6 +36,7 @@ pub fn culprit<'a>(workload: &Value, sets: &[&Value], pods: impl IntoIterator<It
             Some(Culprit {
                 pod: text(pod, "/metadata/name")?.to_owned(),
                 namespace: text(pod, "/metadata/namespace").unwrap_or_default().to_owned(),
+                uid: text(pod, "/metadata/uid").unwrap_or_default().to_owned(),
                 trouble: trouble(pod).or_else(|| waiting(pod))?,
                 others: Vec::new(),
             })
@@ -62,7 +65,8 @@ fn stuck(workload: &Value, owner: &Owner<'_>, pods: &[&Value]) -> Option<Culprit
         let name = text(pod, "/metadata/name")?.to_owned();
         let namespace = text(pod, "/metadata/namespace").unwrap_or_default().to_owned();
         let trouble = trouble.stuck(&namespace, &name);
-        Some(Culprit { pod: name, namespace, trouble, others: Vec::new() })
+        let uid = text(pod, "/metadata/uid").unwrap_or_default().to_owned();
+        Some(Culprit { pod: name, namespace, uid, trouble, others: Vec::new() })
     });
     broken.next()
 }
@@ -101,7 +105,8 @@ pub(super) fn current_set<'a>(deployment: &Value, uid: &str, sets: &[&'a Value])
     sets.iter().copied().find(|set| is_owned_by(set, uid) && revision(set) == wanted)
 }
 
-pub(super) fn is_owned_by(object: &Value, uid: &str) -> bool {
+/// Whether the object with this uid controls another.
+pub fn is_owned_by(object: &Value, uid: &str) -> bool {
     let owners = object.pointer("/metadata/ownerReferences").and_then(Value::as_array);
     owners.is_some_and(|owners| owners.iter().any(|o| o["controller"] == true && o["uid"] == uid))
 }

@@ -10,7 +10,8 @@ use tokio_util::task::TaskTracker;
 use super::{ServerArgs, ServerError, listen};
 use crate::families::build_farm::provisioner::Farm;
 use crate::gateway::directory::Backend;
-use crate::router::{self, Router, Timeouts};
+use crate::router::{self, Router};
+use crate::runtime::http::Bounds;
 use crate::runtime::shutdown::Shutdown;
 use crate::runtime::tls::{Certificate, Files};
 
@@ -44,7 +45,7 @@ impl Api {
     }
 
     pub(super) fn serve(self, farm: Arc<Farm>, registry: &mut Registry, tasks: &TaskTracker, shutdown: &Shutdown) {
-        let timeouts = Timeouts::new(self.config.route_wait);
+        let bounds = Bounds::api(self.config.route_wait, self.config.max_conns);
         self.config.auth.register_metrics(registry);
         tasks.spawn(self.config.auth.clone().keep_fresh(shutdown.closing.clone()));
         let router = Router::new(self.config, farm, router::Metrics::register(registry));
@@ -52,12 +53,12 @@ impl Api {
         if let Some((listener, certificate)) = self.tls {
             match certificate.acceptor() {
                 Ok(acceptor) => {
-                    tasks.spawn(router::run(listener, router.clone(), timeouts, Some(acceptor), closing.clone()));
+                    tasks.spawn(router::run(listener, router.clone(), bounds.clone(), Some(acceptor), closing.clone()));
                     tokio::spawn(certificate.follow(closing.clone()));
                 }
                 Err(error) => tracing::error!(%error, "cannot serve the routing API over TLS"),
             }
         }
-        tasks.spawn(router::run(self.plain, router, timeouts, None, closing));
+        tasks.spawn(router::run(self.plain, router, bounds, None, closing));
     }
 }

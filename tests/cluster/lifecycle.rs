@@ -72,7 +72,7 @@ fn reason(project: &BuildProject, condition: &str) -> String {
 }
 
 /// Events about the project: how often each reason was told.
-async fn told(cluster: &Cluster, farm: &Farm) -> anyhow::Result<BTreeMap<String, i32>> {
+pub(crate) async fn told(cluster: &Cluster, farm: &Farm) -> anyhow::Result<BTreeMap<String, i32>> {
     let events = api::<Event>(cluster, farm).list(&ListParams::default()).await?;
     let about = events.items.into_iter().filter(|event| {
         event.regarding.as_ref().is_some_and(|r| r.kind.as_deref() == Some("BuildProject"))
@@ -86,7 +86,7 @@ async fn told(cluster: &Cluster, farm: &Farm) -> anyhow::Result<BTreeMap<String,
     Ok(told)
 }
 
-async fn until_told(cluster: &Cluster, farm: &Farm, reason: &str) -> anyhow::Result<BTreeMap<String, i32>> {
+pub(crate) async fn until_told(cluster: &Cluster, farm: &Farm, reason: &str) -> anyhow::Result<BTreeMap<String, i32>> {
     for _ in 0..100 {
         let told = told(cluster, farm).await?;
         if told.contains_key(reason) {
@@ -185,7 +185,8 @@ pub(crate) async fn a_pod_that_no_node_takes_fails_the_route_unless_a_node_is_co
     farm.play.switch_off();
     let server = Server::start(&cluster, &farm.flags(&["--route-wait=60s"])).await?;
     let refused = json!({"conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
-        "message": "0/3 nodes are available: 3 Insufficient memory."}]});
+        "message": "0/3 nodes are available: 3 Insufficient memory. preemption: 0/3 nodes are available: \
+                    3 Preemption is not helpful for scheduling."}]});
     let request = body();
     let first = async {
         let answer = server.post("/route", &request).await?;

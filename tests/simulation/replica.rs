@@ -77,6 +77,7 @@ impl Replica {
             route_wait: ROUTE_WAIT,
             require_build_id: false,
             trusted_proxies: TrustedProxies::default(),
+            max_conns: 0,
         };
         let router = Router::new(config, Arc::new(farm), router::Metrics::default());
         let ((sender, elected), (relay, leading)) = (watch::channel(false), watch::channel(false));

@@ -82,18 +82,18 @@ pub struct BuildProjectSpec {
     #[serde(default = "default_idle_timeout_sec")]
     #[schemars(range(min = 0))]
     pub idle_timeout_sec: i32,
-    /// Seconds between snapshots of the cache volume; 0 takes none.
+    /// Without effect in this version: no snapshots are taken.
     #[serde(default, skip_serializing_if = "is_zero")]
     #[schemars(range(min = 0))]
     pub snapshot_every_sec: i32,
     /// VolumeSnapshot that the cache volume is made from, at creation only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_from_snapshot: Option<String>,
-    /// Number of copy-on-write clones kept beside the daemon.
+    /// Without effect in this version: there are no clones.
     #[serde(default, skip_serializing_if = "is_zero")]
     #[schemars(range(min = 0, max = 64))]
     pub fanout: i32,
-    /// When builds export to the cold cache in object storage.
+    /// Without effect in this version: no build exports to a cold cache.
     #[serde(default)]
     pub s3_cache_policy: S3CachePolicy,
     /// How the daemon is confined.
@@ -161,7 +161,7 @@ pub struct BuildProjectStatus {
     /// quarter of an hour the oldest give way first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recent_build_times: Vec<Time>,
-    /// Name of the newest complete snapshot.
+    /// Left by the reference; never written in this version.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub last_snapshot: String,
     /// Builds that hold the daemon, one entry each.
@@ -174,7 +174,7 @@ pub struct BuildProjectStatus {
     /// Until when a client that dialled the gateway keeps the daemon, though nobody routed a build.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wake_until: Option<Time>,
-    /// When a build was last granted the export to the cold cache.
+    /// Left by the reference; never written in this version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_cache_export_grant: Option<Time>,
     /// The builds that ended last, newest first, as BuildKit's history tells them.

@@ -22,7 +22,7 @@ pub struct FarmArgs {
     #[arg(long, value_name = "NAME", default_value = BUILDS_NAMESPACE, value_parser = dns_label)]
     pub namespace: String,
     /// Port that daemons serve on
-    #[arg(long, default_value_t = DAEMON_PORT)]
+    #[arg(long, visible_alias = "daemon-port", default_value_t = DAEMON_PORT)]
     pub port: u16,
     /// Image of the daemons
     #[arg(long, value_name = "REF", default_value = DAEMON_IMAGE)]
@@ -45,8 +45,8 @@ pub struct FarmArgs {
     /// Memory that a daemon asks for, whatever its tier; empty for that of its tier
     #[arg(long, value_name = "QUANTITY", default_value = "", value_parser = quantity_or_nothing)]
     pub daemon_memory_request: String,
-    /// Seconds that a daemon may wait for a node before routes are told that none takes it; an autoscaler that says
-    /// it is making one is always waited for
+    /// Seconds that a daemon which no node could ever take waits before routes are told; a full node, and an autoscaler
+    /// that says it is making one, are always waited for
     #[arg(long, value_name = "SECONDS", default_value_t = 8)]
     pub unschedulable_wait_seconds: u32,
     /// Whether a companion runs beside each daemon; without it nothing knows of builds that nobody registered
@@ -114,6 +114,10 @@ pub struct FarmArgs {
     /// Builds that may be in flight at once on one project
     #[arg(long, value_name = "N", default_value_t = 2000, value_parser = clap::value_parser!(u16).range(1..=2000))]
     pub max_inflight: u16,
+    /// Projects that one repository may have: its names, targets and architectures; and as many forks of pull requests
+    /// at once. 0 for any number
+    #[arg(long, value_name = "N", default_value_t = 200)]
+    pub max_projects_per_repository: u16,
     /// For how long after a route or a prewarm a client that dials the gateway may wake its daemon by that alone;
     /// 0s for never
     #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = humantime::parse_duration)]
@@ -243,6 +247,7 @@ impl TryFrom<&FarmArgs> for Settings {
             unused_entry: (!unused_entry.is_zero()).then_some(unused_entry),
             gateway: some(&args.gateway_host).map(|host| (host, gateway_port)),
             max_inflight: args.max_inflight.into(),
+            max_projects_per_repository: args.max_projects_per_repository.into(),
             wake_window: args.wake_window,
             clock: Clock::default(),
         })

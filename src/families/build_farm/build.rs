@@ -5,6 +5,7 @@ pub mod config;
 pub mod disruption;
 pub mod pod;
 pub mod profile;
+pub mod room;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,6 +27,7 @@ use super::settings::{CacheKind, Settings};
 use super::validate::Valid;
 use crate::names::GROUP;
 use config::Base;
+use room::{Room, gib};
 
 /// Objects of one project.
 #[derive(Clone, Debug)]
@@ -83,8 +85,10 @@ pub const UNTRUSTED: &str = "buildkit-operator.socialgouv.github.io/untrusted";
 pub const DAEMON_SELECTOR: &str = "app.kubernetes.io/component=buildkitd";
 
 /// Builds the objects of one project.
-pub fn build(project: &Valid<'_>, settings: &Settings, base: &Base) -> Resources {
-    Resources { stateful_set: stateful_set(project, settings, base), service: service(project, settings) }
+/// `capacity` is what its volume has, in bytes, once it is there.
+pub fn build(project: &Valid<'_>, settings: &Settings, base: &Base, capacity: Option<u64>) -> Resources {
+    let room = Room::on_volume(gib(project.spec.cache_volume_gi), capacity);
+    Resources { stateful_set: stateful_set(project, settings, base, room), service: service(project, settings) }
 }
 
 /// The settings for a daemon that may exist already: it keeps its cache where
@@ -129,8 +133,8 @@ fn metadata(project: &Valid<'_>, settings: &Settings) -> ObjectMeta {
     }
 }
 
-fn stateful_set(project: &Valid<'_>, settings: &Settings, base: &Base) -> StatefulSet {
-    let template = pod::template(project, settings, base);
+fn stateful_set(project: &Valid<'_>, settings: &Settings, base: &Base, room: Room) -> StatefulSet {
+    let template = pod::template(project, settings, base, room);
     let mut metadata = metadata(project, settings);
     metadata.annotations = Some(BTreeMap::from([(TEMPLATE_HASH.to_owned(), template_hash(&template))]));
     let when_deleted = if project.key.is_fork() { "Delete" } else { "Retain" };

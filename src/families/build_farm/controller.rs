@@ -85,9 +85,23 @@ pub enum ReconcileError {
         /// The API server's answer.
         source: Box<kube::Error>,
     },
+    /// What was decided here is of an older epoch of the gate.
+    #[error("another replica is further: {0} is of a later epoch of the gate")]
+    Overtaken(String),
     /// The status could not be written.
     #[error(transparent)]
     Status(#[from] WriteError),
+}
+
+impl ReconcileError {
+    /// Whether somebody else wrote in between.
+    fn is_overtaken(&self) -> bool {
+        match self {
+            Self::Object { source, .. } => is_conflict(source),
+            Self::Overtaken(_) => true,
+            Self::Status(_) => false,
+        }
+    }
 }
 
 /// Projects at once, and how many of them may be on their way down, which takes seconds.
@@ -183,7 +197,8 @@ async fn reconcile(project: Arc<BuildProject>, ctx: Arc<Controller>) -> Result<A
     };
     let (base, fault) = ctx.view.base();
     let live = ctx.view.stateful_set(&valid.key, &valid.project.metadata);
-    let resources = build::build(&valid, &build::as_made(&ctx.settings, live.as_deref()), &base);
+    let (made, capacity) = (build::as_made(&ctx.settings, live.as_deref()), ctx.view.capacity(&valid.key));
+    let resources = build::build(&valid, &made, &base, capacity);
     let Some(scaled) = ctx.apply(&valid, resources).await? else { return Ok(Action::await_change()) };
     let now = ctx.settings.clock.now();
     let guard = ctx.guard(&valid, scaled.replicas, now).await;
@@ -204,8 +219,7 @@ fn reap_in(project: &BuildProject, now: Timestamp) -> Option<Duration> {
 }
 
 fn retry(project: Arc<BuildProject>, error: &ReconcileError, ctx: Arc<Controller>) -> Action {
-    let conflict = matches!(error, ReconcileError::Object { source, .. } if is_conflict(source));
-    if conflict {
+    if error.is_overtaken() {
         // Somebody else wrote in between; the watch brings the newer copy.
         return Action::requeue(Duration::from_millis(100));
     }

@@ -104,6 +104,12 @@ impl ProjectDefaults {
         if faults.is_empty() { Ok(Self(rules)) } else { Err(DefaultsFault::Rules(faults)) }
     }
 
+    /// Indices of the rules that limit the memory of daemons.
+    pub fn with_memory_limit(&self) -> Vec<usize> {
+        let limited = |rule: &Rule| rule.seed.resources.limits.iter().flatten().any(|(name, _)| name == "memory");
+        self.0.iter().enumerate().filter(|(_, rule)| limited(rule)).map(|(index, _)| index).collect()
+    }
+
     /// What a new project begins with. A fork lives by its own rules, so that no
     /// code of strangers keeps a daemon for ever; only its size counts.
     pub fn seed(&self, project: &Project) -> Seed {
@@ -165,14 +171,26 @@ impl<'a> Fields<'a> {
 }
 
 fn rule(raw: &Value, reader: &mut Reader<'_>) -> Rule {
-    const KNOWN: [&str; 6] = ["match", "tier", "idleTimeoutSec", "cacheVolumeGi", "s3Cache", "resources"];
+    const MATCHED: [&str; 3] = ["repo", "name", "arch"];
+    const KNOWN: [&str; 9] =
+        ["match", "tier", "idleTimeoutSec", "cacheVolumeGi", "s3Cache", "resources", "repo", "name", "arch"];
     let fields = reader.fields("", Some(raw), &KNOWN);
-    let matches = reader.fields("match", fields.get("match"), &["repo", "name", "arch"]);
+    // As the reference writes rules: what matches stands beside what is set.
+    let flat = MATCHED.into_iter().filter(|name| fields.get(name).is_some()).collect::<Vec<_>>();
+    let (at, matches) = match (fields.get("match"), flat.first()) {
+        (None, Some(_)) => ("", Fields(fields.0)),
+        (nested, beside) => {
+            if let Some(name) = beside {
+                reader.fault(name, "stands beside match: want it within match".to_owned());
+            }
+            ("match.", reader.fields("match", nested, &MATCHED))
+        }
+    };
     let resources = fields.get("resources").map_or_else(|| Ok(ResourceRequirements::default()), resources);
     Rule {
-        repo: reader.take("match.repo", repos(matches.get("repo"))),
-        name: reader.take("match.name", glob(matches.get("name"))),
-        arch: reader.take("match.arch", word(matches.get("arch"), "amd64 or arm64")),
+        repo: reader.take(&format!("{at}repo"), repos(matches.get("repo"))),
+        name: reader.take(&format!("{at}name"), glob(matches.get("name"))),
+        arch: reader.take(&format!("{at}arch"), word(matches.get("arch"), "amd64 or arm64")),
         seed: Seed {
             tier: reader.take("tier", word(fields.get("tier"), "hot or warm")),
             idle_timeout_sec: reader.take("idleTimeoutSec", number(fields.get("idleTimeoutSec"), i32::MAX)),
@@ -273,6 +291,7 @@ mod tests {
             arch,
             untrusted: false,
             pull_request: None,
+            ids: None,
         }
     }
 
@@ -302,6 +321,23 @@ rules:
         assert_eq!(seed("gitlab.com/acme/deep/er", "", Arch::Amd64), Seed { ..large });
         // Zero and empty values leave the usual ones.
         assert_eq!(seed("github.com/other/shop", "", Arch::Amd64), Seed::default());
+    }
+
+    #[test]
+    fn rules_as_the_reference_writes_them_are_the_same() {
+        let flat = "\
+- {repo: github.com/acme/*, name: 'api-*', arch: arm64, tier: hot}
+- {repo: github.com/acme/shop, cacheVolumeGi: 200}
+";
+        let nested = "\
+- {match: {repo: github.com/acme/*, name: 'api-*', arch: arm64}, tier: hot}
+- {match: {repo: github.com/acme/shop}, cacheVolumeGi: 200}
+";
+        let defaults = ProjectDefaults::read(flat).unwrap();
+        assert_eq!(defaults, ProjectDefaults::read(nested).unwrap());
+        let seed = |name, arch| defaults.seed(&project("github.com/acme/shop", name, arch));
+        assert_eq!(seed("api-v1", Arch::Arm64).tier, Some(Tier::Hot));
+        assert_eq!(seed("api-v1", Arch::Amd64).cache_volume_gi, Some(200), "a flat match restricts, too");
     }
 
     #[test]
@@ -347,6 +383,8 @@ rules:
             ("- idleTimeoutSec: -1", "rules[0].idleTimeoutSec: want a number from 1 to 2147483647"),
             ("- cacheVolumeGi: 65537", "rules[0].cacheVolumeGi: want a number from 1 to 65536"),
             ("- resources: {limits: {memory: lots}}", "rules[0].resources.limits.memory: want a quantity"),
+            ("- {match: {repo: '*'}, name: x}", "rules[0].name: stands beside match: want it within match"),
+            ("- {arch: x86}", "rules[0].arch: want amd64 or arm64, found \"x86\""),
             ("- teir: hot", "rules[0].teir: unknown field, want some of match, tier"),
             ("- match: {rpo: '*'}", "rules[0].match.rpo: unknown field, want some of repo, name, arch"),
             ("- {tier: hot, tier: warm}", "want rules in YAML: rules[0]: duplicate entry with key \"tier\" at line 1"),

@@ -9,11 +9,12 @@ use std::fmt;
 use std::time::Duration;
 
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{ContainerStateWaiting, ContainerStatus, Pod, PodCondition};
+use k8s_openapi::api::core::v1::{ContainerStateWaiting, ContainerStatus, PersistentVolumeClaim, Pod, PodCondition};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::knobs;
 use super::lifecycle::age;
-use super::signs::{Sign, Signs};
+use super::signs::{Sign, Signs, is_bound};
+use super::{knobs, unplaced};
 
 /// Whether a daemon can take a build.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,6 +39,8 @@ pub struct Fault {
     pub message: String,
     /// How long it may pass by itself, counted from when it is first seen.
     pub patience: Option<Duration>,
+    /// When it was last said, if only an Event tells of it.
+    pub heard: Option<Timestamp>,
 }
 
 impl fmt::Display for Fault {
@@ -47,6 +50,15 @@ impl fmt::Display for Fault {
 }
 
 impl Fault {
+    /// For how much longer a build that came at `came`, and has waited since,
+    /// is not told of it: it may be mended, and the cluster says so by saying
+    /// nothing. `None` when it is told at once.
+    pub fn may_be_mended(&self, came: Timestamp, waited: Duration) -> Option<Duration> {
+        // Events are dated to the second.
+        let said_before = self.heard.is_some_and(|heard| heard + Duration::from_secs(1) <= came);
+        SAID_AGAIN.checked_sub(waited).filter(|left| said_before && !left.is_zero())
+    }
+
     /// The state of a daemon that has had this fault for `seen`.
     pub fn judge(self, seen: Duration) -> DaemonState {
         match self.patience {
@@ -62,33 +74,54 @@ impl Fault {
 const SHORT: Duration = Duration::from_secs(5);
 /// For a volume that is being made.
 const PROVISIONING: Duration = Duration::from_secs(30);
+/// Controllers say again within this time what still fails: they look at a claim every 15 s.
+const SAID_AGAIN: Duration = Duration::from_secs(30);
 /// A pod that failed is made anew by its controller.
 const REPLACED: Duration = Duration::from_secs(8);
 /// A container that ran for less than this before it ended cannot start.
 const CANNOT_START: Duration = Duration::from_secs(10);
 /// One that ends again and again after longer runs is not waited for either.
 const MANY_RESTARTS: i32 = 5;
+/// After a run of this length kubelets begin anew to count pauses, and so do we: what was before is past.
+const LONG_RUN: Duration = Duration::from_secs(600);
+
+/// What is known of a daemon that is wanted.
+#[derive(Clone, Copy, Debug)]
+pub struct Evidence<'a> {
+    /// Its pod.
+    pub pod: Option<&'a Pod>,
+    /// Its StatefulSet.
+    pub set: &'a ObjectMeta,
+    /// The claim of its cache.
+    pub claim: Option<&'a PersistentVolumeClaim>,
+    /// What Events say.
+    pub signs: &'a Signs,
+    /// Since when it waits for a pod; see [`super::signs::waits_since`].
+    pub waits_since: Option<Timestamp>,
+    /// How long a pod may wait for a node where none can ever take it, as
+    /// long as no autoscaler is known to be making one.
+    pub unschedulable: Duration,
+}
 
 /// What is wrong with a daemon that is wanted; `None` while nothing is.
-///
-/// `unschedulable` is how long a pod may wait for a node when no autoscaler is
-/// known to be making one.
-pub fn find(pod: Option<&Pod>, signs: &Signs, unschedulable: Duration, now: Timestamp) -> Option<Fault> {
-    let Some(pod) = pod else { return signs.create_failed(now).map(not_created) };
+pub fn find(seen: Evidence<'_>, now: Timestamp) -> Option<Fault> {
+    let Some(pod) = seen.pod else {
+        return seen.signs.create_failed(seen.set, seen.waits_since, now).map(not_created);
+    };
     if pod.metadata.deletion_timestamp.is_some() {
         return node_lost(pod);
     }
     let status = pod.status.as_ref()?;
     if status.phase.as_deref() == Some("Failed") {
         let why = status.message.clone().or_else(|| status.reason.clone()).unwrap_or_else(|| "no reason given".into());
-        return Some(Fault { reason: "PodFailed", message: why, patience: Some(REPLACED) });
+        return Some(Fault { reason: "PodFailed", message: why, patience: Some(REPLACED), heard: None });
     }
     let containers = status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
     containers
         .filter_map(container_fault)
         .next()
-        .or_else(|| unscheduled(pod, signs, unschedulable, now))
-        .or_else(|| unmounted(pod, signs, now))
+        .or_else(|| unscheduled(pod, seen, now))
+        .or_else(|| unmounted(pod, seen.signs, now))
 }
 
 /// A pod that its node no longer ends: its StatefulSet makes no other until
@@ -103,7 +136,7 @@ fn node_lost(pod: &Pod) -> Option<Fault> {
         "node {node} does not answer, and the daemon's pod ends, and its volume is free, only when it does; if it is \
          down for good: kubectl taint node {node} node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
     );
-    Some(Fault { reason: "NodeLost", message, patience: Some(SHORT) })
+    Some(Fault { reason: "NodeLost", message, patience: Some(SHORT), heard: None })
 }
 
 /// A pod that has a node, whose volumes it does not get: only Events say so.
@@ -113,23 +146,27 @@ fn unmounted(pod: &Pod, signs: &Signs, now: Timestamp) -> Option<Fault> {
     let stands = |c: &PodCondition| c.type_ == "PodReadyToStartContainers" && c.status == "True";
     let waits = status.phase.as_deref() == Some("Pending") && !status.conditions.iter().flatten().any(stands);
     pod.spec.as_ref()?.node_name.as_ref().filter(|_| waits)?;
-    let born = pod.metadata.creation_timestamp.as_ref().map_or(now, |t| t.0);
-    let (sign, reason, patience) = match (signs.attach_failed(born, now), signs.mount_failed(born, now)) {
+    let about = &pod.metadata;
+    let (sign, reason, patience) = match (signs.attach_failed(about, now), signs.mount_failed(about, now)) {
         (Some(sign), _) if sign.message.contains("Multi-Attach") => (sign, "WaitingForDetach", SHORT),
         (Some(sign), _) => (sign, "VolumeNotAttached", PROVISIONING),
         (None, Some(sign)) => (sign, "VolumeNotMounted", PROVISIONING),
         (None, None) => return None,
     };
-    Some(Fault { reason, message: sign.message.clone(), patience: Some(patience) })
+    Some(told(reason, sign, patience))
+}
+
+fn told(reason: &'static str, sign: &Sign, patience: Duration) -> Fault {
+    Fault { reason, message: sign.message.clone(), patience: Some(patience), heard: Some(sign.at) }
 }
 
 /// Quota, admission, a missing service account: the pod does not even exist.
 fn not_created(sign: &Sign) -> Fault {
     let reason = if sign.message.contains("exceeded quota") { "QuotaExceeded" } else { "PodNotCreated" };
-    Fault { reason, message: sign.message.clone(), patience: Some(SHORT) }
+    told(reason, sign, SHORT)
 }
 
-fn unscheduled(pod: &Pod, signs: &Signs, unschedulable: Duration, now: Timestamp) -> Option<Fault> {
+fn unscheduled(pod: &Pod, seen: Evidence<'_>, now: Timestamp) -> Option<Fault> {
     if pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some()) {
         return None;
     }
@@ -137,19 +174,23 @@ fn unscheduled(pod: &Pod, signs: &Signs, unschedulable: Duration, now: Timestamp
     let refused =
         conditions.filter(|c| c.type_ == "PodScheduled" && c.status == "False").find_map(|c| c.message.clone());
     let about_volumes = refused.as_deref().map(|m| m.contains("PersistentVolumeClaim") || m.contains("storageclass"));
-    let claim = signs.claim_failed(now).filter(|_| about_volumes != Some(false));
-    if let Some(sign) = claim {
-        return Some(Fault { reason: "VolumeNotBound", message: sign.message.clone(), patience: Some(SHORT) });
+    let claim = seen.claim.and_then(|claim| seen.signs.claim_failed(claim, now));
+    if let Some(sign) = claim.filter(|_| about_volumes != Some(false)) {
+        return Some(told("VolumeNotBound", sign, SHORT));
     }
     let message = refused?;
     if about_volumes == Some(true) {
+        // The scheduler said so before the claim got its volume, and looks again.
+        if seen.claim.is_some_and(is_bound) {
+            return None;
+        }
         // A volume that is bound at once is being made; one that waits for its
         // first consumer does not keep a pod from being scheduled.
-        return Some(Fault { reason: "VolumeNotBound", message, patience: Some(PROVISIONING) });
+        return Some(Fault { reason: "VolumeNotBound", message, patience: Some(PROVISIONING), heard: None });
     }
-    let born = pod.metadata.creation_timestamp.as_ref().map_or(now, |t| t.0);
-    let patience = (!signs.scaling_up(born, now)).then_some(unschedulable);
-    Some(Fault { reason: "Unschedulable", message, patience })
+    // What other pods use may be free at any time.
+    let never = unplaced::is_hopeless(&message) && !seen.signs.scaling_up(&pod.metadata, now);
+    Some(Fault { reason: "Unschedulable", message, patience: never.then_some(seen.unschedulable), heard: None })
 }
 
 fn container_fault(container: &ContainerStatus) -> Option<Fault> {
@@ -169,7 +210,7 @@ fn container_fault(container: &ContainerStatus) -> Option<Fault> {
         Some(end) if reason == "CrashLooping" => format!("container {}: {end}", container.name),
         _ => format!("container {}: {said}", container.name),
     };
-    Some(Fault { reason, message, patience })
+    Some(Fault { reason, message, patience, heard: None })
 }
 
 /// The registry answered, and has nothing for us.
@@ -193,7 +234,10 @@ fn is_missing(waiting: &ContainerStateWaiting) -> bool {
 fn cannot_start(container: &ContainerStatus) -> bool {
     let ended = container.last_state.as_ref().and_then(|state| state.terminated.as_ref());
     let ran = ended.and_then(|t| Some(age(t.started_at.as_ref()?.0, t.finished_at.as_ref()?.0)));
-    container.restart_count >= MANY_RESTARTS || ran.is_some_and(|ran| ran < CANNOT_START)
+    match ran {
+        Some(ran) => ran < CANNOT_START || (container.restart_count >= MANY_RESTARTS && ran < LONG_RUN),
+        None => container.restart_count >= MANY_RESTARTS,
+    }
 }
 
 /// How a container of a daemon's pod ended before it was started again.
@@ -303,12 +347,29 @@ mod tests {
         signs
     }
 
+    /// With a claim that waits for its volume.
+    fn find(pod: Option<&Pod>, signs: &Signs) -> Option<Fault> {
+        with_claim(pod, signs, "Pending")
+    }
+
+    fn with_claim(pod: Option<&Pod>, signs: &Signs, phase: &str) -> Option<Fault> {
+        let claim =
+            json!({"metadata": {"uid": "c", "creationTimestamp": "2026-01-01T00:00:00Z"}, "status": {"phase": phase}});
+        let claim = serde_json::from_value(claim).unwrap();
+        let set = ObjectMeta { uid: Some("s".into()), ..ObjectMeta::default() };
+        let seen = Evidence { pod, set: &set, claim: Some(&claim), signs, waits_since: None, unschedulable: NODE_WAIT };
+        super::find(seen, now())
+    }
+
     #[test]
     fn every_fault_has_its_reason_and_patience() {
         let none = Signs::default();
         let quick = ran("2026-01-01T00:00:00Z", "2026-01-01T00:00:02Z");
         let long = ran("2026-01-01T00:00:00Z", "2026-01-01T00:05:00Z");
-        let nodes = "0/3 nodes are available: 3 Insufficient cpu.";
+        let full = "0/3 nodes are available: 3 Insufficient cpu. preemption: 0/3 nodes are available: \
+                    3 No preemption victims found for incoming pod.";
+        let nodes = "0/3 nodes are available: 3 node(s) didn't match Pod's node affinity/selector. preemption: \
+                     0/3 nodes are available: 3 Preemption is not helpful for scheduling.";
         let immediate = "pod has unbound immediate PersistentVolumeClaims";
         let quota = signs("create", "create Pod failed: exceeded quota: pods", "2026-01-01T00:09:00Z");
         let denied = signs("create", "admission webhook denied the request", "2026-01-01T00:09:00Z");
@@ -354,6 +415,7 @@ mod tests {
             ("ends at once", Some(waiting("CrashLoopBackOff", "", quick)), &none, "CrashLooping", secs(0)),
             ("was killed in its work", Some(waiting("CrashLoopBackOff", "", long)), &none, "CrashLooping", Some(None)),
             ("evicted", Some(pod(json!({"phase": "Failed", "message": "low on disk"}))), &none, "PodFailed", secs(8)),
+            ("nodes are full", Some(unscheduled(full)), &none, "Unschedulable", Some(None)),
             ("no node", Some(unscheduled(nodes)), &none, "Unschedulable", secs(8)),
             ("a node is being made", Some(unscheduled(nodes)), &autoscaler, "Unschedulable", Some(None)),
             ("no node, and an old word of a claim", Some(unscheduled(nodes)), &claim, "Unschedulable", secs(8)),
@@ -368,9 +430,54 @@ mod tests {
             ),
             ("claim waits for its first consumer", Some(pod(json!({"phase": "Pending"}))), &none, "", None),
         ] {
-            let fault = find(pod.as_ref(), signs, NODE_WAIT, now());
+            let fault = find(pod.as_ref(), signs);
             assert_eq!(fault.as_ref().map_or("", |f| f.reason), reason, "{name}");
             assert_eq!(fault.map(|f| f.patience), patience, "{name}");
+        }
+    }
+
+    #[test]
+    fn what_is_newer_than_a_word_contradicts_it() {
+        let claim = signs("claim", "storageclass \"x\" not found", "2026-01-01T00:09:00Z");
+        let pending = pod(json!({"phase": "Pending"}));
+        let immediate = unscheduled("pod has unbound immediate PersistentVolumeClaims");
+        for (what, pod) in [("the Event", &pending), ("the Event and the scheduler", &immediate)] {
+            assert_eq!(with_claim(Some(pod), &claim, "Pending").map(|f| f.reason), Some("VolumeNotBound"), "{what}");
+            assert_eq!(with_claim(Some(pod), &claim, "Bound"), None, "{what}: the claim has its volume by now");
+        }
+        let ended = |minutes: u32, restarts: i32| {
+            let last = ran("2026-01-01T00:00:00Z", &format!("2026-01-01T00:{minutes:02}:00Z"));
+            pod(json!({"phase": "Running", "containerStatuses": [{
+                "name": "buildkitd", "image": "", "imageID": "", "ready": false, "restartCount": restarts,
+                "state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": last}]}))
+        };
+        for (what, pod, patience) in [
+            ("again and again", ended(5, 5), Some(Duration::ZERO)),
+            ("now and then, each time after a long run", ended(30, 5), None),
+        ] {
+            assert_eq!(find(Some(&pod), &Signs::default()).unwrap().patience, patience, "{what}");
+        }
+    }
+
+    #[test]
+    fn a_build_that_came_after_a_word_waits_for_it_to_be_said_again() {
+        let heard = |at: Option<&str>| Fault {
+            reason: "VolumeNotBound",
+            message: "storageclass \"x\" not found".into(),
+            patience: Some(SHORT),
+            heard: at.map(|at| at.parse().unwrap()),
+        };
+        let came = "2026-01-01T00:05:00.5Z".parse().unwrap();
+        let secs = Duration::from_secs;
+        for (what, at, waited, left) in [
+            ("said before", Some("2026-01-01T00:04:00Z"), secs(0), Some(secs(30))),
+            ("said before, and not again for long enough", Some("2026-01-01T00:04:00Z"), secs(30), None),
+            ("not yet long enough", Some("2026-01-01T00:04:00Z"), secs(29), Some(secs(1))),
+            ("said since", Some("2026-01-01T00:05:03Z"), secs(4), None),
+            ("said in the same second", Some("2026-01-01T00:05:00Z"), secs(0), None),
+            ("seen, not heard", None, secs(0), None),
+        ] {
+            assert_eq!(heard(at).may_be_mended(came, waited), left, "{what}");
         }
     }
 
@@ -400,7 +507,7 @@ mod tests {
             ("said of an earlier pod", json!([]), &before, "", None),
             ("got them since, the image is pulled", sandbox, &multi, "", None),
         ] {
-            let fault = find(Some(&on_node(conditions)), signs, NODE_WAIT, now());
+            let fault = find(Some(&on_node(conditions)), signs);
             assert_eq!(fault.as_ref().map_or("", |f| f.reason), reason, "{name}");
             assert_eq!(fault.and_then(|f| f.patience), patience, "{name}");
         }
@@ -417,9 +524,9 @@ mod tests {
             }))
             .unwrap()
         };
-        let lost = find(Some(&ending("DeletionByTaintManager")), &Signs::default(), NODE_WAIT, now()).unwrap();
+        let lost = find(Some(&ending("DeletionByTaintManager")), &Signs::default()).unwrap();
         assert!(lost.reason == "NodeLost" && lost.message.contains("kubectl taint node n1"), "{lost}");
-        assert_eq!(find(Some(&ending("EvictionByEvictionAPI")), &Signs::default(), NODE_WAIT, now()), None);
+        assert_eq!(find(Some(&ending("EvictionByEvictionAPI")), &Signs::default()), None);
     }
 
     /// B20: a setting of the node that a rootless daemon needs.
@@ -429,7 +536,7 @@ mod tests {
                      fork/exec /proc/self/exe: operation not permitted\n";
         let ended = json!({"terminated": {"exitCode": 1, "reason": "Error", "message": words,
             "startedAt": "2026-01-01T00:00:00Z", "finishedAt": "2026-01-01T00:00:01Z"}});
-        let fault = find(Some(&waiting("CrashLoopBackOff", "", ended)), &Signs::default(), NODE_WAIT, now()).unwrap();
+        let fault = find(Some(&waiting("CrashLoopBackOff", "", ended)), &Signs::default()).unwrap();
         assert_eq!((fault.reason, fault.patience), ("CrashLooping", Some(Duration::ZERO)));
         assert!(fault.message.starts_with("container buildkitd: ended with exit code 1: [rootlesskit:parent]"));
         assert!(fault.message.contains("kernel.apparmor_restrict_unprivileged_userns=0"), "{fault}");
@@ -437,7 +544,7 @@ mod tests {
 
     #[test]
     fn a_fault_is_troubling_until_its_patience_ends() {
-        let fault = |patience| Fault { reason: "R", message: "m".into(), patience };
+        let fault = |patience| Fault { reason: "R", message: "m".into(), patience, heard: None };
         let (five, three) = (Duration::from_secs(5), Duration::from_secs(3));
         assert_eq!(fault(None).judge(Duration::MAX), DaemonState::Troubled(fault(None), None));
         let troubled = DaemonState::Troubled(fault(Some(five)), Some(Duration::from_secs(2)));
@@ -452,7 +559,7 @@ mod tests {
         let runs = pod(json!({"phase": "Running", "containerStatuses": [{
             "name": "buildkitd", "image": "", "imageID": "", "ready": true, "restartCount": 1,
             "state": {"running": {}}, "lastState": killed}]}));
-        assert_eq!(find(Some(&runs), &Signs::default(), NODE_WAIT, now()), None);
+        assert_eq!(find(Some(&runs), &Signs::default()), None);
         let ends = ends(&runs);
         assert_eq!((ends.len(), ends[0].out_of_memory, ends[0].id.as_str()), (1, true, "containerd://a"));
         assert_eq!(ends[0].to_string(), "ended with exit code 137 (out of memory)");

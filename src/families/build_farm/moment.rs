@@ -6,6 +6,8 @@ use super::api::{BuildProjectStatus, Phase};
 use super::health::{End, Fault};
 use super::roll::Cause;
 use super::status::{DEGRADED, Report};
+use super::tenancy::Denied;
+use crate::provisioner::Denial;
 
 /// One step, told once when it happens.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -30,6 +32,8 @@ pub enum Moment {
     CacheLost,
     /// An idle fork was deleted with its cache.
     Reaped,
+    /// A build was refused: it is of another repository, or another project fell on the key.
+    Denied(Denied),
 }
 
 impl Moment {
@@ -61,6 +65,10 @@ impl Moment {
                             what it had cached is lost";
                 (EventType::Warning, "CacheLost", "Observe", note.to_owned())
             }
+            Self::Denied(denied) => {
+                let reason = if denied.why == Denial::OtherIds { "RepositoryChanged" } else { "KeyContested" };
+                (EventType::Warning, reason, "Route", denied.message.clone())
+            }
             Self::Reaped => {
                 (EventType::Normal, "ForkReaped", "Delete", "deleted the idle fork with its cache".to_owned())
             }
@@ -82,7 +90,7 @@ pub fn told_by(before: &BuildProjectStatus, report: &Report) -> Vec<Moment> {
     let known = before.conditions.iter().find(|c| c.type_ == DEGRADED && c.status == "True");
     for verdict in report.conditions.iter().filter(|v| v.type_ == DEGRADED && v.holds) {
         if known.is_none_or(|known| known.reason != verdict.reason) {
-            let fault = Fault { reason: verdict.reason, message: verdict.message.clone(), patience: None };
+            let fault = Fault { reason: verdict.reason, message: verdict.message.clone(), patience: None, heard: None };
             moments.push(Moment::Failed(fault));
         }
     }
@@ -96,12 +104,12 @@ mod tests {
     use super::*;
 
     fn report(daemon: &DaemonState) -> Report {
-        Report::new(Facts { replicas: 1, daemon, roll_held: false, base: None }, String::new(), 1)
+        Report::new(Facts { replicas: 1, daemon, roll_held: false, base: None, volume: None }, String::new(), 1)
     }
 
     #[test]
     fn a_step_is_told_when_it_happens_and_not_again() {
-        let fault = |reason| Fault { reason, message: "m".into(), patience: None };
+        let fault = |reason| Fault { reason, message: "m".into(), patience: None, heard: None };
         let now = jiff::Timestamp::from_second(1).unwrap();
         let mut status = BuildProjectStatus::default();
         let mut tell = |daemon: &DaemonState| {
@@ -121,7 +129,7 @@ mod tests {
 
     #[test]
     fn a_note_is_cut_to_what_the_api_server_takes() {
-        let fault = Fault { reason: "R", message: "é".repeat(2000), patience: None };
+        let fault = Fault { reason: "R", message: "é".repeat(2000), patience: None, heard: None };
         let note = Moment::Failed(fault).event().note.unwrap();
         assert!(note.len() <= 1001 && note.len() > 990, "{}", note.len());
     }

@@ -12,6 +12,7 @@ use super::figures::Told;
 use super::lifecycle::{self, Want};
 use super::settings::Settings;
 use super::status::{DEGRADED, PROGRESSING, READY};
+use super::tenancy;
 use crate::companion::observation::Build;
 use crate::provisioner::project::{
     ActiveBuild, CacheRoom, Condition, Detail, FinishedBuild, InFlight, KeptBy, Phase, Steps, Summary,
@@ -74,6 +75,7 @@ pub fn summary(known: Known<'_>, endpoint: String, settings: &Settings, now: Tim
         kept_by: kept_by(want).filter(|_| phase != Phase::Idle),
         idle_at: idle_at(project, &status, want, settings, now),
         cache: told.and_then(|told| told.cache).or_else(|| status.cache.map(room)),
+        ids: tenancy::pinned(&project.metadata),
     }
 }
 

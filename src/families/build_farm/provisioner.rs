@@ -2,27 +2,32 @@
 //! for what is in flight, and the controller's daemon behind it.
 #![expect(clippy::disallowed_methods, reason = "shell: budgets run on the monotonic clock")]
 
-use std::sync::Arc;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use jiff::Timestamp;
-use kube::api::PostParams;
-use kube::{Api, Client, ResourceExt};
+use kube::api::{Patch, PatchParams, PostParams};
+use kube::runtime::events::Recorder;
+use kube::{Api, Client, Resource, ResourceExt};
+use serde_json::json;
 use tokio::time::{Instant, timeout_at};
 
 use super::api::{BuildProject, BuildProjectSpec, SecurityProfile};
 use super::figures::Figures;
 use super::health::DaemonState;
 use super::ledger::{Operation, Outcome};
+use super::moment::Moment;
 use super::project::{self, Known};
 use super::settings::Settings;
+use super::tenancy::{self, Denied, OWNER_ID, REPOSITORY_ID};
 use super::validate::servable;
 use super::view::View;
 use super::writer::{WriteError, Writer, describe, passes};
 use crate::key::{Project, ProjectKey};
 use crate::names::CONTROLLER_MANAGER;
-use crate::provisioner::project::{Detail, Page, Selection};
+use crate::provisioner::project::{Detail, Owner, Page, Selection};
 use crate::provisioner::{BuildId, ProvisionError, Provisioner, Released};
 
 /// Keeps daemons through the API server.
@@ -32,12 +37,38 @@ pub struct Farm {
     writer: Arc<Writer>,
     figures: Arc<Figures>,
     settings: Arc<Settings>,
+    recorder: Recorder,
+    /// Projects that are being made, and their repositories: the caches do not have them yet.
+    making: Mutex<HashMap<String, String>>,
+    /// When it was last told of a project that a build was denied it.
+    told: Mutex<HashMap<String, Instant>>,
     /// How long an API outage is waited out before a caller is told.
     budget: Duration,
 }
 
 /// When to try again after an outage of the API server.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
+
+/// Least time from one Event about a denied build to the next about the same project.
+const TELL_AGAIN: Duration = Duration::from_secs(60);
+
+/// A project that is being made.
+struct Making<'a> {
+    farm: &'a Farm,
+    key: String,
+}
+
+impl Drop for Making<'_> {
+    fn drop(&mut self) {
+        self.farm.making.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.key);
+    }
+}
+
+/// Whoever asks again makes it anew.
+fn gone(key: &ProjectKey) -> ProvisionError {
+    let message = format!("project {key} was deleted meanwhile");
+    ProvisionError::Unavailable { message, retry_after: Duration::from_secs(1) }
+}
 
 impl Farm {
     /// A provisioner over the given caches. `budget` bounds every call.
@@ -49,8 +80,10 @@ impl Farm {
         settings: Arc<Settings>,
         budget: Duration,
     ) -> Self {
-        let api = Api::namespaced(client, &settings.namespace);
-        Self { api, view, writer, figures, settings, budget }
+        let api = Api::namespaced(client.clone(), &settings.namespace);
+        let recorder = Recorder::new(client, CONTROLLER_MANAGER.into());
+        let (making, told) = (Mutex::default(), Mutex::default());
+        Self { api, view, writer, figures, settings, recorder, making, told, budget }
     }
 
     /// Where the project's daemon is reached, and whether it takes builds now.
@@ -63,10 +96,7 @@ impl Farm {
 
     async fn submit(&self, key: &ProjectKey, operation: Operation) -> Result<Outcome, ProvisionError> {
         self.writer.submit(key.as_str(), operation, self.budget).await.map_err(|error| match error {
-            WriteError::Gone => ProvisionError::Unavailable {
-                message: format!("project {key} was deleted meanwhile"),
-                retry_after: Duration::from_secs(1),
-            },
+            WriteError::Gone => gone(key),
             WriteError::Unavailable(_) => {
                 ProvisionError::Unavailable { message: error.to_string(), retry_after: RETRY_AFTER }
             }
@@ -74,19 +104,23 @@ impl Farm {
         })
     }
 
-    /// Creates the project, unless somebody else just has.
-    async fn create(&self, project: &Project, key: &ProjectKey) -> Result<(), ProvisionError> {
-        let object = BuildProject::new(key.as_str(), self.spec(project, key));
+    /// Creates the project, unless somebody else just has; returns what there is.
+    async fn create(&self, project: &Project, key: &ProjectKey) -> Result<Arc<BuildProject>, ProvisionError> {
+        let _making = self.reserve(project, key)?;
+        let mut object = BuildProject::new(key.as_str(), self.spec(project, key));
+        object.metadata.annotations = project.ids.as_ref().map(|ids| tenancy::annotations(ids).collect());
         let params = PostParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PostParams::default() };
         let deadline = Instant::now() + self.budget;
         let mut pause = Duration::from_millis(25);
         loop {
             let error = match self.api.create(&params, &object).await {
                 Ok(created) => {
-                    self.view.publish(created);
-                    return Ok(());
+                    self.view.publish(created.clone());
+                    return Ok(Arc::new(created));
                 }
-                Err(kube::Error::Api(status)) if status.is_already_exists() => return Ok(()),
+                Err(kube::Error::Api(status)) if status.is_already_exists() => {
+                    return self.read(key).await?.ok_or_else(|| gone(key));
+                }
                 Err(error) => error,
             };
             if !passes(&error) {
@@ -98,6 +132,88 @@ impl Farm {
             tokio::time::sleep(pause).await;
             pause = (pause * 2).min(Duration::from_secs(1));
         }
+    }
+
+    /// The project as the API server has it.
+    async fn read(&self, key: &ProjectKey) -> Result<Option<Arc<BuildProject>>, ProvisionError> {
+        match self.api.get_opt(key.as_str()).await {
+            Ok(there) => Ok(there.map(|there| {
+                self.view.publish(there.clone());
+                Arc::new(there)
+            })),
+            Err(error) => Err(ProvisionError::Unavailable { message: describe(&error), retry_after: RETRY_AFTER }),
+        }
+    }
+
+    /// Whether the project's repository may have one more. It counts as there
+    /// until the value is dropped; what other replicas make meanwhile does not.
+    fn reserve(&self, project: &Project, key: &ProjectKey) -> Result<Making<'_>, ProvisionError> {
+        let known = self.view.projects().state();
+        let mut making = self.making.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = known.iter().map(|there| (there.spec.key.as_str(), there.spec.repo.as_str()));
+        let all = known.chain(making.iter().map(|(key, repo)| (key.as_str(), repo.as_str())));
+        tenancy::room(all, key, &project.repo, self.settings.max_projects_per_repository)?;
+        making.insert(key.to_string(), project.repo.to_string());
+        Ok(Making { farm: self, key: key.to_string() })
+    }
+
+    /// Whether a project that is there may serve this.
+    fn check(&self, project: &Project, there: &BuildProject) -> Result<(), ProvisionError> {
+        tenancy::check(project, there).map_err(|denied| self.deny(there, denied))
+    }
+
+    /// Tells of it beside the project, once a minute at most.
+    fn deny(&self, there: &BuildProject, denied: Denied) -> ProvisionError {
+        let (key, now) = (there.name_any(), Instant::now());
+        let denied = denied.or_accept(&format!(
+            "kubectl -n {} annotate buildproject {key} {REPOSITORY_ID}- {OWNER_ID}-",
+            self.settings.namespace
+        ));
+        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
+        told.retain(|_, at| now.duration_since(*at) < TELL_AGAIN);
+        if !told.contains_key(&key) {
+            told.insert(key.clone(), now);
+            let (recorder, about) = (self.recorder.clone(), there.object_ref(&()));
+            let moment = Moment::Denied(denied.clone());
+            tokio::spawn(async move {
+                if let Err(error) = recorder.publish(&moment.event(), &about).await {
+                    tracing::warn!(project.key = key, ?moment, %error, "an event was not published");
+                }
+            });
+        }
+        denied.into()
+    }
+
+    /// Notes the repository's ids on a project that does not have them: the first use decides.
+    async fn pin(&self, project: &Project, mut there: Arc<BuildProject>) -> Result<(), ProvisionError> {
+        let key = project.key();
+        let merged = |there: &BuildProject| {
+            tenancy::merged(project.ids.as_ref(), &there.metadata, key.as_str())
+                .map_err(|denied| self.deny(there, denied))
+        };
+        while let Some(ids) = merged(&there)? {
+            let annotations: serde_json::Map<_, _> =
+                tenancy::annotations(&ids).map(|(name, id)| (name, id.into())).collect();
+            let version = &there.metadata.resource_version;
+            let patch = json!({"metadata": {"resourceVersion": version, "annotations": annotations}});
+            let params = PatchParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PatchParams::default() };
+            match self.api.patch(key.as_str(), &params, &Patch::Merge(patch)).await {
+                Ok(pinned) => {
+                    self.view.publish(pinned);
+                    return Ok(());
+                }
+                // Somebody was faster, perhaps with other ids.
+                Err(kube::Error::Api(status)) if status.is_conflict() => {
+                    let read = self.read(&key).await?;
+                    there = read.ok_or_else(|| gone(&key))?;
+                }
+                Err(error) if passes(&error) => {
+                    return Err(ProvisionError::Unavailable { message: describe(&error), retry_after: RETRY_AFTER });
+                }
+                Err(error) => return Err(ProvisionError::Refused(refusal(&error))),
+            }
+        }
+        Ok(())
     }
 
     /// The specification of a new project. A fork takes storage, size and
@@ -134,10 +250,23 @@ impl Farm {
 impl Provisioner for Farm {
     async fn ensure(&self, project: &Project) -> Result<ProjectKey, ProvisionError> {
         let key = project.key();
-        servable(project.arch, &self.settings).map_err(|why| ProvisionError::Failed { reason: why.to_string() })?;
-        if self.view.project(key.as_str()).is_none() {
-            self.create(project, &key).await?;
+        // It can never work as the farm is: whoever tries again would only hear the same.
+        servable(project.arch, &self.settings).map_err(|why| ProvisionError::Forbidden(why.to_string()))?;
+        // A fork begins with what its project has.
+        let canonical = project.canonical_key();
+        let canonical = match self.view.project(canonical.as_str()) {
+            None if project.untrusted && !self.view.is_synced() => self.read(&canonical).await?,
+            known => known,
+        };
+        if let Some(canonical) = canonical {
+            self.check(project, &canonical)?;
         }
+        let there = match self.view.project(key.as_str()) {
+            Some(there) => there,
+            None => self.create(project, &key).await?,
+        };
+        self.check(project, &there)?;
+        self.pin(project, there).await?;
         Ok(key)
     }
 
@@ -164,13 +293,13 @@ impl Provisioner for Farm {
         }
     }
 
-    async fn repo(&self, key: &ProjectKey) -> Result<Option<String>, ProvisionError> {
+    async fn owner(&self, key: &ProjectKey) -> Result<Option<Owner>, ProvisionError> {
         if let Some(project) = self.view.project(key.as_str()) {
-            return Ok(Some(project.spec.repo.clone()));
+            return Ok(Some(tenancy::owner(&project)));
         }
         // Another replica may have made it just now.
         match self.api.get_opt(key.as_str()).await {
-            Ok(project) => Ok(project.map(|project| project.spec.repo)),
+            Ok(project) => Ok(project.as_ref().map(tenancy::owner)),
             Err(error) => Err(ProvisionError::Unavailable { message: describe(&error), retry_after: RETRY_AFTER }),
         }
     }
@@ -180,14 +309,18 @@ impl Provisioner for Farm {
     }
 
     async fn wait_ready(&self, key: &ProjectKey, budget: Duration) -> Result<(), ProvisionError> {
-        let deadline = Instant::now() + budget;
+        let (came, begun) = (self.settings.clock.now(), Instant::now());
+        let deadline = begun + budget;
         let notify = self.view.listen(key.as_str());
         loop {
             let mut changed = std::pin::pin!(notify.notified());
             changed.as_mut().enable();
             let (last, patience) = match self.view.daemon(key) {
                 DaemonState::Ready => return Ok(()),
-                DaemonState::Failed(fault) => return Err(ProvisionError::Failed { reason: fault.to_string() }),
+                DaemonState::Failed(fault) => match fault.may_be_mended(came, begun.elapsed()) {
+                    Some(left) => (fault.to_string(), Some(left)),
+                    None => return Err(ProvisionError::Failed { reason: fault.to_string() }),
+                },
                 DaemonState::Troubled(fault, left) => (fault.to_string(), left),
                 DaemonState::Starting(why) => (why, None),
             };
@@ -216,7 +349,7 @@ impl Provisioner for Farm {
         let mut taken = self.view.projects().state();
         taken.retain(|p| {
             let key = p.metadata.name.as_deref().unwrap_or_default();
-            selection.takes(key, &p.spec.repo, project::phase(p))
+            selection.takes(key, &tenancy::owner(p), project::phase(p))
         });
         selection.page(
             taken,

@@ -52,7 +52,7 @@ pub struct Settings {
     pub pull_secrets: Vec<String>,
     /// Idle timeout of forks.
     pub fork_idle: Duration,
-    /// How long a pod may wait for a node before routes are told that it does not start.
+    /// How long a pod that no node could ever take waits before routes are told.
     pub unschedulable: Duration,
     /// Longest idle timeout that a busy project may earn; zero switches that off.
     pub adaptive_idle_max: Duration,
@@ -64,6 +64,8 @@ pub struct Settings {
     pub gateway: Option<(String, u16)>,
     /// Builds that may be in flight at once on one project.
     pub max_inflight: usize,
+    /// Projects that one repository may have, and forks at once; any number when zero.
+    pub max_projects_per_repository: usize,
     /// For how long after a route or a prewarm a dial alone may wake the daemon; never when zero.
     pub wake_window: Duration,
     /// The clock by which decisions are dated.
@@ -99,6 +101,7 @@ impl Default for Settings {
             unused_entry: Some(Duration::from_secs(600)),
             gateway: None,
             max_inflight: super::api::MAX_INFLIGHT,
+            max_projects_per_repository: 200,
             wake_window: Duration::from_secs(24 * 3600),
             clock: Clock::default(),
         }

@@ -7,8 +7,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use super::api::{BuildProjectStatus, Phase};
 use super::build::config::BaseError;
+use super::build::room::{gib, size};
 use super::health::DaemonState;
 use super::validate::Invalid;
+use crate::key::ProjectKey;
 
 /// The daemon can take builds.
 pub const READY: &str = "Ready";
@@ -16,6 +18,9 @@ pub const READY: &str = "Ready";
 pub const PROGRESSING: &str = "Progressing";
 /// Somebody has to mend something.
 pub const DEGRADED: &str = "Degraded";
+
+/// Something that its specification says has no effect. Only there while it holds.
+pub const FIELDS_WITHOUT_EFFECT: &str = "FieldsWithoutEffect";
 
 /// The part of a status that the reconcile owns.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,7 +40,7 @@ pub struct Report {
 /// One condition, before it is dated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verdict {
-    /// [`READY`], [`PROGRESSING`] or [`DEGRADED`].
+    /// [`READY`], [`PROGRESSING`], [`DEGRADED`] or [`FIELDS_WITHOUT_EFFECT`].
     pub type_: &'static str,
     /// Whether it holds.
     pub holds: bool,
@@ -56,6 +61,38 @@ pub struct Facts<'a> {
     pub roll_held: bool,
     /// What is wrong with the configuration of all daemons.
     pub base: Option<&'a BaseError>,
+    /// A volume that is smaller than what the project asks for.
+    pub volume: Option<&'a Undersized>,
+}
+
+/// A cache's volume that has less than its project asks for. Its file system
+/// does not grow: the cache is kept within what it has.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Undersized {
+    claim: String,
+    asked: u64,
+    has: u64,
+}
+
+impl Undersized {
+    /// Compares what is asked for, in GiB, with what the volume has, in bytes, if it is there.
+    pub fn of(key: &ProjectKey, asked: i32, has: Option<u64>) -> Option<Self> {
+        let (asked, has) = (gib(asked), has?);
+        (has < asked).then(|| Self { claim: key.cache_claim(), asked, has })
+    }
+}
+
+impl std::fmt::Display for Undersized {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let Self { claim, asked, has } = self;
+        write!(
+            f,
+            "cacheVolumeGi asks for {}, and the volume of claim {claim} has {}: volumes do not grow yet, so the cache is \
+             kept within what it has; for a larger one delete the project and this claim, and with them its cache",
+            size(*asked),
+            size(*has)
+        )
+    }
 }
 
 impl Report {
@@ -76,10 +113,22 @@ impl Report {
                 let message = format!("the configuration of all daemons was not taken over: {fault}");
                 verdict(DEGRADED, true, "ConfigurationRejected", &message)
             }
+            _ if let Some(volume) = facts.volume => verdict(DEGRADED, true, "VolumeNotGrown", &volume.to_string()),
             _ => verdict(DEGRADED, false, "AsExpected", "nothing to mend"),
         };
         let conditions = vec![ready, progressing, degraded];
         Self { phase, replicas: facts.replicas, endpoint, generation, conditions }
+    }
+
+    /// With a word on fields that this version does not act on.
+    #[must_use]
+    pub fn with_fields_without_effect(mut self, fields: &[&str]) -> Self {
+        if !fields.is_empty() {
+            let named: Vec<String> = fields.iter().map(|field| format!("spec.{field}")).collect();
+            let message = format!("{}: accepted, and without effect in this version", named.join(", "));
+            self.conditions.push(verdict(FIELDS_WITHOUT_EFFECT, true, "NotBuilt", &message));
+        }
+        self
     }
 
     /// The report on a project that no daemon can be built from.
@@ -93,10 +142,19 @@ impl Report {
     /// Sets the reported fields. A condition that still says the same keeps
     /// its transition time, so that a steady daemon causes no write.
     pub fn apply(&self, status: &mut BuildProjectStatus, now: Timestamp) {
+        // Since when it has failed is not since when something else was wrong.
+        let anew = self.phase == Phase::Failed && status.phase != Some(Phase::Failed);
         status.phase = Some(self.phase);
         status.replicas = self.replicas;
         status.endpoint.clone_from(&self.endpoint);
+        let stays = |type_: &str| self.conditions.iter().any(|verdict| verdict.type_ == type_);
+        if !stays(FIELDS_WITHOUT_EFFECT) {
+            status.conditions.retain(|condition| condition.type_ != FIELDS_WITHOUT_EFFECT);
+        }
         for verdict in &self.conditions {
+            if anew && verdict.type_ == DEGRADED {
+                status.conditions.retain(|known| known.type_ != DEGRADED);
+            }
             verdict.apply(&mut status.conditions, self.generation, now);
         }
     }
@@ -167,7 +225,7 @@ mod tests {
     use super::*;
 
     fn facts(replicas: i32, daemon: &DaemonState) -> Facts<'_> {
-        Facts { replicas, daemon, roll_held: false, base: None }
+        Facts { replicas, daemon, roll_held: false, base: None, volume: None }
     }
 
     /// `Ready Progressing Degraded` as `TFF`, and their reasons.
@@ -178,7 +236,7 @@ mod tests {
 
     #[test]
     fn conditions_follow_from_the_daemon() {
-        let fault = Fault { reason: "ImageNotFound", message: "no such image".into(), patience: None };
+        let fault = Fault { reason: "ImageNotFound", message: "no such image".into(), patience: None, heard: None };
         let rejected = BaseError::NotATable("worker");
         let (ready, starting) = (DaemonState::Ready, DaemonState::Starting("x".into()));
         let (troubled, failed) = (DaemonState::Troubled(fault.clone(), None), DaemonState::Failed(fault));
@@ -204,8 +262,46 @@ mod tests {
             let report = Report::new(facts, String::new(), 1);
             assert_eq!(summary(&report), (phase, states.to_owned(), reasons.to_vec()), "{facts:?}");
         }
+        let volume = Undersized::of(&"p1".parse().unwrap(), 200, Some(60 << 30)).unwrap();
+        let report = Report::new(Facts { volume: Some(&volume), ..facts(1, &ready) }, String::new(), 1);
+        let (phase, states, reasons) = summary(&report);
+        assert_eq!((phase, states.as_str(), reasons[2]), (Phase::Warm, "TFT", "VolumeNotGrown"));
+        let said = &report.conditions[2].message;
+        assert!(said.contains("asks for 200.0 GiB") && said.contains("has 60.0 GiB"), "{said}");
+        for has in [None, Some(200 << 30), Some(201 << 30)] {
+            assert_eq!(Undersized::of(&"p1".parse().unwrap(), 200, has), None, "{has:?}");
+        }
         let invalid = Report::invalid(&Invalid::Deleting, 0, 1);
         assert_eq!(summary(&invalid).1, "FFT");
+    }
+
+    #[test]
+    fn a_daemon_has_failed_since_it_failed_and_not_since_something_else_was_wrong() {
+        let at = |s| Timestamp::from_second(s).unwrap();
+        let fault = Fault { reason: "ImageNotFound", message: "m".into(), patience: None, heard: None };
+        let (rejected, failed) = (BaseError::NotATable("worker"), DaemonState::Failed(fault));
+        let mut status = BuildProjectStatus::default();
+        let mut tell = |facts, now| {
+            Report::new(facts, String::new(), 1).apply(&mut status, at(now));
+            holds_since(&status, DEGRADED)
+        };
+        let warm = Facts { base: Some(&rejected), ..facts(1, &DaemonState::Ready) };
+        assert_eq!(tell(warm, 10), Some(at(10)));
+        assert_eq!(tell(facts(1, &failed), 500), Some(at(500)), "it was degraded before, and worked");
+        assert_eq!(tell(facts(1, &failed), 600), Some(at(500)));
+    }
+
+    #[test]
+    fn fields_without_effect_are_told_as_long_as_they_are_there() {
+        let report = || Report::new(facts(1, &DaemonState::Ready), "tcp://x".into(), 1);
+        let mut status = BuildProjectStatus::default();
+        let at = |second| Timestamp::from_second(second).unwrap();
+        report().with_fields_without_effect(&["fanout", "snapshotEverySec"]).apply(&mut status, at(1));
+        let told = status.conditions.iter().find(|c| c.type_ == FIELDS_WITHOUT_EFFECT).unwrap();
+        assert_eq!(told.message, "spec.fanout, spec.snapshotEverySec: accepted, and without effect in this version");
+        assert_eq!(told.status, "True");
+        report().with_fields_without_effect(&[]).apply(&mut status, at(2));
+        assert!(status.conditions.iter().all(|c| c.type_ != FIELDS_WITHOUT_EFFECT), "{:?}", status.conditions);
     }
 
     #[test]

@@ -28,6 +28,11 @@ pub const STREAM_ALONE: Duration = Duration::from_secs(600);
 /// live on behind a broken network.
 pub const GATEWAY_GONE: Duration = Duration::from_secs(600);
 
+/// How long a gateway of another version is waited for, which has no way to say
+/// what streams it has. The builds that came through it are registered, and
+/// known to BuildKit.
+pub const GATEWAY_FOREIGN: Duration = Duration::from_secs(600);
+
 /// What a companion says is believed for this long.
 const HEARSAY: Duration = Duration::from_secs(5);
 
@@ -61,6 +66,8 @@ pub struct Gateway {
     pub gone: Option<Moment>,
     /// The daemon's streams through it, or why it does not say.
     pub said: Result<Summary, String>,
+    /// Whether it serves no such question, as one of the reference that drains.
+    pub foreign: bool,
 }
 
 /// What one look found.
@@ -82,6 +89,8 @@ pub struct Observations {
     silent: Option<Moment>,
     /// Since when streams have moved bytes.
     streaming: Option<Moment>,
+    /// Since when a gateway is there that cannot say.
+    foreign: Option<Moment>,
 }
 
 impl Observations {
@@ -97,6 +106,7 @@ impl Observations {
         let told_of_builds = matches!(answers.daemon, Daemon::Told { active: 1.., .. });
         Self {
             silent: since(matches!(answers.daemon, Daemon::Silent(_)), previous.and_then(|p| p.silent)),
+            foreign: since(answers.gateways.iter().flatten().any(|g| g.foreign), previous.and_then(|p| p.foreign)),
             streaming: since(answers.moving().is_some() && !told_of_builds, previous.and_then(|p| p.streaming)),
             looked: now,
             answers,
@@ -111,9 +121,12 @@ impl Answers {
         self.gateways.iter().flatten().find(|gateway| gateway.said.as_ref().is_ok_and(moves))
     }
 
-    /// A gateway that does not say what streams it has.
-    fn silent_gateway(&self, now: Moment) -> Option<&Gateway> {
-        let counts = |gateway: &&Gateway| gateway.gone.is_none_or(|gone| now.saturating_sub(gone) < GATEWAY_GONE);
+    /// A gateway that does not say what streams it has. One that cannot counts
+    /// as long as it is waited for.
+    fn silent_gateway(&self, now: Moment, foreign: bool) -> Option<&Gateway> {
+        let counts = |gateway: &&Gateway| {
+            gateway.gone.is_none_or(|gone| now.saturating_sub(gone) < GATEWAY_GONE) && (foreign || !gateway.foreign)
+        };
         self.gateways.iter().flatten().filter(|gateway| gateway.said.is_err()).find(counts)
     }
 }
@@ -168,7 +181,8 @@ pub fn quiet(seen: &Observations, max_build: Duration, now: Moment) -> Verdict {
         return Verdict::Busy(Busy::GatewaysUnknown);
     }
     let alone = if told { STREAM_ALONE } else { max_build };
-    match (seen.answers.moving(), seen.answers.silent_gateway(now)) {
+    let foreign = within(seen.foreign, GATEWAY_FOREIGN);
+    match (seen.answers.moving(), seen.answers.silent_gateway(now, foreign)) {
         (Some(gateway), _) if within(seen.streaming, alone) => Verdict::Busy(Busy::Stream(gateway.name.clone())),
         (_, Some(Gateway { name, said: Err(why), .. })) => {
             Verdict::Busy(Busy::GatewaySilent(name.clone(), why.clone()))
@@ -183,7 +197,7 @@ pub fn unused(answers: &Answers, age: Duration, now: Moment) -> bool {
     let idle = matches!(answers.daemon, Daemon::Told { active: 0, idle } if idle.is_none_or(|idle| idle >= age));
     let open = |gateway: &Gateway| gateway.said.as_ref().is_ok_and(|summary| summary.open > 0);
     let streams = answers.gateways.as_ref().is_none_or(|gateways| gateways.iter().any(open));
-    idle && !streams && answers.silent_gateway(now).is_none()
+    idle && !streams && answers.silent_gateway(now, true).is_none()
 }
 
 /// What the companion's `/builds` says, as far as it matters here.
@@ -222,11 +236,16 @@ mod tests {
     }
 
     fn gateway(open: usize, idle: u64) -> Gateway {
-        Gateway { name: "gw".into(), gone: None, said: Ok(Summary { open, idle_ms: idle * 1000 }) }
+        let said = Ok(Summary { open, idle_ms: idle * 1000 });
+        Gateway { name: "gw".into(), gone: None, said, foreign: false }
     }
 
     fn mute(gone: Option<u64>) -> Gateway {
-        Gateway { name: "gw".into(), gone: gone.map(S), said: Err("refused".into()) }
+        Gateway { name: "gw".into(), gone: gone.map(S), said: Err("refused".into()), foreign: false }
+    }
+
+    fn foreign() -> Gateway {
+        Gateway { foreign: true, ..mute(None) }
     }
 
     fn answers(daemon: Daemon, gateways: Vec<Gateway>) -> Answers {
@@ -268,6 +287,23 @@ mod tests {
             ("a mute gateway", answers(told(0, None), vec![mute(None)]), 0, 100_000, mute_gateway.clone()),
             ("one that went", answers(told(0, None), vec![mute(Some(5))]), 0, 604, mute_gateway.clone()),
             ("one that went long ago", answers(told(0, None), vec![mute(Some(5))]), 0, 605, Verdict::Quiet),
+            ("one of the reference drains", answers(told(0, None), vec![foreign()]), 0, 599, mute_gateway.clone()),
+            ("it has for ten minutes", answers(told(0, None), vec![foreign()]), 0, 600, Verdict::Quiet),
+            ("it has, and nobody watches", answers(Daemon::Unwatched, vec![foreign()]), 0, 600, Verdict::Quiet),
+            (
+                "it has, and another does not answer",
+                answers(told(0, None), vec![foreign(), mute(None)]),
+                0,
+                700,
+                mute_gateway.clone(),
+            ),
+            (
+                "it has, and a build runs",
+                answers(told(1, Some(0)), vec![foreign()]),
+                0,
+                100_000,
+                Verdict::Busy(Busy::Builds(1)),
+            ),
             (
                 "bytes that count no more do not hide a mute gateway",
                 answers(told(0, None), vec![gateway(1, 0), mute(None)]),

@@ -1,7 +1,7 @@
 //! From a `BuildProject` as it stands in the cluster to one that a daemon can
 //! be built from. Pure. [`Valid`] is the only type that `build` accepts.
 
-use super::api::{BuildProject, BuildProjectSpec};
+use super::api::{BuildProject, BuildProjectSpec, S3CachePolicy};
 use super::settings::Settings;
 use crate::key::{Arch, KeyError, ProjectKey};
 
@@ -62,6 +62,18 @@ pub fn servable(arch: Arch, settings: &Settings) -> Result<(), Invalid> {
         return Ok(());
     }
     Err(Invalid::Architecture { arch, known: known.clone() })
+}
+
+/// Fields of a project that say something, and that this version does not act
+/// on. They are accepted because objects of the reference have them.
+pub fn without_effect(spec: &BuildProjectSpec) -> Vec<&'static str> {
+    let told = [
+        ("snapshotEverySec", spec.snapshot_every_sec != 0),
+        ("fanout", spec.fanout != 0),
+        // `never` is what happens, and `cadence` is what every object says that was never asked.
+        ("s3CachePolicy", spec.s3_cache_policy == S3CachePolicy::Always),
+    ];
+    told.into_iter().filter(|(_, said)| *said).map(|(field, _)| field).collect()
 }
 
 /// Checks a project.

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{Pod, Service};
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::runtime::reflector::store::Writer;
@@ -24,17 +24,18 @@ use tokio_util::sync::CancellationToken;
 use super::api::BuildProject;
 use super::build;
 use super::build::config::{Base, BaseError};
-use super::health::{self, DaemonState, Fault};
+use super::build::room;
+use super::health::{self, DaemonState, Evidence, Fault};
 use super::settings::Settings;
-use super::signs::Signs;
+use super::signs::{Signs, waits_since};
 use super::status;
 use crate::key::ProjectKey;
 use crate::runtime::clock::Clock;
 pub(crate) use follow::next;
 
-/// A fault by its reason, and by the epoch of the gate: what was seen before a
-/// daemon went to zero says nothing of the next.
-type FaultId = (&'static str, i64);
+/// A fault by its reason, by the epoch of the gate, and by the pod: what was seen
+/// before a daemon went to zero, or of an earlier pod, says nothing of the next.
+type FaultId = (&'static str, i64, Option<String>);
 
 /// The caches. Shared by all roles of a process.
 pub struct View {
@@ -46,7 +47,8 @@ pub struct View {
     services: Store<Service>,
     pods: Store<Pod>,
     budgets: Store<PodDisruptionBudget>,
-    /// How long a pod may wait for a node.
+    claims: Store<PersistentVolumeClaim>,
+    /// How long a pod may wait where no node can ever take it.
     unschedulable: Duration,
     signs: Mutex<HashMap<String, Signs>>,
     /// The last fault of each daemon, and when it was first seen.
@@ -63,6 +65,7 @@ impl View {
     pub fn start(client: &Client, settings: &Settings, config_map: &str, shutdown: &CancellationToken) -> Arc<Self> {
         let (sets, services, pods, budgets) =
             (Writer::default(), Writer::default(), Writer::default(), Writer::default());
+        let claims = Writer::default();
         let writer = Writer::<BuildProject>::default();
         let view = Arc::new(Self {
             namespace: settings.namespace.clone(),
@@ -76,6 +79,7 @@ impl View {
             services: services.as_reader(),
             pods: pods.as_reader(),
             budgets: budgets.as_reader(),
+            claims: claims.as_reader(),
             waiters: Mutex::default(),
             triggers: Mutex::default(),
             filled: watch::Sender::new(false),
@@ -89,6 +93,7 @@ impl View {
         tokio::spawn(view.clone().follow(client.clone(), services, shutdown.clone()));
         tokio::spawn(view.clone().follow(client.clone(), pods, shutdown.clone()));
         tokio::spawn(view.clone().follow(client.clone(), budgets, shutdown.clone()));
+        tokio::spawn(view.clone().follow(client.clone(), claims, shutdown.clone()));
         tokio::spawn(view.clone().follow_events(client.clone(), shutdown.clone()));
         view
     }
@@ -113,6 +118,7 @@ impl View {
             self.services.wait_until_ready(),
             self.pods.wait_until_ready(),
             self.budgets.wait_until_ready(),
+            self.claims.wait_until_ready(),
         );
         self.filled.send_replace(true);
     }
@@ -140,6 +146,16 @@ impl View {
     /// The daemon's pod.
     pub fn pod(&self, key: &ProjectKey) -> Option<Arc<Pod>> {
         self.pods.get(&ObjectRef::new(&format!("{}-0", key.daemon())).within(&self.namespace))
+    }
+
+    /// The claim of the daemon's cache.
+    pub fn claim(&self, key: &ProjectKey) -> Option<Arc<PersistentVolumeClaim>> {
+        self.claims.get(&ObjectRef::new(&key.cache_claim()).within(&self.namespace))
+    }
+
+    /// What the volume of the daemon's cache has, in bytes; what was asked for while it is being made.
+    pub fn capacity(&self, key: &ProjectKey) -> Option<u64> {
+        room::capacity(&*self.claim(key)?)
     }
 
     /// The pods of all daemons.
@@ -238,8 +254,7 @@ impl View {
         if pod.as_ref().is_some_and(|pod| is_of_namesake(&**pod, &set.metadata)) {
             return starting("waiting for the pod");
         }
-        let epoch = project.status.as_ref().map_or(0, |s| s.gate.epoch);
-        if let Some(fault) = self.fault(key, epoch, pod.as_deref()) {
+        if let Some(fault) = self.fault(key, &project, &set.metadata, pod.as_deref()) {
             return fault;
         }
         if pod.as_ref().is_some_and(|pod| pod.metadata.deletion_timestamp.is_some()) {
@@ -264,15 +279,51 @@ impl View {
     }
 
     /// The state of a daemon that something is wrong with.
-    fn fault(&self, key: &ProjectKey, epoch: i64, pod: Option<&Pod>) -> Option<DaemonState> {
+    fn fault(
+        &self,
+        key: &ProjectKey,
+        project: &BuildProject,
+        set: &ObjectMeta,
+        pod: Option<&Pod>,
+    ) -> Option<DaemonState> {
         let signs = self.signs().get(key.as_str()).cloned().unwrap_or_default();
-        let fault = health::find(pod, &signs, self.unschedulable, self.clock.now());
-        let mut faults = self.faults.lock().unwrap_or_else(PoisonError::into_inner);
+        let (claim, status) = (self.claim(key), project.status_or_default());
+        let evidence = Evidence {
+            pod,
+            set,
+            claim: claim.as_deref(),
+            signs: &signs,
+            waits_since: waits_since(&status),
+            unschedulable: self.unschedulable,
+        };
+        let fault = health::find(evidence, self.clock.now());
+        let mut faults = self.faults();
         let Some(fault) = fault else {
             faults.remove(key.as_str());
             return None;
         };
-        Some(first_seen(&mut faults, key.as_str(), epoch, fault, Instant::now()))
+        let id = (fault.reason, status.gate.epoch, pod.and_then(|pod| pod.metadata.uid.clone()));
+        Some(first_seen(&mut faults, key.as_str(), id, fault, Instant::now()))
+    }
+
+    fn faults(&self) -> MutexGuard<'_, HashMap<String, (FaultId, Instant)>> {
+        self.faults.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Forgets what was seen of a project that is gone.
+    fn forget(&self, key: &str) {
+        self.faults().remove(key);
+        self.signs().remove(key);
+    }
+
+    /// Looks whether a fault that was seen is still there. Whoever looks next may
+    /// do so when it has gone and come again, and must not count the time between.
+    fn look_again(&self, key: &str) {
+        if self.faults().contains_key(key)
+            && let Ok(key) = key.parse::<ProjectKey>()
+        {
+            self.daemon(&key);
+        }
     }
 
     fn signs(&self) -> MutexGuard<'_, HashMap<String, Signs>> {
@@ -284,6 +335,7 @@ impl View {
     }
 
     fn notify(&self, key: &str) {
+        self.look_again(key);
         {
             let mut waiters = self.waiters.lock().unwrap_or_else(PoisonError::into_inner);
             match waiters.get(key).map(Weak::upgrade) {
@@ -303,12 +355,11 @@ impl View {
 fn first_seen(
     faults: &mut HashMap<String, (FaultId, Instant)>,
     key: &str,
-    epoch: i64,
+    id: FaultId,
     fault: Fault,
     now: Instant,
 ) -> DaemonState {
-    let id = (fault.reason, epoch);
-    let known = faults.entry(key.to_owned()).or_insert((id, now));
+    let known = faults.entry(key.to_owned()).or_insert_with(|| (id.clone(), now));
     if known.0 != id {
         *known = (id, now);
     }
@@ -331,23 +382,25 @@ mod tests {
 
     #[test]
     fn a_fault_is_as_old_as_its_first_sight_in_this_life() {
-        let fault = |reason| Fault { reason, message: String::new(), patience: Some(Duration::from_secs(5)) };
+        let fault =
+            |reason| Fault { reason, message: String::new(), patience: Some(Duration::from_secs(5)), heard: None };
         let (mut faults, begun) = (HashMap::new(), Instant::now());
-        let mut left = |reason, epoch, seconds| match first_seen(
+        let mut left = |reason, epoch, pod: &str, seconds| match first_seen(
             &mut faults,
             "p1",
-            epoch,
+            (reason, epoch, Some(pod.to_owned())),
             fault(reason),
             begun + Duration::from_secs(seconds),
         ) {
             DaemonState::Troubled(_, left) => left.map(|left| left.as_secs()),
             _ => None,
         };
-        assert_eq!(left("A", 1, 0), Some(5));
-        assert_eq!(left("A", 1, 3), Some(2));
-        assert_eq!(left("B", 1, 4), Some(5), "another fault");
-        assert_eq!(left("B", 1, 9), None, "failed");
-        assert_eq!(left("B", 3, 90), Some(5), "after it was at zero");
+        assert_eq!(left("A", 1, "x", 0), Some(5));
+        assert_eq!(left("A", 1, "x", 3), Some(2));
+        assert_eq!(left("B", 1, "x", 4), Some(5), "another fault");
+        assert_eq!(left("B", 1, "x", 9), None, "failed");
+        assert_eq!(left("B", 1, "y", 10), Some(5), "of another pod");
+        assert_eq!(left("B", 3, "y", 90), Some(5), "after it was at zero");
     }
 
     #[test]

@@ -1,14 +1,9 @@
 //! The daemon's `buildkitd.toml`: what the user gave for all daemons, and
-//! garbage collection derived from the size of the project's volume. Pure.
+//! garbage collection derived from the room that its cache has. Pure.
 
 use toml::{Table, Value};
 
-/// Share of the volume that the cache may fill, in percent: the ceiling.
-const CEILING_PERCENT: u64 = 85;
-/// Share that is always kept for this project's cache: the floor.
-const FLOOR_PERCENT: u64 = 40;
-/// Share of the volume that stays free for builds in progress.
-const FREE_PERCENT: u64 = 10;
+use super::room::Room;
 
 /// Settings of the worker that older daemons know for the same thing.
 const REPLACED: [&str; 4] = ["gckeepstorage", "reservedSpace", "maxUsedSpace", "minFreeSpace"];
@@ -56,15 +51,36 @@ impl Base {
             Some(other) => Err(BaseError::Gc(other.to_owned())),
         }
     }
+
+    /// Whether it lets steps ask for the network that the daemon has.
+    pub fn allows_host_network(&self) -> bool {
+        let allowed = self.table.get("insecure-entitlements").and_then(Value::as_array);
+        allowed.is_some_and(|allowed| allowed.iter().any(|right| right.as_str() == Some("network.host")))
+    }
 }
 
-/// Renders the configuration for a volume of `volume_gi` GiB.
+/// What BuildKit chooses by itself, but for `native`, which copies every layer:
+/// it falls back to that in silence where overlays cannot be mounted.
+const SNAPSHOTTERS: [&str; 2] = ["overlayfs", "fuse-overlayfs"];
+
+impl Base {
+    /// The snapshotters that a daemon of this configuration may use: the one
+    /// that is named, else any that does not copy.
+    pub fn snapshotters(&self) -> Vec<&str> {
+        let named = self.table.get("worker").and_then(|worker| worker.get("oci")?.get("snapshotter")?.as_str());
+        match named {
+            None | Some("" | "auto") => SNAPSHOTTERS.to_vec(),
+            Some(name) => vec![name],
+        }
+    }
+}
+
+/// Renders the configuration for a cache that has this room.
 ///
 /// One policy for every kind of record: below the floor nothing is pruned,
 /// above the ceiling or with less than the margin free the least recently used
-/// records go first. Sizes are in bytes: a percentage would be one of the disk
-/// under the volume, which may be far larger than the volume's quota.
-pub fn buildkitd_toml(base: &Base, volume_gi: i32) -> String {
+/// records go first.
+pub fn buildkitd_toml(base: &Base, room: Room) -> String {
     let mut table = base.table.clone();
     if !base.keep_gc {
         let worker = table.entry("worker").or_insert_with(|| Value::Table(Table::new()));
@@ -72,26 +88,30 @@ pub fn buildkitd_toml(base: &Base, volume_gi: i32) -> String {
         if let Some(oci) = oci.and_then(Value::as_table_mut) {
             oci.retain(|key, _| !REPLACED.contains(&key));
             oci.insert("gc".to_owned(), Value::Boolean(true));
-            oci.insert("gcpolicy".to_owned(), Value::Array(vec![policy(volume_gi)]));
+            oci.insert("gcpolicy".to_owned(), Value::Array(vec![policy(room)]));
         }
     }
     toml::to_string(&table).unwrap_or_default()
 }
 
-fn policy(volume_gi: i32) -> Value {
-    let bytes = u64::try_from(volume_gi).unwrap_or(0) << 30;
-    let share = |percent: u64| Value::String((bytes * percent / 100).to_string());
+fn policy(room: Room) -> Value {
     let mut policy = Table::new();
     policy.insert("all".to_owned(), Value::Boolean(true));
-    policy.insert("reservedSpace".to_owned(), share(FLOOR_PERCENT));
-    policy.insert("maxUsedSpace".to_owned(), share(CEILING_PERCENT));
-    policy.insert("minFreeSpace".to_owned(), share(FREE_PERCENT));
+    for (name, bytes) in [("reservedSpace", room.floor), ("maxUsedSpace", room.ceiling), ("minFreeSpace", room.margin)]
+    {
+        policy.insert(name.to_owned(), Value::String(bytes.to_string()));
+    }
     Value::Table(policy)
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::room::gib;
     use super::*;
+
+    fn volume(size: i32) -> Room {
+        Room::on_volume(gib(size), None)
+    }
 
     const USERS: &str = r#"
 debug = true
@@ -105,8 +125,27 @@ debug = true
 "#;
 
     #[test]
+    fn the_right_to_the_daemons_network_is_seen() {
+        let allows = |text: &str| Base::parse(text, None).unwrap().allows_host_network();
+        assert!(allows("insecure-entitlements = [\"security.insecure\", \"network.host\"]"));
+        assert!(!allows("insecure-entitlements = [\"security.insecure\"]") && !allows(""));
+    }
+
+    #[test]
+    fn a_snapshotter_that_copies_is_used_only_when_it_is_named() {
+        let of = |text: &str| {
+            let base = Base::parse(text, None).unwrap();
+            base.snapshotters().join(",")
+        };
+        for text in ["", USERS, "[worker.oci]\nsnapshotter = \"auto\"", "[worker.oci]\nsnapshotter = \"\""] {
+            assert_eq!(of(text), "overlayfs,fuse-overlayfs", "{text}");
+        }
+        assert_eq!(of("[worker.oci]\nsnapshotter = \"native\""), "native");
+    }
+
+    #[test]
     fn the_policy_follows_the_volume() {
-        insta::assert_snapshot!(buildkitd_toml(&Base::default(), 60), @r#"
+        insta::assert_snapshot!(buildkitd_toml(&Base::default(), volume(60)), @r#"
         [worker.oci]
         gc = true
 
@@ -121,7 +160,7 @@ debug = true
     #[test]
     fn a_users_configuration_is_kept_but_for_garbage_collection() {
         let base = Base::parse(USERS, None).unwrap();
-        insta::assert_snapshot!(buildkitd_toml(&base, 1), @r#"
+        insta::assert_snapshot!(buildkitd_toml(&base, volume(1)), @r#"
         debug = true
 
         [registry."docker.io"]
@@ -137,7 +176,7 @@ debug = true
         minFreeSpace = "107374182"
         reservedSpace = "429496729"
         "#);
-        let kept: Table = buildkitd_toml(&Base::parse(USERS, Some("keep")).unwrap(), 1).parse().unwrap();
+        let kept: Table = buildkitd_toml(&Base::parse(USERS, Some("keep")).unwrap(), volume(1)).parse().unwrap();
         assert_eq!(kept, USERS.parse::<Table>().unwrap());
     }
 

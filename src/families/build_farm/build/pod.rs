@@ -18,6 +18,7 @@ use super::super::settings::{CacheKind, Settings};
 use super::super::validate::Valid;
 use super::config::Base;
 use super::profile::Confinement;
+use super::room::Room;
 use super::{UNTRUSTED, config, labels};
 pub use companion::{COMPANION, COMPANION_PORT};
 
@@ -47,13 +48,14 @@ const GRACE_MAX_SECONDS: u64 = 3720;
 const FLUSH_SECONDS: u64 = 30;
 
 /// Builds the pod template.
-pub fn template(project: &Valid<'_>, settings: &Settings, base: &Base) -> PodTemplateSpec {
+pub fn template(project: &Valid<'_>, settings: &Settings, base: &Base, room: Room) -> PodTemplateSpec {
     let mut labels = labels(project);
     if project.key.is_fork() {
         labels.insert(UNTRUSTED.to_owned(), "true".to_owned());
     }
-    let toml = config::buildkitd_toml(base, project.spec.cache_volume_gi);
+    let toml = config::buildkitd_toml(base, room);
     let companion = settings.companion.as_deref();
+    let told = companion::Told { drain_seconds: drain_seconds(settings), snapshotters: &base.snapshotters() };
     let confinement = Confinement::of(project, settings);
     let scheduling = &settings.scheduling;
     PodTemplateSpec {
@@ -63,8 +65,7 @@ pub fn template(project: &Valid<'_>, settings: &Settings, base: &Base) -> PodTem
             ..ObjectMeta::default()
         }),
         spec: Some(PodSpec {
-            init_containers: companion
-                .map(|image| vec![companion::container(image, confinement, drain_seconds(settings))]),
+            init_containers: companion.map(|image| vec![companion::container(image, confinement, &told)]),
             containers: vec![daemon(project, settings, confinement)],
             volumes: Some(volumes(project, settings)),
             // Builds run code of strangers: nothing of the cluster is handed to the pod.

@@ -26,6 +26,16 @@ const PAUSE: Duration = Duration::from_millis(20);
 /// kube-proxy's default `minSyncPeriod`.
 const NODES_FOLLOW: Duration = Duration::from_secs(1);
 
+/// What has become of a Service that was to be shut.
+pub(super) enum Shut {
+    /// Nobody reaches the daemon by its name.
+    Done,
+    /// Its endpoints stay.
+    Stays,
+    /// Another replica has begun to reopen the gate.
+    Reopened,
+}
+
 impl Controller {
     /// Makes the Service, unless it is there, and opens it to where its gate is open.
     pub(super) async fn apply_service(&self, valid: &Valid<'_>, service: Service) -> Result<(), ReconcileError> {
@@ -47,23 +57,26 @@ impl Controller {
     }
 
     /// Has the Service select nothing, and waits until it has no endpoints.
-    /// False when they stay.
     ///
     /// The Service is read after the gate was closed and written with the
     /// resourceVersion read: who reopens the gate writes it in any case, so
-    /// that a write of before fails.
-    pub(super) async fn shut(&self, key: &ProjectKey, epoch: i64) -> Result<bool, ReconcileError> {
+    /// that a write of before fails. One that was reopened before the reading is
+    /// left, which a replica that has just begun to lead may not know of yet.
+    pub(super) async fn shut(&self, key: &ProjectKey, epoch: i64) -> Result<Shut, ReconcileError> {
         let name = key.daemon();
         let Some(live) = self.services.get_opt(&name).await.map_err(Self::error("get", format!("Service {name}")))?
         else {
-            return Ok(true);
+            return Ok(Shut::Done);
         };
+        if build::epoch(&live) > epoch {
+            return Ok(Shut::Reopened);
+        }
         let change = json!({
             "metadata": {"resourceVersion": live.metadata.resource_version, "annotations": epoch_annotation(epoch)},
             "spec": {"selector": {GATE: "closed"}},
         });
         self.patch_service(&name, change).await?;
-        self.until_listed(&name, false, FORGETTING).await
+        Ok(if self.until_listed(&name, false, FORGETTING).await? { Shut::Done } else { Shut::Stays })
     }
 
     /// Waits until a daemon that stays as it is can be reached by its name

@@ -10,6 +10,7 @@ use super::super::build::disruption::{self, Change};
 use super::super::lifecycle;
 use super::super::validate::Valid;
 use super::super::writer::describe;
+use super::memory::OWN_WRITE;
 use super::{Controller, RETRY, exists, is_missing, post_params};
 
 impl Controller {
@@ -19,21 +20,26 @@ impl Controller {
         let status = valid.project.status_or_default();
         let builds = lifecycle::live_entries(&status, self.settings.max_build, now).next().is_some();
         let quiet = self.memory().quiet(key, builds, now);
-        let there = self.view.budget(&valid.key, &valid.project.metadata).is_some();
+        let seen = self.view.budget(&valid.key, &valid.project.metadata).is_some();
+        let there = self.memory().budget(key, seen, now);
         let name = valid.key.daemon();
-        let (verb, result) = match disruption::change(there, builds, replicas > 0, quiet) {
-            Change::None => return None,
+        let (there, verb, result) = match disruption::change(there, builds, replicas > 0, quiet) {
+            // What is believed is looked at again, in case the watch never shows it.
+            Change::None => return (there != seen).then_some(OWN_WRITE),
             Change::DeleteIn(left) => return Some(left + Duration::from_millis(50)),
             Change::Create => {
                 let budget = disruption::budget(valid, &self.settings);
-                ("create", exists(self.budgets.create(&post_params(), &budget).await))
+                (true, "create", exists(self.budgets.create(&post_params(), &budget).await))
             }
             Change::Delete => match self.budgets.delete(&name, &DeleteParams::default()).await {
-                Err(error) if !is_missing(&error) => ("delete", Err(error)),
-                _ => ("delete", Ok(())),
+                Err(error) if !is_missing(&error) => (false, "delete", Err(error)),
+                _ => (false, "delete", Ok(())),
             },
         };
-        let error = result.err()?;
+        let Err(error) = result else {
+            self.memory().wrote_budget(key, there, now);
+            return None;
+        };
         tracing::warn!(
             project.key = key,
             error = describe(&error),

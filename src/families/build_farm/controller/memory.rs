@@ -19,7 +19,13 @@ pub(super) struct Memory {
     lost: HashMap<String, Timestamp>,
     /// Whose changed template waits for builds.
     held: HashSet<String>,
+    /// What our own last write made of a disruption budget (there or not), and when.
+    budgets: HashMap<String, (bool, Timestamp)>,
 }
+
+/// How long our own write of a budget is believed against the watch. A watch
+/// that lags longer than this has more to mend than one request too many.
+pub(super) const OWN_WRITE: Duration = Duration::from_secs(30);
 
 impl Memory {
     /// How long no build has been in flight.
@@ -62,11 +68,30 @@ impl Memory {
         self.held.contains(key)
     }
 
+    /// Notes what our own write has made of the budget, which the watch shows later.
+    pub(super) fn wrote_budget(&mut self, key: &str, there: bool, now: Timestamp) {
+        self.budgets.insert(key.to_owned(), (there, now));
+    }
+
+    /// Whether the budget is there: as the watch shows it (`seen`), unless our own
+    /// last write is newer than what it shows. Without this, a pass that comes
+    /// before the watch repeats the write.
+    pub(super) fn budget(&mut self, key: &str, seen: bool, now: Timestamp) -> bool {
+        match self.budgets.get(key) {
+            Some((there, at)) if *there != seen && super::lifecycle::age(*at, now) < OWN_WRITE => *there,
+            _ => {
+                self.budgets.remove(key);
+                seen
+            }
+        }
+    }
+
     /// Forgets a project; returns how many rolls are still held.
     pub(super) fn forget(&mut self, key: &str) -> usize {
         self.quiet.remove(key);
         self.told.remove(key);
         self.lost.remove(key);
+        self.budgets.remove(key);
         self.hold(key, false)
     }
 }
@@ -113,5 +138,19 @@ mod tests {
         assert_eq!(memory.quiet("p1", false, at(8)), Duration::from_secs(3));
         assert_eq!(memory.quiet("p1", true, at(9)), Duration::ZERO);
         assert_eq!(memory.quiet("p1", false, at(20)), Duration::ZERO);
+    }
+    #[test]
+    fn a_budget_is_written_once_while_the_watch_lags() {
+        let at = |s| Timestamp::from_second(s).unwrap();
+        let mut memory = Memory::default();
+        assert!(!memory.budget("p1", false, at(1)));
+        memory.wrote_budget("p1", true, at(1));
+        assert!(memory.budget("p1", false, at(2)), "created, and not shown yet");
+        assert!(!memory.budget("p2", false, at(2)), "another project's");
+        assert!(memory.budget("p1", true, at(3)), "shown");
+        assert!(!memory.budget("p1", false, at(4)), "somebody else deleted it since");
+        memory.wrote_budget("p1", false, at(5));
+        assert!(!memory.budget("p1", true, at(6)), "deleted, and still shown");
+        assert!(memory.budget("p1", true, at(36)), "a watch is believed in the end");
     }
 }

@@ -12,8 +12,8 @@ use super::super::ledger::{Ended, Operation};
 use super::super::moment::{self, Moment};
 use super::super::project;
 use super::super::provisioner::endpoint;
-use super::super::status::{Facts, Report};
-use super::super::validate::{Invalid, Valid};
+use super::super::status::{Facts, Report, Undersized};
+use super::super::validate::{Invalid, Valid, without_effect};
 use super::{Controller, ReconcileError, STATUS_BUDGET};
 use crate::provisioner::project::CacheRoom;
 
@@ -29,9 +29,11 @@ impl Controller {
         let key = valid.key.as_str();
         let daemon = self.view.daemon(&valid.key);
         let roll_held = self.memory().holds(key);
-        let facts = Facts { replicas, daemon: &daemon, roll_held, base: fault.as_ref() };
+        let volume = Undersized::of(&valid.key, valid.spec.cache_volume_gi, self.view.capacity(&valid.key));
+        let facts = Facts { replicas, daemon: &daemon, roll_held, base: fault.as_ref(), volume: volume.as_ref() };
         let generation = valid.project.metadata.generation.unwrap_or(0);
-        let report = Report::new(facts, endpoint(&valid.key, &self.settings), generation);
+        let report = Report::new(facts, endpoint(&valid.key, &self.settings), generation)
+            .with_fields_without_effect(&without_effect(valid.spec));
         let before = self.view.project(key).map(|p| p.status_or_default()).unwrap_or_default();
         let moments = moment::told_by(&before, &report);
         // Begun together, they are one write.

@@ -8,6 +8,7 @@ use kube::ResourceExt;
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 
+use super::super::api::Phase;
 use super::super::build::{ROLL_HELD_SINCE, TEMPLATE_HASH};
 use super::super::health::DaemonState;
 use super::super::ledger::Closing;
@@ -47,7 +48,9 @@ impl Controller {
 
     fn seen(&self, valid: &Valid<'_>, live: &StatefulSet, desired: &StatefulSet, now: Timestamp) -> Seen {
         let failed = matches!(self.view.daemon(&valid.key), DaemonState::Failed(_));
-        let since = || holds_since(&valid.project.status_or_default(), DEGRADED).unwrap_or(now);
+        let status = valid.project.status_or_default();
+        // Something else may have been wrong for long before.
+        let since = || holds_since(&status, DEGRADED).filter(|_| status.phase == Some(Phase::Failed)).unwrap_or(now);
         Seen {
             outdated: live.annotations().get(TEMPLATE_HASH) != desired.annotations().get(TEMPLATE_HASH),
             held_since: live.annotations().get(ROLL_HELD_SINCE).and_then(|since| since.parse().ok()),

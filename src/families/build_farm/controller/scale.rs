@@ -22,7 +22,8 @@ use super::super::lifecycle;
 use super::super::metrics::{DeferralLabels, Direction, Holder, ScaleLabels};
 use super::super::truth::{Busy, QUIET, Verdict, unused};
 use super::super::validate::Valid;
-use super::{Controller, ReconcileError, STATUS_BUDGET, is_conflict, post_params};
+use super::endpoint::Shut;
+use super::{Controller, ReconcileError, STATUS_BUDGET, post_params};
 
 /// How long to wait until the pod is seen to end after a scale to zero.
 const SEEN_ENDING: Duration = Duration::from_secs(5);
@@ -64,7 +65,7 @@ enum Asked {
     Quiet,
     /// It is not.
     Busy(Busy),
-    /// A build arrived.
+    /// A build arrived, here or at another replica.
     Wanted,
 }
 
@@ -102,7 +103,14 @@ impl Controller {
         // another replica, changes its resourceVersion, and our write fails.
         let mut live = get().await?;
         let epoch = self.epoch(key);
-        let asked = if forced { Asked::Quiet } else { self.ask_until_quiet(valid, closing, epoch).await? };
+        // Another replica has begun to reopen it, which is ended first.
+        let asked = if build::epoch(&live) > epoch {
+            Asked::Wanted
+        } else if forced {
+            Asked::Quiet
+        } else {
+            self.ask_until_quiet(valid, closing, epoch).await?
+        };
         match asked {
             Asked::Quiet => {}
             Asked::Wanted => {
@@ -136,8 +144,10 @@ impl Controller {
     /// meanwhile is not kept waiting.
     async fn ask_until_quiet(&self, valid: &Valid<'_>, closing: Closing, epoch: i64) -> Result<Asked, ReconcileError> {
         let asking = async {
-            if !self.shut(&valid.key, epoch).await? {
-                return Ok(Asked::Busy(Busy::Reachable));
+            match self.shut(&valid.key, epoch).await? {
+                Shut::Done => {}
+                Shut::Stays => return Ok(Asked::Busy(Busy::Reachable)),
+                Shut::Reopened => return Ok(Asked::Wanted),
             }
             let began = Instant::now();
             loop {
@@ -234,23 +244,21 @@ impl Controller {
         desired: &StatefulSet,
         epoch: i64,
     ) -> Result<(), ReconcileError> {
-        let mut next = live.clone();
-        set_replicas(&mut next, desired, 1, epoch);
-        if let Err(error) = self.replace(next).await {
-            let stale = matches!(&error, ReconcileError::Object { source, .. } if is_conflict(source));
-            if !stale {
-                return Err(error);
+        let name = valid.key.daemon();
+        let asked_for = |mut set: StatefulSet| {
+            if build::epoch(&set) > epoch {
+                return Err(ReconcileError::Overtaken(format!("StatefulSet {name}")));
             }
-            let name = valid.key.daemon();
-            let mut next = self.sets.get(&name).await.map_err(Self::error("get", format!("StatefulSet {name}")))?;
-            // Another replica is further: this decision is of an older epoch.
-            if build::epoch(&next) > epoch {
-                return Err(error);
+            set_replicas(&mut set, desired, 1, epoch);
+            Ok(set)
+        };
+        match self.replace(asked_for(live.clone())?).await {
+            Err(error) if error.is_overtaken() => {
+                let live = self.sets.get(&name).await.map_err(Self::error("get", format!("StatefulSet {name}")))?;
+                self.replace(asked_for(live)?).await
             }
-            set_replicas(&mut next, desired, 1, epoch);
-            self.replace(next).await?;
+            replaced => replaced,
         }
-        Ok(())
     }
 
     /// Gives a daemon at zero its changed template.

@@ -9,18 +9,19 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use futures::future::join_all;
+use http::StatusCode;
 use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::gateways::{Gateways, Listed};
-use super::{Answers, Builds, Busy, Daemon, Gateway, Observations, Verdict, quiet};
+use super::{Answers, Builds, Busy, Daemon, GATEWAY_FOREIGN, Gateway, Observations, Verdict, quiet};
 use crate::families::build_farm::build::pod::{COMPANION, COMPANION_PORT};
 use crate::families::build_farm::view::View;
 use crate::gateway::streams::{PATH, Streams, Summary};
 use crate::key::ProjectKey;
-use crate::runtime::internal::{InternalToken, ask};
+use crate::runtime::internal::{AskError, InternalToken, ask};
 
 /// How long one answer may take.
 const DEADLINE: Duration = Duration::from_secs(3);
@@ -105,7 +106,12 @@ impl Truth {
     async fn ask_gateways(&self, daemon: &str) -> Option<Vec<Gateway>> {
         let listed = self.gateways.list()?;
         let asked = listed.into_iter().map(|listed| self.ask_gateway(listed, daemon));
-        let own = self.own.iter().map(|own| Gateway { name: "here".to_owned(), gone: None, said: Ok(own.of(daemon)) });
+        let own = self.own.iter().map(|own| Gateway {
+            name: "here".to_owned(),
+            gone: None,
+            said: Ok(own.of(daemon)),
+            foreign: false,
+        });
         Some(own.chain(join_all(asked).await).collect())
     }
 
@@ -113,10 +119,14 @@ impl Truth {
         let Listed { name, address, gone } = listed;
         let path = format!("{PATH}?daemon={daemon}");
         let said = ask::<HashMap<String, Summary>>(address, &path, self.token.as_ref(), DEADLINE).await;
+        let foreign = matches!(&said, Err(AskError::Status(_, StatusCode::NOT_FOUND)));
         let said = said
-            .map_err(|error| error.to_string())
+            .map_err(|error| match foreign {
+                true => format!("it is of another version; waited for at most {} s", GATEWAY_FOREIGN.as_secs()),
+                false => error.to_string(),
+            })
             .and_then(|mut all| all.remove(daemon).ok_or_else(|| format!("{address} does not know of {daemon}")));
-        Gateway { name, gone, said }
+        Gateway { name, gone, said, foreign }
     }
 }
 

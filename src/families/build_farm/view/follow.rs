@@ -20,6 +20,7 @@ use super::super::build::config::Base;
 use super::super::build::{DAEMON_SELECTOR, PROJECT_KEY};
 use super::super::signs::{self, Sign};
 use super::View;
+use crate::names::DAEMON_PREFIX;
 
 impl View {
     pub(super) async fn follow_base(
@@ -76,6 +77,9 @@ impl View {
                 writer.apply_watcher_event(&self.newest(event));
             }
             if let Some(name) = name {
+                if self.project(&name).is_none() {
+                    self.forget(&name);
+                }
                 self.notify(&name);
             }
         }
@@ -131,16 +135,20 @@ impl View {
         K::DynamicType: Default + Eq + Hash + Clone,
     {
         let api = Api::<K>::namespaced(client, &self.namespace);
-        let config = watcher::Config::default().labels(DAEMON_SELECTOR);
+        let kind = K::kind(&K::DynamicType::default()).into_owned();
+        let config = watcher::Config::default();
+        // Who adopts a cache may find its claim without our labels.
+        let config = if kind == CLAIM { config } else { config.labels(DAEMON_SELECTOR) };
         let stream = watcher(api, config).default_backoff().modify(|object| {
             // Large and never read. Absent, not empty: an empty list in a write would reset it.
             object.meta_mut().managed_fields = None;
         });
         let mut events = Box::pin(stream);
-        let kind = K::kind(&K::DynamicType::default()).into_owned();
         while let Some(event) = next(&mut events, &kind, &shutdown).await {
             let key = match &event {
-                Event::Apply(o) | Event::InitApply(o) | Event::Delete(o) => o.labels().get(PROJECT_KEY).cloned(),
+                Event::Apply(o) | Event::InitApply(o) | Event::Delete(o) => {
+                    o.labels().get(PROJECT_KEY).cloned().or_else(|| of_claim(&o.name_any()))
+                }
                 Event::Init | Event::InitDone => None,
             };
             writer.apply_watcher_event(&event);
@@ -149,6 +157,14 @@ impl View {
             }
         }
     }
+}
+
+/// The kind of claims.
+const CLAIM: &str = "PersistentVolumeClaim";
+
+/// The project whose cache's claim has this name.
+fn of_claim(name: &str) -> Option<String> {
+    Some(name.strip_prefix("cache-")?.strip_suffix("-0")?.strip_prefix(DAEMON_PREFIX)?.to_owned())
 }
 
 /// The next event of a watch; failures are logged and waited out.

@@ -28,6 +28,7 @@ impl Filled {
     fn new(uid: &str) -> Self {
         let (sets, services, pods) = (Writer::default(), Writer::default(), Writer::default());
         let (mut writer, budgets) = (Writer::<BuildProject>::default(), Writer::<PodDisruptionBudget>::default());
+        let claims = Writer::<PersistentVolumeClaim>::default();
         let mut owner = project(KEY, &[], None);
         owner.metadata.namespace = Some(NAMESPACE.to_owned());
         owner.metadata.uid = Some(uid.to_owned());
@@ -41,6 +42,7 @@ impl Filled {
             services: services.as_reader(),
             pods: pods.as_reader(),
             budgets: budgets.as_reader(),
+            claims: claims.as_reader(),
             unschedulable: Duration::from_secs(8),
             signs: Mutex::default(),
             faults: Mutex::default(),

@@ -27,8 +27,16 @@ const CONTROL_DIR: &str = "/run/companion";
 const CONTROL_SOCKET: &str = "--control-socket=/run/companion/control.sock";
 const BIN_DIR: &str = "/run/companion-bin";
 
+/// What the sidecar is told of its daemon.
+pub(super) struct Told<'a> {
+    /// How long a drain may take.
+    pub(super) drain_seconds: u64,
+    /// Snapshotters that the daemon may use.
+    pub(super) snapshotters: &'a [&'a str],
+}
+
 /// The sidecar. It has no startup probe: the daemon need not wait for it.
-pub(super) fn container(image: &str, confinement: Confinement<'_>, drain_seconds: u64) -> Container {
+pub(super) fn container(image: &str, confinement: Confinement<'_>, told: &Told<'_>) -> Container {
     let user = confinement.user();
     Container {
         name: COMPANION.to_owned(),
@@ -42,7 +50,8 @@ pub(super) fn container(image: &str, confinement: Confinement<'_>, drain_seconds
             format!("--listen=:{COMPANION_PORT}"),
             CONTROL_SOCKET.to_owned(),
             format!("--install-to={BIN_DIR}"),
-            format!("--drain-seconds={drain_seconds}"),
+            format!("--drain-seconds={}", told.drain_seconds),
+            format!("--expect-snapshotter={}", told.snapshotters.join(",")),
             "--log-format=json".to_owned(),
         ]),
         ports: Some(vec![ContainerPort {

@@ -1,0 +1,183 @@
+//! What BuildKit's garbage collection may keep of a disk: floor, ceiling and
+//! margin of one cache. Pure.
+
+use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+
+/// Share of its size that a cache may fill, in percent: the ceiling.
+const CEILING_PERCENT: u64 = 85;
+/// Share that is always kept for this project's cache: the floor.
+const FLOOR_PERCENT: u64 = 40;
+/// Share that stays free for builds in progress: the margin.
+const MARGIN_PERCENT: u64 = 10;
+/// Largest floor, as a share of a disk that caches share: no one cache may keep the others from theirs.
+const SHARED_FLOOR_PERCENT: u64 = 10;
+
+/// Sizes in bytes. A percentage in `buildkitd.toml` would be one of the disk
+/// under the volume, which may be far larger than the volume's quota.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Room {
+    /// Size that the others are shares of.
+    pub size: u64,
+    /// Below it nothing is pruned, however little is free.
+    pub floor: u64,
+    /// Above it the least recently used records go.
+    pub ceiling: u64,
+    /// With less than this free on the disk they go, too.
+    pub margin: u64,
+}
+
+impl Room {
+    /// Of a cache with a volume of its own. `asked` is the size that its
+    /// project asks for, `capacity` what the volume has, where that is known:
+    /// a size that was raised later changes no volume.
+    pub fn on_volume(asked: u64, capacity: Option<u64>) -> Self {
+        let size = capacity.map_or(asked, |capacity| asked.min(capacity));
+        let share = |percent: u64| part(size, percent);
+        Self { size, floor: share(FLOOR_PERCENT), ceiling: share(CEILING_PERCENT), margin: share(MARGIN_PERCENT) }
+    }
+
+    /// Of one of the caches that share a disk of so many bytes.
+    pub fn on_disk(asked: u64, disk: u64) -> Self {
+        let room = Self::on_volume(asked, Some(disk));
+        Self { floor: room.floor.min(part(disk, SHARED_FLOOR_PERCENT)), ..room }
+    }
+}
+
+fn part(bytes: u64, percent: u64) -> u64 {
+    u64::try_from(u128::from(bytes) * u128::from(percent) / 100).unwrap_or(u64::MAX)
+}
+
+/// A size for people.
+pub fn size(bytes: u64) -> String {
+    let tenths = |shift: u32| {
+        let tenths = (u128::from(bytes) * 10) >> shift;
+        format!("{}.{}", tenths / 10, tenths % 10)
+    };
+    if bytes < 1 << 30 { format!("{} MiB", bytes >> 20) } else { format!("{} GiB", tenths(30)) }
+}
+
+/// What the volume of a claim has, in bytes; what the claim asks for while it has none.
+pub fn capacity(claim: &PersistentVolumeClaim) -> Option<u64> {
+    let had = claim.status.as_ref().and_then(|status| status.capacity.as_ref());
+    let asked = || claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref();
+    quantity(&had.or_else(asked)?.get("storage")?.0)
+}
+
+/// The bytes of a quantity as Kubernetes writes it, such as `60Gi`; whole ones, rounded down.
+pub fn quantity(text: &str) -> Option<u64> {
+    const UNITS: [(&str, u64); 12] = [
+        ("Ki", 1 << 10),
+        ("Mi", 1 << 20),
+        ("Gi", 1 << 30),
+        ("Ti", 1 << 40),
+        ("Pi", 1 << 50),
+        ("Ei", 1 << 60),
+        ("k", 1_000),
+        ("M", 1_000_000),
+        ("G", 1_000_000_000),
+        ("T", 1_000_000_000_000),
+        ("P", 1_000_000_000_000_000),
+        ("E", 1_000_000_000_000_000_000),
+    ];
+    let unit = UNITS.iter().find_map(|(name, bytes)| Some((text.strip_suffix(name)?, *bytes)));
+    let (number, unit) = unit.unwrap_or((text, 1));
+    if let Some((digits, exponent)) = number.split_once(['e', 'E']) {
+        let zeros = 10_u64.checked_pow(exponent.trim_start_matches('+').parse().ok()?)?;
+        return decimal(digits, zeros);
+    }
+    decimal(number, unit)
+}
+
+/// A decimal number, times a unit.
+fn decimal(number: &str, unit: u64) -> Option<u64> {
+    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let digits = |text: &str| if text.is_empty() { Some(0) } else { text.parse::<u64>().ok() };
+    let fraction = &fraction[..fraction.len().min(9)];
+    let scale = 10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
+    let parts = u128::from(digits(fraction)?) * u128::from(unit) / scale;
+    let bytes = u128::from(digits(whole)?).checked_mul(unit.into())?.checked_add(parts)?;
+    u64::try_from(bytes).ok()
+}
+
+/// Gibibytes in bytes; none when negative.
+pub fn gib(count: i32) -> u64 {
+    u64::try_from(count).unwrap_or(0) << 30
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const MB: u64 = 1_000_000;
+
+    #[test]
+    fn a_cache_follows_what_its_disk_really_has() {
+        let gi = 1 << 30;
+        for (what, room, floor, ceiling, margin) in [
+            ("a volume as asked for", Room::on_volume(60 * gi, Some(60 * gi)), 24 * gi, 51 * gi, 6 * gi),
+            ("not made yet", Room::on_volume(60 * gi, None), 24 * gi, 51 * gi, 6 * gi),
+            ("more was asked for later", Room::on_volume(200 * gi, Some(60 * gi)), 24 * gi, 51 * gi, 6 * gi),
+            ("less was asked for later", Room::on_volume(20 * gi, Some(60 * gi)), 8 * gi, 17 * gi, 2 * gi),
+            ("a large disk, shared", Room::on_disk(60 * gi, 2048 * gi), 24 * gi, 51 * gi, 6 * gi),
+            ("a disk of 100 GiB, shared", Room::on_disk(60 * gi, 100 * gi), 10 * gi, 51 * gi, 6 * gi),
+            ("a small disk, shared", Room::on_disk(60 * gi, 1500 * MB), 150 * MB, 1275 * MB, 150 * MB),
+        ] {
+            assert_eq!((room.floor, room.ceiling, room.margin), (floor, ceiling, margin), "{what}");
+        }
+    }
+
+    #[test]
+    fn a_claim_has_what_its_volume_has_and_until_then_what_it_asks_for() {
+        let claim = |status: serde_json::Value| {
+            let spec = serde_json::json!({"resources": {"requests": {"storage": "60Gi"}}});
+            serde_json::from_value(serde_json::json!({"spec": spec, "status": status})).unwrap()
+        };
+        assert_eq!(capacity(&claim(serde_json::json!({"phase": "Pending"}))), Some(60 << 30));
+        assert_eq!(capacity(&claim(serde_json::json!({"capacity": {"storage": "64Gi"}}))), Some(64 << 30));
+        assert_eq!(capacity(&PersistentVolumeClaim::default()), None);
+    }
+
+    #[test]
+    fn quantities_are_read_as_kubernetes_writes_them() {
+        for (text, bytes) in [
+            ("60Gi", Some(60 << 30)),
+            ("1.5Gi", Some(3 << 29)),
+            ("100M", Some(100 * MB)),
+            ("64424509440", Some(64_424_509_440)),
+            ("1e9", Some(1000 * MB)),
+            ("2E3", Some(2000)),
+            ("1Ei", Some(1 << 60)),
+            ("", Some(0)),
+            ("Gi6", None),
+            ("-1Gi", None),
+            ("99999999999Ei", None),
+        ] {
+            assert_eq!(quantity(text), bytes, "{text}");
+        }
+    }
+
+    #[test]
+    fn sizes_are_for_people() {
+        assert_eq!([0, 3 << 20, 1200 << 20, 60 << 30].map(size), ["0 MiB", "3 MiB", "1.1 GiB", "60.0 GiB"]);
+    }
+
+    proptest! {
+        #[test]
+        fn floor_is_below_ceiling_and_ceiling_leaves_the_margin(
+            asked in 1_i32..=65_536,
+            capacity in 100 * MB..=(1_u64 << 60),
+        ) {
+            let rooms = [
+                (capacity, Room::on_volume(gib(asked), Some(capacity))),
+                (capacity, Room::on_volume(capacity, None)),
+                (capacity, Room::on_disk(gib(asked), capacity)),
+                (gib(asked), Room::on_disk(gib(asked), capacity)),
+            ];
+            for (bound, Room { floor, ceiling, margin, size }) in rooms {
+                prop_assert!(floor < ceiling && ceiling <= size - margin && size <= bound && margin > 0);
+            }
+        }
+    }
+}

@@ -1,0 +1,219 @@
+//! What was said of a daemon before it was mended, and what volumes and nodes
+//! really have.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use bko_install::families::build_farm::api::{BuildProject, Phase};
+use bko_install::families::build_farm::build::pod::CONFIG_ANNOTATION;
+use bko_install::families::build_farm::build::room::quantity;
+use futures::future::try_join_all;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::storage::v1::StorageClass;
+use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
+use kube::runtime::wait::await_condition;
+use kube::{Api, ResourceExt};
+use serde_json::{Value, json};
+
+use crate::farm::{self, KEY, REPO, Server};
+use crate::harness::Cluster;
+use crate::routes::{POD, farm};
+
+const CLAIM: &str = "cache-buildkitd-p41bd34a2227aca39-0";
+
+/// A class whose volumes are made at once, under a name that no other test uses.
+async fn make_class(cluster: &Cluster, name: &str) -> anyhow::Result<Api<StorageClass>> {
+    let class = json!({"metadata": {"name": name}, "provisioner": "kubernetes.io/host-path"});
+    let classes = Api::<StorageClass>::all(cluster.client());
+    classes.create(&PostParams::default(), &serde_json::from_value(class)?).await?;
+    Ok(classes)
+}
+
+/// Waits, as a scheduler does, until the claim has its volume.
+async fn bound(cluster: &Cluster, namespace: &str) -> anyhow::Result<Instant> {
+    let claims = Api::<PersistentVolumeClaim>::namespaced(cluster.client(), namespace);
+    let is_bound = |claim: Option<&PersistentVolumeClaim>| {
+        claim.and_then(|claim| claim.status.as_ref()?.phase.as_deref()) == Some("Bound")
+    };
+    let waited = tokio::time::timeout(Duration::from_secs(60), await_condition(claims, CLAIM, is_bound)).await;
+    waited.context("the claim is not bound")??;
+    Ok(Instant::now())
+}
+
+pub(crate) async fn a_claim_that_failed_before_its_class_existed_is_waited_for(
+    cluster: Arc<Cluster>,
+) -> anyhow::Result<()> {
+    let farm = farm(&cluster, "late-class").await?;
+    farm.play.switch_off();
+    let flags = farm.flags(&["--route-wait=90s", "--default-storage-class=late-class"]);
+    let server = Server::start(&cluster, &flags).await?;
+    let body = json!({"repo": REPO, "arch": "amd64"});
+    let (status, text) = server.post("/route", &body).await?;
+    ensure!(status == 503 && text.to_string().contains("late-class"), "{status} {text}");
+    let failed = |p: &BuildProject| p.status_or_default().phase == Some(Phase::Failed);
+    farm::until(&cluster, &farm.namespace, KEY, "failed", failed).await?;
+
+    let classes = make_class(&cluster, "late-class").await?;
+    let volume = async {
+        let bound = bound(&cluster, &farm.namespace).await?;
+        farm.play.switch_on();
+        anyhow::Ok(bound)
+    };
+    let route = async {
+        let answer = server.post("/route", &body).await?;
+        anyhow::Ok((answer, Instant::now()))
+    };
+    let (bound, route) = tokio::join!(volume, route);
+    let (bound, ((status, text), answered)) = (bound?, route?);
+    ensure!(status == 200, "{status} {text}");
+    let late = answered.saturating_duration_since(bound);
+    ensure!(late < Duration::from_secs(5), "answered {late:?} after the claim was bound");
+    let healthy = |p: &BuildProject| p.status_or_default().phase == Some(Phase::Warm);
+    farm::until(&cluster, &farm.namespace, KEY, "warm", healthy).await?;
+    classes.delete("late-class", &DeleteParams::default()).await?;
+    Ok(())
+}
+
+pub(crate) async fn a_claim_that_was_made_anew_is_not_blamed_for_the_last(cluster: Arc<Cluster>) -> anyhow::Result<()> {
+    let farm = farm(&cluster, "new-claim").await?;
+    farm.play.switch_off();
+    let flags = farm.flags(&["--route-wait=60s", "--default-storage-class=new-claim"]);
+    let server = Server::start(&cluster, &flags).await?;
+    let body = json!({"repo": REPO, "arch": "amd64"});
+    let (status, text) = server.post("/route", &body).await?;
+    ensure!(status == 503 && text.to_string().contains("new-claim"), "{status} {text}");
+    // Everything goes, as somebody does who begins anew; the Event stays for an hour.
+    let projects = Api::<BuildProject>::namespaced(cluster.client(), &farm.namespace);
+    let sets = Api::<StatefulSet>::namespaced(cluster.client(), &farm.namespace);
+    let pods = Api::<Pod>::namespaced(cluster.client(), &farm.namespace);
+    let claims = Api::<PersistentVolumeClaim>::namespaced(cluster.client(), &farm.namespace);
+    projects.delete(KEY, &DeleteParams::foreground()).await?;
+    let gone = Duration::from_secs(30);
+    tokio::time::timeout(
+        gone,
+        await_condition(sets, &format!("buildkitd-{KEY}"), |o: Option<&StatefulSet>| o.is_none()),
+    )
+    .await
+    .context("the StatefulSet stays")??;
+    tokio::time::timeout(gone, await_condition(pods, POD, |o: Option<&Pod>| o.is_none()))
+        .await
+        .context("the pod stays")??;
+    claims.delete(CLAIM, &DeleteParams::default()).await?;
+    tokio::time::timeout(gone, await_condition(claims, CLAIM, |o: Option<&PersistentVolumeClaim>| o.is_none()))
+        .await
+        .context("the claim stays")??;
+    let classes = make_class(&cluster, "new-claim").await?;
+    let volume = async {
+        bound(&cluster, &farm.namespace).await?;
+        farm.play.switch_on();
+        anyhow::Ok(())
+    };
+    let (answer, volume) = tokio::join!(server.post("/route", &body), volume);
+    volume?;
+    let (status, text) = answer?;
+    ensure!(status == 200, "{status} {text}");
+    classes.delete("new-claim", &DeleteParams::default()).await?;
+    Ok(())
+}
+
+/// What the scheduler says of a pod.
+async fn unscheduled(cluster: &Cluster, namespace: &str, name: &str, message: &str) -> anyhow::Result<()> {
+    let pods = Api::<Pod>::namespaced(cluster.client(), namespace);
+    let there = await_condition(pods.clone(), name, |pod: Option<&Pod>| pod.is_some());
+    tokio::time::timeout(Duration::from_secs(30), there).await.context("no pod")??;
+    let status = json!({"status": {"conditions": [{"type": "PodScheduled", "status": "False",
+        "reason": "Unschedulable", "message": message}]}});
+    pods.patch_status(name, &PatchParams::default(), &Patch::Strategic(status)).await?;
+    Ok(())
+}
+
+/// A node that is full has room again when another build ends.
+pub(crate) async fn builds_wait_for_a_full_node_as_long_as_they_may(cluster: Arc<Cluster>) -> anyhow::Result<()> {
+    let farm = farm(&cluster, "full-node").await?;
+    farm.play.switch_off();
+    let server = Server::start(&cluster, &farm.flags(&["--route-wait=60s"])).await?;
+    let begun = Instant::now();
+    let routes =
+        try_join_all((0..8).map(|n| {
+            let server = &server;
+            async move {
+                server.post("/route", &json!({"repo": format!("github.com/acme/full-{n}"), "arch": "amd64"})).await
+            }
+        }));
+    let scheduler = async {
+        let projects = Api::<BuildProject>::namespaced(cluster.client(), &farm.namespace);
+        let keys = loop {
+            let keys: Vec<_> = projects.list(&Default::default()).await?.iter().map(ResourceExt::name_any).collect();
+            if keys.len() == 8 {
+                break keys;
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        };
+        let full = "0/1 nodes are available: 1 Insufficient cpu. no new claims to deallocate, preemption: 0/1 nodes \
+                    are available: 1 No preemption victims found for incoming pod.";
+        try_join_all(
+            keys.iter()
+                .map(async |key| unscheduled(&cluster, &farm.namespace, &format!("buildkitd-{key}-0"), full).await),
+        )
+        .await?;
+        // Longer than a route is told what is hopeless.
+        tokio::time::sleep(Duration::from_secs(12)).await;
+        farm.play.switch_on();
+        anyhow::Ok(())
+    };
+    let (answers, scheduler) = tokio::join!(routes, scheduler);
+    scheduler?;
+    for (status, text) in answers? {
+        ensure!(status == 200, "{status} {text}");
+    }
+    ensure!(begun.elapsed() > Duration::from_secs(12));
+    Ok(())
+}
+
+/// The sizes of garbage collection in a template.
+fn sizes(set: &StatefulSet) -> anyhow::Result<[u64; 3]> {
+    let template = set.spec.as_ref().and_then(|spec| spec.template.metadata.as_ref()).context("no template")?;
+    let toml = template.annotations.as_ref().and_then(|a| a.get(CONFIG_ANNOTATION)).context("no configuration")?;
+    let toml: toml::Table = toml.parse()?;
+    let policy = &toml["worker"]["oci"]["gcpolicy"][0];
+    let bytes = |name: &str| policy[name].as_str().and_then(quantity).context("no size");
+    Ok([bytes("reservedSpace")?, bytes("maxUsedSpace")?, bytes("minFreeSpace")?])
+}
+
+pub(crate) async fn a_cache_that_asks_for_more_is_kept_within_its_volume_and_says_so(
+    cluster: Arc<Cluster>,
+) -> anyhow::Result<()> {
+    let farm = farm(&cluster, "larger").await?;
+    let server = Server::start(&cluster, &farm.flags(&["--cache-volume-gi=4", "--idle-seconds=1"])).await?;
+    let build = server.route(REPO).await?;
+    bound(&cluster, &farm.namespace).await?;
+    server.complete(&build).await?;
+    let projects = Api::<BuildProject>::namespaced(cluster.client(), &farm.namespace);
+    let sets = Api::<StatefulSet>::namespaced(cluster.client(), &farm.namespace);
+    let before = sizes(&sets.get(&format!("buildkitd-{KEY}")).await?)?;
+    let larger: Value = json!({"spec": {"cacheVolumeGi": 500}});
+    projects.patch(KEY, &PatchParams::default(), &Patch::Merge(larger)).await?;
+    let told = |p: &BuildProject| {
+        let status = p.status_or_default();
+        status.conditions.iter().any(|c| {
+            c.type_ == "Degraded" && c.status == "True" && c.reason == "VolumeNotGrown" && c.message.contains(CLAIM)
+        })
+    };
+    farm::until(&cluster, &farm.namespace, KEY, "told that its volume does not grow", told).await?;
+    let idle = |p: &BuildProject| p.status_or_default().phase == Some(Phase::Idle);
+    farm::until(&cluster, &farm.namespace, KEY, "at zero, where it takes a changed template", idle).await?;
+    let build = server.route(REPO).await?;
+    let [floor, ceiling, margin] = sizes(&sets.get(&format!("buildkitd-{KEY}")).await?)?;
+    let capacity = 4 << 30;
+    ensure!(floor < ceiling && ceiling <= capacity - margin, "{floor} {ceiling} {margin} of {capacity}");
+    ensure!([floor, ceiling, margin] == before, "the daemon was made anew for nothing");
+    // Less than the volume has is its project's own choice.
+    projects.patch(KEY, &PatchParams::default(), &Patch::Merge(json!({"spec": {"cacheVolumeGi": 2}}))).await?;
+    let mended = |p: &BuildProject| {
+        p.status_or_default().conditions.iter().any(|c| c.type_ == "Degraded" && c.status == "False")
+    };
+    farm::until(&cluster, &farm.namespace, KEY, "as it should be", mended).await?;
+    server.complete(&build).await
+}

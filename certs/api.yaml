@@ -12,6 +12,8 @@ usages: [serverAuth]
 dnsNames:
   - "buildkit-operator-buildd.{{ namespaces.operator }}.svc"
   - "buildkit-operator-buildd.{{ namespaces.operator }}.svc.{{ clusterDomain }}"
+  - each: server.service.aliases
+    value: "{{ item }}.{{ namespaces.operator }}.svc"
   - localhost
   - each: gateway.domains
     value: "api.{{ item }}"

@@ -63,6 +63,12 @@ values:
     format: mirrors
     default: {}
     description: Mirrors that daemons ask first, by registry, such as docker.io to [mirror.example.com]
+  registries.http:
+    type: list
+    items: string
+    format: registry
+    default: []
+    description: Registries and mirrors that daemons speak to by plain HTTP, such as mirror.example.com:5000; whoever is on the way can change what they answer
   registries.caBundle:
     type: string
     format: authorities

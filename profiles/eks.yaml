@@ -10,9 +10,6 @@ values:
       provisioner: ebs.csi.aws.com
       parameters:
         type: gp3
-    snapshotClass:
-      # The snapshot controller is an add-on: switch this on where it is there.
-      driver: ebs.csi.aws.com
   gateway:
     service:
       annotations:

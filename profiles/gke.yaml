@@ -6,10 +6,6 @@ values:
   cache:
     # On every cluster with the persistent disk driver; machines that take Hyperdisk only need a class of their own.
     storageClass: premium-rwo
-  storage:
-    snapshotClass:
-      create: true
-      driver: pd.csi.storage.gke.io
   gateway:
     service:
       # Packets pass as they came: nothing in between closes a stream that the gateway's keepalive reaches.

@@ -30,7 +30,7 @@ use crate::manifest::Runlevel;
 pub use decide::{Authority, Decision, Reason, decide_authority, decide_leaf};
 pub use declare::{CertificateError, Fault, parse};
 pub use live::{KeyState, Layout, LiveCertificate, Malformed};
-pub use provided::{Gap, provided};
+pub use provided::{Gap, misplaced, provided};
 pub use secret::{LiveSecret, ReadSecret, SecretData, secret_object};
 
 static CERTS: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/certs");

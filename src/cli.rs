@@ -1,12 +1,14 @@
 //! The command line: parse, dispatch, exit code. One file per verb.
 
 mod access;
+pub mod bake;
 pub mod build;
 pub mod bundle;
 pub mod certs;
 pub mod cluster;
 pub mod companion;
 pub mod completions;
+mod connect;
 pub mod credentials;
 pub mod exit;
 pub mod export;
@@ -16,11 +18,13 @@ pub mod image;
 pub mod images;
 pub mod key;
 pub mod log;
+pub mod man;
 pub mod profile;
 pub mod ps;
 pub mod report;
 pub mod screen;
 pub mod server;
+pub mod step;
 pub mod token;
 pub mod up;
 
@@ -64,7 +68,7 @@ pub struct Global {
 }
 
 /// How to print results; flattened into every command that prints any. Not
-/// global, because `image --output FILE` means a file.
+/// global, because `--output` is a file of `image`, and an export of `build`.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct OutputArgs {
     /// How to print results
@@ -76,6 +80,7 @@ pub struct OutputArgs {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum Output {
     /// For people.
+    #[value(alias = "table")]
     Text,
     /// For programs: one JSON document, or one event a line.
     Json,
@@ -94,6 +99,8 @@ pub enum Command {
     Rm(Box<host::RmArgs>),
     /// Empty the caches of projects on this host that nobody has used for long
     Prune(Box<host::PruneArgs>),
+    /// Let a repository have the cache of a project on this host, though its ids have changed
+    Accept(Box<host::AcceptArgs>),
     /// Install, plan, check and inspect the farm in a cluster
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
@@ -101,6 +108,8 @@ pub enum Command {
     Export(export::ExportArgs),
     /// Build an image on the farm: route, build with docker buildx or buildctl, release
     Build(Box<build::BuildArgs>),
+    /// Build what a bake or Compose file says on the farm: route, build with docker buildx, release
+    Bake(Box<bake::BakeArgs>),
     /// Print what a CI system needs: address, token, certificate
     Credentials(credentials::CredentialsArgs),
     /// Replace the token of the routing API
@@ -130,6 +139,14 @@ pub enum Command {
         /// Which shell
         shell: clap_complete::Shell,
     },
+    /// Write a man page of every command to a folder
+    Man {
+        /// Folder, such as /usr/local/share/man/man1; made if it is not there
+        dir: std::path::PathBuf,
+    },
+    /// Around daemons and their steps on this host
+    #[command(subcommand, hide = true)]
+    Step(step::StepCommand),
 }
 
 /// Runs one command line to its exit code.
@@ -141,10 +158,12 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Stop(args) => host::stop(&args, global),
         Command::Rm(args) => host::rm(&args, global),
         Command::Prune(args) => host::prune(&args, global),
+        Command::Accept(args) => host::accept(&args, global),
         Command::Cluster(command) => cluster::run(command, global),
         Command::Export(args) => export::run(args, global),
-        // Its exit code is the builder's.
+        // Their exit codes are the builder's.
         Command::Build(args) => return build::run(*args, global),
+        Command::Bake(args) => return bake::run(*args, global),
         Command::Credentials(args) => credentials::run(args, global),
         Command::Token(command) => token::run(command, global),
         Command::Profile(command) => profile::run(command, global),
@@ -156,6 +175,8 @@ pub fn run(cli: Cli) -> ExitCode {
         Command::Ps(args) => ps::run(*args, global),
         Command::Key(args) => key::run(args, global),
         Command::Completions { shell } => completions::run(shell),
+        Command::Man { dir } => man::run(&dir),
+        Command::Step(command) => step::run(command),
     })
 }
 

@@ -14,6 +14,7 @@ mod delete;
 mod error;
 mod event;
 mod kinds;
+pub(crate) mod leader;
 pub mod lock;
 pub mod observe;
 pub mod record;

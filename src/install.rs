@@ -4,6 +4,7 @@
 //! Shell. A run that is cut off anywhere is completed by the next one.
 
 mod adopt;
+mod builds;
 mod desired;
 mod fault;
 mod leftovers;
@@ -18,7 +19,7 @@ mod uninstall;
 
 use jiff::Timestamp;
 
-pub use adopt::{AdoptError, release_values, unadopt};
+pub use adopt::{AdoptError, release_charts, unadopt};
 pub use fault::{ParseStopPoint, StopPoint};
 pub use preflight::{Refusal, Reviewed, beyond, review};
 pub use rollback::{prepare_rollback, rollback};
@@ -56,6 +57,8 @@ pub struct Options {
     pub adopt: bool,
     /// Delete what needs consent.
     pub confirm_prune: bool,
+    /// Go back even while builds run.
+    pub cut_builds: bool,
     /// Only these components, unless empty.
     pub only: Vec<String>,
     /// All but these components.

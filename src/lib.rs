@@ -16,6 +16,7 @@
 //! | [`readiness`] | object → ready, pending or failed, one rule a kind |
 //! | [`printable`] | text from elsewhere, fit for a terminal |
 //! | [`sni`] | bytes → server name, incomplete or rejected |
+//! | [`yaml`] | the one door to the YAML parser, with limits |
 //!
 //! | Shell | |
 //! |---|---|
@@ -61,6 +62,7 @@ pub mod runtime;
 pub mod server;
 pub mod sni;
 pub mod telemetry;
+pub mod yaml;
 
 /// The version of this package, as printed, recorded and used in image tags.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");

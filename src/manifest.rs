@@ -22,7 +22,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::certificate::{CertificateSpec, Mode};
+use crate::certificate::{CertificateSpec, Layout, Mode};
 
 pub use bundle::{Bundle, Component, Declared, GLOBAL, Generated};
 pub use fault::{Fault, Faults};
@@ -143,6 +143,8 @@ pub struct Rendered {
     pub certificates: Vec<CertificateSpec>,
     /// Who makes them.
     pub mode: Mode,
+    /// How their Secrets name their keys.
+    pub layout: Layout,
     /// Random values to make or keep.
     pub generated: Vec<GeneratedSecret>,
     /// Random values that somebody else has to make.

@@ -10,6 +10,10 @@ use serde::{Deserialize, Serialize};
 /// The reference's, so that existing objects and dashboards keep working.
 pub const GROUP: &str = "buildkit-operator.socialgouv.github.io";
 
+/// First part of the name of the leader's Lease, which [`GROUP`] follows: the
+/// reference's, so that an old and a new controller never work at once.
+pub const LEASE: &str = "buildkit-operator-buildd";
+
 /// Field manager of everything the installer applies.
 pub const INSTALLER_MANAGER: &str = "bko-install";
 

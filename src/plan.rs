@@ -27,7 +27,7 @@ use serde::Serialize;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-pub use chart::{Carried, ReleaseValues};
+pub use chart::{Carried, Chart, ReleaseValues};
 pub use check::{Fault, check};
 pub use definition::{Tightened, Tightening, dropped_served, dropped_stored, storage, tightened, violates};
 pub use difference::{FieldChange, MASK, difference, is_secret, mask};

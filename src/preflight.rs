@@ -10,12 +10,14 @@ pub mod access;
 pub mod admission;
 pub mod ask;
 pub mod blame;
+pub mod caches;
 pub mod daemon;
 pub mod dns;
 pub mod facilities;
 pub mod images;
 pub mod namespaces;
 pub mod pods;
+pub mod risks;
 pub mod role;
 pub mod schema;
 pub mod secrets;
@@ -59,9 +61,9 @@ pub enum Check {
     Permissions,
     /// Where caches are kept.
     StorageClass,
-    /// Whether caches can grow.
+    /// Whether caches can be enlarged by hand.
     VolumeExpansion,
-    /// Whether caches can be snapshotted.
+    /// Whether caches can be made from snapshots.
     Snapshots,
     /// The runtime class of the sandbox.
     RuntimeClass,
@@ -81,6 +83,10 @@ pub enum Check {
     DaemonPods,
     /// Custom resources against their schema.
     CustomResources,
+    /// Whether the routing API is open to everybody.
+    Access,
+    /// Whether a step that wants too much memory ends its daemon.
+    MemoryLimits,
     /// Whether the Secrets that others make are there and as they must be.
     Secrets,
     /// Whether the API server takes everything that would be written.
@@ -93,6 +99,8 @@ pub enum Check {
     Route,
     /// Whether names below the gateway's domains lead to the gateway.
     Dns,
+    /// Whether caches have room.
+    Caches,
 }
 
 impl Check {
@@ -113,12 +121,15 @@ impl Check {
             Self::Pods => "pods",
             Self::DaemonPods => "daemon-pods",
             Self::CustomResources => "custom-resources",
+            Self::Access => "access",
+            Self::MemoryLimits => "memory-limits",
             Self::Secrets => "secrets",
             Self::Plan => "plan",
             Self::Installation => "installation",
             Self::Certificates => "certificates",
             Self::Route => "route",
             Self::Dns => "dns",
+            Self::Caches => "caches",
         }
     }
 

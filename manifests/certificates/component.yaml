@@ -6,6 +6,11 @@ values:
     choices: [self, cert-manager, provided]
     default: self
     description: "Who makes the certificates: self, the installer and the running server; cert-manager, which must be there; provided, you"
+  certs.layout:
+    type: enum
+    choices: [pem, tls]
+    default: pem
+    description: "Names of the keys in certificates' Secrets that you provide: pem, ca.pem, cert.pem and key.pem; tls, ca.crt, tls.crt and tls.key, as cert-manager makes them"
   certs.issuerRef.name:
     type: string
     format: name

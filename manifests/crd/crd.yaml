@@ -58,7 +58,7 @@ spec:
                   minimum: 1
                   type: "integer"
                 fanout:
-                  description: "Number of copy-on-write clones kept beside the daemon."
+                  description: "Without effect in this version: there are no clones."
                   format: "int32"
                   maximum: 64
                   minimum: 0
@@ -118,7 +118,7 @@ spec:
                   type: "string"
                 s3CachePolicy:
                   default: "cadence"
-                  description: "When builds export to the cold cache in object storage."
+                  description: "Without effect in this version: no build exports to a cold cache."
                   enum:
                     - "cadence"
                     - "always"
@@ -133,7 +133,7 @@ spec:
                     - "privileged"
                   type: "string"
                 snapshotEverySec:
-                  description: "Seconds between snapshots of the cache volume; 0 takes none."
+                  description: "Without effect in this version: no snapshots are taken."
                   format: "int32"
                   minimum: 0
                   type: "integer"
@@ -304,12 +304,12 @@ spec:
                   maxItems: 5
                   type: "array"
                 lastCacheExportGrant:
-                  description: "When a build was last granted the export to the cold cache."
+                  description: "Left by the reference; never written in this version."
                   format: "date-time"
                   nullable: true
                   type: "string"
                 lastSnapshot:
-                  description: "Name of the newest complete snapshot."
+                  description: "Left by the reference; never written in this version."
                   type: "string"
                 phase:
                   description: "Where a daemon is in its life."

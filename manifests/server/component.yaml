@@ -31,6 +31,12 @@ values:
     choices: [ClusterIP, NodePort, LoadBalancer]
     default: ClusterIP
     description: Type of the routing API's Service
+  server.service.aliases:
+    type: list
+    items: string
+    format: label
+    default: []
+    description: Further names of the routing API's Service, as of an installation of another name that was taken over; with them, these have its type, and the usual one is within the cluster only
   server.service.annotations:
     type: map
     items: string
@@ -85,6 +91,11 @@ values:
     min: 1
     default: 100
     description: Requests of one caller that may come at once
+  api.maxConns:
+    type: int
+    min: 0
+    default: 2048
+    description: Connections to the routing API of one server that are open at once, of which those that do not ask make way for others; 0 means any number
   api.trustedProxies:
     type: list
     items: string
@@ -96,7 +107,7 @@ values:
     items: map
     format: providers
     default: []
-    description: Identity providers whose job tokens are accepted, each with type, and issuer, audience, repoClaim, host, strictUnprotectedRefs where it needs them; private authorities are in oidc.caBundle
+    description: Identity providers whose job tokens are accepted, each with type, and issuer, audience, repoClaim, host, strictUnprotectedRefs, allowNonAscii where it needs them; private authorities are in oidc.caBundle
   oidc.repoAllowlist:
     type: list
     items: string
@@ -109,10 +120,10 @@ values:
     description: Whether identities are switched off, whatever the providers
   oidc.trustEvents:
     type: list
-    items: enum
-    choices: [pull_request_target, issue_comment, workflow_run]
+    items: string
+    format: event
     default: []
-    description: Events whose builds are trusted although somebody else may have caused them
+    description: Events whose builds are trusted although somebody else may have caused them, such as workflow_run
   oidc.caBundle:
     type: string
     format: authorities
@@ -144,6 +155,12 @@ values:
     min: 0
     default: 900
     description: Idle seconds until a new project's daemon scales to zero
+  projects.maxPerRepository:
+    type: int
+    min: 0
+    max: 65535
+    default: 200
+    description: Projects that one repository may have, and as many forks of pull requests at once; 0 for any number
   projects.defaults:
     type: list
     items: map
@@ -186,7 +203,7 @@ values:
     min: 0
     max: 3600
     default: 8
-    description: Seconds that a daemon may wait for a node before routes are told, unless an autoscaler makes one
+    description: Seconds that a daemon which no node could ever take waits before routes are told, unless an autoscaler makes a node
   forks.idleSeconds:
     type: int
     min: 0

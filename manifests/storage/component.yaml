@@ -1,4 +1,4 @@
-description: Classes of the caches' volumes and of their snapshots, where the cluster has none that fits
+description: Class of the caches' volumes, where the cluster has none that fits
 values:
   storage.class.create:
     type: bool
@@ -15,25 +15,6 @@ values:
     default: ""
     description: Its CSI driver, such as ebs.csi.aws.com
   storage.class.parameters:
-    type: map
-    items: string
-    default: {}
-    description: What its driver is told
-  storage.snapshotClass.create:
-    type: bool
-    default: false
-    description: Whether a VolumeSnapshotClass for caches is installed; the cluster must serve VolumeSnapshots
-  storage.snapshotClass.name:
-    type: string
-    format: name
-    default: buildkit-cache
-    description: Its name
-  storage.snapshotClass.driver:
-    type: string
-    optional: true
-    default: ""
-    description: Its CSI driver
-  storage.snapshotClass.parameters:
     type: map
     items: string
     default: {}

@@ -8,10 +8,9 @@ use std::fmt;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use serde_yaml::{Mapping, Value};
-
 use super::{CertificateSpec, Role, Usage};
 use crate::manifest::Runlevel;
+use crate::yaml::{self, Mapping, Value};
 
 /// One fault of one declaration.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,7 +56,7 @@ pub fn parse(
     let mut specs = Vec::new();
     for (file, text) in files {
         let reader = Reader { file, render, list, faults: &faults };
-        match serde_yaml::from_str::<Value>(text) {
+        match yaml::from_str::<Value>(text) {
             Ok(Value::Mapping(map)) => specs.extend(reader.spec(&map)),
             Ok(other) => reader.fault("", format!("want a mapping, got {}", kind(&other))),
             Err(error) => reader.fault("", format!("not YAML: {error}")),

@@ -23,6 +23,16 @@ pub enum Layout {
     Tls,
 }
 
+impl Layout {
+    /// The keys of a server's or client's Secret: authority, certificate, private key.
+    pub fn leaf_keys(self) -> [&'static str; 3] {
+        match self {
+            Self::Pem => [CA, CERT, KEY],
+            Self::Tls => ["ca.crt", "tls.crt", "tls.key"],
+        }
+    }
+}
+
 /// What is known of the private key beside a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum KeyState {
@@ -100,7 +110,7 @@ impl LiveCertificate {
     /// Says which key of the Secret is at fault.
     pub fn read_leaf(data: &SecretData) -> Result<Self, Malformed> {
         let layout = layout(data, CERT);
-        let (ca, cert, key) = if layout == Layout::Pem { (CA, CERT, KEY) } else { ("ca.crt", "tls.crt", "tls.key") };
+        let [ca, cert, key] = layout.leaf_keys();
         let live = Self::read(data, layout, ca, cert, key)?;
         if live.key == KeyState::Absent { Err(Malformed::KeyMissing(key)) } else { Ok(live) }
     }

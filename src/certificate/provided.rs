@@ -6,7 +6,6 @@ use jiff::Timestamp;
 use super::decide::{Reason, provided_faults};
 use super::issue::LiveSecrets;
 use super::live::{Layout, LiveCertificate};
-use super::secret::{CA, CERT, KEY};
 use super::{CertificateSpec, Role, Usage};
 
 /// Something that is wrong with a Secret that is not ours.
@@ -22,14 +21,35 @@ pub struct Gap {
 
 /// Everything that is wrong, in the order of the declarations. The authority
 /// is nobody's business but its keeper's.
-pub fn provided(specs: &[CertificateSpec], live: &LiveSecrets, now: Timestamp) -> Vec<Gap> {
-    specs.iter().filter(|spec| !spec.is_authority()).flat_map(|spec| gaps(spec, live, now)).collect()
+pub fn provided(specs: &[CertificateSpec], live: &LiveSecrets, layout: Layout, now: Timestamp) -> Vec<Gap> {
+    specs.iter().filter(|spec| !spec.is_authority()).flat_map(|spec| gaps(spec, live, layout, now)).collect()
 }
 
-fn gaps(spec: &CertificateSpec, live: &LiveSecrets, now: Timestamp) -> Vec<Gap> {
+/// Secrets of an installation that makes its own certificates, whose keys have
+/// names that its daemons would not find: somebody else makes them.
+pub fn misplaced(specs: &[CertificateSpec], live: &LiveSecrets) -> Vec<Gap> {
+    let leaves = specs.iter().filter(|spec| !spec.is_authority());
+    let other = |spec: &&CertificateSpec| {
+        let secret = live.get(&(spec.namespace.clone(), spec.secret.clone()));
+        let read = secret.and_then(|secret| LiveCertificate::read_leaf(&secret.data).ok());
+        read.is_some_and(|live| live.layout == Layout::Tls)
+    };
+    let gap = |spec: &CertificateSpec| Gap {
+        secret: spec.secret_path(),
+        message: format!(
+            "Secret \"{}\": has keys of cert-manager, and certs.mode=self makes others; leave it to its maker with:\n  \
+             --set certs.mode=provided --set certs.layout=tls",
+            spec.secret_path()
+        ),
+        fatal: true,
+    };
+    leaves.filter(other).map(gap).collect()
+}
+
+fn gaps(spec: &CertificateSpec, live: &LiveSecrets, layout: Layout, now: Timestamp) -> Vec<Gap> {
     let gap = |why: &str, fatal: bool| Gap {
         secret: spec.secret_path(),
-        message: format!("Secret \"{}\": {why}; make it with:\n{}", spec.secret_path(), commands(spec)),
+        message: format!("Secret \"{}\": {why}; make it with:\n{}", spec.secret_path(), commands(spec, layout)),
         fatal: fatal && !spec.optional,
     };
     let Some(secret) = live.get(&(spec.namespace.clone(), spec.secret.clone())) else {
@@ -37,8 +57,14 @@ fn gaps(spec: &CertificateSpec, live: &LiveSecrets, now: Timestamp) -> Vec<Gap> 
     };
     match LiveCertificate::read_leaf(&secret.data) {
         Err(why) => vec![gap(&why.to_string(), true)],
-        Ok(live) if live.layout == Layout::Tls => {
-            vec![gap(&format!("has keys of cert-manager, want \"{CA}\", \"{CERT}\" and \"{KEY}\""), true)]
+        Ok(live) if live.layout != layout => {
+            let ([ca, cert, key], other) = (layout.leaf_keys(), live.layout);
+            let (found, value) = match other {
+                Layout::Tls => ("of cert-manager", "tls"),
+                Layout::Pem => ("in the usual form", "pem"),
+            };
+            let why = format!("has keys {found} (certs.layout={value}), want \"{ca}\", \"{cert}\" and \"{key}\"");
+            vec![gap(&why, true)]
         }
         Ok(live) => {
             let fatal = |why: &Reason| {
@@ -57,7 +83,8 @@ fn gaps(spec: &CertificateSpec, live: &LiveSecrets, now: Timestamp) -> Vec<Gap> 
 }
 
 /// The commands that make a certificate's Secret, but for the authority's signature.
-fn commands(spec: &CertificateSpec) -> String {
+fn commands(spec: &CertificateSpec, layout: Layout) -> String {
+    let [ca, cert, key] = layout.leaf_keys();
     let dns = spec.dns_names.iter().map(|name| format!("DNS:{name}"));
     let ips = spec.ip_addresses.iter().map(|ip| format!("IP:{ip}"));
     let names: Vec<String> = dns.chain(ips).collect();
@@ -67,12 +94,12 @@ fn commands(spec: &CertificateSpec) -> String {
     };
     let (namespace, secret) = (&spec.namespace, &spec.secret);
     format!(
-        "  openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout {KEY} -subj '/CN={}' \
+        "  openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout {key} -subj '/CN={}' \
          -addext 'extendedKeyUsage={}' -addext 'subjectAltName={}' -out request.csr\n  \
-         # have request.csr signed by your authority, as {CERT}; its own certificate is {CA}\n  \
+         # have request.csr signed by your authority, as {cert}; its own certificate is {ca}\n  \
          kubectl create namespace {namespace} --dry-run=client --output=yaml | kubectl apply --server-side --filename=-\n  \
-         kubectl --namespace {namespace} create secret generic {secret} --from-file={CA} --from-file={CERT} \
-         --from-file={KEY} --dry-run=client --output=yaml | kubectl apply --server-side --force-conflicts --filename=-",
+         kubectl --namespace {namespace} create secret generic {secret} --from-file={ca} --from-file={cert} \
+         --from-file={key} --dry-run=client --output=yaml | kubectl apply --server-side --force-conflicts --filename=-",
         spec.common_name,
         usages.join(","),
         names.join(","),

@@ -23,7 +23,7 @@ pub(super) type Maybe<T> = Option<T>;
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Access")]
 pub(super) struct ApiArgs {
-    /// Address of the routing API
+    /// Address of the routing API: http://…, https://…, or unix:///SOCKET
     // Read later: clap shows a value that it refuses, and there may be a password in it.
     #[arg(long, env = "BUILDKIT_OPERATOR_BUILDD_URL", value_name = "URL", hide_env_values = true)]
     buildd_url: Option<String>,
@@ -96,7 +96,7 @@ impl ApiArgs {
     /// Everything that leads to a farm on this host, unless it was given; `certificate` says whether that was.
     #[expect(clippy::disallowed_methods, reason = "shell: reads the token of a farm on this host")]
     pub(super) fn use_host(&mut self, info: &Info, certificate: bool) -> anyhow::Result<()> {
-        self.buildd_url = Some(info.api.clone());
+        self.buildd_url = Some(info.base());
         if !certificate && self.folder().is_none() && self.ca().is_none() {
             self.client_certs = Some(info.certificates.clone());
         }
@@ -219,6 +219,14 @@ pub(super) fn hint(error: &ApiError, shown: Shown) -> Option<String> {
             (HttpError::UnknownProxy(_), _) | (_, HttpError::Through { .. }) => {
                 "is that the proxy to use? A host that is named in no_proxy is reached without one".into()
             }
+            (HttpError::Connect { address, source }, _) if address.starts_with('/') => match source.kind() {
+                std::io::ErrorKind::PermissionDenied => {
+                    "only the user who runs `bko-install up` may open it: others on this host need its --api-listen, \
+                     others elsewhere its --domain"
+                        .into()
+                }
+                _ => "no farm runs there (any more): start one with `bko-install up`".into(),
+            },
             _ => "check BUILDKIT_OPERATOR_BUILDD_URL: `bko-install credentials` prints it".into(),
         },
         ApiError::Token(TokenError::Refused { .. } | TokenError::NoToken) => {

@@ -11,10 +11,11 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::Api;
 
 use super::bundle::{self, BundleArgs, Recorded};
+use super::connect::connect;
 use super::exit::{Code, Failure};
 use super::{Global, block_on};
 use crate::certificate::{CertificateSpec, LiveSecret};
-use crate::cluster::client::{connect, plain};
+use crate::cluster::client::plain;
 use crate::manifest::{self, Declarations};
 use crate::names::{BUILDS_NAMESPACE, OPERATOR_NAMESPACE, object_name};
 

@@ -10,12 +10,12 @@ use jiff::Timestamp;
 
 use super::access::base_url;
 use super::certs::{export, fetch};
+use super::connect::connect;
 use super::exit::{Code, Failure};
-use super::{Global, block_on, report};
+use super::{Global, Output, block_on, report};
 use crate::certificate::LiveCertificate;
 use crate::certificate::SecretData;
 use crate::client::{self, Token};
-use crate::cluster::client::connect;
 use crate::local::args::StateArgs;
 use crate::names::{OPERATOR_NAMESPACE, dns_label, domain_or_nothing, object_name};
 use format::Credentials;
@@ -49,6 +49,9 @@ pub struct CredentialsArgs {
     /// A farm on this host.
     #[command(flatten)]
     state: StateArgs,
+    /// How to print results; json is that of --format
+    #[arg(long, short, value_enum, value_name = "OUTPUT", default_value_t = Output::Text, conflicts_with = "format")]
+    output: Output,
 }
 
 /// Where the control plane is.
@@ -97,7 +100,8 @@ pub fn run(args: CredentialsArgs, global: &Global) -> Result<(), Failure> {
              --url",
         );
     }
-    let text = match args.format {
+    let format = if args.output == Output::Json { Format::Json } else { args.format };
+    let text = match format {
         Format::Env => format::env(&credentials),
         Format::Github => format::github(&credentials),
         Format::Gitlab => format::gitlab(&credentials),
@@ -115,11 +119,16 @@ struct Handover {
 async fn gather(args: &CredentialsArgs, global: &Global) -> Result<Handover, Failure> {
     let address = |failure: Failure| failure.hint("--url is the address under which a CI reaches the routing API");
     let url = args.url.as_deref().map(base_url).transpose().map_err(address)?;
-    let elsewhere = args.state.state_dir.is_none() && (global.kubeconfig.is_some() || global.context.is_some());
+    let elsewhere = args.state.named().is_none() && (global.kubeconfig.is_some() || global.context.is_some());
     if !elsewhere && let Some((_, info)) = super::host::running(&args.state).await? {
         return Ok(Handover { credentials: host::gather(args, url, &info)?, unread: None });
     }
-    let client = connect(global).await?;
+    let client = connect(global).await.map_err(|failure| {
+        let hint = failure.hint.clone().unwrap_or_default();
+        let what = "no farm to read from: none runs on this host, and no cluster answers";
+        let failure = Failure { error: failure.error.map(|error| error.context(what)), ..failure };
+        failure.hint(format!("start a farm on this host with `bko-install up`; or, for one in a cluster, {hint}"))
+    })?;
     let installed = installed::read(&client, &args.place).await?;
     let token = token(&client, &args.place, &installed).await?;
     let namespace = args.place.namespace.as_ref().unwrap_or(&installed.namespace);

@@ -10,10 +10,10 @@ use crate::manifest::Rendered;
 use crate::manifest::export::{self, Argo, Flux, FluxSource, Format};
 use crate::names::dns_label;
 
-use super::Global;
 use super::bundle::{self, BundleArgs, Recorded};
 use super::exit::{Code, Failure};
 use super::report::complain;
+use super::{Global, Output, OutputArgs};
 
 /// Write the manifests for GitOps; needs no cluster.
 #[derive(Debug, Args)]
@@ -48,6 +48,9 @@ pub struct ExportArgs {
     /// What to write
     #[command(flatten)]
     bundle: BundleArgs,
+    /// How to print.
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 /// The forms of an export.
@@ -93,15 +96,48 @@ pub fn run(args: ExportArgs, global: &Global) -> Result<(), Failure> {
         let error = anyhow!("--path \"{}\" leads out of the repository", args.path);
         return Err(Failure::new(Code::Usage, error).hint("name a folder within it, such as clusters/prod/farm"));
     }
+    if args.repo.as_deref().is_some_and(has_password) {
+        let error = anyhow!("--repo holds a password, and the export would hold it, too");
+        return Err(
+            Failure::new(Code::Usage, error).hint("leave it out: Argo CD has credentials of repositories itself")
+        );
+    }
     let rendered = rendered(&args.bundle)?;
     let files = export::files(&rendered, &args.format());
     let mut stale = Vec::new();
     earlier_files(&args.dir, &args.dir, &mut stale)?;
     write(&args.dir, &files, &stale)?;
-    if !global.quiet {
-        report(&args.dir, files.len(), &rendered);
+    let told = Exported {
+        dir: &args.dir,
+        files: files.iter().map(|(name, _)| name.as_str()).collect(),
+        made_in_cluster: export::made_in_cluster(&rendered),
+        yours_to_make: export::yours_to_make(&rendered).into_iter().map(|(path, _)| path).collect(),
+    };
+    match args.output.output {
+        Output::Json => super::report::print_json(&told),
+        Output::Text if global.quiet => Ok(()),
+        Output::Text => {
+            told.report();
+            Ok(())
+        }
     }
-    Ok(())
+}
+
+/// What was written, and what is still to do.
+#[derive(serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Exported<'a> {
+    dir: &'a Path,
+    files: Vec<&'a str>,
+    /// Secrets that the first step makes.
+    made_in_cluster: Vec<String>,
+    /// Secrets that nobody makes.
+    yours_to_make: Vec<String>,
+}
+
+/// `user:password@`; a user alone, as of SSH, is none.
+fn has_password(url: &str) -> bool {
+    url.rsplit_once('@').is_some_and(|(before, _)| before.rsplit("://").next().is_some_and(|user| user.contains(':')))
 }
 
 /// The bundle with the step that makes what no export holds, if there is anything to make.
@@ -167,15 +203,16 @@ fn write(dir: &Path, files: &[export::File], earlier: &[PathBuf]) -> Result<(), 
     Ok(())
 }
 
-fn report(dir: &Path, files: usize, rendered: &Rendered) {
-    complain(&format!("wrote {files} files to \"{}\"", dir.display()));
-    let made = export::made_in_cluster(rendered);
-    if !made.is_empty() {
-        complain(&format!("made in the cluster, because they hold secrets: {}", made.join(", ")));
+impl Exported<'_> {
+    fn report(&self) {
+        complain(&format!("wrote {} files to \"{}\"", self.files.len(), self.dir.display()));
+        if !self.made_in_cluster.is_empty() {
+            let made = self.made_in_cluster.join(", ");
+            complain(&format!("made in the cluster, because they hold secrets: {made}"));
+        }
+        if !self.yours_to_make.is_empty() {
+            complain(&format!("yours to make: {}", self.yours_to_make.join(", ")));
+        }
+        complain(&format!("\nhint: \"{}\" says how to apply it", self.dir.join(export::NOTE).display()));
     }
-    let yours: Vec<String> = export::yours_to_make(rendered).into_iter().map(|(path, _)| path).collect();
-    if !yours.is_empty() {
-        complain(&format!("yours to make: {}", yours.join(", ")));
-    }
-    complain(&format!("\nhint: \"{}\" says how to apply it", dir.join(export::NOTE).display()));
 }

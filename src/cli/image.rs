@@ -15,7 +15,8 @@ use crate::key::Arch;
 /// Write this executable as an OCI image; needs no Docker.
 #[derive(Debug, Args)]
 #[command(after_long_help = "The archive is an OCI layout that `ctr images import`, `docker load`, `skopeo` and \
-    `kind load image-archive` read. The same executables give the same bytes. Prints the reference and the digest.")]
+    `kind load image-archive` read. The same executables give the same bytes. Prints the reference and the digest. \
+    --output is a file here, so --json stands for the `--output json` of other commands.")]
 pub struct ImageArgs {
     /// File to write; `-` is standard output, and the summary then goes to standard error
     #[arg(long, short, value_name = "FILE")]

@@ -100,6 +100,7 @@ pub(super) fn refuse(error: KeyError) -> Failure {
     let hint = match &error {
         KeyError::UnsupportedArch(_) => "want --arch amd64 or --arch arm64",
         KeyError::TooLong(_) => "at most 512 bytes of a repository, 128 of a name or a target",
+        KeyError::Credentials => "write the URL as git does, https://USER:PASSWORD@HOST/PATH, or without the password",
         KeyError::ControlCharacter { .. } => "remove the control character; is a variable cut or joined wrongly?",
         _ => "want a repository such as https://github.com/acme/shop.git, git@github.com:acme/shop or acme/shop",
     };

@@ -8,13 +8,13 @@ pub(super) mod table;
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
-use clap::{Args, ValueEnum};
+use clap::Args;
 use jiff::Timestamp;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::access::ApiArgs;
 use super::exit::Failure;
-use super::{Global, report};
+use super::{Global, Output, report};
 use crate::local::args::StateArgs;
 use crate::names::{BUILDS_NAMESPACE, dns_label};
 use crate::printable;
@@ -26,22 +26,27 @@ use table::Look;
 /// How often a farm that is watched is asked.
 const EVERY: Duration = Duration::from_secs(2);
 
-/// Columns of a page that nobody looks at in a terminal.
-const UNSEEN: u16 = 120;
+/// Columns of a page that nobody looks at in a terminal: nothing is cut for a program that reads it.
+const UNSEEN: u16 = u16::MAX;
 
 /// Show what runs where: daemons, their builds, what the cache answered, and when they go to zero
 #[derive(Debug, Args)]
 #[command(
     after_long_help = "Asks the routing API when its address is given, else the farm that runs on this host, else \
-    the cluster of the kubeconfig. The cluster knows which builds were routed and which ended; which run, and at which step, only the routing API tells."
+    the cluster of the kubeconfig. The cluster knows which builds were routed and which ended; which run, and at which step, only the routing API tells.\n\n\
+    CACHED is how many steps of the last build the cache answered, of all that BuildKit counts. Those are more than the \
+    Dockerfile has: reading it, its context, and every export are steps that no cache answers, so a build that is cached \
+    whole shows 3/6, for example."
 )]
 pub struct PsArgs {
     /// Go on: redraw on a terminal, else print what changes; Ctrl-C ends it
     #[arg(long, short)]
     watch: bool,
-    /// How to print
-    #[arg(long, value_enum, default_value_t = Format::Table)]
-    format: Format,
+    /// How to print results; with --watch, json is one line for each change
+    ///
+    /// --format means the same, and its `table` is text.
+    #[arg(long, short, alias = "format", value_enum, default_value_t = Output::Text)]
+    output: Output,
     /// Show projects at zero, too
     #[arg(long, short)]
     all: bool,
@@ -58,14 +63,6 @@ pub struct PsArgs {
     no_color_by_environment: String,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-enum Format {
-    /// For people
-    Table,
-    /// One JSON document; with --watch one line for each change
-    Json,
-}
-
 /// Runs the command.
 ///
 /// # Errors
@@ -75,9 +72,9 @@ pub fn run(args: PsArgs, global: &Global) -> Result<(), Failure> {
         let source = Source::new(&args, global).await?;
         let screen = std::io::stdout().is_terminal();
         let plain = global.no_color || !args.no_color_by_environment.is_empty();
-        match (args.watch, args.format) {
+        match (args.watch, args.output) {
             (false, _) => once(&args, &source, screen && !plain).await,
-            (true, Format::Table) if screen => {
+            (true, Output::Text) if screen => {
                 let watched = tokio::select! {
                     watched = redraw(&args, &source, !plain) => watched,
                     _ = tokio::signal::ctrl_c() => Ok(()),
@@ -115,9 +112,9 @@ async fn shown(args: &PsArgs, source: &Source) -> Result<Vec<Summary>, Failure> 
 
 async fn once(args: &PsArgs, source: &Source, colour: bool) -> Result<(), Failure> {
     let projects = shown(args, source).await?;
-    match args.format {
-        Format::Json => report::print(&printable::json(&serde_json::to_string_pretty(&projects)?)),
-        Format::Table => {
+    match args.output {
+        Output::Json => report::print(&printable::json(&serde_json::to_string_pretty(&projects)?)),
+        Output::Text => {
             let (width, _) = size();
             report::print(&args.page(&projects, Look { width, colour }))
         }
@@ -163,11 +160,11 @@ async fn follow(args: &PsArgs, source: &Source) -> Result<(), Failure> {
                 // Who saw it warm shall hear that it is at zero.
                 projects.retain(|project| args.shows(project) || changes.knows(&project.key));
                 let now = Timestamp::now();
-                let lines: Vec<String> = match args.format {
-                    Format::Table => {
+                let lines: Vec<String> = match args.output {
+                    Output::Text => {
                         changes.lines(projects, now).iter().map(|line| printable::line(line, 1000)).collect()
                     }
-                    Format::Json => changes.documents(projects)?.iter().map(|line| printable::json(line)).collect(),
+                    Output::Json => changes.documents(projects)?.iter().map(|line| printable::json(line)).collect(),
                 };
                 let mut out = report::stdout();
                 lines.iter().try_for_each(|line| writeln!(out, "{line}"))?;

@@ -3,9 +3,9 @@
 use clap::Args;
 
 use super::Global;
+use super::connect::connect_as;
 use super::exit::{Code, Failure};
 use super::log::LogArgs;
-use crate::cluster::client::connect_as;
 use crate::names::CONTROLLER_MANAGER;
 use crate::server::{self, ServerArgs};
 

@@ -11,10 +11,10 @@ use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 
 use super::certs::{fetch_secret, refused};
+use super::connect::connect;
 use super::credentials::{Place, installed};
 use super::exit::{Code, Failure};
-use super::{Global, block_on, report};
-use crate::cluster::client::connect;
+use super::{Global, Output, OutputArgs, block_on, report};
 use crate::names::INSTALLER_MANAGER;
 
 /// Replace the token of the routing API.
@@ -36,6 +36,9 @@ pub struct RotateArgs {
     drop_previous: bool,
     #[command(flatten)]
     place: Place,
+    /// How to print.
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 /// Key of the Secret that holds the token.
@@ -65,8 +68,8 @@ async fn rotate(args: RotateArgs, global: &Global) -> Result<(), Failure> {
             .hint("`bko-install cluster init` makes it; name another with --operator-namespace and --token-secret")
     })?;
     let Some(change) = change(&live, args.drop_previous, random()?)? else {
-        report::message(global, &format!("Secret \"{path}\" holds no previous token: nothing to do"));
-        return Ok(());
+        let text = format!("Secret \"{path}\" holds no previous token: nothing to do");
+        return told(&args, global, &path, false, &text);
     };
     let manager = PatchParams { field_manager: Some(INSTALLER_MANAGER.to_owned()), ..PatchParams::default() };
     let secrets: Api<Secret> = Api::namespaced(client, namespace);
@@ -78,8 +81,20 @@ async fn rotate(args: RotateArgs, global: &Global) -> Result<(), Failure> {
         }
         Err(error) => return Err(refused("patch", namespace, &name, &error)),
     }
-    report::message(global, if args.drop_previous { DROPPED } else { ROTATED });
-    Ok(())
+    told(&args, global, &path, true, if args.drop_previous { DROPPED } else { ROTATED })
+}
+
+/// A message for people; for programs, which tokens there are. None is shown.
+fn told(args: &RotateArgs, global: &Global, path: &str, changed: bool, text: &str) -> Result<(), Failure> {
+    match args.output.output {
+        Output::Json => {
+            report::print_json(&json!({"secret": path, "changed": changed, "previousIsValid": !args.drop_previous}))
+        }
+        Output::Text => {
+            report::message(global, text);
+            Ok(())
+        }
+    }
 }
 
 const DROPPED: &str = "the previous token is no longer valid";

@@ -1,6 +1,8 @@
 //! Why something is not ready, asked of the cluster once, when it is told:
 //! last log lines, last events.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::api::core::v1::{Event as CoreEvent, Pod};
 use kube::api::{Api, ListParams, LogParams};
 
@@ -31,35 +33,59 @@ impl Cluster {
         Vec::new()
     }
 
-    /// The last warnings about an object.
-    pub(super) async fn last_events(&self, namespace: &str, name: &str) -> Vec<String> {
+    /// The last warnings about an object: an earlier one of its name has another uid.
+    pub(super) async fn last_events(&self, namespace: &str, name: &str, uid: &str) -> Vec<String> {
         let events: Api<CoreEvent> = Api::namespaced(self.client.clone(), namespace);
         let fields = format!("involvedObject.name={name},type=Warning");
         let Some(list) = within(events.list(&ListParams::default().fields(&fields))).await else { return Vec::new() };
-        let mut items = list.items;
-        items.sort_by_key(|e| e.last_timestamp.as_ref().map(|t| t.0).or(e.event_time.as_ref().map(|t| t.0)));
-        let skip = items.len().saturating_sub(EVENTS);
-        let text = |e: CoreEvent| format!("{}: {}", e.reason.unwrap_or_default(), e.message.unwrap_or_default());
-        items.into_iter().skip(skip).map(text).collect()
+        about(list.items, uid)
     }
-}
 
-impl Cluster {
-    /// How often ReplicaSets of that name's beginning are known to have failed
-    /// to make a pod.
-    pub(super) async fn failed_creations(&self, namespace: &str, prefix: &str) -> Option<i64> {
+    /// How often each ReplicaSet of a namespace is known to have failed to make a pod, by its uid.
+    pub(super) async fn failed_creations(&self, namespace: &str) -> Option<BTreeMap<String, i64>> {
         let events: Api<CoreEvent> = Api::namespaced(self.client.clone(), namespace);
         let fields = "involvedObject.kind=ReplicaSet,reason=FailedCreate";
         let list = within(events.list(&ListParams::default().fields(fields))).await?;
-        let ours = list
-            .items
-            .into_iter()
-            .filter(|event| event.involved_object.name.as_deref().is_some_and(|name| name.starts_with(prefix)));
-        Some(ours.map(|event| i64::from(event.count.unwrap_or(1))).sum())
+        let mut counts = BTreeMap::new();
+        for event in list.items {
+            let Some(uid) = event.involved_object.uid else { continue };
+            *counts.entry(uid).or_default() += i64::from(event.count.unwrap_or(1));
+        }
+        Some(counts)
     }
+}
+
+/// The last of these Events that are about the object with this uid.
+fn about(mut events: Vec<CoreEvent>, uid: &str) -> Vec<String> {
+    events.retain(|event| event.involved_object.uid.as_deref().is_none_or(|about| about.is_empty() || about == uid));
+    events.sort_by_key(|e| e.last_timestamp.as_ref().map(|t| t.0).or(e.event_time.as_ref().map(|t| t.0)));
+    let skip = events.len().saturating_sub(EVENTS);
+    let text = |e: CoreEvent| format!("{}: {}", e.reason.unwrap_or_default(), e.message.unwrap_or_default());
+    events.into_iter().skip(skip).map(text).collect()
 }
 
 /// What is told beside an error must not take longer than the error is worth.
 async fn within<T>(request: impl Future<Output = Result<T, kube::Error>>) -> Option<T> {
     tokio::time::timeout(std::time::Duration::from_secs(5), request).await.ok()?.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn what_was_said_of_an_earlier_object_of_the_name_is_not_repeated() {
+        let event = |uid: Option<&str>, message: &str, second: u32| -> CoreEvent {
+            serde_json::from_value(json!({"metadata": {}, "reason": "R", "message": message,
+                "lastTimestamp": format!("2026-01-01T00:00:{second:02}Z"),
+                "involvedObject": {"kind": "Pod", "name": "x", "uid": uid}}))
+            .unwrap()
+        };
+        let events = vec![event(Some("now"), "b", 2), event(Some("before"), "old", 3), event(Some("now"), "a", 1)];
+        assert_eq!(about(events, "now"), ["R: a", "R: b"]);
+        let without = vec![event(None, "c", 1), event(Some(""), "d", 2)];
+        assert_eq!(about(without, "now"), ["R: c", "R: d"], "who wrote them left the uid out");
+    }
 }

@@ -2,7 +2,7 @@
 //! error for each way in which that can go wrong.
 
 use std::error::Error as StdError;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use http::header::{HeaderValue, USER_AGENT};
@@ -13,9 +13,6 @@ use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
 use tokio::time::Instant;
 
 use crate::VERSION;
-use crate::cli::Global;
-use crate::cli::exit::{Code, Failure};
-use crate::names::INSTALLER_MANAGER;
 
 const CONNECT: Duration = Duration::from_secs(10);
 
@@ -180,47 +177,31 @@ impl ConnectError {
     }
 }
 
-/// Connects to the API server that the flags and the environment name, and
-/// asks it for its version, so that a later error is about what was asked.
+/// Which API server, as whom, and for how long to try.
+#[derive(Clone, Debug)]
+pub struct ConnectOptions<'a> {
+    /// File of the configuration, instead of `$KUBECONFIG`, `~/.kube/config` or the pod's service account.
+    pub kubeconfig: Option<&'a Path>,
+    /// Context of that file, instead of its current one.
+    pub context: Option<&'a str>,
+    /// Name of the client, which audit logs show as the user agent.
+    pub user_agent: &'a str,
+    /// When a run has to end.
+    pub deadline: Option<Instant>,
+}
+
+/// Connects to an API server, and asks it for its version, so that a later
+/// error is about what was asked.
 ///
 /// # Errors
-/// A [`ConnectError`], with its hint.
-pub async fn connect(global: &Global) -> Result<kube::Client, Failure> {
-    connect_as(INSTALLER_MANAGER, global).await
-}
-
-/// The same within the deadline of a run.
-///
-/// # Errors
-/// A [`ConnectError`], with its hint.
-pub async fn connect_until(global: &Global, deadline: Instant) -> Result<kube::Client, Failure> {
-    try_connect(INSTALLER_MANAGER, global, Some(deadline)).await.map_err(failure)
-}
-
-/// The same under another name, which audit logs show as the user agent.
-///
-/// # Errors
-/// A [`ConnectError`], with its hint.
-pub async fn connect_as(name: &str, global: &Global) -> Result<kube::Client, Failure> {
-    try_connect(name, global, None).await.map_err(failure)
-}
-
-fn failure(error: ConnectError) -> Failure {
-    let hint = error.hint();
-    let code = match error {
-        ConnectError::UnknownContext { .. } => Code::Usage,
-        ConnectError::Deadline { .. } => Code::NotReady,
-        _ => Code::Failed,
-    };
-    Failure::new(code, error).hint(hint)
-}
-
-async fn try_connect(name: &str, global: &Global, deadline: Option<Instant>) -> Result<kube::Client, ConnectError> {
-    let mut config = configuration(global).await?;
+/// A [`ConnectError`], which has a hint.
+pub async fn connect(options: &ConnectOptions<'_>) -> Result<kube::Client, ConnectError> {
+    let ConnectOptions { user_agent, deadline, .. } = *options;
+    let mut config = configuration(options).await?;
     config.connect_timeout = Some(CONNECT);
     // Repetitions are ours: they are reported and end at the run's deadline.
     config.default_retry = false;
-    if let Ok(agent) = HeaderValue::try_from(format!("{name}/{VERSION}")) {
+    if let Ok(agent) = HeaderValue::try_from(format!("{user_agent}/{VERSION}")) {
         config.headers.push((USER_AGENT, agent));
     }
     let address = config.cluster_url.to_string().trim_end_matches('/').to_owned();
@@ -253,8 +234,8 @@ fn probe_error(address: String, plugin: Option<String>, error: kube::Error) -> C
     }
 }
 
-async fn configuration(global: &Global) -> Result<Config, ConnectError> {
-    let (file, kubeconfig) = match &global.kubeconfig {
+async fn configuration(options: &ConnectOptions<'_>) -> Result<Config, ConnectError> {
+    let (file, kubeconfig) = match options.kubeconfig {
         Some(path) => (format!("\"{}\"", path.display()), Kubeconfig::read_from(path)),
         None => match Kubeconfig::from_env() {
             Ok(Some(kubeconfig)) => ("of $KUBECONFIG".to_owned(), Ok(kubeconfig)),
@@ -265,13 +246,13 @@ async fn configuration(global: &Global) -> Result<Config, ConnectError> {
     let is_default = file.starts_with("\"~");
     let kubeconfig = match kubeconfig {
         Ok(kubeconfig) => kubeconfig,
-        Err(KubeconfigError::ReadConfig(..) | KubeconfigError::FindPath) if is_default && global.context.is_none() => {
+        Err(KubeconfigError::ReadConfig(..) | KubeconfigError::FindPath) if is_default && options.context.is_none() => {
             return Config::incluster().map_err(|_| ConnectError::NoConfiguration);
         }
         Err(error) => return Err(file_error(file, error)),
     };
     let known: Vec<String> = kubeconfig.contexts.iter().map(|context| context.name.clone()).collect();
-    let Some(context) = global.context.clone().or_else(|| kubeconfig.current_context.clone()) else {
+    let Some(context) = options.context.map(str::to_owned).or_else(|| kubeconfig.current_context.clone()) else {
         return Err(ConnectError::NoContext { file, known });
     };
     if !known.contains(&context) {

@@ -9,7 +9,7 @@ use super::request::Target;
 use super::{Cluster, Event, RequestError};
 use crate::manifest::{Object, ObjectId};
 use crate::names::INSTALLER_MANAGER;
-use crate::plan;
+use crate::plan::{self, Tightening};
 
 /// Looks at what an upgrade would do to live objects: an error when one of them
 /// would no longer be accepted, and the stored versions that objects have to be
@@ -33,11 +33,10 @@ pub(super) async fn examine(cluster: &Cluster, object: &Object, live: &Value) ->
     let tightened = plan::tightened(live, &object.body);
     if !tightened.is_empty() {
         let instances = cluster.instances(live).await?;
-        for (id, instance) in &instances {
-            let value = serde_json::to_value(instance).unwrap_or_default();
-            if let Some(broken) = tightened.iter().find(|tightening| plan::violates(&value, tightening)) {
-                return Err(refused(format!("the new schema does not accept {id}: {broken}")));
-            }
+        let broken: Vec<String> =
+            instances.iter().flat_map(|(id, instance)| broken(id, instance, &tightened)).collect();
+        if !broken.is_empty() {
+            return Err(RequestError::Unfit { object: Box::new(object.id.clone()), broken });
         }
         let places: Vec<String> = tightened.iter().map(ToString::to_string).collect();
         let message = format!(
@@ -53,6 +52,12 @@ pub(super) async fn examine(cluster: &Cluster, object: &Object, live: &Value) ->
         cluster.report(Event::Warning { message });
     }
     Ok(stored)
+}
+
+/// What of a live object the new schema does not accept.
+fn broken(id: &ObjectId, instance: &DynamicObject, tightened: &[Tightening]) -> Vec<String> {
+    let value = serde_json::to_value(instance).unwrap_or_default();
+    tightened.iter().filter(|t| plan::violates(&value, t)).map(|t| format!("{id}: {t}")).collect()
 }
 
 impl Cluster {

@@ -82,6 +82,14 @@ pub enum RequestError {
         /// Field by field.
         causes: Vec<Cause>,
     },
+    /// A definition would become such that live objects could not be written any more.
+    #[error("{object}: the new schema does not accept what there is:{}", lines(broken))]
+    Unfit {
+        /// The definition.
+        object: Box<ObjectId>,
+        /// `BuildProject a/b: .spec.fanout must be at most 64`, everything that is wrong.
+        broken: Vec<String>,
+    },
     /// The API server's schema of the kind has no place for a field, or another
     /// type of value there.
     #[error("{object} does not fit the API server's schema: {why}")]
@@ -130,6 +138,15 @@ fn list(conflicts: &[FieldConflict]) -> String {
     let texts = conflicts.iter().map(|conflict| format!("{} of \"{}\"", conflict.field, conflict.manager));
     texts.collect::<Vec<_>>().join(", ")
 }
+
+/// The first of many, each on its line.
+fn lines(all: &[String]) -> String {
+    let more = if all.len() > SHOWN { format!("\n  and {} more", all.len() - SHOWN) } else { String::new() };
+    all.iter().take(SHOWN).map(|line| format!("\n  {line}")).chain([more]).collect()
+}
+
+/// How many objects are named.
+const SHOWN: usize = 20;
 
 fn contested(fields: &[Contested]) -> String {
     match fields {

@@ -276,10 +276,13 @@ async fn not_ready(
         (Some(culprit), _) => {
             lines = cluster.last_lines(culprit).await;
             if timed_out {
-                events = cluster.last_events(&culprit.namespace, &culprit.pod).await;
+                events = cluster.last_events(&culprit.namespace, &culprit.pod, &culprit.uid).await;
             }
         }
-        (None, Some(namespace)) => events = cluster.last_events(namespace, &applied.id.name).await,
+        (None, Some(namespace)) => {
+            let uid = applied.pin.uid.as_deref().unwrap_or_default();
+            events = cluster.last_events(namespace, &applied.id.name, uid).await;
+        }
         (None, None) => {}
     }
     WaitError::NotReady(Box::new(NotReady { object: applied.id.clone(), why, culprit, lines, events, timed_out }))

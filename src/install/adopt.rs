@@ -11,7 +11,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use flate2::read::GzDecoder;
 use kube::core::DynamicObject;
-use serde::Deserialize as _;
 use serde_json::{Value, json};
 
 use super::desired::secret_id;
@@ -20,8 +19,9 @@ use crate::cluster::apply::Mode;
 use crate::cluster::{Cluster, Event, RequestError};
 use crate::manifest::{ObjectId, Rendered, Runlevel};
 use crate::names::INSTALLER_MANAGER;
-use crate::plan::{self, Deletion, HelmRelease, Observation, Observations, Plan};
+use crate::plan::{self, Chart, Deletion, HelmRelease, Observation, Observations, Plan};
 use crate::preflight::access;
+use crate::yaml;
 
 /// The chart of the reference.
 const CHART: &str = "buildkit-operator";
@@ -59,10 +59,8 @@ pub(super) async fn extend(
     observed: &Observations,
     namespace: &str,
 ) -> Result<(), InstallError> {
-    for Release { release, manifest, .. } in
-        releases(cluster, observed, namespace).await.map_err(InstallError::Adopt)?
-    {
-        let retired = retired(cluster, plan, &release, &manifest).await;
+    for Release { release, chart } in releases(cluster, observed, namespace).await.map_err(InstallError::Adopt)? {
+        let retired = retired(cluster, plan, &release, &chart.objects).await;
         let retired = retired.map_err(|error| InstallError::Observe(vec![error]))?;
         // They act on the same objects as what is installed: they go first.
         plan.deletions.splice(0..0, retired);
@@ -77,18 +75,16 @@ pub(super) async fn extend(
 /// The last version of a release.
 struct Release {
     release: HelmRelease,
-    manifest: String,
-    /// What the user had set.
-    config: Value,
+    chart: Chart,
 }
 
-/// What users had set of the releases of the reference in this namespace.
+/// What there is of the releases of the reference in this namespace.
 ///
 /// # Errors
 /// When they cannot be read.
-pub async fn release_values(cluster: &Cluster, namespace: &str) -> Result<Vec<(HelmRelease, Value)>, InstallError> {
+pub async fn release_charts(cluster: &Cluster, namespace: &str) -> Result<Vec<(HelmRelease, Chart)>, InstallError> {
     let releases = releases(cluster, &Observations::new(), namespace).await.map_err(InstallError::Adopt)?;
-    Ok(releases.into_iter().map(|Release { release, config, .. }| (release, config)).collect())
+    Ok(releases.into_iter().map(|Release { release, chart }| (release, chart)).collect())
 }
 
 /// Releases that Helm still knows, in their last version:
@@ -118,7 +114,10 @@ async fn releases(cluster: &Cluster, observed: &Observations, namespace: &str) -
             let text = |pointer: &str| content.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned();
             if named.contains(&release) || text("/chart/metadata/name") == CHART {
                 let manifest = text("/manifest");
-                found.push(Release { release, manifest, config: content["config"].take() });
+                // A document that cannot be read is no object of the release.
+                let objects = yaml::documents::<Value>(&manifest).into_iter().flatten().collect();
+                let (config, defaults) = (content["config"].take(), content["chart"]["values"].take());
+                found.push(Release { release, chart: Chart { config, defaults, objects } });
             }
         }
     }
@@ -137,7 +136,11 @@ fn content(namespace: &str, secret: &DynamicObject) -> Result<Value, AdoptError>
     let inner = STANDARD.decode(data).map_err(|_| malformed("not base64"))?;
     let packed = STANDARD.decode(inner).map_err(|_| malformed("not base64 within"))?;
     let mut text = Vec::new();
-    GzDecoder::new(packed.as_slice()).read_to_end(&mut text).map_err(|_| malformed("not compressed"))?;
+    let most = crate::yaml::MAX_BYTES as u64;
+    GzDecoder::new(packed.as_slice()).take(most + 1).read_to_end(&mut text).map_err(|_| malformed("not compressed"))?;
+    if text.len() as u64 > most {
+        return Err(malformed("more than is read"));
+    }
     serde_json::from_slice(&text).map_err(|_| malformed("not JSON"))
 }
 
@@ -148,11 +151,13 @@ async fn retired(
     cluster: &Cluster,
     plan: &Plan,
     release: &HelmRelease,
-    manifest: &str,
+    objects: &[Value],
 ) -> Result<Vec<Deletion>, RequestError> {
     let wanted: BTreeSet<Place> = plan.changes().map(|change| place(&change.id)).collect();
+    let has_policies = wanted.iter().any(|(_, kind, ..)| kind == "NetworkPolicy");
+    let goes = |id: &ObjectId| !wanted.contains(&place(id)) && (has_policies || id.kind != "NetworkPolicy");
     let mut retired = Vec::new();
-    for id in acting(release, manifest).into_iter().filter(|id| !wanted.contains(&place(id))) {
+    for id in acting(release, objects).into_iter().filter(goes) {
         if cluster.find_resource(&id).await?.is_none() {
             continue;
         }
@@ -168,16 +173,15 @@ async fn retired(
     Ok(retired)
 }
 
-/// What of a release's manifest acts by itself.
-fn acting(release: &HelmRelease, manifest: &str) -> Vec<ObjectId> {
+/// What of a release's objects acts by itself.
+fn acting(release: &HelmRelease, objects: &[Value]) -> Vec<ObjectId> {
     let mut acting = Vec::new();
-    for document in serde_yaml::Deserializer::from_str(manifest) {
-        let Ok(body) = Value::deserialize(document) else { continue };
-        let Some(id) = identity(&body, &release.namespace) else { continue };
+    for body in objects {
+        let Some(id) = identity(body, &release.namespace) else { continue };
         let component = body.pointer("/metadata/labels/app.kubernetes.io~1component").and_then(Value::as_str);
-        if matches!(component, Some("buildd" | "gateway"))
-            && !matches!(id.kind.as_str(), "ConfigMap" | "Secret" | "Ingress" | "Namespace")
-        {
+        // Policies add up: theirs would let through what ours keep away.
+        let acts = matches!(component, Some("buildd" | "gateway")) || id.kind == "NetworkPolicy";
+        if acts && !matches!(id.kind.as_str(), "ConfigMap" | "Secret" | "Ingress" | "Namespace") {
             acting.push(id);
         }
     }
@@ -188,7 +192,7 @@ fn acting(release: &HelmRelease, manifest: &str) -> Vec<ObjectId> {
 pub(super) async fn retiring(cluster: &Cluster, rendered: &Rendered) -> Result<BTreeSet<ObjectId>, AdoptError> {
     let wanted: BTreeSet<Place> = access::identities(rendered).iter().map(place).collect();
     let releases = releases(cluster, &Observations::new(), &rendered.operator_namespace).await?;
-    let all = releases.iter().flat_map(|found| acting(&found.release, &found.manifest));
+    let all = releases.iter().flat_map(|found| acting(&found.release, &found.chart.objects));
     Ok(all.filter(|id| !wanted.contains(&place(id))).collect())
 }
 

@@ -58,7 +58,7 @@ async fn one(
         Purpose::Adopt => {
             let retired = adopt::retiring(cluster, rendered).await.map_err(InstallError::Adopt)?;
             let plurals = ask::known_plurals(cluster, rendered, retired.iter()).await;
-            Needs::of(access::adoption(namespace, &retired, &plurals))
+            Needs::of(access::takeover(namespace, &retired, &plurals))
         }
     })
 }

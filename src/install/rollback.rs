@@ -8,11 +8,11 @@ use base64::engine::general_purpose::STANDARD;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::Value;
 
-use super::{InstallError, Installation, Prepared, decide, locked, permissions, run};
+use super::{InstallError, Installation, Prepared, builds, decide, locked, permissions, run};
 use crate::cluster::observe::Rehearsed;
 use crate::cluster::record;
 use crate::cluster::{Cluster, Event};
-use crate::manifest::Object;
+use crate::manifest::{Object, ObjectId};
 use crate::plan::{Desired, Origin, Plan, Record, Revision};
 
 /// Decides what a rollback would do. Writes nothing. `wanted` is what the
@@ -61,7 +61,12 @@ impl Goal {
             .await?;
         let desired = Desired { objects, ..Desired::default() };
         let earlier = Installation { settings: revision.run.settings.clone(), ..wanted.clone() };
+        let installed: Vec<ObjectId> = record.inventory.iter().map(|entry| entry.id.clone()).collect();
         let prepared = decide(cluster, &earlier, desired, Some(record), &Rehearsed::default()).await?;
+        // Under an earlier controller a build may well go on; nobody has tried that one.
+        if !prepared.plan.is_empty() && !wanted.options.cut_builds {
+            builds::brake(cluster, &installed).await?;
+        }
         Ok((earlier, prepared, revision.revision))
     }
 }

@@ -2,6 +2,7 @@
 
 use super::{InstallError, Installation, Options, Prepared, StopPoint, adopt, clock, fault, now, prune};
 use crate::cluster::apply::{self, Mode};
+use crate::cluster::leader::Handover;
 use crate::cluster::observe::Policies;
 use crate::cluster::record::{self, Snapshot};
 use crate::cluster::wait;
@@ -68,12 +69,35 @@ pub(super) async fn carry_out(
 }
 
 async fn write(cluster: &Cluster, wanted: &Installation, plan: &Plan, record: &mut Record) -> Result<(), InstallError> {
-    levels(cluster, plan, &wanted.rendered.policies, &mut Journal::of(record, &wanted.options)).await?;
-    prune::step(cluster, PRUNED, &plan.deletions, |id| record.removed(id)).await?;
-    for release in &plan.releases {
-        adopt::forget(cluster, release).await.map_err(InstallError::Adopt)?;
+    if plan.releases.is_empty() {
+        return apply_and_prune(cluster, wanted, plan, record).await;
     }
-    Ok(())
+    // The controller of the release leads until ours does.
+    let Installation { rendered, settings, .. } = wanted;
+    let begun = Handover::begin(cluster, &rendered.operator_namespace, &settings.image).await;
+    let mut handover = begun.map_err(InstallError::Apply)?;
+    let work = async {
+        apply_and_prune(cluster, wanted, plan, record).await?;
+        for release in &plan.releases {
+            adopt::forget(cluster, release).await.map_err(InstallError::Adopt)?;
+        }
+        Ok(())
+    };
+    tokio::select! {
+        result = work => result?,
+        never = handover.tend(cluster) => match never {},
+    }
+    handover.done(cluster).await.map_err(InstallError::Apply)
+}
+
+async fn apply_and_prune(
+    cluster: &Cluster,
+    wanted: &Installation,
+    plan: &Plan,
+    record: &mut Record,
+) -> Result<(), InstallError> {
+    levels(cluster, plan, &wanted.rendered.policies, &mut Journal::of(record, &wanted.options)).await?;
+    prune::step(cluster, PRUNED, &plan.deletions, |id| record.removed(id)).await
 }
 
 /// Applies every level and waits for it.

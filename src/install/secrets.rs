@@ -25,7 +25,7 @@ pub struct How {
 }
 
 /// What became of one Secret.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Ensured {
     /// `namespace/name`.
     pub secret: String,

@@ -9,7 +9,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{InstallError, leftovers, locked, now, permissions, prune};
+use super::{InstallError, builds, leftovers, locked, now, permissions, prune};
 use crate::cluster::record::{self, NAME};
 use crate::cluster::{Cluster, Event, PlannedKept, PlannedStep, RequestError, remains};
 use crate::manifest::{ObjectId, Runlevel};
@@ -167,19 +167,18 @@ impl<'a> Look<'a> {
     /// Objects of the definitions that go.
     async fn resources(&self, ours: &[(Deletion, Value)]) -> Result<Vec<Deletion>, InstallError> {
         let mut deletions = Vec::new();
-        let mut builds = Vec::new();
+        let mut running = Vec::new();
         for (definition, live) in ours.iter().filter(|(d, _)| d.id.kind == "CustomResourceDefinition") {
             for (id, object) in self.cluster.instances(live).await.map_err(InstallError::Apply)? {
-                let running = object.data.pointer("/status/inflight").and_then(Value::as_array);
-                if running.is_some_and(|running| !running.is_empty()) {
-                    builds.push(id.to_string());
+                if builds::has_builds(&object.data) {
+                    running.push(id.to_string());
                 }
                 let uid = object.metadata.uid.unwrap_or_default();
                 let component = definition.component.clone();
                 deletions.push(Deletion { id, uid, component, runlevel: Runlevel::Rc0, brakes: Vec::new() });
             }
         }
-        if builds.is_empty() || self.scope.cut_builds { Ok(deletions) } else { Err(InstallError::Builds(builds)) }
+        if running.is_empty() || self.scope.cut_builds { Ok(deletions) } else { Err(InstallError::Builds(running)) }
     }
 
     /// Volumes of daemons.

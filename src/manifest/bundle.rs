@@ -202,8 +202,8 @@ impl Reader {
 
     fn read<T: DeserializeOwned>(&mut self, path: &str, text: &str) -> Option<T> {
         let parsed = yaml::parse_mapping(path, text).and_then(|_| {
-            serde_yaml::from_str(text).map_err(|error| {
-                let line = error.location().map_or(1, |location| location.line());
+            crate::yaml::from_str(text).map_err(|error| {
+                let line = error.line().unwrap_or(1);
                 Fault::at(path, line, error.to_string().split(" at line ").next().unwrap_or_default())
             })
         });

@@ -244,10 +244,10 @@ mod tests {
         #[test]
         fn what_is_written_reads_back(value in value()) {
             let text = to_yaml(&value);
-            prop_assert_eq!(&serde_yaml::from_str::<Value>(&text).unwrap(), &value, "{}", text);
+            prop_assert_eq!(&crate::yaml::from_str::<Value>(&text).unwrap(), &value, "{}", text);
             let flow = to_flow(&value);
             prop_assert!(!flow.contains('\n'));
-            prop_assert_eq!(&serde_yaml::from_str::<Value>(&flow).unwrap(), &value, "{}", flow);
+            prop_assert_eq!(&crate::yaml::from_str::<Value>(&flow).unwrap(), &value, "{}", flow);
         }
     }
 

@@ -80,7 +80,8 @@ pub fn made_in_cluster(rendered: &Rendered) -> Vec<String> {
 pub fn yours_to_make(rendered: &Rendered) -> Vec<(String, String)> {
     let provided = rendered.mode == Mode::Provided;
     let leaves = rendered.certificates.iter().filter(|spec| provided && !spec.is_authority() && !spec.optional);
-    let leaves = leaves.map(|spec| (spec.secret_path(), "`ca.pem`, `cert.pem`, `key.pem`".to_owned()));
+    let leaves =
+        leaves.map(|spec| (spec.secret_path(), rendered.layout.leaf_keys().map(|key| format!("`{key}`")).join(", ")));
     let values = rendered
         .expected
         .iter()

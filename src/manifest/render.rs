@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value};
 
-use crate::certificate::{self, CertificateError, CertificateSpec, Mode};
+use crate::certificate::{self, CertificateError, CertificateSpec, Layout, Mode};
 use crate::profile::{Profile, Values};
 
 use super::bundle::{Bundle, Component};
@@ -39,6 +39,8 @@ pub fn render(bundle: &Bundle, profile: &Profile, values: &Values) -> Result<Ren
     });
     // Small bundles of tests have no such value.
     let mode = values.get("certs.mode").and_then(Value::as_str).and_then(|text| text.parse().ok()).unwrap_or_default();
+    let tls = mode == Mode::CertManager || values.get("certs.layout").is_some_and(|layout| layout == "tls");
+    let layout = if tls { Layout::Tls } else { Layout::Pem };
     let own = if mode == Mode::Own { certificates.clone() } else { Vec::new() };
     renderer.declare(&certificates, &Declarations { certificates: own, generated: generated.clone() });
     for (runlevel, component) in &components {
@@ -52,6 +54,7 @@ pub fn render(bundle: &Bundle, profile: &Profile, values: &Values) -> Result<Ren
         objects,
         certificates: if mode == Mode::CertManager { Vec::new() } else { certificates },
         mode,
+        layout,
         generated,
         expected,
         policies,

@@ -4,6 +4,7 @@ use serde_json::{Map, Value};
 
 use super::fault::Fault;
 use super::position::Positions;
+use crate::yaml;
 
 /// One document of a file.
 #[derive(Clone, Debug)]
@@ -57,7 +58,7 @@ pub(crate) fn parse_mapping(place: &str, text: &str) -> Result<(Map<String, Valu
 
 /// One value on a command line or in a file. A key given twice is an error.
 pub(crate) fn parse_value(text: &str) -> Result<Value, String> {
-    let parsed: serde_yaml::Value = serde_yaml::from_str(text).map_err(|error| {
+    let parsed: yaml::Value = yaml::from_str(text).map_err(|error| {
         // A list's item is `.[0]` there.
         let said = error.to_string();
         said.strip_prefix('.').unwrap_or(&said).to_owned()
@@ -108,15 +109,15 @@ fn split(text: &str) -> Vec<(usize, &str)> {
 }
 
 fn parse_one(place: &str, text: &str, offset: usize) -> Result<Document, Fault> {
-    let parsed: serde_yaml::Value = serde_yaml::from_str(text).map_err(|error| syntax_fault(place, offset, &error))?;
+    let parsed: yaml::Value = yaml::from_str(text).map_err(|error| syntax_fault(place, offset, &error))?;
     let positions = Positions::of(text);
     let value = to_json(parsed, &mut Vec::new())
         .map_err(|(path, message)| Fault::at(place, offset + positions.line(&path), message))?;
     Ok(Document { value, offset, positions })
 }
 
-fn syntax_fault(place: &str, offset: usize, error: &serde_yaml::Error) -> Fault {
-    let line = offset + error.location().map_or(1, |location| location.line());
+fn syntax_fault(place: &str, offset: usize, error: &yaml::Error) -> Fault {
+    let line = offset + error.line().unwrap_or(1);
     let message = error.to_string();
     // The place is printed before the message already.
     let message = message.split(" at line ").next().unwrap_or_default();
@@ -125,8 +126,8 @@ fn syntax_fault(place: &str, offset: usize, error: &serde_yaml::Error) -> Fault 
 
 type Unconvertible = (Vec<String>, String);
 
-fn to_json(value: serde_yaml::Value, path: &mut Vec<String>) -> Result<Value, Unconvertible> {
-    use serde_yaml::Value as Yaml;
+fn to_json(value: yaml::Value, path: &mut Vec<String>) -> Result<Value, Unconvertible> {
+    use yaml::Value as Yaml;
     Ok(match value {
         Yaml::Null => Value::Null,
         Yaml::Bool(b) => Value::Bool(b),
@@ -153,7 +154,7 @@ fn to_json(value: serde_yaml::Value, path: &mut Vec<String>) -> Result<Value, Un
                     if !matches!(key, Yaml::Null | Yaml::Bool(_) | Yaml::Number(_)) {
                         return Err((path.clone(), "a key is no string".to_owned()));
                     }
-                    let key = serde_yaml::to_string(&key).unwrap_or_default();
+                    let key = yaml::to_string(&key).unwrap_or_default();
                     let key = key.trim();
                     path.push(key.to_owned());
                     return Err((path.clone(), format!("key {key} is no string: write \"{key}\"")));

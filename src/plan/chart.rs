@@ -1,7 +1,8 @@
 //! What somebody had set of a Helm release of the reference, in our values. Pure.
 //!
-//! In: the values that the user gave to Helm. Out: ours that mean the same, and
-//! the names of those that have no equal, so that nothing is lost in silence.
+//! In: the values that the user gave to Helm, the chart's own where ours are
+//! others, and the objects of the release. Out: ours that mean the same, and the
+//! names of those that have no equal, so that nothing is lost in silence.
 
 use std::collections::BTreeMap;
 
@@ -19,23 +20,31 @@ pub struct ReleaseValues {
     /// The values.
     #[serde(flatten)]
     pub values: Carried,
+    /// Whether anybody who reaches the routing API may use it, from then on as before.
+    pub open: bool,
 }
 
 impl ReleaseValues {
-    /// What a person has to set by hand, or to do without.
-    pub fn warning(&self) -> Option<String> {
+    /// What a person has to set by hand, or to do without, and what they should know.
+    pub fn warnings(&self) -> Vec<String> {
         let left = self.values.left.join(", ");
         let what = "have no equal here, or none that is valid: set what you need of them with -f or --set";
-        (!left.is_empty()).then(|| format!("values of {} that {what}: {left}", self.release))
+        let left = (!left.is_empty()).then(|| format!("values of {} that {what}: {left}", self.release));
+        left.into_iter().chain(self.open.then(|| OPEN.to_owned())).collect()
     }
 }
 
+/// What is told of an open API that is taken over.
+const OPEN: &str = "the routing API stays open, as it was: anybody who reaches it may use it, for any repository; close \
+                    it with --set auth.open=false, after which callers need the token";
+
 impl std::fmt::Display for ReleaseValues {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { release, values: Carried { taken, left } } = self;
+        let Self { release, values: Carried { taken, left }, open } = self;
         writeln!(f, "values of {release}")?;
         taken.iter().try_for_each(|(name, value)| writeln!(f, "  taken      {name}: {value}"))?;
-        left.iter().try_for_each(|name| writeln!(f, "  left       {name}"))
+        left.iter().try_for_each(|name| writeln!(f, "  left       {name}"))?;
+        if *open { writeln!(f, "  warning    {OPEN}") } else { Ok(()) }
     }
 }
 
@@ -50,11 +59,45 @@ pub struct Carried {
     pub left: Vec<String>,
 }
 
+/// What is read of a release.
+#[derive(Clone, Debug, Default)]
+pub struct Chart {
+    /// What the user had set.
+    pub config: Value,
+    /// What the chart says where the user had set nothing.
+    pub defaults: Value,
+    /// The objects of the release.
+    pub objects: Vec<Value>,
+}
+
+impl Chart {
+    /// Names of the Services of a component, other than ours.
+    fn services(&self, component: &str, ours: &str) -> Vec<Value> {
+        let of = |object: &&Value| {
+            object["kind"] == "Service"
+                && object["metadata"]["labels"]["app.kubernetes.io/component"] == component
+                && object["metadata"]["name"] != ours
+        };
+        self.objects.iter().filter(of).map(|object| object["metadata"]["name"].clone()).collect()
+    }
+
+    /// The image of the daemons that nobody had chosen: the chart's.
+    fn daemon_image(&self) -> Option<Value> {
+        let said = self.defaults.pointer("/buildkit/image").filter(|image| image.is_string()).cloned();
+        let containers = self.objects.iter().filter(|object| object["kind"] == "Deployment");
+        let containers = containers
+            .filter_map(|object| object.pointer("/spec/template/spec/containers").and_then(Value::as_array))
+            .flatten();
+        let mut args = containers.filter_map(|container| container["args"].as_array()).flatten();
+        said.or_else(|| args.find_map(|arg| Some(arg.as_str()?.strip_prefix("--buildkit-image=")?.into())))
+    }
+}
+
 /// Theirs, ours, and how one becomes the other.
 type Rule = (&'static str, &'static str, fn(&Value) -> Option<Value>);
 
 /// Values that mean the same. What is below a name of this table goes with it.
-const RULES: [Rule; 51] = [
+const RULES: [Rule; 50] = [
     ("adaptiveIdle.maxSeconds", "adaptiveIdle.maxSeconds", same),
     ("api.rateBurst", "api.rateBurst", same),
     ("api.rateLimit", "api.rateLimit", same),
@@ -83,7 +126,6 @@ const RULES: [Rule; 51] = [
     ("imagePullSecrets", "imagePullSecrets", names),
     ("maxBuildSeconds", "maxBuildSeconds", same),
     ("maxColdStarts", "maxColdStarts", same),
-    ("mirror.host", "registries.mirrors", mirror),
     ("namespaces.builds", "namespaces.builds", filled),
     ("namespaces.operator", "namespaces.operator", filled),
     ("networkPolicy.enabled", "networkPolicy.enabled", same),
@@ -94,7 +136,7 @@ const RULES: [Rule; 51] = [
     ("oidc.disable", "oidc.disable", same),
     ("oidc.providers", "oidc.providers", same),
     ("oidc.repoAllowlist", "oidc.repoAllowlist", same),
-    ("projectDefaults", "projects.defaults", same),
+    ("projectDefaults", "projects.defaults", rules),
     ("replicaCount", "server.replicas", same),
     ("resources.limits.cpu", "server.resources.limits.cpu", text),
     ("resources.limits.memory", "server.resources.limits.memory", text),
@@ -109,12 +151,16 @@ const RULES: [Rule; 51] = [
 ];
 
 impl Carried {
-    /// Of the values that a user gave to Helm. `is_valid` says whether we take
-    /// a value; one that we do not counts as left.
-    pub fn of(config: &Value, is_valid: impl Fn(&str, &Value) -> bool) -> Self {
-        let mut config = config.as_object().cloned().unwrap_or_default();
+    /// Of a release. `is_valid` says whether we take a value; one that we do not
+    /// counts as left.
+    pub fn of(chart: &Chart, is_valid: impl Fn(&str, &Value) -> bool) -> Self {
+        let mut config = chart.config.as_object().cloned().unwrap_or_default();
         let mut carried = Self::default();
         carried.domains(&mut config, &is_valid);
+        carried.mirror(&mut config, &is_valid);
+        carried.authentication(&mut config);
+        carried.certificates(&mut config);
+        carried.places(chart, &is_valid);
         for (theirs, ours, convert) in RULES {
             let path: Vec<&str> = theirs.split('.').collect();
             let Some(value) = find(&config, &path) else { continue };
@@ -126,9 +172,74 @@ impl Carried {
             }
             remove(&mut config, &path);
         }
+        if find(chart.config.as_object().unwrap_or(&Map::new()), &["buildkit", "image"]).is_none()
+            && let Some(image) = chart.daemon_image().filter(|image| is_valid("daemon.image", image))
+        {
+            carried.taken.insert("daemon.image".to_owned(), image);
+        }
         leaves(&config, "", &mut carried.left);
         carried.left.sort();
         carried
+    }
+
+    /// Who may call: without a token and without identities, anybody could.
+    fn authentication(&mut self, config: &mut Map<String, Value>) {
+        let says = |value: Option<&Value>| match value {
+            Some(Value::String(text)) => !text.is_empty(),
+            Some(Value::Array(list)) => !list.is_empty(),
+            _ => false,
+        };
+        let token = says(find(config, &["auth", "tokenSecret"]));
+        let disabled = find(config, &["oidc", "disable"]) == Some(&Value::Bool(true));
+        let identities = says(find(config, &["oidc", "providers"])) && !disabled;
+        if token || identities {
+            return;
+        }
+        self.taken.insert("auth.open".to_owned(), true.into());
+        if disabled {
+            // Nobody looked at them, and an open API beside them would contradict itself.
+            for name in ["providers", "repoAllowlist", "disable"] {
+                if says(find(config, &["oidc", name])) {
+                    self.left.push(format!("oidc.{name}"));
+                }
+                remove(config, &["oidc", name]);
+            }
+        }
+    }
+
+    /// What cert-manager makes goes on as it is: its objects stay, and so do the
+    /// names of the keys.
+    fn certificates(&mut self, config: &mut Map<String, Value>) {
+        if find(config, &["certManager", "enabled"]) == Some(&Value::Bool(true)) {
+            self.taken.insert("certs.mode".to_owned(), "provided".into());
+            self.taken.insert("certs.layout".to_owned(), "tls".into());
+        }
+        remove(config, &["certManager"]);
+    }
+
+    /// Names by which clients reach a release of another name.
+    fn places(&mut self, chart: &Chart, is_valid: &impl Fn(&str, &Value) -> bool) {
+        for (component, service, value) in [
+            ("buildd", "buildkit-operator-buildd", "server.service.aliases"),
+            ("gateway", "buildkit-operator-gateway", "gateway.service.aliases"),
+        ] {
+            let names = Value::Array(chart.services(component, service));
+            if names != Value::Array(Vec::new()) && is_valid(value, &names) {
+                self.taken.insert(value.to_owned(), names);
+            }
+        }
+    }
+
+    /// The host that daemons ask instead of Docker Hub, by plain HTTP.
+    fn mirror(&mut self, config: &mut Map<String, Value>, is_valid: &impl Fn(&str, &Value) -> bool) {
+        let host = find(config, &["mirror", "host"]).and_then(Value::as_str).filter(|host| !host.is_empty());
+        let Some(host) = host else { return };
+        let (mirrors, http) = (serde_json::json!({"docker.io": [host]}), serde_json::json!([host]));
+        if is_valid("registries.mirrors", &mirrors) && is_valid("registries.http", &http) {
+            self.taken.insert("registries.mirrors".to_owned(), mirrors);
+            self.taken.insert("registries.http".to_owned(), http);
+            remove(config, &["mirror", "host"]);
+        }
     }
 
     /// One domain there, and more beside it.
@@ -212,6 +323,11 @@ fn text(value: &Value) -> Option<Value> {
     }
 }
 
+/// Rules for new projects, as a list or as the file has them.
+fn rules(value: &Value) -> Option<Value> {
+    Some(value.get("rules").unwrap_or(value).clone())
+}
+
 /// Names of Secrets, which are objects with a name there.
 fn names(value: &Value) -> Option<Value> {
     value
@@ -219,12 +335,6 @@ fn names(value: &Value) -> Option<Value> {
         .iter()
         .map(|item| item.get("name").or(Some(item)).filter(|name| name.is_string()).cloned())
         .collect()
-}
-
-/// The host that daemons ask instead of Docker Hub.
-fn mirror(value: &Value) -> Option<Value> {
-    let host = value.as_str()?;
-    Some(if host.is_empty() { Value::Null } else { serde_json::json!({"docker.io": [host]}) })
 }
 
 #[cfg(test)]
@@ -241,7 +351,18 @@ mod tests {
         for (theirs, ours, _) in RULES {
             assert!(values.get(ours).is_some(), "{theirs} becomes {ours}");
         }
-        assert!(values.get("gateway.domains").is_some());
+        for ours in [
+            "gateway.domains",
+            "gateway.service.aliases",
+            "server.service.aliases",
+            "registries.mirrors",
+            "registries.http",
+            "auth.open",
+            "certs.mode",
+            "certs.layout",
+        ] {
+            assert!(values.get(ours).is_some(), "{ours}");
+        }
     }
 
     #[test]
@@ -258,23 +379,102 @@ mod tests {
             "oidc": {"providers": 5},
             "daemonScheduling": {"nodeSelector": {"pool": "builds"}, "tolerations": []},
         });
-        let carried = Carried::of(&config, |name, value| name != "oidc.providers" || value.is_array());
+        let carried = Carried::of(&chart(config), |name, value| name != "oidc.providers" || value.is_array());
         assert_eq!(
             serde_json::to_value(&carried).unwrap(),
             json!({
                 "taken": {
+                    "auth.open": true,
                     "cache.storageClass": "fast",
                     "daemon.scheduling": {"nodeSelector": {"pool": "builds"}, "tolerations": []},
                     "gateway.domains": ["builds.example.org", "b.example.org"],
                     "gateway.externalPort": 443,
                     "gateway.resources.limits.cpu": "1",
                     "imagePullSecrets": ["pull", "other"],
+                    "registries.http": ["mirror:5000"],
                     "registries.mirrors": {"docker.io": ["mirror:5000"]},
                     "server.replicas": 3,
                 },
                 "left": ["gateway.image.tag", "mirror.enabled", "oidc.providers", "s3.accessKey", "s3.bucket"],
             })
         );
-        assert!(Carried::of(&json!(null), |_, _| true).is_empty());
+        assert_eq!(taken(json!(null)), json!({"auth.open": true}), "a chart as it is has an open API");
+    }
+
+    fn chart(config: Value) -> Chart {
+        Chart { config, ..Chart::default() }
+    }
+
+    fn taken(config: Value) -> Value {
+        serde_json::to_value(Carried::of(&chart(config), |_, _| true).taken).unwrap()
+    }
+
+    #[test]
+    fn an_api_that_was_open_stays_open_and_no_other_becomes_so() {
+        for (config, open) in [
+            (json!({}), true),
+            (json!({"auth": {"tokenSecret": ""}}), true),
+            (json!({"auth": {"tokenSecret": "token"}}), false),
+            (json!({"oidc": {"providers": [{"type": "github"}]}}), false),
+            (json!({"oidc": {"providers": []}, "auth": null}), true),
+            (json!({"oidc": {"providers": [{"type": "github"}], "disable": true}}), true),
+            (
+                json!({"oidc": {"providers": [{"type": "github"}], "disable": true}, "auth": {"tokenSecret": "t"}}),
+                false,
+            ),
+            // The admin's token opens for admins, and closes for nobody.
+            (json!({"oidc": {"adminTokenSecret": "admin"}}), true),
+        ] {
+            assert_eq!(taken(config.clone()).get("auth.open").is_some(), open, "{config}");
+        }
+        let disabled = json!({"oidc": {"providers": [{"type": "github"}], "disable": true}});
+        let carried = Carried::of(&chart(disabled), |_, _| true);
+        assert_eq!(carried.left, ["oidc.providers"]);
+        let release = HelmRelease { name: "farm".into(), namespace: "ops".into() };
+        let told = ReleaseValues { release, values: carried, open: true };
+        assert!(told.to_string().contains("warning    the routing API stays open"), "{told}");
+        assert_eq!(told.warnings().len(), 2);
+    }
+
+    #[test]
+    fn certificates_of_cert_manager_keep_the_names_of_their_keys() {
+        let config = json!({"auth": {"tokenSecret": "t"}, "certManager": {"enabled": true, "ca": {"create": true}}});
+        let carried = Carried::of(&chart(config), |_, _| true);
+        assert_eq!((&carried.taken["certs.mode"], &carried.taken["certs.layout"]), (&"provided".into(), &"tls".into()));
+        assert_eq!(carried.left, [""; 0]);
+        assert_eq!(taken(json!({"certManager": {"enabled": false}})).get("certs.layout"), None);
+    }
+
+    #[test]
+    fn names_of_another_release_and_the_image_of_its_chart_are_kept() {
+        let service = |name: &str, component: &str| json!({"kind": "Service", "metadata": {"name": name, "labels": {"app.kubernetes.io/component": component}}});
+        let args = json!([{"args": ["--leader-elect=true", "--buildkit-image=moby/buildkit:v0.31.1-rootless"]}]);
+        let server = json!({"kind": "Deployment", "spec": {"template": {"spec": {"containers": args}}}});
+        let mut chart = Chart {
+            objects: vec![
+                service("farm-buildkit-operator-buildd", "buildd"),
+                service("farm-buildkit-operator-gateway", "gateway"),
+                service("farm-buildkit-operator-mirror", "mirror"),
+                server,
+            ],
+            ..Chart::default()
+        };
+        let taken = Carried::of(&chart, |_, _| true).taken;
+        assert_eq!(taken["server.service.aliases"], json!(["farm-buildkit-operator-buildd"]));
+        assert_eq!(taken["gateway.service.aliases"], json!(["farm-buildkit-operator-gateway"]));
+        assert_eq!(taken["daemon.image"], "moby/buildkit:v0.31.1-rootless");
+        chart.defaults = json!({"buildkit": {"image": "moby/buildkit:v0.31.0"}});
+        assert_eq!(Carried::of(&chart, |_, _| true).taken["daemon.image"], "moby/buildkit:v0.31.0");
+        chart.config = json!({"buildkit": {"image": "registry.example.com/buildkit:v1"}});
+        assert_eq!(Carried::of(&chart, |_, _| true).taken["daemon.image"], "registry.example.com/buildkit:v1");
+        chart.objects = vec![service("buildkit-operator-buildd", "buildd")];
+        assert_eq!(Carried::of(&chart, |_, _| true).taken.get("server.service.aliases"), None);
+    }
+
+    #[test]
+    fn rules_for_new_projects_are_taken_as_the_reference_has_them() {
+        let rules = json!([{"repo": "github.com/acme/*", "tier": "hot"}]);
+        assert_eq!(taken(json!({"projectDefaults": rules}))["projects.defaults"], rules);
+        assert_eq!(taken(json!({"projectDefaults": {"rules": rules}}))["projects.defaults"], rules);
     }
 }

@@ -29,13 +29,36 @@ pub enum Tightened {
         /// The greatest.
         greatest: Option<f64>,
     },
+    /// A text may not be so short or so long, a list have so few or so many elements.
+    Length {
+        /// `characters` or `elements`.
+        of: &'static str,
+        /// The least.
+        least: Option<usize>,
+        /// The greatest.
+        greatest: Option<usize>,
+    },
+    /// Two fields below must be equal.
+    Equal {
+        /// Names from here to the one.
+        one: Vec<String>,
+        /// Names from here to the other.
+        other: Vec<String>,
+        /// What the definition says to that.
+        message: String,
+    },
+    /// Something that only the API server can judge.
+    Unjudged(String),
 }
 
 impl Eq for Tightened {}
 
 impl std::fmt::Display for Tightening {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, ".{}", self.path.join(".").replace(".[]", "[]"))?;
+        match self.path.is_empty() {
+            true => f.write_str("the object:")?,
+            false => write!(f, ".{}", self.path.join(".").replace(".[]", "[]"))?,
+        }
         match &self.what {
             Tightened::Removed => write!(f, " is no longer a field"),
             Tightened::Required => write!(f, " becomes required"),
@@ -48,6 +71,13 @@ impl std::fmt::Display for Tightening {
                 let bound = |name: &str, bound: &Option<f64>| bound.map(|b| format!(" {name} {b}")).unwrap_or_default();
                 write!(f, " must be{}{}", bound("at least", least), bound("at most", greatest))
             }
+            Tightened::Length { of, least, greatest } => {
+                let bound =
+                    |name: &str, bound: &Option<usize>| bound.map(|b| format!(" {name} {b}")).unwrap_or_default();
+                write!(f, " must have{}{} {of}", bound("at least", least), bound("at most", greatest))
+            }
+            Tightened::Equal { message, .. } => write!(f, " {message}"),
+            Tightened::Unjudged(what) => write!(f, " {what}, which is not compared with live objects"),
         }
     }
 }
@@ -87,7 +117,11 @@ pub fn tightened(live: &Value, wanted: &Value) -> Vec<Tightening> {
         let found = versions(definition).find(|v| v["name"] == version)?;
         found.pointer("/schema/openAPIV3Schema").cloned()
     };
-    let (Some(old), Some(new)) = (schema(live), schema(wanted)) else { return Vec::new() };
+    let (Some(mut old), Some(new)) = (schema(live), schema(wanted)) else { return Vec::new() };
+    // Every object has these, and the API server checks them by itself, whether a schema lists them or not.
+    if let Some(Value::Object(properties)) = old.get_mut("properties") {
+        ["apiVersion", "kind", "metadata"].iter().for_each(|name| drop(properties.shift_remove(*name)));
+    }
     let mut found = Vec::new();
     compare(&mut Vec::new(), &old, &new, &mut found);
     found
@@ -114,6 +148,7 @@ fn compare(path: &mut Vec<String>, old: &Value, new: &Value, found: &mut Vec<Tig
     if least.is_some() || greatest.is_some() {
         note(path, Tightened::Bounds { least, greatest });
     }
+    lengths(old, new).into_iter().chain(rules(old, new)).for_each(|what| note(path, what));
     let list = |schema: &Value| -> Vec<String> {
         let names = schema.get("required").and_then(Value::as_array).into_iter().flatten();
         names.filter_map(Value::as_str).map(str::to_owned).collect()
@@ -144,6 +179,54 @@ fn compare(path: &mut Vec<String>, old: &Value, new: &Value, found: &mut Vec<Tig
     }
 }
 
+/// Texts and lists that may not be as they were.
+fn lengths(old: &Value, new: &Value) -> Vec<Tightened> {
+    let number = |schema: &Value, key: &str| {
+        schema.get(key).and_then(Value::as_u64).and_then(|number| usize::try_from(number).ok())
+    };
+    let mut found = Vec::new();
+    for (of, fewest, most) in [("characters", "minLength", "maxLength"), ("elements", "minItems", "maxItems")] {
+        let least = number(new, fewest).filter(|new| number(old, fewest).unwrap_or(0) < *new);
+        let greatest = number(new, most).filter(|new| number(old, most).is_none_or(|old| *new < old));
+        if least.is_some() || greatest.is_some() {
+            found.push(Tightened::Length { of, least, greatest });
+        }
+    }
+    if let Some(pattern) = new.get("pattern").and_then(Value::as_str)
+        && old.get("pattern") != new.get("pattern")
+    {
+        found.push(Tightened::Unjudged(format!("must match {pattern}")));
+    }
+    found
+}
+
+/// New rules of the expression language. One about a change says nothing of an
+/// object that stays as it is.
+fn rules(old: &Value, new: &Value) -> Vec<Tightened> {
+    let list = |schema: &Value| -> Vec<(String, String)> {
+        let rules = schema.get("x-kubernetes-validations").and_then(Value::as_array).into_iter().flatten();
+        let text = |rule: &Value, key: &str| rule.get(key).and_then(Value::as_str).unwrap_or_default().to_owned();
+        rules.map(|rule| (text(rule, "rule"), text(rule, "message"))).collect()
+    };
+    let before = list(old);
+    let new = list(new).into_iter().filter(|(rule, _)| before.iter().all(|(known, _)| known != rule));
+    new.filter(|(rule, _)| !rule.contains("oldSelf")).map(|(rule, message)| equality(&rule, message)).collect()
+}
+
+/// `self.a.b == self.c`, which is all that is understood.
+fn equality(rule: &str, message: String) -> Tightened {
+    let path = |side: &str| -> Option<Vec<String>> {
+        let names: Vec<String> = side.trim().strip_prefix("self.")?.split('.').map(str::to_owned).collect();
+        let plain = |name: &String| !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_');
+        names.iter().all(plain).then_some(names)
+    };
+    let sides = rule.split_once("==").and_then(|(one, other)| Some((path(one)?, path(other)?)));
+    match sides {
+        Some((one, other)) => Tightened::Equal { one, other, message },
+        None => Tightened::Unjudged(if message.is_empty() { format!("must obey {rule}") } else { message }),
+    }
+}
+
 /// Whether a live object would not be accepted any more, or would lose a field.
 pub fn violates(object: &Value, tightening: &Tightening) -> bool {
     let Some((last, way)) = tightening.path.split_last() else { return breaks(object, &tightening.what) };
@@ -170,6 +253,19 @@ fn breaks(value: &Value, what: &Tightened) -> bool {
         Tightened::Bounds { least, greatest } => value.as_f64().is_some_and(|number| {
             least.is_some_and(|least| number < least) || greatest.is_some_and(|greatest| number > greatest)
         }),
+        Tightened::Length { least, greatest, .. } => {
+            let length = match value {
+                Value::String(text) => Some(text.chars().count()),
+                Value::Array(list) => Some(list.len()),
+                _ => None,
+            };
+            let wrong = |length: usize| {
+                least.is_some_and(|least| length < least) || greatest.is_some_and(|greatest| length > greatest)
+            };
+            length.is_some_and(wrong)
+        }
+        Tightened::Equal { one, other, .. } => reach(value, one) != reach(value, other),
+        Tightened::Unjudged(_) => false,
     }
 }
 
@@ -205,6 +301,56 @@ mod tests {
         assert_eq!(dropped_served(&live, &wanted), ["v1alpha1"]);
         assert_eq!(storage(&live), Some("v1"));
         assert_eq!(dropped_stored(&live, &live), [""; 0]);
+    }
+
+    /// The definition of the reference, as its chart installs it.
+    const REFERENCE: &str = include_str!("../../tests/cluster/installer/reference-crd.json");
+
+    #[test]
+    fn ours_accepts_what_the_reference_has_made_and_says_what_it_does_not() {
+        let live: Value = serde_json::from_str(REFERENCE).unwrap();
+        let wanted: Value = crate::yaml::from_str(include_str!("../../manifests/crd/crd.yaml")).unwrap();
+        let found = tightened(&live, &wanted);
+        let texts: Vec<String> = found.iter().map(ToString::to_string).collect();
+        assert!(!texts.iter().any(|text| text.contains("no longer a field")), "{texts:#?}");
+        assert!(!found.iter().any(|t| matches!(t.what, Tightened::Unjudged(_))), "{texts:#?}");
+        let object = |name: &str, spec: Value| {
+            json!({"apiVersion": "buildkit-operator.socialgouv.github.io/v1alpha1", "kind": "BuildProject",
+                "metadata": {"name": name, "namespace": "buildkit-builds"}, "spec": spec,
+                "status": {"inflightBuilds": 0, "replicas": 0, "phase": "Idle"}})
+        };
+        let broken = |object: &Value| -> Vec<String> {
+            found.iter().filter(|t| violates(object, t)).map(ToString::to_string).collect()
+        };
+        let key = "p41bd34a2227aca39";
+        assert_eq!(broken(&object(key, json!({"key": key, "arch": "amd64", "resources": {}}))), [""; 0]);
+        for (name, spec, said) in [
+            ("shop", json!({"key": key, "arch": "amd64"}), "the object: spec.key must equal metadata.name"),
+            (key, json!({"key": key, "arch": "amd64", "fanout": 65}), ".spec.fanout must be at most 64"),
+            (key, json!({"key": key, "arch": "amd64", "cacheVolumeGi": 70_000}), ".spec.cacheVolumeGi must be at most"),
+        ] {
+            let found = broken(&object(name, spec));
+            assert!(found.len() == 1 && found[0].starts_with(said), "{said}: {found:?}");
+        }
+        let long = "k".repeat(54);
+        let found = broken(&object(&long, json!({"key": long, "arch": "amd64"})));
+        assert_eq!(found, [".spec.key must have at most 53 characters"]);
+    }
+
+    #[test]
+    fn rules_that_cannot_be_judged_here_are_told_and_never_taken_for_broken() {
+        let with = |rules: Value| json!({"type": "object", "x-kubernetes-validations": rules});
+        let live = definition(&["v1"], &[("v1", true)], with(json!([])));
+        let new = json!([
+            {"rule": "self == oldSelf", "message": "never changes"},
+            {"rule": "size(self.spec) < 3", "message": "is too large"},
+            {"rule": "self.a.b==self.c", "message": "differ"},
+        ]);
+        let found = tightened(&live, &definition(&[], &[("v1", true)], with(new)));
+        let texts: Vec<String> = found.iter().map(ToString::to_string).collect();
+        assert_eq!(texts, ["the object: is too large, which is not compared with live objects", "the object: differ"]);
+        let judge = |object: Value| found.iter().filter(|t| violates(&object, t)).count();
+        assert_eq!((judge(json!({"a": {"b": 1}, "c": 1})), judge(json!({"a": {"b": 1}, "c": 2}))), (0, 1));
     }
 
     #[test]

@@ -11,7 +11,8 @@ use std::fmt;
 use super::{Check, Finding};
 
 pub use needs::{
-    Besides, Known, Plurals, adoption, identities, install, is_role, plurals, pod_namespaces, rotation, uninstall,
+    Besides, Known, Plurals, adoption, identities, install, is_role, plurals, pod_namespaces, rotation, takeover,
+    uninstall,
 };
 
 /// Namespace in which objects are tried whose own does not exist yet.

@@ -12,12 +12,13 @@ use tokio::sync::Semaphore;
 
 use super::access::{self, Besides, Purpose};
 use super::storage::{self, Caches};
-use super::{Check, Finding, Report, daemon, facilities, namespaces, schema};
+use super::{Check, Finding, Report, daemon, facilities, namespaces, risks, schema};
 use crate::cluster::{Answer, Cluster, RequestError};
 use crate::families::build_farm::settings::Settings;
 use crate::manifest::Rendered;
+use crate::names::GROUP;
 
-pub use installed::{after, gateway};
+pub use installed::{after, gateway, gateway_service};
 pub use permissions::{known_plurals, needs, permissions, served_plurals};
 
 /// A cluster asked by many at once, within the run's concurrency.
@@ -52,19 +53,21 @@ pub async fn before(cluster: &Cluster, rendered: &Rendered, besides: &Besides) -
     let asker = Asker::new(cluster, rendered).await?;
     let settings = daemon::settings(rendered);
     let settings = settings.as_ref();
-    let (version, permissions, storage, facilities, rooms, pods, secrets) = tokio::try_join!(
+    let (version, permissions, storage, facilities, rooms, pods, limits, secrets) = tokio::try_join!(
         asker.version(),
         asker.permissions(besides),
         asker.storage(settings),
         asker.facilities(settings),
         asker.rooms(),
         asker.pods(settings),
+        asker.memory_limits(settings),
         installed::provided(cluster, rendered),
     )?;
     let mut findings = vec![version];
     for more in [permissions, storage, facilities, rooms, pods, secrets, schema::custom_resources(rendered)] {
         findings.extend(more);
     }
+    findings.extend(risks::access(rendered).into_iter().chain(limits));
     findings.extend(asker.live.iter().filter_map(|(name, live)| namespaces::terminating(name, live)));
     if let Some(settings) = settings.filter(|settings| !asker.is_terminating(&settings.namespace)) {
         let live = asker.live.get(&settings.namespace);
@@ -213,6 +216,17 @@ impl<'a> Asker<'a> {
         };
         findings.extend(facilities::load_balancer(self.rendered, &nodes, &services));
         Ok(findings)
+    }
+
+    /// Memory limits of rules, and of projects where somebody may list them.
+    async fn memory_limits(&self, settings: Option<&Settings>) -> Result<Option<Finding>, RequestError> {
+        let Some(settings) = settings else { return Ok(None) };
+        let path = format!("/apis/{GROUP}/v1alpha1/namespaces/{}/buildprojects", settings.namespace);
+        Ok(match self.list(&path).await? {
+            Listed::Items(projects) => risks::memory_limits(self.rendered, &projects),
+            Listed::Unserved => risks::memory_limits(self.rendered, &[]),
+            Listed::Forbidden => Some(Check::MemoryLimits.unseen(&format!("list buildprojects.{GROUP}"))),
+        })
     }
 
     /// Quotas of the namespaces that exist, for the workloads that do not.

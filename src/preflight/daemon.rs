@@ -1,12 +1,11 @@
 //! The daemons' pods as the controller that is to be installed would make them.
 //! Pure: what the server is told is read from its rendered arguments.
 
-use clap::Parser as _;
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 use serde_json::Value;
 
 use super::pods::Trial;
-use crate::cli::{Cli, Command};
+use super::understood;
 use crate::families::build_farm::api::{BuildProject, BuildProjectSpec, SecurityProfile};
 use crate::families::build_farm::build::config::Base;
 use crate::families::build_farm::build::{build, pod};
@@ -28,9 +27,8 @@ pub fn settings(rendered: &Rendered) -> Option<Settings> {
     // These files exist in the pod only.
     let files = ["--project-defaults-config", "--registry-ca-file"];
     let arguments = arguments.into_iter().filter(|argument| !files.iter().any(|flag| argument.starts_with(flag)));
-    let cli = Cli::try_parse_from([crate::names::INSTALLER_MANAGER].into_iter().chain(arguments)).ok()?;
-    let Command::Server(command) = cli.command else { return None };
-    Settings::try_from(&command.server.farm).ok()
+    // What a server would refuse was refused when it was rendered.
+    Settings::try_from(&understood::read(arguments).ok()?.farm).ok()
 }
 
 /// The pods to try: of a trusted build, and of an untrusted one where that has
@@ -53,7 +51,7 @@ fn trial(settings: &Settings, what: &str, key: &str) -> Option<Trial> {
     .ok()?;
     let project = BuildProject::new(key, spec);
     let valid = validate(&project).ok()?;
-    let resources = build(&valid, settings, &Base::default());
+    let resources = build(&valid, settings, &Base::default(), None);
     let set = resources.stateful_set.spec?;
     let mut template: PodTemplateSpec = set.template;
     // As the StatefulSet controller does for each claim template.

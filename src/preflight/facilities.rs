@@ -144,6 +144,7 @@ mod tests {
             objects: vec![object],
             certificates: Vec::new(),
             mode: crate::certificate::Mode::default(),
+            layout: crate::certificate::Layout::Pem,
             generated: Vec::new(),
             expected: Vec::new(),
             policies: std::collections::BTreeMap::new(),

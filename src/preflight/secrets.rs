@@ -5,14 +5,16 @@ use jiff::Timestamp;
 
 use super::{Check, Finding};
 use crate::certificate::issue::LiveSecrets;
-use crate::certificate::{Gap, Mode, provided};
+use crate::certificate::{Gap, Mode, misplaced, provided};
 use crate::manifest::{GeneratedSecret, Rendered};
 
 /// Everything that is wrong, tokens first.
 pub fn gaps(rendered: &Rendered, live: &LiveSecrets, now: Timestamp) -> Vec<Gap> {
     let mut gaps: Vec<Gap> = rendered.expected.iter().filter_map(|value| value_gap(value, live)).collect();
-    if rendered.mode == Mode::Provided {
-        gaps.extend(provided(&rendered.certificates, live, now));
+    match rendered.mode {
+        Mode::Provided => gaps.extend(provided(&rendered.certificates, live, rendered.layout, now)),
+        Mode::Own => gaps.extend(misplaced(&rendered.certificates, live)),
+        Mode::CertManager => {}
     }
     gaps
 }
@@ -28,17 +30,29 @@ pub fn places(rendered: &Rendered) -> Vec<(String, String)> {
 /// Gaps as findings; one that says so when there is none.
 pub fn findings(rendered: &Rendered, gaps: &[Gap]) -> Vec<Finding> {
     let count = places(rendered).len();
-    if count == 0 {
-        return Vec::new();
-    }
+    let mut findings: Vec<Finding> = open_api(rendered).into_iter().collect();
     if gaps.is_empty() {
-        return vec![Check::Secrets.ok(format!("the {count} Secrets that are yours to make are there"))];
+        let there = || Check::Secrets.ok(format!("the {count} Secrets that are yours to make are there"));
+        findings.extend((count > 0).then(there));
+        return findings;
     }
     let finding = |gap: &Gap| {
         let (what, hint) = gap.message.split_once("; ").unwrap_or((&gap.message, ""));
         if gap.fatal { Check::Secrets.fail(what, hint) } else { Check::Secrets.warn(what, hint) }
     };
-    gaps.iter().map(finding).collect()
+    findings.extend(gaps.iter().map(finding));
+    findings
+}
+
+/// An API that anybody may use is told, every time.
+fn open_api(rendered: &Rendered) -> Option<Finding> {
+    let server = rendered.objects.iter().filter(|object| object.id.kind == "Deployment");
+    let mut args = server.filter_map(|o| o.body.pointer("/spec/template/spec/containers/0/args")?.as_array()).flatten();
+    let message = "the routing API is open: anybody who reaches it may use it, for any repository";
+    args.any(|arg| arg == "--auth-open").then(|| {
+        Check::Route
+            .warn(message, "close it with `bko-install cluster init --set auth.open=false`, or with oidc.providers")
+    })
 }
 
 fn value_gap(value: &GeneratedSecret, live: &LiveSecrets) -> Option<Gap> {

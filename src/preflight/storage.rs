@@ -94,10 +94,14 @@ pub fn classes(caches: Caches<'_>, classes: &[Value]) -> Vec<Finding> {
         findings.push(Check::StorageClass.ok(format!("caches are of class \"{}\" ({provisioner})", name(class))));
     }
     findings.push(if class["allowVolumeExpansion"] == Value::Bool(true) {
-        Check::VolumeExpansion.ok(format!("volumes of class \"{}\" can grow", name(class)))
+        Check::VolumeExpansion
+            .ok(format!("claims of class \"{}\" can be enlarged, by hand: nothing here enlarges them", name(class)))
     } else {
         Check::VolumeExpansion.warn(
-            format!("volumes of class \"{}\" cannot grow: a project's cacheVolumeGi stays as it is", name(class)),
+            format!(
+                "claims of class \"{}\" cannot be enlarged, not even by hand: a cache keeps its first size",
+                name(class)
+            ),
             "choose a class with allowVolumeExpansion: true, or caches that are large enough from the start",
         )
     });
@@ -109,19 +113,20 @@ pub fn snapshots(caches: Caches<'_>, classes: Option<&[Value]>) -> Option<Findin
     if caches == Caches::Ephemeral {
         return None;
     }
-    let lost = "projects with snapshotEverySec or restoreFromSnapshot will not work";
+    let lost = "projects with restoreFromSnapshot will not work";
     Some(match classes {
         None => Check::Snapshots.warn(
             format!("VolumeSnapshots are not served: {lost}"),
-            "install the CSI snapshot controller with its CRDs, if caches shall be snapshotted",
+            "install the CSI snapshot controller with its CRDs, if caches shall be made from snapshots",
         ),
         Some([]) => Check::Snapshots.warn(
             format!("there is no VolumeSnapshotClass: {lost}"),
-            "make one for the driver of the StorageClass, if caches shall be snapshotted",
+            "make one for the driver of the StorageClass, if caches shall be made from snapshots",
         ),
         Some(classes) => {
             let names: Vec<&str> = classes.iter().map(name).collect();
-            Check::Snapshots.ok(format!("of class {}", names.join(", ")))
+            Check::Snapshots
+                .ok(format!("caches can be made from snapshots, of class {}; nothing here takes any", names.join(", ")))
         }
     })
 }

@@ -5,11 +5,12 @@
 use clap::{Command, CommandFactory as _, FromArgMatches as _};
 use serde_json::Value;
 
-use crate::cli::Cli;
+use crate::cli::{self, Cli};
 use crate::families::build_farm::defaults::ProjectDefaults;
 use crate::gateway::rules::Rules;
 use crate::identity::config::{Config, Sources};
 use crate::manifest::{Fault, Faults, Object, Rendered};
+use crate::server::ServerArgs;
 
 /// Nothing, when all is understood.
 ///
@@ -33,24 +34,28 @@ fn arguments(object: &Object) -> Vec<Fault> {
     let lists = containers.into_iter().flatten().filter_map(|container| container["args"].as_array());
     let texts = lists.map(|list| list.iter().filter_map(Value::as_str).collect::<Vec<_>>());
     let servers = texts.filter(|arguments| arguments.first() == Some(&"server"));
-    let refused = servers.filter_map(|arguments| read(&arguments).err());
+    let refused = servers.filter_map(|arguments| read(arguments).err());
     refused
         .map(|what| Fault::of(object.source.clone(), format!("{}: its server would refuse {what}", object.id)))
         .collect()
 }
 
-/// The server's own command line; what stands in this process's environment is not the server's.
-fn read(arguments: &[&str]) -> Result<(), String> {
+/// A server's arguments as it would read them itself; what stands in this process's environment is not the server's.
+pub(super) fn read<'a>(arguments: impl IntoIterator<Item = &'a str>) -> Result<ServerArgs, String> {
     let own = |command: Command| command.mut_args(|argument| argument.env(clap::builder::Resettable::Reset));
     let command = own(Cli::command().mut_subcommand("server", own));
-    let matches = command.try_get_matches_from(std::iter::once(&crate::names::INSTALLER_MANAGER).chain(arguments));
+    let matches = command.try_get_matches_from(std::iter::once(crate::names::INSTALLER_MANAGER).chain(arguments));
     let read = matches.and_then(|matches| Cli::from_arg_matches(&matches));
     // `error: invalid value '-1' for '--x <N>': …`, and how to get help below.
-    read.map(drop).map_err(|error| {
+    let read = read.map_err(|error| {
         let text = error.to_string();
         let first = text.lines().next().unwrap_or_default();
         format!("an argument: {}", first.strip_prefix("error: ").unwrap_or(first))
-    })
+    })?;
+    match read.command {
+        cli::Command::Server(command) => Ok(command.server),
+        _ => Err("arguments of another command".to_owned()),
+    }
 }
 
 type Parser = fn(&str) -> Result<(), String>;

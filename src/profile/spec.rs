@@ -11,7 +11,7 @@ use crate::families::build_farm::defaults::ProjectDefaults;
 use crate::families::build_farm::scheduling::Scheduling;
 use crate::identity::allowlist::Pattern;
 use crate::identity::authorities;
-use crate::identity::config::check_providers;
+use crate::identity::config::{check_event, check_providers};
 use crate::manifest::{describe, parse_value};
 use crate::runtime::network::{is_cidr, is_network};
 use crate::sni::Domains;
@@ -54,6 +54,8 @@ pub enum Format {
     Name,
     /// Which repositories: `*`, `github.com/acme/*`, `github.com/acme/shop`.
     Pattern,
+    /// An event of a CI provider that is trusted beside the others.
+    Event,
     /// A list of identity providers.
     Providers,
     /// Domains of the gateway, as it reads them itself.
@@ -184,6 +186,7 @@ impl ValueSpec {
                     Some(Format::Label) => syntax::is_label(text),
                     Some(Format::Name) => syntax::is_host(text),
                     Some(Format::Pattern) => text.parse::<Pattern>().is_ok(),
+                    Some(Format::Event) => check_event(text).map(|()| true).map_err(Problem)?,
                     Some(Format::Network) => is_network(text),
                     Some(Format::Cidr) => is_cidr(text),
                     Some(Format::Registry) => text.is_empty() || syntax::is_registry(text),
@@ -289,6 +292,7 @@ impl ValueSpec {
                 Some(Format::Label) => "a name of at most 63 of a-z, 0-9 and -",
                 Some(Format::Name) => "a name of a-z, 0-9, - and .",
                 Some(Format::Pattern) => "\"*\", \"host/owner/*\" or \"host/owner/repository\"",
+                Some(Format::Event) => "an event such as issue_comment",
                 Some(Format::Network) => "an address, or a network such as 10.0.0.0/8",
                 Some(Format::Cidr) => "a network such as 10.0.0.0/8",
                 Some(Format::Registry) => "a registry such as registry.example.com/mirror",
@@ -403,7 +407,7 @@ mod tests {
     use super::*;
 
     fn spec(yaml: &str) -> ValueSpec {
-        serde_yaml::from_str(&format!("{{default: null, description: d, {yaml}}}")).unwrap()
+        crate::yaml::from_str(&format!("{{default: null, description: d, {yaml}}}")).unwrap()
     }
 
     #[test]
@@ -471,6 +475,19 @@ mod tests {
                 ),
             ),
             ("type: list, items: map, format: providers", json!([{"type": "github"}]), Ok(json!([{"type": "github"}]))),
+            (
+                "type: list, items: map, format: providers",
+                json!([{"type": "github", "issuer": "https://ghes.acme.example/_services/token"}]),
+                Err("want identity providers, found a wrong one as item 0: host: is missing; the issuer \
+                     \"https://ghes.acme.example/_services/token\" is not github.com's, so say whose repositories it \
+                     signs for: host: ghes.acme.example"),
+            ),
+            (
+                "type: list, items: string, format: event",
+                json!(["issue_comment", "deployment"]),
+                Ok(json!(["issue_comment", "deployment"])),
+            ),
+            ("type: list, items: string, format: event", json!(["push"]), Err("push is trusted anyway as item 0")),
             (
                 "type: list, items: map, format: providers",
                 json!([{"type": "github", "caFile": "/ca.pem"}]),

@@ -13,8 +13,10 @@ use crate::farm;
 use crate::harness::{Cluster, repetitions};
 use crate::model::{Kind, Model, Preconditions, Refused, Stored, text};
 
-const TRACES: usize = 10_000;
-const STEPS: usize = 10;
+const TRACES: usize = 5_000;
+const STEPS: usize = 30;
+/// Objects of one kind that a trace writes, in turns.
+const OBJECTS: usize = 3;
 
 /// Which version or uid a request names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,7 +54,8 @@ struct Seen {
     placed: bool,
 }
 
-/// One side: what it holds, and what it held before.
+/// One side of one object: what it holds, and what it held before.
+#[derive(Default)]
 struct Side {
     live: Option<Value>,
     earlier: Option<String>,
@@ -73,21 +76,23 @@ pub(crate) async fn the_model_answers_as_the_api_server_does(cluster: Arc<Cluste
 async fn trace(client: Client, namespace: &str, seed: usize) -> anyhow::Result<()> {
     let mut chance = fastrand::Rng::with_seed(seed as u64);
     let kind = [Kind::Project, Kind::StatefulSet, Kind::Lease, Kind::Service][seed % 4];
-    let name = format!("p{seed:016x}");
-    let real = Real { client, path: path(kind, namespace), kind, name: name.clone() };
+    let names: [String; OBJECTS] = std::array::from_fn(|n| format!("p{seed:015x}{n}"));
     let mut model = Model::default();
-    let (mut there, mut here) = (Side { live: None, earlier: None }, Side { live: None, earlier: None });
+    let mut sides: [(Side, Side); OBJECTS] = std::array::from_fn(|_| (Side::default(), Side::default()));
     let mut told = Vec::new();
     for _ in 0..STEPS {
         let step = draw(kind, &mut chance);
-        let wanted = real.step(step, &there).await?;
-        let found = modelled(&mut model, kind, &name, step, &here);
+        let which = chance.usize(0..OBJECTS);
+        let (name, (there, here)) = (&names[which], &mut sides[which]);
+        let real = Real { client: client.clone(), path: path(kind, namespace), kind, name: name.clone() };
+        let wanted = real.step(step, there).await?;
+        let found = modelled(&mut model, kind, name, step, here);
         let live = real.settled().await?;
-        let wanted = seen(wanted, kind, &mut there, live);
-        settle(&mut model, kind, &name);
-        let live = model.get(kind, &name).map(|stored| (*stored.value).clone());
-        let found = seen(found, kind, &mut here, live);
-        told.push(format!("{step:?}: {wanted:?}"));
+        let wanted = seen(wanted, kind, there, live);
+        settle(&mut model, kind, name);
+        let live = model.get(kind, name).map(|stored| (*stored.value).clone());
+        let found = seen(found, kind, here, live);
+        told.push(format!("{which} {step:?}: {wanted:?}"));
         ensure!(wanted == found, "{kind:?}, seed {seed}:\n{}\nthe model says {found:?}", told.join("\n"));
     }
     Ok(())

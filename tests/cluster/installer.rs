@@ -11,6 +11,7 @@ mod faults;
 mod ownership;
 mod permissions;
 mod preflight;
+mod reference;
 mod refusals;
 mod removal;
 mod runs;

@@ -3,7 +3,9 @@
 #![expect(clippy::disallowed_methods, reason = "tests read clocks, files and the environment")]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]
 
+mod adopted;
 mod conformance;
+mod evidence;
 mod farm;
 mod harness;
 mod harness_checks;
@@ -77,13 +79,14 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(installer::a_failure_that_a_run_has_mended_is_waited_out).limit(Duration::from_secs(180)),
         test!(installer::what_somebody_changed_is_planned_back),
         test!(installer::a_cluster_is_checked_and_then_what_is_installed_too),
-        test!(installer::the_printed_roles_suffice_and_each_of_their_rules_is_needed).limit(Duration::from_secs(240)),
+        test!(installer::the_printed_roles_suffice_and_a_verb_that_is_taken_from_them_is_named)
+            .limit(Duration::from_secs(240)),
         test!(installer::the_printed_roles_suffice_to_prune_to_go_back_and_to_uninstall)
             .limit(Duration::from_secs(240)),
         test!(installer::a_release_is_taken_over_with_the_roles_printed_for_that).serial(),
         test!(installer::an_authority_is_replaced_with_the_roles_printed_for_that),
         test!(installer::without_a_default_class_nothing_is_written).serial(),
-        test!(installer::every_profile_is_taken_by_the_api_server),
+        test!(installer::every_profile_is_taken_where_its_storage_classes_are),
         test!(installer::the_gitops_profile_is_taken_by_the_api_server).serial(),
         test!(installer::a_namespace_that_takes_no_daemon_is_named),
         test!(installer::a_policy_that_breaks_daemons_is_named_with_its_field),
@@ -124,12 +127,18 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(installer::an_api_service_that_is_down_is_named_and_does_not_stop_a_run).serial(),
         test!(installer::a_record_beyond_one_mebibyte_is_kept_in_parts_and_rolled_back),
         test!(installer::a_farm_is_rolled_back_with_its_keys_and_history_tells_it),
+        test!(installer::going_back_under_a_build_is_refused_unless_it_may_be_cut),
         test!(installer::uninstalled_caches_stay_until_they_are_asked_for).serial(),
         test!(installer::running_builds_and_finalizers_are_told_before_anything_is_removed).serial(),
         test!(installer::a_helm_installation_is_adopted_with_its_daemons_and_caches).serial(),
         test!(installer::the_controller_of_another_release_ends_when_ours_is_ready).serial(),
+        test!(installer::a_release_with_everything_set_goes_on_as_it_was).serial(),
+        test!(installer::live_objects_that_our_definition_refuses_are_told_before_anything_is_written).serial(),
+        test!(installer::the_lead_passes_to_ours_before_success_is_told).serial(),
+        test!(adopted::a_daemon_of_the_reference_is_kept_as_it_runs).limit(Duration::from_secs(150)),
         test!(routes::a_cold_route_is_answered_within_250_ms_of_ready),
         test!(routes::concurrent_routes_share_their_writes),
+        test!(routes::a_thousand_routes_over_two_replicas_are_a_thousand_entries),
         test!(routes::no_answered_route_is_lost_with_its_server),
         test!(routes::a_release_right_after_its_route_finds_its_entry),
         test!(routes::a_new_project_begins_with_what_the_first_rule_says),
@@ -141,6 +150,7 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(routes::the_controller_owns_what_it_makes),
         test!(routes::an_outage_of_the_api_server_is_waited_out_or_said).serial(),
         test!(honesty::the_model_answers_as_the_api_server_does).limit(Duration::from_secs(600)),
+        test!(projects::fields_without_effect_are_named_by_a_condition),
         test!(projects::an_architecture_without_a_companion_is_refused),
         test!(projects::a_cache_stays_where_its_daemon_was_made),
         test!(projects::what_cannot_take_effect_is_refused_with_its_reason),
@@ -149,6 +159,10 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(lifecycle::builds_in_a_row_share_one_budget),
         test!(lifecycle::a_quota_fails_the_route_with_its_reason).limit(Duration::from_secs(150)),
         test!(lifecycle::a_claim_that_cannot_be_bound_fails_the_route),
+        test!(evidence::a_claim_that_failed_before_its_class_existed_is_waited_for).limit(Duration::from_secs(180)),
+        test!(evidence::a_claim_that_was_made_anew_is_not_blamed_for_the_last).limit(Duration::from_secs(180)),
+        test!(evidence::builds_wait_for_a_full_node_as_long_as_they_may),
+        test!(evidence::a_cache_that_asks_for_more_is_kept_within_its_volume_and_says_so),
         test!(lifecycle::a_pod_that_no_node_takes_fails_the_route_unless_a_node_is_coming),
         test!(lifecycle::a_volume_that_another_node_holds_fails_the_route_until_it_is_free),
         test!(lifecycle::an_image_that_is_missing_fails_the_route_and_a_slow_registry_does_not),
@@ -165,6 +179,9 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(wake::a_dial_ends_a_scale_down_at_once),
         test!(identities::two_pull_requests_of_one_repository_get_two_daemons).limit(Duration::from_secs(150)),
         test!(identities::keys_are_fetched_through_the_proxy_but_for_what_is_excepted),
+        test!(identities::a_key_that_is_anothers_is_refused_and_told_beside_its_project),
+        test!(identities::a_repository_is_known_by_its_ids_and_anothers_needs_the_printed_command),
+        test!(identities::a_repository_has_so_many_projects_however_many_are_asked_for_at_once),
         test!(identities::a_job_ends_its_own_builds_on_every_replica),
         test!(identities::a_rotated_token_is_accepted_without_a_restart),
         test!(view::a_project_tells_what_its_daemon_does_until_it_is_at_zero),

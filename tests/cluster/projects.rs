@@ -75,6 +75,34 @@ pub(crate) async fn what_cannot_take_effect_is_refused_with_its_reason(cluster: 
     Ok(())
 }
 
+/// Objects of the reference say what this version does not act on.
+pub(crate) async fn fields_without_effect_are_named_by_a_condition(cluster: Arc<Cluster>) -> anyhow::Result<()> {
+    let farm = routes::farm(&cluster, "idlefields").await?;
+    let _server = Server::start(&cluster, &farm.flags(&[])).await?;
+    let api: Api<BuildProject> = Api::namespaced(cluster.client(), &farm.namespace);
+    let said = json!({"snapshotEverySec": 3600, "fanout": 2, "s3CachePolicy": "always"});
+    api.create(&PostParams::default(), &project("pidle", said)?).await?;
+    api.create(&PostParams::default(), &project("pplain", json!({}))?).await?;
+    let message = |project: &BuildProject| {
+        let conditions = project.status_or_default().conditions;
+        conditions.into_iter().find(|c| c.type_ == "FieldsWithoutEffect" && c.status == "True").map(|c| c.message)
+    };
+    let told = farm::until(&cluster, &farm.namespace, "pidle", "told of", |p| message(p).is_some()).await?;
+    let told = message(&told).unwrap_or_default();
+    ensure!(
+        told == "spec.snapshotEverySec, spec.fanout, spec.s3CachePolicy: accepted, and without effect in this version",
+        "{told}"
+    );
+    // One that says nothing of the kind has no such condition, and it goes with its reason.
+    let reported = |p: &BuildProject| !p.status_or_default().conditions.is_empty();
+    let plain = farm::until(&cluster, &farm.namespace, "pplain", "reported on", reported).await?;
+    ensure!(message(&plain).is_none(), "{:?}", plain.status);
+    let quiet = json!({"spec": {"snapshotEverySec": 0, "fanout": 0, "s3CachePolicy": "never"}});
+    api.patch("pidle", &PatchParams::default(), &Patch::Merge(quiet)).await?;
+    farm::until(&cluster, &farm.namespace, "pidle", "quiet", |p| message(p).is_none()).await?;
+    Ok(())
+}
+
 pub(crate) async fn an_architecture_without_a_companion_is_refused(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = routes::farm(&cluster, "arches").await?;
     let flags = farm.flags(&["--companion-image=i:1", "--companion-architectures=amd64"]);
@@ -82,7 +110,8 @@ pub(crate) async fn an_architecture_without_a_companion_is_refused(cluster: Arc<
     server.route(farm::REPO).await?;
     let (status, answer) = server.post("/route", &json!({"repo": farm::REPO, "arch": "arm64"})).await?;
     let reason = "spec.arch is \"arm64\", and the companion's image is for amd64";
-    ensure!(status == 503 && answer.to_string().replace('\\', "").contains(reason), "{status} {answer}");
+    // Whoever tries again would only hear the same.
+    ensure!(status == 403 && answer.to_string().replace('\\', "").contains(reason), "{status} {answer}");
     // Nothing was made of it; and one that somebody else makes says why it does not start.
     let api: Api<BuildProject> = Api::namespaced(cluster.client(), &farm.namespace);
     ensure!(api.list(&ListParams::default()).await?.items.len() == 1);
@@ -158,7 +187,7 @@ pub(crate) async fn daemons_of_every_profile_are_accepted(cluster: Arc<Cluster>)
         let mut project = project(key, json!({"securityProfile": profile}))?;
         project.metadata.uid = Some("00000000-0000-0000-0000-000000000001".into());
         let valid = validate(&project)?;
-        let made = build(&valid, &settings, &Base::default());
+        let made = build(&valid, &settings, &Base::default(), None);
         let set = sets.create(&dry, &made.stateful_set).await.with_context(|| format!("{key} {profile}"))?;
         let template = set.spec.context("a set without a spec")?.template;
         let pod = Pod {

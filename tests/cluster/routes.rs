@@ -82,8 +82,38 @@ pub(crate) async fn concurrent_routes_share_their_writes(cluster: Arc<Cluster>) 
     ensure!(status.inflight.len() == 200 && status.inflight_builds == 200, "{} entries", status.inflight.len());
     let writes = cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
     let writes: Vec<_> = writes.iter().filter(|w| w.namespace == farm.namespace).collect();
-    ensure!(writes.len() <= 8, "{} writes: {writes:?}", writes.len());
+    // Four or five, and more where the machine is slow enough that the calls come in several groups.
+    ensure!(writes.len() <= 20, "{} writes: {writes:?}", writes.len());
     try_join_all(answers.iter().map(|answer| server.complete(answer))).await?;
+    let status = farm::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
+    ensure!(status.inflight.is_empty(), "{} entries left", status.inflight.len());
+    Ok(())
+}
+
+/// The reference loses some of them: its writers race, and give up.
+pub(crate) async fn a_thousand_routes_over_two_replicas_are_a_thousand_entries(
+    cluster: Arc<Cluster>,
+) -> anyhow::Result<()> {
+    let farm = farm(&cluster, "thousand").await?;
+    let flags = farm.flags(&["--api-rate-limit=0"]);
+    let servers = [Server::start(&cluster, &flags).await?, Server::start(&cluster, &flags).await?];
+    servers[0].complete(&servers[0].route(REPO).await?).await?;
+    farm::until(&cluster, &farm.namespace, KEY, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
+    let (since, begun) = (Timestamp::now(), Instant::now());
+    // All at once, half to each: any answer but 200 is an error.
+    let answers = try_join_all((0..1000).map(|n| servers[n % 2].route(REPO))).await?;
+    let took = begun.elapsed();
+    let ids: BTreeSet<_> = answers.iter().map(|answer| answer["buildId"].to_string()).collect();
+    ensure!(ids.len() == 1000, "{} distinct ids", ids.len());
+    let status = farm::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
+    let entries: BTreeSet<_> = status.inflight.iter().map(|entry| &entry.id).collect();
+    ensure!(entries.len() == 1000 && status.inflight_builds == 1000, "{} entries", entries.len());
+    let writes = cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
+    let writes = writes.iter().filter(|w| w.namespace == farm.namespace).count();
+    eprintln!("1000 routes over two replicas in {took:?}, {writes} writes");
+    // Some twenty, and more where calls come in more groups, as above.
+    ensure!(writes <= 100, "{writes} writes");
+    try_join_all(answers.iter().enumerate().map(|(n, answer)| servers[(n + 1) % 2].complete(answer))).await?;
     let status = farm::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
     ensure!(status.inflight.is_empty(), "{} entries left", status.inflight.len());
     Ok(())

@@ -1,6 +1,7 @@
 //! Nothing takes a daemon away from a running build: real builds, with a step
 //! that takes its time, while everything that can happen to a daemon happens.
 
+mod adoption;
 mod daemon;
 mod killed;
 mod leader;
@@ -50,8 +51,17 @@ pub(crate) async fn nothing_takes_a_daemon_from_a_running_build(node: Arc<Node>)
 /// The installer at work under a running build.
 pub(crate) async fn the_installer_takes_no_daemon_from_a_running_build(node: Arc<Node>) -> anyhow::Result<()> {
     let farm = Installation::install(&node).await?;
-    told("another image and back", upgrades::another_image_and_back(&farm)).await?;
-    told("an adoption", upgrades::an_adoption(&farm)).await
+    told("another image and back", upgrades::another_image_and_back(&farm)).await
+}
+
+/// Both majors of Helm manage their fields in ways of their own.
+pub(crate) async fn a_release_of_helm_is_taken_over_under_a_build(node: Arc<Node>) -> anyhow::Result<()> {
+    for helm in ["helm4", "helm3"] {
+        told(helm, adoption::of_a_release(&node, helm)).await?;
+    }
+    adoption::clear(&node).await?;
+    // As other tests find it.
+    Installation::install(&node).await.map(drop)
 }
 
 /// Seconds that something lasts when tests run in full, and when they do not.

@@ -24,7 +24,7 @@ use tokio::net::TcpStream;
 
 use crate::builds::servers::{own_pods, restart};
 use crate::harness::{Node, node, process};
-use crate::installation::{BUILDS, DOMAIN, Installation, Route};
+use crate::installation::{BUILDS, DOMAIN, Installation, OPERATOR, Route};
 
 const SOON: Duration = Duration::from_secs(60);
 
@@ -35,11 +35,11 @@ pub(crate) async fn what_is_dialled_wakes(node: Arc<Node>) -> anyhow::Result<()>
     let farm = Installation::install(&node).await?;
     let names = ["a", "b", "c", "d", "e", "f", "g", "h"].map(|name| format!("wake-{name}"));
     let mut routes = try_join_all(names.iter().map(|name| asleep(&farm, name))).await?;
-    told("a dial during a scale-down", a_dial_during_a_scale_down(&farm)).await?;
-    told("a project that was routed long ago", a_project_of_long_ago_stays_asleep(&farm)).await?;
+    told(&farm, "a dial during a scale-down", a_dial_during_a_scale_down(&farm)).await?;
+    told(&farm, "a project that was routed long ago", a_project_of_long_ago_stays_asleep(&farm)).await?;
     for seconds in [5, 15, 30, 60] {
         let pair = (routes.pop().context("no project")?, routes.pop().context("no project")?);
-        told(&format!("ready after {seconds} s"), ready_after(&farm, seconds, pair)).await?;
+        told(&farm, &format!("ready after {seconds} s"), ready_after(&farm, seconds, pair)).await?;
     }
     let woken = farm.gateway_metric("buildkit_operator_gateway_wakes_total{verdict=\"starting\"}").await?;
     ensure!(woken >= 9.0, "{woken} wakes");
@@ -48,15 +48,28 @@ pub(crate) async fn what_is_dialled_wakes(node: Arc<Node>) -> anyhow::Result<()>
 
 pub(crate) async fn the_gateway_serves_the_api_and_is_not_missed(node: Arc<Node>) -> anyhow::Result<()> {
     let farm = Installation::install(&node).await?;
-    told("the routing API over TLS", the_routing_api(&farm)).await?;
-    told("a rolling update", nobody_is_refused_during_a_rolling_update(&farm)).await?;
-    told("a killed daemon", a_killed_daemon_is_told_within_two_seconds(&farm)).await?;
-    told("a black hole", a_black_hole_is_found_within_the_user_timeout(&farm)).await
+    told(&farm, "the routing API over TLS", the_routing_api(&farm)).await?;
+    told(&farm, "a rolling update", nobody_is_refused_during_a_rolling_update(&farm)).await?;
+    told(&farm, "a killed daemon", a_killed_daemon_is_told_within_two_seconds(&farm)).await?;
+    told(&farm, "a black hole", a_black_hole_is_found_within_the_user_timeout(&farm)).await
 }
 
-async fn told(what: &str, story: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
+async fn told(
+    farm: &Installation<'_>,
+    what: &str,
+    story: impl Future<Output = anyhow::Result<()>>,
+) -> anyhow::Result<()> {
     let begun = Instant::now();
-    story.await.with_context(|| what.to_owned())?;
+    if let Err(error) = story.await {
+        for component in ["gateway", "buildd"] {
+            for pod in own_pods(farm, component).await? {
+                let lines = farm.node.logs(OPERATOR, &pod).await.unwrap_or_default();
+                let lines: Vec<_> = lines.lines().collect();
+                eprintln!("{pod}:\n{}", lines[lines.len().saturating_sub(60)..].join("\n"));
+            }
+        }
+        return Err(error.context(what.to_owned()));
+    }
     eprintln!("gateway: {what} ({:.0?})", begun.elapsed());
     Ok(())
 }
@@ -188,11 +201,18 @@ async fn a_project_of_long_ago_stays_asleep(farm: &Installation<'_>) -> anyhow::
     let long_ago = Patch::Merge(json!({"status": {"lastBuildTime": long_ago, "recentBuildTimes": [long_ago]}}));
     let projects = Api::<BuildProject>::namespaced(farm.node.client(), BUILDS);
     projects.patch_status(&route.key, &PatchParams::default(), &long_ago).await?;
+    // Timed at the gateway itself, without what a client does before it dials.
+    let mut dial = TcpStream::connect((farm.gateway, 1234)).await?;
+    let (begun, mut alert) = (Instant::now(), Vec::new());
+    dial.write_all(&hello(&format!("buildkitd-{}.{DOMAIN}", route.key))?).await?;
+    dial.read_to_end(&mut alert).await?;
+    ensure!(alert == [21, 3, 3, 0, 2, 2, 80], "no internal_error: {alert:?}");
+    ensure!(begun.elapsed() < Duration::from_secs(5), "it was held for {:?}", begun.elapsed());
     let begun = Instant::now();
     let refused = farm.buildctl(&route, "unused").await;
     let error = format!("{:#}", refused.err().context("it was woken")?);
     ensure!(error.contains("remote error: tls: internal error"), "{error}");
-    ensure!(begun.elapsed() < Duration::from_secs(10), "it was held for {:?}", begun.elapsed());
+    eprintln!("buildctl ended after {:.1?}", begun.elapsed());
     let status = projects.get(&route.key).await?.status_or_default();
     ensure!(status.phase == Some(Phase::Idle) && status.wake_until.is_none(), "{status:?}");
     Ok(())

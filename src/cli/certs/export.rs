@@ -2,7 +2,7 @@
 #![expect(clippy::disallowed_methods, reason = "reads the files that it would overwrite")]
 
 use std::fs::DirBuilder;
-use std::io::{self, ErrorKind, Write as _};
+use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
@@ -13,7 +13,7 @@ use super::{Namespaces, declared, fetch};
 use crate::certificate::{LiveCertificate, Role, SecretData, Usage};
 use crate::cli::exit::{Code, Failure};
 use crate::cli::files::Replacement;
-use crate::cli::{Global, report};
+use crate::cli::{Global, Output, OutputArgs, report};
 
 /// Where to write.
 #[derive(Debug, Args)]
@@ -26,6 +26,9 @@ pub struct ExportArgs {
     force: bool,
     #[command(flatten)]
     namespaces: Namespaces,
+    /// How to print.
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 pub(super) async fn run(args: ExportArgs, client: kube::Client, global: &Global) -> Result<(), Failure> {
@@ -39,13 +42,15 @@ pub(super) async fn run(args: ExportArgs, client: kube::Client, global: &Global)
     LiveCertificate::read_leaf(&secret.data)
         .with_context(|| format!("Secret \"{}\" holds no client certificate", spec.secret_path()))?;
     write(&args.dir, &files(&secret.data), args.force)?;
-    if !global.quiet {
-        let mut out = report::stdout();
-        for (name, _) in files(&secret.data) {
-            writeln!(out, "{}", args.dir.join(name).display())?;
+    let paths: Vec<_> = files(&secret.data).iter().map(|(name, _)| args.dir.join(name)).collect();
+    match args.output.output {
+        Output::Json => report::print_json(&serde_json::json!({"files": paths})),
+        Output::Text if global.quiet => Ok(()),
+        Output::Text => {
+            let paths: Vec<_> = paths.iter().map(|path| path.display().to_string()).collect();
+            report::print(&paths.join("\n"))
         }
     }
-    Ok(())
 }
 
 /// File name and content, from either way to name a Secret's keys.

@@ -9,7 +9,7 @@ use clap::Args;
 use super::{declarations, parse};
 use crate::cli::cluster::session;
 use crate::cli::exit::{Code, Failure};
-use crate::cli::{Global, report};
+use crate::cli::{Global, Output, OutputArgs, report};
 use crate::install::secrets::{Ensured, How, ensure};
 use crate::manifest::Declarations;
 use crate::names::OPERATOR_NAMESPACE;
@@ -29,6 +29,9 @@ pub struct IssueArgs {
     /// How long it may take
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = humantime::parse_duration)]
     timeout: Duration,
+    /// How to print.
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 pub(super) async fn run(args: IssueArgs, global: &Global) -> Result<(), Failure> {
@@ -40,7 +43,11 @@ pub(super) async fn run(args: IssueArgs, global: &Global) -> Result<(), Failure>
     known(&declared, &args.renew)?;
     let how = How { renew: args.renew.into_iter().collect(), leaves_only: false };
     let ensured = ensure(&cluster, &declared, &how).await.map_err(session::failure)?;
-    if global.quiet { Ok(()) } else { report::print(&lines(&ensured)) }
+    match args.output.output {
+        Output::Json => report::print_json(&ensured),
+        Output::Text if global.quiet => Ok(()),
+        Output::Text => report::print(&lines(&ensured)),
+    }
 }
 
 /// An authority is not renewed on request: `certs rotate` replaces it.

@@ -9,6 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
+use serde_json::json;
 
 use super::{declarations, issue};
 use crate::certificate::issue::{LiveSecrets, rehearse};
@@ -16,7 +17,7 @@ use crate::certificate::rotate::{self, Stage};
 use crate::certificate::{CertificateSpec, Decision, Role, SecretData, Usage};
 use crate::cli::cluster::session;
 use crate::cli::exit::{Code, Failure};
-use crate::cli::{Global, report};
+use crate::cli::{Global, Output, OutputArgs, report};
 use crate::cluster::Cluster;
 use crate::cluster::client::plain;
 use crate::install::secrets::{How, ensure, look, write_authority};
@@ -45,6 +46,9 @@ pub struct RotateArgs {
     /// How long it may take
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = humantime::parse_duration)]
     timeout: Duration,
+    /// How to print.
+    #[command(flatten)]
+    output: OutputArgs,
 }
 
 /// How long a node may take to show a changed Secret to new pods.
@@ -60,12 +64,21 @@ pub(super) async fn run(args: RotateArgs, global: &Global) -> Result<(), Failure
     allowed.map_err(session::failure)?;
     let stage = step(&cluster, &declared, spec, &args).await?;
     let ensured = ensure(&cluster, &declared, &How::default()).await.map_err(session::failure)?;
-    if !global.quiet {
+    let text = args.output.output == Output::Text;
+    if text && !global.quiet {
         report::print(&issue::lines(&ensured))?;
     }
     let stage = if stage == Stage::Drop { finish(&cluster, spec).await? } else { stage };
-    report::message(global, &advice(stage));
-    Ok(())
+    if text {
+        report::message(global, &advice(stage));
+        return Ok(());
+    }
+    let (stage, since) = match stage {
+        Stage::Idle | Stage::Drop => ("none", None),
+        Stage::Trust { since } => ("trust", Some(since)),
+        Stage::Sign { since } => ("sign", Some(since)),
+    };
+    report::print_json(&json!({"stage": stage, "since": since, "secrets": ensured}))
 }
 
 /// The one write that begins a stage, if one is to begin; the stage that follows.

@@ -55,12 +55,13 @@ pub(super) async fn wanted_of(cluster: &Cluster, args: &BundleArgs, adopt: bool)
     if !adopt || wanted.record.is_some() {
         return Ok(wanted);
     }
-    let releases = install::release_values(cluster, &wanted.rendered.operator_namespace).await;
-    let Some((release, config)) = releases.map_err(session::failure)?.into_iter().next() else { return Ok(wanted) };
-    let values = Carried::of(&config, |name, value| args.accepts(name, value));
+    let releases = install::release_charts(cluster, &wanted.rendered.operator_namespace).await;
+    let Some((release, chart)) = releases.map_err(session::failure)?.into_iter().next() else { return Ok(wanted) };
+    let values = Carried::of(&chart, |name, value| args.accepts(name, value));
     let text = serde_json::to_string(&values.taken)?;
     let wanted = render(args, None, Some((release.to_string(), text)), &args.default_image()?)?;
-    Ok(Wanted { release: (!values.is_empty()).then_some(ReleaseValues { release, values }), ..wanted })
+    let open = wanted.values.get("auth.open") == Some(&Value::Bool(true));
+    Ok(Wanted { release: (!values.is_empty()).then_some(ReleaseValues { release, values, open }), ..wanted })
 }
 
 /// Renders what is installed, as it was asked for.

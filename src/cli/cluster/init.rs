@@ -59,6 +59,8 @@ struct Gateway {
     port: i64,
     /// The records to create; none as long as the Service has no address.
     records: Vec<String>,
+    /// The Service that they point at.
+    service: String,
 }
 
 pub(super) async fn run(args: InitArgs, global: &Global) -> Result<(), Failure> {
@@ -96,7 +98,7 @@ impl Told {
 async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Result<(Installation, Told), Failure> {
     let cluster = session::open(global, args.run.limits.concurrency, args.run.timeout, reporter).await?;
     let wanted = bundle::wanted_of(&cluster, &args.bundle, args.allow.adopt).await?;
-    if let Some(message) = wanted.release.as_ref().and_then(ReleaseValues::warning) {
+    for message in wanted.release.iter().flat_map(ReleaseValues::warnings) {
         cluster.report(Event::Warning { message });
     }
     for name in wanted.values.forgotten() {
@@ -117,10 +119,10 @@ async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Resu
         None
     } else {
         // What is not known yet, `cluster check` tells later.
-        let addresses = ask::gateway(&cluster, &namespace).await.unwrap_or_default();
+        let addresses = ask::gateway(&cluster, &installation.rendered).await.unwrap_or_default();
         let records = domains.iter().map(|domain| dns::records(domain, &addresses)).filter(|text| !text.is_empty());
         let records = records.collect();
-        Some(Gateway { domains, port, records })
+        Some(Gateway { domains, port, records, service: ask::gateway_service(&installation.rendered).to_owned() })
     };
     Ok((installation, Told { namespace, route, gateway, counts: plan.counts() }))
 }
@@ -133,11 +135,11 @@ fn next_steps(installed: &Installed<'_>) -> String {
         format!("  route    {route}"),
         "  clients  bko-install credentials".to_owned(),
     ];
-    if let Some(Gateway { domains, port, records }) = gateway {
+    if let Some(Gateway { domains, port, records, service }) = gateway {
         if records.is_empty() {
             let names: Vec<_> = domains.iter().map(|domain| format!("*.{domain}")).collect();
             lines.push(format!(
-                "  dns      point {} at the address of Service {namespace}/buildkit-operator-gateway, once it has one",
+                "  dns      point {} at the address of Service {namespace}/{service}, once it has one",
                 names.join(", ")
             ));
         }

@@ -66,7 +66,7 @@ fn text(plan: &Plan, verbose: u8) -> Result<String, Failure> {
     if verbose > 0 {
         for change in plan.changes().filter(|change| change.action == Action::Create) {
             let body: Value = change.body.masked();
-            text.push_str(&format!("---\n# {}\n{}", change.id, serde_yaml::to_string(&body)?));
+            text.push_str(&format!("---\n# {}\n{}", change.id, crate::yaml::to_string(&body)?));
         }
     }
     Ok(text)

@@ -25,6 +25,9 @@ pub struct RollbackArgs {
     /// What is allowed.
     #[command(flatten)]
     pub allow: AllowArgs,
+    /// Go back even while builds run
+    #[arg(long)]
+    pub cut_builds: bool,
     /// Print what would change, and write nothing; exit code 3 when there are changes
     #[arg(long)]
     pub dry_run: bool,
@@ -74,6 +77,6 @@ async fn prepared(
         return Err(Failure::new(Code::Failed, error).hint("`bko-install cluster init` installs it"));
     };
     let options = options(args.allow, &ChoiceArgs::default(), &wanted.rendered)?;
-    let options = Options { stop_after: args.stop_after, ..options };
+    let options = Options { stop_after: args.stop_after, cut_builds: args.cut_builds, ..options };
     Ok((cluster, Installation { rendered: wanted.rendered, settings: wanted.settings, options }))
 }

@@ -5,11 +5,12 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use super::super::Global;
+use super::super::connect::connect_until;
 use super::super::exit::{Code, Failure};
 use crate::cluster::lock::LockError;
 use crate::cluster::record::{NAME, RecordError};
 use crate::cluster::wait::WaitError;
-use crate::cluster::{Cluster, Event, Limits, Reporter, RequestError, client};
+use crate::cluster::{Cluster, Event, Limits, Reporter, RequestError};
 use crate::install::{AdoptError, InstallError};
 use crate::plan::Loss;
 
@@ -22,7 +23,7 @@ pub(in crate::cli) async fn open(
     reporter: Reporter,
 ) -> Result<Cluster, Failure> {
     let deadline = now() + timeout;
-    let client = client::connect_until(global, deadline).await?;
+    let client = connect_until(global, deadline).await?;
     let interrupt = CancellationToken::new();
     tokio::spawn(watch_signals(interrupt.clone(), reporter.clone()));
     let limits = Limits { concurrency: concurrency.into(), deadline };
@@ -166,6 +167,8 @@ fn code(error: &RequestError) -> Code {
         RequestError::Interrupted => Code::Interrupted,
         RequestError::Deadline { .. } | RequestError::Webhook { .. } => Code::NotReady,
         RequestError::Tracked { .. } | RequestError::Inherited { .. } | RequestError::Immutable { .. } => Code::Refused,
+        // A predecessor's, as what is inherited: consent is all that is lacking.
+        RequestError::Contested { fields, .. } if fields.iter().all(|field| field.adoptable) => Code::Refused,
         _ => Code::Failed,
     }
 }
@@ -198,9 +201,14 @@ fn hint(error: &RequestError) -> Option<String> {
             Loss::Data => "delete it by hand when its data may go, or choose another name or value".into(),
             _ => "delete it by hand, and run again: it is made anew".into(),
         },
+        RequestError::Unfit { .. } => {
+            "change these objects, or delete them (a daemon's cache volume outlives its object): with the new schema \
+             nothing could be written to them, their status neither"
+                .into()
+        }
         RequestError::NotServed { object } if object.group == "snapshot.storage.k8s.io" => {
-            "install the definitions of snapshot.storage.k8s.io (those of the CSI external-snapshotter), or do without \
-             snapshots of caches with `--set storage.snapshotClass.create=false`"
+            "install the definitions of snapshot.storage.k8s.io (those of the CSI external-snapshotter), or choose a \
+             profile without them"
                 .into()
         }
         RequestError::NotServed { .. } => "install what defines this kind first, or choose a profile without it".into(),

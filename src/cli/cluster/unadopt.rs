@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::super::exit::{Code, Failure};
-use super::super::{Global, report};
+use super::super::{Global, Output, OutputArgs, report};
 use super::session;
 use crate::install::{self, AdoptError, InstallError};
 use crate::names::OPERATOR_NAMESPACE;
@@ -18,11 +18,15 @@ pub struct UnadoptArgs {
     /// Namespace of the release
     #[arg(long, value_name = "NAME", default_value = OPERATOR_NAMESPACE)]
     pub namespace: String,
+    /// How to print.
+    #[command(flatten)]
+    pub output: OutputArgs,
 }
 
 pub(super) async fn run(args: UnadoptArgs, global: &Global) -> Result<(), Failure> {
     let cluster = session::open(global, 16, TIMEOUT, report::warnings(global)).await?;
     match install::unadopt(&cluster, &args.namespace).await {
+        Ok(names) if args.output.output == Output::Json => report::print_json(&serde_json::json!({"secrets": names})),
         Ok(names) => report::print(&format!("Helm knows again: {}", names.join(", "))),
         Err(InstallError::Adopt(error @ AdoptError::NoCopy(_))) => {
             Err(Failure::new(Code::Failed, error).hint("name the namespace of the release with --namespace"))

@@ -26,7 +26,7 @@ pub(super) fn gather(args: &CredentialsArgs, url: Option<BaseUrl>, info: &Info) 
     let url = match (url, &host) {
         (Some(url), _) => url.to_string(),
         (None, Some(host)) => format!("https://api.{host}:{port}"),
-        (None, None) => info.api.clone(),
+        (None, None) => info.api.clone().unwrap_or_else(|| info.base()),
     };
     let mend = format!("end `bko-install up`, delete {path}, and start it again: it makes the files anew");
     let gateway = host.map(|host| (host, port));

@@ -108,7 +108,7 @@ mod tests {
         let yaml = format!(
             "spec: {{selector: {{}}, template: {{spec: {{containers: [{{name: other}}, {{name: buildd, args: {args}, env: {env}}}]}}}}}}"
         );
-        serde_yaml::from_str(&yaml).unwrap()
+        crate::yaml::from_str(&yaml).unwrap()
     }
 
     #[test]
@@ -132,7 +132,7 @@ mod tests {
             args: [--namespace=builds, --auth-token-dir=/tokens], \
             volumeMounts: [{name: tls, mountPath: /tls}, {name: token, mountPath: /tokens}]}], \
             volumes: [{name: tls, secret: {secretName: tls}}, {name: token, secret: {secretName: mine}}]}}}";
-        assert_eq!(facts(&serde_yaml::from_str(yaml).unwrap()).token_secret, Some("mine".to_owned()));
+        assert_eq!(facts(&crate::yaml::from_str(yaml).unwrap()).token_secret, Some("mine".to_owned()));
     }
 
     #[test]

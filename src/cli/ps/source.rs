@@ -9,13 +9,15 @@ use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 
 use super::PsArgs;
+use crate::cli::connect::connect_as;
 use crate::cli::exit::{Code, Failure};
-use crate::cli::{Global, access, host};
+use crate::cli::{Global, access, host, report};
 use crate::client::Api as RoutingApi;
-use crate::cluster::client::{connect_as, plain};
+use crate::cluster::client::plain;
 use crate::families::build_farm::api::{self, BuildProject};
 use crate::families::build_farm::project::{Known, summary};
 use crate::families::build_farm::settings::Settings;
+use crate::local::disk;
 use crate::local::layout::Layout;
 use crate::names::INSTALLER_MANAGER;
 use crate::provisioner::project::{Page, Summary};
@@ -25,6 +27,9 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Projects that the API server gives at once.
 const CHUNK: u32 = 500;
+
+/// What has been tried before the cluster was.
+const NO_FARM: &str = "no farm to ask: none runs on this host, no routing API is named, and no cluster answers";
 
 pub(super) enum Source {
     Remote(Box<RoutingApi>),
@@ -43,13 +48,20 @@ impl Source {
         if let Some(base) = args.access.base()? {
             return Ok(Self::Remote(Box::new(args.access.api(base)?)));
         }
-        let elsewhere = args.state.state_dir.is_none() && (global.kubeconfig.is_some() || global.context.is_some());
-        if !elsewhere && let Some((layout, _)) = host::running(&args.state).await? {
+        let elsewhere = args.state.named().is_none() && (global.kubeconfig.is_some() || global.context.is_some());
+        if !elsewhere && let Some((layout, info)) = host::running(&args.state).await? {
+            if let Some(warning) = disk::warning(layout.root(), &info.state_flag()) {
+                report::complain(&format!("warning: {warning}"));
+            }
             return Ok(Self::Host(layout));
         }
         let client = connect_as(INSTALLER_MANAGER, global).await.map_err(|failure| {
             let hint = failure.hint.clone().unwrap_or_default();
-            failure.hint(format!("{hint}; or set BUILDKIT_OPERATOR_BUILDD_URL, to ask the routing API"))
+            let failure = Failure { error: failure.error.map(|error| error.context(NO_FARM)), ..failure };
+            failure.hint(format!(
+                "start a farm on this host with `bko-install up`; of one elsewhere, set BUILDKIT_OPERATOR_BUILDD_URL to \
+                 its routing API; or, for one in a cluster, {hint}"
+            ))
         })?;
         let settings = Settings { namespace: args.namespace.clone(), ..Settings::default() };
         let api = Api::namespaced(client, &args.namespace);

@@ -324,6 +324,7 @@ pub(in crate::cli) mod tests {
             kept_by: None,
             idle_at: None,
             cache: None,
+            ids: None,
         }
     }
 

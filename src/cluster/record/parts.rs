@@ -35,6 +35,9 @@ pub type Snapshot = Vec<Object>;
 /// 1 MiB that an object may have.
 const SIZE: usize = 700 * 1024;
 
+/// Largest content that is read back, in bytes.
+const MOST: u64 = 256 << 20;
+
 const KEY: &str = "part";
 
 /// Why parts cannot be read.
@@ -138,7 +141,8 @@ fn compress<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, PartsError> {
 
 fn expand<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, PartsError> {
     let mut text = Vec::new();
-    GzDecoder::new(bytes).read_to_end(&mut text).map_err(PartsError::Compressed)?;
+    // Whoever may write the record could else fill this process's memory.
+    GzDecoder::new(bytes).take(MOST).read_to_end(&mut text).map_err(PartsError::Compressed)?;
     serde_json::from_slice(&text).map_err(PartsError::Malformed)
 }
 

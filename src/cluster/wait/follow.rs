@@ -35,14 +35,14 @@ pub(super) struct Follow<'a> {
 /// Whether a controller's failures to make pods are counted, and what came of it.
 enum Failures {
     Uncounted,
-    Counted { first: Option<i64>, more: bool },
+    Counted { first: Option<BTreeMap<String, i64>>, more: bool },
 }
 
 enum Seen {
     Object(Result<Option<Value>, watcher::Error>),
     Part(Part, watcher::Event<Value>),
-    /// How often its controller is known to have failed to make a pod.
-    Failures(i64),
+    /// How often each ReplicaSet of the namespace is known to have failed to make a pod, by its uid.
+    Failures(BTreeMap<String, i64>),
 }
 
 #[derive(Clone, Copy)]
@@ -92,8 +92,12 @@ impl<'a> Follow<'a> {
                 }
                 Some(Seen::Part(part, event)) => self.note(part, event),
                 Some(Seen::Failures(now)) => {
+                    let owner = self.pin.uid.as_deref().unwrap_or_default();
+                    let own = self.sets.values().filter(|set| readiness::is_owned_by(set, owner));
+                    let own: Vec<_> = own.filter_map(|set| set.pointer("/metadata/uid")?.as_str()).collect();
                     if let Failures::Counted { first, more } = &mut self.failures {
-                        *more |= now > *first.get_or_insert(now);
+                        let first = first.get_or_insert_with(|| now.clone());
+                        *more |= own.iter().any(|uid| now.get(*uid) > first.get(*uid));
                     }
                 }
                 Some(Seen::Object(Err(error))) => {
@@ -109,12 +113,13 @@ impl<'a> Follow<'a> {
 
     /// Looks whether the controller fails again, once it is of account.
     fn count_failures(&mut self) {
+        // Those of others, whose names may begin alike, say nothing.
         let (Failures::Uncounted, Some(_), Some(namespace)) =
             (&self.failures, &self.pin.failing_since, &self.id.namespace)
         else {
             return;
         };
-        let failures = failures(self.cluster.clone(), namespace.clone(), format!("{}-", self.id.name));
+        let failures = failures(self.cluster.clone(), namespace.clone());
         let changes = std::mem::replace(&mut self.changes, futures::stream::empty().boxed());
         self.changes = select_all([changes, failures]).boxed();
         self.failures = Failures::Counted { first: None, more: false };
@@ -204,15 +209,14 @@ impl<'a> Follow<'a> {
     }
 }
 
-/// How often a Deployment's ReplicaSets have failed to make a pod, every other
-/// second. Who may not list Events is told when the deadline passes.
-fn failures(cluster: Cluster, namespace: String, prefix: String) -> BoxStream<'static, Seen> {
-    let look = async |(cluster, namespace, prefix): (Cluster, String, String)| {
+/// How often ReplicaSets have failed to make a pod, every other second. Who may not list Events is told when the deadline passes.
+fn failures(cluster: Cluster, namespace: String) -> BoxStream<'static, Seen> {
+    let look = async |(cluster, namespace): (Cluster, String)| {
         tokio::time::sleep(LOOK).await;
-        let count = cluster.failed_creations(&namespace, &prefix).await;
-        Some((count.map(Seen::Failures), (cluster, namespace, prefix)))
+        let counts = cluster.failed_creations(&namespace).await;
+        Some((counts.map(Seen::Failures), (cluster, namespace)))
     };
-    futures::stream::unfold((cluster, namespace, prefix), look).filter_map(std::future::ready).boxed()
+    futures::stream::unfold((cluster, namespace), look).filter_map(std::future::ready).boxed()
 }
 
 /// Between two looks at Events.

@@ -10,6 +10,7 @@ use serde_json::Value;
 use super::{EVERYTHING, Needs, Permission, STAND_IN};
 use crate::cluster::record;
 use crate::manifest::{Declarations, ObjectId, Rendered};
+use crate::names::{GROUP, LEASE};
 use crate::plan::Plan;
 use crate::preflight::{ask, daemon, secrets};
 
@@ -103,6 +104,7 @@ fn beside(to: &mut BTreeSet<Permission>, besides: &Besides, plurals: &Plurals) {
         }
     }
     besides.releases.iter().for_each(|namespace| to.extend(adoption(namespace, &BTreeSet::new(), plurals)));
+    besides.releases.iter().for_each(|namespace| handover(to, namespace));
 }
 
 /// To look at a recorded object, to delete it, and to see that it is gone.
@@ -139,6 +141,13 @@ pub fn uninstall(
     needs
 }
 
+/// To see who leads, and to give the Lease back for a controller that has gone.
+fn handover(to: &mut BTreeSet<Permission>, namespace: &str) {
+    let lease = format!("{LEASE}.{GROUP}");
+    add(to, Some(namespace), &Place::new("coordination.k8s.io", "leases"), Some(&lease), &["get", "update"]);
+    add(to, Some(namespace), &Place::new("", "pods"), None, &["list"]);
+}
+
 /// What it takes to make Helm forget its releases in a namespace, and to give
 /// them back; `retired` are objects of theirs that must not go on. How many
 /// Secrets a release has, and their names, nobody knows before.
@@ -146,6 +155,13 @@ pub fn adoption(namespace: &str, retired: &BTreeSet<ObjectId>, plurals: &Plurals
     let mut needs = BTreeSet::new();
     retired.iter().for_each(|id| removal(&mut needs, id, plurals));
     add(&mut needs, Some(namespace), &Place::new("", "secrets"), None, &["list", "create", "patch", "delete"]);
+    needs
+}
+
+/// What it takes to take releases over: the same, and to hand the lead over.
+pub fn takeover(namespace: &str, retired: &BTreeSet<ObjectId>, plurals: &Plurals) -> BTreeSet<Permission> {
+    let mut needs = adoption(namespace, retired, plurals);
+    handover(&mut needs, namespace);
     needs
 }
 

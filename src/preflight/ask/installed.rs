@@ -8,12 +8,13 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use super::super::dns::{self, Addresses};
-use super::super::{Check, Finding, Report, secrets};
+use super::super::{Check, Finding, Report, caches, daemon, secrets};
 use super::route_service;
 use crate::certificate::issue::{LiveSecrets, rehearse};
 use crate::certificate::{CertificateSpec, Decision, LiveCertificate, LiveSecret};
 use crate::cluster::{Answer, Cluster, RequestError};
-use crate::manifest::Rendered;
+use crate::manifest::{Object, Rendered};
+use crate::names::GROUP;
 
 /// Days before its end from which a certificate that nobody here renews is told.
 const SOON: i64 = 14;
@@ -23,9 +24,24 @@ const SOON: i64 = 14;
 /// # Errors
 /// When the API server does not answer.
 pub async fn after(cluster: &Cluster, rendered: &Rendered) -> Result<Report, RequestError> {
-    let (certificates, route, dns) =
-        tokio::try_join!(certificates(cluster, rendered), route(cluster, rendered), names(cluster, rendered))?;
-    Ok(Report::new(certificates.into_iter().chain(route).chain(dns).collect()))
+    let (certificates, route, dns, caches) = tokio::try_join!(
+        certificates(cluster, rendered),
+        route(cluster, rendered),
+        names(cluster, rendered),
+        room(cluster, rendered)
+    )?;
+    Ok(Report::new(certificates.into_iter().chain(route).chain(dns).chain(caches).collect()))
+}
+
+/// Room in the caches of projects. Who may not look at projects is told nothing of them.
+async fn room(cluster: &Cluster, rendered: &Rendered) -> Result<Vec<Finding>, RequestError> {
+    let Some(settings) = daemon::settings(rendered) else { return Ok(Vec::new()) };
+    let namespace = settings.namespace;
+    let path = format!("/apis/{GROUP}/v1alpha1/namespaces/{namespace}/buildprojects?limit=500");
+    let Answer::Yes(list) = cluster.ask(&path).await? else { return Ok(Vec::new()) };
+    let items = list.get("items").and_then(Value::as_array).into_iter().flatten();
+    let projects: Vec<_> = items.filter_map(|item| serde_json::from_value(item.clone()).ok()).collect();
+    Ok(caches::findings(&projects, &namespace))
 }
 
 /// The Secrets that others make.
@@ -118,12 +134,24 @@ async fn route(cluster: &Cluster, rendered: &Rendered) -> Result<Vec<Finding>, R
     }])
 }
 
+/// The Service by which clients reach the gateway: of another name, where an
+/// installation of that name was taken over.
+pub fn gateway_service(rendered: &Rendered) -> &str {
+    const USUAL: &str = "buildkit-operator-gateway";
+    let is_gateways = |object: &&Object| {
+        object.id.kind == "Service" && object.body["metadata"]["labels"]["app.kubernetes.io/component"] == "gateway"
+    };
+    let mut names = rendered.objects.iter().filter(is_gateways).map(|object| object.id.name.as_str());
+    names.find(|name| *name != USUAL).unwrap_or(USUAL)
+}
+
 /// Where the gateway of an installation is reached from outside.
 ///
 /// # Errors
 /// When the API server does not answer.
-pub async fn gateway(cluster: &Cluster, namespace: &str) -> Result<Addresses, RequestError> {
-    let path = format!("/api/v1/namespaces/{namespace}/services/buildkit-operator-gateway");
+pub async fn gateway(cluster: &Cluster, rendered: &Rendered) -> Result<Addresses, RequestError> {
+    let (namespace, service) = (&rendered.operator_namespace, gateway_service(rendered));
+    let path = format!("/api/v1/namespaces/{namespace}/services/{service}");
     Ok(match cluster.ask(&path).await? {
         Answer::Yes(service) => Addresses::of(&service),
         Answer::No { .. } => Addresses::default(),
@@ -135,7 +163,7 @@ async fn names(cluster: &Cluster, rendered: &Rendered) -> Result<Vec<Finding>, R
     if domains.is_empty() {
         return Ok(Vec::new());
     }
-    let addresses = gateway(cluster, &rendered.operator_namespace).await?;
+    let addresses = gateway(cluster, rendered).await?;
     let mut expected = addresses.ips.clone();
     for host in &addresses.hosts {
         expected.extend(resolve(host).await.unwrap_or_default());
@@ -154,7 +182,7 @@ fn domains(rendered: &Rendered) -> Vec<String> {
         let text = object.body["data"]["config.yaml"].as_str()?;
         object.id.name.ends_with("-gateway").then_some(text)
     });
-    let file: Value = text.and_then(|text| serde_yaml::from_str(text).ok()).unwrap_or_default();
+    let file: Value = text.and_then(|text| crate::yaml::from_str(text).ok()).unwrap_or_default();
     let domains = file["domains"].as_array().into_iter().flatten();
     domains.filter_map(Value::as_str).map(str::to_owned).collect()
 }

@@ -49,7 +49,10 @@ pub(crate) async fn credentials_are_what_is_installed_and_a_rotation_keeps_the_o
     let second = farm.secret("token").await?.context("no token")?;
     assert!(first != second && farm.secret("previous").await?.is_none());
     farm.told(&["token", "rotate", "--drop-previous"], kubeconfig).await?.expect(0).says("nothing to do");
-    farm.told(&["token", "rotate"], kubeconfig).await?.expect(0);
+    let run = farm.told(&["token", "rotate", "--output=json"], kubeconfig).await?.expect(0);
+    let name = format!("{}/buildkit-operator-token", farm.names.operator);
+    let want = json!({"secret": name, "changed": true, "previousIsValid": true});
+    assert_eq!(serde_json::from_str::<Value>(&run.out)?, want, "{}", run.err);
     assert_eq!(farm.secret("previous").await?, Some(second));
     // The installer keeps both.
     farm.init(&[]).await?.expect(0);

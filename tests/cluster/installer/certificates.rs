@@ -58,7 +58,10 @@ pub(crate) async fn a_certificate_is_renewed_when_asked_for_and_only_that(cluste
     let run = farm.certs(&["issue"]).await?.expect(0);
     assert!(!run.out.contains("written"), "{}", run.out);
     assert_eq!(farm.secrets().await?, before);
-    farm.certs(&["issue", "--renew=daemon"]).await?.expect(0);
+    let run = farm.certs(&["issue", "--renew=daemon", "--output=json"]).await?.expect(0);
+    let told: Vec<Value> = serde_json::from_str(&run.out)?;
+    let written = told.iter().filter(|one| one["written"] == true).map(|one| one["secret"].clone()).collect::<Vec<_>>();
+    assert_eq!(written, [format!("{}/buildkit-daemon-certs", farm.names.builds)], "{}", run.out);
     let after = farm.secrets().await?;
     let changed: Vec<&String> = after.keys().filter(|key| before.get(*key) != after.get(*key)).collect();
     let daemon = format!("{}/buildkit-daemon-certs", farm.names.builds);
@@ -83,7 +86,9 @@ pub(crate) async fn an_authority_is_replaced_stage_by_stage(cluster: Arc<Cluster
     let second = farm.daemon().await?;
     assert_eq!((trusted(&second), farm.stage().await?.as_str()), (2, "stage 1"));
     // Again, and an installation in between: nothing moves.
-    farm.certs(&["rotate"]).await?.expect(0).says("stage 1 of 3");
+    let run = farm.certs(&["rotate", "--output=json"]).await?.expect(0);
+    let told: Value = serde_json::from_str(&run.out)?;
+    assert!(told["stage"] == "trust" && told["since"].is_string() && told["secrets"].is_array(), "{}", run.out);
     farm.certs(&["rotate", "--overlap=1h"]).await?.expect(0).says("stage 1 of 3");
     farm.changes_nothing().await?;
     farm.certs(&["rotate", "--continue"]).await?.expect(5).says("nodes show its Secrets from");
@@ -298,7 +303,7 @@ pub(crate) async fn the_gitops_profile_is_taken_by_the_api_server(cluster: Arc<C
 }
 
 impl Farm {
-    async fn bring_cert_manager(&self) -> anyhow::Result<()> {
+    pub(super) async fn bring_cert_manager(&self) -> anyhow::Result<()> {
         for name in CERT_MANAGER {
             let file = self.cluster.tools().file("crds").join(format!("cert-manager.io_{name}.yaml"));
             anyhow::ensure!(file.is_file(), "\"{}\" is missing\n\nhint: run `make tools`", file.display());
@@ -308,7 +313,7 @@ impl Farm {
         Ok(())
     }
 
-    async fn take_cert_manager_away(&self) -> anyhow::Result<()> {
+    pub(super) async fn take_cert_manager_away(&self) -> anyhow::Result<()> {
         for name in CERT_MANAGER {
             self.kubectl(&["delete", "crd", &format!("{name}.cert-manager.io")]).await?.expect(0);
         }

@@ -1,7 +1,5 @@
 //! Whose a field is: autoscalers, predecessors, GitOps tools, injectors.
 
-use kube::api::{Patch, PatchParams};
-
 use super::*;
 
 const DEPLOYMENT: &str = "apiVersion: apps/v1
@@ -16,18 +14,31 @@ spec:
       containers: [{name: app, image: 'registry.example/app:1', ports: [{name: http, containerPort: 8080}]}]
 ";
 
+const AUTOSCALER: &str = "apiVersion: autoscaling/v2
+kind: HorizontalPodAutoscaler
+metadata: {name: app, namespace: NS}
+spec:
+  scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: app}
+  minReplicas: 3
+  maxReplicas: 5
+";
+
 pub(crate) async fn an_autoscaler_keeps_its_replicas(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = Bundled::new(cluster, "hpa")?;
-    farm.component("rc3", "app", "", DEPLOYMENT)?;
-    farm.init(&[]).await?.expect(0);
-    // As an autoscaler and `kubectl scale` do it.
-    farm.kubectl(&["scale", "deployment", "app", "--replicas=0", "--current-replicas=0"], "").await?;
-    let scale = PatchParams { field_manager: Some("kube-controller-manager".into()), ..PatchParams::default() };
-    let deployments: Api<Deployment> = Api::namespaced(farm.client(), farm.namespace());
+    // An autoscaler leaves what is at zero alone.
+    let deployment = DEPLOYMENT.replace("replicas: 0", "replicas: 1");
+    farm.component("rc3", "app", "", &deployment)?;
+    farm.create_namespace().await?;
     let play = Play::start(farm.client(), farm.namespace(), Duration::ZERO);
-    deployments.patch_scale("app", &scale, &Patch::Merge(json!({"spec": {"replicas": 3}}))).await?;
     farm.init(&[]).await?.expect(0);
-    farm.component("rc3", "app", "", &DEPLOYMENT.replace("app:1", "app:2"))?;
+    // Kubernetes' own, which needs no metrics to come to its least number.
+    farm.kubectl(&["create", "--filename=-"], AUTOSCALER).await?;
+    let deployments: Api<Deployment> = Api::namespaced(farm.client(), farm.namespace());
+    let scaled = |found: Option<&Deployment>| found.and_then(|d| d.spec.as_ref()?.replicas) == Some(3);
+    let waited = kube::runtime::wait::await_condition(deployments, "app", scaled);
+    tokio::time::timeout(Duration::from_secs(90), waited).await.context("the autoscaler does nothing")??;
+    farm.init(&[]).await?.expect(0);
+    farm.component("rc3", "app", "", &deployment.replace("app:1", "app:2"))?;
     let plan = farm.run("plan", &[]).await?.expect(3);
     assert!(plan.out.contains("leaving .spec.replicas to its owner"), "{}", plan.out);
     farm.init(&[]).await?.expect(0);
@@ -68,7 +79,7 @@ pub(crate) async fn what_kubectl_had_applied_goes_when_it_is_not_wanted(cluster:
     farm.kubectl(&["apply", "--filename=-"], old).await?;
     let new = "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: settings, namespace: NS}\ndata: {kept: '3'}\n";
     farm.component("rc1", "app", "", new)?;
-    let refused = farm.init(&[]).await?.expect(1);
+    let refused = farm.init(&[]).await?.expect(5);
     refused.says(".data.kept of \"kubectl-client-side-apply\" is \"1\" and would become \"3\"");
     refused.says("hint: take over what was installed by other means with --adopt");
     let plan = farm.run("plan", &["--adopt"]).await?.expect(3);

@@ -3,10 +3,10 @@
 
 use k8s_openapi::api::authorization::v1::SubjectAccessReview;
 use k8s_openapi::api::core::v1::ServiceAccount;
-use kube::api::{ApiResource, DynamicObject, GroupVersionKind, PostParams};
+use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, PostParams};
 use serde_json::json;
 
-use super::adoption::{Helm, install_reference};
+use super::reference::{Helm, Release};
 use super::*;
 
 /// A verb, a resource, and the namespace of the role that allows it; nothing
@@ -141,7 +141,7 @@ pub(super) fn kubectl_apply(cluster: &Cluster, documents: &[Value]) -> anyhow::R
     Ok(())
 }
 
-pub(crate) async fn the_printed_roles_suffice_and_each_of_their_rules_is_needed(
+pub(crate) async fn the_printed_roles_suffice_and_a_verb_that_is_taken_from_them_is_named(
     cluster: Arc<Cluster>,
 ) -> anyhow::Result<()> {
     let farm = Farm::new(Arc::clone(&cluster), "least");
@@ -266,7 +266,7 @@ pub(crate) async fn a_release_is_taken_over_with_the_roles_printed_for_that(
     cluster: Arc<Cluster>,
 ) -> anyhow::Result<()> {
     let farm = Farm::new(Arc::clone(&cluster), "adopter");
-    install_reference(&farm, Helm::Applies, "buildkit-operator").await?;
+    Release::named(Helm::Applies, "buildkit-operator").install(&farm).await?;
     let operator = &farm.names.operator;
     let named = format!("--service-account={operator}/installer");
     let printed = farm.run("check", &["--print-rbac=init,adopt", &named]).await?.expect(0).out;
@@ -279,6 +279,9 @@ pub(crate) async fn a_release_is_taken_over_with_the_roles_printed_for_that(
     let mut unadopt = Command::new("bko-install");
     unadopt.args(["cluster", "unadopt", "--namespace", operator, "--kubeconfig", "-"]);
     account.run(unadopt).await?.expect(0);
+    // Its builds never end, and whoever uninstalls the definition would be told of them.
+    let all = kube::api::ListParams::default();
+    super::reference::projects(&farm).delete_collection(&DeleteParams::default(), &all).await?;
     Ok(())
 }
 

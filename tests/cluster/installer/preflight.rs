@@ -2,11 +2,9 @@
 
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::api::storage::v1::StorageClass;
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, Patch, PatchParams, PostParams};
 use serde_json::json;
 
-use super::permissions::kubectl_apply;
 use super::*;
 
 impl Farm {
@@ -92,6 +90,10 @@ pub(crate) async fn without_a_default_class_nothing_is_written(cluster: Arc<Clus
     let plan = farm.run("plan", &[]).await?.expect(1);
     plan.says("no StorageClass is the default");
     assert!(plan.out.contains("create     Namespace"), "{}", plan.out);
+    // What stands in the installer's environment says nothing of the servers.
+    let mut init = farm.command("init", &["--timeout=60s"]);
+    init.env("BKO_LOG_FORMAT", "anything").env("POD_NAMESPACE", "Not_A_Name");
+    Run::new(init.output().await?)?.expect(1).says("no StorageClass is the default");
     farm.init(&["--set=cache.storageClass=gone"]).await?.expect(1).says("\"gone\", which does not exist");
     assert_eq!(texts(&farm.writes().await?), [""; 0]);
     farm.init(&["--set=cache.kind=emptyDir"]).await?.expect(0).says("every scale to zero loses them");
@@ -99,38 +101,15 @@ pub(crate) async fn without_a_default_class_nothing_is_written(cluster: Arc<Clus
     Ok(())
 }
 
-/// By dry run, in a cluster that has what each cloud has.
-pub(crate) async fn every_profile_is_taken_by_the_api_server(cluster: Arc<Cluster>) -> anyhow::Result<()> {
+/// By dry run. The classes that two of the profiles name are made here: that the
+/// clouds have classes of these names is for their documentation to say.
+pub(crate) async fn every_profile_is_taken_where_its_storage_classes_are(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = Farm::new(Arc::clone(&cluster), "profiled");
     let classes: Api<StorageClass> = Api::all(cluster.client());
     for name in ["premium-rwo", "csi-cinder-high-speed-gen2"] {
         let class = json!({"metadata": {"name": name}, "provisioner": "csi.example", "allowVolumeExpansion": true});
         classes.create(&PostParams::default(), &serde_json::from_value(class)?).await?;
     }
-    kubectl_apply(
-        &cluster,
-        &[json!({
-            "apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition",
-            "metadata": {
-                "name": "volumesnapshotclasses.snapshot.storage.k8s.io",
-                "annotations": {"api-approved.kubernetes.io": "https://github.com/kubernetes-csi/external-snapshotter/pull/814"},
-            },
-            "spec": {
-                "group": "snapshot.storage.k8s.io", "scope": "Cluster",
-                "names": {"kind": "VolumeSnapshotClass", "plural": "volumesnapshotclasses", "singular": "volumesnapshotclass"},
-                "versions": [{"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": {
-                    "type": "object", "required": ["driver", "deletionPolicy"], "properties": {
-                        "driver": {"type": "string"}, "deletionPolicy": {"type": "string", "enum": ["Delete", "Retain"]},
-                        "parameters": {"type": "object", "additionalProperties": {"type": "string"}},
-                    },
-                }}}],
-            },
-        })],
-    )?;
-    let definitions: Api<CustomResourceDefinition> = Api::all(cluster.client());
-    let established = kube::runtime::wait::conditions::is_crd_established();
-    let name = "volumesnapshotclasses.snapshot.storage.k8s.io";
-    kube::runtime::wait::await_condition(definitions.clone(), name, established).await?;
     for profile in ["default", "ha", "eks", "gke", "ovh"] {
         let args = ["--profile", profile, "--set=gateway.domains=builds.example.com"];
         let plan = farm.run_profile("plan", &args).await?.expect(3);
@@ -140,7 +119,6 @@ pub(crate) async fn every_profile_is_taken_by_the_api_server(cluster: Arc<Cluste
         assert!(check.out.contains(" 0 failed"), "{profile}: {}", check.out);
     }
     assert_eq!(texts(&farm.writes().await?), [""; 0]);
-    definitions.delete(name, &DeleteParams::default()).await?;
     Ok(())
 }
 
@@ -286,6 +264,6 @@ pub(crate) async fn a_check_finds_what_init_would_refuse(cluster: Arc<Cluster>) 
     let class = "apiVersion: snapshot.storage.k8s.io/v1\nkind: VolumeSnapshotClass\nmetadata: {name: NS}\n\
                  driver: x\ndeletionPolicy: Delete\n";
     farm.component("rc0", "class", "", class)?;
-    farm.run("plan", &[]).await?.expect(1).says("storage.snapshotClass.create=false");
+    farm.run("plan", &[]).await?.expect(1).says("those of the CSI external-snapshotter");
     Ok(())
 }

@@ -58,7 +58,7 @@ spec:
       containers:
         - name: buildd
           image: ghcr.io/socialgouv/buildkit-operator-buildd:0.21.0
-          args: [--leader-elect=true, --max-build-seconds=7200]
+          args: [--leader-elect=true, --buildkit-image=moby/buildkit:v0.31.1-rootless, --max-build-seconds=7200]
           env: [{name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}]
           ports: [{name: http, containerPort: 8080}, {name: metrics, containerPort: 8081}]
           readinessProbe: {httpGet: {path: /healthz, port: http}, initialDelaySeconds: 5, periodSeconds: 10}

@@ -256,6 +256,33 @@ async fn cache(farm: &Farm, key: &str, owner: Option<&str>) -> anyhow::Result<()
 }
 
 /// Owns the cluster: the definition is everybody's.
+pub(crate) async fn going_back_under_a_build_is_refused_unless_it_may_be_cut(
+    cluster: Arc<Cluster>,
+) -> anyhow::Result<()> {
+    let farm = Farm::new(cluster, "backbuild");
+    farm.init(&[]).await?.expect(0);
+    farm.init(&["--set=maxColdStarts=3"]).await?.expect(0);
+    let projects = super::reference::projects(&farm);
+    let project = json!({
+        "apiVersion": "buildkit-operator.socialgouv.github.io/v1alpha1", "kind": "BuildProject",
+        "metadata": {"name": "p1"}, "spec": {"key": "p1", "arch": "amd64"},
+    });
+    projects.create(&PostParams::default(), &serde_json::from_value(project)?).await?;
+    let inflight = json!({"status": {"inflight": [{"id": "b1", "since": "2026-01-01T00:00:00Z"}]}});
+    projects.patch_status("p1", &PatchParams::default(), &Patch::Merge(inflight)).await?;
+    let before = farm.writes().await?.len();
+    for dry in [&["--dry-run"][..], &[]] {
+        let run = farm.found("rollback", dry).await?.expect(5);
+        run.says(&format!("1 builds run: BuildProject {}/p1", farm.names.builds));
+        run.says("hint: wait until they have ended, or cut them with --cut-builds");
+    }
+    assert_eq!(farm.writes().await?.len(), before);
+    farm.found("rollback", &["--cut-builds"]).await?.expect(0);
+    // No controller ends it here, and whoever uninstalls the definition would be told of it.
+    projects.delete("p1", &DeleteParams::default()).await?;
+    Ok(())
+}
+
 pub(crate) async fn running_builds_and_finalizers_are_told_before_anything_is_removed(
     cluster: Arc<Cluster>,
 ) -> anyhow::Result<()> {

@@ -5,10 +5,6 @@ use std::time::Instant;
 use super::*;
 
 pub(crate) async fn runs_draw_on_a_terminal_and_leave_their_last_state(cluster: Arc<Cluster>) -> anyhow::Result<()> {
-    if std::process::Command::new("script").arg("--version").output().is_err() {
-        eprintln!("the live view: script is not installed (Debian: bsdutils), left out");
-        return Ok(());
-    }
     let farm = Farm::new(cluster, "terminal");
     // Somebody who watches has to see something that is waited for.
     farm.play.set_delay(Duration::from_secs(2));

@@ -1,7 +1,9 @@
 //! Faults of the API server and of what it calls: throttling, webhooks that do
 //! not serve yet, kills at any moment.
 
+use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
+use std::os::unix::process::ExitStatusExt as _;
 
 use axum::{Json, Router, routing::post};
 use kube::api::{Patch, PatchParams};
@@ -15,10 +17,16 @@ use crate::harness::repetitions;
 /// out, and completes them by the same command: no orphan, no second key.
 pub(crate) async fn killed_at_random_requests_it_converges(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let proxy = FaultProxy::start(cluster.client()).await?;
-    let mut random = fastrand::Rng::with_seed(7);
-    for round in 0..repetitions(50) {
+    // Other requests each time; `BKO_SEED` repeats a run.
+    let seed = std::env::var("BKO_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or_else(|| fastrand::u64(..));
+    eprintln!("BKO_SEED={seed}");
+    let mut random = fastrand::Rng::with_seed(seed);
+    let rounds = repetitions(50);
+    let mut killed = BTreeMap::from([("init", 0), ("uninstall", 0)]);
+    for round in 0..rounds {
         let farm = Farm::new(Arc::clone(&cluster), "kill");
-        let cut = killed_through(&farm, &proxy, "init", &mut random, 120).await?;
+        let (cut, hit) = killed_through(&farm, &proxy, "init", &mut random, 120).await?;
+        *killed.entry("init").or_default() += usize::from(hit);
         let before = farm.secrets().await?;
         let init = farm.init(&[]).await?.expect(0);
         let after = farm.secrets().await?;
@@ -32,7 +40,8 @@ pub(crate) async fn killed_at_random_requests_it_converges(cluster: Arc<Cluster>
 
         eprintln!("round {round}: {cut}");
 
-        let cut = killed_through(&farm, &proxy, "uninstall", &mut random, 80).await?;
+        let (cut, hit) = killed_through(&farm, &proxy, "uninstall", &mut random, 80).await?;
+        *killed.entry("uninstall").or_default() += usize::from(hit);
         eprintln!("round {round}: {cut}");
         farm.found("uninstall", &[]).await?.expect(0);
         let namespaces: Api<Namespace> = Api::all(farm.client());
@@ -41,18 +50,20 @@ pub(crate) async fn killed_at_random_requests_it_converges(cluster: Arc<Cluster>
             assert!(left.is_none_or(|left| left.metadata.deletion_timestamp.is_some()), "round {round}, {cut}: {name}");
         }
     }
+    eprintln!("killed in {rounds} rounds: {killed:?}");
+    assert!(killed.values().all(|hits| hits * 5 >= rounds * 2), "of {rounds} rounds too few were cut: {killed:?}");
     Ok(())
 }
 
 /// Runs a command through the proxy, which kills it at one of its first
-/// `most` requests; it may end before. Says where that was.
+/// `most` requests; it may end before. Says where that was, and whether it died of it.
 async fn killed_through(
     farm: &Farm,
     proxy: &FaultProxy,
     verb: &str,
     random: &mut fastrand::Rng,
     most: usize,
-) -> anyhow::Result<String> {
+) -> anyhow::Result<(String, bool)> {
     let (spare, at) = (random.usize(..most), At::ALL[random.usize(..At::ALL.len())]);
     let mut command = farm.command_through(proxy.kubeconfig(), verb);
     let mut child = command.spawn()?;
@@ -67,7 +78,8 @@ async fn killed_through(
         },
     );
     let status = child.wait().await?;
-    Ok(format!("{verb} at request {spare}, {at:?}, {status}"))
+    let hit = status.signal() == Some(rustix::process::Signal::KILL.as_raw());
+    Ok((format!("{verb} at request {spare}, {at:?}, {status}"), hit))
 }
 
 /// A real 429: the API server gives the installer's account no room at first.

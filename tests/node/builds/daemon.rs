@@ -39,9 +39,9 @@ pub(super) async fn an_unregistered_build_through_the_gateway(farm: &Installatio
 /// No gateway sees this one.
 pub(super) async fn an_unregistered_build_past_the_gateway(farm: &Installation<'_>) -> anyhow::Result<()> {
     let (route, uid) = daemon(farm, "past").await?;
+    let address = farm.direct(BUILDS, &format!("buildkitd-{}", route.key)).await?;
     farm.complete(&route).await?;
-    let name = format!("buildkitd-{}", route.key);
-    let build = farm.begin_direct(&farm.direct(BUILDS, &name).await?, "past", BEYOND_IDLE).await?;
+    let build = farm.begin_direct(&address, "past", BEYOND_IDLE).await?;
     build.succeeds("the idle timeout, unregistered, past the gateway").await?;
     same_pod(farm, &route, &uid).await?;
     goes_idle(farm, &route).await

@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use bko_install::families::build_farm::api::BuildProject;
+use bko_install::key::{Arch, Project, Repo};
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::Pod;
-use kube::api::{ListParams, Patch, PatchParams};
+use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::runtime::wait::await_condition;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
@@ -44,16 +46,54 @@ pub(super) async fn a_twentieth_of_a_cpu(farm: &Installation<'_>) -> anyhow::Res
     farm.complete(&route).await
 }
 
+/// A project whose volume is made with so many GiB.
+async fn with_volume(farm: &Installation<'_>, repo: &str, gib: u64) -> anyhow::Result<Route> {
+    let full = format!("github.com/acme/{repo}");
+    let (repository, target) = (Repo::normalize(&full)?, "default".to_owned());
+    let project = Project {
+        repo: repository,
+        name: String::new(),
+        target,
+        arch: Arch::Amd64,
+        untrusted: false,
+        pull_request: None,
+        ids: None,
+    };
+    let key = project.key();
+    let spec = json!({"key": key.as_str(), "repo": full, "arch": "amd64", "cacheVolumeGi": gib});
+    let project = BuildProject::new(key.as_str(), serde_json::from_value(spec)?);
+    projects(farm).create(&PostParams::default(), &project).await?;
+    Ok(daemon(farm, repo).await?.0)
+}
+
+/// What the daemon itself says of its garbage collection: floor, ceiling and margin in MiB.
+async fn told(farm: &Installation<'_>, route: &Route) -> anyhow::Result<[f64; 3]> {
+    let printed = farm.node.exec(BUILDS, &pod_name(route), ["buildctl", "debug", "workers", "-v"]).await?;
+    let mib = |name: &str| -> anyhow::Result<f64> {
+        let line = printed.lines().find_map(|line| line.trim().strip_prefix(name)).with_context(|| printed.clone())?;
+        let (number, unit) = line.trim().split_at(line.trim().find(char::is_alphabetic).context("no unit")?);
+        let scale = match unit {
+            "GB" => 1e9,
+            "MB" => 1e6,
+            other => anyhow::bail!("unit {other} in {line}"),
+        };
+        Ok(number.trim().parse::<f64>()? * scale / f64::from(1 << 20))
+    };
+    Ok([mib("Reserved space:")?, mib("Maximum used space:")?, mib("Minimum free space:")?])
+}
+
 /// Half as much again as the volume holds is built; BuildKit keeps the cache
-/// below the ceiling that is derived from the volume's size.
+/// below the ceiling that is derived from the volume's size, and above the floor.
 pub(super) async fn a_cache_that_is_filled(farm: &Installation<'_>) -> anyhow::Result<()> {
     let gib = u64::try_from(repetitions(5))?;
-    let (route, _) = if gib > 1 {
-        changed(farm, "filled", json!({"cacheVolumeGi": gib})).await?
-    } else {
-        daemon(farm, "filled").await?
-    };
+    let route = with_volume(farm, "filled", gib).await?;
     let ceiling = (gib << 10) * 85 / 100;
+    let floor = (gib << 10) * 40 / 100;
+    #[expect(clippy::cast_precision_loss, reason = "a few thousand")]
+    for (told, percent) in told(farm, &route).await?.into_iter().zip([40.0, 85.0, 10.0]) {
+        let wanted = (gib << 10) as f64 * percent / 100.0;
+        ensure!((told - wanted).abs() < wanted / 100.0, "{told} MiB, not {wanted}");
+    }
     for layer in 0..gib * 6 {
         // Random, so that nothing on the way makes it smaller.
         let work = "dd if=/dev/urandom of=/layer bs=1M count=256 2>/dev/null";
@@ -74,7 +114,7 @@ pub(super) async fn a_cache_that_is_filled(farm: &Installation<'_>) -> anyhow::R
         Ok(used) => used?,
         Err(_) => anyhow::bail!("{} MiB are more than {ceiling}", cache_mib(farm, &route).await?),
     };
-    ensure!(used >= ceiling / 3, "{used} MiB: more was lost than had to be");
+    ensure!(used >= floor, "{used} MiB: less than the {floor} that are always kept");
     eprintln!("a cache of {gib} GiB is kept at {used} MiB, below {ceiling}");
     farm.complete(&route).await
 }

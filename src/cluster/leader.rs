@@ -1,0 +1,203 @@
+//! Who leads while one controller takes another's place. Both stand for
+//! election by one Lease. One that does not give it back when it ends leaves
+//! nobody leading until it expires; it is given back here, when its pod has gone.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use kube::api::PostParams;
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::request::Target;
+use super::{Cluster, RequestError};
+use crate::manifest::ObjectId;
+use crate::names::{GROUP, INSTALLER_MANAGER, LEASE};
+
+/// Labels of the pods that may lead, the predecessor's and ours.
+const PODS: &str = "app.kubernetes.io/name=buildkit-operator,app.kubernetes.io/component=buildd";
+
+/// Pause between two looks.
+const PAUSE: Duration = Duration::from_millis(500);
+
+/// How long a controller of ours may take to lead: three times the Lease's duration.
+const PATIENCE: Duration = Duration::from_secs(45);
+
+/// Who holds the Lease.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Leader {
+    /// Nobody elects.
+    NoLease,
+    /// Nobody yet.
+    Vacant,
+    /// A pod with our image that goes on.
+    Ours,
+    /// Another pod, which ends or will.
+    Other(String),
+    /// A pod that was seen, and does not exist any more.
+    Gone(String),
+    /// Somebody who never was a pod here.
+    Unknown(String),
+}
+
+/// A change of leaders.
+pub(crate) struct Handover {
+    lease: ObjectId,
+    /// The image of our controller.
+    image: String,
+    /// Pods that were seen.
+    seen: BTreeSet<String>,
+}
+
+impl Handover {
+    /// Looks at who is there before anything changes.
+    ///
+    /// # Errors
+    /// When the API server does not answer, or refuses.
+    pub(crate) async fn begin(cluster: &Cluster, namespace: &str, image: &str) -> Result<Self, RequestError> {
+        let lease = id(namespace, "coordination.k8s.io", "Lease", &format!("{LEASE}.{GROUP}"));
+        let mut handover = Self { lease, image: image.to_owned(), seen: BTreeSet::new() };
+        handover.look(cluster).await?;
+        Ok(handover)
+    }
+
+    /// Gives the Lease back for whoever goes without doing so. Never ends.
+    pub(crate) async fn tend(&mut self, cluster: &Cluster) -> std::convert::Infallible {
+        loop {
+            // What stands in the way is told by the run itself, or at its end.
+            let _ = self.look(cluster).await;
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// Waits until a pod of ours leads.
+    ///
+    /// # Errors
+    /// When none does in time.
+    pub(crate) async fn done(&mut self, cluster: &Cluster) -> Result<(), RequestError> {
+        let until = cluster.limits.deadline.min(now() + PATIENCE);
+        loop {
+            let leader = self.look(cluster).await?;
+            if matches!(leader, Leader::Ours | Leader::NoLease) {
+                return Ok(());
+            }
+            if now() >= until {
+                let request = format!("see our controller lead by {}", self.lease);
+                return Err(RequestError::Deadline { request, last: Some(leader.to_string()) });
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    async fn look(&mut self, cluster: &Cluster) -> Result<Leader, RequestError> {
+        let Some(lease) = cluster.get(&self.lease).await? else { return Ok(Leader::NoLease) };
+        let namespace = self.lease.namespace.clone().unwrap_or_default();
+        let pods = cluster.labelled(&id(&namespace, "", "Pod", ""), PODS).await?;
+        let pods: Vec<Value> = pods.into_iter().filter_map(|pod| serde_json::to_value(pod).ok()).collect();
+        self.seen.extend(pods.iter().filter_map(name).map(str::to_owned));
+        let leader = leader(&lease, &pods, &self.seen, &self.image);
+        if matches!(leader, Leader::Gone(_)) {
+            self.give_back(cluster, lease).await?;
+        }
+        Ok(leader)
+    }
+
+    /// As its holder should have done. Whoever has renewed it meanwhile keeps it.
+    async fn give_back(&self, cluster: &Cluster, mut lease: Value) -> Result<(), RequestError> {
+        lease["spec"]["holderIdentity"] = "".into();
+        lease["spec"]["leaseDurationSeconds"] = 1.into();
+        let resource = cluster.resource(&self.lease).await?;
+        let target = Target { verb: "give back", object: &self.lease, resource: &resource };
+        let params = PostParams { field_manager: Some(INSTALLER_MANAGER.into()), ..PostParams::default() };
+        let body = serde_json::to_vec(&lease).unwrap_or_default();
+        match cluster.send(&target, target.collection().replace(&self.lease.name, &params, body)).await {
+            Ok(_) | Err(RequestError::Refused { code: 404 | 409, .. }) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+}
+
+impl std::fmt::Display for Leader {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::NoLease => f.write_str("nobody elects"),
+            Self::Vacant => f.write_str("nobody leads"),
+            Self::Ours => f.write_str("ours leads"),
+            Self::Other(pod) => write!(f, "pod {pod} leads, which is not of this installation"),
+            Self::Gone(pod) => write!(f, "pod {pod} led, which has gone"),
+            Self::Unknown(holder) => write!(f, "{holder} leads, which is no pod here"),
+        }
+    }
+}
+
+/// Judges one look. A holder is called by its pod, with something random after it.
+fn leader(lease: &Value, pods: &[Value], seen: &BTreeSet<String>, image: &str) -> Leader {
+    let holder = lease.pointer("/spec/holderIdentity").and_then(Value::as_str).unwrap_or_default();
+    if holder.is_empty() {
+        return Leader::Vacant;
+    }
+    let host = holder.rsplit_once('_').map_or(holder, |(host, _)| host);
+    match pods.iter().find(|pod| name(pod) == Some(host)) {
+        None if seen.contains(host) => Leader::Gone(host.to_owned()),
+        None => Leader::Unknown(holder.to_owned()),
+        Some(pod) => {
+            let ends = pod.pointer("/metadata/deletionTimestamp").is_some();
+            let ours = pod.pointer("/spec/containers/0/image").and_then(Value::as_str) == Some(image);
+            if ours && !ends { Leader::Ours } else { Leader::Other(host.to_owned()) }
+        }
+    }
+}
+
+fn name(pod: &Value) -> Option<&str> {
+    pod.pointer("/metadata/name").and_then(Value::as_str)
+}
+
+fn id(namespace: &str, group: &str, kind: &str, name: &str) -> ObjectId {
+    ObjectId {
+        group: group.to_owned(),
+        version: "v1".to_owned(),
+        kind: kind.to_owned(),
+        namespace: Some(namespace.to_owned()),
+        name: name.to_owned(),
+    }
+}
+
+#[expect(clippy::disallowed_methods, reason = "the wait has an end")]
+fn now() -> Instant {
+    Instant::now()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_pod_of_ours_that_goes_on_leads_and_only_one_that_was_seen_has_gone() {
+        let pod = |name: &str, image: &str, ends: bool| {
+            let mut pod = json!({"metadata": {"name": name}, "spec": {"containers": [{"image": image}]}});
+            if ends {
+                pod["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z".into();
+            }
+            pod
+        };
+        let pods = [pod("old-a", "old:1", false), pod("old-b", "old:1", true), pod("new-a", "new:1", false)];
+        let pods = [&pods[..], &[pod("new-b", "new:1", true)]].concat();
+        let seen = BTreeSet::from(["old-c".to_owned()]);
+        for (holder, wanted) in [
+            ("", Leader::Vacant),
+            ("new-a_1f", Leader::Ours),
+            ("new-b_1f", Leader::Other("new-b".into())),
+            ("old-a_1f-2e", Leader::Other("old-a".into())),
+            ("old-b_1f", Leader::Other("old-b".into())),
+            ("old-c_1f", Leader::Gone("old-c".into())),
+            // Perhaps on the host's network, under the node's name: it may well be alive.
+            ("node-1_1f", Leader::Unknown("node-1_1f".into())),
+        ] {
+            let lease = json!({"spec": {"holderIdentity": holder}});
+            assert_eq!(leader(&lease, &pods, &seen, "new:1"), wanted, "{holder}");
+        }
+        assert_eq!(leader(&json!({}), &pods, &seen, "new:1"), Leader::Vacant);
+    }
+}

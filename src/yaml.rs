@@ -1,0 +1,330 @@
+//! The one door to the YAML parser, with limits. Pure.
+//!
+//! YAML can be small and mean something huge: an alias repeats what its anchor
+//! holds, and aliases of aliases multiply. The parser bounds how often aliases
+//! are followed, not how much that is. So each text is walked once before it
+//! becomes a value, without keeping anything, and refused as soon as it holds
+//! more than any configuration does. A test keeps the rest of the program from
+//! naming the parser.
+
+use std::cell::Cell;
+use std::fmt;
+
+use serde::de::{DeserializeOwned, DeserializeSeed, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor};
+use serde::{Deserialize, Deserializer, Serialize};
+pub use serde_yaml::{Mapping, Value};
+
+/// Longest text, in bytes: more than the manifest of a large release.
+pub const MAX_BYTES: usize = 8 << 20;
+/// Deepest nesting of lists and mappings.
+pub const MAX_DEPTH: usize = 100;
+/// Most nodes in all documents of a text, those that aliases repeat included.
+pub const MAX_NODES: usize = 500_000;
+/// Most bytes of all scalars, those that aliases repeat included.
+pub const MAX_SCALAR_BYTES: usize = 2 * MAX_BYTES;
+/// Most brackets that are open at once, wherever they stand: the scanner looks
+/// at each of them for every further token.
+const MAX_OPEN_BRACKETS: usize = 1000;
+
+/// Why a text is no value.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// Not YAML, or not what was asked for.
+    #[error("{0}")]
+    Parse(#[source] serde_yaml::Error),
+    /// More than any configuration holds.
+    #[error("the text has {found} bytes, more than the {MAX_BYTES} that are read")]
+    TooLong {
+        /// Its length.
+        found: usize,
+    },
+    /// Nested too deeply.
+    #[error("lists and mappings are nested more than {MAX_DEPTH} levels deep")]
+    TooDeep,
+    /// Aliases, or sheer number, make it too large.
+    #[error(
+        "the text stands for more than {MAX_NODES} values or {MAX_SCALAR_BYTES} bytes, what aliases repeat included"
+    )]
+    TooLarge,
+}
+
+impl Error {
+    /// The line that is at fault, from 1, where one is.
+    pub fn line(&self) -> Option<usize> {
+        match self {
+            Self::Parse(error) => error.location().map(|location| location.line()),
+            Self::TooLong { .. } | Self::TooDeep | Self::TooLarge => None,
+        }
+    }
+}
+
+/// The value of a text of one document.
+///
+/// # Errors
+/// See [`Error`].
+pub fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
+    let walk = Walk::default();
+    walk.text(text)?;
+    walk.document(serde_yaml::Deserializer::from_str(text))?;
+    serde_yaml::from_str(text).map_err(Error::Parse)
+}
+
+/// The documents of a text, up to and with the first that is not YAML. One that
+/// is not what was asked for hides no other.
+pub fn documents<T: DeserializeOwned>(text: &str) -> Vec<Result<T, Error>> {
+    let walk = Walk::default();
+    if let Err(error) = walk.text(text) {
+        return vec![Err(error)];
+    }
+    let mut documents = Vec::new();
+    let twice = serde_yaml::Deserializer::from_str(text).zip(serde_yaml::Deserializer::from_str(text));
+    for (first, second) in twice {
+        if let Err(error) = walk.document(first) {
+            documents.push(Err(error));
+            break;
+        }
+        documents.push(T::deserialize(second).map_err(Error::Parse));
+    }
+    documents
+}
+
+/// A value as YAML.
+///
+/// # Errors
+/// When a type cannot be written as YAML.
+pub fn to_string<T: Serialize + ?Sized>(value: &T) -> Result<String, Error> {
+    serde_yaml::to_string(value).map_err(Error::Parse)
+}
+
+/// What is left of the limits while a text is walked.
+struct Walk {
+    nodes: Cell<usize>,
+    bytes: Cell<usize>,
+    depth: Cell<usize>,
+    /// The limit that was met.
+    met: Cell<Option<Limit>>,
+}
+
+#[derive(Clone, Copy)]
+enum Limit {
+    Depth,
+    Size,
+}
+
+impl Default for Walk {
+    fn default() -> Self {
+        let (nodes, bytes) = (Cell::new(MAX_NODES), Cell::new(MAX_SCALAR_BYTES));
+        Self { nodes, bytes, depth: Cell::new(0), met: Cell::new(None) }
+    }
+}
+
+impl Walk {
+    /// What the text itself shows, before anything is parsed.
+    fn text(&self, text: &str) -> Result<(), Error> {
+        if text.len() > MAX_BYTES {
+            return Err(Error::TooLong { found: text.len() });
+        }
+        let (mut open, mut most) = (0usize, 0usize);
+        for byte in text.bytes() {
+            match byte {
+                b'[' | b'{' => open += 1,
+                b']' | b'}' => open = open.saturating_sub(1),
+                _ => continue,
+            }
+            most = most.max(open);
+        }
+        if most > MAX_OPEN_BRACKETS { Err(Error::TooDeep) } else { Ok(()) }
+    }
+
+    fn document(&self, document: serde_yaml::Deserializer<'_>) -> Result<(), Error> {
+        Node(self).deserialize(document).map_err(|error| match self.met.get() {
+            Some(Limit::Depth) => Error::TooDeep,
+            Some(Limit::Size) => Error::TooLarge,
+            None => Error::Parse(error),
+        })
+    }
+
+    /// One more node of so many bytes.
+    fn take<E: serde::de::Error>(&self, bytes: usize) -> Result<(), E> {
+        match (self.nodes.get().checked_sub(1), self.bytes.get().checked_sub(bytes)) {
+            (Some(nodes), Some(bytes)) => {
+                self.nodes.set(nodes);
+                self.bytes.set(bytes);
+                Ok(())
+            }
+            _ => Err(self.refuse(Limit::Size)),
+        }
+    }
+
+    fn refuse<E: serde::de::Error>(&self, limit: Limit) -> E {
+        self.met.set(Some(limit));
+        E::custom("beyond the limits")
+    }
+
+    /// Walks what is one level deeper.
+    fn deeper<E: serde::de::Error>(&self, walk: impl FnOnce() -> Result<(), E>) -> Result<(), E> {
+        if self.depth.get() == MAX_DEPTH {
+            return Err(self.refuse(Limit::Depth));
+        }
+        self.depth.set(self.depth.get() + 1);
+        walk()?;
+        self.depth.set(self.depth.get() - 1);
+        Ok(())
+    }
+}
+
+/// One node that is counted and dropped.
+#[derive(Clone, Copy)]
+struct Node<'w>(&'w Walk);
+
+impl<'de> DeserializeSeed<'de> for Node<'_> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
+        deserializer.deserialize_any(self)
+    }
+}
+
+/// Scalars without a text of their own.
+macro_rules! small {
+    ($($visit:ident: $kind:ty),*) => {
+        $(fn $visit<E: serde::de::Error>(self, _: $kind) -> Result<(), E> {
+            self.0.take(0)
+        })*
+    };
+}
+
+impl<'de> Visitor<'de> for Node<'_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("any value")
+    }
+
+    small!(visit_bool: bool, visit_i64: i64, visit_u64: u64, visit_i128: i128, visit_u128: u128, visit_f64: f64);
+
+    fn visit_unit<E: serde::de::Error>(self) -> Result<(), E> {
+        self.0.take(0)
+    }
+
+    fn visit_none<E: serde::de::Error>(self) -> Result<(), E> {
+        self.0.take(0)
+    }
+
+    fn visit_some<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
+        self.deserialize(deserializer)
+    }
+
+    fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<(), E> {
+        self.0.take(text.len())
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
+        self.0.take(0)?;
+        self.0.deeper(|| {
+            while list.next_element_seed(self)?.is_some() {}
+            Ok(())
+        })
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
+        self.0.take(0)?;
+        self.0.deeper(|| {
+            while map.next_entry_seed(self, self)?.is_some() {}
+            Ok(())
+        })
+    }
+
+    // A value with a tag of its own: `!name value`.
+    fn visit_enum<A: EnumAccess<'de>>(self, data: A) -> Result<(), A::Error> {
+        let (tag, value) = data.variant::<Tag>()?;
+        self.0.take(tag.0)?;
+        self.0.deeper(|| value.newtype_variant_seed(self))
+    }
+}
+
+/// The length of a tag.
+struct Tag(usize);
+
+impl<'de> Deserialize<'de> for Tag {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        String::deserialize(deserializer).map(|tag| Self(tag.len()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn refused(text: &str) -> Error {
+        let documents = documents::<Value>(text);
+        assert!(documents.iter().any(Result::is_err), "read as documents");
+        from_str::<Value>(text).expect_err("read")
+    }
+
+    /// Nine levels of nine aliases each: 387 million words from 400 bytes.
+    #[test]
+    fn aliases_that_multiply_are_refused() {
+        let mut text = "a0: &a0 [w, w, w, w, w, w, w, w, w]\n".to_owned();
+        for level in 1..9 {
+            let alias = format!("*a{}", level - 1);
+            text.push_str(&format!("a{level}: &a{level} [{}]\n", [alias.as_str(); 9].join(", ")));
+        }
+        // The parser has a limit of its own for this one; whichever comes first.
+        refused(&text);
+    }
+
+    /// Few jumps, much behind each: what the parser's own limit lets through.
+    #[test]
+    fn a_long_list_that_is_repeated_often_is_refused() {
+        let text = format!("long: &long [{}]\nall: [{}]\n", ["w"; 2000].join(","), ["*long"; 1000].join(","));
+        assert!(matches!(refused(&text), Error::TooLarge));
+        let text = format!("long: &long {}\nall: [{}]\n", "w".repeat(1 << 20), ["*long"; 1000].join(","));
+        assert!(matches!(refused(&text), Error::TooLarge));
+        // Keys are repeated as well, and so are tagged values.
+        let text = format!("long: &long {{{}: x}}\nall: [{}]\n", "k".repeat(1000), ["*long"; 20_000].join(","));
+        assert!(matches!(refused(&text), Error::TooLarge));
+        let text = format!("long: &long !tag {}\nall: [{}]\n", "w".repeat(1 << 20), ["*long"; 1000].join(","));
+        assert!(matches!(refused(&text), Error::TooLarge));
+    }
+
+    #[test]
+    fn a_bomb_behind_a_harmless_document_is_refused() {
+        let bomb = format!("long: &long [{}]\nall: [{}]\n", ["w"; 2000].join(","), ["*long"; 1000].join(","));
+        let found = documents::<Value>(&format!("a: 1\n---\n{bomb}---\nb: 2\n"));
+        assert_eq!(found.len(), 2);
+        assert!(found[0].is_ok() && matches!(found[1], Err(Error::TooLarge)));
+    }
+
+    #[test]
+    fn deep_nesting_is_refused_without_a_deep_stack() {
+        let levels = |n: usize| format!("{}{}", "[".repeat(n), "]".repeat(n));
+        assert!(from_str::<Value>(&levels(MAX_DEPTH)).is_ok());
+        for n in [MAX_DEPTH + 1, MAX_OPEN_BRACKETS + 1, MAX_BYTES / 2] {
+            assert!(matches!(refused(&levels(n)), Error::TooDeep), "{n}");
+        }
+        assert!(matches!(refused(&"- ".repeat(MAX_DEPTH + 1)), Error::TooDeep));
+        let stairs: String = (0..=MAX_DEPTH).map(|level| format!("{}a:\n", " ".repeat(level))).collect();
+        assert!(matches!(refused(&stairs), Error::TooDeep));
+    }
+
+    #[test]
+    fn a_huge_text_is_refused_unread() {
+        let text = "a".repeat(MAX_BYTES + 1);
+        assert!(matches!(refused(&text), Error::TooLong { found } if found == MAX_BYTES + 1));
+        let many = "- 1\n".repeat(MAX_NODES);
+        assert!(matches!(refused(&many), Error::TooLarge));
+    }
+
+    #[test]
+    fn what_people_write_is_read() {
+        let text = "base: &base {cpu: 1, tags: [a, b]}\none: *base\ntwo: *base\nbig: 18446744073709551615\nt: !x y\n";
+        let value: Value = from_str(text).expect("read");
+        assert_eq!(value["one"], value["two"]);
+        assert_eq!(from_str::<Option<Mapping>>("").expect("empty"), None);
+        assert_eq!(from_str::<Option<Mapping>>("# only a comment\n").expect("a comment"), None);
+        let error = from_str::<Mapping>("a: 1\nb: [\n").expect_err("not YAML");
+        assert!(error.line().is_some(), "{error}");
+        assert!(documents::<Value>("a: 1\n---\nb: 2\n").iter().all(Result::is_ok));
+    }
+}

@@ -5,6 +5,7 @@ export BKO_CACHE ?= $(HOME)/.cache/bko
 HOST := $(shell rustc -vV | sed -n 's/^host: //p')
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
 EXECUTABLE := $(TARGET_DIR)/release/bko-install
+SBOM := $(TARGET_DIR)/bko-install.cdx.json
 # Clusters need root; cargo and the compiler do not.
 ifneq ($(shell id -u),0)
 export CARGO_TARGET_$(shell echo $(HOST) | tr a-z- A-Z_)_RUNNER := sudo -n -E
@@ -15,7 +16,7 @@ STATIC := RUSTFLAGS="$$RUSTFLAGS -C target-feature=+crt-static" cargo
 SIMULATED := test --release --locked --target $(HOST)
 SIMULATE := $(STATIC) $(SIMULATED)
 
-.PHONY: help tools build test test-full simulation demo demo-cluster bench lint format clean
+.PHONY: help tools build test test-full simulation demo demo-cluster bench lint audit sbom format clean
 
 help:
 	@echo 'make demo       show the main job on this host'
@@ -27,6 +28,8 @@ help:
 	@echo 'make tools      install what tests need: Debian packages, Kubernetes, BuildKit'
 	@echo 'make bench      measure control plane, one host and installer, for docs/performance.md'
 	@echo 'make lint       check format, lints, licences and documentation'
+	@echo 'make audit      check dependencies against the advisories of RustSec (fetches them)'
+	@echo 'make sbom       write $(SBOM): what the executable is made of, as CycloneDX'
 
 tools:
 	@tests/tools/install.sh
@@ -37,19 +40,21 @@ build:
 	@mkdir -p $(TARGET_DIR)/release
 	@install -m 755 $(TARGET_DIR)/$(HOST)/release/bko-install $(EXECUTABLE)
 
-# What is to be tested, and what tests it: two builds, each of which leaves a core idle for much of its time.
+# What is to be tested, what tests it, and what both need: three builds at once,
+# each of which leaves a core idle for much of its time.
 .PHONY: compiled debug-tests release-tests
-compiled: tools
-	@$(MAKE) --no-print-directory --jobs=2 debug-tests release-tests
+compiled:
+	@$(MAKE) --no-print-directory --jobs=3 tools debug-tests release-tests
 debug-tests:
 	cargo test --locked --no-run
+	cargo test --locked --no-run --test demo
 release-tests: build
 	$(SIMULATE) --no-run --test simulation --test mutants
 
 test: export BKO_REPEAT ?= tenth
 test-full: export BKO_REPEAT = full
 test test-full: compiled
-	@tests/run.sh $(TARGET_DIR)/simulation.log \
+	@tests/run.sh $(TARGET_DIR)/logs \
 	  RUSTFLAGS="$$RUSTFLAGS -C target-feature=+crt-static" cargo $(SIMULATED) --test simulation --test mutants
 
 # With SEED, one history is printed: of the product, or of a broken variant of it.
@@ -58,11 +63,24 @@ simulation: export BKO_MUTANT = $(MUTANT)
 simulation:
 	@$(SIMULATE) --quiet --test $(if $(MUTANT),mutants,simulation)
 
-demo: build
+# Unoptimised, since that compiles in a third of the time; BuildKit does most of the work.
+.PHONY: demo-executable demo-tools
+demo-executable:
+	@echo 'demo: compiling bko-install (alone 4 minutes on two cores, once) …'
+	cargo build --locked --quiet
+demo-tools:
+	@echo 'demo: building BuildKit, buildx and rootlesskit with Go beside it (alone 4 minutes, once) …'
 	@tests/tools/install.sh host
-	@PATH="$(BKO_CACHE)/bin:$$PATH" tests/demo/host.sh $(EXECUTABLE)
 
-demo-cluster: tools build
+demo:
+	@$(MAKE) --no-print-directory --jobs=2 demo-executable demo-tools
+	@echo 'demo: running a farm, building four times (half a minute) …'
+	@PATH="$(BKO_CACHE)/bin:$$PATH" tests/demo/host.sh $(TARGET_DIR)/debug/bko-install
+
+demo-cluster:
+	@echo 'demo: compiling bko-install, and Kubernetes and BuildKit with Go beside it (alone 10 and 12 minutes on two cores, once) …'
+	@$(MAKE) --no-print-directory --jobs=2 tools build
+	@echo 'demo: starting a node, installing the farm, building three times (one minute) …'
 	cargo test --locked --quiet --test demo
 
 # The program that measures is not what is measured: any profile will do.
@@ -72,10 +90,19 @@ bench: tools build
 lint:
 	cargo fmt --check
 	cargo clippy --locked --all-targets -- -D warnings
-	cargo clippy --locked --test simulation --test mutants -- -D warnings
+	cargo clippy --locked --test simulation --test mutants --test demo -- -D warnings
 	@tests/tools/install.sh lint
 	PATH="$(BKO_CACHE)/bin:$$PATH" cargo deny --log-level error check licenses bans sources
 	RUSTDOCFLAGS='-D warnings' cargo doc --locked --no-deps
+
+# ADVISORY_DB names a mirror of the database, a git repository, where RustSec's own is out of reach.
+audit:
+	@tests/tools/install.sh lint
+	@PATH="$(BKO_CACHE)/bin:$$PATH" tests/tools/audit.sh $(ADVISORY_DB)
+
+sbom:
+	@tests/tools/install.sh sbom
+	@PATH="$(BKO_CACHE)/bin:$$PATH" tests/tools/sbom.sh $(HOST) $(SBOM)
 
 format:
 	cargo fmt

@@ -1,21 +1,44 @@
 #!/bin/bash
-# Runs all tests that are built. The simulation needs a processor, and tests on
-# clusters mostly wait: so it runs beside them, and gives way.
+# Runs all tests that are built, in three lanes beside each other: clusters mostly
+# wait, one host and the node likewise, and the simulation needs a processor, so it
+# gives way. A lane that fails ends neither its own other tiers nor another lane.
 #
-#   tests/run.sh LOG CARGO-TEST-OF-THE-SIMULATION…
+#   tests/run.sh FOLDER-OF-LOGS CARGO-TEST-OF-THE-SIMULATION…
 set -euo pipefail
-log=$1
+logs=$1
 shift
+mkdir -p "$logs"
 
-# A session of its own, so that what it starts ends with it.
-setsid nice -n 19 env "$@" >"$log" 2>&1 </dev/null &
-simulation=$!
-trap 'kill -- -$simulation 2>/dev/null || true' EXIT
+# Each in a session of its own, so that what it starts ends with it.
+lanes=()
+trap 'for lane in "${lanes[@]}"; do kill -- "-$lane" 2>/dev/null || true; done' EXIT
 trap 'exit 130' INT TERM
+lane() { # NAME COMMAND…
+    local name=$1
+    shift
+    setsid "$@" >"$logs/$name.log" 2>&1 </dev/null &
+    lanes+=($!)
+}
 
-cargo test --locked
-echo "waiting for the simulation"
-status=0
-wait "$simulation" || status=$?
-cat "$log"
-exit "$status"
+failed=()
+ended() { # NAME PROCESS: waits for a lane, and shows what it printed
+    local status=0
+    echo "waiting for the lane: $1"
+    wait "$2" || status=$?
+    cat "$logs/$1.log"
+    [ "$status" = 0 ] || failed+=("$1")
+}
+
+lane simulation nice -n 19 env "$@"
+lane cluster cargo test --locked --test cluster
+cargo test --locked --no-fail-fast --lib --bins --test it --test local --test node || failed+=("lib, it, local or node")
+ended cluster "${lanes[1]}"
+ended simulation "${lanes[0]}"
+# What tests have left behind shows when none runs.
+cargo test --locked --test sandbox || failed+=(sandbox)
+cargo test --locked --doc || failed+=("documentation examples")
+
+if [ ${#failed[@]} -gt 0 ]; then
+    printf 'error: these failed: %s\n' "$(IFS=';'; echo "${failed[*]}")" >&2
+    exit 1
+fi

@@ -56,8 +56,7 @@ cached() { grep -q '^#[0-9]* CACHED' "$work/build.log" || { cat "$work/build.log
 echo "A farm runs on this host: bko-install up"
 : >"$work/up.log"
 began=$(now)
-"$executable" up --state-dir "$state" --listen lo:21234 --daemon-port 21235 --api-listen 127.0.0.1:21280 \
-    --metrics-addr 127.0.0.1:21281 >"$work/up.log" 2>&1 &
+"$executable" up --state-dir "$state" --listen lo:21234 --daemon-port 21235 >"$work/up.log" 2>&1 &
 farm=$!
 until grep -q '^The farm is up' "$work/up.log"; do
     kill -0 "$farm" 2>/dev/null || fail "the farm did not come up"
@@ -79,7 +78,6 @@ cat "$work/ps"
 echo "Sending its daemon to zero, as if it had been idle; its cache stays …"
 key=$("$executable" key --repo $repo | awk '$1 == "key" { print $2 }')
 "$executable" --quiet stop --state-dir "$state" "$key"
-while pgrep -f "$state/daemons/$key/" >/dev/null; do sleep 0.05; done
 began=$(now); build; cached; woken=$(since "$began")
 
 printf '\n%-52s%8s\n' "what happened" seconds

@@ -12,9 +12,9 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use bko_install::cli::Cli;
 use bko_install::cli::exit::Code;
-use clap::CommandFactory;
+use bko_install::cli::{Cli, Command as Parsed};
+use clap::{CommandFactory, Parser as _};
 
 fn run(args: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_bko-install")).args(args).env_clear().output().unwrap()
@@ -140,7 +140,7 @@ fn every_option_and_command_has_a_description() {
 }
 
 #[test]
-fn completions_are_generated_and_the_shells_that_are_here_can_read_them() {
+fn completions_are_generated_and_their_shells_can_read_them() {
     let scratch = tempfile::tempdir().unwrap();
     for (shell, marker, check) in [
         ("bash", "complete -F _bko", Some(("bash", "-n"))),
@@ -156,15 +156,103 @@ fn completions_are_generated_and_the_shells_that_are_here_can_read_them() {
         let path = scratch.path().join(shell);
         std::fs::write(&path, script).unwrap();
         let Some((program, flag)) = check else { continue };
-        match Command::new(program).arg(flag).arg(&path).output() {
-            Ok(parsed) => assert!(parsed.status.success(), "{shell}: {}", stderr(&parsed)),
-            // Only bash is asked of a machine; the others are checked where they are.
-            Err(error) if program != "bash" && error.kind() == std::io::ErrorKind::NotFound => {
-                eprintln!("{program} is not installed, its completions are not parsed");
-            }
-            Err(error) => panic!("{program}: {error}"),
+        let parsed = Command::new(program).arg(flag).arg(&path).output();
+        let parsed = parsed.unwrap_or_else(|error| panic!("{program} (`make tools` installs it): {error}"));
+        assert!(parsed.status.success(), "{shell}: {}", stderr(&parsed));
+    }
+}
+
+/// Commands with another meaning of `--output`, or without results of their own, and why.
+const WITHOUT_OUTPUT: [(&str, &str); 9] = [
+    ("bko-install up", "it runs; `--log-format json` is for programs"),
+    ("bko-install logs", "prints what a daemon has said, as it said it"),
+    ("bko-install build", "the output is the builder's; `--output` is an export, as Docker's"),
+    ("bko-install bake", "the output is the builder's"),
+    ("bko-install image", "`--output` is the file; `--json` is for programs"),
+    ("bko-install server", "it runs"),
+    ("bko-install companion", "it runs"),
+    ("bko-install completions", "prints a script"),
+    ("bko-install man", "writes pages"),
+];
+
+#[test]
+fn every_command_that_prints_results_prints_them_as_json_too() {
+    fn walk(command: &clap::Command, found: &mut Vec<String>) {
+        let path = command.get_bin_name().unwrap_or_default().to_owned();
+        let exempt = WITHOUT_OUTPUT.iter().any(|(name, _)| path == *name || path.starts_with(&format!("{name} ")));
+        let output = command.get_arguments().find(|arg| arg.get_long() == Some("output"));
+        let values = output.map(|arg| arg.get_possible_values()).unwrap_or_default();
+        let names: Vec<_> = values.iter().map(|value| value.get_name().to_owned()).collect();
+        if command.has_subcommands() {
+            command.get_subcommands().filter(|sub| !sub.is_hide_set()).for_each(|sub| walk(sub, found));
+        } else if exempt {
+            assert_ne!(names, ["text", "json"], "{path} is no exception");
+        } else {
+            assert_eq!(names, ["text", "json"], "{path}");
+            found.push(path);
         }
     }
+    let mut root = Cli::command();
+    root.build();
+    let mut found = Vec::new();
+    walk(&root, &mut found);
+    assert!(found.len() >= 20, "{found:?}");
+    for (name, _) in WITHOUT_OUTPUT {
+        let name = name.rsplit(' ').next().unwrap();
+        assert!(root.find_subcommand(name).is_some(), "{name}");
+    }
+}
+
+#[test]
+fn older_spellings_of_the_same_are_taken() {
+    let parses = |args: &[&str]| {
+        use clap::Parser as _;
+        Cli::try_parse_from([&["bko-install"], args].concat()).is_ok()
+    };
+    for args in [
+        &["ps", "--format", "table"][..],
+        &["ps", "--format=json"],
+        &["ps", "-o", "json"],
+        &["credentials", "--format", "json"],
+        &["credentials", "--output", "json"],
+        &["image", "--output", "x", "--json"],
+    ] {
+        assert!(parses(args), "{args:?}");
+    }
+    assert!(!parses(&["credentials", "--format", "env", "--output", "json"]));
+}
+
+#[test]
+fn every_command_has_a_man_page_that_reads_well_and_holds_no_value_of_a_variable() {
+    fn walk(command: &clap::Command, found: &mut Vec<String>) {
+        found.push(command.get_bin_name().unwrap_or(command.get_name()).replace(' ', "-"));
+        command.get_subcommands().filter(|sub| !sub.is_hide_set()).for_each(|sub| walk(sub, found));
+    }
+    let scratch = tempfile::tempdir().unwrap();
+    let dir = scratch.path().join("share/man/man1");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_bko-install"));
+    command.arg("man").arg(&dir).env_clear();
+    for name in ["TOKEN", "KEY", "BUILDD_URL", "REPO"] {
+        command.env(format!("BUILDKIT_OPERATOR_{name}"), "https://user:hunter2@h/x");
+    }
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{}", stderr(&output));
+    let mut root = Cli::command();
+    root.build();
+    let mut pages = Vec::new();
+    walk(&root, &mut pages);
+    assert!(pages.len() > 30 && pages.contains(&"bko-install-certs-rotate".to_owned()), "{pages:?}");
+    for page in pages {
+        let path = dir.join(format!("{page}.1"));
+        let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{page}: {error}"));
+        assert!(!text.contains("hunter2"), "{page}");
+        let shown = Command::new("groff").args(["-Kutf8", "-man", "-Tutf8", "-ww"]).arg(&path).output();
+        let shown = shown.unwrap_or_else(|error| panic!("groff (`make tools` installs it): {error}"));
+        assert!(shown.status.success() && stderr(&shown).is_empty(), "{page}: {}", stderr(&shown));
+        assert!(shown.stdout.len() > 200, "{page}");
+    }
+    let text = std::fs::read_to_string(dir.join("bko-install-build.1")).unwrap();
+    assert!(text.contains("\\-\\-stage") && text.contains("\\-\\-buildd\\-url"), "{text}");
 }
 
 #[test]
@@ -186,6 +274,18 @@ fn a_wrong_command_line_is_exit_code_2_and_says_what_is_wrong() {
         assert!(stderr(&output).contains(want), "{args:?}: {}", stderr(&output));
         assert!(output.stdout.is_empty(), "{args:?}");
     }
+}
+
+/// Command lines written for the reference's gateway stay as they are.
+#[test]
+fn the_gateway_s_own_names_of_flags_are_taken() {
+    let line = "bko-install server --roles=gateway --listen=:1 --health-listen=:2 --domain=b.example.org \
+                --namespace=n --daemon-port=3 --max-conns=4 --drain-seconds=5";
+    let cli = Cli::try_parse_from(line.split_whitespace()).unwrap();
+    let Parsed::Server(command) = cli.command else { panic!("another command") };
+    let server = command.server;
+    assert_eq!(server.metrics_addr.to_string(), ":2");
+    assert_eq!((server.farm.port, server.gateway.limits.max_conns, server.gateway.drain_seconds), (3, 4, 5));
 }
 
 #[test]
@@ -243,12 +343,8 @@ fn the_gateways_file_is_checked_before_a_cluster_is_asked() {
 }
 
 /// The executable behind `bash -c`, with `$BKO` for its path.
-fn bash(script: &str) -> Option<Output> {
-    match Command::new("bash").args(["-c", script]).env("BKO", env!("CARGO_BIN_EXE_bko-install")).output() {
-        Ok(output) => Some(output),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => None,
-        Err(error) => panic!("bash: {error}"),
-    }
+fn bash(script: &str) -> Output {
+    Command::new("bash").args(["-c", script]).env("BKO", env!("CARGO_BIN_EXE_bko-install")).output().expect("bash")
 }
 
 #[test]
@@ -264,7 +360,7 @@ fn bash_completes_below_the_first_word() {
             "source <($BKO completions bash); words=({words}); COMP_WORDS=(\"${{words[@]}}\" '{cur}'); \
              COMP_CWORD=${{#words[@]}}; _bko__install bko-install '{cur}' \"${{words[-1]}}\"; printf '%s\\n' \"${{COMPREPLY[@]}}\""
         );
-        let Some(output) = bash(&script) else { return };
+        let output = bash(&script);
         let offered = String::from_utf8(output.stdout.clone()).unwrap();
         assert!(offered.lines().any(|line| line == want), "{words} {cur}: {offered}{}", stderr(&output));
     }
@@ -283,7 +379,7 @@ fn nobody_who_reads_is_no_panic() {
         ("$BKO profile show --image r/i:1 /nowhere/x.yaml 2>/dev/full", 2),
         ("$BKO key --repo=x 2>/dev/full >/dev/full", 1),
     ] {
-        let Some(output) = bash(script) else { return };
+        let output = bash(script);
         assert_eq!(output.status.code(), Some(code), "{script}: {}", stderr(&output));
         assert_eq!(stderr(&output), "", "{script}");
     }
@@ -292,7 +388,7 @@ fn nobody_who_reads_is_no_panic() {
 #[test]
 fn a_full_output_is_a_plain_error() {
     for command in ["completions bash", "profile show --image r/i:1", "profile list -o json", "key --repo=x"] {
-        let Some(output) = bash(&format!("$BKO {command} >/dev/full")) else { return };
+        let output = bash(&format!("$BKO {command} >/dev/full"));
         let said = stderr(&output);
         assert_eq!(output.status.code(), Some(1), "{command}: {said}");
         assert!(said.starts_with("error: cannot write to standard output\ncaused by: No space left"), "{said}");

@@ -40,7 +40,7 @@ spec:
 fn render(yaml: &str) -> String {
     let project = project(yaml);
     let settings = Settings { companion: Some("example.test/bko-install:1".into()), ..Settings::default() };
-    let resources = build(&validate(&project).unwrap(), &settings, &Base::default());
+    let resources = build(&validate(&project).unwrap(), &settings, &Base::default(), None);
     let set = serde_yaml::to_string(&resources.stateful_set).unwrap();
     format!("{set}---\n{}", serde_yaml::to_string(&resources.service).unwrap())
 }
@@ -55,7 +55,7 @@ fn a_fork_is_labelled_untrusted_and_loses_its_cache_with_its_project() {
     let yaml = render(FORK);
     insta::assert_snapshot!("daemon_fork", yaml);
     let project = project(FORK);
-    let resources = build(&validate(&project).unwrap(), &Settings::default(), &Base::default());
+    let resources = build(&validate(&project).unwrap(), &Settings::default(), &Base::default(), None);
     let spec = resources.stateful_set.spec.unwrap();
     let untrusted = "buildkit-operator.socialgouv.github.io/untrusted";
     assert!(!spec.selector.match_labels.unwrap().contains_key(untrusted), "a selector never carries the label");
@@ -69,14 +69,14 @@ fn a_cache_on_the_nodes_disk_has_no_claim_and_one_that_exists_stays_where_it_is(
     let project = project(CANONICAL);
     let valid = validate(&project).unwrap();
     let ephemeral = Arc::new(Settings { cache_kind: CacheKind::EmptyDir, ..Settings::default() });
-    let made = build(&valid, &ephemeral, &Base::default()).stateful_set;
+    let made = build(&valid, &ephemeral, &Base::default(), None).stateful_set;
     let spec = made.spec.as_ref().unwrap();
     assert_eq!(spec.volume_claim_templates, None);
     let pod = spec.template.spec.as_ref().unwrap();
     let cache = pod.volumes.iter().flatten().find(|volume| volume.name == "cache").unwrap();
     assert_eq!(cache.empty_dir.as_ref().unwrap().size_limit.as_ref().unwrap().0, "60Gi");
 
-    let claimed = build(&valid, &Settings::default(), &Base::default()).stateful_set;
+    let claimed = build(&valid, &Settings::default(), &Base::default(), None).stateful_set;
     assert!(
         claimed
             .spec
@@ -106,7 +106,8 @@ fn what_a_daemon_is_told_of_registries_is_in_its_pod() {
         ..Settings::default()
     };
     let project = project(CANONICAL);
-    let template = build(&validate(&project).unwrap(), &settings, &Base::default()).stateful_set.spec.unwrap().template;
+    let template =
+        build(&validate(&project).unwrap(), &settings, &Base::default(), None).stateful_set.spec.unwrap().template;
     let annotations = template.metadata.unwrap().annotations.unwrap();
     let annotation = "buildkit-operator.socialgouv.github.io/registry-ca.pem";
     assert_eq!(annotations[annotation], settings.registry_ca);
@@ -141,7 +142,7 @@ fn an_architecture_without_a_companion_is_refused_with_its_reason() {
 #[test]
 fn without_a_companion_the_daemon_is_asked_itself() {
     let project = project(CANONICAL);
-    let resources = build(&validate(&project).unwrap(), &Settings::default(), &Base::default());
+    let resources = build(&validate(&project).unwrap(), &Settings::default(), &Base::default(), None);
     let pod = resources.stateful_set.spec.unwrap().template.spec.unwrap();
     assert_eq!(pod.init_containers, None);
     let daemon = &pod.containers[0];
@@ -162,7 +163,7 @@ fn a_project_that_no_daemon_can_serve_says_why() {
 /// The parts of a pod that differ between profiles.
 fn confined(yaml: &str, settings: &Settings) -> String {
     let project = project(yaml);
-    let set = build(&validate(&project).unwrap(), settings, &Base::default()).stateful_set;
+    let set = build(&validate(&project).unwrap(), settings, &Base::default(), None).stateful_set;
     let pod = set.spec.unwrap().template.spec.unwrap();
     let daemon = &pod.containers[0];
     let mount = daemon.volume_mounts.iter().flatten().find(|mount| mount.name == "cache").unwrap();
@@ -199,7 +200,7 @@ fn daemons_run_where_they_are_told_to_on_nodes_of_their_architecture() {
         "affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": []}}}"#;
     let settings = Settings { scheduling: json.parse().unwrap(), ..Settings::default() };
     let project = project(FORK);
-    let set = build(&validate(&project).unwrap(), &settings, &Base::default()).stateful_set;
+    let set = build(&validate(&project).unwrap(), &settings, &Base::default(), None).stateful_set;
     let pod = set.spec.unwrap().template.spec.unwrap();
     let selector = pod.node_selector.unwrap();
     assert_eq!((selector["pool"].as_str(), selector["kubernetes.io/arch"].as_str()), ("builds", "arm64"));

@@ -41,6 +41,27 @@ fn export(dir: &Path, more: &[&str]) -> Output {
     bko(&args)
 }
 
+#[test]
+fn an_export_is_told_as_json_and_holds_no_password() {
+    let dir = tempfile::tempdir().unwrap();
+    let output = export(dir.path(), &["--output", "json"]);
+    let told: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{}", text(&output.stderr)));
+    let all: Vec<_> = files(dir.path()).into_keys().map(Value::from).collect();
+    let mut told_files = told["files"].as_array().unwrap().clone();
+    told_files.sort_by_key(|name| name.as_str().unwrap().to_owned());
+    assert_eq!(told_files, all);
+    assert!(told["madeInCluster"].as_array().unwrap().contains(&"buildkit-operator/buildkit-operator-token".into()));
+    assert!(output.stderr.is_empty(), "{}", text(&output.stderr));
+    let dir = tempfile::tempdir().unwrap();
+    for url in ["https://alice:hunter2@git.example.org/x", "alice:hunter2@git.example.org/x"] {
+        let output = export(dir.path(), &["--format", "argocd", "--repo", url]);
+        assert_eq!(output.status.code(), Some(2));
+        let said = text(&output.stderr);
+        assert!(said.contains("--repo holds a password") && !said.contains("hunter2"), "{said}");
+        assert!(files(dir.path()).is_empty());
+    }
+}
+
 /// Every file below a folder, by its path.
 fn files(dir: &Path) -> BTreeMap<String, String> {
     let mut all = BTreeMap::new();

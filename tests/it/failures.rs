@@ -1,24 +1,21 @@
-//! The page on what went wrong for others names tests that exist.
-#![allow(clippy::unwrap_used, reason = "a failed step fails the test")]
+//! The pages on what went wrong for others, and on who is trusted with what, name tests that run.
 
-use std::path::Path;
+use super::named;
 
-/// `node::builds::daemon::a_changed_template` is a function of that name in
-/// `tests/node/builds/daemon.rs`, and `src::key::…` one in `src/key.rs`.
 #[test]
-fn every_named_test_exists() {
+fn every_named_test_runs() {
     let page = include_str!("../../docs/failures.md");
-    // Tests run in the folder of the package.
-    let root = Path::new(".");
-    let named = page.split('`').skip(1).step_by(2).filter(|word| word.contains("::"));
-    let mut seen = 0;
-    for name in named {
-        let (module, function) = name.rsplit_once("::").unwrap();
-        let path = format!("{}.rs", module.replace("::", "/"));
-        let path = if path.starts_with("src/") { root.join(path) } else { root.join("tests").join(path) };
-        let source = std::fs::read_to_string(&path).unwrap_or_default();
-        assert!(source.contains(&format!("fn {function}(")), "{name} is not in {}", path.display());
-        seen += 1;
-    }
-    assert!(seen > 50, "{seen}");
+    let names: Vec<&str> = named::names(page).collect();
+    let faults: Vec<_> = names.iter().filter_map(|name| Some((name, named::fault(name)?))).collect();
+    assert!(faults.is_empty(), "{faults:#?}");
+    assert!(names.len() > 80, "{}", names.len());
+}
+
+#[test]
+fn every_test_that_holds_somebody_back_runs() {
+    let page = include_str!("../../docs/security.md");
+    let names: Vec<&str> = named::names(page).collect();
+    let faults: Vec<_> = names.iter().filter_map(|name| Some((name, named::fault(name)?))).collect();
+    assert!(faults.is_empty(), "{faults:#?}");
+    assert!(names.len() > 30, "{}", names.len());
 }

@@ -82,8 +82,9 @@ async fn a_plugin_that_fails_is_named() {
         let kubeconfig = kubeconfig(folder.path(), "http://127.0.0.1:1", &exec);
         for args in COMMANDS {
             let (code, said) = run(args, &kubeconfig).await;
-            let what = format!("error: the credential plugin \"{command}\" gives none for http://127.0.0.1:1: ");
-            assert!(code == Some(1) && said.starts_with(&what) && said.contains(part), "{args:?}: {said}");
+            let what = format!("the credential plugin \"{command}\" gives none for http://127.0.0.1:1: ");
+            assert!(code == Some(1) && said.starts_with("error: "), "{args:?}: {said}");
+            assert!(said.contains(&what) && said.contains(part), "{args:?}: {said}");
             assert!(said.contains("hint: ") && !said.contains("hunter2") && !said.contains('\x1b'), "{said}");
             assert_eq!(said.matches(part).count(), 1, "{said}");
         }

@@ -11,9 +11,9 @@ use bko_install::companion::prune::{Reason, Volume};
 use bko_install::companion::upkeep::Sample;
 use bko_install::companion::watch::Watch;
 use bko_install::families::build_farm::metrics::{DaemonMetrics, Metrics as ControllerMetrics};
-use bko_install::gateway::metrics::{CloseLabels, Metrics, RejectedLabels, ReloadLabels, WakeLabels};
+use bko_install::gateway::metrics::{CloseLabels, Metrics, OverLimitLabels, RejectedLabels, ReloadLabels, WakeLabels};
 use bko_install::gateway::wake::Verdict;
-use bko_install::gateway::{Close, Rejection};
+use bko_install::gateway::{Close, Full, Rejection};
 use bko_install::issuers;
 use bko_install::router;
 use prometheus_client::registry::Registry;
@@ -36,6 +36,7 @@ fn names(registry: &Registry) -> BTreeMap<String, String> {
 fn gateway(registry: &mut Registry) {
     let metrics = Metrics::register(registry);
     drop(metrics.rejected.get_or_create(&RejectedLabels { reason: Rejection::NoSni }));
+    drop(metrics.over_limit.get_or_create(&OverLimitLabels { limit: Full::Source }));
     drop(metrics.close.get_or_create(&CloseLabels { cause: Close::Finished }));
     drop(metrics.wakes.get_or_create(&WakeLabels { verdict: Verdict::Starting }));
     drop(metrics.reloads.get_or_create(&ReloadLabels { result: "ok" }));

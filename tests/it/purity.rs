@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 
 /// Files and folders of the core, below `src`.
-const CORE: [&str; 55] = [
+const CORE: [&str; 60] = [
     "names.rs",
     "printable.rs",
     "key.rs",
@@ -32,6 +32,7 @@ const CORE: [&str; 55] = [
     "preflight/images.rs",
     "preflight/namespaces.rs",
     "preflight/pods.rs",
+    "preflight/risks.rs",
     "preflight/role.rs",
     "preflight/schema.rs",
     "preflight/secrets.rs",
@@ -41,8 +42,12 @@ const CORE: [&str; 55] = [
     "readiness.rs",
     "readiness",
     "sni.rs",
+    "sni",
+    "runtime/crowd.rs",
+    "yaml.rs",
     "gateway/proxy.rs",
-    "gateway/source.rs",
+    "runtime/source.rs",
+    "gateway/limits.rs",
     "runtime/network.rs",
     "families/build_farm/ledger.rs",
     "families/build_farm/lifecycle.rs",
@@ -106,6 +111,20 @@ fn the_core_names_nothing_that_touches_the_world() {
         found.extend(FORBIDDEN.iter().filter(|f| code.contains(**f)).map(|f| format!("{}: {f}", path.display())));
     }
     assert!(found.is_empty(), "{found:#?}");
+}
+
+/// Limits hold where there is no way past them.
+#[test]
+fn the_yaml_parser_has_one_door() {
+    let mut found = Vec::new();
+    for path in sources(Path::new("src")).into_iter().filter(|path| path != Path::new("src/yaml.rs")) {
+        let text = std::fs::read_to_string(&path).unwrap();
+        if text.contains("serde_yaml") {
+            found.push(path);
+        }
+    }
+    assert!(found.is_empty(), "use crate::yaml: {found:?}");
+    assert!(std::fs::read_to_string("src/yaml.rs").unwrap().contains("serde_yaml::from_str"));
 }
 
 /// `build` and `key` run wherever the builders do: what one system alone has is

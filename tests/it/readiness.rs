@@ -47,7 +47,8 @@ fn run(file: &str, text: &str) {
     let cases: Vec<Case> = serde_yaml::from_str(text).unwrap();
     assert!(cases.len() > 2, "{file} is nearly empty");
     for case in cases {
-        let pin = Pin { uid: case.uid, generation: case.generation, failing_since: case.failing_since };
+        let pin =
+            Pin { uid: case.uid, generation: case.generation, failing_since: case.failing_since, ..Pin::default() };
         let sets: Vec<&Value> = case.sets.iter().collect();
         let around = Around { sets: &sets, failed_again: case.failed_again };
         let state = assess_among(case.object.as_ref(), &pin, None, around);

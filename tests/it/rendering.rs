@@ -10,6 +10,7 @@
 use bko_install::cli::{Cli, Command};
 use bko_install::families::build_farm::api::BuildProject;
 use bko_install::families::build_farm::build::config::{Base, buildkitd_toml};
+use bko_install::families::build_farm::build::room::{Room, gib};
 use bko_install::gateway::Limits;
 use bko_install::gateway::rules::Rules;
 use bko_install::manifest::emit::to_yaml;
@@ -234,7 +235,7 @@ fn daemons_hear_of_proxies_mirrors_and_authorities() {
     };
     assert_eq!(data("buildkit-operator-registries", "ca.pem"), authority);
     let base = Base::parse(&data("buildkitd-config", "buildkitd.toml"), None).unwrap();
-    let toml: toml::Table = buildkitd_toml(&base, 1).parse().unwrap();
+    let toml: toml::Table = buildkitd_toml(&base, Room::on_volume(gib(1), None)).parse().unwrap();
     assert_eq!(toml["registry"]["docker.io"]["mirrors"], toml::Value::from(vec!["mirror.test/hub", "b.test"]));
     assert_eq!(toml["registry"]["quay.io"]["mirrors"], toml::Value::from(vec!["c.test"]));
 
@@ -329,7 +330,7 @@ fn identities(set: &[&str]) -> (serde_json::Value, Option<serde_json::Value>) {
     (find("Deployment", "buildkit-operator-buildd").unwrap().body["spec"]["template"].clone(), file)
 }
 
-fn authority() -> String {
+pub(crate) fn authority() -> String {
     rcgen::generate_simple_self_signed(["ca.example.com".to_owned()]).unwrap().cert.pem()
 }
 
@@ -505,6 +506,19 @@ fn a_load_balancer_for_the_api_needs_source_ranges_and_a_token() {
                     network: set server.service.loadBalancerSourceRanges, and leave auth.open false";
     assert_eq!(embedded("default", &set[..1]).unwrap_err().to_string(), expected);
     assert_eq!(embedded("default", &[set[0], set[1], "auth.open=true"]).unwrap_err().to_string(), expected);
+}
+
+#[test]
+fn an_open_api_is_not_where_the_gateway_relays_to() {
+    for (open, listens) in [("true", false), ("false", true)] {
+        let set = [format!("auth.open={open}"), "gateway.domains=builds.example.org".to_owned()];
+        let rendered = embedded("default", &[&set[0], &set[1]]).unwrap();
+        let text = rendered.objects.iter().map(|object| object.body.to_string()).collect::<String>();
+        assert_eq!((text.contains("--api-tls-listen"), text.contains("\"containerPort\":8443")), (listens, listens));
+        let service =
+            rendered.objects.iter().find(|o| o.id.kind == "Service" && o.id.name.ends_with("buildd")).unwrap();
+        assert_eq!(service.body["spec"]["ports"].as_array().unwrap().len(), 1 + usize::from(listens), "{open}");
+    }
 }
 
 #[test]
@@ -934,5 +948,50 @@ fn what_a_server_would_refuse_is_not_rendered() {
     }
     for (profile, _) in profile::list(Bundle::embedded().unwrap()).unwrap() {
         understood::check(&embedded(&profile, &[domain]).unwrap()).unwrap();
+    }
+}
+
+/// The rules of a port of a policy, as one text.
+fn who_may_reach(set: &[&str], policy: &str, port: &str) -> String {
+    let rendered = embedded("default", set).unwrap();
+    let name = format!("buildkit-operator-{policy}-ingress");
+    let policy = rendered.objects.iter().find(|object| object.id.name == name).unwrap();
+    let rules = policy.body.pointer("/spec/ingress").and_then(Value::as_array).unwrap();
+    let of_port = |rule: &&Value| rule["ports"].as_array().unwrap().iter().any(|named| named["port"] == port);
+    rules.iter().find(of_port).unwrap()["from"].to_string()
+}
+
+#[test]
+fn who_may_reach_the_api_and_the_metrics_is_named() {
+    const NAMESPACE: &str = "kubernetes.io/metadata.name";
+    let gateway = "gateway.domains=a.test";
+    for (policy, port) in [("buildd", "metrics"), ("gateway", "health")] {
+        let own = who_may_reach(&[gateway], policy, port);
+        assert!(
+            own.contains("app.kubernetes.io/name") && own.contains("/metrics") && !own.contains(NAMESPACE),
+            "{own}"
+        );
+        let monitored = who_may_reach(&[gateway, "networkPolicy.metricsNamespaces=observe"], policy, port);
+        assert!(monitored.contains("observe"), "{monitored}");
+    }
+    for port in ["http", "https"] {
+        let anybody = who_may_reach(&[gateway], "buildd", port);
+        assert_eq!(anybody, r#"[{"namespaceSelector":{}}]"#, "every pod, and nobody else");
+        let set = [gateway, "networkPolicy.apiNamespaces=ci", "networkPolicy.apiNetworks=10.1.0.0/16"];
+        let some = who_may_reach(&set, "buildd", port);
+        assert!(some.contains(r#""values":["ci"]"#) && some.contains("10.1.0.0/16"), "{some}");
+        assert!(!some.contains(r#"{"namespaceSelector":{}}"#) && some.contains("app.kubernetes.io/name"), "{some}");
+    }
+    assert_eq!(who_may_reach(&[gateway], "gateway", "sni"), "null", "builds come from anywhere");
+}
+
+#[test]
+fn daemons_do_not_reach_the_metadata_of_a_cloud_by_any_address() {
+    let rendered = embedded("default", &[]).unwrap();
+    let policy = rendered.objects.iter().find(|object| object.id.name == "buildkit-operator-daemon-egress").unwrap();
+    let rules = policy.body.to_string();
+    for network in ["169.254.0.0/16", "168.63.129.16/32", "192.0.0.0/24", "64:ff9b::/96", "64:ff9b:1::/48", "fc00::/7"]
+    {
+        assert!(rules.contains(network), "{network} is not excepted in {rules}");
     }
 }

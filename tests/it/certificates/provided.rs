@@ -1,6 +1,6 @@
 //! Certificates that somebody else makes: what is told of them.
 
-use bko_install::certificate::{Gap, provided};
+use bko_install::certificate::{Gap, Layout, misplaced, provided};
 
 use super::*;
 
@@ -8,7 +8,7 @@ fn gaps(change: impl FnOnce(&mut SecretData), at: Timestamp) -> Vec<Gap> {
     let (specs, outcomes) = fresh(&["a.example"]);
     let mut live = written(&outcomes);
     change(&mut live.get_mut(&key_of(spec(&specs, "daemon"))).unwrap().data);
-    provided(&specs, &live, at)
+    provided(&specs, &live, Layout::Pem, at)
 }
 
 fn told(gaps: &[Gap]) -> Vec<(bool, &str)> {
@@ -26,7 +26,7 @@ fn what_is_as_wanted_is_not_spoken_of_and_the_authority_is_nobody_s_business() {
     let (specs, outcomes) = fresh(&["a.example"]);
     let mut live = written(&outcomes);
     live.remove(&key_of(spec(&specs, "ca")));
-    assert_eq!(provided(&specs, &live, now()), []);
+    assert_eq!(provided(&specs, &live, Layout::Pem, now()), []);
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn what_cannot_work_is_fatal_and_what_will_end_is_told() {
             gaps(|data| data.insert("key.pem", other.get("key.pem").unwrap()), now()),
         ),
         (
-            "has keys of cert-manager, want \"ca.pem\", \"cert.pem\" and \"key.pem\"",
+            "has keys of cert-manager (certs.layout=tls), want \"ca.pem\", \"cert.pem\" and \"key.pem\"",
             true,
             gaps(
                 |data| *data = renamed(data, &[("ca.pem", "ca.crt"), ("cert.pem", "tls.crt"), ("key.pem", "tls.key")]),
@@ -61,12 +61,33 @@ fn what_cannot_work_is_fatal_and_what_will_end_is_told() {
     assert!(told(&ending).iter().all(|(fatal, why)| !fatal && why.starts_with("it expires at")), "{ending:?}");
 }
 
+#[test]
+fn keys_of_cert_manager_are_wanted_where_that_is_said_and_never_overlooked() {
+    let (specs, outcomes) = fresh(&["a.example"]);
+    let names = [("ca.pem", "ca.crt"), ("cert.pem", "tls.crt"), ("key.pem", "tls.key")];
+    let (pem, mut tls) = (written(&outcomes), written(&outcomes));
+    for spec in specs.iter().filter(|spec| !spec.is_authority()) {
+        let secret = tls.get_mut(&key_of(spec)).unwrap();
+        secret.data = renamed(&secret.data, &names);
+    }
+    assert_eq!(provided(&specs, &tls, Layout::Tls, now()), []);
+    let gaps = provided(&specs, &pem, Layout::Tls, now());
+    let why = "has keys in the usual form (certs.layout=pem), want \"ca.crt\", \"tls.crt\" and \"tls.key\"";
+    assert!(!gaps.is_empty() && told(&gaps).iter().all(|(_, said)| *said == why), "{gaps:?}");
+    assert!(gaps.iter().all(|gap| gap.message.contains("--from-file=tls.crt")), "{gaps:?}");
+    // An installation that makes its own would start daemons that find none of their keys.
+    assert_eq!(misplaced(&specs, &pem), []);
+    let gaps = misplaced(&specs, &tls);
+    assert!(!gaps.is_empty() && gaps.iter().all(|gap| gap.fatal), "{gaps:?}");
+    assert!(gaps[0].message.contains("--set certs.layout=tls"), "{gaps:?}");
+}
+
 /// The commands are those that a shell takes: up to the signature, which is another's to give.
 #[test]
 fn a_gap_comes_with_commands_that_make_what_is_wanted() {
     let (_, outcomes) = fresh(&["a.example"]);
     let wanted = specs(&["a.example", "b.example"]);
-    let gaps = provided(&wanted, &written(&outcomes), now());
+    let gaps = provided(&wanted, &written(&outcomes), Layout::Pem, now());
     assert_eq!(told(&gaps), [(false, "it does not cover *.b.example")]);
     assert_eq!(gaps[0].secret, "buildkit-builds/buildkit-daemon-certs");
     let dir = tempfile::tempdir().unwrap();
@@ -88,13 +109,13 @@ fn a_gap_comes_with_commands_that_make_what_is_wanted() {
     let secret: SecretData = ["ca.pem", "cert.pem", "key.pem"].into_iter().map(read).collect();
     let mut live = written(&outcomes);
     live.insert(key_of(spec(&wanted, "daemon")), LiveSecret { data: secret, ..LiveSecret::default() });
-    assert_eq!(provided(&wanted, &live, now()), []);
+    assert_eq!(provided(&wanted, &live, Layout::Pem, now()), []);
 }
 
 #[test]
 fn a_secret_that_is_missing_is_fatal_unless_it_is_optional() {
     let all = parse(&certificate::embedded(), &["a.example"]).unwrap();
-    let gaps = provided(&all, &LiveSecrets::new(), now());
+    let gaps = provided(&all, &LiveSecrets::new(), Layout::Pem, now());
     let secrets: Vec<_> = gaps.iter().map(|gap| (gap.fatal, gap.secret.as_str())).collect();
     assert_eq!(
         secrets,

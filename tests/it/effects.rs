@@ -1,0 +1,337 @@
+//! Nothing is accepted that changes nothing: values of profiles, fields of a
+//! BuildProject, flags. What has no effect is on a list here, with its reason,
+//! and something tells people so.
+
+#![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use bko_install::cli::Cli;
+use bko_install::families::build_farm::api::BuildProject;
+use bko_install::families::build_farm::build::{build, config::Base};
+use bko_install::families::build_farm::lifecycle;
+use bko_install::families::build_farm::settings::Settings;
+use bko_install::families::build_farm::validate::{validate, without_effect};
+use bko_install::manifest::{self, Bundle};
+use bko_install::profile::{self, Format, Request, Type, ValueSpec};
+use clap::CommandFactory as _;
+use jiff::Timestamp;
+use kube::CustomResourceExt as _;
+use serde_json::{Value, json};
+
+/// Everything that an installation with these values is made of.
+fn rendered(values: &BTreeMap<String, Value>) -> Result<String, String> {
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let set = values.iter().map(|(name, value)| format!("{name}={}", text(value))).collect();
+    let request = Request { set, ..Request::named("default", "registry.example.com/bko-install:1") };
+    let bundle = Bundle::embedded().unwrap();
+    let rendered = profile::resolve(bundle, &request)
+        .and_then(|(profile, values)| manifest::render(bundle, &profile, &values))
+        .map_err(|faults| format!("{:?}", faults.0.iter().map(ToString::to_string).collect::<Vec<_>>()))?;
+    let objects: Vec<_> = rendered.objects.iter().map(|object| (&object.id, &object.body)).collect();
+    let (made, found) = (rendered.declarations(), &rendered.expected);
+    Ok(json!([objects, made, found, rendered.generated]).to_string())
+}
+
+/// What must be set for a value to count, beside the profile `default`.
+fn context(name: &str) -> Vec<(&'static str, Value)> {
+    let domain = ("gateway.domains", json!(["b.example.org"]));
+    let more: Vec<(&str, Value)> = match name {
+        "gateway.domains" => return Vec::new(),
+        "gateway.service.nodePort" => vec![("gateway.service.type", json!("NodePort"))],
+        "certs.layout" => vec![("certs.mode", json!("provided"))],
+        "certs.issuerRef.name" | "certs.certManagerNamespace" => vec![("certs.mode", json!("cert-manager"))],
+        "certs.issuerRef.kind" | "certs.issuerRef.group" => {
+            vec![("certs.mode", json!("cert-manager")), ("certs.issuerRef.name", json!("issuer"))]
+        }
+        "server.service.loadBalancerSourceRanges" => vec![
+            ("server.service.type", json!("LoadBalancer")),
+            ("server.service.loadBalancerSourceRanges", json!(["198.51.100.0/24"])),
+        ],
+        "oidc.repoAllowlist" | "oidc.disable" | "oidc.trustEvents" | "oidc.caBundle" => {
+            vec![("oidc.providers", provider())]
+        }
+        "storage.class.create" => vec![("storage.class.provisioner", json!("csi.example.com"))],
+        "storage.class.name" | "storage.class.parameters" | "storage.class.provisioner" => {
+            vec![("storage.class.create", json!(true)), ("storage.class.provisioner", json!("csi.example.com"))]
+        }
+        "network.serviceCidrs" | "proxy.noProxy" => vec![("proxy.https", json!("http://proxy.example.com:3128"))],
+        "forks.sandbox.image" => vec![("forks.sandbox.runtimeClass", json!("kata-clh"))],
+        _ => Vec::new(),
+    };
+    std::iter::once(domain).chain(more).collect()
+}
+
+fn provider() -> Value {
+    json!([{"type": "github", "audience": "https://farm.example.org"}])
+}
+
+/// Another value, that is accepted.
+fn other(name: &str, spec: &ValueSpec) -> Value {
+    match (name, spec.kind, spec.format) {
+        ("oidc.providers", ..) => provider(),
+        ("projects.defaults", ..) => json!([{"tier": "hot"}]),
+        ("networkPolicy.extraEgress", ..) => json!([{"to": [{"ipBlock": {"cidr": "192.0.2.0/24"}}]}]),
+        ("daemon.scheduling", ..) => json!({"nodeSelector": {"a": "b"}}),
+        ("registries.mirrors", ..) => json!({"docker.io": ["mirror.example.com"]}),
+        ("oidc.repoAllowlist", ..) => json!(["github.com/acme/*"]),
+        ("proxy.noProxy", ..) => json!(["intern.example.com"]),
+        ("gateway.service.nodePort", ..) => json!(30_001),
+        (_, _, Some(Format::Authorities)) => json!(super::rendering::authority()),
+        (_, _, Some(Format::Proxy)) => json!("http://other.example.com:3128"),
+        (_, _, Some(Format::Registry)) => json!("mirror.example.com"),
+        (_, _, Some(Format::Tolerations)) => json!([{"key": "a", "operator": "Exists"}]),
+        (_, Type::Bool, _) => json!(spec.default != json!(true)),
+        (_, Type::Int, _) => {
+            let now = spec.default.as_i64().unwrap();
+            json!(if spec.max == Some(now) { now - 1 } else { now + 1 })
+        }
+        (_, Type::Enum, _) => json!(spec.choices.iter().find(|choice| json!(choice) != spec.default).unwrap()),
+        (_, Type::Duration, _) => json!("77s"),
+        (_, Type::Quantity, _) => json!("333m"),
+        (_, Type::Image, _) => json!("registry.example.com/other:9"),
+        (_, Type::Host, _) => json!("other.example.org"),
+        (_, Type::String, _) => json!("another"),
+        (_, Type::Map, _) => json!({"example.org/a": "b"}),
+        (_, Type::List, Some(Format::Cidr | Format::Network)) => json!(["192.0.2.0/24"]),
+        (_, Type::List, _) if spec.items == Some(Type::Enum) => json!([spec.choices.last()]),
+        (_, Type::List, _) if spec.items == Some(Type::Host) => json!(["other.example.org"]),
+        (_, Type::List, _) => json!(["another"]),
+    }
+}
+
+/// Values that change no object, and why they are there all the same.
+const WITHOUT_OBJECTS: [(&str, &str); 0] = [];
+
+#[test]
+fn every_value_of_the_profiles_changes_something() {
+    let bundle = Bundle::embedded().unwrap();
+    let mut idle = Vec::new();
+    for (name, declared) in &bundle.values {
+        let mut values: BTreeMap<String, Value> =
+            context(name).into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
+        let before = rendered(&values).unwrap_or_else(|why| panic!("{name}, before: {why}"));
+        values.insert(name.clone(), other(name, &declared.spec));
+        let after = rendered(&values).unwrap_or_else(|why| panic!("{name}: {why}"));
+        let excused = WITHOUT_OBJECTS.iter().any(|(excused, _)| excused == name);
+        if (before == after) != excused {
+            idle.push(name.as_str());
+        }
+    }
+    assert!(bundle.values.len() > 80, "{}", bundle.values.len());
+    assert!(idle.is_empty(), "changed, and no object is another (or the other way round): {idle:?}");
+}
+
+const PROJECT: &str = r#"
+apiVersion: buildkit-operator.socialgouv.github.io/v1alpha1
+kind: BuildProject
+metadata: {name: p41bd34a2227aca39, namespace: buildkit-builds, uid: a, creationTimestamp: "2026-01-01T00:00:00Z"}
+spec: {key: p41bd34a2227aca39, repo: github.com/acme/shop, arch: amd64}
+status: {replicas: 1, lastBuildTime: "2026-01-01T00:00:00Z"}
+"#;
+
+/// Fields that no daemon is made by, and who reads them.
+const READ_ELSEWHERE: [(&str, &str); 3] = [
+    ("repo", "whose project it is: identities, and what people are shown"),
+    ("name", "what people are shown"),
+    ("target", "what people are shown"),
+];
+
+/// All that follows from a project: its daemon, when that goes down, and what is refused or told.
+fn outcome(project: &BuildProject) -> String {
+    let settings = Settings::default();
+    let valid = match validate(project) {
+        Ok(valid) => valid,
+        Err(invalid) => return format!("{invalid:?}"),
+    };
+    let resources = build(&valid, &settings, &Base::default(), None);
+    let seconds = (0..20).map(|n| Timestamp::from_second(1_767_225_600 + n * 120).unwrap());
+    let wants: Vec<_> = seconds.map(|now| format!("{:?}", lifecycle::want(project, &settings, now))).collect();
+    let told = without_effect(&project.spec);
+    json!([resources.stateful_set, resources.service, wants, told]).to_string()
+}
+
+#[test]
+fn every_field_of_a_project_does_something_or_a_condition_says_that_it_does_not() {
+    let crd = serde_json::to_value(BuildProject::crd()).unwrap();
+    let schema = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"];
+    let fields: BTreeSet<&str> = schema.as_object().unwrap().keys().map(String::as_str).collect();
+    let changes = json!({
+        "key": "p41bd34a2227aca38", "repo": "github.com/acme/other", "name": "web", "target": "release", "arch": "arm64",
+        "storageClass": "fast", "cacheVolumeGi": 61, "tier": "hot", "idleTimeoutSec": 60, "snapshotEverySec": 60,
+        "restoreFromSnapshot": "snap", "fanout": 2, "s3CachePolicy": "always", "securityProfile": "userns",
+        "resources": {"requests": {"cpu": "3"}},
+    });
+    let changed: BTreeSet<&str> = changes.as_object().unwrap().keys().map(String::as_str).collect();
+    assert_eq!(changed, fields, "each field of the schema has another value here");
+    let project: Value = serde_yaml::from_str(PROJECT).unwrap();
+    let before = outcome(&serde_json::from_value(project.clone()).unwrap());
+    for (field, value) in changes.as_object().unwrap() {
+        let mut other = project.clone();
+        other["spec"][field] = value.clone();
+        let same = outcome(&serde_json::from_value(other).unwrap()) == before;
+        let elsewhere = READ_ELSEWHERE.iter().any(|(name, _)| name == field);
+        assert_eq!(same, elsewhere, "{field}: changed to {value}");
+    }
+}
+
+/// The source of the package without comments and tests.
+fn source() -> Vec<(String, String)> {
+    fn walk(path: &Path, all: &mut Vec<(String, String)>) {
+        if path.is_dir() {
+            std::fs::read_dir(path).unwrap().for_each(|entry| walk(&entry.unwrap().path(), all));
+        } else if path.extension().is_some_and(|extension| extension == "rs") {
+            let text = std::fs::read_to_string(path).unwrap();
+            let code = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
+            let code: Vec<_> = code.lines().filter(|line| !line.trim_start().starts_with("//")).collect();
+            all.push((path.display().to_string(), code.join("\n")));
+        }
+    }
+    let mut all = Vec::new();
+    walk(Path::new("src"), &mut all);
+    all
+}
+
+/// Whether `.field` is read, not as a part of a longer word and not as a call.
+fn reads(code: &str, field: &str) -> bool {
+    let dotted = format!(".{field}");
+    code.match_indices(&dotted).any(|(at, _)| {
+        let next = code[at + dotted.len()..].chars().next().unwrap_or(' ');
+        !next.is_alphanumeric() && next != '_' && next != '('
+    })
+}
+
+/// Whether it is taken out of its struct by a pattern: `let Args { field, .. } = args`.
+fn takes_apart(code: &str, field: &str) -> bool {
+    code.match_indices("} =").any(|(end, _)| {
+        let start = code[..end].rfind('{').unwrap_or(0);
+        code[start + 1..end].split(',').any(|part| part.split(':').next().is_some_and(|name| name.trim() == field))
+    })
+}
+
+#[test]
+fn every_flag_is_read_by_somebody() {
+    fn flags(command: &clap::Command, all: &mut BTreeSet<String>) {
+        for argument in
+            command.get_arguments().filter(|argument| !matches!(argument.get_id().as_str(), "help" | "version"))
+        {
+            all.insert(argument.get_id().to_string());
+        }
+        command.get_subcommands().for_each(|command| flags(command, all));
+    }
+    let mut all = BTreeSet::new();
+    flags(&Cli::command(), &mut all);
+    assert!(all.len() > 100, "{}", all.len());
+    let source = source();
+    let read = |flag: &&String| source.iter().any(|(_, code)| reads(code, flag) || takes_apart(code, flag));
+    let idle: Vec<_> = all.iter().filter(|flag| !read(flag)).collect();
+    assert!(idle.is_empty(), "nobody reads these: {idle:?}");
+}
+
+/// A struct that flags are parsed into, and the file that declares it.
+const PARSED: [(&str, &str); 5] = [
+    ("src/families/build_farm/settings.rs", "Settings"),
+    ("src/gateway.rs", "Config"),
+    ("src/gateway/limits.rs", "Limits"),
+    ("src/gateway/rules.rs", "Rules"),
+    ("src/router.rs", "Config"),
+];
+
+#[test]
+fn whatever_flags_are_parsed_into_is_read_by_a_role() {
+    let source = source();
+    for (path, name) in PARSED {
+        let (_, code) = source.iter().find(|(file, _)| file == path).unwrap();
+        let body = code.split_once(&format!("pub struct {name} {{")).unwrap().1.split_once("\n}").unwrap().0;
+        let fields: Vec<&str> =
+            body.lines().filter_map(|line| Some(line.trim().strip_prefix("pub ")?.split_once(':')?.0)).collect();
+        assert!(!fields.is_empty(), "{path}");
+        // Where it is parsed does not count.
+        let readers = || source.iter().filter(|(file, _)| !file.ends_with("/args.rs"));
+        for field in fields {
+            let read = readers().any(|(_, code)| reads(code, field) || takes_apart(code, field));
+            assert!(read, "{name}.{field} ({path}) is filled, and nobody reads it");
+        }
+    }
+}
+
+/// A verb that the server's Roles grant, and the code that needs it.
+const NEEDED: [(&str, &str, &str, &str); 37] = [
+    ("buildprojects", "get", "families/build_farm/writer.rs", "self.api.get_opt("),
+    ("buildprojects", "list", "families/build_farm/view/follow.rs", "Api::<BuildProject>"),
+    ("buildprojects", "watch", "families/build_farm/view/follow.rs", "Api::<BuildProject>"),
+    ("buildprojects", "create", "families/build_farm/provisioner.rs", "self.api.create("),
+    ("buildprojects", "patch", "families/build_farm/provisioner.rs", "self.api.patch("),
+    ("buildprojects", "delete", "families/build_farm/controller.rs", "self.projects.delete("),
+    ("buildprojects/status", "update", "families/build_farm/writer.rs", "self.api.replace_status("),
+    ("statefulsets", "get", "families/build_farm/controller/scale.rs", "self.sets.get("),
+    ("statefulsets", "list", "families/build_farm/view/follow.rs", "Api::<K>"),
+    ("statefulsets", "watch", "families/build_farm/view/follow.rs", "Api::<K>"),
+    ("statefulsets", "create", "families/build_farm/controller.rs", "self.sets.create("),
+    ("statefulsets", "update", "families/build_farm/controller/scale.rs", "self.sets"),
+    ("statefulsets", "patch", "families/build_farm/controller/roll.rs", "self.sets.patch("),
+    ("services", "get", "families/build_farm/controller/endpoint.rs", "self.services.get_opt("),
+    ("services", "list", "families/build_farm/view/follow.rs", "Api::<K>"),
+    ("services", "watch", "families/build_farm/view/follow.rs", "Api::<K>"),
+    ("services", "create", "families/build_farm/controller/endpoint.rs", "self.services.create("),
+    ("services", "patch", "families/build_farm/controller/endpoint.rs", "self.services.patch("),
+    ("persistentvolumeclaims", "list", "families/build_farm/view/follow.rs", "Api::<K>"),
+    ("persistentvolumeclaims", "watch", "families/build_farm/view/follow.rs", "Api::<K>"),
+    ("persistentvolumeclaims", "delete", "families/build_farm/controller.rs", "self.claims.delete("),
+    ("poddisruptionbudgets", "list", "families/build_farm/view/follow.rs", "Api::<K>"),
+    ("poddisruptionbudgets", "watch", "families/build_farm/view/follow.rs", "Api::<K>"),
+    ("poddisruptionbudgets", "create", "families/build_farm/controller/guard.rs", "self.budgets.create("),
+    ("poddisruptionbudgets", "delete", "families/build_farm/controller/guard.rs", "self.budgets.delete("),
+    ("pods", "list", "families/build_farm/view/follow.rs", "Api::<K>"),
+    ("pods", "watch", "families/build_farm/view/follow.rs", "Api::<K>"),
+    ("endpointslices", "list", "families/build_farm/controller/endpoint.rs", "self.slices.list("),
+    ("endpointslices", "watch", "families/build_farm/truth/gateways.rs", "watcher(api"),
+    ("configmaps", "list", "families/build_farm/view/follow.rs", "Api::<ConfigMap>"),
+    ("configmaps", "watch", "families/build_farm/view/follow.rs", "Api::<ConfigMap>"),
+    ("secrets", "get", "server/names.rs", "api.get(secret)"),
+    ("secrets", "patch", "server/renewal.rs", "ensure(&cluster"),
+    ("events", "list", "families/build_farm/view/follow.rs", "Api::<ClusterEvent>"),
+    ("events", "watch", "families/build_farm/view/follow.rs", "Api::<ClusterEvent>"),
+    ("events", "create", "families/build_farm/controller/notify.rs", "recorder.publish("),
+    ("events", "patch", "families/build_farm/controller/notify.rs", "recorder.publish("),
+];
+
+/// Verbs of the leader's Lease.
+const LEASES: [(&str, &str); 5] = [
+    ("get", "api.get_opt("),
+    ("list", "watch_object(api"),
+    ("watch", "watch_object(api"),
+    ("create", "api.create("),
+    ("update", "api.replace("),
+];
+
+#[test]
+fn the_server_may_do_what_its_code_does_and_nothing_else() {
+    let request = Request::named("default", "registry.example.com/bko-install:1");
+    let bundle = Bundle::embedded().unwrap();
+    let (profile, values) = profile::resolve(bundle, &request).unwrap();
+    let rendered = manifest::render(bundle, &profile, &values).unwrap();
+    let names = ["buildkit-operator-buildd", "buildkit-operator-leader-election"];
+    let roles = rendered.objects.iter().filter(|o| o.id.kind == "Role" && names.contains(&o.id.name.as_str()));
+    let mut granted = BTreeSet::new();
+    for rule in roles.flat_map(|role| role.body["rules"].as_array().unwrap()) {
+        let texts = |field: &str| rule[field].as_array().unwrap().iter().map(|text| text.as_str().unwrap().to_owned());
+        granted
+            .extend(texts("resources").flat_map(|resource| texts("verbs").map(move |verb| (resource.clone(), verb))));
+    }
+    let source = source();
+    let has = |file: &str, needle: &str| {
+        source.iter().any(|(path, code)| path == &format!("src/{file}") && code.contains(needle))
+    };
+    let mut needed = BTreeSet::new();
+    for (resource, verb, file, needle) in NEEDED {
+        assert!(has(file, needle), "{verb} {resource}: no \"{needle}\" in src/{file}");
+        needed.insert((resource.to_owned(), verb.to_owned()));
+    }
+    for (verb, needle) in LEASES {
+        assert!(has("runtime/lease.rs", needle), "{verb} leases: no \"{needle}\"");
+        needed.insert(("leases".to_owned(), verb.to_owned()));
+    }
+    assert_eq!(granted, needed, "granted, and what is needed");
+}

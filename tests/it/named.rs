@@ -1,0 +1,118 @@
+//! Tests that pages name: each must be one that runs. `it::keys::same` is a
+//! function of that name in `tests/it/keys.rs`, and `src::key::…` one in
+//! `src/key.rs`. A function that only has the name is none.
+
+use std::path::{Path, PathBuf};
+
+/// Tiers whose tests are listed in their `main.rs`, or called by one that is.
+const LISTED: [&str; 3] = ["cluster", "node", "local"];
+
+/// Why a name is no test that runs.
+pub(crate) fn fault(name: &str) -> Option<String> {
+    let (tier, _) = name.split_once("::")?;
+    let (module, function) = name.rsplit_once("::")?;
+    let path = PathBuf::from(format!("{}.rs", module.replace("::", "/")));
+    let path = if tier == "src" { path } else { Path::new("tests").join(path) };
+    let Ok(source) = std::fs::read_to_string(&path) else { return Some(format!("there is no {}", path.display())) };
+    let lines: Vec<&str> = source.lines().map(str::trim).collect();
+    let Some(at) = lines.iter().position(|line| declares(line, function)) else {
+        return Some(format!("no function of that name in {}", path.display()));
+    };
+    let runs = if LISTED.contains(&tier) { is_listed(tier, function) } else { has_attribute(&lines[..at]) };
+    if !runs {
+        return Some("it is never run".to_owned());
+    }
+    module
+        .split("::")
+        .skip(1)
+        .try_fold(PathBuf::from(if tier == "src" { "src" } else { "tests" }).join(root(tier)), |parent, part| {
+            is_declared(&parent, part).then(|| {
+                if parent.ends_with("main.rs") || parent.ends_with("lib.rs") {
+                    parent.parent().unwrap_or(Path::new("")).join(part)
+                } else {
+                    parent.join(part)
+                }
+            })
+        })
+        .is_none()
+        .then(|| format!("{} is a module of nobody", path.display()))
+}
+
+fn root(tier: &str) -> String {
+    if tier == "src" { "lib.rs".to_owned() } else { format!("{tier}/main.rs") }
+}
+
+/// Whether a file, or the file of a folder, has `mod part`.
+fn is_declared(parent: &Path, part: &str) -> bool {
+    let file = if parent.extension().is_some() { parent.to_owned() } else { parent.with_extension("rs") };
+    let source = std::fs::read_to_string(file).unwrap_or_default();
+    source.lines().map(str::trim).any(|line| {
+        let line = line.trim_start_matches("pub(crate) ").trim_start_matches("pub(super) ").trim_start_matches("pub ");
+        line == format!("mod {part};")
+    })
+}
+
+fn declares(line: &str, function: &str) -> bool {
+    !line.starts_with("//") && line.contains(&format!("fn {function}("))
+}
+
+/// Whether the lines right above a function make it a test that is not ignored.
+fn has_attribute(above: &[&str]) -> bool {
+    let attributes: Vec<&&str> =
+        above.iter().rev().take_while(|line| line.starts_with("#[") || line.starts_with("//")).collect();
+    let is = |what: &str| attributes.iter().any(|line| line.starts_with(what));
+    (is("#[test]") || is("#[tokio::test")) && !is("#[ignore")
+}
+
+/// Whether the tier's list names it, or something of the tier calls it.
+fn is_listed(tier: &str, function: &str) -> bool {
+    let mut files = Vec::new();
+    sources(&Path::new("tests").join(tier), &mut files);
+    files.iter().any(|source| {
+        let code = source.lines().map(str::trim).filter(|line| !line.starts_with("//") && !line.starts_with("use "));
+        code.filter(|line| !declares(line, function)).any(|line| {
+            line.match_indices(function).any(|(at, _)| {
+                let before = line[..at].chars().next_back().unwrap_or(' ');
+                let after = line[at + function.len()..].chars().next().unwrap_or(' ');
+                !before.is_alphanumeric() && before != '_' && before != '"' && matches!(after, '(' | ')' | ',')
+            })
+        })
+    })
+}
+
+fn sources(path: &Path, all: &mut Vec<String>) {
+    if path.is_dir() {
+        let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
+        entries.for_each(|entry| sources(&entry.path(), all));
+    } else if path.extension().is_some_and(|extension| extension == "rs") {
+        all.extend(std::fs::read_to_string(path));
+    }
+}
+
+/// The names in backquotes of a text.
+pub(crate) fn names(text: &str) -> impl Iterator<Item = &str> {
+    let tiers = ["src::", "it::", "cluster::", "node::", "local::", "simulation::"];
+    text.split('`').skip(1).step_by(2).filter(move |word| tiers.iter().any(|tier| word.starts_with(tier)))
+}
+
+#[test]
+fn what_does_not_run_is_told_from_what_does() {
+    for name in [
+        "it::named::what_does_not_run_is_told_from_what_does",
+        "src::yaml::deep_nesting_is_refused_without_a_deep_stack",
+        "cluster::routes::concurrent_routes_share_their_writes",
+        "node::builds::daemon::a_changed_template",
+    ] {
+        assert_eq!(fault(name), None, "{name}");
+    }
+    for (name, why) in [
+        ("it::named::sources", "it is never run"),
+        ("it::named::missing", "no function"),
+        ("it::nowhere::missing", "there is no"),
+        ("cluster::harness::play::nobody_is_this", "no function"),
+        ("src::yaml::from_str", "no function"),
+        ("src::key::no_such_test", "no function"),
+    ] {
+        assert!(fault(name).is_some_and(|fault| fault.starts_with(why)), "{name}: {:?}", fault(name));
+    }
+}

@@ -74,7 +74,7 @@ pub fn run(command: UpCommand, global: &Global) -> Result<(), Failure> {
         let greet = |info: &Info, farm: Arc<Farm>| {
             let projects = view::projects(&farm);
             let known = view::Known::new(info, &projects);
-            let greeting = greeting(info) + &builders(info, projects);
+            let greeting = greeting(info) + &builders(info, projects.clone());
             shown = match &screen {
                 Some(screen) => {
                     screen.show(vec![]);
@@ -85,7 +85,7 @@ pub fn run(command: UpCommand, global: &Global) -> Result<(), Failure> {
                 None => {
                     // Whoever does not read it does not want it.
                     let _ = report::print(&greeting);
-                    Some(tokio::spawn(view::tell(farm, known)))
+                    Some(tokio::spawn(view::tell(farm, known, projects)))
                 }
             };
         };

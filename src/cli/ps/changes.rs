@@ -12,6 +12,7 @@ use crate::provisioner::project::{ActiveBuild, Phase, Summary};
 #[derive(Debug, Default)]
 pub(in crate::cli) struct Changes {
     seen: BTreeMap<String, Summary>,
+    first_look: Option<Timestamp>,
 }
 
 impl Changes {
@@ -22,12 +23,14 @@ impl Changes {
 
     /// For people: what began, ended, warmed and cooled.
     pub(in crate::cli) fn lines(&mut self, projects: Vec<Summary>, now: Timestamp) -> Vec<String> {
+        let since = self.first_look;
+        self.first_look.get_or_insert(now);
         let time = now.strftime("%H:%M:%S");
         let mut lines = Vec::new();
         let next: BTreeMap<_, _> = projects.into_iter().map(|project| (project.key.clone(), project)).collect();
         for (key, project) in &next {
             let before = self.seen.get(key);
-            let told = news(before, project, now);
+            let told = news(before, project, since, now);
             lines.extend(told.into_iter().map(|news| format!("{time}Z  {}  {news}", name(project))));
         }
         let gone = self.seen.iter().filter(|(key, _)| !next.contains_key(*key));
@@ -53,7 +56,7 @@ impl Changes {
     }
 }
 
-fn news(before: Option<&Summary>, project: &Summary, now: Timestamp) -> Vec<String> {
+fn news(before: Option<&Summary>, project: &Summary, since: Option<Timestamp>, now: Timestamp) -> Vec<String> {
     let mut news = Vec::new();
     if before.map(|before| before.phase) != Some(project.phase) {
         let (state, _) = state(project.phase);
@@ -72,8 +75,11 @@ fn news(before: Option<&Summary>, project: &Summary, now: Timestamp) -> Vec<Stri
     }));
     let last = project.last_build.as_ref();
     let ended = |project: &Summary| project.last_build.as_ref().map(|build| build.reference.clone());
-    // What ended before the first look is no news.
-    let newest = last.filter(|_| before.is_some_and(|before| ended(before) != ended(project)));
+    // What ended before the first look is no news. A project can appear and finish a build between two looks.
+    let newest = last.filter(|build| match before {
+        Some(before) => ended(before) != ended(project),
+        None => since.is_some_and(|since| build.completed.as_second() >= since.as_second()),
+    });
     let newest_id = newest.map(|build| build.reference.as_str());
     // The list tells how the newest ended; of others between two looks only that they did.
     if let Some(active) = &project.active_builds {
@@ -147,6 +153,18 @@ mod tests {
             told(vec![running, after]),
             ["build aaaaaaaa ended", "build bbbbbbbb ended", "build cccccccc began", "build cccccccc done"]
         );
+    }
+
+    #[test]
+    fn a_build_is_told_whose_project_came_since_the_last_look() {
+        let built = farm().into_iter().find_map(|project| project.last_build).unwrap();
+        for (completed, is_news) in [(at(0), true), (at(-1), false)] {
+            let mut changes = Changes::default();
+            changes.lines(vec![], at(0));
+            let project = Summary { last_build: Some(FinishedBuild { completed, ..built.clone() }), ..warm() };
+            let lines = changes.lines(vec![project], at(1));
+            assert_eq!(lines.iter().any(|line| line.contains("done in ")), is_news, "{lines:?}");
+        }
     }
 
     #[test]

@@ -39,19 +39,17 @@ pub(super) async fn draw(farm: Arc<Farm>, mut known: Known, screen: Screen, colo
 }
 
 /// The lines, for as long as the farm runs.
-pub(super) async fn tell(farm: Arc<Farm>, mut known: Known) {
-    let (mut ticks, mut changes, mut first) = (ticks(), Changes::default(), true);
+pub(super) async fn tell(farm: Arc<Farm>, mut known: Known, at_start: Vec<Summary>) {
+    let (mut ticks, mut changes) = (ticks(), Changes::default());
+    // What was there when the farm began is no news.
+    changes.lines(at_start, Timestamp::now());
     loop {
         ticks.tick().await;
         let projects = projects(&farm);
-        let mut builders = known.news(&projects);
-        let lines = changes.lines(projects, Timestamp::now());
-        // What was there when the farm began is no news.
-        if !std::mem::take(&mut first) {
-            builders.extend(lines);
-        }
+        let mut lines = known.news(&projects);
+        lines.extend(changes.lines(projects, Timestamp::now()));
         let mut out = report::stdout();
-        for line in builders {
+        for line in lines {
             // Whoever does not read it does not want it.
             let _ = writeln!(out, "{line}");
         }

@@ -6,6 +6,7 @@
 //! | Core | |
 //! |---|---|
 //! | [`names`] | newtypes at the borders |
+//! | [`object`] | the identity and metadata of a Kubernetes object |
 //! | [`key`] | request → project key → daemon name → endpoint |
 //! | [`identity`] | a CI provider's token → verified repository, or why not |
 //! | [`profile`] | raw profile → validated profile and values |
@@ -51,6 +52,7 @@ pub mod key;
 pub mod local;
 pub mod manifest;
 pub mod names;
+pub mod object;
 pub mod plan;
 pub mod preflight;
 pub mod printable;

@@ -24,6 +24,7 @@ use serde_json::Value;
 
 use crate::certificate::{CertificateSpec, Layout, Mode};
 
+pub use crate::object::ObjectId;
 pub use bundle::{Bundle, Component, Declared, GLOBAL, Generated};
 pub use fault::{Fault, Faults};
 pub use policy::{Policy, Probe};
@@ -57,39 +58,6 @@ impl Runlevel {
 impl fmt::Display for Runlevel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "rc{}", *self as u8)
-    }
-}
-
-/// What identifies an object in a cluster.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct ObjectId {
-    /// API group; empty for the core group.
-    pub group: String,
-    /// API version, for example `v1`.
-    pub version: String,
-    /// Kind, for example `Deployment`.
-    pub kind: String,
-    /// Namespace; `None` for what is cluster-scoped.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub namespace: Option<String>,
-    /// Name.
-    pub name: String,
-}
-
-impl ObjectId {
-    /// `group/version`, or `version` in the core group.
-    pub fn api_version(&self) -> String {
-        if self.group.is_empty() { self.version.clone() } else { format!("{}/{}", self.group, self.version) }
-    }
-}
-
-/// `Deployment buildkit-operator/buildkit-operator-buildd`.
-impl fmt::Display for ObjectId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.namespace {
-            Some(namespace) => write!(f, "{} {namespace}/{}", self.kind, self.name),
-            None => write!(f, "{} {}", self.kind, self.name),
-        }
     }
 }
 

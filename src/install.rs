@@ -24,7 +24,7 @@ pub use fault::{ParseStopPoint, StopPoint};
 pub use preflight::{Refusal, Reviewed, beyond, review};
 pub use rollback::{prepare_rollback, rollback};
 pub use status::{ComponentStatus, LevelStatus, ObjectStatus, Status, status};
-pub use uninstall::{Removal, Scope, Step, prepare_uninstall, uninstall};
+pub use uninstall::{Removal, Scope, prepare_uninstall, uninstall};
 
 use crate::certificate::issue::IssueError;
 use crate::cluster::lock::{self, LockError};

@@ -12,10 +12,12 @@ mod definition;
 mod difference;
 mod fields;
 mod order;
+pub mod orphan;
 mod ownership;
 mod print;
 mod prune;
 mod record;
+pub mod removal;
 mod replace;
 mod settled;
 

@@ -11,18 +11,15 @@ use serde_json::Value;
 
 use super::{Cluster, Event, RequestError};
 use crate::manifest::ObjectId;
-use crate::manifest::export::BOOTSTRAP;
-use crate::names::{COMPONENT_LABEL, CONTROLLER_MANAGER, INSTALLER_MANAGER};
-use crate::plan::{self, Brake, Entry, Remains};
+use crate::names::{CONTROLLER_MANAGER, INSTALLER_MANAGER};
+use crate::plan::orphan::{self, Observed, Step};
+use crate::plan::{Entry, Remains};
 
 /// How often pods that end are looked at.
 const LOOK: Duration = Duration::from_millis(500);
 
-/// The annotation that keeps an object.
-pub const KEEP: &str = "bko-install/keep";
-
-/// How much of what is foreign is told.
-const SHOWN: usize = 5;
+/// Field managers whose objects belong to the installation although no record has them.
+const MANAGERS: [&str; 3] = [INSTALLER_MANAGER, CONTROLLER_MANAGER, "buildd"];
 
 /// Looks at recorded objects. `inventory` is all that is ours: what a namespace
 /// holds besides is foreign.
@@ -42,60 +39,31 @@ pub async fn remains(
 }
 
 async fn look(cluster: &Cluster, entry: &Entry, inventory: &[Entry]) -> Result<Remains, RequestError> {
-    if cluster.find_resource(&entry.id).await?.is_none() {
-        return Ok(Remains::Gone);
-    }
-    let Some(live) = cluster.get(&entry.id).await? else { return Ok(Remains::Gone) };
-    let uid = live.pointer("/metadata/uid").and_then(Value::as_str).unwrap_or_default().to_owned();
-    if entry.uid.as_ref().is_some_and(|recorded| *recorded != uid) {
-        return Ok(Remains::NotOurs("it is another object of that name by now".into()));
-    }
-    if !plan::is_ours(&live) {
-        return Ok(Remains::NotOurs("it is no longer labelled as ours".into()));
-    }
-    let annotations = live.pointer("/metadata/annotations");
-    if annotations.and_then(|all| all.get(KEEP)).is_some_and(|keep| keep == "true") {
-        return Ok(Remains::Kept);
-    }
-    if let Some(owner) = plan::tracker(&entry.id, &live) {
-        return Err(RequestError::Tracked { object: Box::new(entry.id.clone()), owner });
-    }
-    let brakes = match (entry.id.group.as_str(), entry.id.kind.as_str()) {
-        ("", "Namespace") => {
-            let objects = cluster.foreign(&entry.id.name, inventory).await?;
-            if objects.is_empty() { Vec::new() } else { vec![Brake::Foreign { objects }] }
+    let live = cluster.get_if_served(&entry.id).await?;
+    let mut observed = Observed { entry, live: live.as_ref(), foreign: None, instances: None };
+    loop {
+        match orphan::decide(&observed) {
+            Step::ListNamespace => observed.foreign = Some(cluster.strangers(&entry.id.name, inventory).await?),
+            Step::CountInstances(definition) => observed.instances = Some(cluster.instances(definition).await?.len()),
+            Step::Tracked(owner) => return Err(RequestError::Tracked { object: Box::new(entry.id.clone()), owner }),
+            Step::Done(remains) => return Ok(remains),
         }
-        ("apiextensions.k8s.io", "CustomResourceDefinition") => {
-            let count = cluster.instances(&live).await?.len();
-            if count == 0 { Vec::new() } else { vec![Brake::Instances { count }] }
-        }
-        ("", "PersistentVolumeClaim") => vec![Brake::Volume],
-        _ => Vec::new(),
-    };
-    Ok(Remains::Ours { uid, brakes })
+    }
 }
 
 impl Cluster {
-    /// Objects of a namespace that are neither recorded nor made by Kubernetes
-    /// itself, nor owned by what is.
-    pub(crate) async fn foreign(&self, namespace: &str, inventory: &[Entry]) -> Result<Vec<String>, RequestError> {
-        let mut foreign: Vec<String> = self.strangers(namespace, inventory).await?.into_iter().map(shown).collect();
-        foreign.sort();
-        if foreign.len() > SHOWN {
-            let more = foreign.len() - SHOWN;
-            foreign.truncate(SHOWN);
-            foreign.push(format!("and {more} more"));
+    /// The live object; `None` also when its kind is no longer served.
+    pub(crate) async fn get_if_served(&self, id: &ObjectId) -> Result<Option<Value>, RequestError> {
+        if self.find_resource(id).await?.is_none() {
+            return Ok(None);
         }
-        Ok(foreign)
+        self.get(id).await
     }
 
-    /// The same, all of them.
+    /// Objects of a namespace that are neither recorded nor made by Kubernetes
+    /// itself, nor owned by what is.
     pub(crate) async fn strangers(&self, namespace: &str, inventory: &[Entry]) -> Result<Vec<ObjectId>, RequestError> {
-        let known: BTreeSet<(&str, &str, &str)> = inventory
-            .iter()
-            .filter(|entry| entry.id.namespace.as_deref() == Some(namespace))
-            .map(|entry| (entry.id.group.as_str(), entry.id.kind.as_str(), entry.id.name.as_str()))
-            .collect();
+        let recorded: BTreeSet<_> = inventory.iter().map(|entry| entry.id.to_ref()).collect();
         let kinds = self.namespaced_kinds().await?;
         let lists = stream::iter(kinds).map(|(resource, kind)| async move {
             Ok::<_, RequestError>((kind, self.list(&resource, namespace).await?))
@@ -105,9 +73,9 @@ impl Cluster {
         for (kind, objects) in lists {
             for object in objects {
                 let name = object.metadata.name.clone().unwrap_or_default();
-                let own = known.contains(&(kind.group.as_str(), kind.kind.as_str(), name.as_str()));
-                if !own && !is_made_by_kubernetes(&kind, &object) && !is_our_state(&kind, &object) {
-                    foreign.push(ObjectId { namespace: Some(namespace.to_owned()), name, ..kind.clone() });
+                let id = ObjectId { namespace: Some(namespace.to_owned()), name, ..kind.clone() };
+                if !recorded.contains(&id.to_ref()) && orphan::is_foreign(&id, &object.metadata, &MANAGERS) {
+                    foreign.push(id);
                 }
             }
         }
@@ -121,13 +89,7 @@ impl Cluster {
         let served: Vec<_> = versions.filter(|version| version["served"] == true).collect();
         let stored = served.iter().find(|version| version["storage"] == true).or(served.first());
         let Some(version) = stored.and_then(|version| version["name"].as_str()) else { return Ok(Vec::new()) };
-        let kind = ObjectId {
-            group: text("/spec/group"),
-            version: version.to_owned(),
-            kind: text("/spec/names/kind"),
-            namespace: None,
-            name: String::new(),
-        };
+        let kind = ObjectId::new(&text("/spec/group"), version, &text("/spec/names/kind"), None, "");
         let Some(resource) = self.find_resource(&kind).await? else { return Ok(Vec::new()) };
         let all = self.list_at(&kind, &resource, &ListParams::default(), Whole::Objects).await?;
         let id = |object: &DynamicObject| ObjectId {
@@ -139,13 +101,7 @@ impl Cluster {
     }
 
     async fn list(&self, resource: &ApiResource, namespace: &str) -> Result<Vec<DynamicObject>, RequestError> {
-        let kind = ObjectId {
-            group: resource.group.clone(),
-            version: resource.version.clone(),
-            kind: resource.kind.clone(),
-            namespace: Some(namespace.to_owned()),
-            name: String::new(),
-        };
+        let kind = ObjectId::new(&resource.group, &resource.version, &resource.kind, Some(namespace), "");
         self.list_at(&kind, resource, &ListParams::default(), Whole::Metadata).await
     }
 
@@ -159,9 +115,7 @@ impl Cluster {
     /// nobody may look. A namespace that is deleted before is looked at again by
     /// its controller only after half its pods' grace, however soon they end.
     pub(crate) async fn without_pods(&self, namespace: &str) -> Result<(), RequestError> {
-        let namespace = Some(namespace.to_owned());
-        let (group, version, kind) = (String::new(), "v1".to_owned(), "Pod".to_owned());
-        let kind = ObjectId { group, version, kind, namespace, name: String::new() };
+        let kind = ObjectId::core("Pod", Some(namespace), "");
         let resource = self.resource(&kind).await?;
         while super::request::now() < self.limits.deadline {
             match self.list_at(&kind, &resource, &ListParams::default(), Whole::Metadata).await {
@@ -209,13 +163,7 @@ impl Cluster {
     /// Every kind that lives in namespaces and can be listed and deleted. An
     /// API service that is down hides its kinds, and is named.
     pub(crate) async fn namespaced_kinds(&self) -> Result<Vec<(ApiResource, ObjectId)>, RequestError> {
-        let none = ObjectId {
-            group: String::new(),
-            version: String::new(),
-            kind: String::new(),
-            namespace: None,
-            name: String::new(),
-        };
+        let none = ObjectId::new("", "", "", None, "");
         let groups = self.repeat_plain("list API groups", &none, || self.client.list_api_groups()).await?;
         let mut versions = vec![(String::new(), "v1".to_owned())];
         versions.extend(groups.groups.into_iter().filter_map(|group| {
@@ -249,45 +197,9 @@ impl Cluster {
     }
 }
 
-fn shown(id: ObjectId) -> String {
-    format!("{} {}", id.kind, id.name)
-}
-
 /// How much of an object is asked for.
 #[derive(Clone, Copy)]
 enum Whole {
     Objects,
     Metadata,
-}
-
-fn is_made_by_kubernetes(kind: &ObjectId, object: &DynamicObject) -> bool {
-    let name = object.metadata.name.as_deref().unwrap_or_default();
-    let owned = object.metadata.owner_references.as_ref().is_some_and(|owners| !owners.is_empty());
-    let by = |label: &str| object.metadata.labels.as_ref().and_then(|labels| labels.get(label)).map(String::as_str);
-    match (kind.group.as_str(), kind.kind.as_str()) {
-        ("" | "events.k8s.io", "Event") | ("", "Endpoints") | ("metrics.k8s.io", _) => true,
-        ("", "ConfigMap") => name == "kube-root-ca.crt",
-        ("", "ServiceAccount") => name == "default",
-        ("", "Secret") => {
-            let annotations = object.metadata.annotations.as_ref();
-            annotations.is_some_and(|all| all.contains_key("kubernetes.io/service-account.name"))
-        }
-        ("discovery.k8s.io", "EndpointSlice") => by("endpointslice.kubernetes.io/managed-by").is_some(),
-        // A claim is data, whoever owns it.
-        ("", "PersistentVolumeClaim") => false,
-        _ => owned,
-    }
-}
-
-/// What this installation, or the controller that it runs, has made besides
-/// what is recorded: the record itself, leases. And what the first step of an
-/// export needed: it is over when an installation takes over from the export.
-fn is_our_state(kind: &ObjectId, object: &DynamicObject) -> bool {
-    let label = |name: &str| object.metadata.labels.as_ref().and_then(|labels| labels.get(name)).map(String::as_str);
-    if label(COMPONENT_LABEL) == Some(BOOTSTRAP.1) && label("app.kubernetes.io/managed-by") == Some(INSTALLER_MANAGER) {
-        return true;
-    }
-    let managers = object.metadata.managed_fields.iter().flatten().filter_map(|entry| entry.manager.as_deref());
-    let mut ours = managers.filter(|manager| matches!(*manager, INSTALLER_MANAGER | CONTROLLER_MANAGER | "buildd"));
-    kind.kind != "PersistentVolumeClaim" && ours.next().is_some()
 }

@@ -3,7 +3,7 @@
 use super::InstallError;
 use crate::cluster::{Cluster, Event, RequestError, remains};
 use crate::manifest::ObjectId;
-use crate::plan::{self, Deletion, Desired, Pruned, Record, Remains, Wave};
+use crate::plan::{self, Deletion, Desired, Pruned, Record, Remains, Wave, orphan};
 
 /// What became of everything that is recorded and no longer desired.
 pub(super) async fn pruned(
@@ -21,7 +21,7 @@ pub(super) async fn pruned(
     for (entry, remains) in &remains {
         let why = match remains {
             Remains::NotOurs(why) => why.clone(),
-            Remains::Kept => format!("annotation {} asks for it", remains::KEEP),
+            Remains::Kept => format!("annotation {} asks for it", orphan::KEEP),
             Remains::Gone | Remains::Ours { .. } => continue,
         };
         cluster.report(Event::Kept { object: entry.id.clone(), why });

@@ -11,9 +11,10 @@ use serde_json::Value;
 
 use super::{InstallError, builds, leftovers, locked, now, permissions, prune};
 use crate::cluster::record::{self, NAME};
-use crate::cluster::{Cluster, Event, PlannedKept, PlannedStep, RequestError, remains};
-use crate::manifest::{ObjectId, Runlevel};
-use crate::plan::{self, Deletion, Entry, Progress, Record, Wave};
+use crate::cluster::{Cluster, Event, PlannedKept, PlannedStep, RequestError};
+use crate::manifest::ObjectId;
+use crate::plan::removal::{self, Data, Instance, Kept, LAST, Observed, Stage, Step};
+use crate::plan::{Deletion, Entry, Progress, Record};
 
 /// What goes with an installation.
 #[derive(Clone, Copy, Debug, Default)]
@@ -28,7 +29,7 @@ pub struct Scope {
 #[derive(Debug, Serialize)]
 pub struct Removal {
     /// The steps; each is over before the next begins.
-    pub steps: Vec<Step>,
+    pub steps: Vec<Stage>,
     /// What stays, and why.
     pub kept: Vec<Kept>,
     #[serde(skip)]
@@ -37,28 +38,6 @@ pub struct Removal {
     #[serde(skip)]
     last: Option<Deletion>,
 }
-
-/// Objects that go together.
-#[derive(Debug, Serialize)]
-pub struct Step {
-    /// `custom resources`.
-    pub title: &'static str,
-    /// What goes, in order.
-    pub deletions: Vec<Deletion>,
-}
-
-/// Something that stays.
-#[derive(Debug, Serialize)]
-pub struct Kept {
-    /// What.
-    #[serde(flatten)]
-    pub id: ObjectId,
-    /// Why.
-    pub why: String,
-}
-
-/// The step that goes last.
-const LAST: &str = "namespace of the record";
 
 impl Removal {
     fn event(&self) -> Event {
@@ -88,17 +67,7 @@ impl fmt::Display for Removal {
 pub async fn prepare_uninstall(cluster: &Cluster, namespace: &str, scope: Scope) -> Result<Removal, InstallError> {
     let look = Look::new(cluster, namespace, scope).await?;
     permissions::to_uninstall(cluster, &look.record, namespace, scope.delete_caches).await?;
-    look.decide().await
-}
-
-/// Volumes of daemons.
-#[derive(Default)]
-struct Caches {
-    /// Asked for.
-    deletions: Vec<Deletion>,
-    kept: Vec<Kept>,
-    /// Forks' own: the garbage collector takes them with their daemon.
-    going: Vec<ObjectId>,
+    look.removal().await
 }
 
 struct Look<'a> {
@@ -115,163 +84,87 @@ impl<'a> Look<'a> {
         Ok(Self { cluster, scope, namespace, record })
     }
 
-    async fn decide(self) -> Result<Removal, InstallError> {
-        let (mut ours, mut kept, mut tracked) = (Vec::new(), Vec::new(), Vec::new());
-        let mut all = self.live().await?;
-        all.extend(leftovers::find(self.cluster, &self.record).await.map_err(InstallError::Apply)?);
-        for (entry, live) in all {
-            match (why_kept(&entry, &live), plan::tracker(&entry.id, &live)) {
-                (Some(why), _) => kept.push(Kept { id: entry.id, why }),
-                (None, Some(owner)) => tracked.push(RequestError::Tracked { object: Box::new(entry.id), owner }),
-                (None, None) => ours.push((deletion(&entry.id, &live, &entry.component, entry.runlevel), live)),
+    /// Reads what [`removal::decide`] asks for until it has a verdict.
+    async fn removal(self) -> Result<Removal, InstallError> {
+        let options = removal::Options {
+            namespace: self.namespace,
+            delete_in_use: self.scope.cut_builds,
+            delete_data: self.scope.delete_caches,
+            data_title: "caches",
+        };
+        let mut recorded = self.live().await.map_err(InstallError::Apply)?;
+        recorded.extend(leftovers::find(self.cluster, &self.record).await.map_err(InstallError::Apply)?);
+        let mut observed = Observed { recorded: &recorded, instances: None, data: None, foreign: None };
+        loop {
+            match removal::decide(&observed, options) {
+                Step::ListInstances(definitions) => observed.instances = Some(self.instances(&definitions).await?),
+                Step::ListData => observed.data = Some(self.data().await?),
+                Step::ListNamespaces(names) => observed.foreign = Some(self.foreign(&names).await?),
+                Step::Tracked(all) => {
+                    let error = |(id, owner)| RequestError::Tracked { object: Box::new(id), owner };
+                    return Err(InstallError::Observe(all.into_iter().map(error).collect()));
+                }
+                Step::InUse(names) => return Err(InstallError::Builds(names)),
+                Step::Remove { stages, kept } => {
+                    let last = stages.last().and_then(|stage| stage.deletions.first()).cloned();
+                    return Ok(Removal { steps: stages, kept, record: self.record, last });
+                }
             }
         }
-        if !tracked.is_empty() {
-            return Err(InstallError::Observe(tracked));
-        }
-        let resources = self.resources(&ours).await?;
-        let is = |deletion: &Deletion, kind: &str| deletion.id.kind == kind;
-        let (definitions, rest): (Vec<_>, Vec<_>) =
-            ours.into_iter().map(|(deletion, _)| deletion).partition(|d| is(d, "CustomResourceDefinition"));
-        let (namespaces, mut rest): (Vec<_>, Vec<_>) = rest.into_iter().partition(|d| is(d, "Namespace"));
-        let place = |deletion: &Deletion| (deletion.runlevel, Wave::of(&deletion.id), deletion.id.clone());
-        rest.sort_by_key(|deletion| std::cmp::Reverse(place(deletion)));
-        let Caches { deletions: caches, kept: kept_caches, going } = self.caches().await?;
-        kept.extend(kept_caches);
-        let gone = resources.iter().chain(&rest).chain(&caches).map(|deletion| deletion.id.clone());
-        let gone: BTreeSet<ObjectId> = gone.chain(going).collect();
-        let (namespaces, last) = self.namespaces(namespaces, &gone, &mut kept).await?;
-        let steps = vec![
-            Step { title: "custom resources, while their controller runs", deletions: resources },
-            Step { title: "everything that was applied, in reverse", deletions: rest },
-            Step { title: "caches", deletions: caches },
-            Step { title: "definitions", deletions: definitions },
-            Step { title: "namespaces", deletions: namespaces },
-            Step { title: LAST, deletions: last.iter().cloned().collect() },
-        ];
-        Ok(Removal { steps, kept, record: self.record, last })
     }
 
     /// What is recorded and still there.
-    async fn live(&self) -> Result<Vec<(Entry, Value)>, InstallError> {
+    async fn live(&self) -> Result<Vec<(Entry, Value)>, RequestError> {
         let look = |entry: Entry| async move {
-            if self.cluster.find_resource(&entry.id).await?.is_none() {
-                return Ok(None);
-            }
-            Ok::<_, RequestError>(self.cluster.get(&entry.id).await?.map(|live| (entry, live)))
+            Ok::<_, RequestError>(self.cluster.get_if_served(&entry.id).await?.map(|live| (entry, live)))
         };
         let all = stream::iter(self.record.inventory.clone()).map(look).buffered(16);
-        all.try_filter_map(|found| async { Ok(found) }).try_collect().await.map_err(InstallError::Apply)
+        all.try_filter_map(|found| async { Ok(found) }).try_collect().await
     }
 
     /// Objects of the definitions that go.
-    async fn resources(&self, ours: &[(Deletion, Value)]) -> Result<Vec<Deletion>, InstallError> {
-        let mut deletions = Vec::new();
-        let mut running = Vec::new();
-        for (definition, live) in ours.iter().filter(|(d, _)| d.id.kind == "CustomResourceDefinition") {
+    async fn instances(&self, definitions: &[(&Entry, &Value)]) -> Result<Vec<Instance>, InstallError> {
+        let mut instances = Vec::new();
+        for (definition, live) in definitions {
             for (id, object) in self.cluster.instances(live).await.map_err(InstallError::Apply)? {
-                if builds::has_builds(&object.data) {
-                    running.push(id.to_string());
-                }
-                let uid = object.metadata.uid.unwrap_or_default();
-                let component = definition.component.clone();
-                deletions.push(Deletion { id, uid, component, runlevel: Runlevel::Rc0, brakes: Vec::new() });
+                let deletion = Deletion::unrecorded(id, object.metadata.uid, &definition.component);
+                instances.push(Instance { deletion, in_use: builds::has_builds(&object.data) });
             }
         }
-        if running.is_empty() || self.scope.cut_builds { Ok(deletions) } else { Err(InstallError::Builds(running)) }
+        Ok(instances)
     }
 
     /// Volumes of daemons.
-    async fn caches(&self) -> Result<Caches, InstallError> {
-        let namespaces = self.record.inventory.iter().filter_map(|entry| entry.id.namespace.clone());
-        let namespaces: BTreeSet<String> = namespaces.collect();
-        let mut found = Caches::default();
+    async fn data(&self) -> Result<Vec<Data>, InstallError> {
+        let namespaces = self.record.inventory.iter().filter_map(|entry| entry.id.namespace.as_deref());
+        let namespaces: BTreeSet<&str> = namespaces.collect();
+        let mut data = Vec::new();
         for namespace in namespaces {
-            let kind = ObjectId {
-                group: String::new(),
-                version: "v1".into(),
-                kind: "PersistentVolumeClaim".into(),
-                namespace: Some(namespace),
-                name: String::new(),
-            };
-            let claims = self.cluster.labelled(&kind, DAEMONS).await.map_err(InstallError::Apply)?;
-            for claim in claims {
-                let id = ObjectId { name: claim.metadata.name.clone().unwrap_or_default(), ..kind.clone() };
-                if self.scope.delete_caches {
-                    let uid = claim.metadata.uid.unwrap_or_default();
-                    let component = "caches".to_owned();
-                    found.deletions.push(Deletion { id, uid, component, runlevel: Runlevel::Rc0, brakes: Vec::new() });
-                } else if claim.metadata.owner_references.iter().flatten().any(|owner| owner.kind == "StatefulSet") {
-                    found.going.push(id);
-                } else {
-                    found.kept.push(Kept { id, why: "it is a cache; --delete-caches deletes it".into() });
-                }
+            let id = |name: &str| ObjectId::core("PersistentVolumeClaim", Some(namespace), name);
+            for claim in self.cluster.labelled(&id(""), DAEMONS).await.map_err(InstallError::Apply)? {
+                let metadata = claim.metadata;
+                data.push(Data {
+                    deletion: Deletion::unrecorded(id(&metadata.name.unwrap_or_default()), metadata.uid, "caches"),
+                    collected: metadata.owner_references.iter().flatten().any(|owner| owner.kind == "StatefulSet"),
+                    why_kept: "it is a cache; --delete-caches deletes it".into(),
+                });
             }
         }
-        Ok(found)
+        Ok(data)
     }
 
-    /// Namespaces that hold nothing else go; that of the record goes last.
-    async fn namespaces(
-        &self,
-        candidates: Vec<Deletion>,
-        gone: &BTreeSet<ObjectId>,
-        kept: &mut Vec<Kept>,
-    ) -> Result<(Vec<Deletion>, Option<Deletion>), InstallError> {
-        let (mut namespaces, mut last) = (Vec::new(), None);
-        for candidate in candidates {
-            let strangers = self.cluster.strangers(&candidate.id.name, &self.record.inventory).await;
-            let strangers = strangers.map_err(InstallError::Apply)?;
-            let same = |a: &ObjectId, b: &ObjectId| {
-                (&a.group, &a.kind, &a.namespace, &a.name) == (&b.group, &b.kind, &b.namespace, &b.name)
-            };
-            let mut staying: Vec<String> = strangers
-                .iter()
-                .filter(|id| !gone.iter().any(|other| same(id, other)))
-                .map(|id| format!("{} {}", id.kind, id.name))
-                .collect();
-            staying.extend(
-                kept.iter()
-                    .filter(|k| k.id.namespace.as_ref() == Some(&candidate.id.name))
-                    .map(|k| format!("{} {}", k.id.kind, k.id.name)),
-            );
-            staying.sort();
-            staying.dedup();
-            if staying.is_empty() {
-                if candidate.id.name == self.namespace {
-                    last = Some(candidate);
-                } else {
-                    namespaces.push(candidate);
-                }
-            } else {
-                let more = if staying.len() > 3 { format!(" and {} more", staying.len() - 3) } else { String::new() };
-                staying.truncate(3);
-                kept.push(Kept { id: candidate.id, why: format!("it holds {}{more}", staying.join(", ")) });
-            }
+    /// Foreign objects in these namespaces.
+    async fn foreign(&self, namespaces: &[String]) -> Result<Vec<ObjectId>, InstallError> {
+        let mut foreign = Vec::new();
+        for name in namespaces {
+            foreign.extend(self.cluster.strangers(name, &self.record.inventory).await.map_err(InstallError::Apply)?);
         }
-        Ok((namespaces, last))
+        Ok(foreign)
     }
 }
 
 /// Labels of the daemons' volumes.
 const DAEMONS: &str = "app.kubernetes.io/name=buildkit-operator,app.kubernetes.io/component=buildkitd";
-
-fn deletion(id: &ObjectId, live: &Value, component: &str, runlevel: Runlevel) -> Deletion {
-    let uid = live.pointer("/metadata/uid").and_then(Value::as_str).unwrap_or_default().to_owned();
-    Deletion { id: id.clone(), uid, component: component.to_owned(), runlevel, brakes: Vec::new() }
-}
-
-fn why_kept(entry: &Entry, live: &Value) -> Option<String> {
-    let uid = live.pointer("/metadata/uid").and_then(Value::as_str);
-    if entry.uid.as_deref().is_some_and(|recorded| Some(recorded) != uid) {
-        return Some("it is another object of that name by now".into());
-    }
-    if !plan::is_ours(live) {
-        return Some("it is no longer labelled as ours".into());
-    }
-    let keep = live.pointer("/metadata/annotations").and_then(|all| all.get(remains::KEEP));
-    keep.is_some_and(|keep| keep == "true").then(|| format!("annotation {} asks for it", remains::KEEP))
-}
 
 /// Removes an installation, and returns what was done.
 ///
@@ -287,7 +180,7 @@ pub async fn uninstall(
     // Whether there is anything, and whether it may go, before the lock.
     prepare_uninstall(cluster, namespace, scope).await?;
     let removal = locked(cluster, namespace, async {
-        let mut removal = Look::new(cluster, namespace, scope).await?.decide().await?;
+        let mut removal = Look::new(cluster, namespace, scope).await?.removal().await?;
         cluster.report(removal.event());
         removal.record.run.state = Progress::Uninstalling;
         removal.record.run.finished = None;
@@ -348,16 +241,8 @@ async fn without_pods(cluster: &Cluster, deletions: &[Deletion]) -> Result<(), I
 async fn latecomers(cluster: &Cluster, definition: &ObjectId) -> Result<(), InstallError> {
     let Some(live) = cluster.get(definition).await.map_err(InstallError::Apply)? else { return Ok(()) };
     let instances = cluster.instances(&live).await.map_err(InstallError::Apply)?;
-    let deletions: Vec<Deletion> = instances
-        .into_iter()
-        .map(|(id, object)| Deletion {
-            id,
-            uid: object.metadata.uid.unwrap_or_default(),
-            component: NAME.into(),
-            runlevel: Runlevel::Rc0,
-            brakes: Vec::new(),
-        })
-        .collect();
+    let deletions: Vec<Deletion> =
+        instances.into_iter().map(|(id, object)| Deletion::unrecorded(id, object.metadata.uid, NAME)).collect();
     if !deletions.is_empty() {
         let message = format!("{} custom resources were made meanwhile, and go, too", deletions.len());
         cluster.report(Event::Warning { message });

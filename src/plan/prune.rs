@@ -79,6 +79,19 @@ pub struct Deletion {
     pub brakes: Vec<Brake>,
 }
 
+impl Deletion {
+    /// The deletion of an object that no inventory has. It needs no consent.
+    pub fn unrecorded(id: ObjectId, uid: Option<String>, component: &str) -> Self {
+        let uid = uid.unwrap_or_default();
+        Self { id, uid, component: component.to_owned(), runlevel: Runlevel::Rc0, brakes: Vec::new() }
+    }
+}
+
+/// Sorts deletions into the reverse of the apply order.
+pub(super) fn sort_in_reverse(deletions: &mut [Deletion]) {
+    deletions.sort_by_key(|d| std::cmp::Reverse((d.runlevel, Wave::of(&d.id), d.id.clone())));
+}
+
 /// What happens to objects that are recorded and no longer wanted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pruned {
@@ -108,8 +121,7 @@ impl Pruned {
                 }),
             }
         }
-        let place = |deletion: &Deletion| (deletion.runlevel, Wave::of(&deletion.id), deletion.id.clone());
-        pruned.deletions.sort_by_key(|deletion| std::cmp::Reverse(place(deletion)));
+        sort_in_reverse(&mut pruned.deletions);
         pruned
     }
 

@@ -5,12 +5,15 @@
 //! decide while it runs; it is printed exactly as it is executed, and Secret
 //! data is masked in everything printed. Pure.
 
+mod changes;
 mod chart;
 mod check;
 mod contrast;
 mod definition;
 mod difference;
+mod entry;
 mod fields;
+mod observation;
 mod order;
 pub mod orphan;
 mod ownership;
@@ -22,84 +25,28 @@ mod replace;
 mod settled;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::sync::Arc;
 
-use serde::Serialize;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
+pub use changes::{Action, Body, Change, Counts, Level, Plan};
 pub use chart::{Carried, Chart, ReleaseValues};
 pub use check::{Fault, check};
 pub use definition::{Tightened, Tightening, dropped_served, dropped_stored, storage, tightened, violates};
 pub use difference::{FieldChange, MASK, difference, is_secret, mask};
+pub use entry::Entry;
+pub use observation::{Means, Observation, Observations};
 pub use order::Wave;
 pub use ownership::{
     Consent, Contested, FieldConflict, FieldPolicy, HelmRelease, Policy, Resolution, drop_placeholders, helm_release,
     is_applied, is_ours, predecessors, resolve, taken_over, tracker, without, without_predecessors,
 };
 pub use prune::{Brake, Deletion, Pruned, Remains};
-pub use record::{Entry, FORMAT, HISTORY, Origin, Progress, Record, Revision, Run, Settings};
+pub use record::{FORMAT, HISTORY, Origin, Progress, Record, Revision, Run, Settings};
 pub use replace::{Cause, Loss, immutable, loss};
 pub use settled::is_settled;
 
 use crate::manifest::{Object, ObjectId, Runlevel};
-
-/// What the API server showed for one desired object.
-#[derive(Clone, PartialEq)]
-pub enum Observation {
-    /// It does not exist; the dry run of its creation passed.
-    Absent,
-    /// It does not exist, and its kind is not served yet: its definition comes
-    /// with the bundle.
-    Unserved,
-    /// It exists, and is as it should be: an apply would change nothing.
-    Settled {
-        /// Which object that is.
-        live: crate::readiness::Pin,
-    },
-    /// It exists.
-    Present {
-        /// As it is.
-        live: Value,
-        /// As the dry run says that it would become.
-        predicted: Value,
-        /// What it takes to get there.
-        means: Means,
-    },
-    /// It exists, cannot be changed, and may be made anew.
-    Immutable {
-        /// As it is.
-        live: Value,
-        /// As it would be made.
-        predicted: Value,
-        /// `spec.selector cannot be changed`.
-        why: String,
-        /// What is lost on the way.
-        loss: Loss,
-    },
-}
-
-/// What an apply needs beside the manifest.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Means {
-    /// Fields are taken over from other managers.
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub force: bool,
-    /// Predecessors whose fields become ours first, so that what is not wanted goes.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub predecessors: Vec<String>,
-    /// Fields that are left to their owners.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub yields: Vec<String>,
-    /// Versions of a definition that live objects are moved out of first.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub migrates: Vec<String>,
-}
-
-/// What was observed for each desired object.
-pub type Observations = BTreeMap<ObjectId, Observation>;
 
 /// What shall be there.
 #[derive(Clone, Debug, Default)]
@@ -112,179 +59,6 @@ pub struct Desired {
     pub authorities: BTreeSet<ObjectId>,
     /// Components that this run leaves as they are.
     pub untouched: BTreeSet<String>,
-}
-
-/// What a run will change.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Plan {
-    /// Every level that has objects, in order.
-    pub levels: Vec<Level>,
-    /// What goes when every level is ready, in order.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub deletions: Vec<Deletion>,
-    /// Releases that Helm is made to forget at the end.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub releases: Vec<HelmRelease>,
-    /// What is taken over of a release's values.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub values: Option<ReleaseValues>,
-    /// Entries of the inventory that stay although nothing wants them.
-    #[serde(skip)]
-    pub kept: Vec<Entry>,
-    /// What needs consent before anything is written.
-    #[serde(skip)]
-    pub brakes: Vec<(Option<ObjectId>, Brake)>,
-    /// Objects that the same run has made before, for the sake of its lock.
-    #[serde(skip)]
-    pub made: usize,
-    /// Whether the record must be written, and why.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub record: Option<String>,
-}
-
-/// One runlevel of a plan.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Level {
-    /// Which one.
-    pub runlevel: Runlevel,
-    /// Its objects in order; those of one wave are written at once.
-    pub changes: Vec<Change>,
-}
-
-/// One object of a plan.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct Change {
-    /// The object.
-    #[serde(flatten)]
-    pub id: ObjectId,
-    /// Component that it belongs to.
-    pub component: String,
-    /// Position within its level.
-    pub wave: Wave,
-    /// What will be done.
-    #[serde(flatten)]
-    pub action: Action,
-    /// UID and generation of the live object, for waiting on what stays as it is.
-    #[serde(skip)]
-    pub live: Option<crate::readiness::Pin>,
-    /// What the record says of the object's content; Secret data left out.
-    #[serde(skip)]
-    pub digest: String,
-    /// What it takes.
-    #[serde(flatten)]
-    pub means: Means,
-    /// What is applied.
-    #[serde(serialize_with = "Body::serialize_masked", rename = "object")]
-    pub body: Body,
-}
-
-/// What will be done to an object.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-#[serde(tag = "action", rename_all = "lowercase")]
-pub enum Action {
-    /// It will be created.
-    Create,
-    /// It will be changed.
-    Configure {
-        /// The fields that change.
-        changes: Vec<FieldChange>,
-    },
-    /// It will be deleted and made anew.
-    Recreate {
-        /// The fields that change.
-        changes: Vec<FieldChange>,
-        /// Why it cannot be changed.
-        why: String,
-        /// What is lost on the way.
-        loss: Loss,
-    },
-    /// It has done its work, and its time to live has removed it.
-    Finished,
-    /// It is as it should be and will not be written.
-    Unchanged,
-}
-
-impl Action {
-    /// Whether it writes.
-    pub fn is_change(&self) -> bool {
-        !matches!(self, Self::Unchanged | Self::Finished)
-    }
-}
-
-/// A manifest that never shows Secret data when it is printed.
-#[derive(Clone, PartialEq)]
-pub struct Body(Arc<Value>);
-
-impl Body {
-    /// The manifest as it goes to the API server.
-    pub fn expose(&self) -> &Value {
-        &self.0
-    }
-
-    /// The manifest with Secret data masked.
-    pub fn masked(&self) -> Value {
-        mask(Value::clone(&self.0))
-    }
-
-    fn serialize_masked<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        self.masked().serialize(serializer)
-    }
-}
-
-impl fmt::Debug for Body {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.masked())
-    }
-}
-
-impl Plan {
-    /// Whether nothing at all will be written.
-    pub fn is_empty(&self) -> bool {
-        self.record.is_none()
-            && self.deletions.is_empty()
-            && self.releases.is_empty()
-            && self.changes().all(|change| !change.action.is_change())
-    }
-
-    /// All objects, in order.
-    pub fn changes(&self) -> impl Iterator<Item = &Change> {
-        self.levels.iter().flat_map(|level| &level.changes)
-    }
-
-    /// How many objects are created, configured, recreated, deleted, unchanged.
-    pub fn counts(&self) -> Counts {
-        let counts = Counts { delete: self.deletions.len(), ..Counts::default() };
-        let mut counts = self.changes().fold(counts, |mut counts, change| {
-            *match change.action {
-                Action::Create => &mut counts.create,
-                Action::Configure { .. } => &mut counts.configure,
-                Action::Recreate { .. } => &mut counts.recreate,
-                Action::Unchanged | Action::Finished => &mut counts.unchanged,
-            } += 1;
-            counts
-        });
-        let made = self.made.min(counts.unchanged);
-        counts.create += made;
-        counts.unchanged -= made;
-        counts
-    }
-}
-
-/// How many objects each action concerns.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, serde::Deserialize)]
-pub struct Counts {
-    /// To be created.
-    pub create: usize,
-    /// To be changed.
-    pub configure: usize,
-    /// To be deleted and made anew.
-    #[serde(default)]
-    pub recreate: usize,
-    /// To be deleted.
-    #[serde(default)]
-    pub delete: usize,
-    /// Already as they should be.
-    pub unchanged: usize,
 }
 
 /// Why no plan can be made.

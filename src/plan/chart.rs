@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::HelmRelease;
+use super::ownership::HelmRelease;
 
 /// What is taken over of a release's values.
 #[derive(Clone, Debug, PartialEq, Serialize)]

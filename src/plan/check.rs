@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 
-use super::{Action, Plan};
+use super::changes::{Action, Plan};
 use crate::manifest::{Object, ObjectId};
 
 /// A broken invariant of a plan.

@@ -5,8 +5,9 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::Value;
 
+use super::entry::Entry;
 use super::ownership::{is_ours, tracker};
-use super::{Brake, Entry, Remains};
+use super::prune::{Brake, Remains};
 use crate::manifest::export::BOOTSTRAP;
 use crate::names::{COMPONENT_LABEL, INSTALLER_MANAGER};
 use crate::object::{Live, ObjectId};

@@ -5,8 +5,9 @@ use std::fmt;
 use serde_json::Value;
 use similar::{ChangeTag, TextDiff};
 
-use super::difference::OWNERSHIP;
-use super::{Action, Change, Counts, FieldChange, Means, Plan};
+use super::changes::{Action, Change, Counts, Plan};
+use super::difference::{FieldChange, OWNERSHIP};
+use super::observation::Means;
 
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -4,7 +4,8 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::{Entry, Wave};
+use super::entry::Entry;
+use super::order::Wave;
 use crate::manifest::{ObjectId, Runlevel};
 
 /// What became of an object that is recorded and no longer wanted.

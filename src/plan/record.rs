@@ -6,8 +6,9 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Action, Change, Counts, Plan};
-use crate::manifest::{Object, ObjectId, Runlevel};
+use super::changes::{Action, Change, Counts, Plan};
+use super::entry::Entry;
+use crate::manifest::{Object, ObjectId};
 
 /// Version of the record's format that this executable writes.
 pub const FORMAT: u32 = 2;
@@ -118,23 +119,6 @@ pub struct Settings {
     /// The image that is really used.
     #[serde(default)]
     pub image: String,
-}
-
-/// One object that the installation owns.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entry {
-    /// The object.
-    #[serde(flatten)]
-    pub id: ObjectId,
-    /// Its UID; absent until its first apply has been answered.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub uid: Option<String>,
-    /// Component that it belongs to.
-    pub component: String,
-    /// Level that it was applied in.
-    pub runlevel: Runlevel,
-    /// Digest of its manifest, Secret data left out.
-    pub digest: String,
 }
 
 impl Record {

@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use serde_json::Value;
 
+use super::entry::Entry;
 use super::orphan::{Custody, KEEP, custody};
-use super::prune::sort_in_reverse;
-use super::{Deletion, Entry};
+use super::prune::{Deletion, sort_in_reverse};
 use crate::object::{Live, ObjectId};
 
 /// How many objects of a namespace a message names.

@@ -1,0 +1,65 @@
+//! What the API server showed and predicted for the desired objects. Values only; no IO.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use serde_json::Value;
+
+use super::replace::Loss;
+use crate::object::ObjectId;
+
+/// What the API server showed for one desired object.
+#[derive(Clone, PartialEq)]
+pub enum Observation {
+    /// It does not exist; the dry run of its creation passed.
+    Absent,
+    /// It does not exist, and its kind is not served yet: its definition comes
+    /// with the bundle.
+    Unserved,
+    /// It exists, and is as it should be: an apply would change nothing.
+    Settled {
+        /// Which object that is.
+        live: crate::readiness::Pin,
+    },
+    /// It exists.
+    Present {
+        /// As it is.
+        live: Value,
+        /// As the dry run says that it would become.
+        predicted: Value,
+        /// What it takes to get there.
+        means: Means,
+    },
+    /// It exists, cannot be changed, and may be made anew.
+    Immutable {
+        /// As it is.
+        live: Value,
+        /// As it would be made.
+        predicted: Value,
+        /// `spec.selector cannot be changed`.
+        why: String,
+        /// What is lost on the way.
+        loss: Loss,
+    },
+}
+
+/// What an apply needs beside the manifest.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Means {
+    /// Fields are taken over from other managers.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
+    /// Predecessors whose fields become ours first, so that what is not wanted goes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub predecessors: Vec<String>,
+    /// Fields that are left to their owners.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub yields: Vec<String>,
+    /// Versions of a definition that live objects are moved out of first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub migrates: Vec<String>,
+}
+
+/// What was observed for each desired object.
+pub type Observations = BTreeMap<ObjectId, Observation>;

@@ -17,6 +17,7 @@ mod observation;
 mod order;
 pub mod orphan;
 mod ownership;
+pub mod prediction;
 mod print;
 mod prune;
 mod record;

@@ -13,7 +13,8 @@ use super::apply::Mode;
 use super::bulk::{self, Group};
 use super::{Cluster, RequestError, definition};
 use crate::manifest::{Object, ObjectId, Policy};
-use crate::plan::{self, Action, Consent, Loss, Means, Observation, Observations, Plan};
+use crate::plan::prediction::{self, Applied, Observed, Step, Updated};
+use crate::plan::{self, Action, Consent, Observation, Observations, Plan, Resolution};
 use crate::readiness::Pin;
 
 /// Observes every desired object, and resolves conflicts as policies and
@@ -155,10 +156,7 @@ impl<'a> Bundle<'a> {
 
     /// Whether nothing is to be done, or to be asked, about a live object.
     fn settled(&self, object: &Object, live: &Value) -> bool {
-        let adopts = self.consent.adopt || plan::is_ours(live);
-        let inherits = adopts && !plan::predecessors(live).is_empty();
-        let others = plan::tracker(&object.id, live).is_some() || plan::helm_release(live).is_some();
-        !self.consent.look && !inherits && !others && plan::is_settled(live, &object.body)
+        prediction::is_needless(object, live, self.consent)
     }
 
     /// Whether this creation has passed a dry run already.
@@ -240,6 +238,7 @@ async fn rehearse(cluster: &Cluster, object: &Object) -> Result<(), RequestError
     }
 }
 
+/// Makes the dry runs that [`prediction::decide`] asks for until it has a verdict.
 async fn predict(
     cluster: &Cluster,
     bundle: &Bundle<'_>,
@@ -247,76 +246,44 @@ async fn predict(
     live: Value,
 ) -> Result<Observation, RequestError> {
     let boxed = || Box::new(object.id.clone());
-    let look = bundle.consent.look;
-    if let Some(owner) = plan::tracker(&object.id, &live).filter(|_| !look) {
-        return Err(RequestError::Tracked { object: boxed(), owner });
-    }
-    let adoption = bundle.consent.adopt || plan::is_ours(&live);
-    if let Some(release) = plan::helm_release(&live).filter(|_| !adoption && !look) {
-        return Err(RequestError::Inherited { object: boxed(), release });
-    }
-    let mut means = Means::default();
-    if object.id.kind == "CustomResourceDefinition" && !look {
-        means.migrates = definition::examine(cluster, object, &live).await?;
-    }
-    // What a predecessor still owned when we first applied is its own from then on.
-    let first = !plan::is_applied(&live);
-    means.predecessors =
-        if bundle.consent.adopt || (first && plan::is_ours(&live)) { plan::predecessors(&live) } else { Vec::new() };
-    if !means.migrates.is_empty() {
-        // Refused until the objects are moved: what it becomes is what is asked
-        // for. Conflicts come before that, and are as they will be.
-        if let Err(error) = apply_as_allowed(cluster, bundle, object, &live, &mut means).await
-            && !is_stored(&error)
-        {
-            return Err(error);
-        }
-        let mut predicted = live.clone();
-        predicted["spec"]["versions"] = object.body["spec"]["versions"].clone();
-        return Ok(Observation::Present { live, predicted, means });
-    }
-    let predicted = match apply_as_allowed(cluster, bundle, object, &live, &mut means).await {
-        Ok(predicted) => predicted,
-        // What a predecessor has set, and goes, may be what makes it invalid:
-        // then it becomes what it would be if it were new.
-        Err(RequestError::Refused { code: 422, causes, .. })
-            if !means.predecessors.is_empty() && plan::immutable(422, &causes).is_none() =>
-        {
-            let mut predicted = anew(cluster, object).await?;
-            let kept = ["uid", "resourceVersion", "generation", "creationTimestamp"];
-            for key in kept {
-                predicted["metadata"][key] = live["metadata"][key].clone();
+    let recreate = bundle.policies.get(&object.component).map(|policy| policy.recreate).unwrap_or_default();
+    let mut observed = Observed::new(object, &live, bundle.consent, recreate);
+    loop {
+        match prediction::decide(&observed) {
+            Step::ExamineDefinition => observed.migrates = Some(definition::examine(cluster, object, &live).await?),
+            Step::DryRunApply => {
+                let answer = apply_as_allowed(cluster, bundle, object, &live, &mut observed.resolution).await;
+                observed.applied = Some(applied(answer, &observed)?);
             }
-            return Ok(Observation::Present { live, predicted, means });
+            Step::DryRunUpdate(body) => {
+                observed.updated = Some(updated(cluster.rehearse_update(&object.id, &body).await)?);
+            }
+            Step::DryRunCreate => observed.created = Some(anew(cluster, object).await?),
+            Step::Tracked(owner) => return Err(RequestError::Tracked { object: boxed(), owner }),
+            Step::Inherited(release) => return Err(RequestError::Inherited { object: boxed(), release }),
+            Step::Immutable { why, loss } => return Err(RequestError::Immutable { object: boxed(), why, loss }),
+            Step::Done(observation) => return Ok(observation),
         }
-        Err(error) => return replace(cluster, bundle, object, live, error).await,
-    };
-    if means.predecessors.is_empty() {
-        return Ok(Observation::Present { live, predicted, means });
-    }
-    // What the predecessors had set, and nobody wants any more, goes with the
-    // apply that follows: the API server says what is left then.
-    let mut left = plan::without_predecessors(&live, &predicted);
-    let managed = left["metadata"].as_object_mut().and_then(|metadata| metadata.remove("managedFields"));
-    left["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"].clone();
-    match cluster.rehearse_update(&object.id, &left).await {
-        Ok(mut predicted) => {
-            predicted["metadata"]["managedFields"] = managed.unwrap_or_default();
-            Ok(Observation::Present { live, predicted, means })
-        }
-        // Applying takes less: what is known without defaults will do.
-        Err(RequestError::Forbidden { .. }) => {
-            left["metadata"]["managedFields"] = managed.unwrap_or_default();
-            Ok(Observation::Present { live, predicted: left, means })
-        }
-        Err(error) => replace(cluster, bundle, object, live, error).await,
     }
 }
 
-/// Whether a definition is refused for nothing but a version that objects are stored in.
-fn is_stored(error: &RequestError) -> bool {
-    let RequestError::Refused { code: 422, causes, .. } = error else { return false };
-    !causes.is_empty() && causes.iter().all(|cause| cause.field.starts_with("status.storedVersions"))
+/// The answer to an apply as a value. An error that the prediction cannot use stays an error.
+fn applied(answer: Result<Value, RequestError>, observed: &Observed<'_>) -> Result<Applied, RequestError> {
+    answer.map(Applied::Accepted).or_else(|error| match &error {
+        RequestError::Refused { code, causes, .. } => Applied::refused(observed, *code, causes).ok_or(error),
+        _ => Err(error),
+    })
+}
+
+/// The same for an update.
+fn updated(answer: Result<Value, RequestError>) -> Result<Updated, RequestError> {
+    answer.map(Updated::Accepted).or_else(|error| match &error {
+        RequestError::Forbidden { .. } => Ok(Updated::Forbidden),
+        RequestError::Refused { code, causes, .. } => {
+            plan::immutable(*code, causes).map(Updated::Immutable).ok_or(error)
+        }
+        _ => Err(error),
+    })
 }
 
 /// What our apply would make of an object, with conflicts resolved.
@@ -325,43 +292,23 @@ async fn apply_as_allowed(
     bundle: &Bundle<'_>,
     object: &Object,
     live: &Value,
-    means: &mut Means,
+    resolved: &mut Resolution,
 ) -> Result<Value, RequestError> {
     let none = Policy::default();
     let policy = bundle.policies.get(&object.component).unwrap_or(&none);
     // What is left to its owner may make room for the next conflict.
     for _ in 0..4 {
-        let body = plan::without(&object.body, &means.yields);
-        let conflicts = match cluster.apply(&object.id, &body, Mode::DryRun { force: means.force }).await {
+        let body = plan::without(&object.body, &resolved.yields);
+        let conflicts = match cluster.apply(&object.id, &body, Mode::DryRun { force: resolved.force }).await {
             Err(RequestError::Conflict { conflicts, .. }) => conflicts,
             other => return other,
         };
         let resolution = plan::resolve(live, &body, &conflicts, &policy.conflicts, bundle.consent)
             .map_err(|fields| RequestError::Contested { object: Box::new(object.id.clone()), fields })?;
-        means.force |= resolution.force;
-        means.yields.extend(resolution.yields);
+        resolved.force |= resolution.force;
+        resolved.yields.extend(resolution.yields);
     }
     Err(RequestError::Conflict { object: Box::new(object.id.clone()), conflicts: Vec::new() })
-}
-
-/// When the API server says that a field is immutable: may the object be made
-/// anew, and would the new one be accepted?
-async fn replace(
-    cluster: &Cluster,
-    bundle: &Bundle<'_>,
-    object: &Object,
-    live: Value,
-    error: RequestError,
-) -> Result<Observation, RequestError> {
-    let RequestError::Refused { code, causes, .. } = &error else { return Err(error) };
-    let Some(why) = plan::immutable(*code, causes) else { return Err(error) };
-    let loss = plan::loss(&object.id, &live);
-    let allowed = bundle.policies.get(&object.component).map(|policy| policy.recreate).unwrap_or_default();
-    if loss > allowed || loss == Loss::Data {
-        return Err(RequestError::Immutable { object: Box::new(object.id.clone()), why, loss });
-    }
-    let predicted = anew(cluster, object).await?;
-    Ok(Observation::Immutable { live, predicted, why, loss })
 }
 
 /// What the object would be if it were new: made under another name, because

@@ -8,6 +8,7 @@
 
 pub mod api;
 pub mod args;
+pub mod availability;
 pub mod build;
 pub mod controller;
 pub mod defaults;

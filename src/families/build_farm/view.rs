@@ -22,20 +22,15 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::api::BuildProject;
-use super::build;
+use super::availability::{self, FaultId, Step, is_of_namesake};
 use super::build::config::{Base, BaseError};
 use super::build::room;
-use super::health::{self, DaemonState, Evidence, Fault};
+use super::health::{DaemonState, Fault};
 use super::settings::Settings;
-use super::signs::{Signs, waits_since};
-use super::status;
+use super::signs::Signs;
 use crate::key::ProjectKey;
 use crate::runtime::clock::Clock;
 pub(crate) use follow::next;
-
-/// A fault by its reason, by the epoch of the gate, and by the pod: what was seen
-/// before a daemon went to zero, or of an earlier pod, says nothing of the next.
-type FaultId = (&'static str, i64, Option<String>);
 
 /// The caches. Shared by all roles of a process.
 pub struct View {
@@ -228,82 +223,27 @@ impl View {
     }
 
     /// Whether a build can be sent to the daemon now.
-    ///
-    /// The gate is open, the StatefulSet asks for the daemon and its controller
-    /// has seen that, the Service leads to it, and the pod of the current revision
-    /// is ready and stays.
     pub fn daemon(&self, key: &ProjectKey) -> DaemonState {
-        let starting = |why: &str| DaemonState::Starting(why.to_owned());
-        let Some(project) = self.project(key.as_str()) else { return starting("waiting for the project") };
-        let gate = project.status.as_ref().map(|status| status.gate).unwrap_or_default();
-        if gate.closed {
-            return starting("waiting for the daemon to come back from zero");
-        }
-        let Some(set) = self.stateful_set(key, &project.metadata) else {
-            return starting("waiting for the StatefulSet");
+        let Some(project) = self.project(key.as_str()) else {
+            return DaemonState::Starting("waiting for the project".to_owned());
         };
-        // Each watch lags by itself: this copy may be of before the gate was closed.
-        if build::epoch(&*set) < gate.epoch {
-            return starting("waiting for news of the StatefulSet");
-        }
-        let (spec, state) = (set.spec.clone().unwrap_or_default(), set.status.clone().unwrap_or_default());
-        if spec.replicas.unwrap_or(1) < 1 {
-            return starting("waiting for the daemon to leave zero");
-        }
-        let pod = self.pod(key);
-        if pod.as_ref().is_some_and(|pod| is_of_namesake(&**pod, &set.metadata)) {
-            return starting("waiting for the pod");
-        }
-        if let Some(fault) = self.fault(key, &project, &set.metadata, pod.as_deref()) {
-            return fault;
-        }
-        if pod.as_ref().is_some_and(|pod| pod.metadata.deletion_timestamp.is_some()) {
-            return starting("waiting for the old pod to end");
-        }
-        let Some(pod) = pod else { return starting("waiting for the pod") };
-        let revision = pod.labels().get("controller-revision-hash");
-        let current =
-            set.metadata.generation == state.observed_generation && revision == state.update_revision.as_ref();
-        let ready = pod
-            .status
-            .iter()
-            .flat_map(|s| s.conditions.iter().flatten())
-            .any(|c| c.type_ == "Ready" && c.status == "True");
-        let reachable = self.service(key, &project.metadata).is_some_and(|service| !build::is_shut(&service));
-        match (current, ready) {
-            (true, true) if reachable => DaemonState::Ready,
-            (true, true) => starting("waiting for the Service"),
-            (false, _) => starting("waiting for the current revision of the pod"),
-            (true, false) => DaemonState::Starting(status::pod_pending(Some(&pod))),
-        }
-    }
-
-    /// The state of a daemon that something is wrong with.
-    fn fault(
-        &self,
-        key: &ProjectKey,
-        project: &BuildProject,
-        set: &ObjectMeta,
-        pod: Option<&Pod>,
-    ) -> Option<DaemonState> {
         let signs = self.signs().get(key.as_str()).cloned().unwrap_or_default();
-        let (claim, status) = (self.claim(key), project.status_or_default());
-        let evidence = Evidence {
-            pod,
-            set,
-            claim: claim.as_deref(),
-            signs: &signs,
-            waits_since: waits_since(&status),
-            unschedulable: self.unschedulable,
+        let observed = availability::Observed {
+            set: self.stateful_set(key, &project.metadata),
+            pod: self.pod(key),
+            claim: self.claim(key),
+            service: self.service(key, &project.metadata),
+            signs,
+            project,
         };
-        let fault = health::find(evidence, self.clock.now());
-        let mut faults = self.faults();
-        let Some(fault) = fault else {
-            faults.remove(key.as_str());
-            return None;
-        };
-        let id = (fault.reason, status.gate.epoch, pod.and_then(|pod| pod.metadata.uid.clone()));
-        Some(first_seen(&mut faults, key.as_str(), id, fault, Instant::now()))
+        match availability::decide(&observed, self.unschedulable, self.clock.now()) {
+            Step::Wait(why) => DaemonState::Starting(why.to_owned()),
+            Step::NoteFault(id, fault) => first_seen(&mut self.faults(), key.as_str(), id, fault, Instant::now()),
+            Step::ClearFault(state) => {
+                self.faults().remove(key.as_str());
+                state
+            }
+        }
     }
 
     fn faults(&self) -> MutexGuard<'_, HashMap<String, (FaultId, Instant)>> {
@@ -366,13 +306,6 @@ fn first_seen(
     fault.judge(now.saturating_duration_since(known.1))
 }
 
-/// Whether an object belongs to an earlier owner of the same name: a fork that
-/// was reaped comes again under its key, while this copy is still of the last.
-fn is_of_namesake(object: &impl Resource, owner: &ObjectMeta) -> bool {
-    let mut owners = object.meta().owner_references.iter().flatten();
-    owners.find(|o| o.controller == Some(true)).is_some_and(|o| Some(&o.uid) != owner.uid.as_ref())
-}
-
 #[cfg(test)]
 mod ready_tests;
 
@@ -401,20 +334,5 @@ mod tests {
         assert_eq!(left("B", 1, "x", 9), None, "failed");
         assert_eq!(left("B", 1, "y", 10), Some(5), "of another pod");
         assert_eq!(left("B", 3, "y", 90), Some(5), "after it was at zero");
-    }
-
-    #[test]
-    fn a_pod_of_an_earlier_set_of_the_same_name_is_told_apart() {
-        let owned = |uid: &str, controller: bool| -> Pod {
-            serde_json::from_value(serde_json::json!({"metadata": {"name": "buildkitd-p1-0", "ownerReferences": [
-                {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "buildkitd-p1", "uid": uid, "controller": controller}
-            ]}}))
-            .unwrap()
-        };
-        let owner = ObjectMeta { uid: Some("now".into()), ..ObjectMeta::default() };
-        assert!(is_of_namesake(&owned("before", true), &owner));
-        assert!(!is_of_namesake(&owned("now", true), &owner));
-        assert!(!is_of_namesake(&owned("before", false), &owner), "an owner that does not control it says nothing");
-        assert!(!is_of_namesake(&Pod::default(), &owner), "adopted objects may have no owner");
     }
 }

@@ -3,6 +3,7 @@
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::super::build;
 use super::super::lifecycle::tests::project;
 use super::*;
 

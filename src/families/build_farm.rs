@@ -2,8 +2,8 @@
 //!
 //! The reconcile is observe → validate → build → apply → status. What decides
 //! is pure: [`lifecycle`], [`roll`], [`health`], [`validate`], [`build`],
-//! [`status`], [`moment`], [`ledger`], [`truth`], [`project`], [`tenancy`] and
-//! [`defaults`].
+//! [`status`], [`moment`], [`ledger`], [`truth`], [`project`], [`tenancy`],
+//! [`pass`], [`availability`] and [`defaults`].
 //! The rest carries it out.
 
 pub mod api;
@@ -20,6 +20,7 @@ pub mod ledger;
 pub mod lifecycle;
 pub mod metrics;
 pub mod moment;
+pub mod pass;
 pub mod project;
 pub mod provisioner;
 pub mod roll;

@@ -1,5 +1,9 @@
 //! The reconcile: observe → validate → build → apply → status, for one project
 //! at a time, many projects at once, on the leader only.
+//!
+//! A pass reads the caches into an [`Observed`], and [`pass`] decides. Writes take
+//! time, so the steps after a write read again: the status must show the daemon as
+//! it is then, and [`scale`] must notice a build that arrives meanwhile.
 
 mod endpoint;
 mod guard;
@@ -30,9 +34,9 @@ use super::api::BuildProject;
 use super::build::{self, Resources};
 use super::figures::Figures;
 use super::ledger::{Closing, Operation};
-use super::lifecycle::{self, Want};
 use super::metrics::Metrics;
 use super::moment::Moment;
+use super::pass::{self, Creation, Observed, Step};
 use super::settings::Settings;
 use super::truth::ask::Truth;
 use super::validate::{Invalid, Valid, servable, validate};
@@ -196,26 +200,15 @@ async fn reconcile(project: Arc<BuildProject>, ctx: Arc<Controller>) -> Result<A
         Err(invalid) => return ctx.report_invalid(&project, &invalid).await,
     };
     let (base, fault) = ctx.view.base();
-    let live = ctx.view.stateful_set(&valid.key, &valid.project.metadata);
-    let (made, capacity) = (build::as_made(&ctx.settings, live.as_deref()), ctx.view.capacity(&valid.key));
-    let resources = build::build(&valid, &made, &base, capacity);
-    let Some(scaled) = ctx.apply(&valid, resources).await? else { return Ok(Action::await_change()) };
+    let observed = ctx.view.observe(&valid);
+    let made = build::as_made(&ctx.settings, observed.set.as_deref());
+    let resources = build::build(&valid, &made, &base, observed.capacity);
+    let Some(scaled) = ctx.apply(&valid, observed, resources).await? else { return Ok(Action::await_change()) };
     let now = ctx.settings.clock.now();
     let guard = ctx.guard(&valid, scaled.replicas, now).await;
     let patience = ctx.report(&valid, scaled.replicas, fault).await?;
-    Ok(lifecycle::next_change(&project, &ctx.settings, now)
-        .into_iter()
-        .chain(reap_in(&project, now))
-        .chain([scaled.again, guard, patience].into_iter().flatten())
-        .min()
-        .map_or_else(Action::await_change, Action::requeue))
-}
-
-/// A newborn fork that nothing wants is looked at again when it may be reaped.
-fn reap_in(project: &BuildProject, now: Timestamp) -> Option<Duration> {
-    let born = project.metadata.creation_timestamp.as_ref()?;
-    let left = lifecycle::FORK_REAP_GRACE.checked_sub(lifecycle::age(born.0, now))?;
-    lifecycle::is_fork(project).then_some(left + Duration::from_millis(50))
+    let again = [pass::next_change(&project, &ctx.settings, now), scaled.again, guard, patience];
+    Ok(again.into_iter().flatten().min().map_or_else(Action::await_change, Action::requeue))
 }
 
 fn retry(project: Arc<BuildProject>, error: &ReconcileError, ctx: Arc<Controller>) -> Action {
@@ -235,30 +228,27 @@ fn is_conflict(error: &kube::Error) -> bool {
 impl Controller {
     /// Makes the cluster match. Returns where that has left the StatefulSet;
     /// `None` when the project itself was deleted.
-    async fn apply(&self, valid: &Valid<'_>, resources: Resources) -> Result<Option<Scaled>, ReconcileError> {
+    async fn apply<'a>(
+        &self,
+        valid: &Valid<'a>,
+        mut observed: Observed<'a>,
+        resources: Resources,
+    ) -> Result<Option<Scaled>, ReconcileError> {
         let Resources { stateful_set, service } = resources;
-        self.apply_service(valid, service).await?;
+        for step in pass::decide_service(&observed) {
+            self.apply_service(&valid.key, &service, step).await?;
+            // The StatefulSet may have changed during that write.
+            observed = self.view.observe(valid);
+        }
         let now = self.settings.clock.now();
-        let want = lifecycle::want(valid.project, &self.settings, now);
-        let Some(live) = self.view.stateful_set(&valid.key, &valid.project.metadata) else {
-            let replicas = self.create_stateful_set(valid, stateful_set, want).await?;
-            return Ok(Some(Scaled::to(replicas)));
-        };
-        let running = live.spec.as_ref().and_then(|s| s.replicas).unwrap_or(1) > 0;
-        let outdated = build::TEMPLATE_HASH;
-        let outdated = live.annotations().get(outdated) != stateful_set.annotations().get(outdated);
-        let gate = valid.project.status_or_default().gate;
-        let scaled = match (want, running) {
-            (Want::Zero, false) if lifecycle::reap(valid.project, &self.settings, now) => {
-                return self.reap(valid).await.map(|gone| (!gone).then_some(Scaled::to(0)));
-            }
-            (Want::Zero, false) if outdated => self.refresh(valid, &stateful_set).await.map(|()| Scaled::to(0))?,
-            (Want::Zero, false) => Scaled::to(0),
-            (Want::Zero, true) => self.retire(valid, &stateful_set).await?,
-            (_, true) if !gate.closed && build::epoch(&*live) >= gate.epoch => {
-                self.keep(valid, &live, &stateful_set, now).await?
-            }
-            (_, _) => self.revive(valid, &live, &stateful_set).await?,
+        let scaled = match pass::decide(&observed, &stateful_set, &self.settings, now) {
+            Step::Create(creation) => return self.create_stateful_set(valid, stateful_set, creation).await.map(Some),
+            Step::Reap => return self.reap(valid).await.map(|gone| (!gone).then_some(Scaled::to(0))),
+            Step::Refresh => self.refresh(valid, &stateful_set).await.map(|()| Scaled::to(0))?,
+            Step::StayAtZero => Scaled::to(0),
+            Step::Retire => self.retire(valid, &stateful_set).await?,
+            Step::Keep(live) => self.keep(valid, live, &stateful_set, now).await?,
+            Step::Revive(live) => self.revive(valid, live, &stateful_set).await?,
         };
         if scaled.replicas == 0 {
             self.count_held(self.memory().hold(valid.key.as_str(), false));
@@ -305,16 +295,14 @@ impl Controller {
         &self,
         valid: &Valid<'_>,
         mut set: StatefulSet,
-        want: Want,
-    ) -> Result<i32, ReconcileError> {
+        creation: Creation,
+    ) -> Result<Scaled, ReconcileError> {
         let name = valid.key.daemon();
         if let Some(spec) = &mut set.spec {
-            spec.replicas = Some(want.replicas());
+            spec.replicas = Some(creation.replicas);
         }
-        // Somebody may have deleted the last one: this one is of the gate's epoch.
-        let gate = valid.project.status_or_default().gate;
-        if gate.epoch > 0 {
-            build::stamp(&mut set, gate.epoch + i64::from(gate.closed && want.replicas() > 0));
+        if let Some(epoch) = creation.stamp {
+            build::stamp(&mut set, epoch);
         }
         let created = self.sets.create(&post_params(), &set).await;
         let is_new = created.is_ok();
@@ -322,11 +310,11 @@ impl Controller {
         if is_new {
             self.notifier.tell(valid.project, Moment::Created);
         }
-        if want.replicas() > 0 && gate.closed {
-            self.open(&valid.key, gate.epoch + 1).await?;
-            self.writer.submit(valid.key.as_str(), Operation::OpenGate { epoch: gate.epoch }, STATUS_BUDGET).await?;
+        if let Some(epoch) = creation.opens {
+            self.open(&valid.key, epoch + 1).await?;
+            self.writer.submit(valid.key.as_str(), Operation::OpenGate { epoch }, STATUS_BUDGET).await?;
         }
-        Ok(want.replicas())
+        Ok(Scaled::to(creation.replicas))
     }
 
     /// Deletes a fork with its cache, unless a build arrived meanwhile: the

@@ -26,8 +26,10 @@ use super::availability::{self, FaultId, Step, is_of_namesake};
 use super::build::config::{Base, BaseError};
 use super::build::room;
 use super::health::{DaemonState, Fault};
+use super::pass;
 use super::settings::Settings;
 use super::signs::Signs;
+use super::validate::Valid;
 use crate::key::ProjectKey;
 use crate::runtime::clock::Clock;
 pub(crate) use follow::next;
@@ -220,6 +222,17 @@ impl View {
         }
         *triggers = Some(sender);
         receiver
+    }
+
+    /// Reads what one pass of the controller decides on.
+    pub fn observe<'a>(&self, valid: &Valid<'a>) -> pass::Observed<'a> {
+        let (key, owner) = (&valid.key, &valid.project.metadata);
+        pass::Observed {
+            project: valid.project,
+            set: self.stateful_set(key, owner),
+            service: self.service(key, owner),
+            capacity: self.capacity(key),
+        }
     }
 
     /// Whether a build can be sent to the daemon now.

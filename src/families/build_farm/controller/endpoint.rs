@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::super::build::{self, GATE, GATE_EPOCH};
-use super::super::validate::Valid;
+use super::super::pass::ServiceStep;
 use super::{Controller, ReconcileError, exists, post_params};
 use crate::key::ProjectKey;
 use crate::names::CONTROLLER_MANAGER;
@@ -37,23 +37,22 @@ pub(super) enum Shut {
 }
 
 impl Controller {
-    /// Makes the Service, unless it is there, and opens it to where its gate is open.
-    pub(super) async fn apply_service(&self, valid: &Valid<'_>, service: Service) -> Result<(), ReconcileError> {
-        let (key, name) = (&valid.key, valid.key.daemon());
-        let Some(live) = self.view.service(key, &valid.project.metadata) else {
-            let created = self.services.create(&post_params(), &service).await;
-            return exists(created).map_err(Self::error("create", format!("Service {name}")));
-        };
-        // Older installations gave each daemon a load balancer of its own.
-        if live.spec.as_ref().and_then(|s| s.type_.as_deref()) == Some("LoadBalancer") {
-            self.patch_service(&name, json!({"spec": {"type": "ClusterIP"}})).await?;
+    /// Carries out one step for the Service.
+    pub(super) async fn apply_service(
+        &self,
+        key: &ProjectKey,
+        desired: &Service,
+        step: ServiceStep,
+    ) -> Result<(), ReconcileError> {
+        let name = key.daemon();
+        match step {
+            ServiceStep::Create => {
+                let created = self.services.create(&post_params(), desired).await;
+                exists(created).map_err(Self::error("create", format!("Service {name}")))
+            }
+            ServiceStep::DropLoadBalancer => self.patch_service(&name, json!({"spec": {"type": "ClusterIP"}})).await,
+            ServiceStep::Open(epoch) => self.open(key, epoch).await,
         }
-        // Whoever shut it was not told that the gate is open again, or died before it was opened.
-        let gate = valid.project.status_or_default().gate;
-        if build::is_shut(&live) && !gate.closed && build::epoch(&*live) < gate.epoch {
-            self.open(key, gate.epoch).await?;
-        }
-        Ok(())
     }
 
     /// Has the Service select nothing, and waits until it has no endpoints.

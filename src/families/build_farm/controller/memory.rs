@@ -7,6 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 
 use super::super::health::End;
+use super::super::lifecycle::age;
 
 /// Per project key.
 #[derive(Debug, Default)]
@@ -35,7 +36,7 @@ impl Memory {
             return Duration::ZERO;
         }
         let since = *self.quiet.entry(key.to_owned()).or_insert(now);
-        super::lifecycle::age(since, now)
+        age(since, now)
     }
 
     /// Ends that nobody was told of: newer than `begun`, when this process
@@ -78,7 +79,7 @@ impl Memory {
     /// before the watch repeats the write.
     pub(super) fn budget(&mut self, key: &str, seen: bool, now: Timestamp) -> bool {
         match self.budgets.get(key) {
-            Some((there, at)) if *there != seen && super::lifecycle::age(*at, now) < OWN_WRITE => *there,
+            Some((there, at)) if *there != seen && age(*at, now) < OWN_WRITE => *there,
             _ => {
                 self.budgets.remove(key);
                 seen

@@ -8,13 +8,11 @@ use kube::ResourceExt;
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 
-use super::super::api::Phase;
-use super::super::build::{ROLL_HELD_SINCE, TEMPLATE_HASH};
-use super::super::health::DaemonState;
+use super::super::build::ROLL_HELD_SINCE;
 use super::super::ledger::Closing;
 use super::super::moment::Moment;
+use super::super::pass;
 use super::super::roll::{self, Cause, Roll, Seen};
-use super::super::status::{DEGRADED, holds_since};
 use super::super::validate::Valid;
 use super::scale::Scaled;
 use super::{Controller, ReconcileError};
@@ -29,7 +27,7 @@ impl Controller {
         desired: &StatefulSet,
         now: Timestamp,
     ) -> Result<Scaled, ReconcileError> {
-        let seen = self.seen(valid, live, desired, now);
+        let seen = pass::roll_facts(valid.project, live, desired, &self.view.daemon(&valid.key), now);
         let decision = roll::decide(valid.project, seen, &self.settings, now);
         self.note_hold(valid, live, seen, decision, now).await?;
         match decision {
@@ -43,18 +41,6 @@ impl Controller {
                 }
                 Ok(scaled)
             }
-        }
-    }
-
-    fn seen(&self, valid: &Valid<'_>, live: &StatefulSet, desired: &StatefulSet, now: Timestamp) -> Seen {
-        let failed = matches!(self.view.daemon(&valid.key), DaemonState::Failed(_));
-        let status = valid.project.status_or_default();
-        // Something else may have been wrong for long before.
-        let since = || holds_since(&status, DEGRADED).filter(|_| status.phase == Some(Phase::Failed)).unwrap_or(now);
-        Seen {
-            outdated: live.annotations().get(TEMPLATE_HASH) != desired.annotations().get(TEMPLATE_HASH),
-            held_since: live.annotations().get(ROLL_HELD_SINCE).and_then(|since| since.parse().ok()),
-            failed_since: failed.then(since),
         }
     }
 

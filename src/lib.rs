@@ -6,6 +6,7 @@
 //! | Core | |
 //! |---|---|
 //! | [`names`] | newtypes at the borders |
+//! | [`dns`] | the syntax of DNS names |
 //! | [`object`] | the identity and metadata of a Kubernetes object |
 //! | [`key`] | request → project key → daemon name → endpoint |
 //! | [`identity`] | a CI provider's token → verified repository, or why not |
@@ -42,6 +43,7 @@ pub mod cli;
 pub mod client;
 pub mod cluster;
 pub mod companion;
+pub mod dns;
 pub mod families;
 pub mod gateway;
 pub mod identity;

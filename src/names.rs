@@ -6,6 +6,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::dns;
+
 /// API group of the custom resources, and prefix of labels and annotations.
 /// The reference's, so that existing objects and dashboards keep working.
 pub const GROUP: &str = "buildkit-operator.socialgouv.github.io";
@@ -114,7 +116,7 @@ pub enum ParseDnsName {
 /// # Errors
 /// [`ParseDnsName::Label`].
 pub fn dns_label(s: &str) -> Result<String, ParseDnsName> {
-    if is_label(s) { Ok(s.to_owned()) } else { Err(ParseDnsName::Label(s.to_owned())) }
+    if dns::is_label(s) { Ok(s.to_owned()) } else { Err(ParseDnsName::Label(s.to_owned())) }
 }
 
 /// The name of an object such as a Secret: DNS-1123 labels with dots between them.
@@ -122,8 +124,7 @@ pub fn dns_label(s: &str) -> Result<String, ParseDnsName> {
 /// # Errors
 /// [`ParseDnsName::Object`].
 pub fn object_name(s: &str) -> Result<String, ParseDnsName> {
-    let valid = s.len() <= 253 && s.split('.').all(is_label);
-    if valid { Ok(s.to_owned()) } else { Err(ParseDnsName::Object(s.to_owned())) }
+    if dns::is_name(s) { Ok(s.to_owned()) } else { Err(ParseDnsName::Object(s.to_owned())) }
 }
 
 /// A domain, lower-cased, without the dot at its end; or nothing.
@@ -133,18 +134,11 @@ pub fn object_name(s: &str) -> Result<String, ParseDnsName> {
 pub fn domain_or_nothing(s: &str) -> Result<String, ParseDnsName> {
     let domain = s.trim().to_ascii_lowercase();
     let domain = domain.strip_suffix('.').unwrap_or(&domain);
-    if domain.is_empty() || (domain.len() <= 253 && domain.split('.').all(is_label)) {
+    if domain.is_empty() || dns::is_name(domain) {
         Ok(domain.to_owned())
     } else {
         Err(ParseDnsName::Domain(s.to_owned()))
     }
-}
-
-fn is_label(s: &str) -> bool {
-    (1..=63).contains(&s.len())
-        && !s.starts_with('-')
-        && !s.ends_with('-')
-        && s.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'-'))
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use super::{CertificateSpec, Role, Usage};
+use crate::dns;
 use crate::manifest::Runlevel;
 use crate::yaml::{self, Mapping, Value};
 
@@ -334,7 +335,7 @@ impl Reader<'_> {
         let mut names = Vec::new();
         for (field, text) in self.list(map, "dnsNames") {
             let name = text.trim().trim_end_matches('.').to_ascii_lowercase();
-            if !is_dns_name(&name) {
+            if !dns::is_certificate_name(&name) {
                 self.fault(field, format!("\"{text}\" is no DNS name, nor a wildcard such as *.example.org"));
             } else if seen.insert(name.clone()) {
                 names.push(name);
@@ -378,19 +379,6 @@ impl Reader<'_> {
 
 const HOUR: Duration = Duration::from_secs(3600);
 const CENTURY: Duration = Duration::from_secs(36_500 * 86_400);
-
-fn is_dns_name(name: &str) -> bool {
-    let host = name.strip_prefix("*.").unwrap_or(name);
-    let label = |label: &str| {
-        (1..=63).contains(&label.len())
-            && !label.starts_with('-')
-            && !label.ends_with('-')
-            && label.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_'))
-    };
-    // An all-numeric last label is an address, which clients never match by name.
-    let numeric = host.rsplit('.').next().is_some_and(|last| last.bytes().all(|b| b.is_ascii_digit()));
-    name.len() <= 253 && !numeric && host.split('.').all(label)
-}
 
 fn kind(value: &Value) -> &'static str {
     match value {

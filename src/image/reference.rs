@@ -1,5 +1,7 @@
 //! Names of images, in full. Pure.
 
+use crate::dns;
+
 /// Why a text names no image.
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 pub enum ReferenceError {
@@ -40,11 +42,7 @@ pub fn normalize_reference(reference: &str) -> Result<String, ReferenceError> {
 
 fn is_host(host: &str) -> bool {
     let (name, port) = host.rsplit_once(':').unwrap_or((host, "1"));
-    let inner = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'-');
-    !name.is_empty()
-        && name.bytes().all(inner)
-        && name.split('.').all(|label| !label.is_empty() && !label.starts_with('-') && !label.ends_with('-'))
-        && port.parse::<u16>().is_ok()
+    dns::is_registry_host(name) && port.parse::<u16>().is_ok()
 }
 
 /// Lower case and digits, with single separators in between.

@@ -7,6 +7,7 @@ use k8s_openapi::api::networking::v1::NetworkPolicyEgressRule;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
+use crate::dns;
 use crate::families::build_farm::defaults::ProjectDefaults;
 use crate::families::build_farm::scheduling::Scheduling;
 use crate::identity::allowlist::Pattern;
@@ -183,8 +184,8 @@ impl ValueSpec {
                 let text = text()?;
                 let valid = match self.format {
                     None => true,
-                    Some(Format::Label) => syntax::is_label(text),
-                    Some(Format::Name) => syntax::is_host(text),
+                    Some(Format::Label) => dns::is_label(text),
+                    Some(Format::Name) => dns::is_name(text),
                     Some(Format::Pattern) => text.parse::<Pattern>().is_ok(),
                     Some(Format::Event) => check_event(text).map(|()| true).map_err(Problem)?,
                     Some(Format::Network) => is_network(text),
@@ -210,7 +211,7 @@ impl ValueSpec {
             // A CPU count is a number to people, and a string to the API server.
             Type::Quantity if raw.is_u64() => Ok(raw.to_string().into()),
             Type::Quantity => syntax::is_quantity(text()?).then(|| raw.clone()).ok_or_else(problem),
-            Type::Host => syntax::is_host(text()?).then(|| raw.clone()).ok_or_else(problem),
+            Type::Host => dns::is_name(text()?).then(|| raw.clone()).ok_or_else(problem),
             Type::Image => syntax::image(text()?).map(|()| raw.clone()).map_err(|_| problem()),
             Type::List => self.accept_list(raw),
             Type::Map => self.accept_map(kind, raw),

@@ -1,19 +1,8 @@
-//! The syntax of hosts, quantities, durations and images.
+//! The syntax of quantities, durations and images.
 
 use std::time::Duration;
 
-/// A DNS-1123 label.
-pub(crate) fn is_label(text: &str) -> bool {
-    (1..=63).contains(&text.len())
-        && text.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'-'))
-        && !text.starts_with('-')
-        && !text.ends_with('-')
-}
-
-/// Labels with dots between them: a host, or a DNS-1123 subdomain.
-pub(crate) fn is_host(text: &str) -> bool {
-    text.len() <= 253 && text.split('.').all(is_label)
-}
+use crate::dns;
 
 /// A Kubernetes quantity that is not negative.
 pub(crate) fn is_quantity(text: &str) -> bool {
@@ -105,7 +94,7 @@ pub(crate) fn is_proxy(text: &str) -> bool {
         _ => (authority, "80"),
     };
     let address = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-    let known = address.map_or_else(|| is_host(host), |address| address.parse::<std::net::Ipv6Addr>().is_ok());
+    let known = address.map_or_else(|| dns::is_name(host), |address| address.parse::<std::net::Ipv6Addr>().is_ok());
     known && port.parse::<u16>().is_ok_and(|port| port > 0)
 }
 

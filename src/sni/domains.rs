@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::dns;
 use crate::names::DaemonName;
 
 /// The domains that daemons are reached under: `buildkitd-<key>.<domain>`.
@@ -101,17 +102,10 @@ fn domain_problem(domain: &str) -> Option<&'static str> {
     if domain.len() > LONGEST {
         return Some("longer than 189 bytes");
     }
-    let label_fits = |label: &str| {
-        (1..=63).contains(&label.len())
-            && !label.starts_with('-')
-            && !label.ends_with('-')
-            && label.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'))
-    };
-    if !domain.split('.').all(label_fits) {
+    if !dns::is_name(domain) {
         return Some("not a DNS name, want labels of a-z, 0-9 and - with dots between");
     }
-    let top = domain.rsplit('.').next().unwrap_or(domain);
-    top.bytes().all(|byte| byte.is_ascii_digit()).then_some("an address, want a DNS name")
+    dns::is_address(domain).then_some("an address, want a DNS name")
 }
 
 #[cfg(test)]

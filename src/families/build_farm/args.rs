@@ -8,10 +8,11 @@ use clap::Args;
 use super::defaults::{DefaultsFault, ProjectDefaults};
 use super::scheduling::Scheduling;
 use super::settings::{CacheKind, DAEMON_IMAGE, Sandbox, Settings};
+use crate::dns;
 use crate::identity::authorities;
 use crate::key::Arch;
 use crate::names::{BUILDS_NAMESPACE, DAEMON_PORT, dns_label, domain_or_nothing};
-use crate::profile::syntax::{is_host, is_quantity};
+use crate::profile::syntax::is_quantity;
 use crate::runtime::clock::Clock;
 
 /// Flags of the build farm.
@@ -131,7 +132,7 @@ pub struct FarmArgs {
 }
 
 fn object_name(s: &str) -> Result<String, &'static str> {
-    if is_host(s) { Ok(s.to_owned()) } else { Err("must be a name of a-z, 0-9, - and .") }
+    if dns::is_name(s) { Ok(s.to_owned()) } else { Err("must be a name of a-z, 0-9, - and .") }
 }
 
 fn quantity_or_nothing(s: &str) -> Result<String, &'static str> {

@@ -6,8 +6,8 @@ use std::str::FromStr;
 use serde::Serialize;
 
 use super::{File, Group, Manifest, Metadata, below, document, kustomize, levels};
+use crate::dns;
 use crate::manifest::{Object, Runlevel};
-use crate::profile::syntax;
 
 /// Folder of Flux's own objects.
 pub(super) const FOLDER: &str = "flux";
@@ -49,7 +49,7 @@ impl FromStr for FluxSource {
         };
         let kinds = ["GitRepository", "OCIRepository", "Bucket"];
         let kind = kinds.into_iter().find(|known| known == kind).ok_or(ParseFluxSource)?;
-        if ![Some(*name), namespace].into_iter().flatten().all(syntax::is_host) {
+        if ![Some(*name), namespace].into_iter().flatten().all(dns::is_name) {
             return Err(ParseFluxSource);
         }
         Ok(Self { kind, name: (*name).to_owned(), namespace: namespace.map(str::to_owned) })

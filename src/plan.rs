@@ -109,10 +109,10 @@ pub fn plan(
 
 /// The recorded objects that are no longer desired.
 pub fn unwanted(desired: &Desired, installed: Option<&Record>) -> Vec<Entry> {
-    let wanted: BTreeSet<_> = desired.objects.iter().map(|object| record::place(&object.id)).collect();
+    let wanted: BTreeSet<_> = desired.objects.iter().map(|object| object.id.to_ref()).collect();
     let inventory = installed.into_iter().flat_map(|record| &record.inventory);
-    let unwanted = inventory
-        .filter(|entry| !desired.untouched.contains(&entry.component) && !wanted.contains(&record::place(&entry.id)));
+    let unwanted =
+        inventory.filter(|entry| !desired.untouched.contains(&entry.component) && !wanted.contains(&entry.id.to_ref()));
     unwanted.cloned().collect()
 }
 

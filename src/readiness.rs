@@ -16,6 +16,8 @@ mod workload;
 
 use serde_json::Value;
 
+use crate::object::Live;
+
 pub use creation::Around;
 pub use culprit::{Culprit, culprit, is_owned_by};
 pub use declared::Declared;
@@ -51,8 +53,8 @@ impl Pin {
     /// The pin of an object as the API server returned it.
     pub fn of(object: &Value) -> Self {
         Self {
-            uid: object.pointer("/metadata/uid").and_then(Value::as_str).map(str::to_owned),
-            generation: object.pointer("/metadata/generation").and_then(Value::as_i64),
+            uid: Live(object).uid().map(str::to_owned),
+            generation: Live(object).generation(),
             failing_since: creation::began(object),
             said: past::said(object),
         }
@@ -91,14 +93,14 @@ pub fn assess_among(object: Option<&Value>, pin: &Pin, declared: Option<&Declare
         };
     };
     if let Some(wanted) = &pin.uid
-        && text(object, "/metadata/uid") != Some(wanted)
+        && Live(object).uid() != Some(wanted)
     {
         return State::Failed("was replaced by another object of that name".into());
     }
-    if object.pointer("/metadata/deletionTimestamp").is_some() {
+    if Live(object).is_terminating() {
         return State::Failed("is being deleted".into());
     }
-    let generation = object.pointer("/metadata/generation").and_then(Value::as_i64);
+    let generation = Live(object).generation();
     if generation < pin.generation {
         return State::Pending("the API server's answer is older than what was applied".into());
     }
@@ -161,7 +163,7 @@ fn reason_and_message(value: &Value) -> String {
 /// Pending as long as the controller has not seen the latest generation.
 fn unseen(object: &Value) -> Option<State> {
     let observed = object.pointer("/status/observedGeneration").and_then(Value::as_i64);
-    let generation = object.pointer("/metadata/generation").and_then(Value::as_i64);
+    let generation = Live(object).generation();
     match observed {
         None => Some(State::Pending("no status yet".into())),
         Some(_) if observed < generation => Some(State::Pending("its controller has not seen the change yet".into())),

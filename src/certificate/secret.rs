@@ -138,13 +138,7 @@ pub fn secret_object(spec: &CertificateSpec, data: &SecretData) -> Object {
     .into_iter()
     .collect();
     Object {
-        id: ObjectId {
-            group: String::new(),
-            version: "v1".to_owned(),
-            kind: "Secret".to_owned(),
-            namespace: Some(spec.namespace.clone()),
-            name: spec.secret.clone(),
-        },
+        id: ObjectId::core("Secret", Some(&spec.namespace), &spec.secret),
         component: spec.component.clone(),
         runlevel: spec.runlevel,
         body: Arc::new(Value::Object(body)),

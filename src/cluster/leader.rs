@@ -13,6 +13,7 @@ use super::request::Target;
 use super::{Cluster, RequestError};
 use crate::manifest::ObjectId;
 use crate::names::{GROUP, INSTALLER_MANAGER, LEASE};
+use crate::object::Live;
 
 /// Labels of the pods that may lead, the predecessor's and ours.
 const PODS: &str = "app.kubernetes.io/name=buildkit-operator,app.kubernetes.io/component=buildd";
@@ -141,7 +142,7 @@ fn leader(lease: &Value, pods: &[Value], seen: &BTreeSet<String>, image: &str) -
         None if seen.contains(host) => Leader::Gone(host.to_owned()),
         None => Leader::Unknown(holder.to_owned()),
         Some(pod) => {
-            let ends = pod.pointer("/metadata/deletionTimestamp").is_some();
+            let ends = Live(pod).is_terminating();
             let ours = pod.pointer("/spec/containers/0/image").and_then(Value::as_str) == Some(image);
             if ours && !ends { Leader::Ours } else { Leader::Other(host.to_owned()) }
         }
@@ -149,17 +150,11 @@ fn leader(lease: &Value, pods: &[Value], seen: &BTreeSet<String>, image: &str) -
 }
 
 fn name(pod: &Value) -> Option<&str> {
-    pod.pointer("/metadata/name").and_then(Value::as_str)
+    Live(pod).name()
 }
 
 fn id(namespace: &str, group: &str, kind: &str, name: &str) -> ObjectId {
-    ObjectId {
-        group: group.to_owned(),
-        version: "v1".to_owned(),
-        kind: kind.to_owned(),
-        namespace: Some(namespace.to_owned()),
-        name: name.to_owned(),
-    }
+    ObjectId::new(group, "v1", kind, Some(namespace), name)
 }
 
 #[expect(clippy::disallowed_methods, reason = "the wait has an end")]

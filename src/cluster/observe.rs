@@ -13,6 +13,7 @@ use super::apply::Mode;
 use super::bulk::{self, Group};
 use super::{Cluster, RequestError, definition};
 use crate::manifest::{Object, ObjectId, Policy};
+use crate::object::Live;
 use crate::plan::prediction::{self, Applied, Observed, Step, Updated};
 use crate::plan::{self, Action, Consent, Observation, Observations, Plan, Resolution};
 use crate::readiness::Pin;
@@ -109,7 +110,7 @@ async fn see_group(cluster: &Cluster, bundle: &Bundle<'_>, mut group: Group<'_>)
     // A namespace of this run's own holds little else: what a whole list does not show is not there.
     let fresh = id.namespace.as_ref().is_some_and(|namespace| bundle.rehearsed.namespaces.contains(namespace));
     let listed = cluster.each(&id, &resource, !fresh, |live| {
-        let name = live.pointer("/metadata/name").and_then(Value::as_str).unwrap_or_default();
+        let name = Live(&live).name().unwrap_or_default();
         let Some(object) = group.remove(name) else { return };
         let state = if bundle.settled(object, &live) { Seen::Settled(Pin::of(&live)) } else { Seen::Live(live) };
         seen.push((object.id.clone(), state));

@@ -19,6 +19,7 @@ use super::apply::Mode;
 use super::{Cluster, Event, RequestError};
 use crate::manifest::ObjectId;
 use crate::names::{INSTALLER_MANAGER, OPERATOR_NAMESPACE};
+use crate::object::Live;
 use crate::plan::{FORMAT, Record, Revision};
 
 pub(crate) use parts::snapshot;
@@ -217,7 +218,7 @@ pub async fn delete(cluster: &Cluster, namespace: &str) -> Result<(), RecordErro
     let failed = |source| RecordError::Request { what: "delete", source };
     let id = id(namespace);
     let live = cluster.get(&id).await.map_err(failed)?;
-    let uid = live.as_ref().and_then(|live| live.pointer("/metadata/uid")?.as_str());
+    let uid = live.as_ref().and_then(|live| Live(live).uid());
     match uid {
         Some(uid) => cluster.delete(&id, uid).await.map(drop).map_err(failed),
         None => Ok(()),
@@ -229,13 +230,7 @@ fn id(namespace: &str) -> ObjectId {
 }
 
 fn map_id(namespace: &str, name: &str) -> ObjectId {
-    ObjectId {
-        group: String::new(),
-        version: "v1".into(),
-        kind: "ConfigMap".into(),
-        namespace: Some(namespace.into()),
-        name: name.into(),
-    }
+    ObjectId::core("ConfigMap", Some(namespace), name)
 }
 
 fn parse(namespace: &str, live: &Value) -> Result<Written, RecordError> {

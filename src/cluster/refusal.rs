@@ -113,13 +113,7 @@ mod tests {
     }
 
     fn deployment() -> (ObjectId, ApiResource) {
-        let id = ObjectId {
-            group: "apps".into(),
-            version: "v1".into(),
-            kind: "Deployment".into(),
-            namespace: Some("farm".into()),
-            name: "server".into(),
-        };
+        let id = ObjectId::new("apps", "v1", "Deployment", Some("farm"), "server");
         let gvk = GroupVersionKind::gvk("apps", "v1", "Deployment");
         (id, ApiResource::from_gvk_with_plural(&gvk, "deployments"))
     }

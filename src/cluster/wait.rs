@@ -151,13 +151,13 @@ pub(super) async fn until_served(
         let text = |pointer: &str| body.pointer(pointer).and_then(|v| v.as_str()).unwrap_or_default().to_owned();
         let versions = body.pointer("/spec/versions").and_then(|v| v.as_array()).into_iter().flatten();
         for version in versions.filter(|v| v["served"] == true) {
-            let kind = ObjectId {
-                group: text("/spec/group"),
-                version: version["name"].as_str().unwrap_or_default().to_owned(),
-                kind: text("/spec/names/kind"),
-                namespace: None,
-                name: change.id.name.clone(),
-            };
+            let kind = ObjectId::new(
+                &text("/spec/group"),
+                version["name"].as_str().unwrap_or_default(),
+                &text("/spec/names/kind"),
+                None,
+                &change.id.name,
+            );
             serve(cluster, &kind).await?;
         }
     }
@@ -231,13 +231,7 @@ async fn deferred(cluster: &Cluster, id: &ObjectId) -> Result<Option<String>, Re
     let Some(name) = claim.pointer("/spec/storageClassName").and_then(|name| name.as_str()).filter(|_| !bound) else {
         return Ok(None);
     };
-    let class = ObjectId {
-        group: "storage.k8s.io".into(),
-        version: "v1".into(),
-        kind: "StorageClass".into(),
-        namespace: None,
-        name: name.into(),
-    };
+    let class = ObjectId::new("storage.k8s.io", "v1", "StorageClass", None, name);
     // Who may not look at classes waits as for any other.
     let class = cluster.get(&class).await.ok().flatten();
     let waits = class.is_some_and(|class| class["volumeBindingMode"] == "WaitForFirstConsumer");

@@ -19,6 +19,7 @@ use crate::cluster::apply::Mode;
 use crate::cluster::{Cluster, Event, RequestError};
 use crate::manifest::{ObjectId, Rendered, Runlevel};
 use crate::names::INSTALLER_MANAGER;
+use crate::object::Live;
 use crate::plan::{self, Chart, Deletion, HelmRelease, Observation, Observations, Plan};
 use crate::preflight::access;
 use crate::yaml;
@@ -153,9 +154,9 @@ async fn retired(
     release: &HelmRelease,
     objects: &[Value],
 ) -> Result<Vec<Deletion>, RequestError> {
-    let wanted: BTreeSet<Place> = plan.changes().map(|change| place(&change.id)).collect();
-    let has_policies = wanted.iter().any(|(_, kind, ..)| kind == "NetworkPolicy");
-    let goes = |id: &ObjectId| !wanted.contains(&place(id)) && (has_policies || id.kind != "NetworkPolicy");
+    let wanted: BTreeSet<_> = plan.changes().map(|change| change.id.to_ref()).collect();
+    let has_policies = plan.changes().any(|change| change.id.kind == "NetworkPolicy");
+    let goes = |id: &ObjectId| !wanted.contains(&id.to_ref()) && (has_policies || id.kind != "NetworkPolicy");
     let mut retired = Vec::new();
     for id in acting(release, objects).into_iter().filter(goes) {
         if cluster.find_resource(&id).await?.is_none() {
@@ -165,7 +166,7 @@ async fn retired(
         if plan::helm_release(&live).as_ref() != Some(release) {
             continue;
         }
-        let uid = live.pointer("/metadata/uid").and_then(Value::as_str).unwrap_or_default().to_owned();
+        let uid = Live(&live).uid().unwrap_or_default().to_owned();
         let component = release.to_string();
         retired.push(Deletion { id, uid, component, runlevel: Runlevel::Rc0, brakes: Vec::new() });
     }
@@ -177,7 +178,8 @@ async fn retired(
 fn acting(release: &HelmRelease, objects: &[Value]) -> Vec<ObjectId> {
     let mut acting = Vec::new();
     for body in objects {
-        let Some(id) = identity(body, &release.namespace) else { continue };
+        let Ok(mut id) = ObjectId::of(body) else { continue };
+        id.namespace.get_or_insert_with(|| release.namespace.clone());
         let component = body.pointer("/metadata/labels/app.kubernetes.io~1component").and_then(Value::as_str);
         // Policies add up: theirs would let through what ours keep away.
         let acts = matches!(component, Some("buildd" | "gateway")) || id.kind == "NetworkPolicy";
@@ -190,30 +192,11 @@ fn acting(release: &HelmRelease, objects: &[Value]) -> Vec<ObjectId> {
 
 /// What of the releases in our namespace may have to go, beside what is installed.
 pub(super) async fn retiring(cluster: &Cluster, rendered: &Rendered) -> Result<BTreeSet<ObjectId>, AdoptError> {
-    let wanted: BTreeSet<Place> = access::identities(rendered).iter().map(place).collect();
+    let identities = access::identities(rendered);
+    let wanted: BTreeSet<_> = identities.iter().map(ObjectId::to_ref).collect();
     let releases = releases(cluster, &Observations::new(), &rendered.operator_namespace).await?;
     let all = releases.iter().flat_map(|found| acting(&found.release, &found.chart.objects));
-    Ok(all.filter(|id| !wanted.contains(&place(id))).collect())
-}
-
-/// An object's place, whatever its version.
-type Place = (String, String, Option<String>, String);
-
-fn place(id: &ObjectId) -> Place {
-    (id.group.clone(), id.kind.clone(), id.namespace.clone(), id.name.clone())
-}
-
-fn identity(body: &Value, namespace: &str) -> Option<ObjectId> {
-    let text = |pointer: &str| body.pointer(pointer).and_then(Value::as_str).map(str::to_owned);
-    let api_version = text("/apiVersion")?;
-    let (group, version) = api_version.rsplit_once('/').unwrap_or(("", &api_version));
-    Some(ObjectId {
-        group: group.to_owned(),
-        version: version.to_owned(),
-        kind: text("/kind")?,
-        namespace: Some(text("/metadata/namespace").unwrap_or_else(|| namespace.to_owned())),
-        name: text("/metadata/name")?,
-    })
+    Ok(all.filter(|id| !wanted.contains(&id.to_ref())).collect())
 }
 
 /// Copies the Secrets of a release aside, and deletes them.

@@ -111,13 +111,7 @@ fn empty_secret(value: &GeneratedSecret) -> Object {
 }
 
 pub(super) fn secret_id(namespace: &str, name: &str) -> ObjectId {
-    ObjectId {
-        group: String::new(),
-        version: "v1".into(),
-        kind: "Secret".into(),
-        namespace: Some(namespace.into()),
-        name: name.into(),
-    }
+    ObjectId::core("Secret", Some(namespace), name)
 }
 
 #[expect(clippy::disallowed_methods, reason = "random values are made here, once")]

@@ -27,13 +27,7 @@ pub(super) async fn find(cluster: &Cluster, record: &Record) -> Result<Vec<(Entr
     let known = |id: &ObjectId| record.inventory.iter().any(|entry| entry.id == *id);
     let mut found = Vec::new();
     for (namespace, (group, kind)) in namespaces.iter().flat_map(|name| KINDS.iter().map(move |kind| (name, kind))) {
-        let kind = ObjectId {
-            group: (*group).to_owned(),
-            version: "v1".into(),
-            kind: (*kind).to_owned(),
-            namespace: Some((*namespace).clone()),
-            name: String::new(),
-        };
+        let kind = ObjectId::new(group, "v1", kind, Some(namespace), "");
         let objects = match cluster.labelled(&kind, &labels).await {
             Err(RequestError::Forbidden { .. }) => continue,
             listed => listed?,

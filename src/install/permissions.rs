@@ -80,8 +80,9 @@ async fn to_apply(
 /// # Errors
 /// When a definition cannot be looked at.
 pub async fn besides(cluster: &Cluster, rendered: &Rendered, record: Option<&Record>) -> Result<Besides, RequestError> {
-    let wanted: BTreeSet<_> = access::identities(rendered).iter().map(place).collect();
-    let going = inventory(record).filter(|id| !wanted.contains(&place(id))).collect();
+    let identities = access::identities(rendered);
+    let wanted: BTreeSet<_> = identities.iter().map(ObjectId::to_ref).collect();
+    let going = inventory(record).filter(|id| !wanted.contains(&id.to_ref())).collect();
     let mut besides = Besides { going, ..Besides::default() };
     for definition in rendered.objects.iter().filter(|object| object.id.kind == "CustomResourceDefinition") {
         let live = match cluster.get(&definition.id).await {
@@ -105,11 +106,6 @@ async fn leftovers(cluster: &Cluster, record: Option<&Record>) -> Result<Vec<Obj
 
 fn inventory(record: Option<&Record>) -> impl Iterator<Item = ObjectId> {
     record.into_iter().flat_map(|record| &record.inventory).map(|entry| entry.id.clone())
-}
-
-/// An object's place, whatever its version.
-fn place(id: &ObjectId) -> (String, String, Option<String>, String) {
-    (id.group.clone(), id.kind.clone(), id.namespace.clone(), id.name.clone())
 }
 
 /// What was rendered once.

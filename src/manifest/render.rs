@@ -267,24 +267,8 @@ impl Collector<'_> {
 }
 
 fn identity(body: &Value) -> Result<ObjectId, check::Finding> {
-    let field = |path: &[&str]| {
-        let found = path.iter().try_fold(body, |value, step| value.get(step)).and_then(Value::as_str);
-        found.filter(|text| !text.is_empty()).map(str::to_owned)
-    };
-    let missing = |path: &[&str]| {
-        let at = path.iter().map(|step| (*step).to_owned()).collect();
-        (at, format!("object without {}", path.join(".")))
-    };
-    let required = |path: &[&str]| field(path).ok_or_else(|| missing(path));
-    let api_version = required(&["apiVersion"])?;
-    let (group, version) = api_version.split_once('/').unwrap_or(("", &api_version));
-    Ok(ObjectId {
-        kind: required(&["kind"])?,
-        group: group.to_owned(),
-        version: version.to_owned(),
-        namespace: field(&["metadata", "namespace"]),
-        name: required(&["metadata", "name"])?,
-    })
+    ObjectId::of(body)
+        .map_err(|missing| (missing.path.iter().map(|step| (*step).to_owned()).collect(), missing.to_string()))
 }
 
 /// Adds the common labels; the object's own win.
@@ -303,10 +287,10 @@ fn label(body: &mut Value, common: &BTreeMap<String, String>) {
 fn order(drafts: Vec<Draft>, faults: &mut Vec<Fault>) -> Vec<Object> {
     let custom: HashMap<(String, String), bool> =
         drafts.iter().filter_map(|draft| defines(&draft.object.body)).collect();
-    let mut seen: HashMap<(String, String, Option<String>, String), String> = HashMap::new();
+    let mut seen = HashMap::new();
     let mut keyed = Vec::new();
-    for Draft { object, place } in drafts {
-        let id = &object.id;
+    for Draft { object, place } in &drafts {
+        let (id, place) = (&object.id, place.clone());
         let known = kinds::find(&id.group, &id.kind)
             .or_else(|| custom.get(&(id.group.clone(), id.kind.clone())).map(|namespaced| kinds::custom(*namespaced)));
         let kind = match known {
@@ -324,8 +308,7 @@ fn order(drafts: Vec<Draft>, faults: &mut Vec<Fault>) -> Vec<Object> {
             }
             Some(kind) => kind,
         };
-        let identity = (id.group.clone(), id.kind.clone(), id.namespace.clone(), id.name.clone());
-        if let Some(first) = seen.insert(identity, object.source.clone()) {
+        if let Some(first) = seen.insert(id.to_ref(), &object.source) {
             faults.push(Fault { message: format!("{id}: is in {first} already"), ..place });
             continue;
         }
@@ -334,7 +317,7 @@ fn order(drafts: Vec<Draft>, faults: &mut Vec<Fault>) -> Vec<Object> {
     keyed.sort_by(|(level_a, order_a, a), (level_b, order_b, b)| {
         (level_a, order_a, &a.id.name, &a.id.namespace).cmp(&(level_b, order_b, &b.id.name, &b.id.namespace))
     });
-    keyed.into_iter().map(|(_, _, object)| object).collect()
+    keyed.into_iter().map(|(_, _, object)| object.clone()).collect()
 }
 
 fn unknown_kind(id: &ObjectId) -> String {

@@ -19,6 +19,7 @@ use super::difference::{MASK, is_secret};
 use super::fields;
 use crate::manifest::ObjectId;
 use crate::names::INSTALLER_MANAGER;
+use crate::object::Live;
 
 /// What becomes of a field that another manager owns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -111,7 +112,7 @@ impl std::fmt::Display for HelmRelease {
 
 /// The release that an object says it belongs to.
 pub fn helm_release(live: &Value) -> Option<HelmRelease> {
-    let annotation = |name: &str| Some(live.pointer("/metadata/annotations")?.get(name)?.as_str()?.to_owned());
+    let annotation = |name: &str| Some(Live(live).annotation(name)?.to_owned());
     Some(HelmRelease {
         name: annotation("meta.helm.sh/release-name")?,
         namespace: annotation("meta.helm.sh/release-namespace")?,
@@ -120,32 +121,28 @@ pub fn helm_release(live: &Value) -> Option<HelmRelease> {
 
 /// Whether an object carries our label.
 pub fn is_ours(live: &Value) -> bool {
-    label(live, "app.kubernetes.io/managed-by").is_some_and(|by| by == INSTALLER_MANAGER)
+    Live(live).label("app.kubernetes.io/managed-by").is_some_and(|by| by == INSTALLER_MANAGER)
 }
 
 /// The GitOps tool that keeps an object as its repository says.
 pub fn tracker(id: &ObjectId, live: &Value) -> Option<String> {
-    let both = |name: &str, namespace: &str| Some((label(live, name)?, label(live, namespace)?));
+    let both = |name: &str, namespace: &str| Some((Live(live).label(name)?, Live(live).label(namespace)?));
     if let Some((name, namespace)) = both("kustomize.toolkit.fluxcd.io/name", "kustomize.toolkit.fluxcd.io/namespace") {
         return Some(format!("Flux Kustomization {namespace}/{name}"));
     }
     if let Some((name, namespace)) = both("helm.toolkit.fluxcd.io/name", "helm.toolkit.fluxcd.io/namespace") {
         return Some(format!("Flux HelmRelease {namespace}/{name}"));
     }
-    if let Some(name) = label(live, "argocd.argoproj.io/instance") {
+    if let Some(name) = Live(live).label("argocd.argoproj.io/instance") {
         return Some(format!("Argo CD application {name}"));
     }
     // `app:group/kind:namespace/name`; controllers copy annotations to other objects, of which it does not speak.
-    let tracking = live.pointer("/metadata/annotations")?.get("argocd.argoproj.io/tracking-id")?.as_str()?;
+    let tracking = Live(live).annotation("argocd.argoproj.io/tracking-id")?;
     let (application, rest) = tracking.split_once(':')?;
     let namespace = id.namespace.as_deref().unwrap_or_default();
     let own = format!("{}/{}:{namespace}/{}", id.group, id.kind, id.name);
     let unscoped = format!("{}/{}:/{}", id.group, id.kind, id.name);
     (rest == own || rest == unscoped).then(|| format!("Argo CD application {application}"))
-}
-
-fn label<'a>(live: &'a Value, name: &str) -> Option<&'a str> {
-    live.pointer("/metadata/labels")?.get(name)?.as_str()
 }
 
 fn entries(live: &Value) -> impl Iterator<Item = &Value> {

@@ -143,13 +143,7 @@ mod tests {
     use super::*;
 
     fn entry(runlevel: Runlevel, kind: &str, name: &str) -> Entry {
-        let id = ObjectId {
-            group: String::new(),
-            version: "v1".into(),
-            kind: kind.into(),
-            namespace: None,
-            name: name.into(),
-        };
+        let id = ObjectId::core(kind, None, name);
         Entry { id, uid: None, component: "c".into(), runlevel, digest: String::new() }
     }
 

@@ -154,7 +154,7 @@ impl Record {
 
     /// Notes that an object is gone.
     pub fn removed(&mut self, id: &ObjectId) {
-        self.inventory.retain(|entry| place(&entry.id) != place(id));
+        self.inventory.retain(|entry| entry.id.to_ref() != id.to_ref());
     }
 
     /// The record to write at the end: `failure` is why the run failed.
@@ -181,11 +181,6 @@ impl Record {
     }
 }
 
-/// What tells objects apart: the same object may be served in several versions.
-pub(super) fn place(id: &ObjectId) -> (&str, &str, Option<&str>, &str) {
-    (&id.group, &id.kind, id.namespace.as_deref(), &id.name)
-}
-
 fn inventory(plan: &Plan, installed: Option<&Record>) -> Vec<Entry> {
     let mut entries: Vec<Entry> = Vec::new();
     for level in &plan.levels {
@@ -203,8 +198,8 @@ fn inventory(plan: &Plan, installed: Option<&Record>) -> Vec<Entry> {
     }
     // What is to be deleted stays until it is gone.
     let recorded: std::collections::BTreeMap<_, _> =
-        installed.into_iter().flat_map(|record| &record.inventory).map(|entry| (place(&entry.id), entry)).collect();
-    let doomed = plan.deletions.iter().filter_map(|deletion| recorded.get(&place(&deletion.id))).copied();
+        installed.into_iter().flat_map(|record| &record.inventory).map(|entry| (entry.id.to_ref(), entry)).collect();
+    let doomed = plan.deletions.iter().filter_map(|deletion| recorded.get(&deletion.id.to_ref())).copied();
     entries.extend(doomed.chain(&plan.kept).cloned());
     entries
 }
@@ -218,7 +213,7 @@ pub(super) fn finished(object: &Object, change: &Change, installed: Option<&Reco
         return None;
     }
     let record = installed.filter(|record| record.run.state == Progress::Installed)?;
-    let entry = record.inventory.iter().find(|entry| place(&entry.id) == place(&object.id))?;
+    let entry = record.inventory.iter().find(|entry| entry.id.to_ref() == object.id.to_ref())?;
     entry.uid.clone().filter(|_| entry.digest == change.digest)
 }
 

@@ -109,13 +109,7 @@ mod tests {
 
     #[test]
     fn what_holds_data_is_never_made_anew() {
-        let id = |group: &str, kind: &str| ObjectId {
-            group: group.into(),
-            version: "v1".into(),
-            kind: kind.into(),
-            namespace: None,
-            name: "x".into(),
-        };
+        let id = |group: &str, kind: &str| ObjectId::new(group, "v1", kind, None, "x");
         let with_caches = json!({"spec": {"volumeClaimTemplates": [{}]}});
         for (group, kind) in
             [("", "PersistentVolumeClaim"), ("", "Namespace"), ("example.org", "Thing"), ("apps", "StatefulSet")]

@@ -129,13 +129,7 @@ mod tests {
     use crate::manifest::{Object, ObjectId, Runlevel};
 
     fn object(kind: &str, body: Value) -> Rendered {
-        let id = ObjectId {
-            group: String::new(),
-            version: "v1".into(),
-            kind: kind.into(),
-            namespace: Some("farm".into()),
-            name: "gateway".into(),
-        };
+        let id = ObjectId::core(kind, Some("farm"), "gateway");
         let object =
             Object { id, component: "c".into(), runlevel: Runlevel::Rc4, body: body.into(), source: String::new() };
         Rendered {

@@ -68,13 +68,7 @@ mod tests {
     use crate::manifest::{Object, ObjectId, Runlevel};
 
     fn rendered(kind: &str, body: Value) -> Rendered {
-        let id = ObjectId {
-            group: String::new(),
-            version: "v1".into(),
-            kind: kind.into(),
-            namespace: None,
-            name: "x".into(),
-        };
+        let id = ObjectId::core(kind, None, "x");
         let object = Object {
             id,
             body: Arc::new(body),

@@ -145,13 +145,7 @@ mod tests {
         let bundle = Bundle::embedded().unwrap();
         let (profile, values) = resolve(bundle, &Request::named("dev", "i:1")).unwrap();
         let mut rendered = render(bundle, &profile, &values).unwrap();
-        let id = ObjectId {
-            group: crate::names::GROUP.into(),
-            version: "v1alpha1".into(),
-            kind: "BuildProject".into(),
-            namespace: Some("b".into()),
-            name: "p".into(),
-        };
+        let id = ObjectId::new(crate::names::GROUP, "v1alpha1", "BuildProject", Some("b"), "p");
         let body =
             json!({"apiVersion": id.api_version(), "kind": "BuildProject", "metadata": {"name": "p"}, "spec": spec});
         rendered.objects.push(Object {

@@ -8,6 +8,7 @@
 use serde_json::Value;
 
 use super::{Pin, State, condition_object, culprit, reason_and_message, text};
+use crate::object::Live;
 
 /// What else is known of a workload than itself.
 #[derive(Clone, Copy, Debug, Default)]
@@ -47,7 +48,7 @@ pub(super) fn weighed(state: State, object: &Value, pin: &Pin, around: Around<'_
 /// The Deployment repeats what any of its ReplicaSets says; only that of its
 /// present revision has to make pods.
 fn of_another_revision(object: &Value, sets: &[&Value]) -> bool {
-    let uid = text(object, "/metadata/uid").unwrap_or_default();
+    let uid = Live(object).uid().unwrap_or_default();
     let fails = |set: &&&Value| failure(set).is_some();
     let current = culprit::current_set(object, uid, sets);
     current.is_some_and(|set| failure(set).is_none())

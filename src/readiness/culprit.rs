@@ -4,6 +4,7 @@ use serde_json::Value;
 
 use super::pod::waiting;
 use super::{Trouble, text, trouble};
+use crate::object::Live;
 
 /// A pod and what is wrong with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,12 +32,12 @@ pub fn culprit<'a>(workload: &Value, sets: &[&Value], pods: impl IntoIterator<It
     }
     let mut troubled: Vec<Culprit> = pods
         .into_iter()
-        .filter(|pod| owner.owns(pod) && pod.pointer("/metadata/deletionTimestamp").is_none())
+        .filter(|pod| owner.owns(pod) && !Live(pod).is_terminating())
         .filter_map(|pod| {
             Some(Culprit {
-                pod: text(pod, "/metadata/name")?.to_owned(),
-                namespace: text(pod, "/metadata/namespace").unwrap_or_default().to_owned(),
-                uid: text(pod, "/metadata/uid").unwrap_or_default().to_owned(),
+                pod: Live(pod).name()?.to_owned(),
+                namespace: Live(pod).namespace().unwrap_or_default().to_owned(),
+                uid: Live(pod).uid().unwrap_or_default().to_owned(),
                 trouble: trouble(pod).or_else(|| waiting(pod))?,
                 others: Vec::new(),
             })
@@ -57,15 +58,13 @@ fn stuck(workload: &Value, owner: &Owner<'_>, pods: &[&Value]) -> Option<Culprit
     if !ordered {
         return None;
     }
-    let earlier = |pod: &&&Value| {
-        is_owned_by(pod, owner.uid) && !owner.owns(pod) && pod.pointer("/metadata/deletionTimestamp").is_none()
-    };
+    let earlier = |pod: &&&Value| is_owned_by(pod, owner.uid) && !owner.owns(pod) && !Live(pod).is_terminating();
     let mut broken = pods.iter().filter(earlier).filter_map(|pod| {
         let trouble = trouble(pod).filter(Trouble::is_fatal)?;
-        let name = text(pod, "/metadata/name")?.to_owned();
-        let namespace = text(pod, "/metadata/namespace").unwrap_or_default().to_owned();
+        let name = Live(pod).name()?.to_owned();
+        let namespace = Live(pod).namespace().unwrap_or_default().to_owned();
         let trouble = trouble.stuck(&namespace, &name);
-        let uid = text(pod, "/metadata/uid").unwrap_or_default().to_owned();
+        let uid = Live(pod).uid().unwrap_or_default().to_owned();
         Some(Culprit { pod: name, namespace, uid, trouble, others: Vec::new() })
     });
     broken.next()
@@ -79,11 +78,11 @@ struct Owner<'a> {
 
 impl<'a> Owner<'a> {
     fn of(workload: &'a Value, sets: &[&'a Value]) -> Option<Self> {
-        let uid = text(workload, "/metadata/uid")?;
+        let uid = Live(workload).uid()?;
         match text(workload, "/kind")? {
             "Deployment" => {
                 let set = current_set(workload, uid, sets)?;
-                Some(Self { uid: text(set, "/metadata/uid")?, revision: None })
+                Some(Self { uid: Live(set).uid()?, revision: None })
             }
             "StatefulSet" => Some(Self { uid, revision: text(workload, "/status/updateRevision") }),
             _ => Some(Self { uid, revision: None }),

@@ -5,6 +5,7 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use super::{State, reason_and_message, text};
+use crate::object::Live;
 
 /// When objects of one kind are ready.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
@@ -38,7 +39,7 @@ impl Declared {
         let find = |kind: &str| conditions?.iter().find(|condition| text(condition, "/type") == Some(kind));
         let is_current = |value: &Value| {
             let observed = value.get("observedGeneration").and_then(Value::as_i64);
-            let generation = object.pointer("/metadata/generation").and_then(Value::as_i64);
+            let generation = Live(object).generation();
             observed.is_none_or(|observed| Some(observed) >= generation)
         };
         if !object.get("status").is_none_or(is_current) {

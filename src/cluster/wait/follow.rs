@@ -16,6 +16,7 @@ use super::super::apply::Applied;
 use super::super::{Cluster, Event};
 use super::WaitError;
 use crate::manifest::ObjectId;
+use crate::object::Live;
 use crate::readiness::{self, Around, Culprit, Declared, Pin, State};
 
 /// What is known of one object.
@@ -94,7 +95,7 @@ impl<'a> Follow<'a> {
                 Some(Seen::Failures(now)) => {
                     let owner = self.pin.uid.as_deref().unwrap_or_default();
                     let own = self.sets.values().filter(|set| readiness::is_owned_by(set, owner));
-                    let own: Vec<_> = own.filter_map(|set| set.pointer("/metadata/uid")?.as_str()).collect();
+                    let own: Vec<_> = own.filter_map(|set| Live(set).uid()).collect();
                     if let Failures::Counted { first, more } = &mut self.failures {
                         let first = first.get_or_insert_with(|| now.clone());
                         *more |= own.iter().any(|uid| now.get(*uid) > first.get(*uid));
@@ -168,7 +169,7 @@ impl<'a> Follow<'a> {
             Part::Pod => &mut self.pods,
             Part::Set => &mut self.sets,
         };
-        let name = |o: &Value| o.pointer("/metadata/name").and_then(Value::as_str).unwrap_or_default().to_owned();
+        let name = |o: &Value| Live(o).name().unwrap_or_default().to_owned();
         match event {
             watcher::Event::Init => known.clear(),
             watcher::Event::Apply(object) | watcher::Event::InitApply(object) => {

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
 use kube::runtime::{watcher, watcher::Event};
-use serde_json::Value;
 
 use super::super::apply::Applied;
 use super::super::{Cluster, bulk};
 use super::follow::{api, to_value};
 use crate::manifest::ObjectId;
+use crate::object::Live;
 use crate::readiness::{self, Declared, State};
 
 /// Fewer are followed one by one.
@@ -59,7 +59,7 @@ async fn follow(cluster: &Cluster, group: &mut BTreeMap<&str, Waiting<'_>>) {
         match event {
             Event::InitApply(object) | Event::Apply(object) => {
                 let object = to_value(object, &resource);
-                let name = object.pointer("/metadata/name").and_then(Value::as_str).unwrap_or_default();
+                let name = Live(&object).name().unwrap_or_default();
                 let Some((&name, (applied, declared))) = group.get_key_value(name) else { continue };
                 listed.insert(name);
                 match readiness::assess_declared(Some(&object), &applied.pin, *declared) {

@@ -182,13 +182,7 @@ pub fn rotation(declared: &Declarations, namespace: &str) -> BTreeSet<Permission
 
 /// Every object that the engine writes.
 pub fn identities(rendered: &Rendered) -> BTreeSet<ObjectId> {
-    let secret = |(namespace, name): (String, String)| ObjectId {
-        group: String::new(),
-        version: "v1".into(),
-        kind: "Secret".into(),
-        namespace: Some(namespace),
-        name,
-    };
+    let secret = |(namespace, name): (String, String)| ObjectId::core("Secret", Some(&namespace), &name);
     let objects = rendered.objects.iter().map(|object| object.id.clone());
     objects.chain(rendered.declarations().places().map(secret)).collect()
 }

@@ -9,6 +9,7 @@
 mod api;
 pub mod builder;
 mod certificates;
+mod clock;
 mod dial;
 mod environment;
 mod execute;
@@ -39,8 +40,3 @@ pub use output::Progress;
 pub use session::{Build, run};
 pub use tls::{TlsError, api_trust, check, check_pair};
 pub use token::{Mint, Shown, Token, TokenError, TokenSource};
-
-#[expect(clippy::disallowed_methods, reason = "waiting is measured here, once")]
-fn now() -> tokio::time::Instant {
-    tokio::time::Instant::now()
-}

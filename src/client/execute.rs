@@ -10,10 +10,11 @@ use tokio::process::{Child, ChildStderr, Command as Process};
 use tokio::time::sleep_until;
 
 use super::builder::Command;
+use super::clock::now;
 use super::environment::Surroundings;
 use super::output::Progress;
 use super::platform::{self, Stop, Stops};
-use super::{now, shell};
+use super::shell;
 
 /// How long a builder that was asked to end may take.
 const GRACE: Duration = Duration::from_secs(15);

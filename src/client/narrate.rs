@@ -6,7 +6,7 @@ use std::io::{IsTerminal as _, Write as _};
 use std::sync::Mutex;
 use std::time::Duration;
 
-use super::now;
+use super::clock::now;
 use crate::printable::{line, printable};
 
 /// Tells what is going on.

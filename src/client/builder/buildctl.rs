@@ -4,7 +4,7 @@ use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
 use super::{Command, Node, Spec, csv, is_remote, words};
-use crate::client::Paths;
+use crate::client::certificates::Paths;
 
 /// What buildctl cannot do.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::stale::PREFIX;
 use super::{Command, Node, Spec, csv, words};
-use crate::client::Paths;
+use crate::client::certificates::Paths;
 
 /// One name for the same daemons, certificates and build, another for any
 /// other: two builds at once never change one another's builder.

@@ -14,7 +14,8 @@ use kube::core::DynamicObject;
 use serde_json::{Value, json};
 
 use super::desired::secret_id;
-use super::{InstallError, permissions};
+use super::error::InstallError;
+use super::permissions;
 use crate::cluster::apply::Mode;
 use crate::cluster::{Cluster, Event, RequestError};
 use crate::manifest::{ObjectId, Rendered, Runlevel};

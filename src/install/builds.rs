@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-use super::InstallError;
+use super::error::InstallError;
 use crate::cluster::{Cluster, RequestError};
 use crate::manifest::ObjectId;
 

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Map, Value};
 
-use super::InstallError;
+use super::error::InstallError;
 use crate::certificate::issue::{IssueError, LiveSecrets, materialise};
 use crate::certificate::{Gap, LiveSecret, secret_object};
 use crate::cluster::{Cluster, Event};
@@ -25,7 +25,9 @@ pub(super) async fn desired(cluster: &Cluster, rendered: &Rendered) -> Result<De
     let live = live_secrets(cluster, places).await?;
     missing(cluster, rendered, &live)?;
     let mut desired = Desired { objects: rendered.objects.clone(), ..Desired::default() };
-    for outcome in materialise(&declared.certificates, &live, super::now()).map_err(InstallError::Certificates)? {
+    for outcome in
+        materialise(&declared.certificates, &live, super::clock::now()).map_err(InstallError::Certificates)?
+    {
         for message in outcome.warnings {
             cluster.report(Event::Warning { message });
         }
@@ -45,7 +47,7 @@ pub(super) async fn desired(cluster: &Cluster, rendered: &Rendered) -> Result<De
 /// first write, what is wrong is told.
 fn missing(cluster: &Cluster, rendered: &Rendered, live: &LiveSecrets) -> Result<(), InstallError> {
     let (fatal, told): (Vec<Gap>, _) =
-        secrets::gaps(rendered, live, super::now()).into_iter().partition(|gap| gap.fatal);
+        secrets::gaps(rendered, live, super::clock::now()).into_iter().partition(|gap| gap.fatal);
     for Gap { message, .. } in told {
         cluster.report(Event::Warning { message });
     }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use super::{InstallError, Refusal, adopt, leftovers};
+use super::error::InstallError;
+use super::preflight::Refusal;
+use super::{adopt, leftovers};
 use crate::cluster::record;
 use crate::cluster::{Cluster, RequestError};
 use crate::manifest::{Declarations, Object, ObjectId, Rendered};

@@ -3,7 +3,10 @@
 
 use std::fmt;
 
-use super::{AdoptError, InstallError, Installation, permissions};
+use super::adopt::AdoptError;
+use super::error::InstallError;
+use super::installation::Installation;
+use super::permissions;
 use crate::certificate::issue::IssueError;
 use crate::cluster::record::{self, RecordError};
 use crate::cluster::{Cluster, Event, RequestError};

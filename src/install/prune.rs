@@ -1,6 +1,6 @@
 //! Deleting what the installation no longer has.
 
-use super::InstallError;
+use super::error::InstallError;
 use crate::cluster::{Cluster, Event, RequestError, remains};
 use crate::manifest::ObjectId;
 use crate::plan::{self, Deletion, Desired, Pruned, Record, Remains, Wave, orphan};
@@ -39,7 +39,7 @@ pub(super) async fn step(
     if deletions.is_empty() {
         return Ok(());
     }
-    let began = super::clock();
+    let began = super::clock::clock();
     cluster.report(Event::Step { title: title.to_owned(), deletions: deletions.len() });
     prune(cluster, deletions, gone).await?;
     let duration_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);

@@ -8,7 +8,9 @@ use base64::engine::general_purpose::STANDARD;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::Value;
 
-use super::{InstallError, Installation, Prepared, builds, decide, locked, permissions, run};
+use super::error::InstallError;
+use super::installation::Installation;
+use super::{Prepared, builds, decide, locked, permissions, run};
 use crate::cluster::observe::Rehearsed;
 use crate::cluster::record;
 use crate::cluster::{Cluster, Event};

@@ -1,6 +1,10 @@
 //! Carrying out a plan: intent, levels, prune, outcome.
 
-use super::{InstallError, Installation, Options, Prepared, StopPoint, adopt, clock, fault, now, prune};
+use super::clock::{clock, now};
+use super::error::InstallError;
+use super::fault::StopPoint;
+use super::installation::{Installation, Options};
+use super::{Prepared, adopt, fault, prune};
 use crate::cluster::apply::{self, Mode};
 use crate::cluster::leader::Handover;
 use crate::cluster::observe::Policies;

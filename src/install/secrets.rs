@@ -7,7 +7,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{InstallError, desired};
+use super::desired;
+use super::error::InstallError;
 use crate::certificate::issue::{LiveSecrets, Outcome, materialise, rehearse};
 use crate::certificate::{CertificateSpec, Decision, LiveSecret, Role, SecretData, secret_object};
 use crate::cluster::apply::Mode;
@@ -98,7 +99,7 @@ fn steps(
     renew: &BTreeSet<String>,
     live: &LiveSecrets,
 ) -> Result<Vec<Step>, InstallError> {
-    let now = super::now();
+    let now = super::clock::now();
     let specs: Vec<CertificateSpec> = declared.certificates.iter().map(|spec| asked(spec, renew)).collect();
     let outcomes = match leaves_only {
         true => renewals(rehearse(&specs, live, now).map_err(InstallError::Certificates)?, live),

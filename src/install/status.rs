@@ -6,7 +6,9 @@ use std::collections::BTreeMap;
 use futures::{StreamExt as _, stream};
 use serde::Serialize;
 
-use super::{InstallError, Installation, desired};
+use super::desired;
+use super::error::InstallError;
+use super::installation::Installation;
 use crate::cluster::apply::Applied;
 use crate::cluster::observe::{self, Policies, Rehearsed};
 use crate::cluster::{Cluster, wait};

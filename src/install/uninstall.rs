@@ -9,7 +9,9 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::{InstallError, builds, leftovers, locked, now, permissions, prune};
+use super::clock::now;
+use super::error::InstallError;
+use super::{builds, leftovers, locked, permissions, prune};
 use crate::cluster::record::{self, NAME};
 use crate::cluster::{Cluster, Event, PlannedKept, PlannedStep, RequestError};
 use crate::manifest::ObjectId;

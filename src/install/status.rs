@@ -96,6 +96,13 @@ pub async fn status(cluster: &Cluster, installed: &Installation, record: &Record
         .map_err(InstallError::Plan)?;
     let (missing, drift): (Vec<&Change>, Vec<&Change>) =
         plan.changes().filter(|change| change.action.is_change()).partition(|change| change.action == Action::Create);
+    let mut levels = levels(cluster, &desired.objects, &observed, policies).await;
+    // An object that this version adds was not lost: the installation needs an upgrade.
+    let is_new = |id: &ObjectId| missing.iter().any(|c| c.id == *id) && record.inventory.iter().all(|e| e.id != *id);
+    let pending = levels.iter_mut().flat_map(|level| &mut level.components).flat_map(|c| &mut c.pending);
+    for status in pending.filter(|status| is_new(&status.object)) {
+        status.why.push_str(" yet: `bko-install cluster init` adds it");
+    }
     Ok(Status {
         installed: true,
         state: record.run.state,
@@ -104,7 +111,7 @@ pub async fn status(cluster: &Cluster, installed: &Installation, record: &Record
         version: record.run.version.clone(),
         namespace: installed.rendered.operator_namespace.clone(),
         image: record.run.settings.image.clone(),
-        levels: levels(cluster, &desired.objects, &observed, &installed.rendered.policies).await,
+        levels,
         missing: missing.into_iter().map(|change| change.id.clone()).collect(),
         drift: drift.into_iter().cloned().collect(),
     })

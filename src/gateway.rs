@@ -35,6 +35,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::families::build_farm::config::FarmConfig;
 use crate::sni::Reason;
 use directory::Directory;
 pub use limits::{Full, LimitArgs, Limits};
@@ -84,7 +85,7 @@ impl Default for Config {
     fn default() -> Self {
         Self {
             rules: Rules::default().fixed(),
-            drain: Duration::from_secs(3600),
+            drain: Duration::from_secs(FarmConfig::defaults().gateway.drain_seconds),
             first_byte: Duration::from_secs(5),
             hello: Duration::from_secs(10),
             hold: Duration::from_secs(18),

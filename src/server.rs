@@ -1,6 +1,6 @@
 //! `bko-install server`: the roles of the control plane, in one process or in
 //! several, over one set of caches and one admin listener.
-#![expect(clippy::disallowed_methods, reason = "shell: a process has an identity of its own")]
+#![expect(clippy::disallowed_methods, reason = "shell: a process has an identity of its own, and reads its file")]
 
 mod api;
 mod names;
@@ -8,7 +8,7 @@ mod relay;
 mod renewal;
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use crate::families::build_farm::args::{FarmArgs, FarmError};
+use crate::families::build_farm::config::FarmConfig;
 use crate::families::build_farm::controller::{Controller, Seen};
 use crate::families::build_farm::directory;
 use crate::families::build_farm::figures::Figures;
@@ -33,7 +34,7 @@ use crate::families::build_farm::wake;
 use crate::families::build_farm::writer::Writer;
 use crate::gateway::directory::{API, Directory};
 use crate::gateway::reload::ReloadError;
-use crate::gateway::rules::Rules;
+use crate::gateway::rules::{self, RulesError};
 use crate::gateway::streams::{self, Streams};
 use crate::gateway::wake::Waker;
 use crate::gateway::{self, Links, args::GatewayArgs};
@@ -47,7 +48,7 @@ use crate::runtime::lease;
 use crate::runtime::listen::ListenAddress;
 use crate::runtime::shutdown::{Shutdown, on_signal};
 use crate::runtime::tls::TlsError;
-use crate::sni::{Domains, DomainsError};
+use crate::sni::DomainsError;
 use api::Api;
 use relay::{Relay, Told};
 
@@ -68,6 +69,10 @@ pub struct ServerArgs {
     /// What this process does, separated by commas
     #[arg(long, value_enum, value_delimiter = ',', default_value = "controller,route,gateway")]
     pub roles: Vec<Role>,
+    /// File of values in YAML or JSON; a flag overrides its value. The gateway reads its domains, limits and proxyFrom
+    /// again when the file changes
+    #[arg(long, value_name = "FILE")]
+    pub config: Option<PathBuf>,
     /// Address of /metrics, /healthz and /readyz
     #[arg(long, visible_alias = "health-listen", value_name = "ADDRESS", default_value_t = ListenAddress::Any(8081))]
     pub metrics_addr: ListenAddress,
@@ -128,7 +133,7 @@ pub enum PlanError {
     /// The gateway's domains.
     #[error("--domain: {0}")]
     Domains(DomainsError),
-    /// The gateway's configuration.
+    /// The file of the configuration.
     #[error("--config")]
     Config(#[source] ReloadError),
     /// Nothing would know of builds that nobody registered.
@@ -172,6 +177,7 @@ pub enum ServerError {
 pub struct Plan {
     roles: BTreeSet<Role>,
     args: ServerArgs,
+    config: FarmConfig,
     settings: Arc<Settings>,
     route: Option<router::Config>,
     gateway: Option<Told>,
@@ -182,34 +188,41 @@ impl TryFrom<ServerArgs> for Plan {
 
     fn try_from(args: ServerArgs) -> Result<Self, PlanError> {
         let roles: BTreeSet<Role> = args.roles.iter().copied().collect();
-        let route = roles.contains(&Role::Route).then(|| router::Config::try_from(args.route.clone()));
-        if roles.contains(&Role::Controller) && args.farm.companion && args.farm.companion_image.is_empty() {
+        let file = args.config.as_deref().map(|path| read(path, &roles)).transpose().map_err(PlanError::Config)?;
+        let mut config = file.unwrap_or_else(|| FarmConfig::defaults().clone());
+        args.gateway.apply(&mut config.gateway);
+        let settings = args.farm.settings(&config)?;
+        if roles.contains(&Role::Controller) && args.farm.companion && settings.companion.is_none() {
             return Err(PlanError::NoCompanionImage);
         }
-        let gateway = roles.contains(&Role::Gateway).then(|| told(&args.gateway));
+        let route = roles.contains(&Role::Route).then(|| args.route.clone().config(&config));
+        let gateway = roles.contains(&Role::Gateway).then(|| told(&args));
         Ok(Self {
-            settings: Arc::new(Settings::try_from(&args.farm)?),
+            settings: Arc::new(settings),
             route: route.transpose().map_err(PlanError::Route)?,
             gateway: gateway.transpose()?,
             roles,
             args,
+            config,
         })
     }
 }
 
-fn told(args: &GatewayArgs) -> Result<Told, PlanError> {
-    Told::read(rules(args)?, args).map_err(PlanError::Config)
+fn read(path: &Path, roles: &BTreeSet<Role>) -> Result<FarmConfig, ReloadError> {
+    let text = std::fs::read_to_string(path).map_err(|error| ReloadError::Read(path.to_owned(), error))?;
+    // Such a file holds only the gateway's rules, and the gateway checks it.
+    if roles.contains(&Role::Gateway) && rules::is_earlier_format(&text) {
+        return Ok(FarmConfig::defaults().clone());
+    }
+    text.parse().map_err(|error| ReloadError::Rules(path.to_owned(), RulesError::Config(error)))
 }
 
-/// What the flags say; a file may say otherwise.
-fn rules(args: &GatewayArgs) -> Result<Rules, PlanError> {
-    let domains: Vec<String> = args.domain.iter().filter(|d| !d.is_empty()).cloned().collect();
-    let domains = match (domains.is_empty(), &args.config) {
-        (true, None) => return Err(PlanError::NoDomain),
-        (true, Some(_)) => Domains::default(),
-        (false, _) => Domains::new(domains).map_err(PlanError::Domains)?,
-    };
-    Ok(Rules { domains, limits: args.limits.into(), proxy_from: args.proxy_from.clone() })
+fn told(args: &ServerArgs) -> Result<Told, PlanError> {
+    let flags = args.gateway.overrides().map_err(PlanError::Domains)?;
+    if flags.domains.is_none() && args.config.is_none() {
+        return Err(PlanError::NoDomain);
+    }
+    Told::read(flags, args.config.as_ref()).map_err(PlanError::Config)
 }
 
 /// Runs the roles until a signal, then drains.
@@ -218,13 +231,13 @@ fn rules(args: &GatewayArgs) -> Result<Rules, PlanError> {
 /// When an address cannot be bound.
 pub async fn run(plan: Plan, client: Client) -> Result<(), ServerError> {
     descriptors::raise();
-    let Plan { roles, args, settings, route, gateway } = plan;
+    let Plan { roles, args, config, settings, route, gateway } = plan;
     let (shutdown, readiness, tasks) = (Shutdown::default(), Readiness::default(), TaskTracker::new());
     let mut registry = Registry::default();
     // Bind everything first: a taken port is known before anything has begun.
     let admin_listener = listen(args.metrics_addr, "--metrics-addr")?;
     let api = route.map(|config| Api::bind(config, &args)).transpose()?;
-    let relay = gateway.map(|rules| Relay::bind(rules, &args.gateway)).transpose()?;
+    let relay = gateway.map(|rules| Relay::bind(rules, &args.gateway, &config)).transpose()?;
 
     let streams = relay.is_some().then(Arc::<Streams>::default);
     let own_api = api.as_ref().and_then(Api::backend);
@@ -288,7 +301,7 @@ pub async fn run(plan: Plan, client: Client) -> Result<(), ServerError> {
             None => relay::ask_servers(client, &args, directory.clone()),
         };
         let metrics = Arc::new(gateway::metrics::Metrics::register(&mut registry));
-        let waker = Arc::new(Waker::new(Some(ask), args.gateway.wakes_per_source));
+        let waker = Arc::new(Waker::new(Some(ask), config.gateway.wakes_per_source));
         relay.serve(Links { directory, streams, metrics, waker }, &tasks, &shutdown);
     }
     tokio::spawn(admin::serve(

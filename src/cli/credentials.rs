@@ -85,11 +85,11 @@ enum Format {
 pub fn run(args: CredentialsArgs, global: &Global) -> Result<(), Failure> {
     let Handover { credentials, unread } = block_on(gather(&args, global))?;
     let outside = credentials.reachable_from_outside();
-    if let Some(deployment) = unread.filter(|_| !outside) {
+    if let Some(objects) = unread.filter(|_| !outside) {
         report::message(
             global,
             &format!(
-                "warning: not allowed to read Deployment \"{deployment}\", so the routing API's address is known within \
+                "warning: not allowed to read {objects}, so the routing API's address is known within \
                  the cluster only; name another with --url, and the gateway with --gateway-host"
             ),
         );
@@ -110,7 +110,7 @@ pub fn run(args: CredentialsArgs, global: &Global) -> Result<(), Failure> {
     report::print(&text)
 }
 
-/// What is handed over, and the Deployment that could have told more.
+/// What is handed over, and the objects that could have told more.
 struct Handover {
     credentials: Credentials,
     unread: Option<String>,

@@ -9,6 +9,7 @@
 pub mod api;
 pub mod args;
 pub mod build;
+pub mod config;
 pub mod controller;
 pub mod defaults;
 pub mod directory;

@@ -1,14 +1,16 @@
 //! Command-line flags of the gateway, under the reference's names.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 
 use super::limits::LimitArgs;
+use super::rules::Overrides;
+use crate::families::build_farm::config::{Gateway, help};
 use crate::names::DAEMON_PORT;
 use crate::runtime::listen::ListenAddress;
 use crate::runtime::network::Networks;
+use crate::sni::{Domains, DomainsError};
 
 /// Flags of the gateway.
 #[derive(Clone, Debug, Args)]
@@ -17,25 +19,37 @@ pub struct GatewayArgs {
     /// Address that builds connect to
     #[arg(long, value_name = "ADDRESS", default_value_t = ListenAddress::Any(DAEMON_PORT))]
     pub listen: ListenAddress,
-    /// Domains whose names `buildkitd-<key>.<domain>` are relayed, separated by commas
+    /// Domains whose names `buildkitd-<key>.<domain>` are relayed, separated by commas [value: gateway.domains]
     #[arg(long, env = "BUILDKIT_OPERATOR_GATEWAY_DOMAIN", value_name = "DOMAIN,…", value_delimiter = ',')]
     pub domain: Vec<String>,
-    /// File with domains, limits and proxyFrom, which go before the flags; read again when it changes
-    #[arg(long, value_name = "FILE")]
-    pub config: Option<PathBuf>,
-    /// Daemons that one source may wake a minute; 0 lifts the limit
-    #[arg(long, value_name = "N", default_value_t = 60)]
-    pub wakes_per_source: u32,
-    /// Networks of load balancers whose PROXY header is believed, separated by commas
-    #[arg(long, value_name = "CIDR,…", default_value = "", hide_default_value = true)]
-    pub proxy_from: Networks,
-    /// How long a stream may rest without a byte; 0s for any time
-    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = humantime::parse_duration)]
-    pub stream_idle: Duration,
-    /// Seconds that streams may go on after the end of a rollout was announced
-    #[arg(long, value_name = "SECONDS", default_value_t = 3600)]
-    pub drain_seconds: u64,
+    #[arg(long, value_name = "N", help = help("gateway.wakesPerSource"))]
+    wakes_per_source: Option<u32>,
+    #[arg(long, value_name = "CIDR,…", help = help("gateway.proxyFrom"))]
+    proxy_from: Option<Networks>,
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration, help = help("gateway.streamIdle"))]
+    stream_idle: Option<Duration>,
+    #[arg(long, value_name = "SECONDS", help = help("gateway.drainSeconds"))]
+    drain_seconds: Option<u64>,
     /// How much at once.
     #[command(flatten)]
     pub limits: LimitArgs,
+}
+
+impl GatewayArgs {
+    /// Overrides the values that a gateway reads at its start only.
+    pub fn apply(&self, gateway: &mut Gateway) {
+        gateway.wakes_per_source = self.wakes_per_source.unwrap_or(gateway.wakes_per_source);
+        gateway.stream_idle = self.stream_idle.unwrap_or(gateway.stream_idle);
+        gateway.drain_seconds = self.drain_seconds.unwrap_or(gateway.drain_seconds);
+    }
+
+    /// The overrides of the values that a gateway reads again.
+    ///
+    /// # Errors
+    /// `--domain` is wrong.
+    pub fn overrides(&self) -> Result<Overrides, DomainsError> {
+        let domains: Vec<String> = self.domain.iter().filter(|domain| !domain.is_empty()).cloned().collect();
+        let domains = (!domains.is_empty()).then(|| Domains::new(domains)).transpose()?;
+        Ok(Overrides { domains, limits: self.limits, proxy_from: self.proxy_from.clone() })
+    }
 }

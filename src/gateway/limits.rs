@@ -4,6 +4,8 @@
 use clap::Args;
 use serde::Deserialize;
 
+use crate::families::build_farm::config::{FarmConfig, help};
+
 /// How many connections at once, and bytes of their hellos; 0 stands for no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
@@ -24,7 +26,20 @@ pub struct Limits {
 /// What a gateway of the default size can hold: 128 MiB, as a test shows.
 impl Default for Limits {
     fn default() -> Self {
-        Self { connections: 1024, per_source: 256, per_daemon: 0, unidentified: 4096, held: 1024, hello_bytes: 8 << 20 }
+        FarmConfig::defaults().into()
+    }
+}
+
+impl From<&FarmConfig> for Limits {
+    fn from(FarmConfig { gateway, .. }: &FarmConfig) -> Self {
+        Self {
+            connections: gateway.max_conns,
+            per_source: gateway.max_conns_per_source,
+            per_daemon: gateway.max_conns_per_daemon,
+            unidentified: gateway.max_unidentified,
+            held: gateway.max_held,
+            hello_bytes: gateway.max_hello_bytes,
+        }
     }
 }
 
@@ -36,39 +51,33 @@ impl Limits {
 }
 
 /// Flags of the limits, under the reference's names.
-#[derive(Clone, Copy, Debug, Args)]
+#[derive(Clone, Copy, Debug, Default, Args)]
 #[command(next_help_heading = "Limits of the gateway")]
 pub struct LimitArgs {
-    /// Connections with a server name at once; 0 lifts the limit
-    #[arg(long, value_name = "N", default_value_t = Limits::default().connections)]
-    pub max_conns: usize,
-    /// Of these, from one source: an IPv4 address, or 64 bits of an IPv6 address; 0 lifts the limit
-    #[arg(long, value_name = "N", default_value_t = Limits::default().per_source)]
-    pub max_conns_per_source: usize,
-    /// Of these, for one daemon; 0 lifts the limit
-    #[arg(long, value_name = "N", default_value_t = Limits::default().per_daemon)]
-    pub max_conns_per_daemon: usize,
-    /// Connections that have shown no server name yet, a quarter of them from one source; a newcomer ends the oldest; 0
-    /// lifts the limit
-    #[arg(long, value_name = "N", default_value_t = Limits::default().unidentified)]
-    pub max_unidentified: usize,
-    /// Connections that wait for their daemon; 0 lifts the limit
-    #[arg(long, value_name = "N", default_value_t = Limits::default().held)]
-    pub max_held: usize,
-    /// Bytes of all ClientHellos that no daemon has taken yet, of which the largest is ended first; 0 lifts the limit
-    #[arg(long, value_name = "BYTES", default_value_t = Limits::default().hello_bytes)]
-    pub max_hello_bytes: usize,
+    #[arg(long, value_name = "N", help = help("gateway.maxConns"))]
+    max_conns: Option<usize>,
+    #[arg(long, value_name = "N", help = help("gateway.maxConnsPerSource"))]
+    max_conns_per_source: Option<usize>,
+    #[arg(long, value_name = "N", help = help("gateway.maxConnsPerDaemon"))]
+    max_conns_per_daemon: Option<usize>,
+    #[arg(long, value_name = "N", help = help("gateway.maxUnidentified"))]
+    max_unidentified: Option<usize>,
+    #[arg(long, value_name = "N", help = help("gateway.maxHeld"))]
+    max_held: Option<usize>,
+    #[arg(long, value_name = "BYTES", help = help("gateway.maxHelloBytes"))]
+    max_hello_bytes: Option<usize>,
 }
 
-impl From<LimitArgs> for Limits {
-    fn from(args: LimitArgs) -> Self {
-        Self {
-            connections: args.max_conns,
-            per_source: args.max_conns_per_source,
-            per_daemon: args.max_conns_per_daemon,
-            unidentified: args.max_unidentified,
-            held: args.max_held,
-            hello_bytes: args.max_hello_bytes,
+impl LimitArgs {
+    /// `limits` with these flags on top.
+    pub fn or(self, limits: Limits) -> Limits {
+        Limits {
+            connections: self.max_conns.unwrap_or(limits.connections),
+            per_source: self.max_conns_per_source.unwrap_or(limits.per_source),
+            per_daemon: self.max_conns_per_daemon.unwrap_or(limits.per_daemon),
+            unidentified: self.max_unidentified.unwrap_or(limits.unidentified),
+            held: self.max_held.unwrap_or(limits.held),
+            hello_bytes: self.max_hello_bytes.unwrap_or(limits.hello_bytes),
         }
     }
 }

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::metrics::Metrics;
-use super::rules::{Rules, RulesError};
+use super::rules::{Overrides, Rules, RulesError};
 
 /// How often to look. A mounted ConfigMap is swapped as a whole, by a link that
 /// no watch of the file itself would see.
@@ -27,20 +27,20 @@ pub enum ReloadError {
     Rules(PathBuf, #[source] RulesError),
 }
 
-/// The rules of the flags, changed by what the file says now.
+/// The rules of the flags and the file, and the text of the file.
 ///
 /// # Errors
 /// See [`ReloadError`].
-pub fn read(flags: &Rules, file: &Path) -> Result<(Rules, String), ReloadError> {
+pub fn read(flags: &Overrides, file: &Path) -> Result<(Rules, String), ReloadError> {
     let text = std::fs::read_to_string(file).map_err(|error| ReloadError::Read(file.to_owned(), error))?;
-    let rules = flags.with(&text).map_err(|error| ReloadError::Rules(file.to_owned(), error))?;
+    let rules = flags.rules(&text).map_err(|error| ReloadError::Rules(file.to_owned(), error))?;
     Ok((rules, text))
 }
 
 /// Follows the file until `shutdown`, and publishes what it says. `last` is the
 /// text that is in force.
 pub async fn follow(
-    (flags, file): (Rules, PathBuf),
+    (flags, file): (Overrides, PathBuf),
     mut last: String,
     rules: watch::Sender<Rules>,
     metrics: Arc<Metrics>,

@@ -4,7 +4,8 @@
 use serde::Deserialize;
 use tokio::sync::watch;
 
-use super::limits::{Limits, SomeLimits};
+use super::limits::{LimitArgs, Limits, SomeLimits};
+use crate::families::build_farm::config::{FarmConfig, ParseConfig};
 use crate::runtime::network::{Networks, ParseNetwork};
 use crate::sni::{Domains, DomainsError};
 use crate::yaml;
@@ -26,6 +27,9 @@ pub enum RulesError {
     /// Not what a configuration looks like.
     #[error("{0}")]
     Syntax(#[source] yaml::Error),
+    /// A value of the configuration.
+    #[error(transparent)]
+    Config(ParseConfig),
     /// The domains.
     #[error("domains: {0}")]
     Domains(#[source] DomainsError),
@@ -34,7 +38,7 @@ pub enum RulesError {
     ProxyFrom(#[source] ParseNetwork),
 }
 
-/// A configuration file. What it leaves out is as the flags say.
+/// The gateway's earlier format of `--config`. Its fields win over the flags.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct File {
@@ -44,8 +48,62 @@ struct File {
     proxy_from: Option<Vec<String>>,
 }
 
+/// Whether a file has the gateway's earlier format.
+pub fn is_earlier_format(text: &str) -> bool {
+    let file: serde_json::Value = yaml::from_str(text).unwrap_or_default();
+    ["domains", "limits", "proxyFrom"].iter().any(|key| file.get(key).is_some())
+}
+
+impl TryFrom<&FarmConfig> for Rules {
+    type Error = RulesError;
+
+    fn try_from(config: &FarmConfig) -> Result<Self, RulesError> {
+        let domains = match config.gateway.domains.as_slice() {
+            [] => Domains::default(),
+            domains => Domains::new(domains.to_vec()).map_err(RulesError::Domains)?,
+        };
+        let proxy_from = config.gateway.proxy_from.join(",").parse().map_err(RulesError::ProxyFrom)?;
+        Ok(Self { domains, limits: config.into(), proxy_from })
+    }
+}
+
+/// The flags that override rules.
+#[derive(Clone, Debug, Default)]
+pub struct Overrides {
+    /// `--domain`.
+    pub domains: Option<Domains>,
+    /// `--max-conns` and its like.
+    pub limits: LimitArgs,
+    /// `--proxy-from`.
+    pub proxy_from: Option<Networks>,
+}
+
+impl Overrides {
+    /// `rules` with these flags on top.
+    pub fn or(&self, rules: Rules) -> Rules {
+        Rules {
+            domains: self.domains.clone().unwrap_or(rules.domains),
+            limits: self.limits.or(rules.limits),
+            proxy_from: self.proxy_from.clone().unwrap_or(rules.proxy_from),
+        }
+    }
+
+    /// The rules of these flags and a file of either format.
+    ///
+    /// # Errors
+    /// See [`RulesError`].
+    pub fn rules(&self, text: &str) -> Result<Rules, RulesError> {
+        if is_earlier_format(text) {
+            return self.or(Rules::default()).with(text);
+        }
+        let config: FarmConfig = text.parse().map_err(RulesError::Config)?;
+        let rules = self.or(Rules::try_from(&config)?);
+        if rules.domains == Domains::default() { Err(RulesError::Domains(DomainsError::Empty)) } else { Ok(rules) }
+    }
+}
+
 impl Rules {
-    /// These rules, changed by what a file says.
+    /// These rules, changed by a file of the earlier format.
     ///
     /// # Errors
     /// See [`RulesError`].

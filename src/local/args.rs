@@ -12,6 +12,7 @@ use super::environment;
 use super::layout::LayoutError;
 use super::runtime;
 use super::storage::Kind;
+use crate::families::build_farm::config::{FarmConfig, description};
 use crate::families::build_farm::settings::Settings;
 use crate::gateway::LimitArgs;
 use crate::names::{DAEMON_PORT, domain_or_nothing};
@@ -84,12 +85,14 @@ pub struct UpArgs {
     /// How long builds may go on after the first Ctrl-C or SIGTERM; the second ends them
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = humantime::parse_duration)]
     pub drain: Duration,
-    /// How many daemons one source may wake a minute by dialling them; 0 lifts the limit
-    #[arg(long, value_name = "N", default_value_t = 60)]
+    /// The value `gateway.wakesPerSource`.
+    #[arg(long, value_name = "N", default_value_t = FarmConfig::defaults().gateway.wakes_per_source,
+          help = description("gateway.wakesPerSource"))]
     pub wakes_per_source: u32,
-    /// How long a stream may rest without a byte; 0s for any time
-    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = humantime::parse_duration)]
-    pub stream_idle: Duration,
+    /// The value `gateway.streamIdle`.
+    #[arg(long, value_name = "DURATION", default_value_t = FarmConfig::defaults().gateway.stream_idle.into(),
+          help = description("gateway.streamIdle"))]
+    pub stream_idle: humantime::Duration,
     /// How much at once.
     #[command(flatten)]
     pub limits: LimitArgs,
@@ -133,7 +136,8 @@ pub struct DaemonArgs {
     #[arg(long, value_enum, default_value_t = Kind::Auto)]
     pub storage: Kind,
     /// Size of a cache, in GiB
-    #[arg(long, value_name = "GIB", default_value_t = 60, value_parser = clap::value_parser!(i32).range(1..))]
+    #[arg(long, value_name = "GIB", default_value_t = FarmConfig::defaults().cache.size_gi,
+          value_parser = clap::value_parser!(i32).range(1..))]
     pub cache_volume_gi: i32,
     /// Bytes that all caches may have together, such as 200Gi; the least recently used are pruned first
     #[arg(long, value_name = "BYTES", value_parser = values::bytes)]
@@ -174,29 +178,33 @@ pub struct DaemonArgs {
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Lifecycle")]
 pub struct LifeArgs {
-    /// Seconds without a build after which the daemon of a new project goes to zero
-    #[arg(long, value_name = "SECONDS", default_value_t = 900)]
+    /// The value `projects.idleSeconds`.
+    #[arg(long, value_name = "SECONDS", default_value_t = FarmConfig::defaults().projects.idle_seconds,
+          help = description("projects.idleSeconds"))]
     pub idle_seconds: u32,
     /// Seconds without a build after which the daemon of untrusted builds goes to zero; its cache goes with it, when it
     /// is 90 seconds old
-    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
+    #[arg(long, value_name = "SECONDS", default_value_t = FarmConfig::defaults().forks.idle_seconds)]
     pub fork_idle_seconds: u32,
-    /// Idle seconds that a project may earn by building often; 0 keeps every project at its own
-    #[arg(long, value_name = "SECONDS", default_value_t = 21_600)]
+    /// The value `adaptiveIdle.maxSeconds`.
+    #[arg(long, value_name = "SECONDS", default_value_t = FarmConfig::defaults().adaptive_idle.max_seconds,
+          help = description("adaptiveIdle.maxSeconds"))]
     pub adaptive_idle_max_seconds: u32,
-    /// Age in seconds at which a build that was never released stops holding its daemon
-    #[arg(long, value_name = "SECONDS", default_value_t = 7200, value_parser = clap::value_parser!(u32).range(1..))]
+    /// The value `maxBuildSeconds`.
+    #[arg(long, value_name = "SECONDS", default_value_t = FarmConfig::defaults().max_build_seconds,
+          value_parser = clap::value_parser!(u32).range(1..),
+          help = description("maxBuildSeconds"))]
     pub max_build_seconds: u32,
     /// Age in seconds from which it may do so sooner, when neither a build nor a stream is there; 0 waits for the
     /// full age
-    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
+    #[arg(long, value_name = "SECONDS", default_value_t = FarmConfig::defaults().unused_entry_seconds)]
     pub unused_entry_seconds: u32,
     /// Builds that may be in flight at once on one project
     #[arg(long, value_name = "N", default_value_t = 2000, value_parser = clap::value_parser!(u16).range(1..=2000))]
     pub max_inflight: u16,
-    /// Projects that one repository may have: its names, targets and architectures; and as many forks of pull requests
-    /// at once. 0 for any number
-    #[arg(long, value_name = "N", default_value_t = 200)]
+    /// The value `projects.maxPerRepository`.
+    #[arg(long, value_name = "N", default_value_t = FarmConfig::defaults().projects.max_per_repository,
+          help = description("projects.maxPerRepository"))]
     pub max_projects_per_repository: u16,
 }
 

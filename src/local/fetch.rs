@@ -28,7 +28,9 @@ use manifest::Layer;
 /// the tag, `…:v0.34.2-rootless@sha256:…`: nothing else is accepted then. Without
 /// one, the digest that came first is told, noted, and nothing else is accepted
 /// from then on.
-pub const STOCK: &str = crate::families::build_farm::settings::DAEMON_IMAGE;
+pub fn stock() -> &'static str {
+    &crate::families::build_farm::config::FarmConfig::defaults().daemon.image
+}
 
 /// Where it comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,14 +1,13 @@
 //! The daemons' pods as the controller that is to be installed would make them.
-//! Pure: what the server is told is read from its rendered arguments.
+//! Pure: the settings come from the server's rendered configuration.
 
 use k8s_openapi::api::core::v1::PodTemplateSpec;
-use serde_json::Value;
 
 use super::pods::Trial;
-use super::understood;
 use crate::families::build_farm::api::{BuildProject, BuildProjectSpec, SecurityProfile};
 use crate::families::build_farm::build::config::Base;
 use crate::families::build_farm::build::{build, pod};
+use crate::families::build_farm::config::{FarmConfig, SERVER_CONFIG_MAP};
 use crate::families::build_farm::settings::Settings;
 use crate::families::build_farm::validate::validate;
 use crate::key::Arch;
@@ -19,16 +18,7 @@ const KEY: &str = "preflight";
 
 /// What the server of this installation is told; nothing when none is installed.
 pub fn settings(rendered: &Rendered) -> Option<Settings> {
-    let arguments = rendered.objects.iter().filter(|object| object.id.kind == "Deployment").find_map(|object| {
-        let arguments = object.body.pointer("/spec/template/spec/containers/0/args")?.as_array()?;
-        let arguments: Vec<&str> = arguments.iter().filter_map(Value::as_str).collect();
-        arguments.iter().any(|argument| argument.contains("controller")).then_some(arguments)
-    })?;
-    // These files exist in the pod only.
-    let files = ["--project-defaults-config", "--registry-ca-file"];
-    let arguments = arguments.into_iter().filter(|argument| !files.iter().any(|flag| argument.starts_with(flag)));
-    // What a server would refuse was refused when it was rendered.
-    Settings::try_from(&understood::read(arguments).ok()?.farm).ok()
+    FarmConfig::rendered(rendered, SERVER_CONFIG_MAP).as_ref().map(Settings::from)
 }
 
 /// The pods to try: of a trusted build, and of an untrusted one where that has

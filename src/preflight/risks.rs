@@ -4,20 +4,13 @@
 use serde_json::Value;
 
 use super::{Check, Finding};
+use crate::families::build_farm::config::{FarmConfig, SERVER_CONFIG_MAP};
 use crate::families::build_farm::defaults::ProjectDefaults;
 use crate::manifest::Rendered;
 
 /// Whether the routing API wants to know who asks; nothing where none is installed.
 pub fn access(rendered: &Rendered) -> Option<Finding> {
-    let servers = rendered.objects.iter().filter(|object| object.id.kind == "Deployment");
-    let arguments =
-        servers.filter_map(|object| object.body.pointer("/spec/template/spec/containers/0/args")?.as_array());
-    let mut server = arguments.filter(|args| args.iter().any(|arg| arg == "server"));
-    let routes = |args: &&Vec<Value>| {
-        args.iter().filter_map(Value::as_str).any(|arg| arg.starts_with("--roles=") && arg.contains("route"))
-    };
-    let arguments = server.find(routes)?;
-    Some(if arguments.iter().any(|arg| arg == "--auth-open") {
+    Some(if FarmConfig::rendered(rendered, SERVER_CONFIG_MAP)?.auth.open {
         Check::Access.warn(
             "the routing API is open (auth.open: true): whoever reaches it has builds run, and chooses for which project",
             "set auth.open: false, and give clients what `bko-install credentials` prints, or tokens of their CI provider",
@@ -73,7 +66,7 @@ mod tests {
             version: "v1".into(),
             kind: kind.into(),
             namespace: None,
-            name: "x".into(),
+            name: SERVER_CONFIG_MAP.into(),
         };
         let object = Object {
             id,
@@ -95,17 +88,16 @@ mod tests {
         }
     }
 
-    fn server(args: &[&str]) -> Rendered {
-        rendered("Deployment", json!({"spec": {"template": {"spec": {"containers": [{"args": args}]}}}}))
+    fn server(config: &str) -> Rendered {
+        rendered("ConfigMap", json!({"data": {"config.json": config}}))
     }
 
     #[test]
     fn an_open_api_is_told() {
-        let verdict = |args: &[&str]| access(&server(args)).map(|found| found.verdict);
-        let roles = "--roles=controller,route";
-        assert_eq!(verdict(&["server", roles, "--auth-open"]), Some(Verdict::Warn));
-        assert_eq!(verdict(&["server", roles, "--auth-token-dir=/x"]), Some(Verdict::Ok));
-        assert_eq!(verdict(&["server", "--roles=gateway"]), None);
+        let verdict = |config: &str| access(&server(config)).map(|found| found.verdict);
+        assert_eq!(verdict("auth: {open: true}"), Some(Verdict::Warn));
+        assert_eq!(verdict("auth: {open: false}"), Some(Verdict::Ok));
+        assert_eq!(access(&rendered("Deployment", json!({}))), None);
     }
 
     #[test]
@@ -117,8 +109,8 @@ mod tests {
         let found = memory_limits(&rendered("ConfigMap", rules), &projects).expect("two");
         assert_eq!(found.verdict, Verdict::Warn);
         assert!(found.message.starts_with("projects.defaults[1], BuildProject \"pa\" set a memory limit"), "{found}");
-        assert_eq!(memory_limits(&server(&[]), &projects[1..]), None);
+        assert_eq!(memory_limits(&server("{}"), &projects[1..]), None);
         let many: Vec<Value> = (0..7).map(|n| project(&format!("p{n}"), json!({"memory": "1Gi"}))).collect();
-        assert!(memory_limits(&server(&[]), &many).expect("many").message.contains("\"p4\" and 2 more set"));
+        assert!(memory_limits(&server("{}"), &many).expect("many").message.contains("\"p4\" and 2 more set"));
     }
 }

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use super::{Check, Finding};
 use crate::certificate::issue::LiveSecrets;
 use crate::certificate::{Gap, Mode, misplaced, provided};
+use crate::families::build_farm::config::{FarmConfig, SERVER_CONFIG_MAP};
 use crate::manifest::{GeneratedSecret, Rendered};
 
 /// Everything that is wrong, tokens first.
@@ -46,10 +47,8 @@ pub fn findings(rendered: &Rendered, gaps: &[Gap]) -> Vec<Finding> {
 
 /// An API that anybody may use is told, every time.
 fn open_api(rendered: &Rendered) -> Option<Finding> {
-    let server = rendered.objects.iter().filter(|object| object.id.kind == "Deployment");
-    let mut args = server.filter_map(|o| o.body.pointer("/spec/template/spec/containers/0/args")?.as_array()).flatten();
     let message = "the routing API is open: anybody who reaches it may use it, for any repository";
-    args.any(|arg| arg == "--auth-open").then(|| {
+    FarmConfig::rendered(rendered, SERVER_CONFIG_MAP)?.auth.open.then(|| {
         Check::Route
             .warn(message, "close it with `bko-install cluster init --set auth.open=false`, or with oidc.providers")
     })

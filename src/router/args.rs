@@ -10,9 +10,10 @@ use clap::Args;
 
 use super::tokens::{TokenDir, TokenDirError};
 use super::{Auth, AuthError, Config, GivenToken, RateError, RateLimit, Secret, TrustedProxies};
+use crate::families::build_farm::config::{FarmConfig, help};
 use crate::identity::config::{self, ConfigFault, Sources};
 use crate::issuers::{Issuers, RootsError, Timing};
-use crate::runtime::http::Bounds;
+use crate::runtime::network::ParseNetwork;
 
 /// Flags of the routing API.
 #[derive(Clone, Debug, Args)]
@@ -27,10 +28,10 @@ pub struct RouteArgs {
     /// Token of the header X-Buildkit-Operator-Admin-Token
     #[arg(long, env = "BUILDKIT_OPERATOR_ADMIN_TOKEN", hide_env_values = true, value_name = "TOKEN")]
     pub admin_token: Option<Secret>,
-    /// Let anybody call who can reach the API
+    /// Overrides `auth.open`.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
-          default_value_t = false, action = clap::ArgAction::Set)]
-    pub auth_open: bool,
+          action = clap::ArgAction::Set, help = help("auth.open"))]
+    pub auth_open: Option<bool>,
     /// File of identity providers, in YAML or JSON
     #[arg(long, value_name = "FILE")]
     pub oidc_config: Option<PathBuf>,
@@ -47,10 +48,8 @@ pub struct RouteArgs {
     /// Authorities in PEM that are believed of identity providers beside the public ones
     #[arg(long, value_name = "FILE")]
     pub oidc_ca_file: Option<PathBuf>,
-    /// Events whose builds are trusted beside push, workflow_dispatch, schedule, release, merge_group,
-    /// repository_dispatch and create
-    #[arg(long, value_name = "EVENT,…", value_delimiter = ',')]
-    pub trust_events: Vec<String>,
+    #[arg(long, value_name = "EVENT,…", value_delimiter = ',', help = help("oidc.trustEvents"))]
+    trust_events: Option<Vec<String>>,
     /// Tokens of identity providers to verify, and calls with a wrong token or none, per second and source address;
     /// beyond it no token of that address is looked at. 0 lifts the limit
     #[arg(long, value_name = "N", default_value_t = 200.0)]
@@ -58,28 +57,21 @@ pub struct RouteArgs {
     /// So many at once, before that rate counts
     #[arg(long, value_name = "N", default_value_t = 1000)]
     pub source_rate_burst: u32,
-    /// Calls per second of one caller, fractions allowed; 0 lifts the limit
-    #[arg(long, value_name = "N", default_value_t = 50.0)]
-    pub api_rate_limit: f64,
-    /// Calls at once, before the rate counts
-    #[arg(long, value_name = "N", default_value_t = 100)]
-    pub api_rate_burst: u32,
-    /// Routes that wait for a daemon at once; the others queue
-    #[arg(long, value_name = "N", default_value = "8")]
-    pub max_cold_starts: NonZeroUsize,
-    /// Longest time that one route may take, queue included
-    #[arg(long, value_name = "DURATION", default_value = "180s", value_parser = humantime::parse_duration)]
-    pub route_wait: Duration,
-    /// Connections at once, of which those that do not ask make way for others; 0 lifts the limit
-    #[arg(long, value_name = "N", default_value_t = Bounds::API)]
-    pub api_max_conns: usize,
-    /// Refuse a /complete that names no build
+    #[arg(long, value_name = "N", help = help("api.rateLimit"))]
+    api_rate_limit: Option<f64>,
+    #[arg(long, value_name = "N", help = help("api.rateBurst"))]
+    api_rate_burst: Option<u32>,
+    #[arg(long, value_name = "N", help = help("maxColdStarts"))]
+    max_cold_starts: Option<NonZeroUsize>,
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration, help = help("routeWait"))]
+    route_wait: Option<Duration>,
+    #[arg(long, value_name = "N", help = help("api.maxConns"))]
+    api_max_conns: Option<usize>,
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
-          default_value_t = false, action = clap::ArgAction::Set)]
-    pub require_build_id: bool,
-    /// Networks of proxies whose X-Forwarded-For is believed, separated by commas
-    #[arg(long, value_name = "CIDR,…", default_value = "", hide_default_value = true)]
-    pub trusted_proxies: TrustedProxies,
+          action = clap::ArgAction::Set, help = help("api.requireBuildId"))]
+    require_build_id: Option<bool>,
+    #[arg(long, value_name = "CIDR,…", help = help("api.trustedProxies"))]
+    trusted_proxies: Option<TrustedProxies>,
 }
 
 /// Why flags make no routing API.
@@ -94,6 +86,9 @@ pub enum ConfigError {
     /// The rate before verification is none.
     #[error("--source-rate-limit and --source-rate-burst: {0}")]
     SourceRate(RateError),
+    /// The networks of proxies.
+    #[error("api.trustedProxies: {0}")]
+    Proxies(ParseNetwork),
     /// The folder of tokens.
     #[error(transparent)]
     Tokens(TokenDirError),
@@ -116,39 +111,53 @@ pub enum ConfigError {
 impl TryFrom<RouteArgs> for Config {
     type Error = ConfigError;
 
-    /// Reads the files that the flags name.
+    /// The flags on top of the default configuration.
     fn try_from(args: RouteArgs) -> Result<Self, Self::Error> {
-        let rate = RateLimit::new(args.api_rate_limit, args.api_rate_burst).map_err(ConfigError::Rate)?;
-        let source = RateLimit::new(args.source_rate_limit, args.source_rate_burst).map_err(ConfigError::SourceRate)?;
-        let (max_cold_starts, route_wait) = (args.max_cold_starts, args.route_wait);
-        let (require_build_id, trusted_proxies) = (args.require_build_id, args.trusted_proxies.clone());
-        let max_conns = args.api_max_conns;
-        let auth = auth(args)?;
-        Ok(Self {
-            auth,
-            rate,
-            source_rate: source,
-            max_cold_starts,
-            route_wait,
-            require_build_id,
-            trusted_proxies,
-            max_conns,
+        args.config(FarmConfig::defaults())
+    }
+}
+
+impl RouteArgs {
+    /// The routing API of `farm` with these flags on top. Reads the files that they name.
+    ///
+    /// # Errors
+    /// See [`ConfigError`].
+    pub fn config(self, farm: &FarmConfig) -> Result<Config, ConfigError> {
+        let api = &farm.api;
+        let rate = RateLimit::new(
+            self.api_rate_limit.unwrap_or(api.rate_limit),
+            self.api_rate_burst.unwrap_or(api.rate_burst),
+        );
+        let proxies = self.trusted_proxies.clone().map_or_else(|| api.trusted_proxies.join(",").parse(), Ok);
+        Ok(Config {
+            rate: rate.map_err(ConfigError::Rate)?,
+            source_rate: RateLimit::new(self.source_rate_limit, self.source_rate_burst)
+                .map_err(ConfigError::SourceRate)?,
+            max_cold_starts: self.max_cold_starts.unwrap_or(farm.max_cold_starts),
+            route_wait: self.route_wait.unwrap_or(farm.route_wait),
+            require_build_id: self.require_build_id.unwrap_or(api.require_build_id),
+            trusted_proxies: proxies.map_err(ConfigError::Proxies)?,
+            max_conns: self.api_max_conns.unwrap_or(api.max_conns),
+            auth: auth(self, farm)?,
         })
     }
 }
 
-fn auth(args: RouteArgs) -> Result<Auth, ConfigError> {
+fn auth(args: RouteArgs, farm: &FarmConfig) -> Result<Auth, ConfigError> {
     let ca_file = args.oidc_ca_file.clone();
     let token_dir = args.auth_token_dir.clone().map(TokenDir::open).transpose().map_err(ConfigError::Tokens)?;
-    let (token, admin_token, open) =
-        (args.auth_token.as_ref().map(GivenToken::secret), args.admin_token.clone(), args.auth_open);
-    let providers = config::Config::read(sources(args)?).map_err(ConfigError::Oidc)?;
+    let (token, admin_token, open) = (
+        args.auth_token.as_ref().map(GivenToken::secret),
+        args.admin_token.clone(),
+        args.auth_open.unwrap_or(farm.auth.open),
+    );
+    let providers = config::Config::read(sources(args, farm)?).map_err(ConfigError::Oidc)?;
     let issuers = providers.map(|providers| Issuers::new(providers, ca_file.as_deref(), Timing::default()));
     let issuers = issuers.transpose().map_err(ConfigError::Roots)?;
     Auth { token, token_dir, admin_token, issuers, open }.checked().map_err(ConfigError::Auth)
 }
 
-fn sources(args: RouteArgs) -> Result<Sources, ConfigError> {
+fn sources(args: RouteArgs, farm: &FarmConfig) -> Result<Sources, ConfigError> {
     let file = match args.oidc_config {
         Some(path) => match std::fs::read_to_string(&path) {
             Ok(text) => Some((path.display().to_string(), text)),
@@ -161,6 +170,6 @@ fn sources(args: RouteArgs) -> Result<Sources, ConfigError> {
         providers: args.oidc_providers,
         repo_allowlist: args.oidc_repo_allowlist,
         disable: args.oidc_disable,
-        trust_events: args.trust_events,
+        trust_events: args.trust_events.unwrap_or_else(|| farm.oidc.trust_events.clone()),
     })
 }

@@ -12,12 +12,13 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::{ServerArgs, ServerError, listen};
+use crate::families::build_farm::config::FarmConfig;
 use crate::families::build_farm::servers::Servers;
 use crate::families::build_farm::wake;
 use crate::families::build_farm::writer::Writer;
 use crate::gateway::directory::Directory;
 use crate::gateway::reload::{self, ReloadError};
-use crate::gateway::rules::Rules;
+use crate::gateway::rules::{Overrides, Rules};
 use crate::gateway::wake::Ask;
 use crate::gateway::{self, Links, args::GatewayArgs};
 use crate::runtime::shutdown::Shutdown;
@@ -26,38 +27,38 @@ use crate::runtime::shutdown::Shutdown;
 pub(super) struct Relay {
     listener: TcpListener,
     config: gateway::Config,
-    /// The rules of the flags, the file, its text, and where changes go.
-    file: Option<(Rules, PathBuf, String, watch::Sender<Rules>)>,
+    /// The flags, the file, its text, and where changes go.
+    file: Option<(Overrides, PathBuf, String, watch::Sender<Rules>)>,
 }
 
 /// What the gateway is told: by its flags, and by a file that was read.
 pub(super) struct Told {
-    flags: Rules,
+    flags: Overrides,
     file: Option<(PathBuf, Rules, String)>,
 }
 
 impl Told {
-    pub(super) fn read(flags: Rules, args: &GatewayArgs) -> Result<Self, ReloadError> {
+    pub(super) fn read(flags: Overrides, file: Option<&PathBuf>) -> Result<Self, ReloadError> {
         let read = |path: &PathBuf| reload::read(&flags, path).map(|(rules, text)| (path.clone(), rules, text));
-        let file = args.config.as_ref().map(read).transpose()?;
+        let file = file.map(read).transpose()?;
         Ok(Self { flags, file })
     }
 }
 
 impl Relay {
-    pub(super) fn bind(Told { flags, file }: Told, args: &GatewayArgs) -> Result<Self, ServerError> {
+    pub(super) fn bind(Told { flags, file }: Told, args: &GatewayArgs, farm: &FarmConfig) -> Result<Self, ServerError> {
         let listener = listen(args.listen, "--listen")?;
         let (rules, file) = match file {
             Some((path, rules, text)) => {
                 let (sender, rules) = watch::channel(rules);
                 (rules, Some((flags, path, text, sender)))
             }
-            None => (flags.fixed(), None),
+            None => (flags.or(Rules::default()).fixed(), None),
         };
         let config = gateway::Config {
             rules,
-            drain: Duration::from_secs(args.drain_seconds),
-            idle: Some(args.stream_idle).filter(|idle| !idle.is_zero()),
+            drain: Duration::from_secs(farm.gateway.drain_seconds),
+            idle: Some(farm.gateway.stream_idle).filter(|idle| !idle.is_zero()),
             ..gateway::Config::default()
         };
         Ok(Self { listener, config, file })

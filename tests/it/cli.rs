@@ -285,7 +285,10 @@ fn the_gateway_s_own_names_of_flags_are_taken() {
     let Parsed::Server(command) = cli.command else { panic!("another command") };
     let server = command.server;
     assert_eq!(server.metrics_addr.to_string(), ":2");
-    assert_eq!((server.farm.port, server.gateway.limits.max_conns, server.gateway.drain_seconds), (3, 4, 5));
+    let mut config = bko_install::families::build_farm::config::FarmConfig::defaults().clone();
+    server.gateway.apply(&mut config.gateway);
+    let (settings, limits) = (server.farm.settings(&config).unwrap(), server.gateway.limits.or((&config).into()));
+    assert_eq!((settings.port, limits.connections, config.gateway.drain_seconds), (3, 4, 5));
 }
 
 #[test]

@@ -68,7 +68,7 @@ fn provider() -> Value {
 }
 
 /// Another value, that is accepted.
-fn other(name: &str, spec: &ValueSpec) -> Value {
+pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
     match (name, spec.kind, spec.format) {
         ("oidc.providers", ..) => provider(),
         ("projects.defaults", ..) => json!([{"tier": "hot"}]),
@@ -248,7 +248,8 @@ fn whatever_flags_are_parsed_into_is_read_by_a_role() {
             body.lines().filter_map(|line| Some(line.trim().strip_prefix("pub ")?.split_once(':')?.0)).collect();
         assert!(!fields.is_empty(), "{path}");
         // Where it is parsed does not count.
-        let readers = || source.iter().filter(|(file, _)| !file.ends_with("/args.rs"));
+        let readers =
+            || source.iter().filter(|(file, _)| !file.ends_with("/args.rs") && !file.ends_with("/settings.rs"));
         for field in fields {
             let read = readers().any(|(_, code)| reads(code, field) || takes_apart(code, field));
             assert!(read, "{name}.{field} ({path}) is filled, and nobody reads it");

@@ -15,6 +15,7 @@ mod certificates;
 mod cli;
 mod companion;
 mod compatibility;
+mod config;
 mod daemons;
 mod effects;
 mod export;

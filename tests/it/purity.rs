@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 
 /// Files and folders of the core, below `src`.
-const CORE: [&str; 60] = [
+const CORE: [&str; 61] = [
     "names.rs",
     "printable.rs",
     "key.rs",
@@ -49,6 +49,7 @@ const CORE: [&str; 60] = [
     "runtime/source.rs",
     "gateway/limits.rs",
     "runtime/network.rs",
+    "families/build_farm/config.rs",
     "families/build_farm/ledger.rs",
     "families/build_farm/lifecycle.rs",
     "families/build_farm/project.rs",

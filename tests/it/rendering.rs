@@ -11,8 +11,9 @@ use bko_install::cli::{Cli, Command};
 use bko_install::families::build_farm::api::BuildProject;
 use bko_install::families::build_farm::build::config::{Base, buildkitd_toml};
 use bko_install::families::build_farm::build::room::{Room, gib};
+use bko_install::families::build_farm::config::{FarmConfig, SERVER_CONFIG_MAP};
 use bko_install::gateway::Limits;
-use bko_install::gateway::rules::Rules;
+use bko_install::gateway::rules::{Overrides, Rules};
 use bko_install::manifest::emit::to_yaml;
 use bko_install::manifest::{self, Bundle, Faults, Rendered, Renderer};
 use bko_install::preflight::images::images;
@@ -26,11 +27,16 @@ use serde_json::{Value, json};
 
 const IMAGE: &str = "registry.example.com/bko-install:1.2.3";
 
-fn embedded(profile: &str, set: &[&str]) -> Result<Rendered, Faults> {
+pub(crate) fn embedded(profile: &str, set: &[&str]) -> Result<Rendered, Faults> {
     let request = Request { set: set.iter().map(|s| (*s).to_owned()).collect(), ..Request::named(profile, IMAGE) };
     let bundle = Bundle::embedded().unwrap();
     let (profile, values) = profile::resolve(bundle, &request)?;
     manifest::render(bundle, &profile, &values)
+}
+
+/// The server's configuration with the profile `default`.
+fn config(set: &[&str]) -> FarmConfig {
+    FarmConfig::rendered(&embedded("default", set).unwrap(), SERVER_CONFIG_MAP).unwrap()
 }
 
 /// One component of one file, with one value of each kind of danger.
@@ -91,7 +97,9 @@ fn both_profiles_render_as_reviewed() {
         let settings = &mut insta::Settings::clone_current();
         settings.add_filter(r#"(app.kubernetes.io/version: )"[^"]*""#, r#"$1"[version]""#);
         settings.add_filter(r#"(app.kubernetes.io/version\\":\\")[^"]*\\""#, r#"$1[version]\""#);
-        settings.add_filter("(kubernetes.io/arch: \"|--companion-architectures=)(amd64|arm64)", "$1[own]");
+        settings.add_filter(r#"(kubernetes.io/arch: "|architectures\\":\[\\")(amd64|arm64)"#, "$1[own]");
+        // It depends on the architecture.
+        settings.add_filter(r#"(config-checksum: ")[0-9a-f]{64}"#, "$1[checksum]");
         settings.bind(|| insta::assert_snapshot!(format!("profile-{profile}"), documents.join("---\n")));
     }
 }
@@ -153,7 +161,9 @@ fn profiles_differ_from_the_default_as_reviewed() {
             .collect();
         let settings = &mut insta::Settings::clone_current();
         settings.add_filter(r#"(app.kubernetes.io/version: )"[^"]*""#, r#"$1"[version]""#);
-        settings.add_filter("(kubernetes.io/arch: \"|--companion-architectures=)(amd64|arm64)", "$1[own]");
+        settings.add_filter(r#"(kubernetes.io/arch: "|architectures\\":\[\\")(amd64|arm64)"#, "$1[own]");
+        // It depends on the architecture.
+        settings.add_filter(r#"(config-checksum: ")[0-9a-f]{64}"#, "$1[checksum]");
         settings.bind(|| insta::assert_snapshot!(format!("profile-{profile}"), documents.join("\n")));
     }
 }
@@ -171,7 +181,7 @@ fn our_own_pods_run_where_their_image_does() {
     for pod in own_pods(&rendered) {
         assert_eq!(pod["nodeSelector"]["kubernetes.io/arch"], here);
     }
-    assert!(rendered.objects.iter().any(|o| o.body.to_string().contains(&format!("--companion-architectures={here}"))));
+    assert_eq!(json!(config(&set).images.architectures), json!([here]));
     // Somebody else's image may be of any architecture.
     let rendered = embedded("default", &[&set[..], &["image=registry.example.com/bko-install:2"]].concat()).unwrap();
     let pods = own_pods(&rendered);
@@ -255,8 +265,7 @@ fn the_same_input_gives_the_same_objects() {
 fn without_a_domain_there_is_no_gateway() {
     let rendered = embedded("default", &[]).unwrap();
     assert!(rendered.objects.iter().all(|object| !object.id.name.contains("gateway")));
-    let server = rendered.objects.iter().find(|object| object.id.kind == "Deployment").unwrap();
-    assert!(!server.body.to_string().contains("--gateway-host"));
+    assert!(config(&[]).gateway.domains.is_empty());
 }
 
 /// A gateway that is given a file which it cannot read never starts.
@@ -266,7 +275,8 @@ fn the_gateway_understands_its_configuration() {
     let rendered = embedded("default", &set).unwrap();
     let map = rendered.objects.iter().find(|object| object.body.pointer("/data/config.yaml").is_some()).unwrap();
     let text = map.body.pointer("/data/config.yaml").and_then(Value::as_str).unwrap();
-    let rules = Rules::default().with(text).unwrap();
+    let rules = Overrides::default().rules(map.body["data"]["config.json"].as_str().unwrap()).unwrap();
+    assert_eq!(Rules::default().with(text).unwrap(), rules, "gateways of earlier versions read the same");
     assert_eq!(rules.domains.to_string(), "a.test,b.test");
     assert_eq!(rules.limits, Limits { connections: 1024, per_source: 7, ..Limits::default() });
     assert!(rules.proxy_from.contains("10.1.2.3".parse().unwrap()));
@@ -319,7 +329,7 @@ fn the_token_is_generated_unless_the_api_is_open() {
     let open = embedded("default", &["auth.open=true"]).unwrap();
     assert!(open.generated.iter().all(|secret| secret.name == "buildkit-operator-internal"));
     let all = open.objects.iter().map(|object| object.body.to_string()).collect::<String>();
-    assert!(all.contains("--auth-open") && !all.contains("--auth-token-dir"));
+    assert!(config(&["auth.open=true"]).auth.open && !all.contains("--auth-token-dir"));
 }
 
 /// The server's pod template, and the file of its identity providers.
@@ -384,11 +394,7 @@ fn what_would_stop_a_pod_later_is_refused_now() {
         "oidc.repoAllowlist=github.com/acme/*",
         &bundle,
     ];
-    let rendered = embedded("default", &right).unwrap();
-    let all = rendered.objects.iter().map(|object| object.body.to_string()).collect::<String>();
-    let asked =
-        serde_json::to_string(r#"--daemon-scheduling={"nodeSelector":{"disk":"ssd"},"pinArch":false}"#).unwrap();
-    assert!(all.contains(&asked), "{all}");
+    assert_eq!(config(&right).daemon.scheduling, r#"{"nodeSelector":{"disk":"ssd"},"pinArch":false}"#.parse().unwrap());
 }
 
 #[test]
@@ -416,13 +422,10 @@ fn identity_providers_reach_the_server_and_a_change_restarts_it() {
     let events =
         [providers, "oidc.trustEvents=workflow_run,issue_comment", &authority, "api.trustedProxies=10.0.0.0/8"];
     let args = identities(&events).0["spec"]["containers"][0]["args"].to_string();
-    for flag in [
-        "--trust-events=workflow_run,issue_comment",
-        "--oidc-ca-file=/etc/buildkit-operator/oidc/ca.pem",
-        "--trusted-proxies=10.0.0.0/8",
-    ] {
-        assert!(args.contains(flag), "{flag} in {args}");
-    }
+    assert!(args.contains("--oidc-ca-file=/etc/buildkit-operator/oidc/ca.pem"), "{args}");
+    let FarmConfig { oidc, api, .. } = self::config(&events);
+    assert_eq!(oidc.trust_events, ["workflow_run", "issue_comment"]);
+    assert_eq!(api.trusted_proxies, ["10.0.0.0/8"]);
     let open = embedded("default", &[providers, "auth.open=true"]).unwrap_err().to_string();
     assert!(open.contains("auth.open lets anybody act for any repository"), "{open}");
 }
@@ -462,18 +465,13 @@ fn nobody_may_exec_into_pods() {
 
 #[test]
 fn daemons_are_pulled_with_the_same_secrets() {
-    let args = identities(&["imagePullSecrets=registry,other.mirror"]).0["spec"]["containers"][0]["args"].to_string();
-    assert!(args.contains("\"--daemon-pull-secrets=registry,other.mirror\""), "{args}");
+    assert_eq!(config(&["imagePullSecrets=registry,other.mirror"]).image_pull_secrets, ["registry", "other.mirror"]);
 }
 
 #[test]
-fn an_argument_in_json_is_one_argument() {
-    let rendered = embedded("default", &["daemon.scheduling={pinArch: true, nodeSelector: {a: \"b'c\"}}"]).unwrap();
-    let all =
-        rendered.objects.iter().map(|object| object.body.clone()).find(|body| body["kind"] == "Deployment").unwrap();
-    let args = all["spec"]["template"]["spec"]["containers"][0]["args"].as_array().unwrap();
-    let scheduling = args.iter().find_map(|arg| arg.as_str().unwrap().strip_prefix("--daemon-scheduling=")).unwrap();
-    assert_eq!(scheduling, r#"{"pinArch":true,"nodeSelector":{"a":"b'c"}}"#);
+fn a_mapping_reaches_the_server_as_it_was_given() {
+    let scheduling = config(&["daemon.scheduling={pinArch: true, nodeSelector: {a: \"b'c\"}}"]).daemon.scheduling;
+    assert_eq!(scheduling, r#"{"pinArch":true,"nodeSelector":{"a":"b'c"}}"#.parse().unwrap());
 }
 
 #[test]
@@ -549,18 +547,23 @@ fn the_server_understands_every_argument() {
     let mut parsed = 0;
     // What a pod finds mounted.
     let mounted = tempfile::tempdir().unwrap();
-    for (file, text) in [
-        ("auth/token", "t"),
-        ("oidc/oidc.yaml", "providers: [{type: github}]"),
-        ("gateway/config.yaml", "domains: [a.example.com]"),
-    ] {
+    let mount = |file: &str, text: &str| {
         let path = mounted.path().join(file);
         std::fs::create_dir_all(path.parent().unwrap()).unwrap();
         std::fs::write(path, text).unwrap();
-    }
+    };
+    mount("auth/token", "t");
+    mount("oidc/oidc.yaml", "providers: [{type: github}]");
     let mounted = mounted.path().to_str().unwrap();
     for (profile, set) in sets {
-        for object in embedded(profile, set).unwrap().objects.iter().filter(|object| object.id.kind == "Deployment") {
+        let objects = embedded(profile, set).unwrap().objects;
+        for object in objects.iter().filter(|object| object.id.kind == "Deployment") {
+            let pod = &object.body["spec"]["template"]["spec"];
+            let named = |list: &Value| list.as_array().unwrap().iter().find(|v| v["name"] == "config").unwrap().clone();
+            let (volume, place) = (named(&pod["volumes"]), named(&pod["containers"][0]["volumeMounts"]));
+            let map = objects.iter().find(|o| o.id.kind == "ConfigMap" && volume["configMap"]["name"] == o.id.name);
+            let folder = place["mountPath"].as_str().unwrap().strip_prefix("/etc/buildkit-operator/").unwrap();
+            mount(&format!("{folder}/config.json"), map.unwrap().body["data"]["config.json"].as_str().unwrap());
             let args = object.body.pointer("/spec/template/spec/containers/0/args").and_then(Value::as_array).unwrap();
             let args = args.iter().map(|arg| arg.as_str().unwrap().replace("/etc/buildkit-operator", mounted));
             let cli = Cli::try_parse_from(std::iter::once("bko-install".to_owned()).chain(args)).unwrap();
@@ -936,14 +939,10 @@ fn scalars_are_rendered_unescaped() {
 #[test]
 fn what_a_server_would_refuse_is_not_rendered() {
     let domain = "gateway.domains=a.test";
-    for (set, flag) in [
-        ("gateway.wakesPerSource=99999999999", "--wakes-per-source"),
-        ("cache.sizeGi=99999999999", "--cache-volume-gi"),
-        ("projects.idleSeconds=99999999999", "--idle-seconds"),
-        ("api.rateBurst=99999999999", "--api-rate-burst"),
-    ] {
+    for name in ["gateway.wakesPerSource", "cache.sizeGi", "projects.idleSeconds", "api.rateBurst"] {
+        let set = &format!("{name}=99999999999");
         let faults = understood::check(&embedded("default", &[domain, set]).unwrap()).unwrap_err().to_string();
-        assert!(faults.contains("its server would refuse an argument") && faults.contains(flag), "{faults}");
+        assert!(faults.contains(&format!("its server would refuse \"config.json\": {name}: ")), "{faults}");
         assert!(!faults.contains('\n'), "{faults}");
     }
     for (profile, _) in profile::list(Bundle::embedded().unwrap()).unwrap() {

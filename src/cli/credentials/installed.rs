@@ -1,14 +1,16 @@
-//! What the installation itself says: the arguments of the server's Deployment,
-//! ours or the reference's.
+//! What the installation itself says: the server's configuration. The reference and
+//! our earlier versions have none, so the arguments of their Deployment count.
 
+use anyhow::{Context as _, anyhow};
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::core::v1::{Container, PodSpec};
+use k8s_openapi::api::core::v1::{ConfigMap, Container, PodSpec, Volume};
 use kube::Api;
 
 use super::Place;
-use crate::cli::exit::Failure;
+use crate::cli::exit::{Code, Failure};
 use crate::cluster::client::plain;
-use crate::names::{BUILDS_NAMESPACE, DAEMON_PORT, domain_or_nothing};
+use crate::families::build_farm::config::{FILE, FarmConfig, SERVER_CONFIG_MAP};
+use crate::names::{DAEMON_PORT, domain_or_nothing};
 
 /// The facts, or their defaults.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,42 +25,96 @@ pub(in crate::cli) struct Installed {
     pub(in crate::cli) gateway_port: u16,
     /// Whether the gateway relays `api.<domain>` to the routing API.
     pub(in crate::cli) api_tls: bool,
-    /// The Deployment that could not be read for want of permission.
+    /// The objects that could not be read for want of permission.
     pub(in crate::cli) unread: Option<String>,
 }
 
 impl Default for Installed {
     fn default() -> Self {
+        Self { api_tls: false, ..FarmConfig::defaults().into() }
+    }
+}
+
+impl From<&FarmConfig> for Installed {
+    fn from(FarmConfig { namespaces, auth, gateway, .. }: &FarmConfig) -> Self {
         Self {
-            namespace: BUILDS_NAMESPACE.to_owned(),
-            token_secret: Some(TOKEN_SECRET.to_owned()),
-            gateway_host: None,
-            gateway_port: DAEMON_PORT,
-            api_tls: false,
+            namespace: namespaces.builds.clone(),
+            token_secret: (!auth.open).then(|| auth.token_secret.clone()),
+            gateway_host: gateway.domains.first().cloned(),
+            gateway_port: gateway.external_port,
+            api_tls: !auth.open,
             unread: None,
         }
     }
 }
 
-/// The installer's name for it.
-const TOKEN_SECRET: &str = "buildkit-operator-token";
 const SERVER: &str = "buildkit-operator-buildd";
 const TOKEN_VARIABLE: &str = "BUILDKIT_OPERATOR_AUTH_TOKEN";
 
 /// Reads them. Who may only read Secrets gets the defaults.
 pub(in crate::cli) async fn read(client: &kube::Client, place: &Place) -> Result<Installed, Failure> {
-    let deployments: Api<Deployment> = Api::namespaced(client.clone(), &place.operator_namespace);
-    let path = format!("{}/{SERVER}", place.operator_namespace);
-    match deployments.get_opt(SERVER).await {
-        Ok(Some(deployment)) => Ok(facts(&deployment)),
-        Ok(None) => Ok(Installed::default()),
-        Err(kube::Error::Api(status)) if status.code == 403 => {
-            Ok(Installed { unread: Some(path), ..Installed::default() })
+    let namespace = &place.operator_namespace;
+    let deployment = Api::<Deployment>::namespaced(client.clone(), namespace).get_opt(SERVER).await;
+    let deployment = Lookup::of(deployment, format!("Deployment \"{namespace}/{SERVER}\""))?;
+    let map = Api::<ConfigMap>::namespaced(client.clone(), namespace).get_opt(SERVER_CONFIG_MAP).await;
+    let name = format!("ConfigMap \"{namespace}/{SERVER_CONFIG_MAP}\"");
+    decide(deployment, Lookup::of(map, name.clone())?, &name)
+}
+
+/// The answer to a request for one object.
+enum Lookup<K> {
+    Found(K),
+    Absent,
+    /// The user may not read the object of this name.
+    Forbidden(String),
+}
+
+impl<K> Lookup<K> {
+    fn of(answer: kube::Result<Option<K>>, name: String) -> Result<Self, Failure> {
+        match answer {
+            Ok(found) => Ok(found.map_or(Self::Absent, Self::Found)),
+            Err(kube::Error::Api(status)) if status.code == 403 => Ok(Self::Forbidden(name)),
+            Err(error) => Err(plain(&error).context(format!("cannot read {name}")).into()),
         }
-        Err(error) => Err(plain(&error).context(format!("cannot read Deployment \"{path}\"")).into()),
     }
 }
 
+/// `name` is the ConfigMap's, for messages.
+fn decide(deployment: Lookup<Deployment>, map: Lookup<ConfigMap>, name: &str) -> Result<Installed, Failure> {
+    use Lookup::{Absent, Forbidden, Found};
+    let unread = |objects| Installed { unread: Some(objects), ..Installed::default() };
+    match (deployment, map) {
+        // A ConfigMap that the server does not mount is left over, or an upgrade has just written it.
+        (Found(deployment), _) if !mounts_config(&deployment) => Ok(facts(&deployment)),
+        (_, Found(map)) => {
+            let text = map.data.as_ref().and_then(|data| data.get(FILE));
+            let text = text.with_context(|| format!("{name} has no key \"{FILE}\""))?;
+            let config = FarmConfig::installed(text).with_context(|| format!("{name} holds no configuration"))?;
+            Ok(Installed::from(&config))
+        }
+        (Found(_), Absent) => {
+            Err(Failure::new(Code::Failed, anyhow!("there is no {name}")).hint("`bko-install cluster init` makes it"))
+        }
+        (Found(deployment), Forbidden(map)) => {
+            let token = volumes(&deployment).find(|volume| volume.name == "token");
+            let token_secret = token.and_then(|volume| volume.secret.as_ref()?.secret_name.clone());
+            Ok(Installed { token_secret, ..unread(map) })
+        }
+        (Forbidden(deployment), Forbidden(map)) => Ok(unread(format!("{deployment} or {map}"))),
+        (Forbidden(deployment), Absent) => Ok(unread(deployment)),
+        (Absent, _) => Ok(Installed::default()),
+    }
+}
+
+fn volumes(deployment: &Deployment) -> impl Iterator<Item = &Volume> {
+    deployment.spec.iter().filter_map(|spec| spec.template.spec.as_ref()?.volumes.as_ref()).flatten()
+}
+
+fn mounts_config(deployment: &Deployment) -> bool {
+    volumes(deployment).filter_map(|volume| volume.config_map.as_ref()).any(|map| map.name == SERVER_CONFIG_MAP)
+}
+
+/// The facts of a server without a configuration.
 fn facts(deployment: &Deployment) -> Installed {
     let mut facts = Installed::default();
     let pod = deployment.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
@@ -91,7 +147,7 @@ fn mounted_token(server: &Container, pod: Option<&PodSpec>) -> Option<String> {
 fn token_variable(server: &Container) -> Option<String> {
     let variable = server.env.iter().flatten().find(|variable| variable.name == TOKEN_VARIABLE)?;
     let key = variable.value_from.as_ref().and_then(|from| from.secret_key_ref.as_ref());
-    Some(key.map_or_else(|| TOKEN_SECRET.to_owned(), |key| key.name.clone()))
+    Some(key.map_or_else(|| FarmConfig::defaults().auth.token_secret.clone(), |key| key.name.clone()))
 }
 
 /// The value of `--flag=value`.
@@ -124,6 +180,29 @@ mod tests {
             unread: None,
         };
         assert_eq!(facts(&deployment(args, env)), want);
+    }
+
+    #[test]
+    fn the_configuration_counts_unless_the_server_has_none() {
+        use Lookup::{Absent, Forbidden, Found};
+        let ours = "spec: {selector: {}, template: {spec: {containers: [], volumes: [\
+            {name: config, configMap: {name: buildkit-operator-buildd}}, {name: token, secret: {secretName: mine}}]}}}";
+        let ours = || Found(crate::yaml::from_str(ours).unwrap());
+        let earlier = || Found(deployment("[--namespace=old]", "[]"));
+        let map = "data: {config.json: '{namespaces: {builds: new}, auth: {tokenSecret: mine}, later: 1}'}";
+        let map = || Found(crate::yaml::from_str(map).unwrap());
+        for (deployment, map, want) in [
+            (ours(), map(), Some(("new", Some("mine"), None))),
+            (Forbidden("d".into()), map(), Some(("new", Some("mine"), None))),
+            (earlier(), map(), Some(("old", None, None))),
+            (earlier(), Absent, Some(("old", None, None))),
+            (ours(), Forbidden("m".into()), Some(("buildkit-builds", Some("mine"), Some("m")))),
+            (ours(), Absent, None),
+        ] {
+            let found = decide(deployment, map, "m").ok();
+            let found = found.as_ref().map(|f| (f.namespace.as_str(), f.token_secret.as_deref(), f.unread.as_deref()));
+            assert_eq!(found, want);
+        }
     }
 
     #[test]

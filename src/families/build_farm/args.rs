@@ -1,133 +1,110 @@
-//! Command-line flags of the build farm, under the reference's names.
+//! Command-line flags of the build farm, under the reference's names. A flag
+//! that is given overrides its value of the configuration.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 
+use super::config::{CacheKind, CertsLayout, FarmConfig, help};
 use super::defaults::{DefaultsFault, ProjectDefaults};
 use super::scheduling::Scheduling;
-use super::settings::{CacheKind, DAEMON_IMAGE, Sandbox, Settings};
+use super::settings::Settings;
 use crate::identity::authorities;
 use crate::key::Arch;
-use crate::names::{BUILDS_NAMESPACE, DAEMON_PORT, dns_label, domain_or_nothing};
+use crate::names::{dns_label, domain_or_nothing};
 use crate::profile::syntax::{is_host, is_quantity};
-use crate::runtime::clock::Clock;
 
 /// Flags of the build farm.
 #[derive(Clone, Debug, Args)]
 #[command(next_help_heading = "Build farm")]
 pub struct FarmArgs {
-    /// Namespace of projects and daemons
-    #[arg(long, value_name = "NAME", default_value = BUILDS_NAMESPACE, value_parser = dns_label)]
-    pub namespace: String,
-    /// Port that daemons serve on
-    #[arg(long, visible_alias = "daemon-port", default_value_t = DAEMON_PORT)]
-    pub port: u16,
-    /// Image of the daemons
-    #[arg(long, value_name = "REF", default_value = DAEMON_IMAGE)]
-    pub buildkit_image: String,
-    /// Secrets of the namespace of the daemons with which their images are pulled
-    #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = object_name)]
-    pub daemon_pull_secrets: Vec<String>,
-    /// RuntimeClass that gives each daemon of untrusted builds a machine of its own; empty for none
-    #[arg(long, value_name = "NAME", default_value = "")]
-    pub sandbox_runtime_class: String,
-    /// Image of the daemons in the sandbox; empty for that of the others without `-rootless`
-    #[arg(long, value_name = "REF", default_value = "")]
-    pub sandbox_buildkit_image: String,
-    /// JSON object with nodeSelector, tolerations, affinity and pinArch of the daemons
-    #[arg(long, value_name = "JSON", default_value = "")]
-    pub daemon_scheduling: Scheduling,
-    /// CPU that a daemon asks for, whatever its tier; empty for that of its tier
-    #[arg(long, value_name = "QUANTITY", default_value = "", value_parser = quantity_or_nothing)]
-    pub daemon_cpu_request: String,
-    /// Memory that a daemon asks for, whatever its tier; empty for that of its tier
-    #[arg(long, value_name = "QUANTITY", default_value = "", value_parser = quantity_or_nothing)]
-    pub daemon_memory_request: String,
-    /// Seconds that a daemon which no node could ever take waits before routes are told; a full node, and an autoscaler
-    /// that says it is making one, are always waited for
-    #[arg(long, value_name = "SECONDS", default_value_t = 8)]
-    pub unschedulable_wait_seconds: u32,
+    #[arg(long, value_name = "NAME", value_parser = dns_label, help = help("namespaces.builds"))]
+    namespace: Option<String>,
+    #[arg(long, visible_alias = "daemon-port", help = help("daemon.port"))]
+    port: Option<u16>,
+    #[arg(long, value_name = "REF", help = help("daemon.image"))]
+    buildkit_image: Option<String>,
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = object_name,
+          help = help("imagePullSecrets"))]
+    daemon_pull_secrets: Option<Vec<String>>,
+    #[arg(long, value_name = "NAME", help = help("forks.sandbox.runtimeClass"))]
+    sandbox_runtime_class: Option<String>,
+    #[arg(long, value_name = "REF", help = help("forks.sandbox.image"))]
+    sandbox_buildkit_image: Option<String>,
+    #[arg(long, value_name = "JSON", help = help("daemon.scheduling"))]
+    daemon_scheduling: Option<Scheduling>,
+    #[arg(long, value_name = "QUANTITY", value_parser = quantity_or_nothing, help = help("daemon.requests.cpu"))]
+    daemon_cpu_request: Option<String>,
+    #[arg(long, value_name = "QUANTITY", value_parser = quantity_or_nothing, help = help("daemon.requests.memory"))]
+    daemon_memory_request: Option<String>,
+    #[arg(long, value_name = "SECONDS", help = help("daemon.unschedulableWaitSeconds"))]
+    unschedulable_wait_seconds: Option<u32>,
     /// Whether a companion runs beside each daemon; without it nothing knows of builds that nobody registered
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           default_value_t = true, action = clap::ArgAction::Set)]
     pub companion: bool,
-    /// Image of the companion: of this very executable
-    #[arg(long, value_name = "REF", default_value = "")]
-    pub companion_image: String,
+    /// Image of the companion: of this very executable [value: image]
+    #[arg(long, value_name = "REF")]
+    pub companion_image: Option<String>,
     /// Architectures of the companion's image; daemons of others are refused. Any when left out
+    /// [value: images.architectures]
     #[arg(long, value_name = "ARCH,…", value_delimiter = ',', value_parser = architecture)]
-    pub companion_architectures: Vec<Arch>,
-    /// Proxy of the daemons for plain HTTP
-    #[arg(long, value_name = "URL", default_value = "")]
-    pub daemon_http_proxy: String,
-    /// Proxy of the daemons for HTTPS, registries above all
-    #[arg(long, value_name = "URL", default_value = "")]
-    pub daemon_https_proxy: String,
-    /// Hosts, domains and networks that daemons use no proxy for
-    #[arg(long, value_name = "NAME,…", default_value = "")]
-    pub daemon_no_proxy: String,
+    pub companion_architectures: Option<Vec<Arch>>,
+    /// Proxy of the daemons for plain HTTP [value: proxy.http]
+    #[arg(long, value_name = "URL")]
+    pub daemon_http_proxy: Option<String>,
+    /// Proxy of the daemons for HTTPS, registries above all [value: proxy.https]
+    #[arg(long, value_name = "URL")]
+    pub daemon_https_proxy: Option<String>,
+    /// Hosts, domains and networks that daemons use no proxy for [value: proxy.noProxy]
+    #[arg(long, value_name = "NAME,…")]
+    pub daemon_no_proxy: Option<String>,
     /// File of authorities in PEM that daemons believe of registries beside the public ones; read once
     #[arg(long, value_name = "FILE")]
     pub registry_ca_file: Option<PathBuf>,
-    /// Secret with ca.pem, cert.pem and key.pem of the daemons
-    #[arg(long, value_name = "NAME", default_value = "buildkit-daemon-certs")]
-    pub daemon_certs_secret: String,
-    /// Whether that Secret is cert-manager's, with ca.crt, tls.crt and tls.key
+    #[arg(long, value_name = "NAME", help = help("certs.daemonSecretName"))]
+    daemon_certs_secret: Option<String>,
+    /// Whether that Secret is cert-manager's, with ca.crt, tls.crt and tls.key [value: certs.layout]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
-          default_value_t = false, action = clap::ArgAction::Set)]
-    pub cert_manager_certs: bool,
+          action = clap::ArgAction::Set)]
+    pub cert_manager_certs: Option<bool>,
     /// ConfigMap with the buildkitd.toml that all daemons begin with, if it exists
     #[arg(long, value_name = "NAME", default_value = "buildkitd-config")]
     pub buildkitd_configmap: String,
-    /// StorageClass of new projects; empty for the cluster's default
-    #[arg(long, value_name = "NAME", default_value = "")]
-    pub default_storage_class: String,
-    /// Where daemons keep their caches: pvc, on a volume each, or emptyDir, on the disk of the node, which every scale
-    /// to zero loses
-    #[arg(long, value_enum, value_name = "KIND", default_value = "pvc")]
-    pub cache_kind: CacheKind,
-    /// Cache size of new projects, in GiB
-    #[arg(long, value_name = "GIB", default_value_t = 60, value_parser = clap::value_parser!(i32).range(1..))]
-    pub cache_volume_gi: i32,
-    /// Seconds without a build after which the daemon of a new project goes to zero
-    #[arg(long, value_name = "SECONDS", default_value_t = 900)]
-    pub idle_seconds: u32,
+    #[arg(long, value_name = "NAME", help = help("cache.storageClass"))]
+    default_storage_class: Option<String>,
+    #[arg(long, value_enum, value_name = "KIND", help = help("cache.kind"))]
+    cache_kind: Option<CacheKind>,
+    #[arg(long, value_name = "GIB", value_parser = clap::value_parser!(i32).range(1..), help = help("cache.sizeGi"))]
+    cache_volume_gi: Option<i32>,
+    #[arg(long, value_name = "SECONDS", help = help("projects.idleSeconds"))]
+    idle_seconds: Option<u32>,
     /// File of rules that say otherwise for some new projects, in YAML or JSON: tier, idleTimeoutSec, cacheVolumeGi,
     /// s3Cache and resources, by match.repo, match.name and match.arch
     #[arg(long, value_name = "FILE")]
     pub project_defaults_config: Option<PathBuf>,
-    /// Seconds without a build after which the daemon of untrusted builds goes to zero
-    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
-    pub fork_idle_seconds: u32,
-    /// Idle seconds that a project may earn by building often; 0 keeps every project at its own
-    #[arg(long, value_name = "SECONDS", default_value_t = 21_600)]
-    pub adaptive_idle_max_seconds: u32,
-    /// Age in seconds at which a build that was never released stops holding its daemon; 0 means 7200
-    #[arg(long, value_name = "SECONDS", default_value_t = 7200)]
-    pub max_build_seconds: u32,
-    /// Age in seconds from which a build that was never released may stop holding its daemon when neither a build
-    /// nor a stream is there; 0 waits for its full age
-    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
-    pub unused_entry_seconds: u32,
+    #[arg(long, value_name = "SECONDS", help = help("forks.idleSeconds"))]
+    fork_idle_seconds: Option<u32>,
+    #[arg(long, value_name = "SECONDS", help = help("adaptiveIdle.maxSeconds"))]
+    adaptive_idle_max_seconds: Option<u32>,
+    #[arg(long, value_name = "SECONDS", help = help("maxBuildSeconds"))]
+    max_build_seconds: Option<u32>,
+    #[arg(long, value_name = "SECONDS", help = help("unusedEntrySeconds"))]
+    unused_entry_seconds: Option<u32>,
     /// Builds that may be in flight at once on one project
     #[arg(long, value_name = "N", default_value_t = 2000, value_parser = clap::value_parser!(u16).range(1..=2000))]
     pub max_inflight: u16,
-    /// Projects that one repository may have: its names, targets and architectures; and as many forks of pull requests
-    /// at once. 0 for any number
-    #[arg(long, value_name = "N", default_value_t = 200)]
-    pub max_projects_per_repository: u16,
-    /// For how long after a route or a prewarm a client that dials the gateway may wake its daemon by that alone;
-    /// 0s for never
-    #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = humantime::parse_duration)]
-    pub wake_window: Duration,
-    /// Domain of the gateway; without it, endpoints are in-cluster names
-    #[arg(long, value_name = "DOMAIN", default_value = "", value_parser = domain_or_nothing)]
-    pub gateway_host: String,
-    /// Port of the gateway that clients dial; 0 means the daemons' port
-    #[arg(long, value_name = "PORT", default_value_t = 0)]
-    pub gateway_port: u16,
+    #[arg(long, value_name = "N", help = help("projects.maxPerRepository"))]
+    max_projects_per_repository: Option<u16>,
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration, help = help("gateway.wakeWindow"))]
+    wake_window: Option<Duration>,
+    /// Domain of the gateway; without it, endpoints are in-cluster names [value: gateway.domains]
+    #[arg(long, value_name = "DOMAIN", value_parser = domain_or_nothing)]
+    pub gateway_host: Option<String>,
+    /// Port of the gateway that clients dial; 0 means the daemons' port [value: gateway.externalPort]
+    #[arg(long, value_name = "PORT")]
+    pub gateway_port: Option<u16>,
 }
 
 fn object_name(s: &str) -> Result<String, &'static str> {
@@ -144,19 +121,6 @@ fn architecture(s: &str) -> Result<Arch, &'static str> {
         "arm64" => Ok(Arch::Arm64),
         _ => Err("must be amd64 or arm64"),
     }
-}
-
-/// The variables that Go's HTTP client reads.
-fn proxy(args: &FarmArgs) -> Vec<(String, String)> {
-    let all = [
-        ("HTTP_PROXY", &args.daemon_http_proxy),
-        ("HTTPS_PROXY", &args.daemon_https_proxy),
-        ("NO_PROXY", &args.daemon_no_proxy),
-    ];
-    all.into_iter()
-        .filter(|(_, value)| !value.is_empty())
-        .map(|(name, value)| (name.to_owned(), value.clone()))
-        .collect()
 }
 
 /// Why flags of the build farm cannot be used.
@@ -210,46 +174,80 @@ fn registry_ca(path: &PathBuf) -> Result<String, FarmError> {
     }
 }
 
-impl TryFrom<&FarmArgs> for Settings {
-    type Error = FarmError;
-
-    fn try_from(args: &FarmArgs) -> Result<Self, FarmError> {
-        let some = |s: &String| (!s.is_empty()).then(|| s.clone());
-        let gateway_port = if args.gateway_port == 0 { args.port } else { args.gateway_port };
-        let unused_entry = Duration::from_secs(args.unused_entry_seconds.into());
-        let defaults = args.project_defaults_config.as_ref().map(project_defaults).transpose()?;
-        let max_build = if args.max_build_seconds == 0 { 7200 } else { args.max_build_seconds };
-        Ok(Self {
-            namespace: args.namespace.clone(),
-            port: args.port,
-            daemon_image: args.buildkit_image.clone(),
-            sandbox: some(&args.sandbox_runtime_class)
-                .map(|runtime_class| Sandbox { runtime_class, image: some(&args.sandbox_buildkit_image) }),
-            scheduling: args.daemon_scheduling.clone(),
-            cpu_request: some(&args.daemon_cpu_request),
-            memory_request: some(&args.daemon_memory_request),
-            companion: some(&args.companion_image).filter(|_| args.companion),
-            companion_architectures: args.companion_architectures.clone(),
-            proxy: proxy(args),
-            registry_ca: args.registry_ca_file.as_ref().map(registry_ca).transpose()?.unwrap_or_default(),
-            certs_secret: args.daemon_certs_secret.clone(),
-            cert_manager_certs: args.cert_manager_certs,
-            storage_class: some(&args.default_storage_class),
-            cache_kind: args.cache_kind,
-            cache_volume_gi: args.cache_volume_gi,
-            idle: Duration::from_secs(args.idle_seconds.into()),
-            project_defaults: defaults.unwrap_or_default(),
-            pull_secrets: args.daemon_pull_secrets.clone(),
-            fork_idle: Duration::from_secs(args.fork_idle_seconds.into()),
-            unschedulable: Duration::from_secs(args.unschedulable_wait_seconds.into()),
-            adaptive_idle_max: Duration::from_secs(args.adaptive_idle_max_seconds.into()),
-            max_build: Duration::from_secs(max_build.into()),
-            unused_entry: (!unused_entry.is_zero()).then_some(unused_entry),
-            gateway: some(&args.gateway_host).map(|host| (host, gateway_port)),
-            max_inflight: args.max_inflight.into(),
-            max_projects_per_repository: args.max_projects_per_repository.into(),
-            wake_window: args.wake_window,
-            clock: Clock::default(),
+impl FarmArgs {
+    /// The settings of `config` with these flags on top. Reads the files that they name.
+    ///
+    /// # Errors
+    /// See [`FarmError`].
+    pub fn settings(&self, config: &FarmConfig) -> Result<Settings, FarmError> {
+        let mut config = config.clone();
+        self.apply(&mut config);
+        self.apply_gateway(&mut config);
+        Ok(Settings {
+            project_defaults: self
+                .project_defaults_config
+                .as_ref()
+                .map(project_defaults)
+                .transpose()?
+                .unwrap_or_default(),
+            registry_ca: self.registry_ca_file.as_ref().map(registry_ca).transpose()?.unwrap_or_default(),
+            max_inflight: self.max_inflight.into(),
+            ..Settings::from(&config)
         })
+    }
+
+    fn apply(&self, config: &mut FarmConfig) {
+        set(&mut config.namespaces.builds, &self.namespace);
+        set(&mut config.daemon.port, &self.port);
+        set(&mut config.daemon.image, &self.buildkit_image);
+        set(&mut config.image_pull_secrets, &self.daemon_pull_secrets);
+        set(&mut config.forks.sandbox.runtime_class, &self.sandbox_runtime_class);
+        set(&mut config.forks.sandbox.image, &self.sandbox_buildkit_image);
+        set(&mut config.daemon.scheduling, &self.daemon_scheduling);
+        set(&mut config.daemon.requests.cpu, &self.daemon_cpu_request);
+        set(&mut config.daemon.requests.memory, &self.daemon_memory_request);
+        set(&mut config.daemon.unschedulable_wait_seconds, &self.unschedulable_wait_seconds);
+        set(&mut config.image, &self.companion_image);
+        set(&mut config.images.architectures, &self.companion_architectures);
+        set(&mut config.proxy.http, &self.daemon_http_proxy);
+        set(&mut config.proxy.https, &self.daemon_https_proxy);
+        set(&mut config.certs.daemon_secret_name, &self.daemon_certs_secret);
+        set(&mut config.cache.storage_class, &self.default_storage_class);
+        set(&mut config.cache.kind, &self.cache_kind);
+        set(&mut config.cache.size_gi, &self.cache_volume_gi);
+        set(&mut config.projects.idle_seconds, &self.idle_seconds);
+        set(&mut config.forks.idle_seconds, &self.fork_idle_seconds);
+        set(&mut config.adaptive_idle.max_seconds, &self.adaptive_idle_max_seconds);
+        set(&mut config.unused_entry_seconds, &self.unused_entry_seconds);
+        set(&mut config.projects.max_per_repository, &self.max_projects_per_repository);
+        set(&mut config.gateway.wake_window, &self.wake_window);
+        // The reference takes 0 for "not given".
+        set(&mut config.max_build_seconds, &self.max_build_seconds.filter(|seconds| *seconds > 0));
+        set(&mut config.proxy.no_proxy, &self.daemon_no_proxy.clone().map(|names| vec![names]));
+        let layout = |tls| if tls { CertsLayout::Tls } else { CertsLayout::Pem };
+        set(&mut config.certs.layout, &self.cert_manager_certs.map(layout));
+        if !self.companion {
+            config.image.clear();
+        }
+    }
+
+    /// A gateway that only `--gateway-host` names has the daemons' port, as in the reference.
+    fn apply_gateway(&self, FarmConfig { gateway, daemon, .. }: &mut FarmConfig) {
+        let configured =
+            !gateway.domains.is_empty() || gateway.external_port != FarmConfig::defaults().gateway.external_port;
+        gateway.external_port = match self.gateway_port {
+            None if configured => gateway.external_port,
+            None | Some(0) => daemon.port,
+            Some(port) => port,
+        };
+        if let Some(host) = &self.gateway_host {
+            gateway.domains = if host.is_empty() { Vec::new() } else { vec![host.clone()] };
+        }
+    }
+}
+
+fn set<T: Clone>(value: &mut T, flag: &Option<T>) {
+    if let Some(flag) = flag {
+        value.clone_from(flag);
     }
 }

@@ -1,9 +1,9 @@
-//! What the farm is told on the command line, once parsed. Plain values.
+//! The configuration in the form that decisions use. Plain values.
 
 use std::time::Duration;
 
-use clap::ValueEnum;
-
+pub use super::config::CacheKind;
+use super::config::{CertsLayout, FarmConfig, Proxy};
 use super::defaults::ProjectDefaults;
 use super::scheduling::Scheduling;
 use crate::key::Arch;
@@ -74,49 +74,58 @@ pub struct Settings {
 
 impl Default for Settings {
     fn default() -> Self {
+        FarmConfig::defaults().into()
+    }
+}
+
+impl From<&FarmConfig> for Settings {
+    fn from(config: &FarmConfig) -> Self {
+        let FarmConfig { daemon, cache, certs, projects, forks, gateway, .. } = config;
+        let some = |text: &String| (!text.is_empty()).then(|| text.clone());
+        let seconds = |seconds: u32| Duration::from_secs(seconds.into());
         Self {
-            namespace: crate::names::BUILDS_NAMESPACE.to_owned(),
-            port: crate::names::DAEMON_PORT,
-            daemon_image: DAEMON_IMAGE.to_owned(),
-            sandbox: None,
-            cpu_request: None,
-            memory_request: None,
-            scheduling: Scheduling::default(),
-            companion: None,
-            companion_architectures: Vec::new(),
-            proxy: Vec::new(),
+            namespace: config.namespaces.builds.clone(),
+            port: daemon.port,
+            daemon_image: daemon.image.clone(),
+            sandbox: some(&forks.sandbox.runtime_class)
+                .map(|runtime_class| Sandbox { runtime_class, image: some(&forks.sandbox.image) }),
+            cpu_request: some(&daemon.requests.cpu),
+            memory_request: some(&daemon.requests.memory),
+            scheduling: daemon.scheduling.clone(),
+            companion: some(&config.image),
+            companion_architectures: config.images.architectures.clone(),
+            proxy: variables(&config.proxy),
             registry_ca: String::new(),
-            certs_secret: "buildkit-daemon-certs".to_owned(),
-            cert_manager_certs: false,
-            storage_class: None,
-            cache_kind: CacheKind::default(),
-            cache_volume_gi: 60,
-            idle: Duration::from_secs(900),
+            certs_secret: certs.daemon_secret_name.clone(),
+            cert_manager_certs: certs.layout == CertsLayout::Tls,
+            storage_class: some(&cache.storage_class),
+            cache_kind: cache.kind,
+            cache_volume_gi: cache.size_gi,
+            idle: seconds(projects.idle_seconds),
             project_defaults: ProjectDefaults::default(),
-            pull_secrets: Vec::new(),
-            fork_idle: Duration::from_secs(300),
-            unschedulable: Duration::from_secs(8),
-            adaptive_idle_max: Duration::from_secs(21_600),
-            max_build: Duration::from_secs(7200),
-            unused_entry: Some(Duration::from_secs(600)),
-            gateway: None,
+            pull_secrets: config.image_pull_secrets.clone(),
+            fork_idle: seconds(forks.idle_seconds),
+            unschedulable: seconds(daemon.unschedulable_wait_seconds),
+            adaptive_idle_max: seconds(config.adaptive_idle.max_seconds),
+            max_build: seconds(config.max_build_seconds),
+            unused_entry: Some(seconds(config.unused_entry_seconds)).filter(|age| !age.is_zero()),
+            gateway: gateway.domains.first().map(|domain| (domain.clone(), gateway.external_port)),
             max_inflight: super::api::MAX_INFLIGHT,
-            max_projects_per_repository: 200,
-            wake_window: Duration::from_secs(24 * 3600),
+            max_projects_per_repository: projects.max_per_repository.into(),
+            wake_window: gateway.wake_window,
             clock: Clock::default(),
         }
     }
 }
 
-/// Where a daemon keeps its cache.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum CacheKind {
-    /// A volume of its own, which outlives its pods.
-    #[default]
-    Pvc,
-    /// The disk of its node: every scale to zero loses it.
-    #[value(name = "emptyDir")]
-    EmptyDir,
+/// The variables that Go's HTTP client reads.
+fn variables(proxy: &Proxy) -> Vec<(String, String)> {
+    let all = [
+        ("HTTP_PROXY", proxy.http.clone()),
+        ("HTTPS_PROXY", proxy.https.clone()),
+        ("NO_PROXY", proxy.no_proxy.join(",")),
+    ];
+    all.into_iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
 /// A machine of its own for every daemon of untrusted builds.
@@ -127,6 +136,3 @@ pub struct Sandbox {
     /// Image of the daemon within, when it is not the usual one for root.
     pub image: Option<String>,
 }
-
-/// The daemon that this version is tested with.
-pub const DAEMON_IMAGE: &str = "docker.io/moby/buildkit:v0.34.2-rootless";

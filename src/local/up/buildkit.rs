@@ -12,7 +12,7 @@ use crate::local::args::{Buildkit, UpArgs};
 use crate::local::configuration::{Common, Programs};
 use crate::local::disk;
 use crate::local::environment;
-use crate::local::fetch::{self, Progress, STOCK, Source};
+use crate::local::fetch::{self, Progress, Source};
 use crate::local::layout::Layout;
 use crate::local::programs::{self, ProgramsError, User};
 use crate::printable::line;
@@ -61,7 +61,7 @@ async fn find_programs(
                 if name != "buildkitd" {
                     tracing::warn!("the buildkitd of PATH is not used, that of the stock image is: {error}");
                 }
-                STOCK.parse().ok()
+                fetch::stock().parse().ok()
             }
             found => return Ok(found?),
         },

@@ -80,7 +80,7 @@ pub(super) fn prepare(args: &UpArgs, uid: u32) -> Result<Prepared, UpError> {
 fn route(args: &UpArgs, layout: &Layout) -> Result<(router::Config, Option<PathBuf>), UpError> {
     let mut flags = args.route.clone();
     let (given, folder) = (flags.auth_token.clone(), flags.auth_token_dir.clone());
-    if flags.auth_open && (given.is_some() || folder.is_some()) {
+    if flags.auth_open == Some(true) && (given.is_some() || folder.is_some()) {
         return Err(UpError::OpenWithToken);
     }
     // Clients on this host find the one that was given, as they find the one that is made.
@@ -92,7 +92,7 @@ fn route(args: &UpArgs, layout: &Layout) -> Result<(router::Config, Option<PathB
     let (path, hand) = match (given, folder) {
         (Some(given), _) => (Some(handed.clone()), Some(given)),
         (None, Some(folder)) => (Some(std::path::absolute(&folder).unwrap_or(folder).join("token")), None),
-        (None, None) if flags.auth_open => (None, None),
+        (None, None) if flags.auth_open == Some(true) => (None, None),
         (None, None) => {
             let file = layout.token();
             let token = token(&file).map_err(failed(&file))?;

@@ -153,8 +153,8 @@ fn serve_gateway(
 ) -> Result<(), UpError> {
     let domains = args.domain().map(|domain| Domains::new(vec![domain])).transpose()?.unwrap_or_default();
     let config = gateway::Config {
-        rules: Rules { domains, limits: args.limits.into(), ..Rules::default() }.fixed(),
-        idle: Some(args.stream_idle).filter(|idle| !idle.is_zero()),
+        rules: Rules { domains, limits: args.limits.or(gateway::Limits::default()), ..Rules::default() }.fixed(),
+        idle: Some(*args.stream_idle).filter(|idle| !idle.is_zero()),
         // Nothing runs any more when it is closed.
         drain: Duration::from_secs(2),
         ..gateway::Config::default()

@@ -13,6 +13,7 @@ use super::route_service;
 use crate::certificate::issue::{LiveSecrets, rehearse};
 use crate::certificate::{CertificateSpec, Decision, LiveCertificate, LiveSecret};
 use crate::cluster::{Answer, Cluster, RequestError};
+use crate::families::build_farm::config::{FarmConfig, GATEWAY_CONFIG_MAP};
 use crate::manifest::{Object, Rendered};
 use crate::names::GROUP;
 
@@ -178,13 +179,7 @@ async fn names(cluster: &Cluster, rendered: &Rendered) -> Result<Vec<Finding>, R
 
 /// The gateway's domains, as its own configuration names them.
 fn domains(rendered: &Rendered) -> Vec<String> {
-    let text = rendered.objects.iter().filter(|object| object.id.kind == "ConfigMap").find_map(|object| {
-        let text = object.body["data"]["config.yaml"].as_str()?;
-        object.id.name.ends_with("-gateway").then_some(text)
-    });
-    let file: Value = text.and_then(|text| crate::yaml::from_str(text).ok()).unwrap_or_default();
-    let domains = file["domains"].as_array().into_iter().flatten();
-    domains.filter_map(Value::as_str).map(str::to_owned).collect()
+    FarmConfig::rendered(rendered, GATEWAY_CONFIG_MAP).map(|config| config.gateway.domains).unwrap_or_default()
 }
 
 async fn resolve(host: &str) -> Result<BTreeSet<IpAddr>, String> {

@@ -96,8 +96,10 @@ pub(crate) async fn a_release_with_everything_set_goes_on_as_it_was(cluster: Arc
     assert_eq!(service(&farm, "buildkit-operator-gateway").await?["spec"]["type"], "ClusterIP");
 
     let args = arguments(&server(&farm).await?);
-    assert!(args.contains(&"--cert-manager-certs".to_owned()), "{args:?}");
-    assert!(args.iter().any(|arg| arg == "--buildkit-image=moby/buildkit:v0.31.1-rootless"), "{args:?}");
+    let values = server_config(&farm).await?;
+    assert_eq!(values["certs"]["layout"], "tls");
+    assert_eq!(values["daemon"]["image"], "moby/buildkit:v0.31.1-rootless");
+    assert_eq!(values["auth"]["open"], false);
     assert!(!args.iter().any(|arg| arg.starts_with("--auth-open") || arg.starts_with("--renew")), "{args:?}");
     let builds: Api<ConfigMap> = Api::namespaced(farm.client(), &farm.names.builds);
     let config = builds.get("buildkitd-config").await?.data.unwrap_or_default();
@@ -252,9 +254,9 @@ async fn adopted(cluster: Arc<Cluster>, wanted: &Release<'_>) -> anyhow::Result<
     assert_eq!(server["metadata"]["annotations"].get("meta.helm.sh/release-name"), None);
     let args = arguments(&server);
     assert_eq!(args.iter().filter(|arg| arg.starts_with("--leader-elect")).count(), 1, "{args:?}");
-    for arg in ["--max-cold-starts=5", "--auth-open"] {
-        assert!(args.iter().any(|found| found == arg), "{arg}: {args:?}");
-    }
+    let values = server_config(&farm).await?;
+    assert_eq!(values["maxColdStarts"], 5);
+    assert_eq!(values["auth"]["open"], true);
     let memory = server.pointer("/spec/template/spec/containers/0/resources/limits/memory");
     assert_eq!(memory, Some(&"300Mi".into()));
     assert_eq!(releases(&farm).await?, [""; 0]);
@@ -273,6 +275,11 @@ async fn adopted(cluster: Arc<Cluster>, wanted: &Release<'_>) -> anyhow::Result<
 fn arguments(server: &Value) -> Vec<String> {
     let args = server.pointer("/spec/template/spec/containers/0/args").and_then(Value::as_array);
     args.into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
+}
+
+pub(super) async fn server_config(farm: &Farm) -> anyhow::Result<Value> {
+    let maps: Api<ConfigMap> = Api::namespaced(farm.client(), &farm.names.operator);
+    Ok(serde_json::from_str(&maps.get(SERVER).await?.data.unwrap_or_default()["config.json"])?)
 }
 
 async fn server(farm: &Farm) -> anyhow::Result<Value> {

@@ -268,7 +268,8 @@ pub(crate) async fn cert_manager_is_waited_for(cluster: Arc<Cluster>) -> anyhow:
     assert!(farm.secrets().await?.keys().all(|key| !key.contains("certs")), "we make none");
     let get = ["-n", &farm.names.operator, "get", "deploy", "buildkit-operator-buildd", "-o", "yaml"];
     let deployment = farm.kubectl(&get).await?.expect(0).out;
-    assert!(deployment.contains("- --cert-manager-certs\n") && deployment.contains("api/tls.crt"), "{deployment}");
+    assert_eq!(super::adoption::server_config(&farm).await?["certs"]["layout"], "tls");
+    assert!(deployment.contains("api/tls.crt"), "{deployment}");
     let again = farm.init(&[]).await?.expect(0);
     assert!(again.out.contains("nothing to write"), "{}", again.out);
     farm.take_cert_manager_away().await

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
 use bko_install::gateway::metrics::ReloadLabels;
-use bko_install::gateway::rules::Rules;
+use bko_install::gateway::rules::Overrides;
 use bko_install::gateway::{Close, Config, Limits, Rejection, reload};
 use bko_install::sni::Domains;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -141,14 +141,15 @@ async fn a_changed_file_is_taken_and_a_bad_one_is_not() {
     let file = folder.path().join("config.yaml");
     let write = |text: &str| std::fs::write(&file, text).unwrap();
     write("domains: [a.test]\n");
-    let (first, text) = reload::read(&Rules::default(), &file).unwrap();
+    let (first, text) = reload::read(&Overrides::default(), &file).unwrap();
     let (sender, mut rules) = watch::channel(first);
     let metrics = {
         let mut registry = prometheus_client::registry::Registry::default();
         std::sync::Arc::new(bko_install::gateway::metrics::Metrics::register(&mut registry))
     };
     let shutdown = CancellationToken::new();
-    let following = reload::follow((Rules::default(), file.clone()), text, sender, metrics.clone(), shutdown.clone());
+    let following =
+        reload::follow((Overrides::default(), file.clone()), text, sender, metrics.clone(), shutdown.clone());
     let following = tokio::spawn(following);
     let count = |result| metrics.reloads.get_or_create(&ReloadLabels { result }).get();
 
@@ -164,6 +165,10 @@ async fn a_changed_file_is_taken_and_a_bad_one_is_not() {
     tokio::time::sleep(Duration::from_secs(6)).await;
     assert_eq!((count("ok"), count("error")), (1, 2));
     assert!(!rules.has_changed().unwrap());
+    write("gateway: {domains: [c.test], maxConnsPerSource: 4}\n");
+    rules.changed().await.unwrap();
+    assert_eq!(rules.borrow().domains.to_string(), "c.test");
+    assert_eq!(rules.borrow().limits.per_source, 4);
     shutdown.cancel();
     following.await.unwrap();
 }

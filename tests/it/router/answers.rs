@@ -372,7 +372,9 @@ fn a_server_that_nobody_may_call_does_not_start() {
          anybody call with --auth-open"
     );
     assert!(Config::try_from(flags(&["--auth-open"])).is_ok());
-    let token = Config::try_from(RouteArgs { auth_token: Some(GivenToken::new("s3cret")), ..flags(&[]) });
+    let mut given = flags(&[]);
+    given.auth_token = Some(GivenToken::new("s3cret"));
+    let token = Config::try_from(given);
     assert!(!format!("{:?}", token.unwrap()).contains("s3cret"));
     assert!(Auth { token: Some(Secret::new(" \n")), ..Auth::default() }.checked().is_err());
 }

@@ -61,11 +61,12 @@ async fn start(recorded: &replay::Server) -> (Server, InMemory) {
     flags.route.admin_token = secret("BUILDKIT_OPERATOR_ADMIN_TOKEN");
     flags.route.oidc_providers = text("BUILDKIT_OPERATOR_OIDC_PROVIDERS");
     flags.route.oidc_repo_allowlist = text("BUILDKIT_OPERATOR_OIDC_REPO_ALLOWLIST");
-    flags.route.auth_open = env.is_empty();
+    flags.route.auth_open = Some(env.is_empty());
     let port = if flags.gateway_host.is_some() { flags.gateway_port.unwrap_or(flags.port) } else { flags.port };
     let memory = Arc::new(Memory::at(&flags.namespace, flags.gateway_host, port));
-    let timeouts = Timeouts::new(flags.route.route_wait);
-    let server = Server::start(Config::try_from(flags.route).unwrap(), &memory, timeouts).await;
+    let config = Config::try_from(flags.route).unwrap();
+    let timeouts = Timeouts::new(config.route_wait);
+    let server = Server::start(config, &memory, timeouts).await;
     let subject = InMemory { address: server.address, memory, issuer };
     (server, subject)
 }

@@ -103,7 +103,7 @@ async fn leader_is_ours(node: &Node) -> anyhow::Result<bool> {
     let host = holder.rsplit_once('_').map_or("", |(host, _)| host);
     let pod = pods.get_opt(host).await?.with_context(|| format!("{holder} is no pod"))?;
     let args = pod.spec.and_then(|spec| spec.containers.into_iter().next()).and_then(|c| c.args).unwrap_or_default();
-    Ok(pod.metadata.deletion_timestamp.is_none() && args.iter().any(|arg| arg.starts_with("--route-wait")))
+    Ok(pod.metadata.deletion_timestamp.is_none() && args.iter().any(|arg| arg.starts_with("--config=")))
 }
 
 async fn certificates(node: &Node) -> anyhow::Result<Vec<Option<Vec<u8>>>> {

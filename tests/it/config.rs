@@ -1,0 +1,181 @@
+//! The server's configuration: its defaults, its flags, and its way from a profile to a pod.
+
+use bko_install::families::build_farm::config::{FILE, FarmConfig, GATEWAY_CONFIG_MAP, SERVER_CONFIG_MAP, declaration};
+use bko_install::families::build_farm::settings::Settings;
+use bko_install::gateway::rules::Rules;
+use bko_install::manifest::Rendered;
+use bko_install::names::{BUILDS_NAMESPACE, DAEMON_PORT};
+use bko_install::preflight::daemon;
+use bko_install::runtime::http::Bounds;
+use bko_install::server::ServerArgs;
+use clap::{CommandFactory as _, Parser};
+use serde_json::{Value, json};
+
+use super::rendering::embedded;
+
+#[derive(Parser)]
+struct Flags {
+    #[command(flatten)]
+    server: ServerArgs,
+}
+
+fn flags(args: &[&str]) -> ServerArgs {
+    Flags::try_parse_from(["server"].iter().chain(args)).unwrap().server
+}
+
+fn settings(file: &str, args: &[&str]) -> Settings {
+    flags(args).farm.settings(&file.parse().unwrap()).unwrap()
+}
+
+/// The names of the values in a file.
+fn names(group: &Value, prefix: &str) -> Vec<String> {
+    let below = |(key, value): (&String, &Value)| {
+        let name = format!("{prefix}{key}");
+        if declaration(&name).is_some() { vec![name] } else { names(value, &format!("{name}.")) }
+    };
+    group.as_object().unwrap().iter().flat_map(below).collect()
+}
+
+fn fields() -> Vec<String> {
+    let mut all = names(&json!(FarmConfig::defaults()), "");
+    all.sort();
+    all
+}
+
+/// The flags that override a value.
+fn flags_of(name: &str) -> Vec<String> {
+    let (command, mark) = (Flags::command(), format!("[value: {name}]"));
+    let own = command.get_arguments().filter(|flag| flag.get_help().is_some_and(|h| h.to_string().contains(&mark)));
+    own.map(|flag| format!("--{}", flag.get_long().unwrap())).collect()
+}
+
+fn object<'a>(rendered: &'a Rendered, kind: &str, name: &str) -> &'a Value {
+    &rendered.objects.iter().find(|object| object.id.kind == kind && object.id.name == name).unwrap().body
+}
+
+#[test]
+fn the_reference_lists_every_field() {
+    const HEAD: &str = "| Value | Type | Default | Flag | Description |\n|---|---|---|---|---|\n";
+    let row = |name: &String| {
+        let (spec, flags) = (declaration(name).unwrap(), flags_of(name));
+        let flags: Vec<_> = flags.iter().map(|flag| format!("`{flag}`")).collect();
+        format!(
+            "| `{name}` | {} | `{}` | {} | {} |\n",
+            spec.type_name(),
+            spec.default,
+            flags.join(", "),
+            spec.description
+        )
+    };
+    let path = "docs/reference/config.md";
+    let have = std::fs::read_to_string(path).unwrap();
+    let want = [have.split(HEAD).next().unwrap(), HEAD, &fields().iter().map(row).collect::<String>()].concat();
+    if std::env::var_os("BKO_UPDATE").is_some_and(|value| value == "1") {
+        return std::fs::write(path, want).unwrap();
+    }
+    assert!(have == want, "{path} is out of date: BKO_UPDATE=1 cargo test --test it config");
+}
+
+#[test]
+fn the_installer_writes_every_field() {
+    let rendered = embedded("dev", &[]).unwrap();
+    let file = |map| serde_json::from_str(object(&rendered, "ConfigMap", map)["data"][FILE].as_str().unwrap()).unwrap();
+    let mut written = [SERVER_CONFIG_MAP, GATEWAY_CONFIG_MAP].map(|map| names(&file(map), "")).concat();
+    written.sort();
+    written.dedup();
+    assert_eq!(written, fields());
+}
+
+/// Everything that the roles make of a file and flags.
+fn outcome(file: &Value, args: &[&str]) -> String {
+    let args = flags(&[&["--auth-token=t"], args].concat());
+    let mut config: FarmConfig = file.to_string().parse().unwrap();
+    args.gateway.apply(&mut config.gateway);
+    let rules = args.gateway.overrides().unwrap().or(Rules::try_from(&config).unwrap());
+    let start = (config.gateway.wakes_per_source, config.gateway.stream_idle, config.gateway.drain_seconds);
+    format!("{:?}", (args.farm.settings(&config).unwrap(), args.route.config(&config), rules, start))
+}
+
+#[test]
+fn every_field_changes_a_role_and_its_flag_does_the_same() {
+    let base = json!({"gateway": {"domains": ["a.test"]}, "forks": {"sandbox": {"runtimeClass": "kata"}}});
+    let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let mut unseen = Vec::new();
+    for name in fields() {
+        let other = super::effects::other(&name, declaration(&name).unwrap());
+        let value = if name == "api.rateLimit" { json!(0) } else { other };
+        let given = if name == "certs.layout" { "true".to_owned() } else { text(value.get(0).unwrap_or(&value)) };
+        let args: Vec<_> = flags_of(&name).iter().map(|flag| format!("{flag}={given}")).collect();
+        let mut file = base.clone();
+        *name.split('.').fold(&mut file, |group, key| &mut group[key]) = value;
+        let changed = outcome(&file, &[]);
+        assert_eq!(changed, outcome(&base, &args.iter().map(String::as_str).collect::<Vec<_>>()), "{name}");
+        if changed == outcome(&base, &[]) {
+            unseen.push(name);
+        }
+    }
+    // Limiter and issuers do not print the first and the last. `credentials` reads the second.
+    assert_eq!(unseen, ["api.rateBurst", "auth.tokenSecret", "oidc.trustEvents"]);
+}
+
+#[test]
+fn a_flag_wins_over_the_file_and_the_file_over_the_default() {
+    let file = "{cache: {sizeGi: 7, storageClass: fast}, image: 'own:1'}";
+    assert_eq!(settings("{}", &[]).cache_volume_gi, 60);
+    assert_eq!(settings(file, &[]).cache_volume_gi, 7);
+    let found = settings(file, &["--cache-volume-gi=60", "--default-storage-class=", "--companion=false"]);
+    assert_eq!((found.cache_volume_gi, found.storage_class, found.companion), (60, None, None));
+    let gateway = flags(&["--domain=a.test", "--max-conns=4"]).gateway.overrides().unwrap();
+    assert_eq!(gateway.rules("gateway: {maxConns: 5}").unwrap().limits.connections, 4);
+    assert_eq!(gateway.rules("limits: {connections: 5}").unwrap().limits.connections, 5, "the earlier format wins");
+}
+
+#[test]
+fn flags_alone_mean_what_they_mean_to_the_reference() {
+    let port = |more| settings("{}", &["--gateway-host=a.test", "--port=4321", more]).gateway.unwrap().1;
+    assert_eq!(["--companion", "--gateway-port=0", "--gateway-port=443"].map(port), [4321, 4321, 443]);
+    assert_eq!(settings("{}", &["--max-build-seconds=0"]).max_build.as_secs(), 7200);
+    assert_eq!(settings("{}", &["--daemon-http-proxy=http://p.test"]).proxy.len(), 1);
+    let FarmConfig { namespaces, daemon, api, .. } = FarmConfig::defaults();
+    assert_eq!((namespaces.builds.as_str(), daemon.port, api.max_conns), (BUILDS_NAMESPACE, DAEMON_PORT, Bounds::API));
+}
+
+#[test]
+fn a_wrong_file_is_refused_with_the_name_of_its_field() {
+    for (file, want) in [
+        ("daemon: {requests: {gpu: 1}}", "unknown field `daemon.requests.gpu`, expected one of cpu, memory"),
+        ("gateway: {replicas: 1}", "unknown field `gateway.replicas`"),
+        ("daemon: {scheduling: {pin: true}}", "daemon.scheduling: pin: unknown field"),
+        ("daemon: {requests: {cpu: much}}", "daemon.requests.cpu: want a quantity"),
+        ("cache: {sizeGi: 0}", "cache.sizeGi: want an integer of at least 1, found 0"),
+        ("cache: 1", "cache: want a mapping"),
+    ] {
+        let error = file.parse::<FarmConfig>().unwrap_err().to_string();
+        assert!(error.starts_with(want), "{file}: {error}");
+    }
+}
+
+#[test]
+fn a_value_of_the_profile_reaches_the_daemon() {
+    let settings = daemon::settings(&embedded("default", &["daemon.requests.cpu=333m"]).unwrap()).unwrap();
+    let pod = &daemon::trials(&settings)[0].pod;
+    assert_eq!(pod["spec"]["containers"][0]["resources"]["requests"]["cpu"], "333m");
+}
+
+#[test]
+fn a_change_restarts_the_pods_that_read_it_only_once() {
+    let before = embedded("dev", &[]).unwrap();
+    for (set, want) in [
+        ("daemon.requests.cpu=333m", [true, false]),
+        ("namespaces.builds=other", [true, true]),
+        ("gateway.wakesPerSource=1", [false, true]),
+        ("gateway.streamIdle=1h", [false, true]),
+        ("gateway.maxConns=1", [false, false]),
+        ("gateway.domains=buildkit.localhost,b.test", [false, false]),
+    ] {
+        let after = embedded("dev", &[set]).unwrap();
+        let pod = |rendered, name| &object(rendered, "Deployment", name)["spec"]["template"];
+        let names = ["buildkit-operator-buildd", "buildkit-operator-gateway"];
+        assert_eq!(names.map(|name| pod(&before, name) != pod(&after, name)), want, "{set}");
+    }
+}

@@ -5,6 +5,10 @@ values:
     optional: true
     default: ""
     description: Image of our own pods; empty means the image of the executable that installs
+  farm.enabled:
+    type: bool
+    default: true
+    description: Whether the build farm is installed
   images.registry:
     type: string
     format: registry

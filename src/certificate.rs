@@ -22,7 +22,6 @@ use std::net::IpAddr;
 use std::str::FromStr;
 use std::time::Duration;
 
-use include_dir::{Dir, include_dir};
 use serde::{Deserialize, Serialize};
 
 use crate::manifest::Runlevel;
@@ -32,8 +31,6 @@ pub use declare::{CertificateError, Fault, parse};
 pub use live::{KeyState, Layout, LiveCertificate, Malformed};
 pub use provided::{Gap, misplaced, provided};
 pub use secret::{LiveSecret, ReadSecret, SecretData, secret_object};
-
-static CERTS: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/certs");
 
 /// Who makes the certificates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -151,17 +148,6 @@ mod seconds {
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
         u64::deserialize(deserializer).map(Duration::from_secs)
     }
-}
-
-/// The declarations embedded in this executable: path and text, by path.
-pub fn embedded() -> Vec<(String, String)> {
-    let mut files: Vec<_> = CERTS
-        .files()
-        .filter_map(|file| Some((format!("certs/{}", file.path().display()), file.contents_utf8()?.to_owned())))
-        .filter(|(path, _)| path.ends_with(".yaml"))
-        .collect();
-    files.sort();
-    files
 }
 
 /// The command that hands the key of an adopted authority to the installer,

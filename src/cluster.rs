@@ -30,11 +30,12 @@ use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use ask::Answer;
+pub use ask::Answer;
 pub use error::RequestError;
 pub(crate) use event::PRUNED;
 pub use event::{Event, PlannedComponent, PlannedKept, PlannedLevel, PlannedStep, Reporter, Verb};
 
+use crate::family::Family;
 use crate::manifest::ObjectId;
 
 const LAST_WORDS: Duration = Duration::from_secs(10);
@@ -47,6 +48,7 @@ pub struct Cluster {
     limits: Limits,
     interrupt: CancellationToken,
     report: Reporter,
+    families: Arc<[Family]>,
     webhooks: Arc<admission::Told>,
 }
 
@@ -70,8 +72,20 @@ impl Cluster {
             limits,
             interrupt,
             report,
+            families: Arc::default(),
             webhooks: Arc::default(),
         }
+    }
+
+    /// The same cluster, for an installer that has these families.
+    #[must_use]
+    pub fn with_families(self, families: Vec<Family>) -> Self {
+        Self { families: families.into(), ..self }
+    }
+
+    /// The installer's families, whether they are installed or not.
+    pub fn families(&self) -> &[Family] {
+        &self.families
     }
 
     /// The client, for requests that are none of an installation's.

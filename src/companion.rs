@@ -201,7 +201,7 @@ fn begin(args: CompanionArgs, budget: Duration, closing: CancellationToken) -> R
     task(&mut parts, &closing, "observer", observer.run());
     task(&mut parts, &closing, "sampler", sampling);
     task(&mut parts, &closing, "pruner", pruner.run());
-    let http = serving::run(listener, http::router(sources), Bounds::companion(), None, closing.clone());
+    let http = serving::run(listener, http::router(sources), Bounds::sidecar("companion"), None, closing.clone());
     parts.spawn(async {
         http.await;
         ("http", Ok(()))

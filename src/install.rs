@@ -4,7 +4,6 @@
 //! Shell. A run that is cut off anywhere is completed by the next one.
 
 mod adopt;
-mod builds;
 mod clock;
 mod desired;
 mod error;
@@ -19,8 +18,9 @@ mod run;
 pub mod secrets;
 mod status;
 mod uninstall;
+mod work;
 
-pub use adopt::{AdoptError, release_charts, unadopt};
+pub use adopt::{AdoptError, Release, release_charts, unadopt};
 pub use error::InstallError;
 pub use fault::{ParseStopPoint, StopPoint};
 pub use installation::{Installation, Options};

@@ -45,6 +45,7 @@ pub mod cluster;
 pub mod companion;
 pub mod dns;
 pub mod families;
+pub mod family;
 pub mod gateway;
 pub mod identity;
 pub mod image;
@@ -70,3 +71,37 @@ pub mod yaml;
 
 /// The version of this package, as printed, recorded and used in image tags.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// The families of this executable.
+pub const FAMILIES: &[cli::platform::Extension] = &[cli::verbs::FARM];
+
+/// Verbs in the order of `--help`.
+const ORDER: &[&str] = &[
+    "up",
+    "logs",
+    "stop",
+    "rm",
+    "prune",
+    "accept",
+    "cluster",
+    "export",
+    "build",
+    "bake",
+    "credentials",
+    "token",
+    "profile",
+    "certs",
+    "image",
+    "images",
+    "server",
+    "companion",
+    "ps",
+    "key",
+    "completions",
+    "man",
+    "step",
+];
+
+/// This executable.
+pub static PLATFORM: cli::platform::Platform =
+    cli::platform::Platform::new("A self-hosted BuildKit build farm that installs itself", FAMILIES, ORDER);

@@ -2,9 +2,9 @@
 
 use std::process::ExitCode;
 
-use bko_install::cli::{self, Cli};
-use clap::Parser;
+use bko_install::PLATFORM;
+use bko_install::cli::dispatch;
 
 fn main() -> ExitCode {
-    cli::run(Cli::parse())
+    dispatch::run(&PLATFORM, std::env::args_os())
 }

@@ -6,6 +6,7 @@
 
 mod bundle;
 mod check;
+pub mod embedded;
 pub mod emit;
 pub mod export;
 pub mod fault;
@@ -102,6 +103,8 @@ pub struct GeneratedSecret {
 pub struct Rendered {
     /// Name of the profile.
     pub profile: String,
+    /// Names of the families that it has components of.
+    pub families: std::collections::BTreeSet<String>,
     /// Namespace of the control plane, which also holds the record.
     pub operator_namespace: String,
     /// Objects in apply order: by runlevel, then by kind, then by name.
@@ -133,7 +136,7 @@ pub struct Declarations {
 
 impl Declarations {
     /// Name of the ConfigMap that holds it, in the namespace of the control plane.
-    pub const CONFIG_MAP: &str = "buildkit-operator-secrets";
+    pub const CONFIG_MAP: &str = crate::names::DECLARATIONS;
 
     /// Its key there.
     pub const KEY: &str = "secrets.json";

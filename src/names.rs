@@ -12,9 +12,17 @@ use crate::dns;
 /// The reference's, so that existing objects and dashboards keep working.
 pub const GROUP: &str = "buildkit-operator.socialgouv.github.io";
 
-/// First part of the name of the leader's Lease, which [`GROUP`] follows: the
-/// reference's, so that an old and a new controller never work at once.
-pub const LEASE: &str = "buildkit-operator-buildd";
+/// Name of the leader's Lease. It is the reference's, so that an old and a new controller never work at once.
+pub const LEASE: &str = "buildkit-operator-buildd.buildkit-operator.socialgouv.github.io";
+
+/// Name of an installation, in labels and in the names of its shared objects. Existing installations have it.
+pub const INSTALLATION: &str = "buildkit-operator";
+
+/// The ConfigMap that declares the Secrets of an installation.
+pub const DECLARATIONS: &str = "buildkit-operator-secrets";
+
+/// Field manager of the controller of an installation that was adopted.
+pub const PREDECESSOR_MANAGER: &str = "buildd";
 
 /// Field manager of everything the installer applies.
 pub const INSTALLER_MANAGER: &str = "bko-install";
@@ -26,7 +34,7 @@ pub const CONTROLLER_MANAGER: &str = "bko-controller";
 pub const COMPONENT_LABEL: &str = "bko-install/component";
 
 /// Default namespace of the control plane.
-pub const OPERATOR_NAMESPACE: &str = "buildkit-operator";
+pub const OPERATOR_NAMESPACE: &str = INSTALLATION;
 
 /// Default namespace of the daemons, their projects and certificates.
 pub const BUILDS_NAMESPACE: &str = "buildkit-builds";

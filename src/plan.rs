@@ -6,7 +6,6 @@
 //! data is masked in everything printed. Pure.
 
 mod changes;
-mod chart;
 mod check;
 mod contrast;
 mod definition;
@@ -21,6 +20,7 @@ pub mod prediction;
 mod print;
 mod prune;
 mod record;
+mod release;
 pub mod removal;
 mod replace;
 mod settled;
@@ -31,7 +31,6 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 pub use changes::{Action, Body, Change, Counts, Level, Plan};
-pub use chart::{Carried, Chart, ReleaseValues};
 pub use check::{Fault, check};
 pub use definition::{Tightened, Tightening, dropped_served, dropped_stored, storage, tightened, violates};
 pub use difference::{FieldChange, MASK, difference, is_secret, mask};
@@ -44,6 +43,7 @@ pub use ownership::{
 };
 pub use prune::{Brake, Deletion, Pruned, Remains};
 pub use record::{FORMAT, HISTORY, Origin, Progress, Record, Revision, Run, Settings};
+pub use release::{Carried, Chart, ReleaseValues};
 pub use replace::{Cause, Loss, immutable, loss};
 pub use settled::is_settled;
 

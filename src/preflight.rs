@@ -10,19 +10,14 @@ pub mod access;
 pub mod admission;
 pub mod ask;
 pub mod blame;
-pub mod caches;
-pub mod daemon;
-pub mod dns;
 pub mod facilities;
 pub mod images;
 pub mod namespaces;
 pub mod pods;
-pub mod risks;
+pub mod requirements;
 pub mod role;
 pub mod schema;
 pub mod secrets;
-pub mod storage;
-pub mod understood;
 
 use std::fmt;
 
@@ -51,86 +46,47 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// What is checked, in the order of the report.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Check {
-    /// Version of the API server.
-    ServerVersion,
-    /// What the installer may do.
-    Permissions,
-    /// Where caches are kept.
-    StorageClass,
-    /// Whether caches can be enlarged by hand.
-    VolumeExpansion,
-    /// Whether caches can be made from snapshots.
-    Snapshots,
-    /// The runtime class of the sandbox.
-    RuntimeClass,
-    /// Whether a Service gets an address.
-    LoadBalancer,
-    /// Whether there are nodes for our pods.
-    Nodes,
-    /// Whether namespaces are there to stay.
-    Namespaces,
-    /// Quotas of the namespaces.
-    Quota,
-    /// Pod Security level of the namespaces.
-    PodSecurity,
-    /// Whether the API server takes our own pods.
-    Pods,
-    /// Whether it takes a daemon's pod, and as it is.
-    DaemonPods,
-    /// Custom resources against their schema.
-    CustomResources,
-    /// Whether the routing API is open to everybody.
-    Access,
-    /// Whether a step that wants too much memory ends its daemon.
-    MemoryLimits,
-    /// Whether the Secrets that others make are there and as they must be.
-    Secrets,
-    /// Whether the API server takes everything that would be written.
-    Plan,
-    /// Whether the installation is ready.
-    Installation,
-    /// Whether its certificates are valid.
-    Certificates,
-    /// Whether the routing API answers.
-    Route,
-    /// Whether names below the gateway's domains lead to the gateway.
-    Dns,
-    /// Whether caches have room.
-    Caches,
+/// One check. The installer's own are constants here; families add theirs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Check {
+    rank: u16,
+    name: &'static str,
 }
 
 impl Check {
-    /// `storage-class`: also its heading in the documentation.
+    /// Version of the API server.
+    pub const SERVER_VERSION: Self = Self::new(10, "server-version");
+    /// What the installer may do.
+    pub const PERMISSIONS: Self = Self::new(20, "permissions");
+    /// Whether a Service gets an address.
+    pub const LOAD_BALANCER: Self = Self::new(70, "load-balancer");
+    /// Whether there are nodes for our pods.
+    pub const NODES: Self = Self::new(80, "nodes");
+    /// Whether namespaces are there to stay.
+    pub const NAMESPACES: Self = Self::new(90, "namespaces");
+    /// Quotas of the namespaces.
+    pub const QUOTA: Self = Self::new(100, "quota");
+    /// Whether the API server takes our own pods.
+    pub const PODS: Self = Self::new(120, "pods");
+    /// Custom resources against their schema.
+    pub const CUSTOM_RESOURCES: Self = Self::new(140, "custom-resources");
+    /// Whether the Secrets that others make are there and as they must be.
+    pub const SECRETS: Self = Self::new(170, "secrets");
+    /// Whether the API server takes everything that would be written.
+    pub const PLAN: Self = Self::new(180, "plan");
+    /// Whether the installation is ready.
+    pub const INSTALLATION: Self = Self::new(190, "installation");
+    /// Whether its certificates are valid.
+    pub const CERTIFICATES: Self = Self::new(200, "certificates");
+
+    /// A check. Reports are sorted by `rank`.
+    pub const fn new(rank: u16, name: &'static str) -> Self {
+        Self { rank, name }
+    }
+
+    /// `server-version`: also its heading in the documentation.
     pub fn name(self) -> &'static str {
-        match self {
-            Self::ServerVersion => "server-version",
-            Self::Permissions => "permissions",
-            Self::StorageClass => "storage-class",
-            Self::VolumeExpansion => "volume-expansion",
-            Self::Snapshots => "snapshots",
-            Self::RuntimeClass => "runtime-class",
-            Self::LoadBalancer => "load-balancer",
-            Self::Nodes => "nodes",
-            Self::Namespaces => "namespaces",
-            Self::Quota => "quota",
-            Self::PodSecurity => "pod-security",
-            Self::Pods => "pods",
-            Self::DaemonPods => "daemon-pods",
-            Self::CustomResources => "custom-resources",
-            Self::Access => "access",
-            Self::MemoryLimits => "memory-limits",
-            Self::Secrets => "secrets",
-            Self::Plan => "plan",
-            Self::Installation => "installation",
-            Self::Certificates => "certificates",
-            Self::Route => "route",
-            Self::Dns => "dns",
-            Self::Caches => "caches",
-        }
+        self.name
     }
 
     /// Where it is explained.
@@ -178,7 +134,7 @@ pub struct Finding {
 impl Serialize for Finding {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut finding = serializer.serialize_struct("Finding", 5)?;
-        finding.serialize_field("check", &self.check)?;
+        finding.serialize_field("check", self.check.name)?;
         finding.serialize_field("verdict", &self.verdict)?;
         finding.serialize_field("message", &self.message)?;
         finding.serialize_field("hint", &self.hint)?;
@@ -236,9 +192,9 @@ mod tests {
     #[test]
     fn a_report_reads_from_top_to_bottom_and_its_json_has_a_link() {
         let report = Report::new(vec![
-            Check::Dns.warn("nothing\nat all", "make a record"),
-            Check::StorageClass.ok("\"fast\""),
-            Check::StorageClass.fail("none", "choose one"),
+            Check::new(2, "dns").warn("nothing\nat all", "make a record"),
+            Check::new(1, "storage-class").ok("\"fast\""),
+            Check::new(1, "storage-class").fail("none", "choose one"),
         ]);
         assert_eq!(report.verdict(), Verdict::Fail);
         assert_eq!(

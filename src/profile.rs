@@ -4,6 +4,7 @@
 //! `--set` arguments. Out: a [`Profile`] and [`Values`], or every fault at once.
 //! Pure; no IO.
 
+mod format;
 mod levels;
 mod nest;
 mod spec;
@@ -19,7 +20,8 @@ use serde_json::Value;
 use crate::manifest::fault::{Fault, Faults, unless};
 use crate::manifest::{Bundle, Runlevel};
 
-pub use spec::{Format, Type, ValueSpec};
+pub use format::{Format, Rule};
+pub use spec::{Type, ValueSpec};
 pub(crate) use suggest::did_you_mean;
 pub use values::{Entry, Source, Values};
 
@@ -102,7 +104,7 @@ impl Request {
 pub fn resolve(bundle: &Bundle, request: &Request) -> Result<(Profile, Values), Faults> {
     let mut faults = Vec::new();
     let chain = Chain::read(bundle, &request.profile, &mut faults);
-    let runlevels = chain.runlevels(bundle, &mut faults);
+    let mut runlevels = chain.runlevels(bundle, &mut faults);
     let mut layers = Layers::new(bundle, &request.default_image, &mut faults);
     for link in &chain.links {
         if let Some(values) = link.map.get("values") {
@@ -118,8 +120,21 @@ pub fn resolve(bundle: &Bundle, request: &Request) -> Result<(Profile, Values), 
         layers.image(image);
     }
     let values = layers.finish();
+    compose(&mut runlevels, bundle, &values);
     let profile = Profile { name: chain.name, description: chain.description, runlevels };
     unless(faults, (profile, values))
+}
+
+/// Adds the components that name their own level, and removes those of families that are off.
+fn compose(runlevels: &mut BTreeMap<Runlevel, Vec<String>>, bundle: &Bundle, values: &Values) {
+    for component in bundle.components.values() {
+        let is_placed = runlevels.values().flatten().any(|name| *name == component.name);
+        if component.switch().is_some_and(|switch| values.get(&switch) != Some(&Value::Bool(true))) {
+            runlevels.values_mut().for_each(|names| names.retain(|name| *name != component.name));
+        } else if let Some(level) = component.runlevel.filter(|_| !is_placed) {
+            runlevels.entry(level).or_default().push(component.name.clone());
+        }
+    }
 }
 
 /// Names and descriptions of the bundle's profiles.

@@ -1,4 +1,5 @@
 description: The token of the routing API, and the one that our own pods know one another by, made once and kept
+family: farm
 needs: [namespaces]
 values:
   auth.open:

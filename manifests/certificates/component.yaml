@@ -1,4 +1,5 @@
 description: Certificate authority, and the daemons' and clients' certificates; declared in certs/
+family: farm
 needs: [namespaces]
 values:
   certs.mode:

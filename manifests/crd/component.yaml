@@ -1,1 +1,2 @@
 description: The custom resource of a project
+family: farm

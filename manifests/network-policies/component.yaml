@@ -1,4 +1,5 @@
 description: Who may talk to the daemons, the server and the gateway, and to whom the daemons may
+family: farm
 needs: [namespaces]
 enabled: networkPolicy.enabled
 values:

@@ -1,2 +1,3 @@
 description: Service accounts and their roles, all namespaced
+family: farm
 needs: [namespaces]

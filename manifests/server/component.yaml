@@ -1,4 +1,5 @@
 description: Controller and routing API
+family: farm
 needs: [namespaces, crd, certificates, auth, rbac]
 images: [image]
 values:

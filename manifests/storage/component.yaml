@@ -1,4 +1,5 @@
 description: Class of the caches' volumes, where the cluster has none that fits
+family: farm
 values:
   storage.class.create:
     type: bool

@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use serde_json::Value;
 
-use crate::image;
 use crate::manifest::{self, Bundle, Fault, Faults, Rendered};
-use crate::preflight::understood;
 use crate::profile::{self, Profile, ProfileSource, Request, Values};
+use crate::{family, image};
 
+use super::Global;
 use super::exit::{Code, Failure};
 
 /// Which profile, with which values.
@@ -46,23 +46,17 @@ pub struct Recorded {
     pub release: Option<(String, String)>,
 }
 
-/// A profile, its values, and what comes of them.
-#[derive(Clone, Debug)]
-pub struct Bundled {
-    /// The profile.
-    pub profile: Profile,
-    /// Every value and its source.
-    pub values: Values,
-    /// The objects.
-    pub rendered: Rendered,
-}
-
 impl BundleArgs {
     /// Reads the files, merges the values.
     ///
     /// # Errors
     /// Exit code 2 with every fault of the profile and the values.
-    pub fn resolve(&self, recorded: Recorded, default_image: &str) -> Result<(Profile, Values), Failure> {
+    pub fn resolve(
+        &self,
+        global: &Global,
+        recorded: Recorded,
+        default_image: &str,
+    ) -> Result<(Profile, Values), Failure> {
         let profile = profile_source(self.profile_name(&recorded))?;
         let (files, mut unread) = self.values_files();
         let request = Request {
@@ -74,7 +68,7 @@ impl BundleArgs {
             default_image: default_image.to_owned(),
         };
         // A file that is missing hides no other fault.
-        let resolved = profile::resolve(self.bundle()?, &request).map_err(|Faults(faults)| unread.extend(faults));
+        let resolved = profile::resolve(self.bundle(global)?, &request).map_err(|Faults(faults)| unread.extend(faults));
         let (profile, values) = match resolved {
             Ok(resolved) if unread.is_empty() => resolved,
             _ => return Err(usage(Faults(unread))),
@@ -98,7 +92,7 @@ impl BundleArgs {
     }
 
     /// Whether a value is valid by itself.
-    pub fn accepts(&self, name: &str, value: &Value) -> bool {
+    pub fn accepts(&self, global: &Global, name: &str, value: &Value) -> bool {
         let Ok(profile) = profile_source(self.profile_name(&Recorded::default())) else { return false };
         let text = serde_json::json!({name: value}).to_string();
         let request = Request {
@@ -106,17 +100,17 @@ impl BundleArgs {
             files: vec![(name.to_owned(), text)],
             ..Request::named(DEFAULT_PROFILE, "unused/image:v0")
         };
-        self.bundle().is_ok_and(|bundle| profile::resolve(bundle, &request).is_ok())
+        self.bundle(global).is_ok_and(|bundle| profile::resolve(bundle, &request).is_ok())
     }
 
-    /// Reads the files, merges the values, renders the objects.
+    /// Renders the objects, and lets each family read its configuration.
     ///
     /// # Errors
     /// Exit code 2 with every fault.
-    pub fn render(&self, recorded: Recorded, default_image: &str) -> Result<Bundled, Failure> {
-        let (profile, values) = self.resolve(recorded, default_image)?;
-        let rendered = rendered(self.bundle()?, &profile, &values)?;
-        Ok(Bundled { profile, values, rendered })
+    pub fn render(&self, global: &Global, profile: &Profile, values: &Values) -> Result<Rendered, Failure> {
+        let rendered = manifest::render(self.bundle(global)?, profile, values).map_err(usage)?;
+        global.platform.of(&rendered).try_for_each(|on| (on.family.validate)(&rendered)).map_err(usage)?;
+        Ok(rendered)
     }
 
     /// The reference that `bko-install image` gives the running executable;
@@ -132,13 +126,15 @@ impl BundleArgs {
     }
 
     /// The bundle: the executable's own, unless another is named.
-    fn bundle(&self) -> Result<&'static Bundle, Failure> {
-        let Some(folder) = &self.bundle else { return bundle() };
+    fn bundle(&self, global: &Global) -> Result<&'static Bundle, Failure> {
+        let Some(folder) = &self.bundle else { return bundle(global) };
         let mut files = Vec::new();
         collect(folder, folder, &mut files)
             .map_err(|error| usage_of(error.context(format!("cannot read bundle \"{}\"", folder.display()))))?;
         // One for the life of the process, like the embedded one.
-        Bundle::parse(files).map(|bundle| &*Box::leak(Box::new(bundle))).map_err(usage)
+        Bundle::parse(files, &family::formats(&global.platform.families()))
+            .map(|bundle| &*Box::leak(Box::new(bundle)))
+            .map_err(usage)
     }
 
     /// The profile that is asked for, else the recorded one, else the default.
@@ -147,16 +143,9 @@ impl BundleArgs {
     }
 }
 
-/// The objects, which the servers that they start understand.
-pub(super) fn rendered(bundle: &Bundle, profile: &Profile, values: &Values) -> Result<Rendered, Failure> {
-    let rendered = manifest::render(bundle, profile, values).map_err(usage)?;
-    understood::check(&rendered).map_err(usage)?;
-    Ok(rendered)
-}
-
 /// The embedded bundle.
-pub(super) fn bundle() -> Result<&'static Bundle, Failure> {
-    Bundle::embedded().map_err(usage)
+pub(super) fn bundle(global: &Global) -> Result<&'static Bundle, Failure> {
+    global.platform.bundle().map_err(usage)
 }
 
 pub(super) fn usage(faults: Faults) -> Failure {

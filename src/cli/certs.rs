@@ -63,7 +63,7 @@ struct Namespaces {
 pub fn run(command: CertsCommand, global: &Global) -> Result<(), Failure> {
     block_on(async {
         match command {
-            CertsCommand::List(args) => list::run(args, connect(global).await?).await,
+            CertsCommand::List(args) => list::run(args, connect(global).await?, global).await,
             CertsCommand::Export(args) => export::run(args, connect(global).await?, global).await,
             CertsCommand::Issue(args) => issue::run(args, global).await,
             CertsCommand::Rotate(args) => rotate::run(args, global).await,
@@ -76,12 +76,12 @@ const UNUSED_IMAGE: &str = "bko-install:none";
 
 /// The declared certificates, without the names that they must cover: those
 /// come from the values of the installation, which are not known here.
-fn declared(namespaces: &Namespaces) -> Result<Vec<CertificateSpec>, Failure> {
+fn declared(namespaces: &Namespaces, global: &Global) -> Result<Vec<CertificateSpec>, Failure> {
     let set = [("operator", &namespaces.operator_namespace), ("builds", &namespaces.namespace)];
     let set = set.map(|(name, namespace)| format!("namespaces.{name}={namespace}")).to_vec();
     let args = BundleArgs { set, ..BundleArgs::default() };
-    let (profile, values) = args.resolve(Recorded::default(), UNUSED_IMAGE)?;
-    let mut specs = manifest::certificates(bundle::bundle()?, &profile, &values).map_err(bundle::usage)?;
+    let (profile, values) = args.resolve(global, Recorded::default(), UNUSED_IMAGE)?;
+    let mut specs = manifest::certificates(bundle::bundle(global)?, &profile, &values).map_err(bundle::usage)?;
     specs.sort_by_key(|spec| !spec.is_authority());
     for spec in &mut specs {
         spec.dns_names.clear();

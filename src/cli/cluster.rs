@@ -2,6 +2,7 @@
 
 mod bundle;
 mod check;
+pub(crate) mod consents;
 mod history;
 mod init;
 mod options;

@@ -10,7 +10,7 @@ use crate::manifest::Rendered;
 use crate::manifest::export::{self, Argo, Flux, FluxSource, Format};
 use crate::names::dns_label;
 
-use super::bundle::{self, BundleArgs, Recorded};
+use super::bundle::{BundleArgs, Recorded};
 use super::exit::{Code, Failure};
 use super::report::complain;
 use super::{Global, Output, OutputArgs};
@@ -102,7 +102,7 @@ pub fn run(args: ExportArgs, global: &Global) -> Result<(), Failure> {
             Failure::new(Code::Usage, error).hint("leave it out: Argo CD has credentials of repositories itself")
         );
     }
-    let rendered = rendered(&args.bundle)?;
+    let rendered = rendered(&args.bundle, global)?;
     let files = export::files(&rendered, &args.format());
     let mut stale = Vec::new();
     earlier_files(&args.dir, &args.dir, &mut stale)?;
@@ -141,16 +141,16 @@ fn has_password(url: &str) -> bool {
 }
 
 /// The bundle with the step that makes what no export holds, if there is anything to make.
-fn rendered(args: &BundleArgs) -> Result<Rendered, Failure> {
-    let (mut profile, values) = args.resolve(Recorded::default(), &args.default_image()?)?;
-    let bundle = bundle::bundle()?;
-    let rendered = bundle::rendered(bundle, &profile, &values)?;
-    if rendered.declarations().is_empty() {
-        return Ok(rendered);
-    }
+fn rendered(args: &BundleArgs, global: &Global) -> Result<Rendered, Failure> {
+    let (mut profile, values) = args.resolve(global, Recorded::default(), &args.default_image()?)?;
     let (level, component) = export::BOOTSTRAP;
     profile.runlevels.entry(level).or_default().push(component.to_owned());
-    bundle::rendered(bundle, &profile, &values)
+    let mut rendered = args.render(global, &profile, &values)?;
+    if rendered.declarations().is_empty() {
+        rendered.objects.retain(|object| object.component != component);
+        rendered.policies.remove(component);
+    }
+    Ok(rendered)
 }
 
 /// The files of an earlier export, in all its folders.

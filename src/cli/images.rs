@@ -4,7 +4,8 @@ use clap::{Args, Subcommand};
 
 use super::bundle::{BundleArgs, Recorded};
 use super::exit::Failure;
-use super::{Output, OutputArgs, report};
+use super::{Global, Output, OutputArgs, report};
+use crate::family;
 use crate::preflight::images::images;
 
 /// List the images that an installation pulls.
@@ -29,10 +30,11 @@ pub struct ListArgs {
 ///
 /// # Errors
 /// Faults of the profile or values.
-pub fn run(command: ImagesCommand) -> Result<(), Failure> {
+pub fn run(command: ImagesCommand, global: &Global) -> Result<(), Failure> {
     let ImagesCommand::List(ListArgs { bundle, output }) = command;
-    let rendered = bundle.render(Recorded::default(), &bundle.default_image()?)?.rendered;
-    let images = images(&rendered);
+    let (profile, values) = bundle.resolve(global, Recorded::default(), &bundle.default_image()?)?;
+    let rendered = bundle.render(global, &profile, &values)?;
+    let images = images(&rendered, family::requirements(&global.platform.families(), &rendered).pods);
     match output.output {
         Output::Json => report::print_json(&images),
         Output::Text => report::print(&images.iter().map(|image| image.image.as_str()).collect::<Vec<_>>().join("\n")),

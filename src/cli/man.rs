@@ -3,17 +3,16 @@
 use std::path::Path;
 
 use anyhow::Context as _;
-use clap::CommandFactory as _;
+use clap::Command;
 
-use super::Cli;
 use super::exit::Failure;
 
 /// Writes a page for each command, such as `bko-install-build.1`.
 ///
 /// # Errors
 /// The folder cannot be made or written.
-pub fn run(dir: &Path) -> Result<(), Failure> {
+pub fn run(command: Command, dir: &Path) -> Result<(), Failure> {
     let place = || format!("cannot write man pages to \"{}\"", dir.display());
     std::fs::create_dir_all(dir).with_context(place)?;
-    Ok(clap_mangen::generate_to(Cli::command(), dir).with_context(place)?)
+    Ok(clap_mangen::generate_to(command, dir).with_context(place)?)
 }

@@ -43,15 +43,15 @@ pub struct ShowArgs {
 ///
 /// # Errors
 /// Faults of a profile or of the values.
-pub fn run(command: ProfileCommand, _global: &Global) -> Result<(), Failure> {
-    let bundle = bundle::bundle()?;
+pub fn run(command: ProfileCommand, global: &Global) -> Result<(), Failure> {
+    let bundle = bundle::bundle(global)?;
     let mut out = report::stdout();
     match command {
         ProfileCommand::List { output } => list(&mut out, bundle, output.output),
         ProfileCommand::Show(ShowArgs { name, bundle: mut args, output }) => {
             args.profile = name.or(args.profile);
             let image = args.default_image()?;
-            let (profile, values) = args.resolve(Recorded::default(), &image)?;
+            let (profile, values) = args.resolve(global, Recorded::default(), &image)?;
             match output.output {
                 Output::Text => Ok(show_text(&mut out, bundle, &profile, &values)?),
                 Output::Json => Ok(show_json(&mut out, bundle, &profile, &values)?),

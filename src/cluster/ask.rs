@@ -9,7 +9,7 @@ use super::{Cluster, RequestError};
 
 /// What came of a question.
 #[derive(Clone, Debug)]
-pub(crate) enum Answer {
+pub enum Answer {
     /// The API server's answer.
     Yes(Value),
     /// It refuses.
@@ -25,12 +25,12 @@ pub(crate) enum Answer {
 
 impl Cluster {
     /// Reads a path.
-    pub(crate) async fn ask(&self, path: &str) -> Result<Answer, RequestError> {
+    pub async fn ask(&self, path: &str) -> Result<Answer, RequestError> {
         self.question(&format!("read {path}"), || Request::get(path).body(Vec::new())).await
     }
 
     /// Posts to a path what changes nothing: a review, a dry run.
-    pub(crate) async fn ask_with(&self, what: &str, path: &str, body: &Value) -> Result<Answer, RequestError> {
+    pub async fn ask_with(&self, what: &str, path: &str, body: &Value) -> Result<Answer, RequestError> {
         let request = || {
             let json = Request::post(path).header(http::header::CONTENT_TYPE, "application/json");
             json.body(body.to_string().into_bytes())
@@ -39,7 +39,7 @@ impl Cluster {
     }
 
     /// What somebody behind the API server answers, once; `Err` in its words.
-    pub(crate) async fn ask_through(&self, path: &str) -> Result<String, String> {
+    pub async fn ask_through(&self, path: &str) -> Result<String, String> {
         let request = Request::get(path).body(Vec::new()).map_err(|error| error.to_string())?;
         match self.attempt(self.client.request_text(request)).await {
             Some(Ok(text)) => Ok(text),

@@ -11,12 +11,10 @@ use tokio::time::Instant;
 
 use super::request::Target;
 use super::{Cluster, RequestError};
+use crate::family::Predecessor;
 use crate::manifest::ObjectId;
-use crate::names::{GROUP, INSTALLER_MANAGER, LEASE};
+use crate::names::INSTALLER_MANAGER;
 use crate::object::Live;
-
-/// Labels of the pods that may lead, the predecessor's and ours.
-const PODS: &str = "app.kubernetes.io/name=buildkit-operator,app.kubernetes.io/component=buildd";
 
 /// Pause between two looks.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -44,6 +42,8 @@ enum Leader {
 /// A change of leaders.
 pub(crate) struct Handover {
     lease: ObjectId,
+    /// Label selector of the pods that may lead.
+    pods: &'static str,
     /// The image of our controller.
     image: String,
     /// Pods that were seen.
@@ -55,18 +55,25 @@ impl Handover {
     ///
     /// # Errors
     /// When the API server does not answer, or refuses.
-    pub(crate) async fn begin(cluster: &Cluster, namespace: &str, image: &str) -> Result<Self, RequestError> {
-        let lease = id(namespace, "coordination.k8s.io", "Lease", &format!("{LEASE}.{GROUP}"));
-        let mut handover = Self { lease, image: image.to_owned(), seen: BTreeSet::new() };
+    pub(crate) async fn begin(
+        cluster: &Cluster,
+        old: &Predecessor,
+        namespace: &str,
+        image: &str,
+    ) -> Result<Self, RequestError> {
+        let lease = id(namespace, "coordination.k8s.io", "Lease", old.lease);
+        let mut handover = Self { lease, pods: old.leaders, image: image.to_owned(), seen: BTreeSet::new() };
         handover.look(cluster).await?;
         Ok(handover)
     }
 
     /// Gives the Lease back for whoever goes without doing so. Never ends.
-    pub(crate) async fn tend(&mut self, cluster: &Cluster) -> std::convert::Infallible {
+    pub(crate) async fn tend(handovers: &mut [Self], cluster: &Cluster) -> std::convert::Infallible {
         loop {
             // What stands in the way is told by the run itself, or at its end.
-            let _ = self.look(cluster).await;
+            for handover in &mut *handovers {
+                let _ = handover.look(cluster).await;
+            }
             tokio::time::sleep(PAUSE).await;
         }
     }
@@ -93,7 +100,7 @@ impl Handover {
     async fn look(&mut self, cluster: &Cluster) -> Result<Leader, RequestError> {
         let Some(lease) = cluster.get(&self.lease).await? else { return Ok(Leader::NoLease) };
         let namespace = self.lease.namespace.clone().unwrap_or_default();
-        let pods = cluster.labelled(&id(&namespace, "", "Pod", ""), PODS).await?;
+        let pods = cluster.labelled(&id(&namespace, "", "Pod", ""), self.pods).await?;
         let pods: Vec<Value> = pods.into_iter().filter_map(|pod| serde_json::to_value(pod).ok()).collect();
         self.seen.extend(pods.iter().filter_map(name).map(str::to_owned));
         let leader = leader(&lease, &pods, &self.seen, &self.image);

@@ -19,7 +19,7 @@ use crate::plan::{Entry, Remains};
 const LOOK: Duration = Duration::from_millis(500);
 
 /// Field managers whose objects belong to the installation although no record has them.
-const MANAGERS: [&str; 3] = [INSTALLER_MANAGER, CONTROLLER_MANAGER, "buildd"];
+const MANAGERS: [&str; 3] = [INSTALLER_MANAGER, CONTROLLER_MANAGER, crate::names::PREDECESSOR_MANAGER];
 
 /// Looks at recorded objects. `inventory` is all that is ours: what a namespace
 /// holds besides is foreign.

@@ -18,15 +18,13 @@ use super::error::InstallError;
 use super::permissions;
 use crate::cluster::apply::Mode;
 use crate::cluster::{Cluster, Event, RequestError};
+use crate::family::{self, Predecessor};
 use crate::manifest::{ObjectId, Rendered, Runlevel};
 use crate::names::INSTALLER_MANAGER;
 use crate::object::Live;
 use crate::plan::{self, Chart, Deletion, HelmRelease, Observation, Observations, Plan};
 use crate::preflight::access;
 use crate::yaml;
-
-/// The chart of the reference.
-const CHART: &str = "buildkit-operator";
 
 /// Label of the copies: the release's name.
 const COPY: &str = "bko-install/helm-release";
@@ -61,7 +59,7 @@ pub(super) async fn extend(
     observed: &Observations,
     namespace: &str,
 ) -> Result<(), InstallError> {
-    for Release { release, chart } in releases(cluster, observed, namespace).await.map_err(InstallError::Adopt)? {
+    for Release { release, chart, .. } in releases(cluster, observed, namespace).await.map_err(InstallError::Adopt)? {
         let retired = retired(cluster, plan, &release, &chart.objects).await;
         let retired = retired.map_err(|error| InstallError::Observe(vec![error]))?;
         // They act on the same objects as what is installed: they go first.
@@ -75,18 +73,21 @@ pub(super) async fn extend(
 }
 
 /// The last version of a release.
-struct Release {
-    release: HelmRelease,
-    chart: Chart,
+pub struct Release {
+    /// Its name and namespace.
+    pub release: HelmRelease,
+    /// Its values and objects.
+    pub chart: Chart,
+    /// The predecessor whose chart it is.
+    pub predecessor: Option<Predecessor>,
 }
 
 /// What there is of the releases of the reference in this namespace.
 ///
 /// # Errors
 /// When they cannot be read.
-pub async fn release_charts(cluster: &Cluster, namespace: &str) -> Result<Vec<(HelmRelease, Chart)>, InstallError> {
-    let releases = releases(cluster, &Observations::new(), namespace).await.map_err(InstallError::Adopt)?;
-    Ok(releases.into_iter().map(|Release { release, chart }| (release, chart)).collect())
+pub async fn release_charts(cluster: &Cluster, namespace: &str) -> Result<Vec<Release>, InstallError> {
+    releases(cluster, &Observations::new(), namespace).await.map_err(InstallError::Adopt)
 }
 
 /// Releases that Helm still knows, in their last version:
@@ -114,12 +115,14 @@ async fn releases(cluster: &Cluster, observed: &Observations, namespace: &str) -
             let release = HelmRelease { name, namespace: namespace.to_owned() };
             let mut content = content(namespace, &secret)?;
             let text = |pointer: &str| content.pointer(pointer).and_then(Value::as_str).unwrap_or_default().to_owned();
-            if named.contains(&release) || text("/chart/metadata/name") == CHART {
+            let chart = text("/chart/metadata/name");
+            let predecessor = family::predecessors(cluster.families()).find(|old| old.chart == chart).copied();
+            if named.contains(&release) || predecessor.is_some() {
                 let manifest = text("/manifest");
                 // A document that cannot be read is no object of the release.
                 let objects = yaml::documents::<Value>(&manifest).into_iter().flatten().collect();
                 let (config, defaults) = (content["config"].take(), content["chart"]["values"].take());
-                found.push(Release { release, chart: Chart { config, defaults, objects } });
+                found.push(Release { release, chart: Chart { config, defaults, objects }, predecessor });
             }
         }
     }
@@ -159,7 +162,7 @@ async fn retired(
     let has_policies = plan.changes().any(|change| change.id.kind == "NetworkPolicy");
     let goes = |id: &ObjectId| !wanted.contains(&id.to_ref()) && (has_policies || id.kind != "NetworkPolicy");
     let mut retired = Vec::new();
-    for id in acting(release, objects).into_iter().filter(goes) {
+    for id in acting(cluster, release, objects).into_iter().filter(goes) {
         if cluster.find_resource(&id).await?.is_none() {
             continue;
         }
@@ -176,14 +179,15 @@ async fn retired(
 }
 
 /// What of a release's objects acts by itself.
-fn acting(release: &HelmRelease, objects: &[Value]) -> Vec<ObjectId> {
+fn acting(cluster: &Cluster, release: &HelmRelease, objects: &[Value]) -> Vec<ObjectId> {
+    let is_replaced = |name: &str| family::predecessors(cluster.families()).any(|old| old.components.contains(&name));
     let mut acting = Vec::new();
     for body in objects {
         let Ok(mut id) = ObjectId::of(body) else { continue };
         id.namespace.get_or_insert_with(|| release.namespace.clone());
         let component = body.pointer("/metadata/labels/app.kubernetes.io~1component").and_then(Value::as_str);
         // Policies add up: theirs would let through what ours keep away.
-        let acts = matches!(component, Some("buildd" | "gateway")) || id.kind == "NetworkPolicy";
+        let acts = component.is_some_and(is_replaced) || id.kind == "NetworkPolicy";
         if acts && !matches!(id.kind.as_str(), "ConfigMap" | "Secret" | "Ingress" | "Namespace") {
             acting.push(id);
         }
@@ -196,7 +200,7 @@ pub(super) async fn retiring(cluster: &Cluster, rendered: &Rendered) -> Result<B
     let identities = access::identities(rendered);
     let wanted: BTreeSet<_> = identities.iter().map(ObjectId::to_ref).collect();
     let releases = releases(cluster, &Observations::new(), &rendered.operator_namespace).await?;
-    let all = releases.iter().flat_map(|found| acting(&found.release, &found.chart.objects));
+    let all = releases.iter().flat_map(|found| acting(cluster, &found.release, &found.chart.objects));
     Ok(all.filter(|id| !wanted.contains(&id.to_ref())).collect())
 }
 

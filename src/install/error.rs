@@ -60,9 +60,14 @@ pub enum InstallError {
     /// A Secret that an earlier revision needs is gone.
     #[error("Secret {0} of that revision does not exist any more")]
     LostSecret(String),
-    /// Builds run.
-    #[error("{} builds run: {}", .0.len(), .0.join(", "))]
-    Builds(Vec<String>),
+    /// Work runs that would be cut.
+    #[error("{} {work} run: {}", objects.len(), objects.join(", "))]
+    InUse {
+        /// What its family calls it.
+        work: &'static str,
+        /// The custom resources that have some.
+        objects: Vec<String>,
+    },
     /// A predecessor's release.
     #[error(transparent)]
     Adopt(AdoptError),

@@ -26,8 +26,8 @@ pub struct Options {
     pub adopt: bool,
     /// Delete what needs consent.
     pub confirm_prune: bool,
-    /// Go back even while builds run.
-    pub cut_builds: bool,
+    /// Work that a rollback may cut, by its name.
+    pub cut: std::collections::BTreeSet<String>,
     /// Only these components, unless empty.
     pub only: Vec<String>,
     /// All but these components.

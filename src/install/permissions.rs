@@ -7,6 +7,7 @@ use super::preflight::Refusal;
 use super::{adopt, leftovers};
 use crate::cluster::record;
 use crate::cluster::{Cluster, RequestError};
+use crate::family;
 use crate::manifest::{Declarations, Object, ObjectId, Rendered};
 use crate::plan::{self, Record};
 use crate::preflight::access::{self, Besides, Needs, Plurals, Purpose};
@@ -60,7 +61,8 @@ async fn one(
         Purpose::Adopt => {
             let retired = adopt::retiring(cluster, rendered).await.map_err(InstallError::Adopt)?;
             let plurals = ask::known_plurals(cluster, rendered, retired.iter()).await;
-            Needs::of(access::takeover(namespace, &retired, &plurals))
+            let leases: Vec<_> = family::predecessors(cluster.families()).map(|old| old.lease).collect();
+            Needs::of(access::takeover(namespace, &leases, &retired, &plurals))
         }
     })
 }

@@ -165,8 +165,8 @@ pub fn beyond(error: InstallError, findings: &[Finding]) -> Vec<InstallError> {
     let fails = |check: Check| findings.iter().any(|f| f.check == check && f.verdict == Verdict::Fail);
     let ends = |causes: &[Cause]| causes.iter().any(|cause| cause.reason == "NamespaceTerminating");
     let is_told = |error: &RequestError| match error {
-        RequestError::Forbidden { .. } => fails(Check::Permissions),
-        RequestError::Refused { causes, .. } => fails(Check::Namespaces) && ends(causes),
+        RequestError::Forbidden { .. } => fails(Check::PERMISSIONS),
+        RequestError::Refused { causes, .. } => fails(Check::NAMESPACES) && ends(causes),
         _ => false,
     };
     match error {
@@ -179,7 +179,7 @@ pub fn beyond(error: InstallError, findings: &[Finding]) -> Vec<InstallError> {
         {
             Vec::new()
         }
-        InstallError::Certificates(IssueError::NotProvided(_)) if fails(Check::Secrets) => Vec::new(),
+        InstallError::Certificates(IssueError::NotProvided(_)) if fails(Check::SECRETS) => Vec::new(),
         other => vec![other],
     }
 }

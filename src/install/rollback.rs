@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use super::error::InstallError;
 use super::installation::Installation;
-use super::{Prepared, builds, decide, locked, permissions, run};
+use super::{Prepared, decide, locked, permissions, run, work};
 use crate::cluster::observe::Rehearsed;
 use crate::cluster::record;
 use crate::cluster::{Cluster, Event};
@@ -66,8 +66,8 @@ impl Goal {
         let installed: Vec<ObjectId> = record.inventory.iter().map(|entry| entry.id.clone()).collect();
         let prepared = decide(cluster, &earlier, desired, Some(record), &Rehearsed::default()).await?;
         // Under an earlier controller a build may well go on; nobody has tried that one.
-        if !prepared.plan.is_empty() && !wanted.options.cut_builds {
-            builds::brake(cluster, &installed).await?;
+        if !prepared.plan.is_empty() {
+            work::refuse_if_running(cluster, &installed, &wanted.options.cut).await?;
         }
         Ok((earlier, prepared, revision.revision))
     }

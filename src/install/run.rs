@@ -11,6 +11,7 @@ use crate::cluster::observe::Policies;
 use crate::cluster::record::{self, Snapshot};
 use crate::cluster::wait;
 use crate::cluster::{Cluster, Event, PRUNED, Verb};
+use crate::family;
 use crate::plan::{Action, Origin, Plan, Record};
 
 /// What is noted while a plan is carried out.
@@ -78,8 +79,11 @@ async fn write(cluster: &Cluster, wanted: &Installation, plan: &Plan, record: &m
     }
     // The controller of the release leads until ours does.
     let Installation { rendered, settings, .. } = wanted;
-    let begun = Handover::begin(cluster, &rendered.operator_namespace, &settings.image).await;
-    let mut handover = begun.map_err(InstallError::Apply)?;
+    let mut handovers = Vec::new();
+    for old in family::predecessors(cluster.families()) {
+        let begun = Handover::begin(cluster, old, &rendered.operator_namespace, &settings.image).await;
+        handovers.push(begun.map_err(InstallError::Apply)?);
+    }
     let work = async {
         apply_and_prune(cluster, wanted, plan, record).await?;
         for release in &plan.releases {
@@ -89,9 +93,12 @@ async fn write(cluster: &Cluster, wanted: &Installation, plan: &Plan, record: &m
     };
     tokio::select! {
         result = work => result?,
-        never = handover.tend(cluster) => match never {},
+        never = Handover::tend(&mut handovers, cluster) => match never {},
     }
-    handover.done(cluster).await.map_err(InstallError::Apply)
+    for handover in &mut handovers {
+        handover.done(cluster).await.map_err(InstallError::Apply)?;
+    }
+    Ok(())
 }
 
 async fn apply_and_prune(

@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use super::clock::now;
 use super::error::InstallError;
-use super::{builds, leftovers, locked, permissions, prune};
+use super::{leftovers, locked, permissions, prune, work};
 use crate::cluster::record::{self, NAME};
 use crate::cluster::{Cluster, Event, PlannedKept, PlannedStep, RequestError};
 use crate::manifest::ObjectId;
@@ -19,12 +19,12 @@ use crate::plan::removal::{self, Data, Instance, Kept, LAST, Observed, Stage, St
 use crate::plan::{Deletion, Entry, Progress, Record};
 
 /// What goes with an installation.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Scope {
-    /// The caches, too.
-    pub delete_caches: bool,
-    /// Even while builds run.
-    pub cut_builds: bool,
+    /// Data of families that goes too, by its name.
+    pub delete: BTreeSet<String>,
+    /// Work of families that may be cut, by its name.
+    pub cut: BTreeSet<String>,
 }
 
 /// What an uninstallation does, in order.
@@ -65,22 +65,22 @@ impl fmt::Display for Removal {
 /// Decides what goes. Writes nothing.
 ///
 /// # Errors
-/// When nothing is installed, when builds run, when the cluster cannot be looked at.
-pub async fn prepare_uninstall(cluster: &Cluster, namespace: &str, scope: Scope) -> Result<Removal, InstallError> {
+/// When nothing is installed, when work runs, when the cluster cannot be looked at.
+pub async fn prepare_uninstall(cluster: &Cluster, namespace: &str, scope: &Scope) -> Result<Removal, InstallError> {
     let look = Look::new(cluster, namespace, scope).await?;
-    permissions::to_uninstall(cluster, &look.record, namespace, scope.delete_caches).await?;
+    permissions::to_uninstall(cluster, &look.record, namespace, !scope.delete.is_empty()).await?;
     look.removal().await
 }
 
 struct Look<'a> {
     cluster: &'a Cluster,
-    scope: Scope,
+    scope: &'a Scope,
     namespace: &'a str,
     record: Record,
 }
 
 impl<'a> Look<'a> {
-    async fn new(cluster: &'a Cluster, namespace: &'a str, scope: Scope) -> Result<Self, InstallError> {
+    async fn new(cluster: &'a Cluster, namespace: &'a str, scope: &'a Scope) -> Result<Self, InstallError> {
         let record = record::load(cluster, namespace).await.map_err(InstallError::Record)?;
         let record = record.ok_or_else(|| InstallError::Nothing("nothing is installed in this cluster".into()))?;
         Ok(Self { cluster, scope, namespace, record })
@@ -88,12 +88,9 @@ impl<'a> Look<'a> {
 
     /// Reads what [`removal::decide`] asks for until it has a verdict.
     async fn removal(self) -> Result<Removal, InstallError> {
-        let options = removal::Options {
-            namespace: self.namespace,
-            delete_in_use: self.scope.cut_builds,
-            delete_data: self.scope.delete_caches,
-            data_title: "caches",
-        };
+        let mut data = self.cluster.families().iter().filter_map(|family| family.data);
+        let data_title = data.next().filter(|_| data.next().is_none()).map_or("data", |only| only.plural);
+        let options = removal::Options { namespace: self.namespace, data_title };
         let mut recorded = self.live().await.map_err(InstallError::Apply)?;
         recorded.extend(leftovers::find(self.cluster, &self.record).await.map_err(InstallError::Apply)?);
         let mut observed = Observed { recorded: &recorded, instances: None, data: None, foreign: None };
@@ -106,7 +103,7 @@ impl<'a> Look<'a> {
                     let error = |(id, owner)| RequestError::Tracked { object: Box::new(id), owner };
                     return Err(InstallError::Observe(all.into_iter().map(error).collect()));
                 }
-                Step::InUse(names) => return Err(InstallError::Builds(names)),
+                Step::InUse(work, objects) => return Err(InstallError::InUse { work, objects }),
                 Step::Remove { stages, kept } => {
                     let last = stages.last().and_then(|stage| stage.deletions.first()).cloned();
                     return Ok(Removal { steps: stages, kept, record: self.record, last });
@@ -129,26 +126,29 @@ impl<'a> Look<'a> {
         let mut instances = Vec::new();
         for (definition, live) in definitions {
             for (id, object) in self.cluster.instances(live).await.map_err(InstallError::Apply)? {
+                let in_use = work::in_use(self.cluster, &id, &object.data, &self.scope.cut);
                 let deletion = Deletion::unrecorded(id, object.metadata.uid, &definition.component);
-                instances.push(Instance { deletion, in_use: builds::has_builds(&object.data) });
+                instances.push(Instance { deletion, in_use });
             }
         }
         Ok(instances)
     }
 
-    /// Volumes of daemons.
+    /// The volumes that families keep.
     async fn data(&self) -> Result<Vec<Data>, InstallError> {
         let namespaces = self.record.inventory.iter().filter_map(|entry| entry.id.namespace.as_deref());
         let namespaces: BTreeSet<&str> = namespaces.collect();
         let mut data = Vec::new();
-        for namespace in namespaces {
+        let kinds = self.cluster.families().iter().filter_map(|family| family.data);
+        for (kind, namespace) in kinds.flat_map(|kind| namespaces.iter().map(move |namespace| (kind, *namespace))) {
             let id = |name: &str| ObjectId::core("PersistentVolumeClaim", Some(namespace), name);
-            for claim in self.cluster.labelled(&id(""), DAEMONS).await.map_err(InstallError::Apply)? {
+            for claim in self.cluster.labelled(&id(""), kind.selector).await.map_err(InstallError::Apply)? {
                 let metadata = claim.metadata;
                 data.push(Data {
-                    deletion: Deletion::unrecorded(id(&metadata.name.unwrap_or_default()), metadata.uid, "caches"),
+                    deletion: Deletion::unrecorded(id(&metadata.name.unwrap_or_default()), metadata.uid, kind.plural),
                     collected: metadata.owner_references.iter().flatten().any(|owner| owner.kind == "StatefulSet"),
-                    why_kept: "it is a cache; --delete-caches deletes it".into(),
+                    why_kept: format!("it is a {}; --delete-{} deletes it", kind.singular, kind.plural),
+                    consented: self.scope.delete.contains(kind.plural),
                 });
             }
         }
@@ -165,9 +165,6 @@ impl<'a> Look<'a> {
     }
 }
 
-/// Labels of the daemons' volumes.
-const DAEMONS: &str = "app.kubernetes.io/name=buildkit-operator,app.kubernetes.io/component=buildkitd";
-
 /// Removes an installation, and returns what was done.
 ///
 /// # Errors
@@ -176,7 +173,7 @@ const DAEMONS: &str = "app.kubernetes.io/name=buildkit-operator,app.kubernetes.i
 pub async fn uninstall(
     cluster: &Cluster,
     namespace: &str,
-    scope: Scope,
+    scope: &Scope,
     stop_after: Option<super::StopPoint>,
 ) -> Result<Removal, InstallError> {
     // Whether there is anything, and whether it may go, before the lock.

@@ -2,38 +2,16 @@
 //! embedded in the executable.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::LazyLock;
 
-use include_dir::{Dir, include_dir};
 use indexmap::IndexMap;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::profile::ValueSpec;
+use crate::profile::{Format, Type, ValueSpec};
 
 use super::fault::{Fault, Faults, unless};
 use super::policy::DeclaredPolicy;
-use super::yaml;
-
-static MANIFESTS: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/manifests");
-static PROFILES: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/profiles");
-
-static EMBEDDED: LazyLock<Result<Bundle, Faults>> = LazyLock::new(|| {
-    let mut files = Vec::new();
-    for (root, folder) in [("manifests", &MANIFESTS), ("profiles", &PROFILES)] {
-        collect(root, folder, &mut files);
-    }
-    files.extend(crate::certificate::embedded());
-    Bundle::parse(files)
-});
-
-fn collect(root: &str, folder: &Dir<'_>, files: &mut Vec<(String, String)>) {
-    for file in folder.files() {
-        let text = String::from_utf8_lossy(file.contents()).into_owned();
-        files.push((format!("{root}/{}", file.path().display()), text));
-    }
-    folder.dirs().for_each(|inner| collect(root, inner, files));
-}
+use super::{Runlevel, yaml};
 
 /// Owner of the values that belong to no component.
 pub const GLOBAL: &str = "global";
@@ -67,6 +45,10 @@ pub struct Component {
     pub name: String,
     /// What it is for.
     pub description: String,
+    /// The family that it belongs to; none for what all families share.
+    pub family: Option<String>,
+    /// Its level in every profile that does not place it. Without one, only a profile adds it.
+    pub runlevel: Option<Runlevel>,
     /// Components that must be in the same level or an earlier one.
     pub needs: Vec<String>,
     /// A template expression over the values; unless it is true, nothing is rendered.
@@ -79,6 +61,13 @@ pub struct Component {
     pub policy: DeclaredPolicy,
     /// Its objects: path and text; `.yaml.j2` are templates, `.yaml` are not.
     pub files: Vec<(String, String)>,
+}
+
+impl Component {
+    /// Name of the value that switches its family on.
+    pub fn switch(&self) -> Option<String> {
+        self.family.as_ref().map(|family| format!("{family}.enabled"))
+    }
 }
 
 /// A random value that is made once; texts are templates.
@@ -103,6 +92,8 @@ pub struct Generated {
 #[serde(deny_unknown_fields)]
 struct ComponentFile {
     description: String,
+    family: Option<String>,
+    runlevel: Option<Runlevel>,
     #[serde(default)]
     needs: Vec<String>,
     enabled: Option<String>,
@@ -123,20 +114,12 @@ struct GlobalsFile {
 }
 
 impl Bundle {
-    /// The bundle of this executable.
-    ///
-    /// # Errors
-    /// Faults of the embedded files; a test keeps them out of a release.
-    pub fn embedded() -> Result<&'static Self, Faults> {
-        EMBEDDED.as_ref().map_err(Clone::clone)
-    }
-
     /// Reads a bundle from its files: path and text.
     ///
     /// # Errors
     /// Everything that is wrong with it.
-    pub fn parse(files: impl IntoIterator<Item = (String, String)>) -> Result<Self, Faults> {
-        let mut reader = Reader::default();
+    pub fn parse(files: impl IntoIterator<Item = (String, String)>, formats: &[Format]) -> Result<Self, Faults> {
+        let mut reader = Reader { formats: formats.to_vec(), ..Reader::default() };
         let mut files: Vec<_> = files.into_iter().collect();
         // Global values are declared first; then as the folders are named.
         files.sort_by(|(a, _), (b, _)| (a.matches('/').count(), a).cmp(&(b.matches('/').count(), b)));
@@ -149,6 +132,7 @@ impl Bundle {
 
 #[derive(Default)]
 struct Reader {
+    formats: Vec<Format>,
     components: BTreeMap<String, Component>,
     profiles: BTreeMap<String, String>,
     certificates: Vec<(String, String)>,
@@ -190,6 +174,8 @@ impl Reader {
         let component = Component {
             name: name.to_owned(),
             description: file.description,
+            family: file.family,
+            runlevel: file.runlevel,
             needs: file.needs,
             enabled: file.enabled,
             images: file.images,
@@ -212,9 +198,17 @@ impl Reader {
 
     fn declare(&mut self, path: &str, owner: &str, values: IndexMap<String, ValueSpec>) {
         for (name, spec) in values {
+            let mut spec = match spec.bind(&self.formats) {
+                Ok(spec) => spec,
+                Err(problem) => {
+                    self.faults.push(Fault::of(path, format!("value \"{name}\": {problem}")));
+                    continue;
+                }
+            };
             match spec.accept(&spec.default) {
                 Ok(default) => {
-                    let declared = Declared { owner: owner.to_owned(), spec: ValueSpec { default, ..spec } };
+                    spec.default = default;
+                    let declared = Declared { owner: owner.to_owned(), spec };
                     if self.values.insert(name.clone(), declared).is_some() {
                         self.faults.push(Fault::of(path, format!("value \"{name}\" is declared twice")));
                     }
@@ -232,6 +226,7 @@ impl Reader {
             }
         }
         self.check_names();
+        self.check_families();
         let unknown = self.components.values().flat_map(|component| {
             let missing = component.needs.iter().filter(|needed| !self.components.contains_key(*needed));
             missing.map(|needed| {
@@ -245,6 +240,21 @@ impl Reader {
         self.faults.extend(unknown);
         let Self { components, profiles, certificates, values, faults, .. } = self;
         unless(faults, Bundle { components, profiles, certificates, values })
+    }
+
+    /// Every family can be switched off, and nothing outside it needs its components.
+    fn check_families(&mut self) {
+        for component in self.components.values() {
+            let path = format!("manifests/{}/component.yaml", component.name);
+            let is_bool = |name: &String| self.values.get(name).is_some_and(|value| value.spec.kind == Type::Bool);
+            if let Some(switch) = component.switch().filter(|switch| !is_bool(switch)) {
+                self.faults.push(Fault::of(&path, format!("its family needs a value \"{switch}\" of type bool")));
+            }
+            let needed = component.needs.iter().filter_map(|name| self.components.get(name));
+            for other in needed.filter(|other| other.family.is_some() && other.family != component.family) {
+                self.faults.push(Fault::of(&path, format!("needs \"{}\", which is of another family", other.name)));
+            }
+        }
     }
 
     /// `a` and `a.b` cannot both be values: one is a group of the other.

@@ -50,6 +50,7 @@ pub fn render(bundle: &Bundle, profile: &Profile, values: &Values) -> Result<Ren
     let objects = order(drafts, &mut faults);
     let rendered = Rendered {
         profile: profile.name.clone(),
+        families: components.iter().filter_map(|(_, component)| component.family.clone()).collect(),
         operator_namespace: text_of(values, "namespaces.operator"),
         objects,
         certificates: if mode == Mode::CertManager { Vec::new() } else { certificates },
@@ -112,8 +113,8 @@ pub fn certificates(bundle: &Bundle, profile: &Profile, values: &Values) -> Resu
 /// Labels of every object of a component.
 pub fn common_labels(component: &str) -> BTreeMap<String, String> {
     [
-        ("app.kubernetes.io/name", "buildkit-operator"),
-        ("app.kubernetes.io/instance", "buildkit-operator"),
+        ("app.kubernetes.io/name", crate::names::INSTALLATION),
+        ("app.kubernetes.io/instance", crate::names::INSTALLATION),
         ("app.kubernetes.io/managed-by", crate::names::INSTALLER_MANAGER),
         ("app.kubernetes.io/version", crate::VERSION),
         (crate::names::COMPONENT_LABEL, component),

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::chart::ReleaseValues;
 use super::difference::{FieldChange, mask};
 use super::entry::Entry;
 use super::observation::Means;
 use super::order::Wave;
 use super::ownership::HelmRelease;
 use super::prune::{Brake, Deletion};
+use super::release::ReleaseValues;
 use super::replace::Loss;
 use crate::manifest::{ObjectId, Runlevel};
 

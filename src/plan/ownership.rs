@@ -18,7 +18,7 @@ use super::contrast::{alone, contrast};
 use super::difference::{MASK, is_secret};
 use super::fields;
 use crate::manifest::ObjectId;
-use crate::names::INSTALLER_MANAGER;
+use crate::names::{INSTALLER_MANAGER, PREDECESSOR_MANAGER};
 use crate::object::Live;
 
 /// What becomes of a field that another manager owns.
@@ -159,7 +159,7 @@ fn text<'a>(entry: &'a Value, key: &str) -> &'a str {
 fn is_predecessor(entry: &Value, exported: bool) -> bool {
     text(entry, "subresource").is_empty()
         && match (text(entry, "manager"), text(entry, "operation")) {
-            ("kubectl-client-side-apply" | "before-first-apply" | "buildd", "Update")
+            ("kubectl-client-side-apply" | "before-first-apply" | PREDECESSOR_MANAGER, "Update")
             | ("helm", "Apply" | "Update") => true,
             ("kubectl" | "kustomize-controller" | "argocd-controller", "Apply") => exported,
             _ => false,

@@ -21,10 +21,6 @@ const SHOWN: usize = 3;
 pub struct Options<'a> {
     /// The namespace of the record.
     pub namespace: &'a str,
-    /// Custom resources go even while they are in use.
-    pub delete_in_use: bool,
-    /// Data goes, too.
-    pub delete_data: bool,
     /// The title of the stage that deletes data.
     pub data_title: &'static str,
 }
@@ -45,8 +41,8 @@ pub struct Observed<'a> {
 pub struct Instance {
     /// How it is deleted.
     pub deletion: Deletion,
-    /// Deleting it now would cut somebody's work.
-    pub in_use: bool,
+    /// The name of the work that deleting it would cut without consent.
+    pub in_use: Option<&'static str>,
 }
 
 /// An object that holds data, and stays by default.
@@ -55,6 +51,8 @@ pub struct Data {
     pub deletion: Deletion,
     /// The garbage collector deletes it with its owner anyway.
     pub collected: bool,
+    /// Its deletion was asked for.
+    pub consented: bool,
     /// The reason to print when it stays.
     pub why_kept: String,
 }
@@ -71,7 +69,7 @@ pub enum Step<'a> {
     /// Refuse: these GitOps tools would bring these objects back.
     Tracked(Vec<(ObjectId, String)>),
     /// Refuse: these custom resources are in use.
-    InUse(Vec<String>),
+    InUse(&'static str, Vec<String>),
     /// The verdict.
     Remove {
         /// The deletions in order. The last stage is [`LAST`], and may be empty.
@@ -110,9 +108,9 @@ pub fn decide<'a>(observed: &Observed<'a>, options: Options<'_>) -> Step<'a> {
         return Step::Tracked(tracked);
     }
     let Some(instances) = &observed.instances else { return Step::ListInstances(definitions) };
-    let in_use: Vec<_> = instances.iter().filter(|one| one.in_use).map(|one| one.deletion.id.to_string()).collect();
-    if !in_use.is_empty() && !options.delete_in_use {
-        return Step::InUse(in_use);
+    if let Some(work) = instances.iter().find_map(|one| one.in_use) {
+        let busy = instances.iter().filter(|one| one.in_use == Some(work));
+        return Step::InUse(work, busy.map(|one| one.deletion.id.to_string()).collect());
     }
     let Some(data) = &observed.data else { return Step::ListData };
     let Some(foreign) = &observed.foreign else {
@@ -120,7 +118,7 @@ pub fn decide<'a>(observed: &Observed<'a>, options: Options<'_>) -> Step<'a> {
     };
 
     let instances: Vec<_> = instances.iter().map(|instance| instance.deletion.clone()).collect();
-    let (going, staying): (Vec<_>, Vec<_>) = data.iter().partition(|data| options.delete_data || data.collected);
+    let (going, staying): (Vec<_>, Vec<_>) = data.iter().partition(|data| data.consented || data.collected);
     kept.extend(staying.iter().map(|data| Kept { id: data.deletion.id.clone(), why: data.why_kept.clone() }));
     let gone = instances.iter().chain(&rest).chain(going.iter().map(|data| &data.deletion));
     let gone: BTreeSet<_> = gone.map(|deletion| deletion.id.to_ref()).collect();
@@ -131,7 +129,7 @@ pub fn decide<'a>(observed: &Observed<'a>, options: Options<'_>) -> Step<'a> {
         false
     });
     let (last, namespaces) = namespaces.into_iter().partition(|namespace| namespace.id.name == options.namespace);
-    let data = data.iter().filter(|_| options.delete_data).map(|data| data.deletion.clone()).collect();
+    let data = data.iter().filter(|data| data.consented).map(|data| data.deletion.clone()).collect();
     let definitions = definitions.into_iter().map(|(entry, live)| deletion(entry, live)).collect();
     let stages = vec![
         Stage { title: "custom resources, while their controller runs", deletions: instances },
@@ -195,8 +193,7 @@ mod tests {
     use crate::manifest::Runlevel;
     use crate::names::INSTALLER_MANAGER;
 
-    const OPTIONS: Options<'_> =
-        Options { namespace: "home", delete_in_use: false, delete_data: false, data_title: "data" };
+    const OPTIONS: Options<'_> = Options { namespace: "home", data_title: "data" };
 
     fn installation() -> [(Entry, Value); 5] {
         [
@@ -218,7 +215,7 @@ mod tests {
     }
 
     fn instances(in_use: bool) -> Option<Vec<Instance>> {
-        Some(vec![Instance { deletion: thing("one"), in_use }])
+        Some(vec![Instance { deletion: thing("one"), in_use: in_use.then_some("jobs") }])
     }
 
     #[test]
@@ -226,15 +223,15 @@ mod tests {
         let (ours, mut tracked) = (installation(), installation());
         tracked[4].1["metadata"]["labels"]["argocd.argoproj.io/instance"] = "x".into();
         let namespaces = vec!["home".into(), "work".into()];
-        for (recorded, instances, data, delete_in_use, step) in [
-            (&tracked, None, None, true, Step::Tracked(vec![(ours[4].0.id.clone(), "Argo CD application x".into())])),
-            (&ours, None, None, false, Step::ListInstances(vec![(&ours[0].0, &ours[0].1)])),
-            (&ours, instances(true), None, false, Step::InUse(vec!["Thing work/one".into()])),
-            (&ours, instances(true), None, true, Step::ListData),
-            (&ours, instances(false), Some(Vec::new()), false, Step::ListNamespaces(namespaces)),
+        for (recorded, instances, data, step) in [
+            (&tracked, None, None, Step::Tracked(vec![(ours[4].0.id.clone(), "Argo CD application x".into())])),
+            (&ours, None, None, Step::ListInstances(vec![(&ours[0].0, &ours[0].1)])),
+            (&ours, instances(true), None, Step::InUse("jobs", vec!["Thing work/one".into()])),
+            (&ours, instances(false), None, Step::ListData),
+            (&ours, instances(false), Some(Vec::new()), Step::ListNamespaces(namespaces)),
         ] {
             let observed = Observed { recorded, instances, data, foreign: None };
-            assert_eq!(decide(&observed, Options { delete_in_use, ..OPTIONS }), step);
+            assert_eq!(decide(&observed, OPTIONS), step);
         }
     }
 
@@ -254,10 +251,15 @@ mod tests {
             let observed = Observed {
                 recorded: &recorded,
                 instances: instances(false),
-                data: Some(vec![Data { deletion: thing("disk"), collected, why_kept: "data".into() }]),
+                data: Some(vec![Data {
+                    deletion: thing("disk"),
+                    collected,
+                    consented: delete_data,
+                    why_kept: "data".into(),
+                }]),
                 foreign: Some(foreign.split_whitespace().map(|name| thing(name).id).collect()),
             };
-            let step = decide(&observed, Options { delete_data, ..OPTIONS });
+            let step = decide(&observed, OPTIONS);
             let Step::Remove { stages, kept } = step else { panic!("{step:?}") };
             let names = |stage: Stage| stage.deletions.into_iter().map(|d| d.id.name).collect::<Vec<_>>().join(" ");
             assert_eq!(stages.into_iter().map(names).collect::<Vec<_>>().join("|"), goes);

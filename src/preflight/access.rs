@@ -184,22 +184,22 @@ pub fn judge(needs: &Needs, lacking: &BTreeSet<Permission>, user: &str, purposes
         Purpose::printed_by(purposes)
     );
     if !install.is_empty() {
-        findings.push(Check::Permissions.fail(list(&install), hint.clone()));
+        findings.push(Check::PERMISSIONS.fail(list(&install), hint.clone()));
     }
     let grants = missing(&needs.grants);
     let unbound: BTreeSet<Permission> = grants.iter().filter(|grant| !may_escalate(grant, lacking)).cloned().collect();
     if !unbound.is_empty() {
         let message = format!("nobody may give away what they do not have, and our Roles give it: {}", list(&unbound));
-        findings.push(Check::Permissions.fail(message, hint));
+        findings.push(Check::PERMISSIONS.fail(message, hint));
     }
     let checks = missing(&needs.checks);
     if !checks.is_empty() {
         let hint = "the rules of `bko-install cluster check --print-rbac` allow it; the installation does without";
-        findings.push(Check::Permissions.warn(format!("for the checks, {}", list(&checks)), hint));
+        findings.push(Check::PERMISSIONS.warn(format!("for the checks, {}", list(&checks)), hint));
     }
     if findings.is_empty() {
         let all = needs.install.len() + needs.grants.len() + needs.checks.len();
-        findings.push(Check::Permissions.ok(format!("{user} may do all {all} things that it takes")));
+        findings.push(Check::PERMISSIONS.ok(format!("{user} may do all {all} things that it takes")));
     }
     findings
 }

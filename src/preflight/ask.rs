@@ -11,37 +11,23 @@ use serde_json::Value;
 use tokio::sync::Semaphore;
 
 use super::access::{self, Besides, Purpose};
-use super::storage::{self, Caches};
-use super::{Check, Finding, Report, daemon, facilities, namespaces, risks, schema};
+use super::requirements::{Listed, Observed, Requirements};
+use super::{Check, Finding, Report, facilities, namespaces, schema};
 use crate::cluster::{Answer, Cluster, RequestError};
-use crate::families::build_farm::settings::Settings;
+use crate::family;
 use crate::manifest::Rendered;
-use crate::names::GROUP;
 
-pub use installed::{after, gateway, gateway_service};
+pub use installed::certificates;
 pub use permissions::{known_plurals, needs, permissions, served_plurals};
 
 /// A cluster asked by many at once, within the run's concurrency.
 struct Asker<'a> {
     cluster: &'a Cluster,
     rendered: &'a Rendered,
+    requirements: Requirements,
     /// Namespaces as they are; absent from the map when they do not exist.
     live: BTreeMap<String, Value>,
     permits: Semaphore,
-}
-
-/// A list that may be kept from us.
-enum Listed {
-    Items(Vec<Value>),
-    /// We may not look.
-    Forbidden,
-    /// The kind is not served.
-    Unserved,
-}
-
-/// The proxied name of the routing API's Service.
-pub(super) fn route_service() -> String {
-    "http:buildkit-operator-buildd:http".to_owned()
 }
 
 /// Checks a cluster before an installation of these objects. `besides` is what
@@ -51,35 +37,28 @@ pub(super) fn route_service() -> String {
 /// When the API server does not answer. What it refuses is a finding.
 pub async fn before(cluster: &Cluster, rendered: &Rendered, besides: &Besides) -> Result<Report, RequestError> {
     let asker = Asker::new(cluster, rendered).await?;
-    let settings = daemon::settings(rendered);
-    let settings = settings.as_ref();
-    let (version, permissions, storage, facilities, rooms, pods, limits, secrets) = tokio::try_join!(
+    let (version, permissions, families, facilities, rooms, pods, secrets) = tokio::try_join!(
         asker.version(),
         asker.permissions(besides),
-        asker.storage(settings),
-        asker.facilities(settings),
+        asker.families(),
+        asker.facilities(),
         asker.rooms(),
-        asker.pods(settings),
-        asker.memory_limits(settings),
+        asker.pods(),
         installed::provided(cluster, rendered),
     )?;
     let mut findings = vec![version];
-    for more in [permissions, storage, facilities, rooms, pods, secrets, schema::custom_resources(rendered)] {
+    for more in [permissions, families, facilities, rooms, pods, secrets, schema::custom_resources(rendered)] {
         findings.extend(more);
     }
-    findings.extend(risks::access(rendered).into_iter().chain(limits));
     findings.extend(asker.live.iter().filter_map(|(name, live)| namespaces::terminating(name, live)));
-    if let Some(settings) = settings.filter(|settings| !asker.is_terminating(&settings.namespace)) {
-        let live = asker.live.get(&settings.namespace);
-        findings.push(namespaces::pod_security(rendered, &settings.namespace, live));
-    }
     Ok(Report::new(findings))
 }
 
 impl<'a> Asker<'a> {
     async fn new(cluster: &'a Cluster, rendered: &'a Rendered) -> Result<Self, RequestError> {
         let permits = Semaphore::new(cluster.concurrency());
-        let mut asker = Self { cluster, rendered, live: BTreeMap::new(), permits };
+        let requirements = family::requirements(cluster.families(), rendered);
+        let mut asker = Self { cluster, rendered, requirements, live: BTreeMap::new(), permits };
         let names: BTreeSet<String> = asker.namespaces();
         let found: Vec<Option<(String, Value)>> = stream::iter(names)
             .map(|name| async {
@@ -108,7 +87,7 @@ impl<'a> Asker<'a> {
             "Namespace" => Some(object.id.name.clone()),
             _ => object.id.namespace.clone(),
         });
-        of_objects.chain(access::pod_namespaces(self.rendered)).collect()
+        of_objects.chain(access::pod_namespaces(self.rendered, &self.requirements)).collect()
     }
 
     fn missing(&self) -> BTreeSet<String> {
@@ -140,7 +119,7 @@ impl<'a> Asker<'a> {
         Ok(match self.get("/version").await? {
             Answer::Yes(version) => facilities::version(&version),
             Answer::No { message, .. } => {
-                Check::ServerVersion.warn(format!("not known: {message}"), "ask for it by hand")
+                Check::SERVER_VERSION.warn(format!("not known: {message}"), "ask for it by hand")
             }
         })
     }
@@ -152,57 +131,24 @@ impl<'a> Asker<'a> {
         permissions::reviewed(self.cluster, &self.permits, &needs, purposes).await
     }
 
-    async fn storage(&self, settings: Option<&Settings>) -> Result<Vec<Finding>, RequestError> {
-        let Some(settings) = settings else { return Ok(Vec::new()) };
-        let caches = Caches::of(settings);
-        if caches == Caches::Ephemeral {
-            return Ok(storage::classes(caches, &[]));
-        }
-        let mut findings = match self.list("/apis/storage.k8s.io/v1/storageclasses").await? {
-            Listed::Items(mut classes) => {
-                classes.extend(self.ours("StorageClass"));
-                storage::classes(caches, &classes)
-            }
-            Listed::Forbidden | Listed::Unserved => {
-                vec![Check::StorageClass.unseen("list storageclasses.storage.k8s.io")]
-            }
-        };
-        let snapshots = match self.list("/apis/snapshot.storage.k8s.io/v1/volumesnapshotclasses").await? {
-            Listed::Items(mut classes) => {
-                classes.extend(self.ours("VolumeSnapshotClass"));
-                storage::snapshots(caches, Some(&classes))
-            }
-            Listed::Unserved => storage::snapshots(caches, None),
-            Listed::Forbidden => Some(Check::Snapshots.unseen("list volumesnapshotclasses.snapshot.storage.k8s.io")),
-        };
-        findings.extend(snapshots);
-        Ok(findings)
+    /// Reads what the families require, and lets them judge it.
+    async fn families(&self) -> Result<Vec<Finding>, RequestError> {
+        let paths = &self.requirements.lists;
+        let answers = futures::future::try_join_all(paths.iter().map(|path| self.list(path))).await?;
+        let observed = Observed { namespaces: self.live.clone(), lists: paths.iter().cloned().zip(answers).collect() };
+        let on = self.cluster.families().iter().filter(|family| family.is_on(self.rendered));
+        Ok(on.flat_map(|family| (family.check)(self.rendered, &observed)).collect())
     }
 
-    /// Objects of a kind that come with the installation.
-    fn ours(&self, kind: &str) -> impl Iterator<Item = Value> {
-        self.rendered
-            .objects
-            .iter()
-            .filter(move |object| object.id.kind == kind)
-            .map(|object| Value::clone(&object.body))
-    }
-
-    async fn facilities(&self, settings: Option<&Settings>) -> Result<Vec<Finding>, RequestError> {
+    async fn facilities(&self) -> Result<Vec<Finding>, RequestError> {
         let mut findings = Vec::new();
-        if let Some(sandbox) = settings.and_then(|settings| settings.sandbox.as_ref()) {
-            findings.push(match self.list("/apis/node.k8s.io/v1/runtimeclasses").await? {
-                Listed::Items(classes) => facilities::runtime_class(&sandbox.runtime_class, self.rendered, &classes),
-                Listed::Forbidden | Listed::Unserved => Check::RuntimeClass.unseen("list runtimeclasses.node.k8s.io"),
-            });
-        }
         let nodes = match self.list("/api/v1/nodes").await? {
             Listed::Items(nodes) => {
                 findings.extend(facilities::nodes(self.rendered, &nodes));
                 nodes
             }
             Listed::Forbidden | Listed::Unserved => {
-                findings.push(Check::Nodes.unseen("list nodes"));
+                findings.push(Check::NODES.unseen("list nodes"));
                 Vec::new()
             }
         };
@@ -218,22 +164,11 @@ impl<'a> Asker<'a> {
         Ok(findings)
     }
 
-    /// Memory limits of rules, and of projects where somebody may list them.
-    async fn memory_limits(&self, settings: Option<&Settings>) -> Result<Option<Finding>, RequestError> {
-        let Some(settings) = settings else { return Ok(None) };
-        let path = format!("/apis/{GROUP}/v1alpha1/namespaces/{}/buildprojects", settings.namespace);
-        Ok(match self.list(&path).await? {
-            Listed::Items(projects) => risks::memory_limits(self.rendered, &projects),
-            Listed::Unserved => risks::memory_limits(self.rendered, &[]),
-            Listed::Forbidden => Some(Check::MemoryLimits.unseen(&format!("list buildprojects.{GROUP}"))),
-        })
-    }
-
     /// Quotas of the namespaces that exist, for the workloads that do not.
     async fn rooms(&self) -> Result<Vec<Finding>, RequestError> {
         let mut findings = Vec::new();
         let usable = |name: &&String| self.live.contains_key(*name) && !self.is_terminating(name);
-        for namespace in access::pod_namespaces(self.rendered).iter().filter(usable) {
+        for namespace in access::pod_namespaces(self.rendered, &self.requirements).iter().filter(usable) {
             match self.list(&format!("/api/v1/namespaces/{namespace}/resourcequotas")).await? {
                 Listed::Items(quotas) if quotas.is_empty() => {}
                 Listed::Items(quotas) => {
@@ -241,12 +176,12 @@ impl<'a> Asker<'a> {
                     let found = namespaces::quotas(namespace, &quotas, &demand);
                     if found.is_empty() {
                         let message = format!("namespace \"{namespace}\" has room for what is to come");
-                        findings.push(Check::Quota.ok(message));
+                        findings.push(Check::QUOTA.ok(message));
                     }
                     findings.extend(found);
                 }
                 Listed::Forbidden | Listed::Unserved => {
-                    findings.push(Check::Quota.unseen(&format!("list resourcequotas in namespace \"{namespace}\"")));
+                    findings.push(Check::QUOTA.unseen(&format!("list resourcequotas in namespace \"{namespace}\"")));
                 }
             }
         }

@@ -22,31 +22,16 @@ pub fn version(answer: &Value) -> Finding {
     };
     let git = answer["gitVersion"].as_str().unwrap_or("an unknown version");
     match (number("major"), number("minor")) {
-        (Some(1), Some(minor)) if minor < OLDEST => Check::ServerVersion.fail(
+        (Some(1), Some(minor)) if minor < OLDEST => Check::SERVER_VERSION.fail(
             format!("the API server is {git}; this needs 1.{OLDEST} or later, for native sidecars"),
             "upgrade the cluster",
         ),
-        (Some(1), Some(minor)) if minor <= NEWEST => Check::ServerVersion.ok(git),
-        _ => Check::ServerVersion.warn(
+        (Some(1), Some(minor)) if minor <= NEWEST => Check::SERVER_VERSION.ok(git),
+        _ => Check::SERVER_VERSION.warn(
             format!("the API server is {git}; this is tested with 1.{OLDEST} to 1.{NEWEST}"),
             "look for a newer bko-install, and try on a cluster that may break",
         ),
     }
-}
-
-/// What is found of the sandbox's runtime class.
-pub fn runtime_class(wanted: &str, rendered: &Rendered, classes: &[Value]) -> Finding {
-    let names: Vec<&str> = classes.iter().filter_map(|class| class.pointer("/metadata/name")?.as_str()).collect();
-    let ours = rendered.objects.iter().any(|o| o.id.kind == "RuntimeClass" && o.id.name == wanted);
-    if ours || names.contains(&wanted) {
-        return Check::RuntimeClass.ok(format!("\"{wanted}\""));
-    }
-    let there =
-        if names.is_empty() { "there is none at all".to_owned() } else { format!("there are {}", names.join(", ")) };
-    Check::RuntimeClass.fail(
-        format!("forks.sandbox.runtimeClass is \"{wanted}\", which does not exist: {there}"),
-        "install the runtime with its RuntimeClass, or set forks.sandbox.runtimeClass to one that exists or to nothing",
-    )
 }
 
 /// What is found of load balancers, if the bundle has a Service that wants one.
@@ -62,7 +47,7 @@ pub fn load_balancer(rendered: &Rendered, nodes: &[Value], services: &[Value]) -
     };
     if let Some(service) = services.iter().find(has_address) {
         let text = |field: &str| service["metadata"][field].as_str().unwrap_or_default();
-        return Some(Check::LoadBalancer.ok(format!("Service {}/{} has an address", text("namespace"), text("name"))));
+        return Some(Check::LOAD_BALANCER.ok(format!("Service {}/{} has an address", text("namespace"), text("name"))));
     }
     let provider = nodes.iter().find_map(|node| {
         let id = node.pointer("/spec/providerID")?.as_str()?;
@@ -71,14 +56,14 @@ pub fn load_balancer(rendered: &Rendered, nodes: &[Value], services: &[Value]) -
     Some(match provider {
         // Names that say that nobody gives out addresses.
         Some(provider) if !matches!(provider, "kind" | "k3s" | "minikube" | "docker") => {
-            Check::LoadBalancer.ok(format!("nodes are of cloud \"{provider}\", which gives out addresses"))
+            Check::LOAD_BALANCER.ok(format!("nodes are of cloud \"{provider}\", which gives out addresses"))
         }
-        _ => Check::LoadBalancer.warn(
+        _ => Check::LOAD_BALANCER.warn(
             format!(
                 "nothing shows that a Service of type LoadBalancer gets an address: {} may wait for ever",
                 wanted.id
             ),
-            "install a load balancer such as MetalLB, or set gateway.service.type=NodePort",
+            format!("install a load balancer such as MetalLB, or set {}.service.type=NodePort", wanted.component),
         ),
     })
 }
@@ -98,7 +83,7 @@ pub fn nodes(rendered: &Rendered, nodes: &[Value]) -> Vec<Finding> {
         if !nodes.iter().any(|node| fits(&node)) {
             let labels: Vec<String> =
                 selector.iter().map(|(key, value)| format!("{key}={}", value.as_str().unwrap_or_default())).collect();
-            unplaced.push(Check::Nodes.warn(
+            unplaced.push(Check::NODES.warn(
                 format!("{}: no node has the labels {}", object.id, labels.join(",")),
                 "label a node, change the value nodeSelector or images.architectures, or let an autoscaler make one",
             ));
@@ -113,8 +98,8 @@ pub fn nodes(rendered: &Rendered, nodes: &[Value]) -> Vec<Finding> {
             format!(", {}", arches.into_iter().collect::<Vec<_>>().join(" and "))
         };
         unplaced.push(match nodes.len() {
-            0 => Check::Nodes.warn("there is no node at all", "add one, or let an autoscaler make one"),
-            count => Check::Nodes.ok(format!("{count}{arches}")),
+            0 => Check::NODES.warn("there is no node at all", "add one, or let an autoscaler make one"),
+            count => Check::NODES.ok(format!("{count}{arches}")),
         });
     }
     unplaced
@@ -134,6 +119,7 @@ mod tests {
             Object { id, component: "c".into(), runlevel: Runlevel::Rc4, body: body.into(), source: String::new() };
         Rendered {
             profile: "p".into(),
+            families: std::collections::BTreeSet::new(),
             operator_namespace: "farm".into(),
             objects: vec![object],
             certificates: Vec::new(),
@@ -158,15 +144,6 @@ mod tests {
         ] {
             assert_eq!(version(&json!({"major": major, "minor": minor})).verdict, verdict, "{major}.{minor}");
         }
-    }
-
-    #[test]
-    fn a_runtime_class_exists_or_comes_with_the_bundle() {
-        let kata = [json!({"metadata": {"name": "kata"}})];
-        assert_eq!(runtime_class("kata", &object("Service", json!({})), &kata).verdict, Verdict::Ok);
-        let missing = runtime_class("gvisor", &object("Service", json!({})), &kata);
-        assert!(missing.verdict == Verdict::Fail && missing.message.contains("there are kata"), "{missing}");
-        assert_eq!(runtime_class("gateway", &object("RuntimeClass", json!({})), &[]).verdict, Verdict::Ok);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::{daemon, pods};
+use super::pods::{self, Trial};
 use crate::manifest::Rendered;
 
 /// An image, and whose it is.
@@ -18,10 +18,9 @@ pub struct Image {
 }
 
 /// Every image, once, by its reference.
-pub fn images(rendered: &Rendered) -> Vec<Image> {
-    let daemons = daemon::settings(rendered).map(|settings| daemon::trials(&settings)).unwrap_or_default();
+pub fn images(rendered: &Rendered, of_families: Vec<Trial>) -> Vec<Image> {
     let mut images: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for trial in pods::trials(rendered).into_iter().chain(daemons) {
+    for trial in pods::trials(rendered).into_iter().chain(of_families) {
         for list in ["initContainers", "containers"] {
             let containers = trial.pod["spec"][list].as_array().into_iter().flatten();
             for image in containers.filter_map(|container| container["image"].as_str()) {

@@ -17,28 +17,6 @@ pub fn level_to_be<'a>(rendered: &'a Rendered, namespace: &str) -> Option<&'a st
     found.body["metadata"]["labels"][ENFORCE].as_str()
 }
 
-/// What is found of the level of the daemons' namespace. `live` is the
-/// namespace as it is.
-pub fn pod_security(rendered: &Rendered, namespace: &str, live: Option<&Value>) -> Finding {
-    let level = live.and_then(|live| live["metadata"]["labels"][ENFORCE].as_str());
-    match (level_to_be(rendered, namespace), level) {
-        (Some(to_be), Some(level)) if to_be != level => Check::PodSecurity.warn(
-            format!("namespace \"{namespace}\" enforces \"{level}\", and is to enforce \"{to_be}\": daemons need \"privileged\""),
-            format!("let nobody set it back, or run daemons elsewhere with namespaces.builds: they would not start under \"{level}\""),
-        ),
-        (Some(to_be), _) => Check::PodSecurity.ok(format!("namespace \"{namespace}\" enforces \"{to_be}\"")),
-        (None, Some("privileged")) => Check::PodSecurity.ok(format!("namespace \"{namespace}\" enforces \"privileged\"")),
-        (None, Some(level)) => Check::PodSecurity.fail(
-            format!("namespace \"{namespace}\" enforces \"{level}\": daemons need \"privileged\", for a seccomp profile that allows user namespaces"),
-            format!("kubectl label namespace {namespace} {ENFORCE}=privileged --overwrite"),
-        ),
-        (None, None) => Check::PodSecurity.warn(
-            format!("namespace \"{namespace}\" has no level of its own: the API server's default counts"),
-            format!("kubectl label namespace {namespace} {ENFORCE}=privileged"),
-        ),
-    }
-}
-
 /// Whether a namespace is being deleted.
 pub fn is_terminating(live: &Value) -> bool {
     live.pointer("/metadata/deletionTimestamp").is_some()
@@ -68,7 +46,7 @@ pub fn terminating(name: &str, live: &Value) -> Option<Finding> {
         )
     };
     let hint = format!("wait until it is gone, and run again; {look}");
-    Some(Check::Namespaces.fail(format!("namespace \"{name}\" is being deleted: {why}"), hint))
+    Some(Check::NAMESPACES.fail(format!("namespace \"{name}\" is being deleted: {why}"), hint))
 }
 
 /// The resources that are left in a namespace, as its conditions name them:
@@ -124,7 +102,7 @@ pub fn quotas(namespace: &str, quotas: &[Value], demand: &BTreeMap<String, f64>)
             };
             if *wanted > limit - used {
                 let left = (limit - used).max(0.0);
-                findings.push(Check::Quota.fail(
+                findings.push(Check::QUOTA.fail(
                     format!("quota \"{name}\" of namespace \"{namespace}\" leaves {left} of {resource}; our pods there need {wanted}"),
                     format!("raise the quota, or ask for less: `kubectl -n {namespace} describe resourcequota {name}`"),
                 ));

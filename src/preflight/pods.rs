@@ -6,11 +6,12 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::access::STAND_IN;
-use super::{Check, Finding};
+use super::admission::Mutation;
+use super::{Check, Finding, Verdict};
 use crate::manifest::{ObjectId, Rendered};
 
 /// A pod to create by dry run.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug)]
 pub struct Trial {
     /// Whose it is: `Deployment farm/server`.
     pub what: String,
@@ -18,7 +19,30 @@ pub struct Trial {
     pub namespace: String,
     /// The manifest.
     pub pod: Value,
+    /// How the answer is judged.
+    pub class: PodClass,
 }
+
+/// What a kind of pod needs of admission.
+#[derive(Clone, Copy, Debug)]
+pub struct PodClass {
+    /// The check that reports it.
+    pub check: Check,
+    /// The Pod Security level that it needs.
+    pub level: &'static str,
+    /// What a change by admission does to it, and how bad that is.
+    pub effect: fn(&Mutation) -> (Verdict, &'static str),
+}
+
+/// Rendered workloads ask for little, so no change breaks them for certain.
+const WORKLOAD: PodClass = PodClass {
+    check: Check::PODS,
+    level: "restricted",
+    effect: |mutation| {
+        let adds_variable = mutation.path.contains(".env[") && mutation.sent.is_none();
+        (if adds_variable { Verdict::Ok } else { Verdict::Warn }, "the pod is not as it was asked for")
+    },
+};
 
 /// Where a pod was tried, and what its namespace will be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,7 +66,7 @@ pub fn trials(rendered: &Rendered) -> Vec<Trial> {
         let template = ["/spec/template", "/spec/jobTemplate/spec/template"].iter().find_map(|at| body.pointer(at))?;
         template.get("spec")?;
         let namespace = id.namespace.clone()?;
-        Some(Trial { what: id.to_string(), namespace, pod: pod(&id.name, template) })
+        Some(Trial { what: id.to_string(), namespace, pod: pod(&id.name, template), class: WORKLOAD })
     };
     rendered.objects.iter().filter_map(|object| trial(&object.id, &object.body)).collect()
 }
@@ -63,8 +87,8 @@ pub fn prepared(trial: &Trial, absent: &BTreeSet<(String, String)>, stand_in: bo
 }
 
 /// What it means that the API server does not take a pod.
-pub fn refused(check: Check, trial: &Trial, code: u16, message: &str, room: Room) -> Finding {
-    let Trial { what, namespace, .. } = trial;
+pub fn refused(trial: &Trial, code: u16, message: &str, room: Room) -> Finding {
+    let Trial { what, namespace, class: PodClass { check, level, .. }, .. } = trial;
     let security = message.contains("violates PodSecurity");
     let quota = message.contains("exceeded quota") || message.contains("failed quota");
     if (room.relabelled && security) || (room.stand_in && (security || quota)) {
@@ -77,10 +101,7 @@ pub fn refused(check: Check, trial: &Trial, code: u16, message: &str, room: Room
         return check.warn(message, "make sure that this does not hold for its own namespace, or exempt that");
     }
     let hint = if security {
-        format!(
-            "kubectl label namespace {namespace} pod-security.kubernetes.io/enforce={} --overwrite",
-            if check == Check::DaemonPods { "privileged" } else { "restricted" }
-        )
+        format!("kubectl label namespace {namespace} pod-security.kubernetes.io/enforce={level} --overwrite")
     } else if quota {
         format!("raise the quota, or ask for less: `kubectl -n {namespace} describe resourcequota`")
     } else if message.contains("LimitRange") || message.contains("usage per Container") {
@@ -95,12 +116,16 @@ pub fn refused(check: Check, trial: &Trial, code: u16, message: &str, room: Room
 
 #[cfg(test)]
 mod tests {
-    use super::super::Verdict;
     use super::*;
 
     fn trial() -> Trial {
         let pod = pod("server", &json!({"metadata": {"labels": {"a": "b"}}, "spec": {"serviceAccountName": "server"}}));
-        Trial { what: "Deployment farm/server".into(), namespace: "farm".into(), pod }
+        Trial {
+            what: "Deployment farm/server".into(),
+            namespace: "farm".into(),
+            pod,
+            class: PodClass { level: "privileged", ..WORKLOAD },
+        }
     }
 
     #[test]
@@ -126,10 +151,10 @@ mod tests {
             ("admission webhook \"x\" denied the request", room(true, false), Verdict::Warn),
             ("admission webhook \"x\" denied the request", room(false, false), Verdict::Fail),
         ] {
-            let finding = refused(Check::DaemonPods, &trial(), 403, message, room);
+            let finding = refused(&trial(), 403, message, room);
             assert_eq!(finding.verdict, expected, "{message} {room:?}");
         }
-        let finding = refused(Check::DaemonPods, &trial(), 403, security, room(false, false));
+        let finding = refused(&trial(), 403, security, room(false, false));
         assert!(finding.hint.unwrap().contains("pod-security.kubernetes.io/enforce=privileged"));
     }
 }

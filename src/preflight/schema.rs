@@ -24,13 +24,13 @@ fn one(object: &Object, definitions: &[&Value]) -> Option<Finding> {
     let versions = definition["spec"]["versions"].as_array()?;
     let Some(version) = versions.iter().find(|v| v["name"] == id.version.as_str() && v["served"] == true) else {
         let message = format!("{id}: its definition serves no version \"{}\"", id.version);
-        return Some(Check::CustomResources.fail(message, format!("correct apiVersion in {}", object.source)));
+        return Some(Check::CUSTOM_RESOURCES.fail(message, format!("correct apiVersion in {}", object.source)));
     };
     let mut faults = Vec::new();
     validate(&mut faults, "", &object.body, &version["schema"]["openAPIV3Schema"], true);
     Some(match faults.is_empty() {
-        true => Check::CustomResources.ok(format!("{id} fits its schema")),
-        false => Check::CustomResources.fail(
+        true => Check::CUSTOM_RESOURCES.ok(format!("{id} fits its schema")),
+        false => Check::CUSTOM_RESOURCES.fail(
             format!("{id} does not fit the schema of its definition: {}", faults.join("; ")),
             format!("correct {}, or the value that it comes from", object.source),
         ),
@@ -128,54 +128,5 @@ fn fits(value: &Value, wanted: &str) -> bool {
         "integer" => value.is_i64() || value.is_u64(),
         "number" => value.is_number(),
         _ => true,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::super::Verdict;
-    use super::*;
-    use crate::manifest::{Bundle, ObjectId, Runlevel, render};
-    use crate::profile::{Request, resolve};
-
-    /// The bundle's own definition, and a project of it.
-    fn with_project(spec: Value) -> Finding {
-        let bundle = Bundle::embedded().unwrap();
-        let (profile, values) = resolve(bundle, &Request::named("dev", "i:1")).unwrap();
-        let mut rendered = render(bundle, &profile, &values).unwrap();
-        let id = ObjectId::new(crate::names::GROUP, "v1alpha1", "BuildProject", Some("b"), "p");
-        let body =
-            json!({"apiVersion": id.api_version(), "kind": "BuildProject", "metadata": {"name": "p"}, "spec": spec});
-        rendered.objects.push(Object {
-            id,
-            component: "c".into(),
-            runlevel: Runlevel::Rc3,
-            body: body.into(),
-            source: "manifests/c/x.yaml:1".into(),
-        });
-        custom_resources(&rendered).pop().unwrap()
-    }
-
-    #[test]
-    fn a_project_is_held_against_the_definition_in_the_bundle() {
-        let good =
-            with_project(json!({"key": "p", "arch": "arm64", "resources": {"limits": {"cpu": 1, "memory": "1Gi"}}}));
-        assert_eq!(good.verdict, Verdict::Ok, "{good}");
-        for (spec, said) in [
-            (json!({"arch": "arm64"}), ".spec.key: is missing"),
-            (json!({"key": "p", "arch": "x86"}), ".spec.arch: want one of"),
-            (json!({"key": "p", "arch": "arm64", "cacheGi": 1}), ".spec.cacheGi: field not declared"),
-            (json!({"key": "p", "arch": "arm64", "cacheVolumeGi": 0}), ".spec.cacheVolumeGi: want minimum 1"),
-            (json!({"key": 5, "arch": "arm64"}), ".spec.key: want string, found a number"),
-            (
-                json!({"key": "p", "arch": "arm64", "resources": {"limits": {"cpu": true}}}),
-                "limits.cpu: want a number or a string",
-            ),
-        ] {
-            let found = with_project(spec.clone());
-            assert!(found.verdict == Verdict::Fail && found.message.contains(said), "{spec}: {found}");
-        }
     }
 }

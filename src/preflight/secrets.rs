@@ -30,29 +30,15 @@ pub fn places(rendered: &Rendered) -> Vec<(String, String)> {
 /// Gaps as findings; one that says so when there is none.
 pub fn findings(rendered: &Rendered, gaps: &[Gap]) -> Vec<Finding> {
     let count = places(rendered).len();
-    let mut findings: Vec<Finding> = open_api(rendered).into_iter().collect();
     if gaps.is_empty() {
-        let there = || Check::Secrets.ok(format!("the {count} Secrets that are yours to make are there"));
-        findings.extend((count > 0).then(there));
-        return findings;
+        let there = || Check::SECRETS.ok(format!("the {count} Secrets that are yours to make are there"));
+        return (count > 0).then(there).into_iter().collect();
     }
     let finding = |gap: &Gap| {
         let (what, hint) = gap.message.split_once("; ").unwrap_or((&gap.message, ""));
-        if gap.fatal { Check::Secrets.fail(what, hint) } else { Check::Secrets.warn(what, hint) }
+        if gap.fatal { Check::SECRETS.fail(what, hint) } else { Check::SECRETS.warn(what, hint) }
     };
-    findings.extend(gaps.iter().map(finding));
-    findings
-}
-
-/// An API that anybody may use is told, every time.
-fn open_api(rendered: &Rendered) -> Option<Finding> {
-    let server = rendered.objects.iter().filter(|object| object.id.kind == "Deployment");
-    let mut args = server.filter_map(|o| o.body.pointer("/spec/template/spec/containers/0/args")?.as_array()).flatten();
-    let message = "the routing API is open: anybody who reaches it may use it, for any repository";
-    args.any(|arg| arg == "--auth-open").then(|| {
-        Check::Route
-            .warn(message, "close it with `bko-install cluster init --set auth.open=false`, or with oidc.providers")
-    })
+    gaps.iter().map(finding).collect()
 }
 
 fn value_gap(value: &GeneratedSecret, live: &LiveSecrets) -> Option<Gap> {

@@ -2,22 +2,14 @@
 
 use std::fmt;
 
-use k8s_openapi::api::core::v1::Toleration;
-use k8s_openapi::api::networking::v1::NetworkPolicyEgressRule;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use crate::dns;
-use crate::families::build_farm::defaults::ProjectDefaults;
-use crate::families::build_farm::scheduling::Scheduling;
-use crate::identity::allowlist::Pattern;
-use crate::identity::authorities;
-use crate::identity::config::{check_event, check_providers};
 use crate::manifest::{describe, parse_value};
-use crate::runtime::network::{is_cidr, is_network};
-use crate::sni::Domains;
 
-use super::{strict, syntax};
+use super::format::{Format, Rule};
+use super::syntax;
 
 /// The type of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -45,44 +37,6 @@ pub enum Type {
     Enum,
 }
 
-/// A stricter form of text.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Format {
-    /// A DNS-1123 label, as namespaces have: at most 63 of `a-z`, `0-9`, `-`.
-    Label,
-    /// A DNS-1123 subdomain, as most objects have.
-    Name,
-    /// Which repositories: `*`, `github.com/acme/*`, `github.com/acme/shop`.
-    Pattern,
-    /// An event of a CI provider that is trusted beside the others.
-    Event,
-    /// A list of identity providers.
-    Providers,
-    /// Domains of the gateway, as it reads them itself.
-    Domains,
-    /// A list of rules for new projects.
-    Rules,
-    /// An address, or a network as `address/prefix`.
-    Network,
-    /// A network as `address/prefix`.
-    Cidr,
-    /// Certificates in PEM; nothing is none.
-    Authorities,
-    /// A registry with or without a path; nothing is none.
-    Registry,
-    /// `http://HOST:PORT`; nothing is none.
-    Proxy,
-    /// Registries, each with its mirrors.
-    Mirrors,
-    /// On which nodes daemons run.
-    Scheduling,
-    /// A list of tolerations of a pod.
-    Tolerations,
-    /// A list of egress rules, as in a NetworkPolicy.
-    Egress,
-}
-
 /// How one value is declared in a `component.yaml`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -101,8 +55,11 @@ pub struct ValueSpec {
     /// What an enum may be.
     #[serde(default)]
     pub choices: Vec<String>,
-    /// A stricter form of text.
-    pub format: Option<Format>,
+    /// Name of a [`Format`].
+    pub format: Option<String>,
+    /// The rule of that format, once it is bound.
+    #[serde(skip)]
+    rule: Option<Rule>,
     /// Type of a list's or map's items.
     pub items: Option<Type>,
     /// Whether the empty string stands for "none".
@@ -114,6 +71,26 @@ pub struct ValueSpec {
 }
 
 impl ValueSpec {
+    /// Looks its format up, among the built-in ones and `more`.
+    ///
+    /// # Errors
+    /// No format has that name, or the format is for another type.
+    pub fn bind(mut self, more: &[Format]) -> Result<Self, String> {
+        let Some(name) = &self.format else { return Ok(self) };
+        let format = Format::BUILT_IN.iter().chain(more).find(|format| format.name == name);
+        let rule = format.ok_or_else(|| format!("unknown format \"{name}\""))?.rule;
+        let fits = match rule {
+            Rule::Text(..) => self.items.unwrap_or(self.kind) == Type::String,
+            Rule::List(_) => self.kind == Type::List,
+            Rule::Map(_) => self.kind == Type::Map,
+        };
+        if !fits {
+            return Err(format!("format \"{name}\" is not for the type {}", self.type_name()));
+        }
+        self.rule = Some(rule);
+        Ok(self)
+    }
+
     /// Checks a value and brings it to the form that templates see.
     ///
     /// # Errors
@@ -182,23 +159,9 @@ impl ValueSpec {
             }
             Type::String => {
                 let text = text()?;
-                let valid = match self.format {
-                    None => true,
-                    Some(Format::Label) => dns::is_label(text),
-                    Some(Format::Name) => dns::is_name(text),
-                    Some(Format::Pattern) => text.parse::<Pattern>().is_ok(),
-                    Some(Format::Event) => check_event(text).map(|()| true).map_err(Problem)?,
-                    Some(Format::Network) => is_network(text),
-                    Some(Format::Cidr) => is_cidr(text),
-                    Some(Format::Registry) => text.is_empty() || syntax::is_registry(text),
-                    Some(Format::Proxy) if text.is_empty() || syntax::is_proxy(text) => true,
-                    Some(Format::Proxy) => {
-                        return Err(Problem::new(&self.wanted(), "something else (not shown: it may hold a password)"));
-                    }
-                    Some(Format::Authorities) if text.is_empty() || authorities::check(text).is_ok() => true,
-                    // A whole file: not for a message.
-                    Some(Format::Authorities) => return Err(Problem::new(&self.wanted(), "none")),
-                    Some(_) => false,
+                let valid = match self.rule {
+                    Some(Rule::Text(_, check)) => check(text).map_err(Problem)?,
+                    _ => true,
                 };
                 valid.then(|| raw.clone()).ok_or_else(problem)
             }
@@ -225,39 +188,16 @@ impl ValueSpec {
             None => Ok(item.clone()),
         };
         let list = all(list.iter().enumerate().map(item))?;
-        self.check_list(&list)?;
-        Ok(list.into())
-    }
-
-    /// A list with a parser of its own.
-    fn check_list(&self, items: &[Value]) -> Result<(), Problem> {
-        match self.format {
-            Some(Format::Providers) => check_providers(items).map_err(|faults| {
-                let faults = faults.iter().map(|(position, what)| format!("a wrong one as item {position}: {what}"));
-                Problem::new("identity providers", &faults.collect::<Vec<_>>().join("; "))
-            }),
-            Some(Format::Domains) if !items.is_empty() => {
-                let names = items.iter().filter_map(Value::as_str).map(str::to_owned).collect();
-                Domains::new(names).map(drop).map_err(|error| Problem(error.to_string()))
-            }
-            Some(Format::Rules) => {
-                ProjectDefaults::from_values(items).map(drop).map_err(|fault| Problem(fault.to_string()))
-            }
-            Some(Format::Tolerations) => {
-                each(items, |item| strict::read::<Toleration>(item).map(drop)).map_err(Problem)
-            }
-            Some(Format::Egress) => each(items, egress).map_err(Problem),
-            _ => Ok(()),
+        if let Some(Rule::List(check)) = self.rule {
+            check(&list).map_err(Problem)?;
         }
+        Ok(list.into())
     }
 
     fn accept_map(&self, kind: Type, raw: &Value) -> Result<Value, Problem> {
         let map = raw.as_object().ok_or_else(|| Problem::new(&self.wanted_as(kind), &describe(raw)))?;
-        if self.format == Some(Format::Mirrors) {
-            mirrors(map).map_err(Problem)?;
-        }
-        if self.format == Some(Format::Scheduling) {
-            raw.to_string().parse::<Scheduling>().map_err(|error| Problem(error.to_string()))?;
+        if let Some(Rule::Map(check)) = self.rule {
+            check(map).map_err(Problem)?;
         }
         // Items of a list of maps are free in form.
         let items = if self.kind == Type::Map { self.items } else { None };
@@ -288,18 +228,9 @@ impl ValueSpec {
             (None, None) => String::new(),
         };
         let wanted = match kind {
-            Type::String => match self.format {
-                None => "a string",
-                Some(Format::Label) => "a name of at most 63 of a-z, 0-9 and -",
-                Some(Format::Name) => "a name of a-z, 0-9, - and .",
-                Some(Format::Pattern) => "\"*\", \"host/owner/*\" or \"host/owner/repository\"",
-                Some(Format::Event) => "an event such as issue_comment",
-                Some(Format::Network) => "an address, or a network such as 10.0.0.0/8",
-                Some(Format::Cidr) => "a network such as 10.0.0.0/8",
-                Some(Format::Registry) => "a registry such as registry.example.com/mirror",
-                Some(Format::Proxy) => "a proxy such as http://proxy.example.com:3128, without user and password",
-                Some(Format::Authorities) => "certificates in PEM, at least one, that can be used",
-                Some(_) => "a text of another form",
+            Type::String => match self.rule {
+                Some(Rule::Text(wanted, _)) => wanted,
+                _ => "a string",
             },
             Type::Int => return format!("an integer{bounds}"),
             Type::Bool => "true or false",
@@ -331,49 +262,6 @@ impl fmt::Display for Type {
             Self::Enum => "enum",
         })
     }
-}
-
-/// A rule of a NetworkPolicy, and what of it the API server would refuse.
-fn egress(item: &Value) -> Result<(), String> {
-    let rule: NetworkPolicyEgressRule = strict::read(item)?;
-    for (at, port) in rule.ports.iter().flatten().enumerate() {
-        if let Some(other) = port.protocol.as_deref().filter(|name| !matches!(*name, "TCP" | "UDP" | "SCTP")) {
-            return Err(format!("ports[{at}].protocol: want TCP, UDP or SCTP, found {other:?}"));
-        }
-    }
-    for (at, block) in rule.to.iter().flatten().enumerate().filter_map(|(at, peer)| Some((at, peer.ip_block.as_ref()?)))
-    {
-        let networks = std::iter::once(&block.cidr).chain(block.except.iter().flatten());
-        if let Some(bad) = networks.into_iter().find(|network| !is_cidr(network)) {
-            return Err(format!("to[{at}].ipBlock: want networks such as 10.0.0.0/8, found {bad:?}"));
-        }
-    }
-    Ok(())
-}
-
-/// Registries, each with the mirrors that are asked first.
-fn mirrors(map: &Map<String, Value>) -> Result<(), String> {
-    for (registry, mirrors) in map {
-        if !syntax::is_registry(registry) || registry.contains('/') {
-            return Err(format!("want registries such as docker.io, found {registry:?}"));
-        }
-        let list = mirrors.as_array().filter(|list| !list.is_empty());
-        let list =
-            list.ok_or_else(|| format!("\"{registry}\": want a list of mirrors, found {}", describe(mirrors)))?;
-        let good = |mirror: &&Value| mirror.as_str().is_some_and(syntax::is_registry);
-        if let Some(bad) = list.iter().find(|mirror| !good(mirror)) {
-            let wanted = "want mirrors such as mirror.example.com/hub";
-            return Err(format!("\"{registry}\": {wanted}, found {}", describe(bad)));
-        }
-    }
-    Ok(())
-}
-
-/// Every fault of a list.
-fn each(items: &[Value], check: impl Fn(&Value) -> Result<(), String>) -> Result<(), String> {
-    let fault = |(at, item): (usize, &Value)| check(item).err().map(|what| format!("item {at}: {what}"));
-    let faults: Vec<String> = items.iter().enumerate().filter_map(fault).collect();
-    if faults.is_empty() { Ok(()) } else { Err(faults.join("; ")) }
 }
 
 /// Every item, or every problem.
@@ -408,7 +296,8 @@ mod tests {
     use super::*;
 
     fn spec(yaml: &str) -> ValueSpec {
-        crate::yaml::from_str(&format!("{{default: null, description: d, {yaml}}}")).unwrap()
+        let spec: ValueSpec = crate::yaml::from_str(&format!("{{default: null, description: d, {yaml}}}")).unwrap();
+        spec.bind(&[]).unwrap()
     }
 
     #[test]
@@ -464,38 +353,6 @@ mod tests {
             ("type: list, items: map", json!(["a"]), Err("want a mapping, found \"a\" as item 0")),
             ("type: list", json!("a"), Err("want a list, found \"a\"")),
             (
-                "type: list, items: string, format: pattern",
-                json!(["github.com/acme/*", "github.com/ac*"]),
-                Err("want \"*\", \"host/owner/*\" or \"host/owner/repository\", found \"github.com/ac*\" as item 1"),
-            ),
-            (
-                "type: list, items: map, format: providers",
-                json!([{"type": "github"}, {"type": "forgejo"}]),
-                Err(
-                    "want identity providers, found a wrong one as item 1: issuer: is missing; type \"forgejo\" needs it",
-                ),
-            ),
-            ("type: list, items: map, format: providers", json!([{"type": "github"}]), Ok(json!([{"type": "github"}]))),
-            (
-                "type: list, items: map, format: providers",
-                json!([{"type": "github", "issuer": "https://ghes.acme.example/_services/token"}]),
-                Err("want identity providers, found a wrong one as item 0: host: is missing; the issuer \
-                     \"https://ghes.acme.example/_services/token\" is not github.com's, so say whose repositories it \
-                     signs for: host: ghes.acme.example"),
-            ),
-            (
-                "type: list, items: string, format: event",
-                json!(["issue_comment", "deployment"]),
-                Ok(json!(["issue_comment", "deployment"])),
-            ),
-            ("type: list, items: string, format: event", json!(["push"]), Err("push is trusted anyway as item 0")),
-            (
-                "type: list, items: map, format: providers",
-                json!([{"type": "github", "caFile": "/ca.pem"}]),
-                Err("want identity providers, found a wrong one as item 0: caFile: nothing mounts such a file in a \
-                     cluster; put the authority into oidc.caBundle"),
-            ),
-            (
                 "type: list, items: string, format: network",
                 json!(["10.0.0.0/8", "::1"]),
                 Ok(json!(["10.0.0.0/8", "::1"])),
@@ -509,18 +366,6 @@ mod tests {
                 "type: list, items: string, format: cidr",
                 json!(["192.0.2.1"]),
                 Err("want a network such as 10.0.0.0/8, found \"192.0.2.1\" as item 0"),
-            ),
-            ("type: string, format: authorities", json!(""), Ok(json!(""))),
-            (
-                "type: string, format: authorities",
-                json!("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"),
-                Err("want certificates in PEM, at least one, that can be used, found none"),
-            ),
-            ("type: map, format: scheduling", json!({"pinArch": false}), Ok(json!({"pinArch": false}))),
-            (
-                "type: map, format: scheduling",
-                json!({"nodeSelector": {"a": 1}}),
-                Err("nodeSelector.a: want a string, found 1"),
             ),
             (
                 "type: list, items: map, format: tolerations",

@@ -101,9 +101,9 @@ impl Bounds {
         Self::new("metrics", Timeouts::new(Duration::ZERO), Self::ADMIN)
     }
 
-    /// Those of a companion's read-only endpoints.
-    pub fn companion() -> Self {
-        Self::new("companion", Timeouts::new(Duration::ZERO), Self::SMALL)
+    /// Those of a sidecar's read-only endpoints.
+    pub fn sidecar(name: &'static str) -> Self {
+        Self::new(name, Timeouts::new(Duration::ZERO), Self::SMALL)
     }
 
     /// Those of a control socket, whose calls may take as long as a build.

@@ -7,15 +7,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use bko_install::cli::Cli;
+use bko_install::PLATFORM;
+use bko_install::cli::dispatch;
 use bko_install::families::build_farm::api::BuildProject;
 use bko_install::families::build_farm::build::{build, config::Base};
 use bko_install::families::build_farm::lifecycle;
 use bko_install::families::build_farm::settings::Settings;
 use bko_install::families::build_farm::validate::{validate, without_effect};
-use bko_install::manifest::{self, Bundle};
-use bko_install::profile::{self, Format, Request, Type, ValueSpec};
-use clap::CommandFactory as _;
+use bko_install::manifest::{self};
+use bko_install::profile::{self, Request, Type, ValueSpec};
 use jiff::Timestamp;
 use kube::CustomResourceExt as _;
 use serde_json::{Value, json};
@@ -25,7 +25,7 @@ fn rendered(values: &BTreeMap<String, Value>) -> Result<String, String> {
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let set = values.iter().map(|(name, value)| format!("{name}={}", text(value))).collect();
     let request = Request { set, ..Request::named("default", "registry.example.com/bko-install:1") };
-    let bundle = Bundle::embedded().unwrap();
+    let bundle = PLATFORM.bundle().unwrap();
     let rendered = profile::resolve(bundle, &request)
         .and_then(|(profile, values)| manifest::render(bundle, &profile, &values))
         .map_err(|faults| format!("{:?}", faults.0.iter().map(ToString::to_string).collect::<Vec<_>>()))?;
@@ -68,8 +68,8 @@ fn provider() -> Value {
 }
 
 /// Another value, that is accepted.
-fn other(name: &str, spec: &ValueSpec) -> Value {
-    match (name, spec.kind, spec.format) {
+pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
+    match (name, spec.kind, spec.format.as_deref()) {
         ("oidc.providers", ..) => provider(),
         ("projects.defaults", ..) => json!([{"tier": "hot"}]),
         ("networkPolicy.extraEgress", ..) => json!([{"to": [{"ipBlock": {"cidr": "192.0.2.0/24"}}]}]),
@@ -78,10 +78,10 @@ fn other(name: &str, spec: &ValueSpec) -> Value {
         ("oidc.repoAllowlist", ..) => json!(["github.com/acme/*"]),
         ("proxy.noProxy", ..) => json!(["intern.example.com"]),
         ("gateway.service.nodePort", ..) => json!(30_001),
-        (_, _, Some(Format::Authorities)) => json!(super::rendering::authority()),
-        (_, _, Some(Format::Proxy)) => json!("http://other.example.com:3128"),
-        (_, _, Some(Format::Registry)) => json!("mirror.example.com"),
-        (_, _, Some(Format::Tolerations)) => json!([{"key": "a", "operator": "Exists"}]),
+        (_, _, Some("authorities")) => json!(super::rendering::authority()),
+        (_, _, Some("proxy")) => json!("http://other.example.com:3128"),
+        (_, _, Some("registry")) => json!("mirror.example.com"),
+        (_, _, Some("tolerations")) => json!([{"key": "a", "operator": "Exists"}]),
         (_, Type::Bool, _) => json!(spec.default != json!(true)),
         (_, Type::Int, _) => {
             let now = spec.default.as_i64().unwrap();
@@ -94,7 +94,7 @@ fn other(name: &str, spec: &ValueSpec) -> Value {
         (_, Type::Host, _) => json!("other.example.org"),
         (_, Type::String, _) => json!("another"),
         (_, Type::Map, _) => json!({"example.org/a": "b"}),
-        (_, Type::List, Some(Format::Cidr | Format::Network)) => json!(["192.0.2.0/24"]),
+        (_, Type::List, Some("cidr" | "network")) => json!(["192.0.2.0/24"]),
         (_, Type::List, _) if spec.items == Some(Type::Enum) => json!([spec.choices.last()]),
         (_, Type::List, _) if spec.items == Some(Type::Host) => json!(["other.example.org"]),
         (_, Type::List, _) => json!(["another"]),
@@ -106,7 +106,7 @@ const WITHOUT_OBJECTS: [(&str, &str); 0] = [];
 
 #[test]
 fn every_value_of_the_profiles_changes_something() {
-    let bundle = Bundle::embedded().unwrap();
+    let bundle = PLATFORM.bundle().unwrap();
     let mut idle = Vec::new();
     for (name, declared) in &bundle.values {
         let mut values: BTreeMap<String, Value> =
@@ -221,7 +221,7 @@ fn every_flag_is_read_by_somebody() {
         command.get_subcommands().for_each(|command| flags(command, all));
     }
     let mut all = BTreeSet::new();
-    flags(&Cli::command(), &mut all);
+    flags(&dispatch::command(&PLATFORM), &mut all);
     assert!(all.len() > 100, "{}", all.len());
     let source = source();
     let read = |flag: &&String| source.iter().any(|(_, code)| reads(code, flag) || takes_apart(code, flag));
@@ -248,7 +248,8 @@ fn whatever_flags_are_parsed_into_is_read_by_a_role() {
             body.lines().filter_map(|line| Some(line.trim().strip_prefix("pub ")?.split_once(':')?.0)).collect();
         assert!(!fields.is_empty(), "{path}");
         // Where it is parsed does not count.
-        let readers = || source.iter().filter(|(file, _)| !file.ends_with("/args.rs"));
+        let readers =
+            || source.iter().filter(|(file, _)| !file.ends_with("/args.rs") && !file.ends_with("/settings.rs"));
         for field in fields {
             let read = readers().any(|(_, code)| reads(code, field) || takes_apart(code, field));
             assert!(read, "{name}.{field} ({path}) is filled, and nobody reads it");
@@ -309,7 +310,7 @@ const LEASES: [(&str, &str); 5] = [
 #[test]
 fn the_server_may_do_what_its_code_does_and_nothing_else() {
     let request = Request::named("default", "registry.example.com/bko-install:1");
-    let bundle = Bundle::embedded().unwrap();
+    let bundle = PLATFORM.bundle().unwrap();
     let (profile, values) = profile::resolve(bundle, &request).unwrap();
     let rendered = manifest::render(bundle, &profile, &values).unwrap();
     let names = ["buildkit-operator-buildd", "buildkit-operator-leader-election"];

@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use bko_install::manifest::{self, Bundle};
+use bko_install::PLATFORM;
+use bko_install::manifest::{self};
 use bko_install::profile::{self, Request};
 use serde::Deserialize;
 use serde_json::Value;
@@ -122,7 +123,7 @@ fn an_export_holds_the_objects_of_an_installation_in_their_order() {
         ]
     );
     let exported = objects(&files, |name| !name.contains("bootstrap"));
-    let bundle = Bundle::embedded().unwrap();
+    let bundle = PLATFORM.bundle().unwrap();
     let request = Request { image: Some(IMAGE.into()), ..Request::named("dev", "unused:1") };
     let (profile, values) = profile::resolve(bundle, &request).unwrap();
     let rendered = manifest::render(bundle, &profile, &values).unwrap();
@@ -381,7 +382,7 @@ fn show_prints_every_value_with_its_source() {
     let json: Value = serde_json::from_slice(&again.stdout).unwrap();
     let value =
         |name: &str| json["values"].as_array().unwrap().iter().find(|value| value["name"] == name).unwrap().clone();
-    assert_eq!(json["values"].as_array().unwrap().len(), Bundle::embedded().unwrap().values.len());
+    assert_eq!(json["values"].as_array().unwrap().len(), PLATFORM.bundle().unwrap().values.len());
     assert_eq!(value("server.replicas")["value"], 3);
     assert_eq!(value("server.replicas")["default"], 2);
     assert_eq!(value("server.replicas")["component"], "server");

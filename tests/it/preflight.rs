@@ -3,24 +3,32 @@
 
 use std::collections::BTreeSet;
 
-use bko_install::manifest::{self, Bundle, Rendered};
+use bko_install::PLATFORM;
+use bko_install::families::build_farm::install::{FAMILY, daemon};
+use bko_install::manifest::{self, Object, ObjectId, Rendered, Runlevel};
 use bko_install::preflight::access::{self, Besides, Known, Needs};
 use bko_install::preflight::role::{self, ServiceAccount};
-use bko_install::preflight::{daemon, pods};
+use bko_install::preflight::schema::custom_resources;
+use bko_install::preflight::{Finding, Verdict, pods};
 use bko_install::profile::{self, Request};
+use serde_json::{Value, json};
 
 fn rendered(profile: &str, set: &[&str]) -> Rendered {
     let request = Request { set: set.iter().map(|s| (*s).to_owned()).collect(), ..Request::named(profile, "i:1") };
-    let bundle = Bundle::embedded().unwrap();
+    let bundle = PLATFORM.bundle().unwrap();
     let (profile, values) = profile::resolve(bundle, &request).unwrap();
     manifest::render(bundle, &profile, &values).unwrap()
+}
+
+fn known(rendered: &Rendered) -> Known {
+    Known { requirements: (FAMILY.requirements)(rendered), ..Known::default() }
 }
 
 #[test]
 fn the_least_roles_are_as_reviewed() {
     let subject = ServiceAccount { namespace: "ci".into(), name: "installer".into() };
     let rendered = rendered("dev", &[]);
-    let needs = access::install(&rendered, &Known::default(), &Besides::default());
+    let needs = access::install(&rendered, &known(&rendered), &Besides::default());
     insta::assert_snapshot!("rbac", role::yaml(&needs, &subject));
     let objects = access::identities(&rendered);
     let plurals = access::plurals(&rendered);
@@ -32,7 +40,7 @@ fn the_least_roles_are_as_reviewed() {
 fn objects_of_a_namespace_that_is_not_there_are_tried_in_another() {
     let rendered = rendered("dev", &[]);
     let missing = BTreeSet::from(["buildkit-operator".to_owned()]);
-    let needs = |missing| access::install(&rendered, &Known { missing, ..Known::default() }, &Besides::default());
+    let needs = |missing| access::install(&rendered, &Known { missing, ..known(&rendered) }, &Besides::default());
     let (with, without) = (needs(missing), needs(BTreeSet::new()));
     let more: BTreeSet<String> = with.install.difference(&without.install).map(ToString::to_string).collect();
     assert!(more.contains("create deployments.apps in namespace \"default\""), "{more:?}");
@@ -64,4 +72,39 @@ fn every_workload_and_each_kind_of_daemon_is_tried() {
     assert_eq!(sandboxed[3].2["spec"]["runtimeClassName"], "kata");
     let cache = sandboxed[2].2["spec"]["volumes"].as_array().unwrap().iter().find(|v| v["name"] == "cache").unwrap();
     assert_eq!(cache["emptyDir"]["sizeLimit"], "5Gi");
+}
+
+/// The bundle's own definition, and a project of it.
+fn with_project(spec: Value) -> Finding {
+    let mut rendered = rendered("dev", &[]);
+    let id = ObjectId::new(bko_install::names::GROUP, "v1alpha1", "BuildProject", Some("b"), "p");
+    let body = json!({"apiVersion": id.api_version(), "kind": "BuildProject", "metadata": {"name": "p"}, "spec": spec});
+    rendered.objects.push(Object {
+        id,
+        component: "c".into(),
+        runlevel: Runlevel::Rc3,
+        body: body.into(),
+        source: "manifests/c/x.yaml:1".into(),
+    });
+    custom_resources(&rendered).pop().unwrap()
+}
+
+#[test]
+fn a_project_is_held_against_the_definition_in_the_bundle() {
+    let good = with_project(json!({"key": "p", "arch": "arm64", "resources": {"limits": {"cpu": 1, "memory": "1Gi"}}}));
+    assert_eq!(good.verdict, Verdict::Ok, "{good}");
+    for (spec, said) in [
+        (json!({"arch": "arm64"}), ".spec.key: is missing"),
+        (json!({"key": "p", "arch": "x86"}), ".spec.arch: want one of"),
+        (json!({"key": "p", "arch": "arm64", "cacheGi": 1}), ".spec.cacheGi: field not declared"),
+        (json!({"key": "p", "arch": "arm64", "cacheVolumeGi": 0}), ".spec.cacheVolumeGi: want minimum 1"),
+        (json!({"key": 5, "arch": "arm64"}), ".spec.key: want string, found a number"),
+        (
+            json!({"key": "p", "arch": "arm64", "resources": {"limits": {"cpu": true}}}),
+            "limits.cpu: want a number or a string",
+        ),
+    ] {
+        let found = with_project(spec.clone());
+        assert!(found.verdict == Verdict::Fail && found.message.contains(said), "{spec}: {found}");
+    }
 }

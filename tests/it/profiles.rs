@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use bko_install::PLATFORM;
 use bko_install::manifest::{Bundle, Runlevel};
 use bko_install::profile::{self, ProfileSource, Request, Values};
 use serde_json::json;
@@ -33,7 +34,7 @@ fn small() -> Bundle {
         ("profiles/default.yaml", "description: All\nrunlevels:\n  rc0: [base]\n  rc3: [web]\n"),
         ("profiles/one.yaml", "description: One\nextends: default\nvalues:\n  web:\n    replicas: 1\n"),
     ];
-    Bundle::parse(files.map(|(path, text)| (path.to_owned(), text.to_owned()))).unwrap()
+    Bundle::parse(files.map(|(path, text)| (path.to_owned(), text.to_owned())), &[]).unwrap()
 }
 
 fn request(profile: &str) -> Request {
@@ -173,7 +174,7 @@ fn a_profile_is_checked_as_a_whole() {
 fn a_profile_that_extends_itself_is_refused() {
     let files =
         [("profiles/a.yaml", "description: a\nextends: b\n"), ("profiles/b.yaml", "description: b\nextends: a\n")];
-    let bundle = Bundle::parse(files.map(|(path, text)| (path.to_owned(), text.to_owned()))).unwrap();
+    let bundle = Bundle::parse(files.map(|(path, text)| (path.to_owned(), text.to_owned())), &[]).unwrap();
     let faults = profile::resolve(&bundle, &request("a")).unwrap_err();
     assert_eq!(faults.to_string(), "profiles/b.yaml:2: profile \"a\" extends itself");
 }
@@ -282,7 +283,7 @@ fn values_files_may_end_lines_as_windows_does() {
 
 #[test]
 fn every_profile_of_the_bundle_is_listed() {
-    let profiles = profile::list(Bundle::embedded().unwrap()).unwrap();
+    let profiles = profile::list(PLATFORM.bundle().unwrap()).unwrap();
     let names: Vec<_> = profiles.iter().map(|(name, _)| name.as_str()).collect();
     assert_eq!(names, ["default", "dev", "eks", "gitops", "gke", "ha", "ovh"]);
     assert!(profiles.iter().all(|(_, description)| !description.is_empty()));
@@ -304,7 +305,7 @@ fn faults_of_a_bundle_name_its_files() {
         ("manifests/e/component.yaml", "description: e\nvalues:\n  c.d: {type: int, default: 1, description: d}\n"),
         ("other.txt", ""),
     ];
-    let faults = Bundle::parse(files.map(|(path, text)| (path.to_owned(), text.to_owned()))).unwrap_err();
+    let faults = Bundle::parse(files.map(|(path, text)| (path.to_owned(), text.to_owned())), &[]).unwrap_err();
     let faults: Vec<_> = faults.0.iter().map(ToString::to_string).collect();
     assert_eq!(
         faults,

@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 
 /// Files and folders of the core, below `src`.
-const CORE: [&str; 60] = [
+const CORE: [&str; 61] = [
     "names.rs",
     "printable.rs",
     "key.rs",
@@ -26,18 +26,18 @@ const CORE: [&str; 60] = [
     "preflight/access.rs",
     "preflight/admission.rs",
     "preflight/blame.rs",
-    "preflight/daemon.rs",
-    "preflight/dns.rs",
+    "families/build_farm/install/daemon.rs",
+    "families/build_farm/install/dns.rs",
     "preflight/facilities.rs",
     "preflight/images.rs",
     "preflight/namespaces.rs",
     "preflight/pods.rs",
-    "preflight/risks.rs",
+    "families/build_farm/install/risks.rs",
     "preflight/role.rs",
     "preflight/schema.rs",
     "preflight/secrets.rs",
-    "preflight/storage.rs",
-    "preflight/understood.rs",
+    "families/build_farm/install/storage.rs",
+    "families/build_farm/install/understood.rs",
     "provisioner/project.rs",
     "readiness.rs",
     "readiness",
@@ -49,6 +49,7 @@ const CORE: [&str; 60] = [
     "runtime/source.rs",
     "gateway/limits.rs",
     "runtime/network.rs",
+    "families/build_farm/config.rs",
     "families/build_farm/ledger.rs",
     "families/build_farm/lifecycle.rs",
     "families/build_farm/project.rs",

@@ -32,7 +32,7 @@ pub struct ExportArgs {
 }
 
 pub(super) async fn run(args: ExportArgs, client: kube::Client, global: &Global) -> Result<(), Failure> {
-    let specs = declared(&args.namespaces)?;
+    let specs = declared(&args.namespaces, global)?;
     let is_client = |role: &Role| matches!(role, Role::Leaf { usages, .. } if usages.contains(&Usage::ClientAuth));
     let spec = specs.iter().find(|spec| is_client(&spec.role)).context("no client certificate is declared")?;
     let secret = fetch(&client, &spec.namespace, &spec.secret).await?.ok_or_else(|| {

@@ -12,7 +12,7 @@ use crate::certificate::issue::{IssueError, LiveSecrets, Outcome, rehearse};
 use crate::certificate::rotate::{self, Stage};
 use crate::certificate::{CertificateSpec, Decision, LiveCertificate};
 use crate::cli::exit::Failure;
-use crate::cli::{Output, OutputArgs, report};
+use crate::cli::{Global, Output, OutputArgs, report};
 
 /// What to list, and how.
 #[derive(Debug, Args)]
@@ -49,8 +49,8 @@ struct Facts {
     days_left: i64,
 }
 
-pub(super) async fn run(args: ListArgs, client: kube::Client) -> Result<(), Failure> {
-    let specs = declared(&args.namespaces)?;
+pub(super) async fn run(args: ListArgs, client: kube::Client, global: &Global) -> Result<(), Failure> {
+    let specs = declared(&args.namespaces, global)?;
     let mut live = LiveSecrets::new();
     for spec in &specs {
         if let Some(secret) = fetch(&client, &spec.namespace, &spec.secret).await? {

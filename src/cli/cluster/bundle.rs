@@ -2,14 +2,15 @@
 
 use serde_json::Value;
 
-use super::super::bundle::{BundleArgs, Bundled, Recorded};
+use super::super::Global;
+use super::super::bundle::{BundleArgs, Recorded};
 use super::super::exit::Failure;
 use super::session;
 use crate::cluster::record::{self, RecordError};
 use crate::cluster::{Cluster, RequestError};
 use crate::install;
 use crate::manifest::Rendered;
-use crate::plan::{Carried, Record, ReleaseValues, Settings};
+use crate::plan::{Record, ReleaseValues, Settings};
 use crate::profile::{IMAGE, Values};
 
 /// What the command line asks for, rendered.
@@ -23,86 +24,86 @@ pub(super) struct Wanted {
     pub(super) release: Option<ReleaseValues>,
 }
 
-/// Renders the bundle, with the overrides of the installation that is there.
-/// Where its record is depends on the values, so that these are read twice.
-pub(super) async fn wanted(cluster: &Cluster, args: &BundleArgs) -> Result<Wanted, Failure> {
-    let first = render(args, None, None, &args.default_image()?)?;
-    let record = record::find(cluster, &first.rendered.operator_namespace).await.map_err(session::record)?;
-    recorded(args, first, record)
+/// Finds the installation that the command line means, and renders it once.
+pub(super) struct Source<'a> {
+    cluster: &'a Cluster,
+    global: &'a Global,
+    args: &'a BundleArgs,
+    /// Where the values of the command line alone would put the record.
+    namespace: String,
 }
 
-/// The same, for what finds out later, and tells with all the rest, that the
-/// record may not be read.
-pub(super) async fn wanted_unless_forbidden(cluster: &Cluster, args: &BundleArgs) -> Result<Wanted, Failure> {
-    let first = render(args, None, None, &args.default_image()?)?;
-    match record::find(cluster, &first.rendered.operator_namespace).await {
-        Err(RecordError::Request { source: RequestError::Forbidden { .. }, .. }) => Ok(first),
-        record => recorded(args, first, record.map_err(session::record)?),
+impl<'a> Source<'a> {
+    pub(super) fn new(cluster: &'a Cluster, global: &'a Global, args: &'a BundleArgs) -> Result<Self, Failure> {
+        let (_, values) = args.resolve(global, Recorded::default(), "unused/image:v0")?;
+        let namespace = values.get("namespaces.operator").and_then(Value::as_str).unwrap_or_default().to_owned();
+        Ok(Self { cluster, global, args, namespace })
     }
-}
 
-fn recorded(args: &BundleArgs, first: Wanted, record: Option<Record>) -> Result<Wanted, Failure> {
-    match record {
-        None => Ok(first),
-        Some(record) => render(args, Some(record), None, &args.default_image()?),
+    /// The namespace of the installation's record, if there is one.
+    pub(super) async fn locate(&self) -> Result<Option<String>, Failure> {
+        record::locate(self.cluster, &self.namespace).await.map_err(session::record)
     }
-}
 
-/// The same; of a release that is taken over, what its user had set counts, too.
-/// From then on, the record has it.
-pub(super) async fn wanted_of(cluster: &Cluster, args: &BundleArgs, adopt: bool) -> Result<Wanted, Failure> {
-    let wanted = wanted_unless_forbidden(cluster, args).await?;
-    if !adopt || wanted.record.is_some() {
-        return Ok(wanted);
+    /// The installation's record, if there is one.
+    pub(super) async fn record(&self) -> Result<Option<Record>, Failure> {
+        record::find(self.cluster, &self.namespace).await.map_err(session::record)
     }
-    let releases = install::release_charts(cluster, &wanted.rendered.operator_namespace).await;
-    let Some((release, chart)) = releases.map_err(session::failure)?.into_iter().next() else { return Ok(wanted) };
-    let values = Carried::of(&chart, |name, value| args.accepts(name, value));
-    let text = serde_json::to_string(&values.taken)?;
-    let wanted = render(args, None, Some((release.to_string(), text)), &args.default_image()?)?;
-    let open = wanted.values.get("auth.open") == Some(&Value::Bool(true));
-    Ok(Wanted { release: (!values.is_empty()).then_some(ReleaseValues { release, values, open }), ..wanted })
-}
 
-/// Renders what is installed, as it was asked for.
-pub(super) async fn installed(cluster: &Cluster, args: &BundleArgs) -> Result<Option<Wanted>, Failure> {
-    let wanted = wanted(cluster, args).await?;
-    match wanted.record {
-        None => Ok(None),
-        Some(record) => {
-            let image = record.run.settings.image.clone();
-            render(args, Some(record), None, &image).map(Some)
+    /// What the command line asks for, on top of the record. With `adopt`, a
+    /// first installation begins from the values of a predecessor's release.
+    pub(super) async fn wanted(&self, adopt: bool) -> Result<Wanted, Failure> {
+        let record = match record::find(self.cluster, &self.namespace).await {
+            // The checks report this together with all other missing permissions.
+            Err(RecordError::Request { source: RequestError::Forbidden { .. }, .. }) => None,
+            record => record.map_err(session::record)?,
+        };
+        if !adopt || record.is_some() {
+            return self.on_top_of(record);
         }
+        let releases = install::release_charts(self.cluster, &self.namespace).await.map_err(session::failure)?;
+        let Some(install::Release { release, chart, predecessor: Some(old) }) = releases.into_iter().next() else {
+            return self.on_top_of(None);
+        };
+        let values = (old.values)(&chart, &|name, value| self.args.accepts(self.global, name, value));
+        let file = (release.to_string(), serde_json::to_string(&values.taken)?);
+        let wanted = self.render(None, Some(file), &self.args.default_image()?)?;
+        let open = (old.open)(&wanted.values);
+        Ok(Wanted { release: (!values.is_empty()).then_some(ReleaseValues { release, values, open }), ..wanted })
     }
-}
 
-fn render(
-    args: &BundleArgs,
-    record: Option<Record>,
-    release: Option<(String, String)>,
-    default_image: &str,
-) -> Result<Wanted, Failure> {
-    let recorded = match &record {
-        Some(record) => Recorded {
-            profile: Some(record.run.settings.profile.clone()),
-            overrides: record.run.settings.overrides.clone(),
+    /// What the command line asks for, on top of this record.
+    pub(super) fn on_top_of(&self, record: Option<Record>) -> Result<Wanted, Failure> {
+        self.render(record, None, &self.args.default_image()?)
+    }
+
+    /// What is installed, with the image that was installed.
+    pub(super) async fn installed(&self) -> Result<Option<Wanted>, Failure> {
+        let Some(record) = self.record().await? else { return Ok(None) };
+        let image = record.run.settings.image.clone();
+        self.render(Some(record), None, &image).map(Some)
+    }
+
+    fn render(
+        &self,
+        record: Option<Record>,
+        release: Option<(String, String)>,
+        default_image: &str,
+    ) -> Result<Wanted, Failure> {
+        let earlier = record.as_ref().map(|record| &record.run.settings);
+        let recorded = Recorded {
+            profile: earlier.map(|settings| settings.profile.clone()),
+            overrides: earlier.map(|settings| settings.overrides.clone()).unwrap_or_default(),
             release,
-        },
-        None => Recorded { release, ..Recorded::default() },
-    };
-    let profile = args.profile_name(&recorded).to_owned();
-    let Bundled { values, rendered, .. } = args.render(recorded, default_image)?;
-    let settings = Settings {
-        profile,
-        overrides: values.overrides().clone(),
-        image: values.get(IMAGE).and_then(Value::as_str).unwrap_or(default_image).to_owned(),
-    };
-    Ok(Wanted { rendered, settings, values, record, release: None })
-}
-
-/// Where the installation is whose record is found; nothing when there is none.
-pub(super) async fn namespace(cluster: &Cluster, args: &BundleArgs) -> Result<Option<String>, Failure> {
-    let wanted = render(args, None, None, "unused/image:v0")?;
-    let found = record::locate(cluster, &wanted.rendered.operator_namespace).await;
-    found.map_err(session::record)
+        };
+        let name = self.args.profile_name(&recorded).to_owned();
+        let (profile, values) = self.args.resolve(self.global, recorded, default_image)?;
+        let rendered = self.args.render(self.global, &profile, &values)?;
+        let settings = Settings {
+            profile: name,
+            overrides: values.overrides().clone(),
+            image: values.get(IMAGE).and_then(Value::as_str).unwrap_or(default_image).to_owned(),
+        };
+        Ok(Wanted { rendered, settings, values, record, release: None })
+    }
 }

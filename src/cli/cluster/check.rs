@@ -7,8 +7,8 @@ use clap::Args;
 
 use super::super::exit::{Code, Failure};
 use super::super::{Global, Output, report};
-use super::bundle::Wanted;
-use super::{LookArgs, bundle, session};
+use super::bundle::{Source, Wanted};
+use super::{LookArgs, session};
 use crate::cluster::{Cluster, RequestError};
 use crate::install::{self, InstallError, Installation, Status};
 use crate::names::{INSTALLER_MANAGER, OPERATOR_NAMESPACE};
@@ -65,9 +65,10 @@ impl FromStr for Subject {
 pub(super) async fn run(args: CheckArgs, global: &Global) -> Result<(), Failure> {
     let cluster =
         session::open(global, args.look.limits.concurrency, args.look.timeout, report::warnings(global)).await?;
+    let source = Source::new(&cluster, global, &args.look.bundle)?;
     let wanted = match args.print_rbac {
-        Some(_) => bundle::wanted(&cluster, &args.look.bundle).await?,
-        None => bundle::wanted_unless_forbidden(&cluster, &args.look.bundle).await?,
+        Some(_) => source.on_top_of(source.record().await?)?,
+        None => source.wanted(false).await?,
     };
     let asked = |error| session::failure(InstallError::Observe(vec![error]));
     if let Some(purposes) = &args.print_rbac {
@@ -79,9 +80,12 @@ pub(super) async fn run(args: CheckArgs, global: &Global) -> Result<(), Failure>
     let besides = besides.map_err(asked)?;
     let mut findings = ask::before(&cluster, &wanted.rendered, &besides).await.map_err(asked)?.findings;
     findings.extend(planned(&cluster, &wanted, &findings).await?);
-    if let Some(installed) = installation(&cluster, &args, &wanted).await? {
+    if let Some(installed) = installation(&cluster, &source, &wanted).await? {
         findings.push(installed);
-        findings.extend(ask::after(&cluster, &wanted.rendered).await.map_err(asked)?.findings);
+        findings.extend(ask::certificates(&cluster, &wanted.rendered).await.map_err(asked)?);
+        for extension in global.platform.of(&wanted.rendered) {
+            findings.extend((extension.health)(&cluster, &wanted.rendered).await.map_err(asked)?);
+        }
     }
     let checks = Report::new(findings);
     match args.look.output.output {
@@ -97,7 +101,7 @@ async fn planned(cluster: &Cluster, wanted: &Wanted, findings: &[Finding]) -> Re
     let error = match install::prepare(cluster, &installation).await {
         Ok(prepared) if prepared.plan.brakes.is_empty() => {
             let counts = prepared.plan.counts();
-            return Ok(vec![Check::Plan.ok(format!("the API server takes it: {counts}"))]);
+            return Ok(vec![Check::PLAN.ok(format!("the API server takes it: {counts}"))]);
         }
         Ok(prepared) => InstallError::Braked(prepared.plan.brakes),
         Err(error) => error,
@@ -117,18 +121,18 @@ async fn planned(cluster: &Cluster, wanted: &Wanted, findings: &[Finding]) -> Re
         }
         let message: Vec<String> = error.iter().flat_map(|error| error.chain()).map(ToString::to_string).collect();
         let hint = hint.unwrap_or_else(|| "`bko-install cluster plan` shows it, too".into());
-        found.push(Check::Plan.fail(message.join(": "), hint));
+        found.push(Check::PLAN.fail(message.join(": "), hint));
     }
     // What such a tool installs, it keeps: the installation may well be fine.
     found.extend(owners.into_iter().map(|(owner, objects)| {
         let first = objects.first().map(String::as_str).unwrap_or_default();
-        Check::Plan.warn(
+        Check::PLAN.warn(
             format!("`init` is refused: {} objects belong to {owner}, such as {first}", objects.len()),
             "change the installation in its repository, or take it out of that tool's hands first",
         )
     }));
     if found.is_empty() {
-        found.push(Check::Plan.warn(
+        found.push(Check::PLAN.warn(
             "not planned: what else the API server would refuse is not known",
             "mend what fails, and check again",
         ));
@@ -137,17 +141,16 @@ async fn planned(cluster: &Cluster, wanted: &Wanted, findings: &[Finding]) -> Re
 }
 
 /// What is found of the installation; nothing when there is none.
-async fn installation(cluster: &Cluster, args: &CheckArgs, wanted: &Wanted) -> Result<Option<Finding>, Failure> {
-    if wanted.record.is_none() {
-        return Ok(None);
-    }
-    let Some(installed) = bundle::installed(cluster, &args.look.bundle).await? else { return Ok(None) };
-    let Some(record) = installed.record else { return Ok(None) };
-    let installation = Installation::of(installed.rendered, installed.settings);
-    Ok(Some(match install::status(cluster, &installation, &record).await {
+async fn installation(cluster: &Cluster, source: &Source<'_>, wanted: &Wanted) -> Result<Option<Finding>, Failure> {
+    let Some(record) = &wanted.record else { return Ok(None) };
+    // Another executable's image gives other objects.
+    let other = if record.run.settings.image == wanted.settings.image { None } else { source.installed().await? };
+    let installed = other.as_ref().unwrap_or(wanted);
+    let installation = Installation::of(installed.rendered.clone(), installed.settings.clone());
+    Ok(Some(match install::status(cluster, &installation, record).await {
         Ok(status) => readiness(&status),
         Err(error) => {
-            Check::Installation.fail(error.to_string(), "`bko-install cluster plan` shows what stands in the way")
+            Check::INSTALLATION.fail(error.to_string(), "`bko-install cluster plan` shows what stands in the way")
         }
     }))
 }
@@ -163,16 +166,16 @@ fn readiness(status: &Status) -> Finding {
     let look = "`bko-install cluster status` shows all of it";
     match (status.state, pending.as_slice()) {
         (Progress::Installed, []) if status.drift.is_empty() => {
-            Check::Installation.ok(format!("all {objects} objects are ready and as they were installed"))
+            Check::INSTALLATION.ok(format!("all {objects} objects are ready and as they were installed"))
         }
-        (Progress::Installed, []) => Check::Installation.warn(
+        (Progress::Installed, []) => Check::INSTALLATION.warn(
             format!("all {objects} objects are ready; {} are not as they were installed", status.drift.len()),
             "`bko-install cluster plan` shows the difference, `cluster init` mends it",
         ),
-        (Progress::Installed, pending) => Check::Installation.fail(pending.join("\n"), look),
-        (Progress::Applying, _) => Check::Installation
+        (Progress::Installed, pending) => Check::INSTALLATION.fail(pending.join("\n"), look),
+        (Progress::Applying, _) => Check::INSTALLATION
             .warn("the last run was cut off, or is still at work", "run `bko-install cluster init` again"),
-        (Progress::Uninstalling, _) => Check::Installation.warn(
+        (Progress::Uninstalling, _) => Check::INSTALLATION.warn(
             "it is being uninstalled, or that was cut off",
             "run `bko-install cluster uninstall` again, or `cluster init` to keep it",
         ),
@@ -180,7 +183,7 @@ fn readiness(status: &Status) -> Finding {
             let why = status.message.as_deref().and_then(|why| why.lines().next()).unwrap_or("unknown reason");
             let lines: Vec<String> =
                 std::iter::once(format!("the last run failed: {why}")).chain(pending.to_vec()).collect();
-            Check::Installation.fail(lines.join("\n"), look)
+            Check::INSTALLATION.fail(lines.join("\n"), look)
         }
     }
 }

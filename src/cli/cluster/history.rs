@@ -28,8 +28,7 @@ pub struct HistoryArgs {
 
 pub(super) async fn run(args: HistoryArgs, global: &Global) -> Result<(), Failure> {
     let cluster = session::open(global, 16, TIMEOUT, report::warnings(global)).await?;
-    let wanted = bundle::wanted(&cluster, &args.place.bundle()).await?;
-    let Some(record) = wanted.record else {
+    let Some(record) = bundle::Source::new(&cluster, global, &args.place.bundle())?.record().await? else {
         let error = anyhow::anyhow!("nothing is installed in this cluster");
         return Err(Failure::new(Code::NotReady, error).hint("install it with `bko-install cluster init`"));
     };

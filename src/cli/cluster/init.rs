@@ -2,7 +2,7 @@
 
 use clap::Args;
 use serde::Serialize;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::super::bundle::BundleArgs;
 use super::super::exit::Failure;
@@ -12,7 +12,6 @@ use super::{LIVE, RunArgs, bundle, session, told};
 use crate::cluster::{Event, Reporter};
 use crate::install::{self, Installation, Options, StopPoint};
 use crate::plan::{Counts, ReleaseValues};
-use crate::preflight::{ask, dns};
 
 /// Install or upgrade.
 #[derive(Debug, Args)]
@@ -41,63 +40,41 @@ pub struct InitArgs {
 /// The last event of a run that succeeded.
 #[derive(Debug, Serialize)]
 #[serde(tag = "event", rename = "installed", rename_all = "camelCase")]
-struct Installed<'a> {
-    profile: &'a str,
-    image: &'a str,
-    namespace: &'a str,
-    route: &'a str,
-    gateway: Option<&'a Gateway>,
+struct Installed {
+    profile: String,
+    image: String,
+    namespace: String,
+    /// What the families add.
+    #[serde(flatten)]
+    fields: Map<String, Value>,
     #[serde(flatten)]
     counts: Counts,
+    /// The same for people.
+    #[serde(skip)]
+    lines: Vec<(&'static str, String)>,
 }
 
-/// Where daemons are reached from outside.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "camelCase")]
-struct Gateway {
-    domains: Vec<String>,
-    port: i64,
-    /// The records to create; none as long as the Service has no address.
-    records: Vec<String>,
-    /// The Service that they point at.
-    service: String,
+impl std::fmt::Display for Installed {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        writeln!(f, "\ninstalled profile {} in namespace {}", self.profile, self.namespace)?;
+        self.lines.iter().try_for_each(|(label, text)| writeln!(f, "  {label:<8} {text}"))?;
+        f.write_str("  status   bko-install cluster status")
+    }
 }
 
 pub(super) async fn run(args: InitArgs, global: &Global) -> Result<(), Failure> {
     let run = async |reporter| carry_out(&args, global, reporter).await;
-    let (installation, installed) = told(&args.run, global, run).await?;
+    let installed = told(&args.run, global, run).await?;
     match args.run.output.output {
-        Output::Json => report::print_json(&installed.event(&installation))?,
-        Output::Text if global.quiet => {}
-        Output::Text => report::print(&next_steps(&installed.event(&installation)))?,
-    }
-    Ok(())
-}
-
-/// What was installed, as it is told of.
-struct Told {
-    namespace: String,
-    route: String,
-    gateway: Option<Gateway>,
-    counts: Counts,
-}
-
-impl Told {
-    fn event<'a>(&'a self, installation: &'a Installation) -> Installed<'a> {
-        Installed {
-            profile: &installation.settings.profile,
-            image: &installation.settings.image,
-            namespace: &self.namespace,
-            route: &self.route,
-            gateway: self.gateway.as_ref(),
-            counts: self.counts,
-        }
+        Output::Json => report::print_json(&installed),
+        Output::Text if global.quiet => Ok(()),
+        Output::Text => report::print(&installed.to_string()),
     }
 }
 
-async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Result<(Installation, Told), Failure> {
+async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Result<Installed, Failure> {
     let cluster = session::open(global, args.run.limits.concurrency, args.run.timeout, reporter).await?;
-    let wanted = bundle::wanted_of(&cluster, &args.bundle, args.allow.adopt).await?;
+    let wanted = bundle::Source::new(&cluster, global, &args.bundle)?.wanted(args.allow.adopt).await?;
     for message in wanted.release.iter().flat_map(ReleaseValues::warnings) {
         cluster.report(Event::Warning { message });
     }
@@ -105,47 +82,17 @@ async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Resu
         let message = format!("recorded value \"{name}\" is unknown to this version and left out");
         cluster.report(Event::Warning { message });
     }
-    let text = |name: &str| wanted.values.get(name).and_then(Value::as_str).unwrap_or_default().to_owned();
-    let domains = wanted.values.get("gateway.domains").and_then(Value::as_array).into_iter().flatten();
-    let domains: Vec<String> = domains.filter_map(Value::as_str).map(str::to_owned).collect();
-    let port = wanted.values.get("gateway.externalPort").and_then(Value::as_i64).unwrap_or_default();
-    let namespace = wanted.rendered.operator_namespace.clone();
-    let route = format!("http://buildkit-operator-buildd.{namespace}.svc.{}:8080/route", text("clusterDomain"));
     let (stop_after, skip_checks) = (args.stop_after, args.skip_checks);
     let options = Options { stop_after, skip_checks, ..options(args.allow, &args.choice, &wanted.rendered)? };
     let installation = Installation { rendered: wanted.rendered, settings: wanted.settings, options };
     let plan = install::init(&cluster, &installation).await.map_err(session::failure)?;
-    let gateway = if domains.is_empty() {
-        None
-    } else {
-        // What is not known yet, `cluster check` tells later.
-        let addresses = ask::gateway(&cluster, &installation.rendered).await.unwrap_or_default();
-        let records = domains.iter().map(|domain| dns::records(domain, &addresses)).filter(|text| !text.is_empty());
-        let records = records.collect();
-        Some(Gateway { domains, port, records, service: ask::gateway_service(&installation.rendered).to_owned() })
-    };
-    Ok((installation, Told { namespace, route, gateway, counts: plan.counts() }))
-}
-
-fn next_steps(installed: &Installed<'_>) -> String {
-    let Installed { profile, namespace, route, gateway, .. } = installed;
-    let mut lines = vec![
-        String::new(),
-        format!("installed profile {profile} in namespace {namespace}"),
-        format!("  route    {route}"),
-        "  clients  bko-install credentials".to_owned(),
-    ];
-    if let Some(Gateway { domains, port, records, service }) = gateway {
-        if records.is_empty() {
-            let names: Vec<_> = domains.iter().map(|domain| format!("*.{domain}")).collect();
-            lines.push(format!(
-                "  dns      point {} at the address of Service {namespace}/{service}, once it has one",
-                names.join(", ")
-            ));
-        }
-        lines.extend(records.iter().map(|record| format!("  dns      {record}")));
-        lines.push(format!("  builds   tcp://<daemon>.{}:{port}", domains.first().map_or("", String::as_str)));
+    let Installation { rendered, settings, .. } = installation;
+    let (mut fields, mut lines) = (Map::new(), Vec::new());
+    for extension in global.platform.of(&rendered) {
+        let next = (extension.next_steps)(&cluster, &rendered, &wanted.values).await;
+        fields.extend(next.fields.into_iter().map(|(name, value)| (name.to_owned(), value)));
+        lines.extend(next.lines);
     }
-    lines.push("  status   bko-install cluster status".to_owned());
-    lines.join("\n")
+    let (namespace, counts) = (rendered.operator_namespace, plan.counts());
+    Ok(Installed { profile: settings.profile, image: settings.image, namespace, fields, counts, lines })
 }

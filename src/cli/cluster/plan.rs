@@ -39,7 +39,7 @@ pub(super) async fn run(args: PlanArgs, global: &Global) -> Result<(), Failure> 
 async fn look(args: PlanArgs, global: &Global) -> Result<(), Failure> {
     let cluster =
         session::open(global, args.look.limits.concurrency, args.look.timeout, report::warnings(global)).await?;
-    let wanted = bundle::wanted_of(&cluster, &args.look.bundle, args.allow.adopt).await?;
+    let wanted = bundle::Source::new(&cluster, global, &args.look.bundle)?.wanted(args.allow.adopt).await?;
     let options = options(args.allow, &args.choice, &wanted.rendered)?;
     let installation = Installation { rendered: wanted.rendered, settings: wanted.settings, options };
     let prepared = install::prepare(&cluster, &installation).await.map(|prepared| (prepared.plan, prepared.installed));

@@ -4,6 +4,7 @@ use clap::Args;
 
 use super::super::exit::{Code, Failure};
 use super::super::{Global, Output, report};
+use super::consents::Consents;
 use super::options::{AllowArgs, ChoiceArgs, options};
 use super::{LIVE, RunArgs, WhereArgs, bundle, session, told};
 use crate::cluster::{Cluster, Reporter};
@@ -25,9 +26,9 @@ pub struct RollbackArgs {
     /// What is allowed.
     #[command(flatten)]
     pub allow: AllowArgs,
-    /// Go back even while builds run
-    #[arg(long)]
-    pub cut_builds: bool,
+    /// What may be lost.
+    #[command(flatten)]
+    pub consents: Consents,
     /// Print what would change, and write nothing; exit code 3 when there are changes
     #[arg(long)]
     pub dry_run: bool,
@@ -72,11 +73,11 @@ async fn prepared(
     reporter: Reporter,
 ) -> Result<(Cluster, Installation), Failure> {
     let cluster = session::open(global, args.run.limits.concurrency, args.run.timeout, reporter).await?;
-    let Some(wanted) = bundle::installed(&cluster, &args.place.bundle()).await? else {
+    let Some(wanted) = bundle::Source::new(&cluster, global, &args.place.bundle())?.installed().await? else {
         let error = anyhow::anyhow!("nothing is installed in this cluster");
         return Err(Failure::new(Code::Failed, error).hint("`bko-install cluster init` installs it"));
     };
     let options = options(args.allow, &ChoiceArgs::default(), &wanted.rendered)?;
-    let options = Options { stop_after: args.stop_after, cut_builds: args.cut_builds, ..options };
+    let options = Options { stop_after: args.stop_after, cut: args.consents.0.cut.clone(), ..options };
     Ok((cluster, Installation { rendered: wanted.rendered, settings: wanted.settings, options }))
 }

@@ -27,7 +27,7 @@ pub(in crate::cli) async fn open(
     let interrupt = CancellationToken::new();
     tokio::spawn(watch_signals(interrupt.clone(), reporter.clone()));
     let limits = Limits { concurrency: concurrency.into(), deadline };
-    Ok(Cluster::new(client, limits, interrupt, reporter))
+    Ok(Cluster::new(client, limits, interrupt, reporter).with_families(global.platform.families()))
 }
 
 async fn watch_signals(interrupt: CancellationToken, report: Reporter) {
@@ -93,9 +93,8 @@ pub(in crate::cli) fn failure(error: InstallError) -> Failure {
         InstallError::Wait(error) => wait(error),
         error @ InstallError::Braked(_) => Failure::new(Code::Refused, error)
             .hint("look at `bko-install cluster plan`, and run again with --confirm-prune if that is meant"),
-        error @ InstallError::Builds(_) => {
-            Failure::new(Code::Refused, error).hint("wait until they have ended, or cut them with --cut-builds")
-        }
+        error @ InstallError::InUse { work, .. } => Failure::new(Code::Refused, error)
+            .hint(format!("wait until they have ended, or cut them with --cut-{work}")),
         error @ InstallError::Undeleted(_) => Failure::new(Code::Failed, error)
             .hint("mend what keeps them, and run the same command again: it goes on from there"),
         error @ InstallError::LostSecret(_) => {
@@ -202,7 +201,7 @@ fn hint(error: &RequestError) -> Option<String> {
             _ => "delete it by hand, and run again: it is made anew".into(),
         },
         RequestError::Unfit { .. } => {
-            "change these objects, or delete them (a daemon's cache volume outlives its object): with the new schema \
+            "change these objects, or delete them (a cache volume outlives its object): with the new schema \
              nothing could be written to them, their status neither"
                 .into()
         }

@@ -29,7 +29,7 @@ pub struct StatusArgs {
 
 pub(super) async fn run(args: StatusArgs, global: &Global) -> Result<(), Failure> {
     let cluster = session::open(global, args.limits.concurrency, TIMEOUT, report::warnings(global)).await?;
-    let Some(wanted) = bundle::installed(&cluster, &args.place.bundle()).await? else {
+    let Some(wanted) = bundle::Source::new(&cluster, global, &args.place.bundle())?.installed().await? else {
         if args.output.output == Output::Json {
             report::print_json(&serde_json::json!({ "installed": false }))?;
         }

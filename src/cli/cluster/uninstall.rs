@@ -4,9 +4,10 @@ use clap::Args;
 
 use super::super::exit::{Code, Failure};
 use super::super::{Global, Output, report};
+use super::consents::Consents;
 use super::{LIVE, RunArgs, WhereArgs, bundle, session, told};
 use crate::cluster::{Cluster, Reporter};
-use crate::install::{self, InstallError, Scope, StopPoint};
+use crate::install::{self, InstallError, StopPoint};
 
 /// Remove everything, in reverse.
 #[derive(Debug, Args)]
@@ -18,12 +19,9 @@ pub struct UninstallArgs {
     /// How it is told, and what it may take.
     #[command(flatten)]
     pub run: RunArgs,
-    /// Delete the caches of all projects, too; they cannot be brought back
-    #[arg(long)]
-    pub delete_caches: bool,
-    /// Go on although builds run, which end
-    #[arg(long)]
-    pub cut_builds: bool,
+    /// What may be lost.
+    #[command(flatten)]
+    pub consents: Consents,
     /// Print what would go, and write nothing; exit code 3 when there is anything
     #[arg(long)]
     pub dry_run: bool,
@@ -40,7 +38,7 @@ pub(super) async fn run(args: UninstallArgs, global: &Global) -> Result<(), Fail
     }
     let run = async |reporter| {
         let Some((cluster, namespace)) = found(&args, global, reporter).await? else { return Ok(None) };
-        match install::uninstall(&cluster, &namespace, scope(&args), args.stop_after).await {
+        match install::uninstall(&cluster, &namespace, &args.consents.0, args.stop_after).await {
             Ok(removal) => Ok(Some(removal)),
             // Another run has ended what this one began.
             Err(InstallError::Nothing(_)) => Ok(None),
@@ -66,7 +64,7 @@ async fn rehearse(args: &UninstallArgs, global: &Global) -> Result<(), Failure> 
         report::message(global, NOTHING);
         return Ok(());
     };
-    let removal = install::prepare_uninstall(&cluster, &namespace, scope(args)).await.map_err(session::failure)?;
+    let removal = install::prepare_uninstall(&cluster, &namespace, &args.consents.0).await.map_err(session::failure)?;
     match args.run.output.output {
         Output::Json => report::print_json(&removal)?,
         Output::Text if global.quiet => {}
@@ -82,10 +80,6 @@ async fn found(
     reporter: Reporter,
 ) -> Result<Option<(Cluster, String)>, Failure> {
     let cluster = session::open(global, args.run.limits.concurrency, args.run.timeout, reporter).await?;
-    let namespace = bundle::namespace(&cluster, &args.place.bundle()).await?;
+    let namespace = bundle::Source::new(&cluster, global, &args.place.bundle())?.locate().await?;
     Ok(namespace.map(|namespace| (cluster, namespace)))
-}
-
-fn scope(args: &UninstallArgs) -> Scope {
-    Scope { delete_caches: args.delete_caches, cut_builds: args.cut_builds }
 }

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::{File, Group, Manifest, Metadata, below, document, documents, levels};
 use crate::manifest::{Object, Runlevel};
+use crate::names::INSTALLATION;
 
 /// Folder of the levels' applications.
 pub(super) const FOLDER: &str = "apps";
@@ -96,11 +97,11 @@ pub(super) fn files(groups: &[Group<'_>], options: &Argo, operator_namespace: &s
     }
     for (level, _) in levels(groups) {
         let annotations = BTreeMap::from([(WAVE, wave(level))]);
-        let name = format!("buildkit-operator-{level}");
+        let name = format!("{INSTALLATION}-{level}");
         let application = application(name, &level.to_string(), annotations, options, operator_namespace);
         files.push((format!("{FOLDER}/{level}.yaml"), document(&application)));
     }
-    let root = application("buildkit-operator".to_owned(), FOLDER, BTreeMap::new(), options, &options.namespace);
+    let root = application(INSTALLATION.to_owned(), FOLDER, BTreeMap::new(), options, &options.namespace);
     files.push((ROOT.to_owned(), document(&root)));
     files
 }

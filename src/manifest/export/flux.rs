@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::{File, Group, Manifest, Metadata, below, document, kustomize, levels};
 use crate::dns;
 use crate::manifest::{Object, Runlevel};
+use crate::names::INSTALLATION;
 
 /// Folder of Flux's own objects.
 pub(super) const FOLDER: &str = "flux";
@@ -103,7 +104,7 @@ pub(super) fn files(groups: &[Group<'_>], options: &Flux) -> Vec<File> {
 
 /// Name of a level's `Kustomization`.
 pub(super) fn name(level: Runlevel) -> String {
-    format!("buildkit-operator-{level}")
+    format!("{INSTALLATION}-{level}")
 }
 
 fn of_level<'a>(

@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::{EVERYTHING, Needs, Permission, STAND_IN};
-use crate::cluster::record;
 use crate::manifest::{Declarations, ObjectId, Rendered};
-use crate::names::{GROUP, LEASE};
+use crate::names::INSTALLER_MANAGER;
 use crate::plan::Plan;
-use crate::preflight::{ask, daemon, secrets};
+use crate::preflight::requirements::Requirements;
+use crate::preflight::secrets;
 
 /// What a run does beside applying objects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,8 +37,12 @@ impl From<&Plan> for Besides {
 }
 
 /// What counts of the cluster as it is.
-#[derive(Clone, Debug, Default, PartialEq)]
+#[derive(Clone, Debug, Default)]
 pub struct Known {
+    /// What the families need.
+    pub requirements: Requirements,
+    /// Leases that are shared with predecessors.
+    pub leases: Vec<&'static str>,
     /// Namespaces that do not exist yet: their objects are tried in [`STAND_IN`].
     pub missing: BTreeSet<String>,
     /// How resources are called.
@@ -50,7 +54,7 @@ pub struct Known {
 
 /// What an installation of these objects needs.
 pub fn install(rendered: &Rendered, known: &Known, besides: &Besides) -> Needs {
-    let Known { missing, plurals, roles } = known;
+    let Known { requirements, leases, missing, plurals, roles } = known;
     let mut needs = Needs::default();
     let to = &mut needs.install;
     for id in identities(rendered) {
@@ -74,7 +78,7 @@ pub fn install(rendered: &Rendered, known: &Known, besides: &Besides) -> Needs {
         add(to, Some(&namespace), &Place::new("", "secrets"), Some(&name), &["get"]);
     }
     record_and_lock(to, &rendered.operator_namespace);
-    for namespace in pod_namespaces(rendered) {
+    for namespace in pod_namespaces(rendered, requirements) {
         explanations(to, &namespace);
         let trial = if missing.contains(&namespace) { STAND_IN } else { &namespace };
         add(to, Some(trial), &Place::new("", "pods"), None, &["create"]);
@@ -83,9 +87,11 @@ pub fn install(rendered: &Rendered, known: &Known, besides: &Besides) -> Needs {
         }
     }
     beside(to, besides, plurals);
+    besides.releases.iter().for_each(|namespace| handover(to, namespace, leases));
     let ours = rendered.objects.iter().filter(|object| is_role(&object.id)).map(|object| &*object.body);
     needs.grants = grants(ours.chain(roles));
-    checks(&mut needs.checks, rendered);
+    checks(&mut needs.checks);
+    needs.checks.extend(requirements.permissions.iter().cloned());
     needs
 }
 
@@ -104,7 +110,6 @@ fn beside(to: &mut BTreeSet<Permission>, besides: &Besides, plurals: &Plurals) {
         }
     }
     besides.releases.iter().for_each(|namespace| to.extend(adoption(namespace, &BTreeSet::new(), plurals)));
-    besides.releases.iter().for_each(|namespace| handover(to, namespace));
 }
 
 /// To look at a recorded object, to delete it, and to see that it is gone.
@@ -142,9 +147,10 @@ pub fn uninstall(
 }
 
 /// To see who leads, and to give the Lease back for a controller that has gone.
-fn handover(to: &mut BTreeSet<Permission>, namespace: &str) {
-    let lease = format!("{LEASE}.{GROUP}");
-    add(to, Some(namespace), &Place::new("coordination.k8s.io", "leases"), Some(&lease), &["get", "update"]);
+fn handover(to: &mut BTreeSet<Permission>, namespace: &str, leases: &[&str]) {
+    for lease in leases {
+        add(to, Some(namespace), &Place::new("coordination.k8s.io", "leases"), Some(lease), &["get", "update"]);
+    }
     add(to, Some(namespace), &Place::new("", "pods"), None, &["list"]);
 }
 
@@ -159,9 +165,14 @@ pub fn adoption(namespace: &str, retired: &BTreeSet<ObjectId>, plurals: &Plurals
 }
 
 /// What it takes to take releases over: the same, and to hand the lead over.
-pub fn takeover(namespace: &str, retired: &BTreeSet<ObjectId>, plurals: &Plurals) -> BTreeSet<Permission> {
+pub fn takeover(
+    namespace: &str,
+    leases: &[&str],
+    retired: &BTreeSet<ObjectId>,
+    plurals: &Plurals,
+) -> BTreeSet<Permission> {
     let mut needs = adoption(namespace, retired, plurals);
-    handover(&mut needs, namespace);
+    handover(&mut needs, namespace, leases);
     needs
 }
 
@@ -250,7 +261,7 @@ fn record_and_lock(to: &mut BTreeSet<Permission>, namespace: &str) {
     // Parts of the record are named by what they hold.
     add(to, Some(namespace), &maps, None, &["create", "get", "list", "patch", "delete"]);
     add(to, Some(namespace), &leases, None, &["create"]);
-    add(to, Some(namespace), &leases, Some(record::NAME), &["get", "list", "watch", "update", "delete"]);
+    add(to, Some(namespace), &leases, Some(INSTALLER_MANAGER), &["get", "list", "watch", "update", "delete"]);
 }
 
 /// Why something is not ready: pods, their last lines, Events.
@@ -262,10 +273,10 @@ fn explanations(to: &mut BTreeSet<Permission>, namespace: &str) {
 }
 
 /// Namespaces that pods run in: ours, and the daemons'.
-pub fn pod_namespaces(rendered: &Rendered) -> BTreeSet<String> {
+pub fn pod_namespaces(rendered: &Rendered, requirements: &Requirements) -> BTreeSet<String> {
     let workloads = rendered.objects.iter().filter(|object| object.body.pointer("/spec/template/spec").is_some());
     let ours = workloads.filter_map(|object| object.id.namespace.clone());
-    ours.chain(daemon::settings(rendered).map(|settings| settings.namespace)).collect()
+    ours.chain(requirements.pods.iter().map(|trial| trial.namespace.clone())).collect()
 }
 
 /// Whether it gives permissions.
@@ -299,21 +310,16 @@ fn grants<'a>(roles: impl Iterator<Item = &'a Value>) -> BTreeSet<Permission> {
     grants
 }
 
-fn checks(to: &mut BTreeSet<Permission>, rendered: &Rendered) {
+fn checks(to: &mut BTreeSet<Permission>) {
     for (group, resource) in [
         ("", "nodes"),
         ("", "services"),
-        ("storage.k8s.io", "storageclasses"),
-        ("snapshot.storage.k8s.io", "volumesnapshotclasses"),
-        ("node.k8s.io", "runtimeclasses"),
         ("admissionregistration.k8s.io", "mutatingwebhookconfigurations"),
         ("admissionregistration.k8s.io", "mutatingadmissionpolicies"),
         ("admissionregistration.k8s.io", "mutatingadmissionpolicybindings"),
     ] {
         add(to, None, &Place::new(group, resource), None, &["list"]);
     }
-    let proxy = Place::new("", "services/proxy");
-    add(to, Some(&rendered.operator_namespace), &proxy, Some(&ask::route_service()), &["get"]);
 }
 
 #[cfg(test)]

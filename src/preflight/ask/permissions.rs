@@ -8,6 +8,7 @@ use tokio::sync::Semaphore;
 
 use super::Asker;
 use crate::cluster::{Answer, Cluster, RequestError};
+use crate::family;
 use crate::manifest::{ObjectId, Rendered};
 use crate::preflight::Finding;
 use crate::preflight::access::{self, Besides, EVERYTHING, Known, Needs, Permission, Plurals, Purpose};
@@ -33,7 +34,9 @@ pub async fn needs(
 impl Asker<'_> {
     pub(super) async fn known(&self, besides: &Besides) -> Result<Known, RequestError> {
         let plurals = known_plurals(self.cluster, self.rendered, besides.going.iter()).await;
-        let mut known = Known { missing: self.missing(), plurals, ..Known::default() };
+        let leases = family::predecessors(self.cluster.families()).map(|old| old.lease).collect();
+        let requirements = self.requirements.clone();
+        let mut known = Known { requirements, leases, missing: self.missing(), plurals, roles: Vec::new() };
         for object in self.rendered.objects.iter().filter(|object| access::is_role(&object.id)) {
             match self.cluster.get(&object.id).await {
                 Ok(live) => known.roles.extend(live),

@@ -9,23 +9,21 @@ use super::super::access::STAND_IN;
 use super::super::admission::{self, Mutation};
 use super::super::blame::{self, Interceptors};
 use super::super::namespaces::level_to_be;
-use super::super::pods::{self, Room, Trial};
-use super::super::{Check, Finding, Verdict, daemon};
-use super::{Asker, Listed};
+use super::super::pods::{self, PodClass, Room, Trial};
+use super::super::requirements::Listed;
+use super::super::{Finding, Verdict};
+use super::Asker;
 use crate::cluster::{Answer, RequestError};
-use crate::families::build_farm::settings::Settings;
 use crate::names::INSTALLER_MANAGER;
 
 impl Asker<'_> {
     /// Tries our own pods and the daemons'.
-    pub(super) async fn pods(&self, settings: Option<&Settings>) -> Result<Vec<Finding>, RequestError> {
+    pub(super) async fn pods(&self) -> Result<Vec<Finding>, RequestError> {
         let absent = self.absent_accounts().await?;
-        let ours = pods::trials(self.rendered).into_iter().map(|trial| (Check::Pods, trial));
-        let daemons = settings.map(daemon::trials).unwrap_or_default();
-        let all = ours.chain(daemons.into_iter().map(|trial| (Check::DaemonPods, trial)));
-        let all = all.filter(|(_, trial)| !self.is_terminating(&trial.namespace));
+        let all = pods::trials(self.rendered).into_iter().chain(self.requirements.pods.iter().cloned());
+        let all = all.filter(|trial| !self.is_terminating(&trial.namespace));
         let absent = &absent;
-        let findings = stream::iter(all).map(|(check, trial)| async move { self.attempt(check, &trial, absent).await });
+        let findings = stream::iter(all).map(|trial| async move { self.attempt(&trial, absent).await });
         let findings: Vec<Option<Finding>> =
             findings.buffer_unordered(self.cluster.concurrency()).try_collect().await?;
         Ok(findings.into_iter().flatten().collect())
@@ -46,7 +44,6 @@ impl Asker<'_> {
 
     async fn attempt(
         &self,
-        check: Check,
         trial: &Trial,
         absent: &BTreeSet<(String, String)>,
     ) -> Result<Option<Finding>, RequestError> {
@@ -58,31 +55,20 @@ impl Asker<'_> {
         match self.post(&format!("try the pod of {}", trial.what), &path, &sent).await? {
             // Named among the permissions already.
             Answer::No { forbidden: true, .. } => Ok(None),
-            Answer::No { code, message, .. } => Ok(Some(pods::refused(check, trial, code, &message, room))),
+            Answer::No { code, message, .. } => Ok(Some(pods::refused(trial, code, &message, room))),
             Answer::Yes(got) => {
                 let mutations = admission::mutations(&sent, &got);
-                self.judge(check, trial, &mutations, stand_in).await.map(Some)
+                self.judge(trial, &mutations, stand_in).await.map(Some)
             }
         }
     }
 
-    async fn judge(
-        &self,
-        check: Check,
-        trial: &Trial,
-        mutations: &[Mutation],
-        stand_in: bool,
-    ) -> Result<Finding, RequestError> {
-        let Trial { what, namespace, .. } = trial;
+    async fn judge(&self, trial: &Trial, mutations: &[Mutation], stand_in: bool) -> Result<Finding, RequestError> {
+        let Trial { what, namespace, class: PodClass { check, effect, .. }, .. } = trial;
         let tried = if stand_in {
             format!(" (tried in namespace \"{STAND_IN}\", since \"{namespace}\" does not exist yet)")
         } else {
             String::new()
-        };
-        // What our own pods lose breaks nothing that they need: they ask for little.
-        let effect = |mutation: &Mutation| match (check, admission::effect(mutation)) {
-            (Check::DaemonPods, effect) => effect,
-            (_, (verdict, _)) => (verdict.min(Verdict::Warn), "the pod is not as it was asked for"),
         };
         let worst = mutations.iter().map(|mutation| effect(mutation).0).max().unwrap_or(Verdict::Ok);
         if worst == Verdict::Ok {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use anyhow::ensure;
+use bko_install::PLATFORM;
 use bko_install::manifest::{self, Bundle, ObjectId, Runlevel};
 use bko_install::profile::{self, Request};
 use k8s_openapi::api::apps::v1::Deployment;
@@ -77,7 +78,7 @@ impl Farm {
     }
 
     fn rendered(&self) -> anyhow::Result<manifest::Rendered> {
-        let bundle = Bundle::embedded()?;
+        let bundle = PLATFORM.bundle()?;
         let set = self.sets().iter().map(|set| set.trim_start_matches("--set=").to_owned()).collect();
         let request = Request { image: Some(IMAGE.into()), set, ..Request::named("dev", IMAGE) };
         let (profile, values) = profile::resolve(bundle, &request)?;

@@ -4,93 +4,34 @@
 //! others, and the objects of the release. Out: ours that mean the same, and the
 //! names of those that have no equal, so that nothing is lost in silence.
 
-use std::collections::BTreeMap;
-
-use serde::Serialize;
 use serde_json::{Map, Value};
 
-use super::ownership::HelmRelease;
-
-/// What is taken over of a release's values.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ReleaseValues {
-    /// Whose they are.
-    pub release: HelmRelease,
-    /// The values.
-    #[serde(flatten)]
-    pub values: Carried,
-    /// Whether anybody who reaches the routing API may use it, from then on as before.
-    pub open: bool,
-}
-
-impl ReleaseValues {
-    /// What a person has to set by hand, or to do without, and what they should know.
-    pub fn warnings(&self) -> Vec<String> {
-        let left = self.values.left.join(", ");
-        let what = "have no equal here, or none that is valid: set what you need of them with -f or --set";
-        let left = (!left.is_empty()).then(|| format!("values of {} that {what}: {left}", self.release));
-        left.into_iter().chain(self.open.then(|| OPEN.to_owned())).collect()
-    }
-}
+use crate::family::Accepts;
+use crate::plan::{Carried, Chart};
 
 /// What is told of an open API that is taken over.
-const OPEN: &str = "the routing API stays open, as it was: anybody who reaches it may use it, for any repository; close \
+pub(super) const OPEN: &str = "the routing API stays open, as it was: anybody who reaches it may use it, for any repository; close \
                     it with --set auth.open=false, after which callers need the token";
 
-impl std::fmt::Display for ReleaseValues {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { release, values: Carried { taken, left }, open } = self;
-        writeln!(f, "values of {release}")?;
-        taken.iter().try_for_each(|(name, value)| writeln!(f, "  taken      {name}: {value}"))?;
-        left.iter().try_for_each(|name| writeln!(f, "  left       {name}"))?;
-        if *open { writeln!(f, "  warning    {OPEN}") } else { Ok(()) }
-    }
+/// Names of the Services of a component, other than ours.
+fn services(chart: &Chart, component: &str, ours: &str) -> Vec<Value> {
+    let of = |object: &&Value| {
+        object["kind"] == "Service"
+            && object["metadata"]["labels"]["app.kubernetes.io/component"] == component
+            && object["metadata"]["name"] != ours
+    };
+    chart.objects.iter().filter(of).map(|object| object["metadata"]["name"].clone()).collect()
 }
 
-/// Values of a release.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Carried {
-    /// Ours, by name.
-    pub taken: BTreeMap<String, Value>,
-    /// Theirs that have no equal here, by name; never with their content, which
-    /// may be secret.
-    pub left: Vec<String>,
-}
-
-/// What is read of a release.
-#[derive(Clone, Debug, Default)]
-pub struct Chart {
-    /// What the user had set.
-    pub config: Value,
-    /// What the chart says where the user had set nothing.
-    pub defaults: Value,
-    /// The objects of the release.
-    pub objects: Vec<Value>,
-}
-
-impl Chart {
-    /// Names of the Services of a component, other than ours.
-    fn services(&self, component: &str, ours: &str) -> Vec<Value> {
-        let of = |object: &&Value| {
-            object["kind"] == "Service"
-                && object["metadata"]["labels"]["app.kubernetes.io/component"] == component
-                && object["metadata"]["name"] != ours
-        };
-        self.objects.iter().filter(of).map(|object| object["metadata"]["name"].clone()).collect()
-    }
-
-    /// The image of the daemons that nobody had chosen: the chart's.
-    fn daemon_image(&self) -> Option<Value> {
-        let said = self.defaults.pointer("/buildkit/image").filter(|image| image.is_string()).cloned();
-        let containers = self.objects.iter().filter(|object| object["kind"] == "Deployment");
-        let containers = containers
-            .filter_map(|object| object.pointer("/spec/template/spec/containers").and_then(Value::as_array))
-            .flatten();
-        let mut args = containers.filter_map(|container| container["args"].as_array()).flatten();
-        said.or_else(|| args.find_map(|arg| Some(arg.as_str()?.strip_prefix("--buildkit-image=")?.into())))
-    }
+/// The image of the daemons that nobody had chosen: the chart's.
+fn daemon_image(chart: &Chart) -> Option<Value> {
+    let said = chart.defaults.pointer("/buildkit/image").filter(|image| image.is_string()).cloned();
+    let containers = chart.objects.iter().filter(|object| object["kind"] == "Deployment");
+    let containers = containers
+        .filter_map(|object| object.pointer("/spec/template/spec/containers").and_then(Value::as_array))
+        .flatten();
+    let mut args = containers.filter_map(|container| container["args"].as_array()).flatten();
+    said.or_else(|| args.find_map(|arg| Some(arg.as_str()?.strip_prefix("--buildkit-image=")?.into())))
 }
 
 /// Theirs, ours, and how one becomes the other.
@@ -150,114 +91,107 @@ const RULES: [Rule; 50] = [
     ("tolerations", "server.tolerations", same),
 ];
 
-impl Carried {
-    /// Of a release. `is_valid` says whether we take a value; one that we do not
-    /// counts as left.
-    pub fn of(chart: &Chart, is_valid: impl Fn(&str, &Value) -> bool) -> Self {
-        let mut config = chart.config.as_object().cloned().unwrap_or_default();
-        let mut carried = Self::default();
-        carried.domains(&mut config, &is_valid);
-        carried.mirror(&mut config, &is_valid);
-        carried.authentication(&mut config);
-        carried.certificates(&mut config);
-        carried.places(chart, &is_valid);
-        for (theirs, ours, convert) in RULES {
-            let path: Vec<&str> = theirs.split('.').collect();
-            let Some(value) = find(&config, &path) else { continue };
-            match convert(value).filter(|value| value.is_null() || is_valid(ours, value)) {
-                // Empty, which is what ours is without being told.
-                Some(Value::Null) => {}
-                Some(value) => drop(carried.taken.insert(ours.to_owned(), value)),
-                None => carried.left.push(theirs.to_owned()),
+/// Of a release. `is_valid` says whether we take a value; one that we do not
+/// counts as left.
+pub(super) fn map(chart: &Chart, is_valid: Accepts<'_>) -> Carried {
+    let mut config = chart.config.as_object().cloned().unwrap_or_default();
+    let mut carried = Carried::default();
+    domains(&mut carried, &mut config, is_valid);
+    mirror(&mut carried, &mut config, is_valid);
+    authentication(&mut carried, &mut config);
+    certificates(&mut carried, &mut config);
+    places(&mut carried, chart, is_valid);
+    for (theirs, ours, convert) in RULES {
+        let path: Vec<&str> = theirs.split('.').collect();
+        let Some(value) = find(&config, &path) else { continue };
+        match convert(value).filter(|value| value.is_null() || is_valid(ours, value)) {
+            // Empty, which is what ours is without being told.
+            Some(Value::Null) => {}
+            Some(value) => drop(carried.taken.insert(ours.to_owned(), value)),
+            None => carried.left.push(theirs.to_owned()),
+        }
+        remove(&mut config, &path);
+    }
+    if find(chart.config.as_object().unwrap_or(&Map::new()), &["buildkit", "image"]).is_none()
+        && let Some(image) = daemon_image(chart).filter(|image| is_valid("daemon.image", image))
+    {
+        carried.taken.insert("daemon.image".to_owned(), image);
+    }
+    leaves(&config, "", &mut carried.left);
+    carried.left.sort();
+    carried
+}
+
+/// Who may call: without a token and without identities, anybody could.
+fn authentication(carried: &mut Carried, config: &mut Map<String, Value>) {
+    let says = |value: Option<&Value>| match value {
+        Some(Value::String(text)) => !text.is_empty(),
+        Some(Value::Array(list)) => !list.is_empty(),
+        _ => false,
+    };
+    let token = says(find(config, &["auth", "tokenSecret"]));
+    let disabled = find(config, &["oidc", "disable"]) == Some(&Value::Bool(true));
+    let identities = says(find(config, &["oidc", "providers"])) && !disabled;
+    if token || identities {
+        return;
+    }
+    carried.taken.insert("auth.open".to_owned(), true.into());
+    if disabled {
+        // Nobody looked at them, and an open API beside them would contradict itcarried.
+        for name in ["providers", "repoAllowlist", "disable"] {
+            if says(find(config, &["oidc", name])) {
+                carried.left.push(format!("oidc.{name}"));
             }
-            remove(&mut config, &path);
-        }
-        if find(chart.config.as_object().unwrap_or(&Map::new()), &["buildkit", "image"]).is_none()
-            && let Some(image) = chart.daemon_image().filter(|image| is_valid("daemon.image", image))
-        {
-            carried.taken.insert("daemon.image".to_owned(), image);
-        }
-        leaves(&config, "", &mut carried.left);
-        carried.left.sort();
-        carried
-    }
-
-    /// Who may call: without a token and without identities, anybody could.
-    fn authentication(&mut self, config: &mut Map<String, Value>) {
-        let says = |value: Option<&Value>| match value {
-            Some(Value::String(text)) => !text.is_empty(),
-            Some(Value::Array(list)) => !list.is_empty(),
-            _ => false,
-        };
-        let token = says(find(config, &["auth", "tokenSecret"]));
-        let disabled = find(config, &["oidc", "disable"]) == Some(&Value::Bool(true));
-        let identities = says(find(config, &["oidc", "providers"])) && !disabled;
-        if token || identities {
-            return;
-        }
-        self.taken.insert("auth.open".to_owned(), true.into());
-        if disabled {
-            // Nobody looked at them, and an open API beside them would contradict itself.
-            for name in ["providers", "repoAllowlist", "disable"] {
-                if says(find(config, &["oidc", name])) {
-                    self.left.push(format!("oidc.{name}"));
-                }
-                remove(config, &["oidc", name]);
-            }
+            remove(config, &["oidc", name]);
         }
     }
+}
 
-    /// What cert-manager makes goes on as it is: its objects stay, and so do the
-    /// names of the keys.
-    fn certificates(&mut self, config: &mut Map<String, Value>) {
-        if find(config, &["certManager", "enabled"]) == Some(&Value::Bool(true)) {
-            self.taken.insert("certs.mode".to_owned(), "provided".into());
-            self.taken.insert("certs.layout".to_owned(), "tls".into());
-        }
-        remove(config, &["certManager"]);
+/// What cert-manager makes goes on as it is: its objects stay, and so do the
+/// names of the keys.
+fn certificates(carried: &mut Carried, config: &mut Map<String, Value>) {
+    if find(config, &["certManager", "enabled"]) == Some(&Value::Bool(true)) {
+        carried.taken.insert("certs.mode".to_owned(), "provided".into());
+        carried.taken.insert("certs.layout".to_owned(), "tls".into());
     }
+    remove(config, &["certManager"]);
+}
 
-    /// Names by which clients reach a release of another name.
-    fn places(&mut self, chart: &Chart, is_valid: &impl Fn(&str, &Value) -> bool) {
-        for (component, service, value) in [
-            ("buildd", "buildkit-operator-buildd", "server.service.aliases"),
-            ("gateway", "buildkit-operator-gateway", "gateway.service.aliases"),
-        ] {
-            let names = Value::Array(chart.services(component, service));
-            if names != Value::Array(Vec::new()) && is_valid(value, &names) {
-                self.taken.insert(value.to_owned(), names);
-            }
-        }
-    }
-
-    /// The host that daemons ask instead of Docker Hub, by plain HTTP.
-    fn mirror(&mut self, config: &mut Map<String, Value>, is_valid: &impl Fn(&str, &Value) -> bool) {
-        let host = find(config, &["mirror", "host"]).and_then(Value::as_str).filter(|host| !host.is_empty());
-        let Some(host) = host else { return };
-        let (mirrors, http) = (serde_json::json!({"docker.io": [host]}), serde_json::json!([host]));
-        if is_valid("registries.mirrors", &mirrors) && is_valid("registries.http", &http) {
-            self.taken.insert("registries.mirrors".to_owned(), mirrors);
-            self.taken.insert("registries.http".to_owned(), http);
-            remove(config, &["mirror", "host"]);
+/// Names by which clients reach a release of another name.
+fn places(carried: &mut Carried, chart: &Chart, is_valid: Accepts<'_>) {
+    for (component, service, value) in [
+        ("buildd", "buildkit-operator-buildd", "server.service.aliases"),
+        ("gateway", "buildkit-operator-gateway", "gateway.service.aliases"),
+    ] {
+        let names = Value::Array(services(chart, component, service));
+        if names != Value::Array(Vec::new()) && is_valid(value, &names) {
+            carried.taken.insert(value.to_owned(), names);
         }
     }
+}
 
-    /// One domain there, and more beside it.
-    fn domains(&mut self, config: &mut Map<String, Value>, is_valid: &impl Fn(&str, &Value) -> bool) {
-        let host = find(config, &["gateway", "host"]).and_then(Value::as_str).filter(|host| !host.is_empty());
-        let extra = find(config, &["gateway", "extraDomains"]).and_then(Value::as_array).into_iter().flatten();
-        let Some(host) = host else { return };
-        let all: Value = std::iter::once(Value::from(host)).chain(extra.cloned()).collect();
-        if is_valid("gateway.domains", &all) {
-            self.taken.insert("gateway.domains".to_owned(), all);
-            remove(config, &["gateway", "host"]);
-            remove(config, &["gateway", "extraDomains"]);
-        }
+/// The host that daemons ask instead of Docker Hub, by plain HTTP.
+fn mirror(carried: &mut Carried, config: &mut Map<String, Value>, is_valid: Accepts<'_>) {
+    let host = find(config, &["mirror", "host"]).and_then(Value::as_str).filter(|host| !host.is_empty());
+    let Some(host) = host else { return };
+    let (mirrors, http) = (serde_json::json!({"docker.io": [host]}), serde_json::json!([host]));
+    if is_valid("registries.mirrors", &mirrors) && is_valid("registries.http", &http) {
+        carried.taken.insert("registries.mirrors".to_owned(), mirrors);
+        carried.taken.insert("registries.http".to_owned(), http);
+        remove(config, &["mirror", "host"]);
     }
+}
 
-    /// Whether the release was installed as its chart is.
-    pub fn is_empty(&self) -> bool {
-        self.taken.is_empty() && self.left.is_empty()
+/// One domain there, and more beside it.
+fn domains(carried: &mut Carried, config: &mut Map<String, Value>, is_valid: Accepts<'_>) {
+    let host = find(config, &["gateway", "host"]).and_then(Value::as_str).filter(|host| !host.is_empty());
+    let extra = find(config, &["gateway", "extraDomains"]).and_then(Value::as_array).into_iter().flatten();
+    let Some(host) = host else { return };
+    let all: Value = std::iter::once(Value::from(host)).chain(extra.cloned()).collect();
+    if is_valid("gateway.domains", &all) {
+        carried.taken.insert("gateway.domains".to_owned(), all);
+        remove(config, &["gateway", "host"]);
+        remove(config, &["gateway", "extraDomains"]);
     }
 }
 
@@ -343,11 +277,13 @@ mod tests {
 
     use super::*;
     use crate::manifest::Bundle;
+    use crate::plan::{HelmRelease, ReleaseValues};
 
     #[test]
     fn every_value_of_ours_exists() {
         let request = crate::profile::Request::named("default", "i:1");
-        let (_, values) = crate::profile::resolve(Bundle::embedded().unwrap(), &request).unwrap();
+        let (_, values) =
+            crate::profile::resolve(crate::families::build_farm::bundle::bundle().unwrap(), &request).unwrap();
         for (theirs, ours, _) in RULES {
             assert!(values.get(ours).is_some(), "{theirs} becomes {ours}");
         }
@@ -379,7 +315,7 @@ mod tests {
             "oidc": {"providers": 5},
             "daemonScheduling": {"nodeSelector": {"pool": "builds"}, "tolerations": []},
         });
-        let carried = Carried::of(&chart(config), |name, value| name != "oidc.providers" || value.is_array());
+        let carried = map(&chart(config), &|name, value| name != "oidc.providers" || value.is_array());
         assert_eq!(
             serde_json::to_value(&carried).unwrap(),
             json!({
@@ -406,7 +342,7 @@ mod tests {
     }
 
     fn taken(config: Value) -> Value {
-        serde_json::to_value(Carried::of(&chart(config), |_, _| true).taken).unwrap()
+        serde_json::to_value(map(&chart(config), &|_, _| true).taken).unwrap()
     }
 
     #[test]
@@ -428,10 +364,10 @@ mod tests {
             assert_eq!(taken(config.clone()).get("auth.open").is_some(), open, "{config}");
         }
         let disabled = json!({"oidc": {"providers": [{"type": "github"}], "disable": true}});
-        let carried = Carried::of(&chart(disabled), |_, _| true);
+        let carried = map(&chart(disabled), &|_, _| true);
         assert_eq!(carried.left, ["oidc.providers"]);
         let release = HelmRelease { name: "farm".into(), namespace: "ops".into() };
-        let told = ReleaseValues { release, values: carried, open: true };
+        let told = ReleaseValues { release, values: carried, open: Some(OPEN) };
         assert!(told.to_string().contains("warning    the routing API stays open"), "{told}");
         assert_eq!(told.warnings().len(), 2);
     }
@@ -439,7 +375,7 @@ mod tests {
     #[test]
     fn certificates_of_cert_manager_keep_the_names_of_their_keys() {
         let config = json!({"auth": {"tokenSecret": "t"}, "certManager": {"enabled": true, "ca": {"create": true}}});
-        let carried = Carried::of(&chart(config), |_, _| true);
+        let carried = map(&chart(config), &|_, _| true);
         assert_eq!((&carried.taken["certs.mode"], &carried.taken["certs.layout"]), (&"provided".into(), &"tls".into()));
         assert_eq!(carried.left, [""; 0]);
         assert_eq!(taken(json!({"certManager": {"enabled": false}})).get("certs.layout"), None);
@@ -459,16 +395,16 @@ mod tests {
             ],
             ..Chart::default()
         };
-        let taken = Carried::of(&chart, |_, _| true).taken;
+        let taken = map(&chart, &|_, _| true).taken;
         assert_eq!(taken["server.service.aliases"], json!(["farm-buildkit-operator-buildd"]));
         assert_eq!(taken["gateway.service.aliases"], json!(["farm-buildkit-operator-gateway"]));
         assert_eq!(taken["daemon.image"], "moby/buildkit:v0.31.1-rootless");
         chart.defaults = json!({"buildkit": {"image": "moby/buildkit:v0.31.0"}});
-        assert_eq!(Carried::of(&chart, |_, _| true).taken["daemon.image"], "moby/buildkit:v0.31.0");
+        assert_eq!(map(&chart, &|_, _| true).taken["daemon.image"], "moby/buildkit:v0.31.0");
         chart.config = json!({"buildkit": {"image": "registry.example.com/buildkit:v1"}});
-        assert_eq!(Carried::of(&chart, |_, _| true).taken["daemon.image"], "registry.example.com/buildkit:v1");
+        assert_eq!(map(&chart, &|_, _| true).taken["daemon.image"], "registry.example.com/buildkit:v1");
         chart.objects = vec![service("buildkit-operator-buildd", "buildd")];
-        assert_eq!(Carried::of(&chart, |_, _| true).taken.get("server.service.aliases"), None);
+        assert_eq!(map(&chart, &|_, _| true).taken.get("server.service.aliases"), None);
     }
 
     #[test]

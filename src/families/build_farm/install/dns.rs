@@ -5,11 +5,12 @@ use std::net::IpAddr;
 
 use serde_json::Value;
 
-use super::{Check, Finding};
+use super::check;
+use crate::preflight::Finding;
 
 /// Where the gateway is reached, as its Service says.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Addresses {
+pub(super) struct Addresses {
     /// Addresses.
     pub ips: BTreeSet<IpAddr>,
     /// Host names, as some clouds give instead.
@@ -20,7 +21,7 @@ pub struct Addresses {
 
 impl Addresses {
     /// Those that a Service has been given, or names itself.
-    pub fn of(service: &Value) -> Self {
+    pub(super) fn of(service: &Value) -> Self {
         let mut addresses = Self::default();
         let ingress = service.pointer("/status/loadBalancer/ingress").and_then(Value::as_array);
         for entry in ingress.into_iter().flatten() {
@@ -34,13 +35,13 @@ impl Addresses {
     }
 
     /// Whether there are none.
-    pub fn is_empty(&self) -> bool {
+    pub(super) fn is_empty(&self) -> bool {
         self.ips.is_empty() && self.hosts.is_empty()
     }
 }
 
 /// The records to create, one a line.
-pub fn records(domain: &str, addresses: &Addresses) -> String {
+pub(super) fn records(domain: &str, addresses: &Addresses) -> String {
     let record = |kind: &str, value: String| format!("*.{domain}. {kind} {value}");
     let ips = addresses.ips.iter().map(|ip| record(if ip.is_ipv4() { "A" } else { "AAAA" }, ip.to_string()));
     let hosts = addresses.hosts.iter().map(|host| record("CNAME", format!("{}.", host.trim_end_matches('.'))));
@@ -51,7 +52,7 @@ pub fn records(domain: &str, addresses: &Addresses) -> String {
 /// What is found of one domain. `resolved` is where a random name below it
 /// leads, or why it leads nowhere; `expected` are the gateway's addresses,
 /// those of its host names included.
-pub fn domain(
+pub(super) fn domain(
     domain: &str,
     resolved: Result<&BTreeSet<IpAddr>, &str>,
     addresses: &Addresses,
@@ -60,40 +61,40 @@ pub fn domain(
     let list = |ips: &BTreeSet<IpAddr>| ips.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     let own = domain.ends_with(".localhost") || domain == "localhost";
     if own {
-        return Check::Dns.ok(format!("*.{domain} is the own machine"));
+        return check::DNS.ok(format!("*.{domain} is the own machine"));
     }
     if addresses.is_empty() && addresses.unasked {
         return match resolved {
             Ok(ips) => {
-                Check::Dns.ok(format!("*.{domain} leads to {}, which is not known to be the gateway", list(ips)))
+                check::DNS.ok(format!("*.{domain} leads to {}, which is not known to be the gateway", list(ips)))
             }
-            Err(why) => Check::Dns.warn(
+            Err(why) => check::DNS.warn(
                 format!("*.{domain} does not resolve: {why}"),
                 format!("create a record *.{domain}. of the nodes' addresses, or of what forwards to them"),
             ),
         };
     }
     if addresses.is_empty() {
-        return Check::Dns.warn(
+        return check::DNS.warn(
             format!("*.{domain}: the gateway's Service has no address yet"),
             "run `bko-install cluster check` again when it has one, for the record to create",
         );
     }
     let create = format!("create the record {}", records(domain, addresses));
     match resolved {
-        Err(why) => Check::Dns.fail(format!("*.{domain} does not resolve: {why}"), create),
+        Err(why) => check::DNS.fail(format!("*.{domain} does not resolve: {why}"), create),
         Ok(ips) if expected.is_empty() => {
             let hosts: Vec<&str> = addresses.hosts.iter().map(String::as_str).collect();
             let message =
                 format!("*.{domain} leads to {}; the gateway's {} does not resolve yet", list(ips), hosts.join(", "));
-            Check::Dns.warn(message, "wait until the load balancer's own name is known, and check again")
+            check::DNS.warn(message, "wait until the load balancer's own name is known, and check again")
         }
-        Ok(ips) if ips.is_subset(expected) => Check::Dns.ok(format!("*.{domain} leads to {}", list(ips))),
-        Ok(ips) if !ips.is_disjoint(expected) => Check::Dns.warn(
+        Ok(ips) if ips.is_subset(expected) => check::DNS.ok(format!("*.{domain} leads to {}", list(ips))),
+        Ok(ips) if !ips.is_disjoint(expected) => check::DNS.warn(
             format!("*.{domain} leads to {}, of which only {} is the gateway", list(ips), list(&(ips & expected))),
             create,
         ),
-        Ok(ips) => Check::Dns.fail(
+        Ok(ips) => check::DNS.fail(
             format!("*.{domain} leads to {}, and the gateway is at {}", list(ips), list(expected)),
             format!("{create}, unless a proxy of yours is there"),
         ),
@@ -104,8 +105,8 @@ pub fn domain(
 mod tests {
     use serde_json::json;
 
-    use super::super::Verdict;
     use super::*;
+    use crate::preflight::Verdict;
 
     fn ips(list: &[&str]) -> BTreeSet<IpAddr> {
         list.iter().map(|ip| ip.parse().unwrap()).collect()

@@ -2,12 +2,13 @@
 
 use serde_json::Value;
 
-use super::{Check, Finding};
+use super::check;
 use crate::families::build_farm::settings::{CacheKind, Settings};
+use crate::preflight::Finding;
 
 /// What the installation wants of storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Caches<'a> {
+pub(super) enum Caches<'a> {
     /// Volumes of this class, or of the cluster's default one.
     Claims(Option<&'a str>),
     /// The disk of whatever node a daemon runs on.
@@ -16,7 +17,7 @@ pub enum Caches<'a> {
 
 impl<'a> Caches<'a> {
     /// Of these settings of the server.
-    pub fn of(settings: &'a Settings) -> Self {
+    pub(super) fn of(settings: &'a Settings) -> Self {
         match settings.cache_kind {
             CacheKind::Pvc => Self::Claims(settings.storage_class.as_deref()),
             CacheKind::EmptyDir => Self::Ephemeral,
@@ -48,10 +49,10 @@ fn listed(classes: &[Value]) -> String {
 }
 
 /// What is found of the classes.
-pub fn classes(caches: Caches<'_>, classes: &[Value]) -> Vec<Finding> {
+pub(super) fn classes(caches: Caches<'_>, classes: &[Value]) -> Vec<Finding> {
     let wanted = match caches {
         Caches::Ephemeral => {
-            return vec![Check::StorageClass.warn(
+            return vec![check::STORAGE_CLASS.warn(
                 "caches are on the nodes' own disks (cache.kind: emptyDir): every scale to zero loses them",
                 "choose cache.kind: pvc where caches shall last",
             )];
@@ -65,7 +66,7 @@ pub fn classes(caches: Caches<'_>, classes: &[Value]) -> Vec<Finding> {
             None => {
                 let message = format!("cache.storageClass is \"{wanted}\", which does not exist: {}", listed(classes));
                 let hint = if classes.is_empty() { NO_CLASS } else { "set cache.storageClass to one that exists" };
-                return vec![Check::StorageClass.fail(message, hint)];
+                return vec![check::STORAGE_CLASS.fail(message, hint)];
             }
         },
         (None, []) => {
@@ -74,7 +75,7 @@ pub fn classes(caches: Caches<'_>, classes: &[Value]) -> Vec<Finding> {
             let message =
                 format!("no StorageClass is the default, and cache.storageClass names none: {}", listed(classes));
             let hint = if classes.is_empty() { NO_CLASS } else { hint };
-            return vec![Check::StorageClass.fail(message, hint)];
+            return vec![check::STORAGE_CLASS.fail(message, hint)];
         }
         // As the API server chooses: the newest.
         (None, [first, rest @ ..]) => rest.iter().fold(*first, |newest, class| {
@@ -88,16 +89,16 @@ pub fn classes(caches: Caches<'_>, classes: &[Value]) -> Vec<Finding> {
         let names: Vec<String> = defaults.iter().map(|class| format!("\"{}\"", name(class))).collect();
         let message =
             format!("several classes are the default: {}; the newest counts, \"{}\"", names.join(", "), name(class));
-        findings.push(Check::StorageClass.warn(message, "set cache.storageClass, or let one alone be the default"));
+        findings.push(check::STORAGE_CLASS.warn(message, "set cache.storageClass, or let one alone be the default"));
     } else {
         let provisioner = class["provisioner"].as_str().unwrap_or_default();
-        findings.push(Check::StorageClass.ok(format!("caches are of class \"{}\" ({provisioner})", name(class))));
+        findings.push(check::STORAGE_CLASS.ok(format!("caches are of class \"{}\" ({provisioner})", name(class))));
     }
     findings.push(if class["allowVolumeExpansion"] == Value::Bool(true) {
-        Check::VolumeExpansion
+        check::VOLUME_EXPANSION
             .ok(format!("claims of class \"{}\" can be enlarged, by hand: nothing here enlarges them", name(class)))
     } else {
-        Check::VolumeExpansion.warn(
+        check::VOLUME_EXPANSION.warn(
             format!(
                 "claims of class \"{}\" cannot be enlarged, not even by hand: a cache keeps its first size",
                 name(class)
@@ -109,23 +110,23 @@ pub fn classes(caches: Caches<'_>, classes: &[Value]) -> Vec<Finding> {
 }
 
 /// What is found of snapshots: the classes, or nothing when the kind is not served.
-pub fn snapshots(caches: Caches<'_>, classes: Option<&[Value]>) -> Option<Finding> {
+pub(super) fn snapshots(caches: Caches<'_>, classes: Option<&[Value]>) -> Option<Finding> {
     if caches == Caches::Ephemeral {
         return None;
     }
     let lost = "projects with restoreFromSnapshot will not work";
     Some(match classes {
-        None => Check::Snapshots.warn(
+        None => check::SNAPSHOTS.warn(
             format!("VolumeSnapshots are not served: {lost}"),
             "install the CSI snapshot controller with its CRDs, if caches shall be made from snapshots",
         ),
-        Some([]) => Check::Snapshots.warn(
+        Some([]) => check::SNAPSHOTS.warn(
             format!("there is no VolumeSnapshotClass: {lost}"),
             "make one for the driver of the StorageClass, if caches shall be made from snapshots",
         ),
         Some(classes) => {
             let names: Vec<&str> = classes.iter().map(name).collect();
-            Check::Snapshots
+            check::SNAPSHOTS
                 .ok(format!("caches can be made from snapshots, of class {}; nothing here takes any", names.join(", ")))
         }
     })
@@ -139,8 +140,8 @@ const NO_CLASS: &str = "install a storage driver that brings a class, let one be
 mod tests {
     use serde_json::json;
 
-    use super::super::Verdict;
     use super::*;
+    use crate::preflight::Verdict;
 
     fn class(name: &str, default: bool, grows: bool, made: &str) -> Value {
         json!({

@@ -3,33 +3,27 @@
 
 use serde_json::Value;
 
-use super::{Check, Finding};
+use super::check;
+use crate::families::build_farm::config::{FarmConfig, SERVER_CONFIG_MAP};
 use crate::families::build_farm::defaults::ProjectDefaults;
 use crate::manifest::Rendered;
+use crate::preflight::Finding;
 
 /// Whether the routing API wants to know who asks; nothing where none is installed.
-pub fn access(rendered: &Rendered) -> Option<Finding> {
-    let servers = rendered.objects.iter().filter(|object| object.id.kind == "Deployment");
-    let arguments =
-        servers.filter_map(|object| object.body.pointer("/spec/template/spec/containers/0/args")?.as_array());
-    let mut server = arguments.filter(|args| args.iter().any(|arg| arg == "server"));
-    let routes = |args: &&Vec<Value>| {
-        args.iter().filter_map(Value::as_str).any(|arg| arg.starts_with("--roles=") && arg.contains("route"))
-    };
-    let arguments = server.find(routes)?;
-    Some(if arguments.iter().any(|arg| arg == "--auth-open") {
-        Check::Access.warn(
+pub(super) fn access(rendered: &Rendered) -> Option<Finding> {
+    Some(if FarmConfig::rendered(rendered, SERVER_CONFIG_MAP)?.auth.open {
+        check::ACCESS.warn(
             "the routing API is open (auth.open: true): whoever reaches it has builds run, and chooses for which project",
             "set auth.open: false, and give clients what `bko-install credentials` prints, or tokens of their CI provider",
         )
     } else {
-        Check::Access.ok("the routing API asks for a token")
+        check::ACCESS.ok("the routing API asks for a token")
     })
 }
 
 /// Projects and rules with a memory limit. Where every process of a cgroup is
 /// killed together, one hungry step ends the daemon with all of its builds.
-pub fn memory_limits(rendered: &Rendered, projects: &[Value]) -> Option<Finding> {
+pub(super) fn memory_limits(rendered: &Rendered, projects: &[Value]) -> Option<Finding> {
     let files = rendered.objects.iter().filter(|object| object.id.kind == "ConfigMap");
     let files = files.filter_map(|object| object.body.pointer("/data/rules.yaml")?.as_str());
     // A file that is wrong keeps the installation from being rendered.
@@ -42,7 +36,7 @@ pub fn memory_limits(rendered: &Rendered, projects: &[Value]) -> Option<Finding>
     let more = if more > 0 { format!(" and {more} more") } else { String::new() };
     let shown = all.get(..SHOWN.min(all.len())).unwrap_or_default().join(", ");
     (!all.is_empty()).then(|| {
-        Check::MemoryLimits.warn(
+        check::MEMORY_LIMITS.warn(
             format!(
                 "{shown}{more} set a memory limit: on cgroup v2 a step that goes beyond it ends the daemon with all its \
                  builds"
@@ -62,13 +56,13 @@ mod tests {
 
     use serde_json::json;
 
-    use super::super::Verdict;
     use super::*;
     use crate::certificate::Mode;
     use crate::manifest::{Object, ObjectId, Runlevel};
+    use crate::preflight::Verdict;
 
     fn rendered(kind: &str, body: Value) -> Rendered {
-        let id = ObjectId::core(kind, None, "x");
+        let id = ObjectId::core(kind, None, SERVER_CONFIG_MAP);
         let object = Object {
             id,
             body: Arc::new(body),
@@ -78,6 +72,7 @@ mod tests {
         };
         Rendered {
             profile: "default".into(),
+            families: std::collections::BTreeSet::new(),
             operator_namespace: "operator".into(),
             objects: vec![object],
             certificates: Vec::new(),
@@ -89,17 +84,16 @@ mod tests {
         }
     }
 
-    fn server(args: &[&str]) -> Rendered {
-        rendered("Deployment", json!({"spec": {"template": {"spec": {"containers": [{"args": args}]}}}}))
+    fn server(config: &str) -> Rendered {
+        rendered("ConfigMap", json!({"data": {"config.json": config}}))
     }
 
     #[test]
     fn an_open_api_is_told() {
-        let verdict = |args: &[&str]| access(&server(args)).map(|found| found.verdict);
-        let roles = "--roles=controller,route";
-        assert_eq!(verdict(&["server", roles, "--auth-open"]), Some(Verdict::Warn));
-        assert_eq!(verdict(&["server", roles, "--auth-token-dir=/x"]), Some(Verdict::Ok));
-        assert_eq!(verdict(&["server", "--roles=gateway"]), None);
+        let verdict = |config: &str| access(&server(config)).map(|found| found.verdict);
+        assert_eq!(verdict("auth: {open: true}"), Some(Verdict::Warn));
+        assert_eq!(verdict("auth: {open: false}"), Some(Verdict::Ok));
+        assert_eq!(access(&rendered("Deployment", json!({}))), None);
     }
 
     #[test]
@@ -111,8 +105,8 @@ mod tests {
         let found = memory_limits(&rendered("ConfigMap", rules), &projects).expect("two");
         assert_eq!(found.verdict, Verdict::Warn);
         assert!(found.message.starts_with("projects.defaults[1], BuildProject \"pa\" set a memory limit"), "{found}");
-        assert_eq!(memory_limits(&server(&[]), &projects[1..]), None);
+        assert_eq!(memory_limits(&server("{}"), &projects[1..]), None);
         let many: Vec<Value> = (0..7).map(|n| project(&format!("p{n}"), json!({"memory": "1Gi"}))).collect();
-        assert!(memory_limits(&server(&[]), &many).expect("many").message.contains("\"p4\" and 2 more set"));
+        assert!(memory_limits(&server("{}"), &many).expect("many").message.contains("\"p4\" and 2 more set"));
     }
 }

@@ -1,11 +1,12 @@
 //! Caches of the projects that there are: those that are nearly full, and
 //! those whose volume has less than they ask for. Pure.
 
-use super::{Check, Finding};
+use super::check;
 use crate::families::build_farm::api::BuildProject;
 use crate::families::build_farm::build::room::size;
 use crate::families::build_farm::status::DEGRADED;
 use crate::key::ProjectKey;
+use crate::preflight::Finding;
 
 /// From this share of its volume on a cache is told of, in percent: the
 /// companion prunes from 93% on, so nothing there can be pruned.
@@ -15,7 +16,7 @@ const NEARLY_FULL: i64 = 97;
 const NAMED: usize = 3;
 
 /// What is found of the caches in a namespace.
-pub fn findings(projects: &[BuildProject], namespace: &str) -> Vec<Finding> {
+pub(super) fn findings(projects: &[BuildProject], namespace: &str) -> Vec<Finding> {
     let full: Vec<_> = projects.iter().filter_map(nearly_full).collect();
     let small: Vec<_> = projects.iter().filter_map(not_grown).collect();
     let mut found = Vec::new();
@@ -24,14 +25,14 @@ pub fn findings(projects: &[BuildProject], namespace: &str) -> Vec<Finding> {
             "drop what no build uses: `kubectl -n {namespace} exec {pod} -c buildkitd -- buildctl prune --all`"
         );
         let told = full.iter().map(|(_, told)| told.as_str());
-        found.push(Check::Caches.warn(list("nearly full", told, full.len()), hint));
+        found.push(check::CACHES.warn(list("nearly full", told, full.len()), hint));
     }
     if !small.is_empty() {
         let hint = "ask for what the volume has, or delete project and claim, and with them the cache";
-        found.push(Check::Caches.warn(list("smaller than asked for", small.iter().copied(), small.len()), hint));
+        found.push(check::CACHES.warn(list("smaller than asked for", small.iter().copied(), small.len()), hint));
     }
     if found.is_empty() && !projects.is_empty() {
-        found.push(Check::Caches.ok(format!("{} projects have room in their caches", projects.len())));
+        found.push(check::CACHES.ok(format!("{} projects have room in their caches", projects.len())));
     }
     found
 }
@@ -66,8 +67,8 @@ fn not_grown(project: &BuildProject) -> Option<&str> {
 mod tests {
     use serde_json::{Value, json};
 
-    use super::super::Verdict;
     use super::*;
+    use crate::preflight::Verdict;
 
     fn project(key: &str, used: i64, conditions: Value) -> BuildProject {
         serde_json::from_value(json!({

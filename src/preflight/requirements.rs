@@ -1,0 +1,46 @@
+//! What a family needs of a cluster, and what the cluster showed. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::Value;
+
+use super::access::Permission;
+use super::pods::Trial;
+
+/// What a family needs beyond its rendered objects.
+#[derive(Clone, Debug, Default)]
+pub struct Requirements {
+    /// Pods that its controller will make. They are tried by dry run, and their images are listed.
+    pub pods: Vec<Trial>,
+    /// API paths of the collections that its checks read.
+    pub lists: BTreeSet<String>,
+    /// Permissions that its checks use. An installation is possible without them.
+    pub permissions: Vec<Permission>,
+}
+
+/// The answer to a list request.
+#[derive(Clone, Debug)]
+pub enum Listed {
+    /// The first 500 objects.
+    Items(Vec<Value>),
+    /// The installer may not list them.
+    Forbidden,
+    /// The kind is not served.
+    Unserved,
+}
+
+/// What the cluster showed.
+#[derive(Clone, Debug, Default)]
+pub struct Observed {
+    /// The namespaces of the installation that exist; null for one that may not be read.
+    pub namespaces: BTreeMap<String, Value>,
+    /// The answers for [`Requirements::lists`], by path.
+    pub lists: BTreeMap<String, Listed>,
+}
+
+impl Observed {
+    /// The answer for a path. A path that was not required counts as forbidden.
+    pub fn list(&self, path: &str) -> &Listed {
+        self.lists.get(path).unwrap_or(&Listed::Forbidden)
+    }
+}

@@ -1,5 +1,5 @@
 //! A machine that knows nothing but what `bko-install credentials` printed: it
-//! builds with `bko-install build`, and by the README's lines.
+//! builds with `bko-install build`, and with the `curl` recipe of docs/build.md.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -17,7 +17,8 @@ pub(crate) async fn a_ci_needs_nothing_but_the_credentials(node: Arc<Node>) -> a
     let farm = Installation::install(&node).await?;
     names(&node).await?;
     let machine = Machine::new(&node, farm.base())?;
-    let [with_client, with_curl] = readme()?;
+    let with_client = shell_block("README.md", "## Use it from CI")?;
+    let with_curl = shell_block("docs/build.md", "## Without bko-install")?;
     let (hand_over, build) = with_client.split_once(". ./farm.env\n").context("the README sources no credentials")?;
 
     // Whoever administers the farm does this; the rest is the CI's.
@@ -52,14 +53,14 @@ async fn address(node: &Node, service: &str) -> anyhow::Result<IpAddr> {
     Ok(service.spec.and_then(|spec| spec.cluster_ip).context("no address")?.parse()?)
 }
 
-/// The shell blocks of "Use it from CI": with our client, and with curl.
-fn readme() -> anyhow::Result<[String; 2]> {
-    let text = std::fs::read_to_string("README.md")?;
-    let section = text.split("## Use it from CI").nth(1).context("no such section")?;
+/// The only shell block in a section of a page.
+fn shell_block(page: &str, heading: &str) -> anyhow::Result<String> {
+    let text = std::fs::read_to_string(page)?;
+    let section = text.split(heading).nth(1).with_context(|| format!("{page} has no \"{heading}\""))?;
     let section = section.split("\n## ").next().unwrap_or_default();
     let blocks: Vec<_> = section.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
-    let [client, curl] = blocks[..] else { anyhow::bail!("want two blocks, found {}", blocks.len()) };
-    Ok([client.to_owned(), curl.to_owned()])
+    let [block] = blocks[..] else { anyhow::bail!("{page}: want one block, found {}", blocks.len()) };
+    Ok(block.to_owned())
 }
 
 /// A checkout of the example, and a shell that inherits nothing.

@@ -437,9 +437,9 @@ fn every_documented_variable_is_in_the_script() {
     }
 }
 
-/// The lines of the README, for a machine on which DNS knows no daemon.
-fn readme(ci: &Ci) -> String {
-    let text = std::fs::read_to_string("README.md").unwrap();
+/// The `curl` recipe of docs/build.md, for a machine on which DNS knows no daemon.
+fn recipe(ci: &Ci) -> String {
+    let text = std::fs::read_to_string("docs/build.md").unwrap();
     let (_, rest) = text.split_once("with `curl` and `docker buildx`:\n\n```sh\n").unwrap();
     let (snippet, _) = rest.split_once("```").unwrap();
     let daemon = ci.farm.gateway;
@@ -452,9 +452,9 @@ fn readme(ci: &Ci) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_readme_s_lines_build_again_and_again_and_stop_at_the_first_error() {
+async fn the_documented_lines_build_again_and_again_and_stop_at_the_first_error() {
     let ci = Ci::start().await;
-    let (script, image) = (readme(&ci), format!("{}/shop:1", ci.registry));
+    let (script, image) = (recipe(&ci), format!("{}/shop:1", ci.registry));
     for shell in ["dash", "dash", "bash"] {
         ends_with(0, ci.shell(&[shell, "-c"], &script)).await;
         ci.has(&image).await;

@@ -1,12 +1,11 @@
-//! Certificates: what is wanted, and what to do about what there is.
+//! Certificates: compares the declared ones with the live ones and decides what to do.
 //!
-//! In: `certs/*.yaml` rendered with the values, the live Secrets, the time.
-//! Out: keep, issue, renew or leave alone, and why. Pure, but for [`issue`],
-//! which draws randomness and is called by the shell.
+//! In: `certs/*.yaml` rendered with the values, the live Secrets, the time. Out: keep, issue, renew
+//! or leave alone, and why. IO: none, except that [`issue`] draws randomness.
 //!
-//! [`parse`] → [`CertificateSpec`]s; [`issue::materialise`] reads what lives
-//! ([`LiveCertificate`]), decides ([`decide_authority`], [`decide_leaf`]) and
-//! returns the Secrets; [`secret_object`] makes objects of them.
+//! [`parse`] → [`CertificateSpec`]s; [`issue::materialise`] reads the live certificates
+//! ([`LiveCertificate`]), decides ([`decide_authority`], [`decide_leaf`]) and returns the Secrets;
+//! [`secret_object`] makes objects of them.
 
 mod decide;
 mod declare;
@@ -38,12 +37,12 @@ static CERTS: Dir<'_> = include_dir!("$CARGO_MANIFEST_DIR/certs");
 /// Who makes the certificates.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Mode {
-    /// We do: the installer, and the server while it runs.
+    /// The installer makes them, and the server renews them while it runs.
     #[default]
     Own,
     /// cert-manager, from objects of the bundle.
     CertManager,
-    /// Somebody else: they are looked at, and never made.
+    /// The user provides them. They are checked, never made.
     Provided,
 }
 
@@ -60,7 +59,7 @@ impl FromStr for Mode {
     }
 }
 
-/// Why a text is no mode.
+/// The text names no known mode.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("\"{0}\" is no mode of certificates: want self, cert-manager or provided")]
 pub struct UnknownMode(String);
@@ -69,7 +68,7 @@ pub struct UnknownMode(String);
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CertificateSpec {
-    /// Name within the bundle: `ca`, `daemon`, `client`.
+    /// Name within the bundle, such as `ca` or `client`.
     pub name: String,
     /// Component that it belongs to.
     pub component: String,
@@ -97,7 +96,7 @@ pub struct CertificateSpec {
     pub renew_before: Duration,
     /// Whether an installation whose authority is elsewhere can do without it.
     pub optional: bool,
-    /// `certs/daemon.yaml`, for messages.
+    /// The declaring file, such as `certs/client.yaml`, for messages.
     pub source: String,
 }
 

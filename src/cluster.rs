@@ -1,7 +1,7 @@
 //! The cluster: connect, observe, apply, wait, record, lock.
 //!
-//! Shell: everything here talks to the API server. Every request has a
-//! deadline; what may pass by itself is tried again until then.
+//! In: desired objects, plans and records. Out: observations and events. IO: everything here talks
+//! to the API server. Every request has a deadline, and transient failures are retried until then.
 
 mod admission;
 pub mod apply;
@@ -60,8 +60,8 @@ pub struct Limits {
 }
 
 impl Cluster {
-    /// A cluster behind a client. `interrupt` ends the run after the requests
-    /// in flight; `report` is told what happens.
+    /// A cluster behind a client. `interrupt` ends the run after the requests in flight; `report`
+    /// receives the events.
     pub fn new(client: kube::Client, limits: Limits, interrupt: CancellationToken, report: Reporter) -> Self {
         let limits = Limits { concurrency: limits.concurrency.max(1), ..limits };
         Self {
@@ -74,12 +74,12 @@ impl Cluster {
         }
     }
 
-    /// The client, for requests that are none of an installation's.
+    /// The client, for requests outside an installation.
     pub fn client(&self) -> kube::Client {
         self.client.clone()
     }
 
-    /// Tells what happens.
+    /// Reports an event.
     pub fn report(&self, event: Event) {
         (self.report)(event);
     }
@@ -95,15 +95,14 @@ impl Cluster {
         Self { limits: Limits { deadline, ..self.limits }, ..self.clone() }
     }
 
-    /// The same cluster for what must be written even after the deadline and
-    /// after an interruption.
+    /// The same cluster, for writes that must happen even after the deadline or an interruption.
     #[must_use]
     pub fn last_words(&self) -> Self {
         let deadline = self.limits.deadline.max(request::now() + LAST_WORDS);
         Self { interrupt: CancellationToken::new(), ..self.until(deadline) }
     }
 
-    /// The same cluster, which tells of one object as of another that it stands for.
+    /// The same cluster, which reports events about `object` under the name `stands_for`.
     pub(crate) fn standing_for(&self, object: &ObjectId, stands_for: &ObjectId) -> Self {
         let (report, from, to) = (Arc::clone(&self.report), object.to_string(), stands_for.to_string());
         let report: Reporter = Arc::new(move |event| {

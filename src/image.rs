@@ -1,9 +1,8 @@
 //! An executable as an OCI image, without Docker: an archive that
 //! `ctr images import`, `docker load`, `skopeo` and `kind load` read.
 //!
-//! In: static Linux executables. Out: a tar archive, the same bytes for the
-//! same input. Reads files twice, once for digests and once to copy, and holds
-//! none of them in memory.
+//! In: static Linux executables. Out: a tar archive, the same bytes for the same input. IO: reads
+//! files twice, once for digests and once to copy, and holds none of them in memory.
 
 mod archive;
 pub mod elf;
@@ -59,27 +58,27 @@ pub enum ImageError {
     /// An executable cannot be opened or read.
     #[error("cannot read executable \"{path}\"")]
     Read {
-        /// Which.
+        /// The path.
         path: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: io::Error,
     },
     /// It is no executable that can run in an empty image.
     #[error("executable \"{path}\" cannot be the image of {arch}")]
     Unfit {
-        /// Which.
+        /// The path.
         path: String,
         /// What it should run on.
         arch: Arch,
-        /// Why.
+        /// The cause.
         #[source]
         source: elf::ElfError,
     },
     /// It changed between its two readings.
     #[error("executable \"{path}\" changed while it was read")]
     Changed {
-        /// Which.
+        /// The path.
         path: String,
     },
     /// There is nothing to make an image of.
@@ -119,7 +118,7 @@ pub fn native_arch() -> Option<Arch> {
 /// while it runs.
 ///
 /// # Errors
-/// The operating system's.
+/// An error of the operating system.
 pub fn running_executable() -> io::Result<PathBuf> {
     let link = Path::new(OWN);
     if link.exists() { Ok(link.to_owned()) } else { std::env::current_exe() }

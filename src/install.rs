@@ -1,7 +1,8 @@
 //! The driver: render → observe → plan → record the intent → for each
 //! runlevel { apply → wait } → prune → record the outcome.
 //!
-//! Shell. A run that is cut off anywhere is completed by the next one.
+//! In: a rendered bundle and options. Out: the executed plan and a record. IO: the API server. A
+//! run that is cut off anywhere is completed by the next one.
 
 mod adopt;
 mod builds;
@@ -89,7 +90,7 @@ impl Installation {
 /// Why an installation did not succeed.
 #[derive(Debug, thiserror::Error)]
 pub enum InstallError {
-    /// What there is cannot be seen, or the API server refuses what is to be.
+    /// The live state cannot be read, or the API server refuses the desired objects.
     #[error("{}", joined(.0))]
     Observe(Vec<RequestError>),
     /// A live Secret cannot be read.
@@ -97,7 +98,7 @@ pub enum InstallError {
     ReadSecret {
         /// `namespace/name`.
         secret: String,
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// Certificates cannot be made.
@@ -172,7 +173,7 @@ fn joined(errors: &[RequestError]) -> String {
 pub struct Prepared {
     /// The changes.
     pub plan: Plan,
-    /// What shall be there.
+    /// The desired objects.
     pub desired: Desired,
     /// The record of the last run.
     pub installed: Option<Record>,
@@ -186,7 +187,7 @@ pub async fn prepare(cluster: &Cluster, wanted: &Installation) -> Result<Prepare
     prepare_again(cluster, wanted, &Rehearsed::default()).await
 }
 
-/// The same, when a part of it has been rehearsed.
+/// Like `prepare`, but skips the dry runs that have already passed.
 async fn prepare_again(
     cluster: &Cluster,
     wanted: &Installation,
@@ -238,7 +239,7 @@ pub async fn init(cluster: &Cluster, wanted: &Installation) -> Result<Plan, Inst
     let rehearsed = Rehearsed::of(&plan);
     drop(plan);
     locked(cluster, &wanted.rendered.operator_namespace, async {
-        // Looks again, now that nobody else writes, and carries out what it sees.
+        // Plan again under the lock, and carry out that plan.
         let mut prepared = prepare_again(cluster, wanted, &rehearsed).await?;
         prepared.plan.made = usize::from(made);
         run::carry_out(cluster, wanted, prepared, Origin::Init).await
@@ -246,7 +247,7 @@ pub async fn init(cluster: &Cluster, wanted: &Installation) -> Result<Plan, Inst
     .await
 }
 
-/// Does something while nobody else may.
+/// Runs an operation while holding the lock.
 async fn locked<T>(
     cluster: &Cluster,
     namespace: &str,

@@ -1,8 +1,7 @@
 //! The bundle: embedded components, strict templates, parsed objects.
 //!
-//! In: the embedded files and resolved values. Out: [`Rendered`], the objects
-//! of an installation in apply order. Rendering is pure and deterministic: the
-//! same input gives the same bytes. No IO.
+//! In: the embedded files and resolved values. Out: [`Rendered`], the objects of an installation in
+//! apply order. Rendering is pure and deterministic: the same input gives the same bytes. IO: none.
 
 mod bundle;
 mod check;
@@ -45,7 +44,7 @@ pub enum Runlevel {
     Rc2,
     /// The control plane.
     Rc3,
-    /// The gateway.
+    /// Entry points for outside traffic.
     Rc4,
 }
 
@@ -83,7 +82,7 @@ impl ObjectId {
     }
 }
 
-/// `Deployment buildkit-operator/buildkit-operator-buildd`.
+/// `Deployment namespace/name`.
 impl fmt::Display for ObjectId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.namespace {
@@ -138,8 +137,8 @@ pub struct Rendered {
     pub operator_namespace: String,
     /// Objects in apply order: by runlevel, then by kind, then by name.
     pub objects: Vec<Object>,
-    /// Certificates to make or keep; of [`Mode::Provided`], to look at. Those
-    /// of cert-manager are among the objects.
+    /// Certificates to make or keep; with [`Mode::Provided`], only to check. Those of cert-manager
+    /// are among the objects.
     pub certificates: Vec<CertificateSpec>,
     /// Who makes them.
     pub mode: Mode,
@@ -153,8 +152,8 @@ pub struct Rendered {
     pub policies: std::collections::BTreeMap<String, Policy>,
 }
 
-/// The Secrets that are made where they are needed, and are in no manifest.
-/// As JSON it is what the server and the first step of an export are told by.
+/// The Secrets that are made where they are needed, and are in no manifest. The server and the
+/// first step of an export read this as JSON.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Declarations {
     /// Certificates to make or keep.

@@ -1,9 +1,8 @@
 //! The plan: what a run will change, in order.
 //!
-//! In: the desired objects, what the API server showed and predicted for each,
-//! the record of the last run. Out: [`Plan`], a value that leaves nothing to
-//! decide while it runs; it is printed exactly as it is executed, and Secret
-//! data is masked in everything printed. Pure.
+//! In: the desired objects, what the API server showed and predicted for each, the record of the
+//! last run. Out: [`Plan`], a value that leaves nothing to decide while it runs; it is printed
+//! exactly as it is executed, and Secret data is masked in everything printed. IO: none.
 
 mod chart;
 mod check;
@@ -58,18 +57,18 @@ pub enum Observation {
     },
     /// It exists.
     Present {
-        /// As it is.
+        /// The live object.
         live: Value,
-        /// As the dry run says that it would become.
+        /// The result of the dry run.
         predicted: Value,
-        /// What it takes to get there.
+        /// The options that the apply needs.
         means: Means,
     },
     /// It exists, cannot be changed, and may be made anew.
     Immutable {
-        /// As it is.
+        /// The live object.
         live: Value,
-        /// As it would be made.
+        /// The object as it would be created.
         predicted: Value,
         /// `spec.selector cannot be changed`.
         why: String,
@@ -85,7 +84,7 @@ pub struct Means {
     /// Fields are taken over from other managers.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
-    /// Predecessors whose fields become ours first, so that what is not wanted goes.
+    /// Predecessors whose fields become ours first, so that unwanted fields are removed.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub predecessors: Vec<String>,
     /// Fields that are left to their owners.
@@ -99,7 +98,7 @@ pub struct Means {
 /// What was observed for each desired object.
 pub type Observations = BTreeMap<ObjectId, Observation>;
 
-/// What shall be there.
+/// The desired state.
 #[derive(Clone, Debug, Default)]
 pub struct Desired {
     /// Every object, once.
@@ -117,7 +116,7 @@ pub struct Desired {
 pub struct Plan {
     /// Every level that has objects, in order.
     pub levels: Vec<Level>,
-    /// What goes when every level is ready, in order.
+    /// The deletions that follow when every level is ready, in order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub deletions: Vec<Deletion>,
     /// Releases that Helm is made to forget at the end.
@@ -132,7 +131,7 @@ pub struct Plan {
     /// What needs consent before anything is written.
     #[serde(skip)]
     pub brakes: Vec<(Option<ObjectId>, Brake)>,
-    /// Objects that the same run has made before, for the sake of its lock.
+    /// How many objects this run has already created for its lock.
     #[serde(skip)]
     pub made: usize,
     /// Whether the record must be written, and why.
@@ -168,7 +167,7 @@ pub struct Change {
     /// What the record says of the object's content; Secret data left out.
     #[serde(skip)]
     pub digest: String,
-    /// What it takes.
+    /// The options that the apply needs.
     #[serde(flatten)]
     pub means: Means,
     /// What is applied.

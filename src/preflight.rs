@@ -1,10 +1,9 @@
 //! What must hold of a cluster before the first write, and of an installation
 //! afterwards.
 //!
-//! In: the rendered bundle, and what the API server showed. Out: a [`Report`]
-//! of [`Finding`]s, each with a verdict, a hint and a place in the
-//! documentation. Everything that decides is pure; [`ask`] is the shell that
-//! asks the cluster.
+//! In: the rendered bundle, and what the API server showed. Out: a [`Report`] of [`Finding`]s, each
+//! with a verdict, a hint and a place in the documentation. IO: only [`ask`] talks to the cluster;
+//! all decisions are pure.
 
 pub mod access;
 pub mod admission;
@@ -153,7 +152,7 @@ impl Check {
         Finding { check: self, verdict: Verdict::Fail, message: message.into(), hint: Some(hint.into()) }
     }
 
-    /// What it needs may not be looked at.
+    /// The check lacks permission to read its input.
     pub fn unseen(self, what: &str) -> Finding {
         self.warn(
             format!("not checked: you may not {what}"),

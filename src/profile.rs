@@ -1,8 +1,7 @@
 //! Profiles and values: which components in which runlevel, and with what.
 //!
-//! In: the bundle, the text of a profile, recorded overrides, values files and
-//! `--set` arguments. Out: a [`Profile`] and [`Values`], or every fault at once.
-//! Pure; no IO.
+//! In: the bundle, the text of a profile, recorded overrides, values files and `--set` arguments.
+//! Out: a [`Profile`] and [`Values`], or every fault at once. IO: none.
 
 mod levels;
 mod nest;

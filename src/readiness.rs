@@ -1,8 +1,8 @@
-//! Is an object really ready? One rule a kind.
+//! Is an object really ready? One rule per kind.
 //!
-//! In: an object as the API server shows it, or nothing, and the [`Pin`] that
-//! our apply returned. Out: [`State`]. Pure. "No status yet" is never ready,
-//! and a status of an older generation or of another object says nothing.
+//! In: an object as the API server shows it, or nothing, and the [`Pin`] that our apply returned.
+//! Out: [`State`]. IO: none. "No status yet" is never ready, and a status of an older generation or
+//! of another object says nothing.
 
 mod certificate;
 mod creation;

@@ -1,5 +1,4 @@
-//! What to do about a certificate: pure functions of what is wanted, what
-//! lives, and the time.
+//! Decides what to do about a certificate, from its declaration, its live state and the time. Pure.
 
 use std::fmt;
 
@@ -18,13 +17,13 @@ pub enum Decision {
     /// Make its successor: a leaf with a new key, an authority with the same
     /// key and subject, so that everything it signed stays valid.
     Renew(Reason),
-    /// It is somebody else's: never written. What is wrong with it, if anything.
+    /// The user provides it, so it is never written. Holds its faults, if any.
     Provided(Vec<Reason>),
     /// It has to be made, and nothing here can sign it.
     Blocked(Reason),
 }
 
-/// Why.
+/// The reason for a decision.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Reason {
     /// There is no Secret.
@@ -39,25 +38,25 @@ pub enum Reason {
     KeyAbsent,
     /// An authority that may not sign.
     NotAuthority,
-    /// Its end is past.
+    /// It has expired.
     Expired(Timestamp),
-    /// Its end is within the renewal window.
+    /// It expires within the renewal window.
     Expiring(Timestamp),
     /// Its validity has not begun.
     NotYetValid(Timestamp),
     /// Names or addresses that it must cover and does not.
     NamesMissing(Vec<String>),
-    /// It may not be used as it must.
+    /// It lacks a required usage.
     UsageMissing(Usage),
     /// Another authority signed it.
     OtherAuthority,
     /// It does not carry the authority's present certificates.
     AuthorityChanged,
-    /// It carries a certificate of the authority that nobody shall trust any more.
+    /// It carries a retired certificate of the authority.
     AuthorityRetired,
 }
 
-/// Who can sign.
+/// Whether we can sign with the authority.
 #[derive(Clone, Copy, Debug)]
 pub enum Authority<'a> {
     /// We hold the key of this certificate.
@@ -90,7 +89,7 @@ pub fn decide_authority(
         Some(why @ (Reason::Expired(_) | Reason::Expiring(_))) if ours => Decision::Renew(why),
         None if faults.is_empty() && live.layout == Layout::Pem => Decision::Keep,
         aging => {
-            // That its key is elsewhere is what `Provided` means, no fault.
+            // A provided authority keeps its key elsewhere, so the missing key is no fault.
             faults.retain(|why| *why != Reason::KeyAbsent);
             faults.extend(aging);
             Decision::Provided(faults)
@@ -125,7 +124,7 @@ pub fn decide_leaf(
         return Decision::Issue(Reason::OtherAuthority);
     }
     match age(live, spec, now) {
-        // Nothing is gained by signing anew what the authority itself cuts short.
+        // Renewal gains nothing when the authority expires first.
         Some(Reason::Expiring(_)) if live.not_after >= authority.not_after => {}
         Some(why @ Reason::Expiring(_)) => return Decision::Renew(why),
         Some(why) => return Decision::Issue(why),

@@ -15,7 +15,7 @@ use crate::yaml::{self, Mapping, Value};
 /// One fault of one declaration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Fault {
-    /// `certs/daemon.yaml`.
+    /// The file, such as `certs/client.yaml`.
     pub file: String,
     /// `dnsNames[3]`; empty when the whole file is at fault.
     pub field: String,
@@ -37,13 +37,13 @@ pub struct CertificateError(pub Vec<Fault>);
 
 /// Renders one scalar; the second argument is `item` within an `each`.
 type Render<'a> = &'a dyn Fn(&str, Option<&str>) -> Result<String, String>;
-/// The texts of a list value, by its dotted name.
+/// Returns the items of a list value, given its dotted name.
 type List<'a> = &'a dyn Fn(&str) -> Result<Vec<String>, String>;
 
 /// Reads declarations (path and text).
 ///
-/// A list entry is a template, or `{each: <list value>, value: <template>}`,
-/// which stands for one entry an item of that value, called `item`.
+/// A list entry is a template, or `{each: <list value>, value: <template>}`, which stands for one
+/// entry per item of that value. The template sees the item as `item`.
 ///
 /// # Errors
 /// All faults, in the order of the files.
@@ -67,7 +67,7 @@ pub fn parse(
     if faults.is_empty() { Ok(specs) } else { Err(CertificateError(faults)) }
 }
 
-/// What no single file shows.
+/// Faults that involve more than one file.
 fn cross_faults(specs: &[CertificateSpec]) -> Vec<Fault> {
     let mut faults = Vec::new();
     let (mut names, mut secrets) = (BTreeMap::new(), BTreeMap::new());
@@ -328,7 +328,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Lower case, valid, each once: two gateway domains may be the same.
+    /// The DNS names, validated and in lower case. Duplicates are dropped: two entries may render alike.
     fn dns_names(&self, map: &Mapping) -> Vec<String> {
         let mut seen = BTreeSet::new();
         let mut names = Vec::new();

@@ -35,7 +35,7 @@ pub struct Outcome {
     /// The whole data of its Secret, byte-identical when kept. `None`: the
     /// Secret is not ours to write.
     pub data: Option<SecretData>,
-    /// What a person should know, each with the command that mends it.
+    /// Warnings, each with the command that fixes the problem.
     pub warnings: Vec<String>,
 }
 
@@ -45,7 +45,7 @@ pub enum IssueError {
     /// Certificates have to be made and the key to sign them is elsewhere.
     #[error("certificate Secrets {secrets} must be issued, and no usable key of their authority is held")]
     AuthorityKeyMissing {
-        /// `"buildkit-builds/buildkit-client-certs" (there is no such Secret)`, all of them.
+        /// Every affected Secret, as `"namespace/name" (there is no such Secret)`.
         secrets: String,
         /// The command that hands the key over.
         command: String,
@@ -53,12 +53,12 @@ pub enum IssueError {
     /// Secrets that somebody else has to make are missing or cannot be used.
     #[error("Secrets that are yours to make are missing or cannot be used:{}", list(.0))]
     NotProvided(Vec<String>),
-    /// An authority that cannot be succeeded.
+    /// The authority cannot be rotated.
     #[error("the authority \"{secret}\" cannot be rotated: {why}")]
     NotRotatable {
         /// `namespace/name` of its Secret.
         secret: String,
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// A leaf names an authority that is not declared.
@@ -74,7 +74,7 @@ pub enum IssueError {
     Make {
         /// Name of the certificate.
         name: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: rcgen::Error,
     },
@@ -83,7 +83,7 @@ pub enum IssueError {
     ReadBack {
         /// Name of the certificate.
         name: String,
-        /// Why.
+        /// The cause.
         #[source]
         source: Malformed,
     },
@@ -131,8 +131,7 @@ pub fn materialise(specs: &[CertificateSpec], live: &LiveSecrets, now: Timestamp
     Err(IssueError::AuthorityKeyMissing { secrets: blocked.join(", "), command: command.unwrap_or_default() })
 }
 
-/// [`materialise`], but what cannot be signed is an outcome like any other:
-/// what a run would do, for those who only look.
+/// A dry run of [`materialise`]: a certificate that cannot be signed is an outcome, not an error.
 ///
 /// # Errors
 /// See [`IssueError`].
@@ -228,7 +227,7 @@ fn materialise_leaf(
     Ok(Outcome { spec: spec.clone(), decision, data, warnings })
 }
 
-/// What is wrong with a certificate that is not ours, and the command for it.
+/// Describes the faults of a provided certificate, with the command that fixes them.
 fn advise(
     spec: &CertificateSpec,
     authority: &CertificateSpec,
@@ -295,7 +294,7 @@ fn make_authority(spec: &CertificateSpec, key: Option<&[u8]>, now: Timestamp) ->
     Ok([(CA, certificate.pem().into_bytes()), (CA_KEY, key)].into_iter().collect())
 }
 
-/// A successor with the same key; a rotation goes on where it was.
+/// Renews the authority with the same key. A rotation in progress keeps its stage.
 fn renew_authority(
     spec: &CertificateSpec,
     current: Option<&SecretData>,

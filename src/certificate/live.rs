@@ -46,20 +46,20 @@ pub enum KeyState {
     Matches,
 }
 
-/// A certificate as it is in the cluster, with its key and whom it trusts.
+/// A certificate as it is in the cluster, with its key and the authorities it trusts.
 #[derive(Clone, Debug)]
 pub struct LiveCertificate {
     /// The certificate.
     pub der: CertificateDer<'static>,
-    /// Certificates to trust; of an authority, itself first.
+    /// Certificates to trust. An authority lists itself first.
     pub trusted: Vec<CertificateDer<'static>>,
-    /// Of an authority: certificates that nobody shall trust any more.
+    /// The retired certificates, if this is an authority.
     pub retired: Vec<CertificateDer<'static>>,
     /// The key beside it.
     pub key: KeyState,
     /// How the Secret names its keys.
     pub layout: Layout,
-    /// Subject, for example `CN=buildkitd`.
+    /// Subject, for example `CN=server`.
     pub subject: String,
     /// Issuer, likewise.
     pub issuer: String,
@@ -77,13 +77,13 @@ pub struct LiveCertificate {
     pub is_authority: bool,
 }
 
-/// Why a Secret holds no certificate.
+/// Why a Secret holds no readable certificate.
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 pub enum Malformed {
     /// A key of the Secret is not there.
     #[error("key \"{0}\" is missing")]
     KeyMissing(&'static str),
-    /// Not one certificate in PEM.
+    /// The value holds no PEM certificate.
     #[error("key \"{0}\" holds no PEM certificate")]
     NoCertificate(&'static str),
     /// PEM, but no X.509 within.
@@ -164,7 +164,7 @@ impl LiveCertificate {
         self.dns_names.contains(name) || wildcard.is_some_and(|name| self.dns_names.contains(&name))
     }
 
-    /// Whole days until it ends, negative when that is past.
+    /// Whole days until it expires; negative once it has expired.
     pub fn days_left(&self, now: Timestamp) -> i64 {
         (self.not_after.as_second() - now.as_second()).div_euclid(86_400)
     }
@@ -213,7 +213,7 @@ fn names(certificate: &X509Certificate<'_>) -> (BTreeSet<String>, BTreeSet<IpAdd
     (dns, ips)
 }
 
-/// X.509 reaches beyond what a timestamp holds only in year 9999.
+/// X.509 times exceed the range of a timestamp only in the year 9999.
 fn timestamp(seconds: i64) -> Timestamp {
     Timestamp::from_second(seconds).unwrap_or(Timestamp::MAX)
 }

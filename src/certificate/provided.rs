@@ -1,5 +1,4 @@
-//! Certificates that somebody else makes: what is missing or wrong, and the
-//! command that mends it. Pure.
+//! Checks certificates that the user provides, and gives the command that fixes each fault. Pure.
 
 use jiff::Timestamp;
 
@@ -13,20 +12,19 @@ use super::{CertificateSpec, Role, Usage};
 pub struct Gap {
     /// `namespace/name` of the Secret.
     pub secret: String,
-    /// What, and the command that mends it.
+    /// The fault, and the command that fixes it.
     pub message: String,
-    /// Whether daemons or clients cannot work with it at all.
+    /// Whether the fault makes the certificate unusable.
     pub fatal: bool,
 }
 
-/// Everything that is wrong, in the order of the declarations. The authority
-/// is nobody's business but its keeper's.
+/// All faults, in the order of the declarations. The authority is not checked: its owner keeps it.
 pub fn provided(specs: &[CertificateSpec], live: &LiveSecrets, layout: Layout, now: Timestamp) -> Vec<Gap> {
     specs.iter().filter(|spec| !spec.is_authority()).flat_map(|spec| gaps(spec, live, layout, now)).collect()
 }
 
-/// Secrets of an installation that makes its own certificates, whose keys have
-/// names that its daemons would not find: somebody else makes them.
+/// Finds Secrets that another tool made although the installation makes its own certificates. Pods
+/// would not find their keys, which have other names.
 pub fn misplaced(specs: &[CertificateSpec], live: &LiveSecrets) -> Vec<Gap> {
     let leaves = specs.iter().filter(|spec| !spec.is_authority());
     let other = |spec: &&CertificateSpec| {
@@ -82,7 +80,7 @@ fn gaps(spec: &CertificateSpec, live: &LiveSecrets, layout: Layout, now: Timesta
     }
 }
 
-/// The commands that make a certificate's Secret, but for the authority's signature.
+/// The commands that make a certificate's Secret, except for the authority's signature.
 fn commands(spec: &CertificateSpec, layout: Layout) -> String {
     let [ca, cert, key] = layout.leaf_keys();
     let dns = spec.dns_names.iter().map(|name| format!("DNS:{name}"));

@@ -1,10 +1,8 @@
-//! A new authority, without a moment in which somebody who is trusted is not:
-//! first both are trusted and the old one signs, then the new one signs, then
-//! the old one is trusted no more.
+//! Replaces the authority without a gap in trust. First both are trusted and the old one signs.
+//! Then the new one signs. Last, the old one is no longer trusted.
 //!
-//! The whole state is in the Secret of the authority, so that a stage begins
-//! with one write. What follows from it for the others is decided as ever: each
-//! run, and the server, brings them there.
+//! The whole state is in the Secret of the authority, so that a stage begins with one write. The
+//! other Secrets follow by the usual decisions, which every run and the server make.
 
 use std::fmt;
 
@@ -17,19 +15,19 @@ use super::issue::{self, IssueError};
 use super::live::{KeyState, Layout, LiveCertificate};
 use super::secret::{CA, CA_KEY, NEXT, NEXT_KEY, RETIRED, SINCE, SecretData};
 
-/// How far a rotation is.
+/// The stage of a rotation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// There is none.
+    /// No rotation is in progress.
     Idle,
     /// Both are trusted, and the old one signs.
     Trust {
-        /// Since when.
+        /// When the stage began.
         since: Timestamp,
     },
     /// Both are trusted, and the new one signs.
     Sign {
-        /// Since when.
+        /// When the stage began.
         since: Timestamp,
     },
     /// One authority is being taken out of what is trusted.
@@ -39,15 +37,15 @@ pub enum Stage {
 /// A step that cannot be taken.
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 pub enum StepError {
-    /// Nothing to go on with.
+    /// No rotation is in progress.
     #[error("no rotation has begun")]
     Idle,
-    /// It has gone too far to be given up.
+    /// The rotation has gone too far to be aborted.
     #[error("the new authority signs already: the rotation can only go on")]
     TooLate,
 }
 
-/// How far a rotation of the authority in this Secret is.
+/// The rotation stage of the authority in this Secret.
 pub fn stage(authority: &SecretData) -> Stage {
     let since = authority.get(SINCE).and_then(|text| std::str::from_utf8(text).ok()?.parse().ok());
     let since = since.unwrap_or(Timestamp::UNIX_EPOCH);
@@ -130,12 +128,12 @@ pub fn abort(authority: &SecretData) -> Result<SecretData, StepError> {
     }
 }
 
-/// Certificates but for the first.
+/// All certificates except the first.
 pub(super) fn without_first(pem: &[u8]) -> Vec<u8> {
     write(certificates(pem).iter().skip(1))
 }
 
-/// Certificates but for others.
+/// The certificates of `pem` that are not in `others`.
 fn without(pem: &[u8], others: &[u8]) -> Vec<u8> {
     let others = certificates(others);
     write(certificates(pem).iter().filter(|certificate| !others.contains(certificate)))
@@ -161,7 +159,7 @@ fn write<'c>(certificates: impl Iterator<Item = &'c CertificateDer<'static>>) ->
 }
 
 impl Stage {
-    /// Since when, of a stage that is waited in.
+    /// When the stage began, for the stages that wait.
     pub fn since(self) -> Option<Timestamp> {
         match self {
             Self::Trust { since } | Self::Sign { since } => Some(since),

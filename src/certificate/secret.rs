@@ -20,7 +20,7 @@ pub(super) const CA_KEY: &str = "ca-key.pem";
 pub(super) const NEXT: &str = "next-ca.pem";
 /// Key of the successor's private key.
 pub(super) const NEXT_KEY: &str = "next-ca-key.pem";
-/// Key of certificates that nobody shall trust any more.
+/// Key of the retired certificates, which must no longer be trusted.
 pub(super) const RETIRED: &str = "retired-ca.pem";
 /// Key of the moment at which the present stage of a rotation began.
 pub(super) const SINCE: &str = "rotation-since";
@@ -78,7 +78,7 @@ pub struct LiveSecret {
     pub version: Option<String>,
 }
 
-/// Why a manifest is no Secret that can be read.
+/// A manifest cannot be read as a Secret.
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 #[error("Secret key \"{key}\" is not base64 text")]
 pub struct ReadSecret {

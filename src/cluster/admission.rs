@@ -1,5 +1,5 @@
-//! Webhooks that the API server cannot call: every write fails until they
-//! serve, so that they are told of once, with what they belong to.
+//! Webhooks that the API server cannot call. They fail every write, so each is reported only once,
+//! with its configuration.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -28,8 +28,8 @@ pub(super) fn named(webhook: &str, configurations: &[String]) -> String {
 }
 
 impl Cluster {
-    /// The configurations that hold a webhook, and whether this run asks for
-    /// the first time. Who may not look learns of none.
+    /// The configurations that hold a webhook, and whether this run asks for the first time. The
+    /// list is empty without permission to read them.
     pub(super) async fn holders(&self, webhook: &str) -> (Vec<String>, bool) {
         let known = |told: &Told| told.0.lock().unwrap_or_else(PoisonError::into_inner).get(webhook).cloned();
         if let Some(configurations) = known(&self.webhooks) {

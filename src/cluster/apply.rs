@@ -28,7 +28,7 @@ pub enum Mode {
     },
 }
 
-/// What an apply returned, or what there was when none was needed.
+/// The result of an apply, or the live state if no apply was needed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Applied {
     /// The object.
@@ -57,7 +57,7 @@ impl Cluster {
 }
 
 impl Cluster {
-    /// What the API server would make of an update; nothing is written.
+    /// Dry-runs an update and returns the result.
     pub(super) async fn rehearse_update(&self, id: &ObjectId, body: &Value) -> Result<Value, RequestError> {
         let resource = self.resource(id).await?;
         let target = Target { verb: "check", object: id, resource: &resource };
@@ -84,7 +84,7 @@ impl Cluster {
             let params = PatchParams { field_manager: Some(INSTALLER_MANAGER.into()), ..PatchParams::default() };
             match self.send(&target, target.collection().patch(&id.name, &params, &Patch::Merge(patch))).await {
                 Ok(_) => return Ok(()),
-                // It has changed since it was looked at.
+                // The object changed since it was read.
                 Err(error @ RequestError::Refused { code: 409, .. }) => {
                     let pause = self.pause(&target.to_string(), error.to_string(), retry::pause(attempt, None)).await?;
                     if attempt >= 10 || !pause {
@@ -98,9 +98,8 @@ impl Cluster {
     }
 }
 
-/// Applies the changes of a level, wave by wave, and returns what every object
-/// of the level has to be waited for. After the first error, and after an
-/// interruption, no request is begun any more; those in flight end in peace.
+/// Applies the changes of a level, wave by wave, and returns the objects to wait for. After the
+/// first error, and after an interruption, no new request starts; those in flight finish.
 ///
 /// # Errors
 /// The first error.

@@ -16,9 +16,9 @@ pub(crate) enum Answer {
     No {
         /// Its HTTP status.
         code: u16,
-        /// Its words.
+        /// Its message.
         message: String,
-        /// Whether a permission is lacking, and not an admission plugin against it.
+        /// Whether a permission is missing, as opposed to a refusal by an admission plugin.
         forbidden: bool,
     },
 }
@@ -29,7 +29,7 @@ impl Cluster {
         self.question(&format!("read {path}"), || Request::get(path).body(Vec::new())).await
     }
 
-    /// Posts to a path what changes nothing: a review, a dry run.
+    /// Posts a request that changes nothing: a review or a dry run.
     pub(crate) async fn ask_with(&self, what: &str, path: &str, body: &Value) -> Result<Answer, RequestError> {
         let request = || {
             let json = Request::post(path).header(http::header::CONTENT_TYPE, "application/json");
@@ -38,7 +38,7 @@ impl Cluster {
         self.question(what, request).await
     }
 
-    /// What somebody behind the API server answers, once; `Err` in its words.
+    /// Reads a path that the API server proxies, without retries. `Err` holds the error message.
     pub(crate) async fn ask_through(&self, path: &str) -> Result<String, String> {
         let request = Request::get(path).body(Vec::new()).map_err(|error| error.to_string())?;
         match self.attempt(self.client.request_text(request)).await {

@@ -1,5 +1,5 @@
-//! Why something is not ready, asked of the cluster once, when it is told:
-//! last log lines, last events.
+//! Fetches the last log lines and Events that explain why an object is not ready. Runs once, when
+//! the failure is reported.
 
 use std::collections::BTreeMap;
 
@@ -13,8 +13,7 @@ const LINES: i64 = 10;
 const EVENTS: usize = 3;
 
 impl Cluster {
-    /// The last lines that the container of a culprit wrote, those of its last
-    /// run if it ends again and again.
+    /// The last log lines of the failing container, from its previous run if it is crash-looping.
     pub(super) async fn last_lines(&self, culprit: &Culprit) -> Vec<String> {
         let (Why::Crash(_) | Why::Failed | Why::Unready) = culprit.trouble.why else { return Vec::new() };
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), &culprit.namespace);
@@ -33,7 +32,7 @@ impl Cluster {
         Vec::new()
     }
 
-    /// The last warnings about an object: an earlier one of its name has another uid.
+    /// The last warnings about an object. The uid excludes earlier objects of the same name.
     pub(super) async fn last_events(&self, namespace: &str, name: &str, uid: &str) -> Vec<String> {
         let events: Api<CoreEvent> = Api::namespaced(self.client.clone(), namespace);
         let fields = format!("involvedObject.name={name},type=Warning");
@@ -64,7 +63,7 @@ fn about(mut events: Vec<CoreEvent>, uid: &str) -> Vec<String> {
     events.into_iter().skip(skip).map(text).collect()
 }
 
-/// What is told beside an error must not take longer than the error is worth.
+/// Limits the time for a diagnostic request, so that it does not hold up the error.
 async fn within<T>(request: impl Future<Output = Result<T, kube::Error>>) -> Option<T> {
     tokio::time::timeout(std::time::Duration::from_secs(5), request).await.ok()?.ok()
 }

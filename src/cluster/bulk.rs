@@ -1,5 +1,5 @@
-//! Many live objects in few requests: pages of what carries our label, instead
-//! of one request an object. Who may not list, is asked object by object.
+//! Reads many live objects in few requests, by listing those with our label. Without permission to
+//! list, objects are read one by one.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ struct Page {
     items: Vec<Value>,
 }
 
-/// Objects of whose kind there are many in one namespace.
+/// Groups objects by kind and namespace, and keeps the groups that are worth a list.
 pub(super) fn groups<'a>(objects: impl IntoIterator<Item = &'a Object>) -> impl Iterator<Item = Group<'a>> {
     let mut groups: BTreeMap<_, Group<'a>> = BTreeMap::new();
     for object in objects {
@@ -37,14 +37,14 @@ pub(super) fn groups<'a>(objects: impl IntoIterator<Item = &'a Object>) -> impl 
     groups.into_values().filter(|group| group.len() >= FEW)
 }
 
-/// What all our objects carry, and the record's parts, which are large, do not.
+/// Selects all our objects except the record's parts, which are large.
 pub(super) fn selector() -> String {
     format!("app.kubernetes.io/managed-by={INSTALLER_MANAGER},!{},!{}", record::PART, record::LABEL)
 }
 
 impl Cluster {
-    /// Shows `see` every object of this kind and place that carries our label,
-    /// or simply every one; one at a time, to be kept or not.
+    /// Calls `see` with each object of this kind and namespace: either those with our label, or
+    /// all.
     pub(super) async fn each(
         &self,
         kind: &ObjectId,
@@ -65,7 +65,7 @@ impl Cluster {
             })?;
             let page: Page = self.send_raw(&request, kind, built).await?;
             for mut item in page.items {
-                // Items of a list carry neither.
+                // Items of a list carry neither `apiVersion` nor `kind`.
                 item["apiVersion"] = resource.api_version.as_str().into();
                 item["kind"] = resource.kind.as_str().into();
                 see(item);

@@ -1,5 +1,5 @@
-//! The way to the API server: kubeconfig, context, credentials, and one clear
-//! error for each way in which that can go wrong.
+//! The connection to the API server: kubeconfig, context, credentials, and one clear error for each
+//! way in which that can go wrong.
 
 use std::error::Error as StdError;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ use crate::VERSION;
 
 const CONNECT: Duration = Duration::from_secs(10);
 
-/// Why there is no way to the API server.
+/// Why connecting to the API server failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectError {
     /// Neither a kubeconfig nor a pod's service account.
@@ -27,15 +27,15 @@ pub enum ConnectError {
     ReadFile {
         /// Which file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
-    /// The file is no kubeconfig.
+    /// The file is not a kubeconfig.
     #[error("kubeconfig {file} is malformed: {why}")]
     Malformed {
         /// Which file.
         file: String,
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// No context was named.
@@ -75,17 +75,17 @@ pub enum ConnectError {
     Credentials {
         /// The API server.
         address: String,
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// The program that gives out credentials does not.
+    /// The credential plugin fails.
     #[error("the credential plugin \"{plugin}\" gives none for {address}: {why}")]
     Plugin {
         /// The program.
         plugin: String,
         /// The API server.
         address: String,
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// Nobody answers before the run has to end.
@@ -99,7 +99,7 @@ pub enum ConnectError {
     Unreachable {
         /// The API server.
         address: String,
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// The certificate does not come from the authority in the kubeconfig.
@@ -107,7 +107,7 @@ pub enum ConnectError {
     NotTrusted {
         /// The API server.
         address: String,
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// The credentials are not accepted.
@@ -121,7 +121,7 @@ pub enum ConnectError {
     Forbidden {
         /// The API server.
         address: String,
-        /// In its words.
+        /// The API server's message.
         why: String,
     },
     /// It answers, but not like an API server.
@@ -199,7 +199,7 @@ pub async fn connect(options: &ConnectOptions<'_>) -> Result<kube::Client, Conne
     let ConnectOptions { user_agent, deadline, .. } = *options;
     let mut config = configuration(options).await?;
     config.connect_timeout = Some(CONNECT);
-    // Repetitions are ours: they are reported and end at the run's deadline.
+    // We do our own retries: they are reported and end at the run's deadline.
     config.default_retry = false;
     if let Ok(agent) = HeaderValue::try_from(format!("{user_agent}/{VERSION}")) {
         config.headers.push((USER_AGENT, agent));
@@ -295,8 +295,8 @@ fn file_error(file: String, error: KubeconfigError) -> ConnectError {
     }
 }
 
-/// Without the text that was found in the place of something else: it may be
-/// a credential, or the whole of a file that is none of ours.
+/// Removes quoted input from a parse error: it may be a credential, or the whole of an unrelated
+/// file.
 fn unquoted(why: &str) -> String {
     match (why.find('"'), why.rfind('"')) {
         (Some(first), Some(last)) if why.contains("invalid ") => {
@@ -345,8 +345,8 @@ fn not_trusted(error: &kube::Error) -> Option<String> {
     })
 }
 
-/// What the API server says, or what is in the way, without the library's words
-/// around it, which repeat all of that.
+/// The API server's message or the underlying cause, without the library's wrappers, which repeat
+/// it.
 pub fn plain(error: &kube::Error) -> anyhow::Error {
     match error {
         kube::Error::Api(status) => {

@@ -54,7 +54,7 @@ pub(super) async fn examine(cluster: &Cluster, object: &Object, live: &Value) ->
     Ok(stored)
 }
 
-/// What of a live object the new schema does not accept.
+/// The parts of a live object that the new schema refuses.
 fn broken(id: &ObjectId, instance: &DynamicObject, tightened: &[Tightening]) -> Vec<String> {
     let value = serde_json::to_value(instance).unwrap_or_default();
     tightened.iter().filter(|t| plan::violates(&value, t)).map(|t| format!("{id}: {t}")).collect()
@@ -91,7 +91,7 @@ impl Cluster {
             let params = PostParams { field_manager: Some(INSTALLER_MANAGER.into()), ..PostParams::default() };
             match self.send(&target, target.collection().replace(&id.name, &params, bytes)).await {
                 Ok(_) | Err(RequestError::Refused { code: 404, .. }) => return Ok(()),
-                // Somebody has written it since, in the stored version or not: once more.
+                // The object was written meanwhile, perhaps not in the stored version. Try again.
                 Err(RequestError::Refused { code: 409, .. }) => {}
                 Err(error) => return Err(error),
             }

@@ -88,14 +88,14 @@ impl Cluster {
         Ok(())
     }
 
-    /// Which finalizers hold an object, whose they are, and whether those still live.
+    /// Lists the finalizers that hold an object, their owners, and whether those still run.
     pub(crate) async fn lingering(&self, id: &ObjectId, live: &Value) -> Lingering {
         let mut reasons = Vec::new();
         let finalizers = live.pointer("/metadata/finalizers").and_then(Value::as_array).into_iter().flatten();
         for finalizer in finalizers.filter_map(Value::as_str) {
             reasons.push(self.holder_of(live, finalizer).await);
         }
-        // What keeps a namespace, its controller says itself.
+        // The namespace controller reports in conditions what blocks the deletion.
         let conditions = live.pointer("/status/conditions").and_then(Value::as_array).into_iter().flatten();
         let namespace = id.kind == "Namespace" && id.group.is_empty();
         for condition in conditions.filter(|c| namespace && c["status"] == "True") {
@@ -147,7 +147,7 @@ impl Cluster {
     }
 }
 
-/// How long an object may take to go until it is told why.
+/// How long a deletion may take before the reason is reported.
 const PATIENCE: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// The field manager that put a finalizer there.

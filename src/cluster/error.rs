@@ -11,7 +11,7 @@ pub enum RequestError {
     Unreachable {
         /// What was asked.
         request: String,
-        /// Why.
+        /// The cause.
         source: kube::Error,
     },
     /// The credentials are not accepted.
@@ -36,7 +36,7 @@ pub enum RequestError {
         /// Each field and its manager.
         conflicts: Vec<FieldConflict>,
     },
-    /// Other managers own fields that would change, and nobody has said that they may be taken.
+    /// Other managers own fields that would change, and the user has not agreed to take them over.
     #[error("{object}: fields belong to other managers: {}", contested(fields))]
     Contested {
         /// The object.
@@ -52,7 +52,7 @@ pub enum RequestError {
         /// `Argo CD application x`.
         owner: String,
     },
-    /// Another installer's.
+    /// The object belongs to another installer.
     #[error("{object} belongs to {release}")]
     Inherited {
         /// The object.
@@ -82,7 +82,7 @@ pub enum RequestError {
         /// Field by field.
         causes: Vec<Cause>,
     },
-    /// A definition would become such that live objects could not be written any more.
+    /// The new definition would make live objects unwritable.
     #[error("{object}: the new schema does not accept what there is:{}", lines(broken))]
     Unfit {
         /// The definition.
@@ -129,7 +129,7 @@ pub enum RequestError {
     Other {
         /// What was asked.
         request: String,
-        /// Why.
+        /// The cause.
         source: kube::Error,
     },
 }
@@ -139,7 +139,7 @@ fn list(conflicts: &[FieldConflict]) -> String {
     texts.collect::<Vec<_>>().join(", ")
 }
 
-/// The first of many, each on its line.
+/// The first few items, one per line.
 fn lines(all: &[String]) -> String {
     let more = if all.len() > SHOWN { format!("\n  and {} more", all.len() - SHOWN) } else { String::new() };
     all.iter().take(SHOWN).map(|line| format!("\n  {line}")).chain([more]).collect()

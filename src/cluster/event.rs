@@ -23,7 +23,7 @@ pub enum Event {
         counts: Counts,
         /// Every level that has objects, in order.
         levels: Vec<PlannedLevel>,
-        /// What is deleted when every level is ready.
+        /// The deletions that follow when every level is ready.
         #[serde(skip_serializing_if = "Vec::is_empty")]
         steps: Vec<PlannedStep>,
     },
@@ -38,7 +38,7 @@ pub enum Event {
     UpToDate,
     /// The record was written.
     Recorded {
-        /// What it says.
+        /// The recorded state.
         state: Progress,
     },
     /// A level begins.
@@ -59,9 +59,9 @@ pub enum Event {
     },
     /// Objects begin to be deleted.
     Step {
-        /// What they are.
+        /// The title of the step.
         title: String,
-        /// How many they are.
+        /// The number of objects.
         deletions: usize,
     },
     /// An object was deleted, or will be gone when its finalizers are done.
@@ -85,7 +85,7 @@ pub enum Event {
     Kept {
         /// The object.
         object: ObjectId,
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// An object is not ready yet.
@@ -120,12 +120,12 @@ pub enum Event {
     Stopping,
     /// Something that a person should know and that does not stop the run.
     Warning {
-        /// What.
+        /// The message.
         message: String,
     },
 }
 
-/// One level of the plan, for those who show it.
+/// One level of the plan, for display.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct PlannedLevel {
     /// Which one.
@@ -153,7 +153,7 @@ fn count<S: serde::Serializer>(objects: &[ObjectId], serializer: S) -> Result<S:
 /// Objects that are deleted together.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct PlannedStep {
-    /// What they are.
+    /// The title of the step.
     pub title: String,
     /// The objects.
     pub objects: Vec<ObjectId>,
@@ -172,11 +172,11 @@ impl PlannedStep {
 pub struct PlannedKept {
     /// The object.
     pub object: ObjectId,
-    /// Why.
+    /// The reason.
     pub why: String,
 }
 
-/// What is pruned, as a step.
+/// The title of the prune step.
 pub(crate) const PRUNED: &str = "what is no longer wanted";
 
 impl Event {

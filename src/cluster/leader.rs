@@ -1,6 +1,6 @@
-//! Who leads while one controller takes another's place. Both stand for
-//! election by one Lease. One that does not give it back when it ends leaves
-//! nobody leading until it expires; it is given back here, when its pod has gone.
+//! Hands leadership from a predecessor's controller to ours. Both compete for one Lease. A
+//! controller that exits without releasing it leaves no leader until it expires, so the installer
+//! releases it once that pod is gone.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::names::{GROUP, INSTALLER_MANAGER, LEASE};
 /// Labels of the pods that may lead, the predecessor's and ours.
 const PODS: &str = "app.kubernetes.io/name=buildkit-operator,app.kubernetes.io/component=buildd";
 
-/// Pause between two looks.
+/// Pause between two polls.
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// How long a controller of ours may take to lead: three times the Lease's duration.
@@ -26,17 +26,17 @@ const PATIENCE: Duration = Duration::from_secs(45);
 /// Who holds the Lease.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Leader {
-    /// Nobody elects.
+    /// There is no Lease.
     NoLease,
-    /// Nobody yet.
+    /// The Lease has no holder yet.
     Vacant,
-    /// A pod with our image that goes on.
+    /// A pod that runs our image and is not terminating.
     Ours,
     /// Another pod, which ends or will.
     Other(String),
     /// A pod that was seen, and does not exist any more.
     Gone(String),
-    /// Somebody who never was a pod here.
+    /// A holder that was never seen as a pod here.
     Unknown(String),
 }
 
@@ -50,7 +50,7 @@ pub(crate) struct Handover {
 }
 
 impl Handover {
-    /// Looks at who is there before anything changes.
+    /// Notes the existing pods before anything changes.
     ///
     /// # Errors
     /// When the API server does not answer, or refuses.
@@ -61,10 +61,10 @@ impl Handover {
         Ok(handover)
     }
 
-    /// Gives the Lease back for whoever goes without doing so. Never ends.
+    /// Releases the Lease for any holder that exits without doing so. Never returns.
     pub(crate) async fn tend(&mut self, cluster: &Cluster) -> std::convert::Infallible {
         loop {
-            // What stands in the way is told by the run itself, or at its end.
+            // The run itself reports any obstacle, at the latest when it ends.
             let _ = self.look(cluster).await;
             tokio::time::sleep(PAUSE).await;
         }
@@ -102,7 +102,7 @@ impl Handover {
         Ok(leader)
     }
 
-    /// As its holder should have done. Whoever has renewed it meanwhile keeps it.
+    /// Releases the Lease for its holder. A concurrent renewal wins.
     async fn give_back(&self, cluster: &Cluster, mut lease: Value) -> Result<(), RequestError> {
         lease["spec"]["holderIdentity"] = "".into();
         lease["spec"]["leaseDurationSeconds"] = 1.into();
@@ -130,7 +130,7 @@ impl std::fmt::Display for Leader {
     }
 }
 
-/// Judges one look. A holder is called by its pod, with something random after it.
+/// Classifies the holder. Its identity is its pod's name with a random suffix.
 fn leader(lease: &Value, pods: &[Value], seen: &BTreeSet<String>, image: &str) -> Leader {
     let holder = lease.pointer("/spec/holderIdentity").and_then(Value::as_str).unwrap_or_default();
     if holder.is_empty() {

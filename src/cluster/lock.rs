@@ -22,19 +22,19 @@ use super::record::NAME;
 const DURATION: Duration = Duration::from_secs(10);
 const RENEWAL: Duration = Duration::from_secs(3);
 
-/// Why the lock was not had.
+/// Why the lock could not be taken or kept.
 #[derive(Debug, thiserror::Error)]
 pub enum LockError {
     /// Somebody else has it.
     #[error("another installer is at work: {holder}")]
     Held {
-        /// Who.
+        /// The holder.
         holder: String,
     },
-    /// Somebody has it, or had it when it died, until after the deadline.
+    /// Another installer, alive or dead, holds it beyond the deadline.
     #[error("cannot take the lock before the deadline: {holder} holds it{}", until.as_ref().map(|until| format!(" until about {until} unless it renews it")).unwrap_or_default())]
     Deadline {
-        /// Who.
+        /// The holder.
         holder: String,
         /// When it expires, by this machine's clock; `None` when that is not known.
         until: Option<String>,
@@ -49,7 +49,7 @@ pub enum LockError {
         what: &'static str,
         /// Where.
         namespace: String,
-        /// Why.
+        /// The cause.
         source: Box<kube::Error>,
     },
     /// The run was interrupted while it waited.
@@ -86,7 +86,7 @@ pub async fn take(cluster: &Cluster, namespace: &str, holder: String) -> Result<
         ours.spec = new_lease(&holder).spec;
         match in_time(cluster, leases.replace(NAME, &PostParams::default(), &ours)).await? {
             Ok(lease) => break lease,
-            // Somebody was faster: look again at who it is.
+            // Another installer was faster: read the holder again.
             Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => {}
             Err(error) => return Err(failed(error)),
         }
@@ -96,7 +96,7 @@ pub async fn take(cluster: &Cluster, namespace: &str, holder: String) -> Result<
     Ok(Lock { leases, holder, stop, lost, renewal })
 }
 
-/// A request of the lock's, which the run's deadline ends.
+/// Bounds a request for the lock by the run's deadline.
 async fn in_time<T>(cluster: &Cluster, request: impl Future<Output = T>) -> Result<T, LockError> {
     let late = |_| LockError::Deadline { holder: "nobody known".into(), until: None };
     tokio::time::timeout_at(cluster.limits.deadline, request).await.map_err(late)

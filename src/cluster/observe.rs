@@ -1,6 +1,5 @@
-//! What there is, and what each apply would make of it: lists and dry runs,
-//! many at once. What an apply would not change is not asked for. Nothing is
-//! written.
+//! Reads the live objects and predicts each apply, with concurrent lists and dry runs. Skips the
+//! dry run where an apply would change nothing. Writes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

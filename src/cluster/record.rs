@@ -1,10 +1,12 @@
-//! The record in the cluster: ConfigMap `bko-install` in the operator's
-//! namespace, and parts beside it.
+//! The record in the cluster: ConfigMap `bko-install` in the operator's namespace, and parts beside
+//! it.
 //!
-//! Inventory and rendered objects may be large: they are compressed, cut, and
-//! kept in ConfigMaps that are named by what they hold and never change. The
-//! record names its parts, and is written after them: whoever reads it finds
-//! them all. Parts that no record names any more are removed at the end of a run.
+//! In: a record to save. Out: the loaded record and its revisions. IO: the API server.
+//!
+//! Inventory and rendered objects may be large: they are compressed, cut, and kept in ConfigMaps
+//! that are named by what they hold and never change. The record names its parts, and is written
+//! after them: a reader finds them all. Parts that no record names any more are removed at the end
+//! of a run.
 
 mod parts;
 
@@ -52,18 +54,18 @@ pub enum RecordError {
     Request {
         /// `read` or `write`.
         what: &'static str,
-        /// Why.
+        /// The cause.
         source: RequestError,
     },
-    /// It is no record.
+    /// The content is not a record.
     #[error("ConfigMap {namespace}/{NAME} holds no record of an installation")]
     Malformed {
         /// Namespace of the ConfigMap.
         namespace: String,
-        /// Why.
+        /// The cause.
         source: serde_json::Error,
     },
-    /// A part of it cannot be had.
+    /// One of its parts cannot be read.
     #[error("the record of the installation in namespace \"{namespace}\" is damaged: {source}")]
     Damaged {
         /// Its namespace.
@@ -157,7 +159,7 @@ pub async fn locate(cluster: &Cluster, namespace: &str) -> Result<Option<String>
         return Ok(None);
     }
     let all: Api<ConfigMap> = Api::all(cluster.client.clone());
-    // Who may not look everywhere sees the default namespace only.
+    // Without permission to list cluster-wide, only the default namespace is searched.
     let Ok(list) = all.list_metadata(&ListParams::default().labels(LABEL)).await else { return Ok(None) };
     let mut namespaces: Vec<String> = list.items.into_iter().filter_map(|map| map.metadata.namespace).collect();
     match namespaces.len() {

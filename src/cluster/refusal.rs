@@ -1,4 +1,4 @@
-//! What a refusal of the API server means, and whether it may pass. Pure.
+//! Classifies refusals of the API server, and says which are transient. Pure.
 
 use std::time::Duration;
 
@@ -9,9 +9,9 @@ use super::request::Target;
 use crate::manifest::ObjectId;
 use crate::plan::{Cause, FieldConflict};
 
-/// Too many requests, a server that is not itself, or a quota that is not
-/// computed yet: the same request may succeed in a moment. Anything else of the
-/// server's own is an answer, as is a 500 that complains about the object.
+/// Too many requests, an unavailable server, or a quota that is not computed yet: the same request
+/// may succeed in a moment. Any other refusal is final, as is a 500 that complains about the
+/// object.
 pub(super) fn may_pass(status: &Status) -> bool {
     let raced = status.code == 409 && status.reason == "AlreadyExists";
     let uncounted = status.code == 403 && status.message.contains("status unknown for quota");
@@ -19,10 +19,10 @@ pub(super) fn may_pass(status: &Status) -> bool {
     overtaxed || (status.code == 500 && malformed(&status.message).is_none()) || raced || uncounted
 }
 
-/// What the API server says of an object that does not fit its schema. It finds
-/// this out too late to call it a bad request, and answers 500. What precedes
-/// it names the object, as we do.
-/// `failed to create typed patch object (farm/x; apps/v1, Kind=Deployment): .spec.y: field not declared in schema`
+/// Extracts the API server's message about an object that does not fit its schema. The server finds
+/// this out too late to call it a bad request, and answers 500. Our error already names the object,
+/// so the prefix is dropped: `failed to create typed patch object (ns/x; apps/v1, Kind=Deployment):
+/// .spec.y: field not declared in schema`
 fn malformed(message: &str) -> Option<&str> {
     let begins = ["failed to create typed ", "failed to convert new object "];
     let rest = begins.into_iter().find_map(|begin| Some(message.split_once(begin)?.1))?;
@@ -82,8 +82,9 @@ fn permission(target: &Target<'_>, verb: &str) -> String {
     }
 }
 
-/// Who lacks which verb; `None` when an admission plugin refused, which is
-/// also 403. `… is forbidden: User "x" cannot patch resource "y" in API group …`
+/// Parses the user and the missing verb from
+/// `… is forbidden: User "x" cannot patch resource "y" in API group …`. `None` if an admission
+/// plugin refused, which also answers 403.
 pub(super) fn lacking(message: &str) -> Option<(String, &str)> {
     let (_, rest) = message.split_once("User \"")?;
     let (user, rest) = rest.split_once("\" cannot ")?;

@@ -21,7 +21,7 @@ const LOOK: Duration = Duration::from_millis(500);
 /// The annotation that keeps an object.
 pub const KEEP: &str = "bko-install/keep";
 
-/// How much of what is foreign is told.
+/// How many foreign objects are listed.
 const SHOWN: usize = 5;
 
 /// Looks at recorded objects. `inventory` is all that is ours: what a namespace
@@ -155,9 +155,9 @@ impl Cluster {
         self.list_at(kind, &resource, &ListParams::default().labels(labels), Whole::Objects).await
     }
 
-    /// Returns when no pod is left in a namespace, at the deadline, and where
-    /// nobody may look. A namespace that is deleted before is looked at again by
-    /// its controller only after half its pods' grace, however soon they end.
+    /// Waits until a namespace has no pods. Also returns at the deadline, or if pods may not be
+    /// listed. If a namespace is deleted while it has pods, its controller rechecks it only after
+    /// half their grace period, however soon they end.
     pub(crate) async fn without_pods(&self, namespace: &str) -> Result<(), RequestError> {
         let namespace = Some(namespace.to_owned());
         let (group, version, kind) = (String::new(), "v1".to_owned(), "Pod".to_owned());

@@ -1,4 +1,4 @@
-//! One request to the API server: its deadline and its repetitions.
+//! One request to the API server: its deadline and its retries.
 
 use std::fmt;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::manifest::ObjectId;
 /// No single attempt takes longer.
 const ATTEMPT: Duration = Duration::from_secs(30);
 
-/// What is asked of the API server, for its errors.
+/// Describes a request in its errors.
 pub(super) struct Target<'a> {
     pub(super) verb: &'static str,
     pub(super) object: &'a ObjectId,
@@ -37,7 +37,7 @@ impl Target<'_> {
 type Built = Result<http::Request<Vec<u8>>, kube::core::request::Error>;
 
 impl Cluster {
-    /// The resource of an object's kind, or that it is not served.
+    /// The resource of an object's kind; an error if it is not served.
     pub(super) async fn resource(&self, object: &ObjectId) -> Result<ApiResource, RequestError> {
         self.find_resource(object).await?.ok_or_else(|| RequestError::NotServed { object: Box::new(object.clone()) })
     }
@@ -60,7 +60,7 @@ impl Cluster {
         }
     }
 
-    /// Sends a request, again and again while what is wrong may pass.
+    /// Sends a request and retries transient failures.
     pub(super) async fn send(&self, target: &Target<'_>, built: Built) -> Result<Value, RequestError> {
         let request = target.to_string();
         let built = built.map_err(|source| RequestError::Other {
@@ -81,7 +81,7 @@ impl Cluster {
         self.repeat_plain(request, kind, || self.client.request::<T>(built.clone())).await
     }
 
-    /// Asks again and again while what is wrong may pass; `kind` is what errors speak of.
+    /// Retries transient failures. Errors name `kind`.
     pub(super) async fn repeat_plain<T, F>(
         &self,
         request: &str,
@@ -140,7 +140,7 @@ impl Cluster {
         Err(RequestError::Deadline { request: request.into(), last })
     }
 
-    /// Waits before the next attempt. A webhook that fails is told of once.
+    /// Waits before the next attempt. A webhook that fails is reported once.
     async fn pause_for(&self, request: &str, why: String, delay: Duration) -> Result<bool, RequestError> {
         let Some((webhook, cause)) = admission::failed(&why) else { return self.pause(request, why, delay).await };
         let (holders, first) = self.holders(webhook).await;

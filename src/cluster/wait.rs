@@ -1,6 +1,8 @@
-//! Waiting until objects are ready: many of a kind by one watch for a moment,
-//! then one watch an object, and for workloads one on their pods, so that the
-//! cause is known the moment it appears.
+//! Waits until objects are ready. Many objects of a kind first share one watch. Then each gets its
+//! own, and a workload also gets one on its pods, so that the cause of a failure is known at once.
+//!
+//! In: applied objects. Out: success, or an object that is not ready and why. IO: watches on the
+//! API server.
 
 mod follow;
 mod together;
@@ -18,8 +20,7 @@ use crate::manifest::ObjectId;
 use crate::plan::Change;
 use crate::readiness::{self, Culprit, Declared, State, Why};
 
-/// How long something is waited for that an installation can do without: an
-/// address of a load balancer may never come.
+/// How long to wait for an optional object: a load balancer may never get an address.
 const PATIENCE: Duration = Duration::from_secs(15);
 
 /// Why waiting ended without success.
@@ -33,7 +34,7 @@ pub enum WaitError {
     Watch {
         /// The object.
         object: Box<ObjectId>,
-        /// Why.
+        /// The cause.
         source: Box<kube::runtime::watcher::Error>,
     },
     /// The kind cannot be looked up.
@@ -62,7 +63,7 @@ pub struct NotReady {
 }
 
 impl NotReady {
-    /// The image that cannot be had, if that is the cause.
+    /// The image that cannot be pulled, if that is the cause.
     pub fn missing_image(&self) -> Option<&str> {
         match &self.culprit.as_ref()?.trouble.why {
             Why::Image(image) | Why::ImagePending(image) => Some(image),
@@ -70,7 +71,7 @@ impl NotReady {
         }
     }
 
-    /// The command that shows more of what is to blame.
+    /// The command that shows more about the cause.
     pub fn next_command(&self) -> String {
         let ObjectId { kind, group, namespace, name, .. } = &self.object;
         let kind = kind.to_lowercase();
@@ -128,8 +129,7 @@ pub fn is_optional(declared: Option<&Declared>, id: &ObjectId) -> bool {
     declared.and_then(|declared| declared.optional).unwrap_or_else(by_kind)
 }
 
-/// Why an object that is not ready is not, as far as it can be told at once;
-/// nothing when it is ready after all.
+/// Explains, without waiting, why an object is not ready; `None` if it is ready after all.
 pub async fn explain(cluster: &Cluster, object: Applied, policies: &Policies) -> Option<NotReady> {
     let cluster = cluster.until(super::request::now() + Duration::from_secs(1));
     match one(&cluster, &object, declared(policies, &object.component, &object.id)).await {
@@ -238,14 +238,13 @@ async fn deferred(cluster: &Cluster, id: &ObjectId) -> Result<Option<String>, Re
         namespace: None,
         name: name.into(),
     };
-    // Who may not look at classes waits as for any other.
+    // Without permission to read storage classes, wait as for any other claim.
     let class = cluster.get(&class).await.ok().flatten();
     let waits = class.is_some_and(|class| class["volumeBindingMode"] == "WaitForFirstConsumer");
     Ok(waits.then(|| format!("is bound when a pod uses it (StorageClass \"{name}\"), and is not waited for")))
 }
 
-/// Until when something optional is waited for. What was not written had all
-/// the time in the world before.
+/// The deadline for an optional object. One that this run did not write has already had its time.
 fn patience(applied: &Applied) -> tokio::time::Instant {
     super::request::now() + if applied.written { PATIENCE } else { Duration::from_millis(200) }
 }

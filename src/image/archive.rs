@@ -127,7 +127,7 @@ impl Image {
             let config = image.add(CONFIG, json(&config(executable.arch, &layers)));
             docker.push(DockerImage {
                 config: config.path(),
-                // Its list knows one image a name: the native one, else the first.
+                // Docker's list allows one image per name: the native one, else the first.
                 repo_tags: Vec::new(),
                 layers: layers.iter().map(Descriptor::path).collect(),
             });

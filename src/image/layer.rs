@@ -35,8 +35,8 @@ pub(super) fn base() -> Vec<u8> {
     tar
 }
 
-/// The public authorities that Mozilla trusts, in PEM, by content: their order
-/// in the package is nobody's promise.
+/// The public authorities that Mozilla trusts, in PEM, sorted by content: the package does not
+/// guarantee an order.
 fn authorities() -> Vec<u8> {
     let mut all: Vec<&[u8]> = webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter().map(AsRef::as_ref).collect();
     all.sort_unstable();

@@ -6,7 +6,7 @@ pub enum ReferenceError {
     /// It has a digest, which only a registry or the archive itself can give.
     #[error("image reference \"{0}\" has a digest, want name:tag")]
     Digest(String),
-    /// It has no tag: `latest` would be assumed, which names nothing for long.
+    /// It has no tag: `latest` would be assumed, which is not a stable name.
     #[error("image reference \"{0}\" has no tag, want name:tag")]
     TagMissing(String),
     /// It has a character or a shape that references do not have.

@@ -1,5 +1,5 @@
-//! Taking over what Helm installed: what of it has to end, and making Helm
-//! forget the release, so that no `helm uninstall` can end what is ours now.
+//! Adopts a Helm release: retires the parts that must stop, and makes Helm forget it, so that
+//! `helm uninstall` cannot delete the adopted objects.
 //!
 //! Helm finds a release by its Secrets. They are copied aside and deleted;
 //! [`unadopt`] puts them back.
@@ -43,7 +43,7 @@ pub enum AdoptError {
     Malformed {
         /// `namespace/name`.
         secret: String,
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// No release was moved aside here.
@@ -92,7 +92,7 @@ pub async fn release_charts(cluster: &Cluster, namespace: &str) -> Result<Vec<(H
 async fn releases(cluster: &Cluster, observed: &Observations, namespace: &str) -> Result<Vec<Release>, AdoptError> {
     let live = observed.values().filter_map(|observation| match observation {
         Observation::Present { live, .. } | Observation::Immutable { live, .. } => Some(live),
-        // What is settled belongs to no release.
+        // A settled object belongs to no release.
         Observation::Absent | Observation::Unserved | Observation::Settled { .. } => None,
     });
     let named: BTreeSet<HelmRelease> = live.filter_map(plan::helm_release).collect();
@@ -144,9 +144,8 @@ fn content(namespace: &str, secret: &DynamicObject) -> Result<Value, AdoptError>
     serde_json::from_slice(&text).map_err(|_| malformed("not JSON"))
 }
 
-/// Objects of a release that would go on beside what is installed: its own
-/// controller and gateway, with what they run on. What holds data or
-/// configuration stays: daemons that run may still read it.
+/// Objects of a release that would go on beside what is installed: its own controller and gateway,
+/// with what they run on. Data and configuration stay: running pods may still read them.
 async fn retired(
     cluster: &Cluster,
     plan: &Plan,
@@ -173,7 +172,7 @@ async fn retired(
     Ok(retired)
 }
 
-/// What of a release's objects acts by itself.
+/// The objects of a release that have an effect by themselves.
 fn acting(release: &HelmRelease, objects: &[Value]) -> Vec<ObjectId> {
     let mut acting = Vec::new();
     for body in objects {
@@ -188,7 +187,7 @@ fn acting(release: &HelmRelease, objects: &[Value]) -> Vec<ObjectId> {
     acting
 }
 
-/// What of the releases in our namespace may have to go, beside what is installed.
+/// The objects of releases in our namespace that adoption may have to delete.
 pub(super) async fn retiring(cluster: &Cluster, rendered: &Rendered) -> Result<BTreeSet<ObjectId>, AdoptError> {
     let wanted: BTreeSet<Place> = access::identities(rendered).iter().map(place).collect();
     let releases = releases(cluster, &Observations::new(), &rendered.operator_namespace).await?;

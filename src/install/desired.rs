@@ -1,4 +1,4 @@
-//! Everything that shall be there: rendered objects, certificates, random values.
+//! The desired state: rendered objects, certificates and random values.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::preflight::secrets;
 
 pub(super) type SecretKey = (String, String);
 
-/// The desired set. Key material that lives is kept byte for byte.
+/// The desired set. Existing key material is kept byte for byte.
 pub(super) async fn desired(cluster: &Cluster, rendered: &Rendered) -> Result<Desired, InstallError> {
     let declared = rendered.declarations();
     let places = declared.places().chain(secrets::places(rendered)).collect();
@@ -41,8 +41,8 @@ pub(super) async fn desired(cluster: &Cluster, rendered: &Rendered) -> Result<De
     Ok(desired)
 }
 
-/// What somebody else has to make: what is unusable ends the run before its
-/// first write, what is wrong is told.
+/// Checks the Secrets that the user provides. An unusable one ends the run before its first write;
+/// lesser faults are reported.
 fn missing(cluster: &Cluster, rendered: &Rendered, live: &LiveSecrets) -> Result<(), InstallError> {
     let (fatal, told): (Vec<Gap>, _) =
         secrets::gaps(rendered, live, super::now()).into_iter().partition(|gap| gap.fatal);
@@ -76,7 +76,7 @@ pub(super) async fn live_secrets(cluster: &Cluster, keys: BTreeSet<SecretKey>) -
     stream::iter(keys).map(read).buffer_unordered(16).try_filter_map(|found| async { Ok(found) }).try_collect().await
 }
 
-/// Secrets of random values, one for all keys of one name.
+/// Secrets of random values. Keys with the same Secret name share one Secret.
 pub(super) fn generated(wanted: &[GeneratedSecret], live: &LiveSecrets) -> Result<Vec<Object>, InstallError> {
     let mut objects: BTreeMap<SecretKey, Object> = BTreeMap::new();
     for value in wanted {

@@ -1,4 +1,4 @@
-//! Who runs, and where a test cuts the run off.
+//! The identity of a run, and the points where a test kills it.
 
 use std::cell::Cell;
 use std::str::FromStr;
@@ -61,8 +61,8 @@ impl Countdown {
     }
 }
 
-/// Who holds the lock, in words that lead a person there: host and process,
-/// and a random part, because both may come again.
+/// The lock holder's name: host and process id, so that a person can find it, and a random part,
+/// because both can recur.
 #[expect(clippy::disallowed_methods, reason = "the holder of a lock names itself")]
 pub(super) fn identity() -> String {
     let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();

@@ -1,4 +1,4 @@
-//! What the first step of an export has left, which no record knows.
+//! Finds the objects that the first step of an export left behind. No record lists them.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ const KINDS: [(&str, &str); 4] = [
     ("", "ServiceAccount"),
 ];
 
-/// All of it in the namespaces of an installation. Who may not look keeps it.
+/// Finds them in the namespaces of an installation. Objects that may not be listed stay.
 pub(super) async fn find(cluster: &Cluster, record: &Record) -> Result<Vec<(Entry, Value)>, RequestError> {
     let namespaces = record.inventory.iter().filter_map(|entry| entry.id.namespace.as_ref());
     let namespaces: BTreeSet<&String> = namespaces.collect();

@@ -1,4 +1,4 @@
-//! Whether we may do what a command takes: found out before its first write.
+//! Checks the permissions that a command needs, before its first write.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +10,8 @@ use crate::plan::{self, Record};
 use crate::preflight::access::{self, Besides, Needs, Plurals, Purpose};
 use crate::preflight::{Report, ask};
 
-/// What it takes to do these things with this bundle and the installation that
-/// is there, in namespaces that are made with the roles.
+/// The permissions that these operations need, for this bundle and the existing installation.
+/// Assumes that the namespaces are created with the roles.
 ///
 /// # Errors
 /// When the cluster cannot be looked at.
@@ -63,7 +63,7 @@ async fn one(
     })
 }
 
-/// To apply these objects, and to prune what is recorded beside them.
+/// The permissions to apply these objects and to prune the other recorded ones.
 async fn to_apply(
     cluster: &Cluster,
     rendered: &Rendered,
@@ -74,8 +74,7 @@ async fn to_apply(
     ask::needs(cluster, rendered, &besides, made).await.map_err(observe)
 }
 
-/// What an installation of these objects does beside, as far as it is known
-/// without a plan.
+/// The additional operations of an installation, as far as they are known without a plan.
 ///
 /// # Errors
 /// When a definition cannot be looked at.
@@ -86,7 +85,7 @@ pub async fn besides(cluster: &Cluster, rendered: &Rendered, record: Option<&Rec
     for definition in rendered.objects.iter().filter(|object| object.id.kind == "CustomResourceDefinition") {
         let live = match cluster.get(&definition.id).await {
             Ok(live) => live,
-            // That it may not be looked at is told with all the rest.
+            // The missing permission is reported later, with the others.
             Err(RequestError::Forbidden { .. }) => None,
             Err(error) => return Err(error),
         };
@@ -112,7 +111,7 @@ fn place(id: &ObjectId) -> (String, String, Option<String>, String) {
     (id.group.clone(), id.kind.clone(), id.namespace.clone(), id.name.clone())
 }
 
-/// What was rendered once.
+/// The rendered bundle with the objects of an earlier revision.
 fn earlier(rendered: &Rendered, objects: Vec<Object>) -> Rendered {
     Rendered { objects, certificates: Vec::new(), generated: Vec::new(), expected: Vec::new(), ..rendered.clone() }
 }

@@ -1,5 +1,5 @@
-//! Checks of the cluster between the plan and the first write. What keeps a
-//! plan from being made is explained by them too.
+//! Checks of the cluster between the plan and the first write. They also explain why a plan could
+//! not be made.
 
 use std::fmt;
 
@@ -37,7 +37,7 @@ impl Refusal {
         (!findings.is_empty()).then_some(Self { findings, others: Vec::new() })
     }
 
-    /// Adds how to mend what no check explains.
+    /// Adds hints to the errors that no check explains.
     pub fn advise(&mut self, hint: impl Fn(&InstallError) -> Option<String>) {
         self.others.iter_mut().for_each(|(error, known)| *known = hint(error));
     }
@@ -155,9 +155,8 @@ async fn explained(cluster: &Cluster, wanted: &Installation, error: InstallError
     InstallError::Preflight(Box::new(refusal))
 }
 
-/// What keeps a plan from being made, one by one, without what failed checks
-/// tell of already: lacking permissions, namespaces that are being deleted,
-/// Secrets that others make.
+/// The individual planning errors, except those that failed checks already report: missing
+/// permissions, terminating namespaces and provided Secrets.
 pub fn beyond(error: InstallError, findings: &[Finding]) -> Vec<InstallError> {
     let fails = |check: Check| findings.iter().any(|f| f.check == check && f.verdict == Verdict::Fail);
     let ends = |causes: &[Cause]| causes.iter().any(|cause| cause.reason == "NamespaceTerminating");

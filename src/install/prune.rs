@@ -29,7 +29,7 @@ pub(super) async fn pruned(
     Ok(Pruned::new(remains))
 }
 
-/// Deletes objects that belong together, and tells when.
+/// Deletes objects that belong together, and reports the step's start and end.
 pub(super) async fn step(
     cluster: &Cluster,
     title: &str,
@@ -47,8 +47,8 @@ pub(super) async fn step(
     Ok(())
 }
 
-/// Deletes objects in order, those of one wave at once, and waits for each wave
-/// to be gone. What cannot be deleted stays, and ends the run after the rest.
+/// Deletes objects in order, those of one wave at once, and waits for each wave to be gone. An
+/// object that cannot be deleted stays, and fails the run after the rest are done.
 pub(super) async fn prune(
     cluster: &Cluster,
     deletions: &[Deletion],

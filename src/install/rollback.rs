@@ -15,8 +15,8 @@ use crate::cluster::{Cluster, Event};
 use crate::manifest::{Object, ObjectId};
 use crate::plan::{Desired, Origin, Plan, Record, Revision};
 
-/// Decides what a rollback would do. Writes nothing. `wanted` is what the
-/// present executable would install: of it, policies and options count.
+/// Decides what a rollback would do. Writes nothing. `wanted` is what the present executable would
+/// install: only its policies and options are used.
 ///
 /// # Errors
 /// See [`InstallError`].
@@ -63,7 +63,7 @@ impl Goal {
         let earlier = Installation { settings: revision.run.settings.clone(), ..wanted.clone() };
         let installed: Vec<ObjectId> = record.inventory.iter().map(|entry| entry.id.clone()).collect();
         let prepared = decide(cluster, &earlier, desired, Some(record), &Rehearsed::default()).await?;
-        // Under an earlier controller a build may well go on; nobody has tried that one.
+        // A running build might survive under an earlier controller, but that is untested.
         if !prepared.plan.is_empty() && !wanted.options.cut_builds {
             builds::brake(cluster, &installed).await?;
         }
@@ -102,7 +102,7 @@ fn choose(record: &Record, number: Option<u32>) -> Result<&Revision, InstallErro
     })
 }
 
-/// A Secret of a revision is remembered without its data: what lives now counts.
+/// A revision records a Secret without its data, so the live data is used.
 async fn with_live_data(cluster: &Cluster, mut object: Object) -> Result<Object, InstallError> {
     if object.id.kind != "Secret" || !object.id.group.is_empty() {
         return Ok(object);

@@ -27,7 +27,7 @@ impl<'a> Journal<'a> {
     }
 }
 
-/// Refuses a plan that deletes more than is done without consent.
+/// Refuses a plan with deletions that need consent, unless it was given.
 pub(super) fn brake(plan: &Plan, options: &Options) -> Result<(), InstallError> {
     if plan.brakes.is_empty() || options.confirm_prune {
         return Ok(());
@@ -35,7 +35,7 @@ pub(super) fn brake(plan: &Plan, options: &Options) -> Result<(), InstallError> 
     Err(InstallError::Braked(plan.brakes.clone()))
 }
 
-/// The one write before the intent: record and lock need a place. Whether it was made.
+/// Creates the namespace for the record and the lock: the only write before the intent. Returns whether it was created.
 pub(super) async fn make_namespace(cluster: &Cluster, plan: &Plan, namespace: &str) -> Result<bool, InstallError> {
     let change = plan.changes().find(|change| change.id.kind == "Namespace" && change.id.name == namespace);
     let Some(change) = change.filter(|change| change.action == Action::Create) else { return Ok(false) };

@@ -1,8 +1,8 @@
-//! The Secrets that are in no manifest, made or renewed by themselves: by the
-//! first step of an export, by `certs issue`, and by the server while it runs.
+//! The Secrets that are in no manifest, made or renewed outside `init`: by the first step of an
+//! export, by `certs issue`, and by the server while it runs.
 //!
-//! What `init` does about them, and nothing else: the same declarations, the
-//! same decisions, the same field manager, one write for each that changes.
+//! It treats them exactly as `init` does: the same declarations, the same decisions, the same field
+//! manager, one write for each that changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,9 +18,9 @@ use crate::names::INSTALLER_MANAGER;
 /// What may be written.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct How {
-    /// Names of certificates that get a successor before their time.
+    /// Names of certificates to renew early.
     pub renew: BTreeSet<String>,
-    /// Only Secrets that are there, and no authority: what a running server may do.
+    /// Write only existing Secrets, and no authority. A running server may do no more.
     pub leaves_only: bool,
 }
 
@@ -35,7 +35,7 @@ pub struct Ensured {
     pub written: bool,
 }
 
-/// How often it is looked again when somebody else was faster.
+/// How many attempts are made when another writer is faster.
 const ROUNDS: usize = 5;
 
 /// Makes what has to be made, and keeps all else byte for byte.
@@ -45,7 +45,7 @@ const ROUNDS: usize = 5;
 pub async fn ensure(cluster: &Cluster, declared: &Declarations, how: &How) -> Result<Vec<Ensured>, InstallError> {
     let mut all: BTreeMap<String, Ensured> = BTreeMap::new();
     let mut renew = how.renew.clone();
-    // What may not be written need not be read either.
+    // Secrets that may not be written need not be read either.
     let certificates_only = Declarations { generated: Vec::new(), ..declared.clone() };
     let declared = if how.leaves_only { &certificates_only } else { declared };
     for round in 1.. {
@@ -79,7 +79,7 @@ pub async fn ensure(cluster: &Cluster, declared: &Declarations, how: &How) -> Re
 
 /// One Secret, as it shall be.
 struct Step {
-    /// Of the certificate; that of the Secret for random values.
+    /// The certificate's name, or the Secret's name for random values.
     name: String,
     decision: String,
     object: Object,
@@ -125,7 +125,7 @@ fn steps(
     Ok(steps)
 }
 
-/// Within its renewal window, whatever its age, if somebody asked for a successor.
+/// If renewal was requested, widens the renewal window so that the certificate is due.
 fn asked(spec: &CertificateSpec, renew: &BTreeSet<String>) -> CertificateSpec {
     let mut spec = spec.clone();
     if renew.contains(&spec.name) {
@@ -152,8 +152,8 @@ fn renewals(outcomes: Vec<Outcome>, live: &LiveSecrets) -> Vec<Outcome> {
     outcomes.into_iter().filter(may).collect()
 }
 
-/// Writes one Secret unless it is as it shall be; refused by the API server if
-/// it is not the one that was looked at.
+/// Writes one Secret unless it is up to date. The API server refuses if it changed since it was
+/// read.
 async fn write(cluster: &Cluster, step: &Step, live: &LiveSecrets) -> Result<bool, RequestError> {
     let id = &step.object.id;
     let seen = live.get(&(id.namespace.clone().unwrap_or_default(), id.name.clone()));
@@ -165,7 +165,7 @@ async fn write(cluster: &Cluster, step: &Step, live: &LiveSecrets) -> Result<boo
         body["metadata"]["resourceVersion"] = version.into();
     }
     match cluster.apply(id, &body, Mode::Write { force: false }).await {
-        // What an update under our own name owns is ours.
+        // Fields that an update under our own manager name owns are ours.
         Err(RequestError::Conflict { conflicts, .. })
             if !conflicts.is_empty() && conflicts.iter().all(|conflict| conflict.manager == INSTALLER_MANAGER) =>
         {
@@ -192,7 +192,7 @@ fn is_of_rotation(key: &str) -> bool {
     key.starts_with("next-") || key.starts_with("retired-") || key.starts_with("rotation-")
 }
 
-/// Writes the Secret of an authority, unless it is not the one that was looked at.
+/// Writes the Secret of an authority, unless it changed since it was read.
 ///
 /// # Errors
 /// The API server's refusal.

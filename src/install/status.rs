@@ -18,7 +18,7 @@ use crate::readiness::{self, Pin, State};
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Status {
-    /// Always: there is an installation to tell of.
+    /// Always true: a status exists only for an installation.
     pub installed: bool,
     /// How far the last run came.
     pub state: Progress,
@@ -66,7 +66,7 @@ pub struct ComponentStatus {
 pub struct ObjectStatus {
     /// The object.
     pub object: ObjectId,
-    /// Why it is not.
+    /// Why it is not ready.
     pub why: String,
     /// Whether the installation can do without.
     pub optional: bool,

@@ -50,10 +50,10 @@ pub struct Step {
 /// Something that stays.
 #[derive(Debug, Serialize)]
 pub struct Kept {
-    /// What.
+    /// The object.
     #[serde(flatten)]
     pub id: ObjectId,
-    /// Why.
+    /// The reason.
     pub why: String,
 }
 
@@ -306,7 +306,7 @@ pub async fn uninstall(
         Ok(removal)
     })
     .await?;
-    // With it go record and lock.
+    // The record and the lock are deleted with this namespace.
     if let Some(last) = &removal.last {
         without_pods(cluster, std::slice::from_ref(last)).await?;
         prune::step(cluster, LAST, std::slice::from_ref(last), |_| {}).await?;

@@ -95,7 +95,7 @@ pub struct Generated {
     pub bytes: usize,
     /// A template expression: whether it is wanted. Always, when left out.
     pub when: Option<String>,
-    /// Likewise: whether we make it; if not, somebody else has to.
+    /// A template expression: whether we make it. If not, the user has to.
     pub make: Option<String>,
 }
 
@@ -138,7 +138,7 @@ impl Bundle {
     pub fn parse(files: impl IntoIterator<Item = (String, String)>) -> Result<Self, Faults> {
         let mut reader = Reader::default();
         let mut files: Vec<_> = files.into_iter().collect();
-        // Global values are declared first; then as the folders are named.
+        // Global values are declared first, then those of the components, by folder name.
         files.sort_by(|(a, _), (b, _)| (a.matches('/').count(), a).cmp(&(b.matches('/').count(), b)));
         for (path, text) in files {
             reader.file(path, text);

@@ -1,9 +1,8 @@
 //! An installation as files, for those who apply it themselves.
 //!
-//! In: what was rendered with the component `bootstrap`. Out: files, path and
-//! text, the same bytes for the same input. No private key and no token ever
-//! leaves in an export: its second level has a Job of our own image that makes
-//! them in the cluster, once. Pure.
+//! In: what was rendered with the component `bootstrap`. Out: files, path and text, the same bytes
+//! for the same input. No private key and no token ever leaves in an export: its second level has a
+//! Job of our own image that makes them in the cluster, once. IO: none.
 
 mod argocd;
 mod flux;
@@ -39,13 +38,13 @@ pub type File = (String, String);
 /// In which form.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// One file a component, to be applied in the order of their names.
+    /// One file per component, to be applied in the order of their names.
     Plain,
-    /// A folder a level, each a kustomization, and one above them.
+    /// One folder per level, each a kustomization, and a kustomization above them.
     Kustomize,
     /// The same, and for each level a `Kustomization` of Flux that waits for the one before.
     Flux(Flux),
-    /// A folder a level, and for each an `Application` of Argo CD.
+    /// One folder per level, each with an `Application` of Argo CD.
     Argo(Argo),
 }
 
@@ -107,7 +106,7 @@ fn groups(rendered: &Rendered) -> Vec<Group<'_>> {
             }
         }
     }
-    // It needs what the others of its level make.
+    // The bootstrap step comes last: it needs the other objects of its level.
     groups.sort_by_key(|group| (group.runlevel, group.component == BOOTSTRAP.1));
     groups
 }
@@ -123,7 +122,7 @@ fn documents<'v>(bodies: impl IntoIterator<Item = &'v Value>) -> String {
     format!("# {HEADER}, version {}\n{}", crate::VERSION, documents.join("---\n"))
 }
 
-/// An object of somebody else's kind.
+/// An object of a third-party kind.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Manifest<'a, S> {
@@ -141,9 +140,9 @@ struct Metadata<'a> {
     annotations: BTreeMap<&'static str, String>,
 }
 
-/// One object of somebody else's kind as a file.
+/// Serialises an object of a third-party kind as a file.
 fn document(object: &impl Serialize) -> String {
-    // What is written here is plain text, lists and maps of text.
+    // Serialising cannot fail: these types hold only text, lists and maps.
     documents(&serde_json::to_value(object).ok())
 }
 

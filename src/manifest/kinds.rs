@@ -1,8 +1,8 @@
 //! The kinds that a bundle may hold: their order, and whether they live in a
 //! namespace.
 
-/// Group, kind, and whether it is namespaced, in the order of applying: what
-/// others refer to comes first, what intercepts requests comes last.
+/// Group, kind, and whether it is namespaced, in the order of applying: referenced kinds come
+/// first, and kinds that intercept requests come last.
 const KINDS: &[(&str, &str, bool)] = &[
     ("", "Namespace", false),
     ("apiextensions.k8s.io", "CustomResourceDefinition", false),

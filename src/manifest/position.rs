@@ -1,5 +1,5 @@
-//! Which line of a YAML document holds what: for messages. It reads block
-//! style; what stands within a flow collection has the line of its key.
+//! Maps the nodes of a YAML document to their lines, for messages. It reads block style; a node
+//! inside a flow collection gets the line of its key.
 
 use std::collections::BTreeMap;
 

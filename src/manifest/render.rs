@@ -299,7 +299,7 @@ fn label(body: &mut Value, common: &BTreeMap<String, String>) {
     metadata.insert("labels".to_owned(), Value::Object(labels));
 }
 
-/// Checks what takes all objects to see, and sorts.
+/// Runs the checks that need all objects, and sorts them.
 fn order(drafts: Vec<Draft>, faults: &mut Vec<Fault>) -> Vec<Object> {
     let custom: HashMap<(String, String), bool> =
         drafts.iter().filter_map(|draft| defines(&draft.object.body)).collect();

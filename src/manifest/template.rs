@@ -1,6 +1,5 @@
-//! Strict templates. What an expression writes is one JSON value, so that no
-//! value can inject YAML; an expression that is only a part of a scalar would
-//! come out wrong, and is an error.
+//! Strict templates. An expression writes one JSON value, so that no value can inject YAML; an
+//! expression that is only a part of a scalar would come out wrong, and is an error.
 
 use std::collections::BTreeMap;
 
@@ -187,10 +186,9 @@ fn fail(message: &str) -> Result<Jinja, Error> {
 
 /// Line and text of every expression that does not make a whole scalar.
 ///
-/// Two tests. What stands beside an expression on its line must be YAML's own
-/// punctuation. And with every expression replaced by a quoted mark, each mark
-/// must parse as a scalar of its own: this finds those within block scalars
-/// and within scalars of several lines.
+/// Two tests. The text beside an expression on its line must be YAML's own punctuation. And with
+/// every expression replaced by a quoted mark, each mark must parse as a scalar of its own: this
+/// finds those within block scalars and within scalars of several lines.
 fn partial_interpolations<'s>(source: &'s str, text: &str, spans: &[OutputSpan]) -> Vec<(usize, &'s str)> {
     let expressions: Vec<&OutputSpan> = spans.iter().filter(|span| span.kind() == OutputSpanKind::Expression).collect();
     let mut partial: BTreeMap<usize, &OutputSpan> = expressions

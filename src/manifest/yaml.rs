@@ -23,7 +23,7 @@ impl Document {
     }
 }
 
-/// All documents of a text; empty ones are left out. One fault a document.
+/// All documents of a text; empty ones are left out. Reports at most one fault per document.
 pub(crate) fn parse(place: &str, text: &str) -> (Vec<Document>, Vec<Fault>) {
     let mut documents = Vec::new();
     let mut faults = Vec::new();
@@ -59,7 +59,7 @@ pub(crate) fn parse_mapping(place: &str, text: &str) -> Result<(Map<String, Valu
 /// One value on a command line or in a file. A key given twice is an error.
 pub(crate) fn parse_value(text: &str) -> Result<Value, String> {
     let parsed: yaml::Value = yaml::from_str(text).map_err(|error| {
-        // A list's item is `.[0]` there.
+        // The parser writes the path of a list item as `.[0]`.
         let said = error.to_string();
         said.strip_prefix('.').unwrap_or(&said).to_owned()
     })?;

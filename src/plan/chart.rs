@@ -1,8 +1,8 @@
-//! What somebody had set of a Helm release of the reference, in our values. Pure.
+//! Maps the values of a Helm release of the reference to ours. Pure.
 //!
-//! In: the values that the user gave to Helm, the chart's own where ours are
-//! others, and the objects of the release. Out: ours that mean the same, and the
-//! names of those that have no equal, so that nothing is lost in silence.
+//! In: the values that the user gave to Helm, the chart's defaults where ours differ, and the
+//! objects of the release. Out: ours that mean the same, and the names of those that have no
+//! equivalent, so that nothing is lost in silence.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use super::HelmRelease;
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReleaseValues {
-    /// Whose they are.
+    /// The release.
     pub release: HelmRelease,
     /// The values.
     #[serde(flatten)]
@@ -34,7 +34,7 @@ impl ReleaseValues {
     }
 }
 
-/// What is told of an open API that is taken over.
+/// The warning about adopting an open API.
 const OPEN: &str = "the routing API stays open, as it was: anybody who reaches it may use it, for any repository; close \
                     it with --set auth.open=false, after which callers need the token";
 
@@ -54,8 +54,8 @@ impl std::fmt::Display for ReleaseValues {
 pub struct Carried {
     /// Ours, by name.
     pub taken: BTreeMap<String, Value>,
-    /// Theirs that have no equal here, by name; never with their content, which
-    /// may be secret.
+    /// Helm values that have no equivalent here, by name; never with their content, which may be
+    /// secret.
     pub left: Vec<String>,
 }
 
@@ -93,10 +93,10 @@ impl Chart {
     }
 }
 
-/// Theirs, ours, and how one becomes the other.
+/// A Helm value's name, our value's name, and the conversion.
 type Rule = (&'static str, &'static str, fn(&Value) -> Option<Value>);
 
-/// Values that mean the same. What is below a name of this table goes with it.
+/// Equivalent values. A name also covers the values nested below it.
 const RULES: [Rule; 50] = [
     ("adaptiveIdle.maxSeconds", "adaptiveIdle.maxSeconds", same),
     ("api.rateBurst", "api.rateBurst", same),
@@ -151,8 +151,7 @@ const RULES: [Rule; 50] = [
 ];
 
 impl Carried {
-    /// Of a release. `is_valid` says whether we take a value; one that we do not
-    /// counts as left.
+    /// Maps the values of a release. A value that `is_valid` refuses counts as unmapped.
     pub fn of(chart: &Chart, is_valid: impl Fn(&str, &Value) -> bool) -> Self {
         let mut config = chart.config.as_object().cloned().unwrap_or_default();
         let mut carried = Self::default();
@@ -165,7 +164,7 @@ impl Carried {
             let path: Vec<&str> = theirs.split('.').collect();
             let Some(value) = find(&config, &path) else { continue };
             match convert(value).filter(|value| value.is_null() || is_valid(ours, value)) {
-                // Empty, which is what ours is without being told.
+                // The value is empty, like our default.
                 Some(Value::Null) => {}
                 Some(value) => drop(carried.taken.insert(ours.to_owned(), value)),
                 None => carried.left.push(theirs.to_owned()),
@@ -182,7 +181,7 @@ impl Carried {
         carried
     }
 
-    /// Who may call: without a token and without identities, anybody could.
+    /// Maps authentication. A release without a token and without identities was open.
     fn authentication(&mut self, config: &mut Map<String, Value>) {
         let says = |value: Option<&Value>| match value {
             Some(Value::String(text)) => !text.is_empty(),
@@ -197,7 +196,7 @@ impl Carried {
         }
         self.taken.insert("auth.open".to_owned(), true.into());
         if disabled {
-            // Nobody looked at them, and an open API beside them would contradict itself.
+            // These values were not in effect, and they would contradict an open API.
             for name in ["providers", "repoAllowlist", "disable"] {
                 if says(find(config, &["oidc", name])) {
                     self.left.push(format!("oidc.{name}"));
@@ -207,8 +206,7 @@ impl Carried {
         }
     }
 
-    /// What cert-manager makes goes on as it is: its objects stay, and so do the
-    /// names of the keys.
+    /// Certificates of cert-manager stay as they are, with their objects and key names.
     fn certificates(&mut self, config: &mut Map<String, Value>) {
         if find(config, &["certManager", "enabled"]) == Some(&Value::Bool(true)) {
             self.taken.insert("certs.mode".to_owned(), "provided".into());
@@ -242,7 +240,7 @@ impl Carried {
         }
     }
 
-    /// One domain there, and more beside it.
+    /// The chart has one main domain and a list of further ones.
     fn domains(&mut self, config: &mut Map<String, Value>, is_valid: &impl Fn(&str, &Value) -> bool) {
         let host = find(config, &["gateway", "host"]).and_then(Value::as_str).filter(|host| !host.is_empty());
         let extra = find(config, &["gateway", "extraDomains"]).and_then(Value::as_array).into_iter().flatten();
@@ -281,7 +279,7 @@ fn remove(map: &mut Map<String, Value>, path: &[&str]) {
     }
 }
 
-/// Names of everything that says something.
+/// Collects the names of all non-empty values.
 fn leaves(map: &Map<String, Value>, prefix: &str, names: &mut Vec<String>) {
     for (key, value) in map {
         let name = if prefix.is_empty() { key.clone() } else { format!("{prefix}.{key}") };
@@ -298,7 +296,7 @@ fn same(value: &Value) -> Option<Value> {
     Some(value.clone())
 }
 
-/// A text that says nothing when it is empty.
+/// A text that counts as unset when it is empty.
 fn filled(value: &Value) -> Option<Value> {
     let text = value.as_str()?;
     Some(if text.is_empty() { Value::Null } else { text.into() })
@@ -422,7 +420,7 @@ mod tests {
                 json!({"oidc": {"providers": [{"type": "github"}], "disable": true}, "auth": {"tokenSecret": "t"}}),
                 false,
             ),
-            // The admin's token opens for admins, and closes for nobody.
+            // An admin token alone does not close the API to others.
             (json!({"oidc": {"adminTokenSecret": "admin"}}), true),
         ] {
             assert_eq!(taken(config.clone()).get("auth.open").is_some(), open, "{config}");

@@ -3,10 +3,10 @@
 
 use serde_json::{Map, Value};
 
-/// No value takes more characters.
+/// The most characters shown of a value.
 const LONGEST: usize = 80;
 
-/// Of a text, so many characters before what differs are shown.
+/// How many characters are shown before the first difference in a text.
 const CONTEXT: usize = 20;
 
 /// Both values, as JSON; what they have in common stands as `…`.
@@ -15,7 +15,7 @@ pub(super) fn contrast(a: &Value, b: &Value) -> (String, String) {
     (shortened(&a.to_string()), shortened(&b.to_string()))
 }
 
-/// One value that has no other.
+/// Formats a value that has no counterpart.
 pub(super) fn alone(value: &Value) -> String {
     shortened(&value.to_string())
 }

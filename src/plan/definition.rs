@@ -1,4 +1,4 @@
-//! What an upgrade of a custom resource definition would do to objects that live.
+//! What an upgrade of a custom resource definition would do to live objects.
 
 use serde_json::Value;
 
@@ -40,11 +40,11 @@ pub enum Tightened {
     },
     /// Two fields below must be equal.
     Equal {
-        /// Names from here to the one.
+        /// The path from here to the first field.
         one: Vec<String>,
-        /// Names from here to the other.
+        /// The path from here to the second field.
         other: Vec<String>,
-        /// What the definition says to that.
+        /// The rule's message.
         message: String,
     },
     /// Something that only the API server can judge.
@@ -179,7 +179,7 @@ fn compare(path: &mut Vec<String>, old: &Value, new: &Value, found: &mut Vec<Tig
     }
 }
 
-/// Texts and lists that may not be as they were.
+/// Tightened length limits of texts and lists.
 fn lengths(old: &Value, new: &Value) -> Vec<Tightened> {
     let number = |schema: &Value, key: &str| {
         schema.get(key).and_then(Value::as_u64).and_then(|number| usize::try_from(number).ok())
@@ -200,8 +200,7 @@ fn lengths(old: &Value, new: &Value) -> Vec<Tightened> {
     found
 }
 
-/// New rules of the expression language. One about a change says nothing of an
-/// object that stays as it is.
+/// New CEL rules. Transition rules are skipped: they do not affect an unchanged object.
 fn rules(old: &Value, new: &Value) -> Vec<Tightened> {
     let list = |schema: &Value| -> Vec<(String, String)> {
         let rules = schema.get("x-kubernetes-validations").and_then(Value::as_array).into_iter().flatten();

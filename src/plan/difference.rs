@@ -22,10 +22,10 @@ pub struct FieldChange {
     pub after: Option<Value>,
 }
 
-/// The fields that change from `live` to `predicted`. What the API server
-/// keeps for itself (status, versions, field management) is left out, but for
-/// one thing: which fields are ours. Without that, a field that somebody else
-/// set to our value would stay theirs, and could never be removed by us.
+/// The fields that change from `live` to `predicted`. The API server's own fields (status,
+/// versions, field management) are left out, with one exception: which fields are ours. Without
+/// that, a field that somebody else set to our value would stay theirs, and could never be removed
+/// by us.
 pub fn difference(live: &Value, predicted: &Value) -> Vec<FieldChange> {
     let mut changes = Vec::new();
     let (before, after) = (comparable(live), comparable(predicted));
@@ -41,11 +41,11 @@ pub fn difference(live: &Value, predicted: &Value) -> Vec<FieldChange> {
     changes
 }
 
-/// Where field management is told, among the fields of an object.
+/// The path under which changes of ownership are reported.
 pub(super) const OWNERSHIP: &str = ".metadata.managedFields";
 
 impl FieldChange {
-    /// That the fields of others become ours, with the same values.
+    /// A change in which fields of other managers become ours and keep their values.
     pub(super) fn of_ownership(owners: &[String]) -> Self {
         let before = Some(format!("fields of {}", owners.join(", ")).into());
         Self { path: OWNERSHIP.into(), before, after: Some("ours".into()) }

@@ -100,8 +100,8 @@ fn keys(text: &str) -> Option<Map<String, Value>> {
     Some(keys)
 }
 
-/// The element with these keys. Keys that an element leaves out have their
-/// default, which is not known here: it is meant when no other is.
+/// The element with these keys. Keys that an element leaves out have their default, which is not
+/// known here: such an element matches only if no other does.
 fn element_of(list: &[Value], keys: &Map<String, Value>) -> Option<usize> {
     let all = |element: &Value| keys.iter().all(|(name, value)| element.get(name) == Some(value));
     let open = |element: &Value| {

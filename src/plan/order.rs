@@ -8,7 +8,7 @@ use crate::manifest::ObjectId;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Wave {
-    /// What holds everything else.
+    /// Namespaces, which hold everything else.
     Namespaces,
     /// Custom resource definitions.
     Definitions,
@@ -20,15 +20,15 @@ pub enum Wave {
     Configuration,
     /// Roles.
     Roles,
-    /// What binds roles to accounts.
+    /// Role bindings.
     Bindings,
     /// Services, volumes, network policies, and custom resources.
     Services,
-    /// What runs pods.
+    /// Workloads, which run pods.
     Workloads,
-    /// What points at workloads from outside.
+    /// Objects that refer to workloads from outside.
     Exposure,
-    /// What the API server calls while it serves requests, ours too.
+    /// Hooks that the API server calls while it serves requests, including ours.
     Webhooks,
 }
 

@@ -6,7 +6,7 @@
 //! | a predecessor (kubectl's client-side apply, Helm, the reference's controller) | taken with all its fields, if the object carries our label or adoption was asked for |
 //! | what applied our export by server-side apply (kubectl, Flux, Argo CD), until we have applied the object ourselves | the same |
 //! | an autoscaler, of `spec.replicas`; an injector, of `caBundle` | left to it |
-//! | anybody else | as the component's policy says: `fail` unless told otherwise |
+//! | anybody else | as the component's policy says: `fail` by default |
 //! | Argo CD or Flux, of the object | refused |
 
 use std::sync::Arc;
@@ -90,7 +90,7 @@ pub struct Consent {
     pub adopt: bool,
     /// Any field of any manager may be taken.
     pub force: bool,
-    /// Nothing will be written: whose an object is does not matter.
+    /// Nothing will be written, so ownership does not matter.
     pub look: bool,
 }
 
@@ -135,7 +135,7 @@ pub fn tracker(id: &ObjectId, live: &Value) -> Option<String> {
     if let Some(name) = label(live, "argocd.argoproj.io/instance") {
         return Some(format!("Argo CD application {name}"));
     }
-    // `app:group/kind:namespace/name`; controllers copy annotations to other objects, of which it does not speak.
+    // `app:group/kind:namespace/name`; controllers copy annotations to other objects, which the id then does not name.
     let tracking = live.pointer("/metadata/annotations")?.get("argocd.argoproj.io/tracking-id")?.as_str()?;
     let (application, rest) = tracking.split_once(':')?;
     let namespace = id.namespace.as_deref().unwrap_or_default();
@@ -156,9 +156,8 @@ fn text<'a>(entry: &'a Value, key: &str) -> &'a str {
     entry.get(key).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// Whether the fields of an entry are those of what was here before us: never
-/// of a subresource, and never what somebody applies with kubectl by hand. What
-/// was `exported`, those have applied who apply exports.
+/// Whether a field manager is a predecessor. Subresource writers and manual kubectl applies never
+/// are. If the object was `exported`, the tools that apply exports count too.
 fn is_predecessor(entry: &Value, exported: bool) -> bool {
     text(entry, "subresource").is_empty()
         && match (text(entry, "manager"), text(entry, "operation")) {
@@ -169,8 +168,8 @@ fn is_predecessor(entry: &Value, exported: bool) -> bool {
         }
 }
 
-/// Whether an object comes from an export of ours: it has our label, and not
-/// from us. From our first apply on, what others apply is their own.
+/// Whether an object comes from an export of ours: it has our label, but we never applied it. After
+/// our first apply, other managers keep their fields.
 fn is_exported(live: &Value) -> bool {
     is_ours(live) && !is_applied(live)
 }
@@ -184,9 +183,8 @@ fn is_own(entry: &Value) -> bool {
     text(entry, "manager") == INSTALLER_MANAGER && text(entry, "operation") == "Apply"
 }
 
-/// The predecessors that own fields of an object. Of an object without any
-/// field management, the API server says with the next apply that what was
-/// there before owns everything.
+/// The predecessors that own fields of an object. If an object has no field management, the next
+/// apply assigns all its fields to a placeholder manager.
 pub fn predecessors(live: &Value) -> Vec<String> {
     if entries(live).next().is_none() {
         return vec!["before-first-apply".to_owned()];
@@ -198,8 +196,8 @@ pub fn predecessors(live: &Value) -> Vec<String> {
     names
 }
 
-/// The field management of an object when its predecessors' fields are ours.
-/// What we do not want then goes with our next apply.
+/// The field management of an object when its predecessors' fields are ours. Our next apply then
+/// removes the unwanted ones.
 pub fn taken_over(live: &Value) -> Value {
     let version = live.get("apiVersion").cloned().unwrap_or_default();
     let exported = is_exported(live);
@@ -243,7 +241,7 @@ pub fn without_predecessors(live: &Value, predicted: &Value) -> Value {
 /// Decides what becomes of conflicts.
 ///
 /// # Errors
-/// Those that a person has to decide.
+/// The conflicts that a person has to decide.
 pub fn resolve(
     live: &Value,
     wanted: &Value,
@@ -319,8 +317,8 @@ pub fn without(body: &Arc<Value>, yields: &[String]) -> Arc<Value> {
     body
 }
 
-/// Takes out a `caBundle` that is a placeholder: sent, it would end what an
-/// injector has put there, and every call of the webhook with it.
+/// Takes out a `caBundle` that is a placeholder: it would overwrite the injected bundle and break
+/// every call of the webhook.
 pub fn drop_placeholders(body: &mut Arc<Value>) {
     if has_placeholder(body) {
         without_placeholders(Arc::make_mut(body));

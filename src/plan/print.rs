@@ -1,4 +1,4 @@
-//! How a plan reads.
+//! Prints a plan.
 
 use std::fmt;
 
@@ -112,7 +112,7 @@ impl fmt::Display for FieldChange {
     }
 }
 
-/// Who owns fields whose values stay.
+/// Prints changes of ownership for fields whose values stay.
 fn ownership(f: &mut fmt::Formatter<'_>, before: Option<&Value>, after: Option<&Value>) -> fmt::Result {
     if let (Some(Value::String(before)), Some(Value::String(after))) = (before, after) {
         return writeln!(f, "             {before} become {after}");
@@ -135,7 +135,7 @@ const FIELDS: usize = 5;
 /// Values up to this length stand in one line, in characters.
 const LINE: usize = 100;
 
-/// What is read line by line: texts of several lines, lists, and long JSON.
+/// The text of a value that is compared line by line: multi-line texts, lists and long JSON.
 fn text(value: &Value) -> Option<String> {
     match value {
         Value::String(text) if text.contains('\n') => Some(text.clone()),
@@ -148,7 +148,7 @@ fn text(value: &Value) -> Option<String> {
     }
 }
 
-/// The same of two values, if it is right for both.
+/// The texts of two values, if both are compared line by line.
 fn texts(before: &Value, after: &Value) -> Option<(String, String)> {
     if let (Value::String(before), Value::String(after)) = (before, after)
         && (before.contains('\n') || after.contains('\n'))

@@ -1,4 +1,4 @@
-//! What the installation no longer has, and whether it may go.
+//! Decides which recorded objects that are no longer desired may be deleted.
 
 use std::fmt;
 
@@ -31,7 +31,7 @@ pub enum Remains {
 pub enum Brake {
     /// A namespace holds what is not ours.
     Foreign {
-        /// Some of it.
+        /// Some of the foreign objects.
         objects: Vec<String>,
     },
     /// A definition has live objects.
@@ -45,7 +45,7 @@ pub enum Brake {
     Share {
         /// How many objects go.
         deleted: usize,
-        /// Of how many.
+        /// How many objects are recorded.
         of: usize,
     },
 }
@@ -67,7 +67,7 @@ pub struct Deletion {
     /// The object.
     #[serde(flatten)]
     pub id: ObjectId,
-    /// Which one of that name.
+    /// Its UID.
     #[serde(skip)]
     pub uid: String,
     /// Component that it belonged to.
@@ -82,7 +82,7 @@ pub struct Deletion {
 /// What happens to objects that are recorded and no longer wanted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Pruned {
-    /// Those that go, in order: what came last goes first.
+    /// The objects to delete, in reverse order of applying.
     pub deletions: Vec<Deletion>,
     /// Those that stay in the inventory.
     pub kept: Vec<Entry>,

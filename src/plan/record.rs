@@ -60,7 +60,7 @@ pub struct Run {
 pub struct Revision {
     /// Its number, from 1.
     pub revision: u32,
-    /// What it was.
+    /// The command that made it.
     pub origin: Origin,
     /// The run itself.
     #[serde(flatten)]
@@ -197,7 +197,7 @@ impl Record {
     }
 }
 
-/// What tells objects apart: the same object may be served in several versions.
+/// An object's identity without its version: one object may be served in several.
 pub(super) fn place(id: &ObjectId) -> (&str, &str, Option<&str>, &str) {
     (&id.group, &id.kind, id.namespace.as_deref(), &id.name)
 }
@@ -208,7 +208,7 @@ fn inventory(plan: &Plan, installed: Option<&Record>) -> Vec<Entry> {
         entries.extend(level.changes.iter().map(|change| Entry {
             id: change.id.clone(),
             uid: match change.action {
-                // What is made anew gets another.
+                // A recreated object gets a new UID.
                 Action::Recreate { .. } => None,
                 _ => change.live.as_ref().and_then(|live| live.uid.clone()),
             },
@@ -217,7 +217,7 @@ fn inventory(plan: &Plan, installed: Option<&Record>) -> Vec<Entry> {
             digest: change.digest.clone(),
         }));
     }
-    // What is to be deleted stays until it is gone.
+    // An object to be deleted stays recorded until it is gone.
     let recorded: std::collections::BTreeMap<_, _> =
         installed.into_iter().flat_map(|record| &record.inventory).map(|entry| (place(&entry.id), entry)).collect();
     let doomed = plan.deletions.iter().filter_map(|deletion| recorded.get(&place(&deletion.id))).copied();

@@ -1,7 +1,6 @@
 //! When an object cannot be changed, may it be made anew?
 //!
-//! Only where the API server itself says that a field is immutable, and only
-//! what can be lost without loss of data.
+//! Only where the API server itself says that a field is immutable, and only if no data is lost.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -15,7 +14,7 @@ pub enum Loss {
     /// Nothing that anybody would notice.
     #[default]
     None,
-    /// What it runs or leads to is away for a moment.
+    /// Its pods or endpoints are unavailable for a moment.
     Downtime,
     /// Data.
     Data,

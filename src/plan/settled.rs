@@ -1,18 +1,17 @@
-//! Whether our apply would change nothing, told from the object alone.
+//! Whether our apply would change nothing, judged from the object alone.
 //!
-//! A server-side apply changes nothing when every field that it sends has that
-//! value already, and the fields that we own are exactly those that it sends:
-//! then there is nothing to set, nothing to give up, and nobody to conflict
-//! with. `managedFields` says what we own, and how the API server sees each
-//! field: as a whole, or by its parts. Whatever is not certain counts as a
-//! change, and the API server is asked.
+//! A server-side apply changes nothing when every field that it sends has that value already, and
+//! the fields that we own are exactly those that it sends: then there is nothing to set, nothing to
+//! give up, and nobody to conflict with. `managedFields` says what we own, and how the API server
+//! sees each field: as a whole, or by its parts. Any doubt counts as a change, and the API server
+//! is asked.
 
 use serde_json::{Map, Value};
 
 use crate::names::INSTALLER_MANAGER;
 
-/// Maps that the API replaces as a whole. Owned as a whole, any other map was
-/// empty when we applied it.
+/// Maps that the API replaces as a whole. Any other map that we own as a whole was empty when we
+/// applied it.
 const WHOLE: &[&str] = &[
     "selector",
     "podSelector",
@@ -47,14 +46,14 @@ fn owned<'a>(live: &'a Value, body: &Value) -> Option<&'a Map<String, Value>> {
     entry.get("fieldsV1")?.as_object().filter(|_| same && more.is_none())
 }
 
-/// Name and namespace are nobody's.
+/// Compares metadata. No manager owns the name and the namespace.
 fn metadata_agrees(set: &Value, wanted: &Value, live: &Value) -> bool {
     let (Some(set), Some(wanted)) = (set.as_object(), wanted.as_object()) else { return false };
     let sent = wanted.iter().filter(|(key, _)| !matches!(key.as_str(), "name" | "namespace"));
     fields_agree(set, sent, live, agrees)
 }
 
-/// Whether these fields are those of the set, and are so already.
+/// Whether these fields are exactly those of the set, and already have the wanted values.
 fn fields_agree<'a>(
     set: &Map<String, Value>,
     sent: impl Iterator<Item = (&'a String, &'a Value)>,
@@ -83,8 +82,8 @@ fn agrees(name: &str, set: &Value, wanted: &Value, live: &Value) -> bool {
     }
 }
 
-/// The same of a list whose elements have keys, or are values of a set: each
-/// element has its own entry, and they stand in the order that is sent.
+/// The same check for a list whose elements have keys, or are values of a set: each element has its
+/// own entry, and they stand in the order that is sent.
 fn elements_agree(set: &Map<String, Value>, wanted: &[Value], live: &[Value]) -> bool {
     let Some(entries) = set.iter().map(entry).collect::<Option<Vec<_>>>() else { return false };
     let mut from = 0;

@@ -1,4 +1,6 @@
-//! Which permissions are needed for what, and what is found of them. Pure.
+//! The permissions that each command needs.
+//!
+//! In: the bundle and the permissions that were denied. Out: needs and findings. IO: none.
 //!
 //! One list for everything that asks: commands before their first write,
 //! `cluster check`, and `--print-rbac`.
@@ -15,16 +17,16 @@ pub use needs::{
     uninstall,
 };
 
-/// Namespace in which objects are tried whose own does not exist yet.
+/// The namespace for dry runs of objects whose own namespace does not exist yet.
 pub const STAND_IN: &str = "default";
 
-/// What stands for every group, resource, or verb.
+/// The wildcard for groups, resources and verbs.
 pub const EVERYTHING: &str = "*";
 
 /// One thing that somebody may do.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Permission {
-    /// Where; everywhere, and what is in no namespace, when absent.
+    /// The namespace; `None` for cluster-wide permissions.
     pub namespace: Option<String>,
     /// API group; empty for the core group.
     pub group: String,
@@ -54,12 +56,11 @@ pub enum Purpose {
 }
 
 impl Purpose {
-    /// What `--print-rbac` prints unless it is told otherwise: what takes
-    /// nothing that is not ours.
+    /// The default of `--print-rbac`: the commands that touch only our own objects.
     pub const USUAL: [Self; 4] = [Self::Init, Self::Rollback, Self::Uninstall, Self::Rotate];
 
-    /// The option that prints the roles for these, without taking the usual
-    /// ones away from who has them.
+    /// The option that prints the roles for these purposes. It includes the usual ones, so that
+    /// applying the roles revokes nothing.
     pub fn printed_by(purposes: &[Self]) -> String {
         let more: BTreeSet<&Self> = purposes.iter().filter(|purpose| !Self::USUAL.contains(purpose)).collect();
         if more.is_empty() {
@@ -87,11 +88,11 @@ impl fmt::Display for Purpose {
 /// What is needed, and for what.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Needs {
-    /// To do it.
+    /// Permissions for the operation itself.
     pub install: BTreeSet<Permission>,
-    /// To grant: nobody may give away what they do not have.
+    /// Permissions that the installed roles grant. Kubernetes requires the granter to hold them.
     pub grants: BTreeSet<Permission>,
-    /// To look at the cluster before; an installation is possible without.
+    /// Permissions for the checks. An installation is possible without them.
     pub checks: BTreeSet<Permission>,
 }
 
@@ -108,7 +109,7 @@ impl Needs {
         self.checks.extend(other.checks);
     }
 
-    /// Everything, with what stands for having all that is granted.
+    /// All permissions, plus the escalation verbs wherever something is granted.
     pub fn all(&self) -> BTreeSet<Permission> {
         let places: BTreeSet<Option<&str>> = self.grants.iter().map(|grant| grant.namespace.as_deref()).collect();
         let escalation = places.into_iter().flat_map(escalation);
@@ -116,8 +117,7 @@ impl Needs {
     }
 }
 
-/// What may lack a permission: `deployments.apps`, with names when it is about
-/// some objects only.
+/// The target of a permission: `deployments.apps`, with names when it is about some objects only.
 impl fmt::Display for Permission {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.verb, resource(&self.group, &self.resource))?;
@@ -140,7 +140,7 @@ fn place(namespace: Option<&str>) -> String {
 #[derive(Default)]
 struct Lacking<'a> {
     verbs: BTreeSet<&'a str>,
-    /// Of the objects that it is about; nothing when it is about any.
+    /// The names of the objects concerned; empty if it concerns all.
     names: BTreeSet<&'a str>,
 }
 
@@ -162,8 +162,7 @@ fn lines(lacking: &BTreeSet<&Permission>) -> Vec<String> {
     by_resource.into_iter().map(line).collect()
 }
 
-/// What is found of the permissions. `user` is who asks, `lacking` what they
-/// may not, `purposes` what it is asked for.
+/// The findings about permissions. `user` lacks `lacking`, which is needed for `purposes`.
 pub fn judge(needs: &Needs, lacking: &BTreeSet<Permission>, user: &str, purposes: &[Purpose]) -> Vec<Finding> {
     let missing = |wanted: &BTreeSet<Permission>| {
         let missing: BTreeSet<Permission> = wanted.intersection(lacking).cloned().collect();

@@ -1,9 +1,8 @@
-//! What came back of a pod that was sent: which fields somebody changed, and
-//! what that does to a daemon. Pure.
+//! Compares a pod with its admitted version: which fields somebody changed, and what that does to a
+//! daemon. Pure.
 //!
-//! A field that was sent and comes back otherwise counts always. One that was
-//! not sent counts only where it takes something from the daemon: the API
-//! server fills in dozens by itself.
+//! A field that was sent and comes back changed always counts. One that was not sent counts only
+//! where it takes something from the daemon: the API server fills in dozens by itself.
 
 use serde_json::Value;
 
@@ -80,7 +79,7 @@ fn compare_entry(found: &mut Vec<Mutation>, path: &str, sent: &Value, got: Optio
     }
 }
 
-/// Lists of what has a name are compared by it; others as sets.
+/// Lists of named entries are compared by name, others as sets.
 fn compare_lists(found: &mut Vec<Mutation>, path: &str, before: &[Value], after: &[Value]) {
     let key =
         ["name", "mountPath"].into_iter().find(|key| before.iter().chain(after).all(|item| item.get(key).is_some()));

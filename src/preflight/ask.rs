@@ -1,4 +1,7 @@
-//! Asks the cluster what the checks need. Shell; nothing is written.
+//! Collects the input of the checks.
+//!
+//! In: the rendered bundle. Out: a report. IO: reads and dry runs on the API server, and DNS;
+//! nothing is written.
 
 mod installed;
 mod permissions;
@@ -30,7 +33,7 @@ struct Asker<'a> {
     permits: Semaphore,
 }
 
-/// A list that may be kept from us.
+/// The result of a list that may be forbidden.
 enum Listed {
     Items(Vec<Value>),
     /// We may not look.
@@ -97,7 +100,7 @@ impl<'a> Asker<'a> {
         Ok(asker)
     }
 
-    /// Whether nothing can be made in a namespace, which is told already.
+    /// Whether a namespace is being deleted. Another check reports that.
     fn is_terminating(&self, namespace: &str) -> bool {
         self.live.get(namespace).is_some_and(namespaces::is_terminating)
     }
@@ -206,7 +209,7 @@ impl<'a> Asker<'a> {
                 Vec::new()
             }
         };
-        // Who may not see Services of others sees fewer signs.
+        // Without permission to list other Services, there is less evidence.
         let services = match facilities::load_balancer(self.rendered, &nodes, &[]) {
             None => Vec::new(),
             Some(_) => match self.list("/api/v1/services").await? {
@@ -259,7 +262,7 @@ impl<'a> Asker<'a> {
             let here = object.id.namespace.as_deref() == Some(namespace);
             if here && object.id.kind == "Deployment" {
                 let path = format!("/apis/apps/v1/namespaces/{namespace}/deployments/{}", object.id.name);
-                // Pods of one that exists are counted as used.
+                // The quota already counts the pods of an existing workload.
                 if matches!(self.get(&path).await?, Answer::No { .. }) {
                     new.push(&*object.body);
                 }

@@ -18,8 +18,8 @@ pub struct Interceptors {
     pub limits: Vec<Value>,
 }
 
-/// Who can have made these changes, for a sentence; empty when nobody is known.
-/// A policy that names a changed field is certain; a webhook is only possible.
+/// The possible authors of these changes, for a message; empty when nobody is known. A policy that
+/// names a changed field is certain; a webhook is only possible.
 pub fn suspects(mutations: &[&Mutation], all: &Interceptors, labels: &Value) -> Vec<String> {
     let mut suspects = Vec::new();
     let resources_only = mutations.iter().all(|m| m.path.contains(".limits") || m.path.contains(".requests"));

@@ -7,14 +7,14 @@ use crate::families::build_farm::build::room::size;
 use crate::families::build_farm::status::DEGRADED;
 use crate::key::ProjectKey;
 
-/// From this share of its volume on a cache is told of, in percent: the
-/// companion prunes from 93% on, so nothing there can be pruned.
+/// The usage, in percent, from which a cache is reported. The companion prunes from 93%, so such a
+/// cache has nothing left to prune.
 const NEARLY_FULL: i64 = 97;
 
-/// At most so many of each are told by name.
+/// How many caches of each finding are listed by name.
 const NAMED: usize = 3;
 
-/// What is found of the caches in a namespace.
+/// Findings about the caches in a namespace.
 pub fn findings(projects: &[BuildProject], namespace: &str) -> Vec<Finding> {
     let full: Vec<_> = projects.iter().filter_map(nearly_full).collect();
     let small: Vec<_> = projects.iter().filter_map(not_grown).collect();

@@ -14,7 +14,7 @@ pub struct Addresses {
     pub ips: BTreeSet<IpAddr>,
     /// Host names, as some clouds give instead.
     pub hosts: BTreeSet<String>,
-    /// The Service asks for none: what leads there is not known here.
+    /// The Service requests no external address, so the way to it is unknown.
     pub unasked: bool,
 }
 
@@ -48,9 +48,8 @@ pub fn records(domain: &str, addresses: &Addresses) -> String {
     if addresses.hosts.is_empty() { ips.collect::<Vec<_>>() } else { hosts.collect() }.join("; ")
 }
 
-/// What is found of one domain. `resolved` is where a random name below it
-/// leads, or why it leads nowhere; `expected` are the gateway's addresses,
-/// those of its host names included.
+/// Findings about one domain. `resolved` is where a random name below it leads, or why it leads
+/// nowhere; `expected` are the gateway's addresses, those of its host names included.
 pub fn domain(
     domain: &str,
     resolved: Result<&BTreeSet<IpAddr>, &str>,

@@ -13,7 +13,7 @@ const OLDEST: u32 = 29;
 /// The newest that the tests run against.
 const NEWEST: u32 = 36;
 
-/// What is found of the answer of `/version`.
+/// Findings about the answer of `/version`.
 pub fn version(answer: &Value) -> Finding {
     let number = |field: &str| {
         let text = answer[field].as_str().unwrap_or_default();
@@ -34,7 +34,7 @@ pub fn version(answer: &Value) -> Finding {
     }
 }
 
-/// What is found of the sandbox's runtime class.
+/// Findings about the sandbox's runtime class.
 pub fn runtime_class(wanted: &str, rendered: &Rendered, classes: &[Value]) -> Finding {
     let names: Vec<&str> = classes.iter().filter_map(|class| class.pointer("/metadata/name")?.as_str()).collect();
     let ours = rendered.objects.iter().any(|o| o.id.kind == "RuntimeClass" && o.id.name == wanted);
@@ -49,7 +49,7 @@ pub fn runtime_class(wanted: &str, rendered: &Rendered, classes: &[Value]) -> Fi
     )
 }
 
-/// What is found of load balancers, if the bundle has a Service that wants one.
+/// Findings about load balancers, if the bundle has a Service that wants one.
 pub fn load_balancer(rendered: &Rendered, nodes: &[Value], services: &[Value]) -> Option<Finding> {
     let wanted =
         rendered.objects.iter().find(|o| o.id.kind == "Service" && o.body["spec"]["type"] == "LoadBalancer")?;
@@ -69,7 +69,7 @@ pub fn load_balancer(rendered: &Rendered, nodes: &[Value], services: &[Value]) -
         id.split_once("://").map(|(provider, _)| provider)
     });
     Some(match provider {
-        // Names that say that nobody gives out addresses.
+        // These providers do not assign load balancer addresses.
         Some(provider) if !matches!(provider, "kind" | "k3s" | "minikube" | "docker") => {
             Check::LoadBalancer.ok(format!("nodes are of cloud \"{provider}\", which gives out addresses"))
         }
@@ -83,8 +83,8 @@ pub fn load_balancer(rendered: &Rendered, nodes: &[Value], services: &[Value]) -
     })
 }
 
-/// What is found of nodes for our own pods. Nodes may come when they are
-/// wanted, so that a lack is no failure.
+/// Findings about nodes for our own pods. Nodes may come when they are wanted, so that a lack is no
+/// failure.
 pub fn nodes(rendered: &Rendered, nodes: &[Value]) -> Vec<Finding> {
     let mut unplaced = Vec::new();
     for object in &rendered.objects {

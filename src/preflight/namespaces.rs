@@ -17,8 +17,7 @@ pub fn level_to_be<'a>(rendered: &'a Rendered, namespace: &str) -> Option<&'a st
     found.body["metadata"]["labels"][ENFORCE].as_str()
 }
 
-/// What is found of the level of the daemons' namespace. `live` is the
-/// namespace as it is.
+/// Findings about the level of the daemons' namespace. `live` is the namespace as it is.
 pub fn pod_security(rendered: &Rendered, namespace: &str, live: Option<&Value>) -> Finding {
     let level = live.and_then(|live| live["metadata"]["labels"][ENFORCE].as_str());
     match (level_to_be(rendered, namespace), level) {
@@ -44,8 +43,8 @@ pub fn is_terminating(live: &Value) -> bool {
     live.pointer("/metadata/deletionTimestamp").is_some()
 }
 
-/// What is found of a namespace that is being deleted: nothing can be made in
-/// it, and it may never go by itself.
+/// Findings about a namespace that is being deleted: nothing can be made in it, and it may never go
+/// by itself.
 pub fn terminating(name: &str, live: &Value) -> Option<Finding> {
     if !is_terminating(live) {
         return None;
@@ -103,7 +102,7 @@ pub fn demand<'a>(workloads: impl Iterator<Item = &'a Value>) -> BTreeMap<String
     demand
 }
 
-/// What is found of the quotas of a namespace, for what is to come.
+/// Findings about the quotas of a namespace, for what is to come.
 pub fn quotas(namespace: &str, quotas: &[Value], demand: &BTreeMap<String, f64>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for quota in quotas {

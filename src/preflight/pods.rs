@@ -12,7 +12,7 @@ use crate::manifest::{ObjectId, Rendered};
 /// A pod to create by dry run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Trial {
-    /// Whose it is: `Deployment farm/server`.
+    /// Its workload: `Deployment farm/server`.
     pub what: String,
     /// Its namespace.
     pub namespace: String,
@@ -47,8 +47,8 @@ pub fn trials(rendered: &Rendered) -> Vec<Trial> {
     rendered.objects.iter().filter_map(|object| trial(&object.id, &object.body)).collect()
 }
 
-/// The pod as it is sent: what comes with the installation and is not there yet
-/// is left out, since a pod that names it would be refused.
+/// The pod as it is sent: references to objects that are not installed yet are removed, since they
+/// would get it refused.
 pub fn prepared(trial: &Trial, absent: &BTreeSet<(String, String)>, stand_in: bool) -> Value {
     let mut pod = trial.pod.clone();
     let account = pod.pointer("/spec/serviceAccountName").and_then(Value::as_str).map(str::to_owned);
@@ -68,7 +68,7 @@ pub fn refused(check: Check, trial: &Trial, code: u16, message: &str, room: Room
     let security = message.contains("violates PodSecurity");
     let quota = message.contains("exceeded quota") || message.contains("failed quota");
     if (room.relabelled && security) || (room.stand_in && (security || quota)) {
-        // The namespace's own business, and its own is another.
+        // The refusal depends on the namespace, and the pod's real namespace will differ.
         return check.ok(format!("{what}: accepted but for what its namespace will allow"));
     }
     if room.stand_in {

@@ -1,5 +1,5 @@
-//! What an installation is allowed to be and somebody should know of: an API
-//! for everybody, daemons that one hungry step ends. Pure.
+//! Warns of settings that are allowed but risky: an open API, and memory limits that let one step
+//! kill its daemon. Pure.
 
 use serde_json::Value;
 

@@ -8,7 +8,7 @@ use super::access::{EVERYTHING, Needs, Permission};
 use crate::manifest::emit::to_yaml;
 use crate::names::INSTALLER_MANAGER;
 
-/// Who is to install.
+/// The service account that will run the installer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ServiceAccount {
     /// Its namespace.
@@ -80,9 +80,9 @@ fn binding(namespace: Option<&str>, subject: &ServiceAccount) -> Value {
 
 type Verbs<'a> = BTreeSet<&'a str>;
 
-/// Objects that have the same verbs share a rule, and then resources of one
-/// group that have the same verbs on the same names. What any object may is
-/// not said again of some.
+/// Objects that have the same verbs share a rule, and then resources of one group that have the
+/// same verbs on the same names. A verb that is allowed on all objects is not repeated for named
+/// ones.
 fn rules(permissions: &BTreeSet<&Permission>) -> Vec<Value> {
     let any: BTreeSet<(&str, &str, &str)> = permissions
         .iter()

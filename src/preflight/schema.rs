@@ -8,8 +8,8 @@ use serde_json::{Map, Value};
 use super::{Check, Finding};
 use crate::manifest::{Object, Rendered, kind_of};
 
-/// What is found of every custom resource whose definition is in the bundle.
-/// Nothing when there is none.
+/// Findings about every custom resource whose definition is in the bundle. Nothing when there is
+/// none.
 pub fn custom_resources(rendered: &Rendered) -> Vec<Finding> {
     let definitions: Vec<&Value> =
         rendered.objects.iter().filter(|o| o.id.kind == "CustomResourceDefinition").map(|o| &*o.body).collect();

@@ -44,7 +44,7 @@ pub fn findings(rendered: &Rendered, gaps: &[Gap]) -> Vec<Finding> {
     findings
 }
 
-/// An API that anybody may use is told, every time.
+/// An open API is reported on every run.
 fn open_api(rendered: &Rendered) -> Option<Finding> {
     let server = rendered.objects.iter().filter(|object| object.id.kind == "Deployment");
     let mut args = server.filter_map(|o| o.body.pointer("/spec/template/spec/containers/0/args")?.as_array()).flatten();

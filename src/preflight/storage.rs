@@ -15,7 +15,7 @@ pub enum Caches<'a> {
 }
 
 impl<'a> Caches<'a> {
-    /// Of these settings of the server.
+    /// Derives it from the server's settings.
     pub fn of(settings: &'a Settings) -> Self {
         match settings.cache_kind {
             CacheKind::Pvc => Self::Claims(settings.storage_class.as_deref()),
@@ -47,7 +47,7 @@ fn listed(classes: &[Value]) -> String {
     }
 }
 
-/// What is found of the classes.
+/// Findings about the classes.
 pub fn classes(caches: Caches<'_>, classes: &[Value]) -> Vec<Finding> {
     let wanted = match caches {
         Caches::Ephemeral => {
@@ -108,7 +108,7 @@ pub fn classes(caches: Caches<'_>, classes: &[Value]) -> Vec<Finding> {
     findings
 }
 
-/// What is found of snapshots: the classes, or nothing when the kind is not served.
+/// Findings about snapshots: the classes, or nothing when the kind is not served.
 pub fn snapshots(caches: Caches<'_>, classes: Option<&[Value]>) -> Option<Finding> {
     if caches == Caches::Ephemeral {
         return None;

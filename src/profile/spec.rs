@@ -66,11 +66,11 @@ pub enum Format {
     Network,
     /// A network as `address/prefix`.
     Cidr,
-    /// Certificates in PEM; nothing is none.
+    /// Certificates in PEM; may be empty.
     Authorities,
-    /// A registry with or without a path; nothing is none.
+    /// A registry with or without a path; may be empty.
     Registry,
-    /// `http://HOST:PORT`; nothing is none.
+    /// `http://HOST:PORT`; may be empty.
     Proxy,
     /// Registries, each with its mirrors.
     Mirrors,
@@ -89,7 +89,7 @@ pub struct ValueSpec {
     /// Its type.
     #[serde(rename = "type")]
     pub kind: Type,
-    /// What it is when nobody says otherwise.
+    /// Its default.
     pub default: Value,
     /// What it is for: one line.
     pub description: String,
@@ -162,7 +162,7 @@ impl ValueSpec {
         }
     }
 
-    /// A printable value: what is secret is not.
+    /// The value for printing, masked if it is secret.
     pub fn show(&self, value: &Value) -> Value {
         if self.secret && value != "" { "(secret)".into() } else { value.clone() }
     }
@@ -195,7 +195,7 @@ impl ValueSpec {
                         return Err(Problem::new(&self.wanted(), "something else (not shown: it may hold a password)"));
                     }
                     Some(Format::Authorities) if text.is_empty() || authorities::check(text).is_ok() => true,
-                    // A whole file: not for a message.
+                    // The value is a whole file, too long for a message.
                     Some(Format::Authorities) => return Err(Problem::new(&self.wanted(), "none")),
                     Some(_) => false,
                 };

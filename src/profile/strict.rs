@@ -21,7 +21,7 @@ pub(crate) fn read<T: DeserializeOwned + Serialize>(raw: &Value) -> Result<T, St
     }
 }
 
-/// The first field that is not there any more.
+/// The first field that parsing dropped.
 fn ignored(raw: &Value, understood: &Value, at: String) -> Option<String> {
     match (raw, understood) {
         (Value::Object(raw), Value::Object(understood)) => raw.iter().find_map(|(key, value)| {
@@ -39,7 +39,7 @@ fn ignored(raw: &Value, understood: &Value, at: String) -> Option<String> {
     }
 }
 
-/// What the parser says, in words of people.
+/// The parser's error in plain words.
 fn said(raw: &Value, error: &serde_path_to_error::Error<serde_json::Error>) -> String {
     let (path, message) = (error.path().to_string(), error.inner().to_string());
     let what = match (message.strip_prefix("unknown field "), message.split_once(", expected ")) {

@@ -109,8 +109,8 @@ pub(crate) fn is_proxy(text: &str) -> bool {
     known && port.parse::<u16>().is_ok_and(|port| port > 0)
 }
 
-/// An image as another registry has it: below that registry's path, under the
-/// same name. One that is there already stays.
+/// Moves an image reference to another registry: below that registry's path, under the same name.
+/// One that is there already stays.
 pub(crate) fn relocated(image: &str, registry: &str) -> String {
     let registry = registry.trim_end_matches('/');
     if image.strip_prefix(registry).is_some_and(|rest| rest.starts_with('/')) {

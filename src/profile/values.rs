@@ -55,9 +55,9 @@ pub struct Entry {
     pub owner: String,
     /// Its declaration.
     pub spec: ValueSpec,
-    /// What it is.
+    /// The value.
     pub value: Value,
-    /// Who says so.
+    /// Where the value comes from.
     pub source: Source,
 }
 

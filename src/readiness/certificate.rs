@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::{State, condition_object, reason_and_message, text};
 
-/// Issuers and certificates: their condition says of which generation it speaks.
+/// Issuers and certificates: their condition carries the observed generation.
 pub(super) fn issued(object: &Value) -> State {
     let Some(ready) = condition_object(object, "Ready") else { return State::Pending("no status yet".into()) };
     let observed = ready.get("observedGeneration").and_then(Value::as_i64);

@@ -1,20 +1,20 @@
 //! A Deployment whose pods cannot be made: is that so now, or was it so before
 //! this run mended the cause?
 //!
-//! Its controller tries again by and by, pauses longer each time, and leaves
-//! the condition as it was at its first failure. So an old one says nothing
-//! until the controller is known to have tried again.
+//! Its controller tries again from time to time, pauses longer each time, and leaves the condition
+//! as it was at its first failure. So an old one says nothing until the controller is known to have
+//! tried again.
 
 use serde_json::Value;
 
 use super::{Pin, State, condition_object, culprit, reason_and_message, text};
 
-/// What else is known of a workload than itself.
+/// The context of a workload.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Around<'a> {
     /// Its ReplicaSets.
     pub sets: &'a [&'a Value],
-    /// Whether its controller has failed again since it is looked at.
+    /// Whether its controller has failed again since the wait began.
     pub failed_again: bool,
 }
 
@@ -28,7 +28,7 @@ fn failure(object: &Value) -> Option<&Value> {
     condition_object(object, "ReplicaFailure").filter(|failure| text(failure, "/status") == Some("True"))
 }
 
-/// The state of a workload that a failure to make pods may be over for.
+/// Adjusts the state of a workload whose failure to create pods may be outdated.
 pub(super) fn weighed(state: State, object: &Value, pin: &Pin, around: Around<'_>) -> State {
     let (State::Failed(why), Some(failure)) = (&state, failure(object)) else { return state };
     if *why != reason_and_message(failure) {

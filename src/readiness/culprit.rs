@@ -20,9 +20,9 @@ pub struct Culprit {
     pub others: Vec<String>,
 }
 
-/// The pod that explains best why a workload is not ready: only pods of its
-/// current revision count, and what cannot pass comes before what may.
-/// `sets` are ReplicaSets; only a Deployment needs them.
+/// The pod that explains best why a workload is not ready: only pods of its current revision count,
+/// and permanent faults come before transient ones. `sets` are ReplicaSets; only a Deployment needs
+/// them.
 pub fn culprit<'a>(workload: &Value, sets: &[&Value], pods: impl IntoIterator<Item = &'a Value>) -> Option<Culprit> {
     let owner = Owner::of(workload, sets)?;
     let pods: Vec<&Value> = pods.into_iter().collect();

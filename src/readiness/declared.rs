@@ -21,13 +21,13 @@ pub struct Declared {
     /// Conditions that, when true, say that waiting is of no use.
     #[serde(default)]
     pub failed: Vec<String>,
-    /// Whether the installation can do without; unless said, as the kind's own rule has it.
+    /// Whether the installation can do without it. The default is the kind's own rule.
     #[serde(default)]
     pub optional: Option<bool>,
 }
 
 impl Declared {
-    /// Whether it speaks of this kind.
+    /// Whether it applies to this kind.
     pub fn is_of(&self, group: &str, kind: &str) -> bool {
         self.group == group && self.kind == kind
     }

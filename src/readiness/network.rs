@@ -23,7 +23,7 @@ pub(super) fn api_service(object: &Value) -> State {
     }
 }
 
-/// Established only; that discovery serves the kind is for the shell to see.
+/// Checks only Established. The shell checks that discovery serves the kind.
 pub(super) fn definition(object: &Value) -> State {
     if let Some(("False", why)) = condition(object, "NamesAccepted") {
         return State::Failed(format!("its names are taken: {why}"));

@@ -1,8 +1,8 @@
-//! Failures that were told before this run changed anything: the conditions of
-//! an object stay as they were until its controller looks again.
+//! Failures that were reported before this run changed anything: the conditions of an object stay
+//! as they were until its controller looks again.
 //!
-//! A Job that has failed never runs again, so its failure stays true. That pods
-//! cannot be made is judged in [`super::creation`], which knows when it is so again.
+//! A Job that has failed never runs again, so its failure stays true. A failure to create pods is
+//! judged in [`super::creation`], which knows when it recurs.
 
 use serde_json::Value;
 
@@ -28,7 +28,7 @@ fn conditions(object: &Value) -> impl Iterator<Item = &Value> {
 
 fn read(condition: &Value) -> Said {
     let field = |pointer| text(condition, pointer).unwrap_or_default().to_owned();
-    // A Deployment's is updated whenever it is said again.
+    // A Deployment's condition is updated whenever its controller repeats it.
     let since = text(condition, "/lastUpdateTime").map_or_else(|| field("/lastTransitionTime"), str::to_owned);
     Said { kind: field("/type"), status: field("/status"), since }
 }

@@ -18,7 +18,7 @@ pub struct Trouble {
 /// Kinds of trouble that need different help.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Why {
-    /// The image cannot be had; holds its reference.
+    /// The image cannot be pulled; holds its reference.
     Image(String),
     /// The container's configuration is wrong: a missing Secret, for example.
     Config,
@@ -40,7 +40,7 @@ impl Trouble {
         !matches!(self.why, Why::Unschedulable | Why::ImagePending(_) | Why::Unready)
     }
 
-    /// The same, of a pod that nobody will replace by itself.
+    /// The same trouble, for a pod that its controller will not replace.
     pub(super) fn stuck(self, namespace: &str, pod: &str) -> Self {
         let detail = format!(
             "{}; it is of an earlier revision, and a StatefulSet that goes in order never replaces a broken pod: \
@@ -106,9 +106,8 @@ fn unready(pod: &Value) -> Option<Trouble> {
     Some(Trouble { container: text(container, "/name").map(str::to_owned), why: Why::Unready, detail })
 }
 
-/// What a pod waits for that tells nothing of its containers yet. No trouble in
-/// itself: every pod begins so. It is what there is to say of a workload that
-/// is late.
+/// What a pod without container statuses waits for. Every pod starts like this, so it only explains
+/// a workload that is late.
 pub(super) fn waiting(pod: &Value) -> Option<Trouble> {
     let has_statuses = |pointer| pod.pointer(pointer).and_then(Value::as_array).is_some_and(|list| !list.is_empty());
     if !matches!(text(pod, "/status/phase"), None | Some("Pending")) || has_statuses("/status/containerStatuses") {

@@ -1,5 +1,5 @@
-//! What does not fit into one object: compressed, cut into ConfigMaps that are
-//! named by what they hold.
+//! Stores data that is too large for one object: compressed and split into ConfigMaps that are
+//! named by their content.
 
 use std::collections::BTreeSet;
 use std::io::{Read as _, Write as _};
@@ -57,7 +57,7 @@ pub enum PartsError {
     Malformed(#[source] serde_json::Error),
 }
 
-/// Everything of a snapshot that may be remembered.
+/// The objects without the data that must not be recorded.
 pub(crate) fn snapshot(objects: &[Object]) -> Snapshot {
     let masked = |object: &Object| match plan::is_secret(&object.body) {
         true => Arc::new(plan::mask(Value::clone(&object.body))),
@@ -116,7 +116,7 @@ pub(super) async fn load<T: DeserializeOwned>(
     expand(&parts.concat()).map_err(damaged)
 }
 
-/// Removes parts that nobody names. What fails is tried again by the next run.
+/// Removes unreferenced parts. The next run retries any that fail.
 pub(super) async fn sweep(cluster: &Cluster, namespace: &str, named: &BTreeSet<&String>) {
     let maps: Api<ConfigMap> = Api::namespaced(cluster.client.clone(), namespace);
     let Ok(list) = maps.list_metadata(&ListParams::default().labels(PART)).await else { return };
@@ -141,7 +141,7 @@ fn compress<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, PartsError> {
 
 fn expand<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, PartsError> {
     let mut text = Vec::new();
-    // Whoever may write the record could else fill this process's memory.
+    // Without a limit, anyone who may write the record could exhaust this process's memory.
     GzDecoder::new(bytes).take(MOST).read_to_end(&mut text).map_err(PartsError::Compressed)?;
     serde_json::from_slice(&text).map_err(PartsError::Malformed)
 }

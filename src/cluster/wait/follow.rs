@@ -77,14 +77,14 @@ impl<'a> Follow<'a> {
         })
     }
 
-    /// What is known after the next change.
+    /// Waits for the next change and returns the new state.
     pub(super) async fn next(&mut self) -> Result<(State, Option<Culprit>), WaitError> {
         loop {
             match self.changes.next().await {
                 Some(Seen::Object(Ok(object))) => {
                     self.object = object;
                     let last = self.last();
-                    // What is ready needs no explanation.
+                    // A ready object needs no explanation.
                     if last.0 == State::Ready {
                         return Ok(last);
                     }
@@ -111,9 +111,9 @@ impl<'a> Follow<'a> {
         }
     }
 
-    /// Looks whether the controller fails again, once it is of account.
+    /// Starts counting the controller's failures to create pods, once they matter.
     fn count_failures(&mut self) {
-        // Those of others, whose names may begin alike, say nothing.
+        // Failures of other workloads do not count, even if their names begin alike.
         let (Failures::Uncounted, Some(_), Some(namespace)) =
             (&self.failures, &self.pin.failing_since, &self.id.namespace)
         else {
@@ -148,7 +148,7 @@ impl<'a> Follow<'a> {
         }
     }
 
-    /// Watching goes on by itself; only what will never work ends it.
+    /// The watch recovers by itself. Only a permanent error ends it.
     fn tolerate(&self, error: watcher::Error) -> Result<(), WaitError> {
         let refused = match &error {
             watcher::Error::InitialListFailed(kube::Error::Api(status))
@@ -209,7 +209,8 @@ impl<'a> Follow<'a> {
     }
 }
 
-/// How often ReplicaSets have failed to make a pod, every other second. Who may not list Events is told when the deadline passes.
+/// How often ReplicaSets have failed to make a pod, every other second. Without permission to list
+/// Events, the failure is reported at the deadline.
 fn failures(cluster: Cluster, namespace: String) -> BoxStream<'static, Seen> {
     let look = async |(cluster, namespace): (Cluster, String)| {
         tokio::time::sleep(LOOK).await;
@@ -219,11 +220,11 @@ fn failures(cluster: Cluster, namespace: String) -> BoxStream<'static, Seen> {
     futures::stream::unfold((cluster, namespace), look).filter_map(std::future::ready).boxed()
 }
 
-/// Between two looks at Events.
+/// Pause between two polls of Events.
 const LOOK: std::time::Duration = std::time::Duration::from_secs(2);
 
-/// Changes of a workload's parts. Who may not see them loses the explanation,
-/// not the answer.
+/// Changes of a workload's parts. Without permission to watch them, the wait still works but
+/// explains less.
 fn parts<K>(api: Api<K>, config: watcher::Config, part: Part) -> BoxStream<'static, Seen>
 where
     K: kube::Resource + serde::Serialize + serde::de::DeserializeOwned + Clone + std::fmt::Debug + Send + 'static,

@@ -1,5 +1,5 @@
-//! Many objects of one kind, followed by one watch: most of them are ready at
-//! once, or together. Who is not is then followed by itself, with its pods.
+//! Many objects of one kind, followed by one watch: most of them are ready at once, or together.
+//! The rest are then followed individually, with their pods.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,15 +17,15 @@ use crate::readiness::{self, Declared, State};
 /// Fewer are followed one by one.
 const FEW: usize = 4;
 
-/// How long none of them may become ready before each is followed by itself,
-/// which tells causes.
+/// If no object becomes ready for this long, each is followed individually, which reveals the
+/// cause.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// An object, and what its component declares of its readiness.
 pub(super) type Waiting<'a> = (&'a Applied, Option<&'a Declared>);
 
-/// Waits a moment for many objects, and returns those that are not ready, or
-/// of which it cannot be told in this way.
+/// Waits a moment for many objects, and returns those that are not ready, or that one watch cannot
+/// judge.
 pub(super) async fn together<'a>(cluster: &Cluster, all: impl Iterator<Item = Waiting<'a>>) -> Vec<Waiting<'a>> {
     let mut groups: BTreeMap<_, BTreeMap<&str, Waiting<'a>>> = BTreeMap::new();
     for waiting in all {
@@ -44,7 +44,7 @@ pub(super) async fn together<'a>(cluster: &Cluster, all: impl Iterator<Item = Wa
     groups.buffer_unordered(cluster.limits.concurrency).flat_map(stream::iter).collect().await
 }
 
-/// Takes out what is ready, until nothing is left to be waited for together.
+/// Removes objects from the group as they become ready, while waiting together still helps.
 async fn follow(cluster: &Cluster, group: &mut BTreeMap<&str, Waiting<'_>>) {
     let Some(id) = group.values().next().map(|(applied, _)| applied.id.clone()) else { return };
     let Ok(resource) = cluster.resource(&id).await else { return };
@@ -54,7 +54,7 @@ async fn follow(cluster: &Cluster, group: &mut BTreeMap<&str, Waiting<'_>>) {
     let mut hopeless = BTreeSet::new();
     let mut listed = BTreeSet::new();
     let mut until = super::super::request::now() + PATIENCE;
-    // Who may not list and watch all of a kind, asks for each.
+    // Without permission to list and watch the kind, each object is followed individually.
     while let Ok(Some(Ok(event))) = tokio::time::timeout_at(until.min(cluster.limits.deadline), events.next()).await {
         match event {
             Event::InitApply(object) | Event::Apply(object) => {

@@ -31,7 +31,7 @@ pub(super) async fn level(cluster: &Cluster, applied: &[Applied], policies: &Pol
     Ok(())
 }
 
-/// Tries until it is so; says once what is waited for.
+/// Retries until the condition holds, and reports the wait once.
 async fn until<F>(cluster: &Cluster, hook: &ObjectId, is_so: impl Fn() -> F) -> Result<(), WaitError>
 where
     F: Future<Output = Result<(), Verdict>>,

@@ -1,4 +1,4 @@
-//! One `Application` of Argo CD a level, and one above them.
+//! One `Application` of Argo CD per level, and one above them.
 
 use std::collections::BTreeMap;
 
@@ -73,7 +73,7 @@ struct Automated {
     self_heal: bool,
 }
 
-/// A level that was begun too early gets there by itself.
+/// Retries let a level that started too early succeed later.
 #[derive(Serialize)]
 struct Retry {
     limit: i8,
@@ -109,8 +109,8 @@ fn wave(level: Runlevel) -> String {
     (level as u8).to_string()
 }
 
-/// An object that says its level, for those who make one application of all;
-/// and what holds projects and caches stays when it is removed from the export.
+/// Annotates an object with its sync wave, for users of a single application. Namespaces and
+/// definitions hold data, so they stay when they leave the export.
 fn in_wave(object: &Object) -> Value {
     let mut body = Value::clone(&object.body);
     let annotations = &mut body["metadata"]["annotations"];

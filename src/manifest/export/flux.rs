@@ -1,4 +1,4 @@
-//! One `Kustomization` of Flux a level, which waits for the level before it.
+//! One `Kustomization` of Flux per level, which waits for the level before it.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -124,7 +124,7 @@ fn of_level<'a>(
             interval: "10m",
             retry_interval: "1m",
             timeout: "10m",
-            // The namespaces and the definition hold every project and every cache.
+            // Pruning namespaces and definitions would delete all custom resources and their data.
             prune: level != Runlevel::Rc0,
             wait: true,
             health_checks: objects.filter(|object| is_checked(object)).map(health).collect(),
@@ -132,7 +132,7 @@ fn of_level<'a>(
     }
 }
 
-/// What has a health of its own.
+/// Whether the object gets a health check.
 fn is_checked(object: &Object) -> bool {
     matches!(object.id.kind.as_str(), "Deployment" | "Job" | "CustomResourceDefinition" | "Certificate")
 }

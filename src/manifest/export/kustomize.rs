@@ -1,4 +1,4 @@
-//! A folder a level with a kustomization, and one above them.
+//! One folder per level with a kustomization, and one above them.
 
 use serde::Serialize;
 
@@ -12,7 +12,7 @@ pub(super) const FILE: &str = "kustomization.yaml";
 struct Kustomization {
     api_version: &'static str,
     kind: &'static str,
-    /// As they are written: its own order would put a Job before its Role.
+    /// Keeps the written order: kustomize's own would put a Job before its Role.
     sort_options: SortOptions,
     resources: Vec<String>,
 }

@@ -1,4 +1,4 @@
-//! What to do with an export, in words beside it.
+//! The README of an export, which says how to apply it.
 
 use std::fmt::Write as _;
 

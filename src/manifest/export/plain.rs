@@ -1,4 +1,4 @@
-//! One file a component, named so that their order is the order of applying.
+//! One file per component, named so that their order is the order of applying.
 
 use serde_json::Value;
 
@@ -8,8 +8,8 @@ use crate::manifest::Object;
 /// How long an ended first step stays, in seconds: a day.
 const SHOWN: u32 = 86_400;
 
-/// Nobody prunes what is applied by hand: the first step goes by itself when it
-/// has been seen. GitOps prunes it, and would make one that is gone anew.
+/// Gives the bootstrap Job a time to live, because nothing prunes objects applied by hand. GitOps
+/// exports get none: the tool prunes the Job, and would recreate one that expired.
 fn mortal(object: &Object) -> Value {
     let mut body = (*object.body).clone();
     if object.component == BOOTSTRAP.1 && object.id.kind == "Job" {

@@ -1,7 +1,6 @@
 //! What each command needs to be allowed. Pure.
 //!
-//! What the engine does to an object and to its own record belongs here the
-//! moment it does it.
+//! Every new request that the engine makes, for an object or for its record, must be added here.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,15 +35,15 @@ impl From<&Plan> for Besides {
     }
 }
 
-/// What counts of the cluster as it is.
+/// The relevant live state of the cluster.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Known {
     /// Namespaces that do not exist yet: their objects are tried in [`STAND_IN`].
     pub missing: BTreeSet<String>,
-    /// How resources are called.
+    /// The plural names of resources.
     pub plurals: Plurals,
-    /// Roles as they are, of those that are installed. Bindings are tried by
-    /// dry run while these still give what they give.
+    /// The live versions of the installed roles. Bindings are dry-run while these still have their
+    /// old rules.
     pub roles: Vec<Value>,
 }
 
@@ -57,8 +56,8 @@ pub fn install(rendered: &Rendered, known: &Known, besides: &Besides) -> Needs {
         let at = Place::of(&id, plurals);
         let namespace = id.namespace.as_deref();
         add(to, namespace, &at, None, &["create"]);
-        // Fields of a predecessor are freed by an update; what is made anew is
-        // deleted, and watched until it is gone.
+        // Fields of a predecessor are freed by an update; a recreated object is deleted, and
+        // watched until it is gone.
         add(to, namespace, &at, Some(&id.name), &["get", "patch", "update", "delete", "list", "watch"]);
         if namespace.is_some_and(|namespace| missing.contains(namespace)) {
             add(to, Some(STAND_IN), &at, None, &["create"]);
@@ -69,7 +68,7 @@ pub fn install(rendered: &Rendered, known: &Known, besides: &Besides) -> Needs {
             add(to, None, &instances, None, &["list"]);
         }
     }
-    // What others make is looked at before the first write.
+    // Provided Secrets are read before the first write.
     for (namespace, name) in secrets::places(rendered) {
         add(to, Some(&namespace), &Place::new("", "secrets"), Some(&name), &["get"]);
     }
@@ -148,9 +147,9 @@ fn handover(to: &mut BTreeSet<Permission>, namespace: &str) {
     add(to, Some(namespace), &Place::new("", "pods"), None, &["list"]);
 }
 
-/// What it takes to make Helm forget its releases in a namespace, and to give
-/// them back; `retired` are objects of theirs that must not go on. How many
-/// Secrets a release has, and their names, nobody knows before.
+/// What it takes to make Helm forget its releases in a namespace, and to give them back; `retired`
+/// are objects of theirs that must not go on. The names of a release's Secrets are not known in
+/// advance.
 pub fn adoption(namespace: &str, retired: &BTreeSet<ObjectId>, plurals: &Plurals) -> BTreeSet<Permission> {
     let mut needs = BTreeSet::new();
     retired.iter().for_each(|id| removal(&mut needs, id, plurals));

@@ -16,7 +16,7 @@ use crate::cluster::{Answer, Cluster, RequestError};
 use crate::manifest::{Object, Rendered};
 use crate::names::GROUP;
 
-/// Days before its end from which a certificate that nobody here renews is told.
+/// Days before expiry from which a certificate that we do not renew is reported.
 const SOON: i64 = 14;
 
 /// Checks an installation of these objects.
@@ -33,7 +33,7 @@ pub async fn after(cluster: &Cluster, rendered: &Rendered) -> Result<Report, Req
     Ok(Report::new(certificates.into_iter().chain(route).chain(dns).chain(caches).collect()))
 }
 
-/// Room in the caches of projects. Who may not look at projects is told nothing of them.
+/// Room in the caches of projects. There are no findings without permission to list projects.
 async fn room(cluster: &Cluster, rendered: &Rendered) -> Result<Vec<Finding>, RequestError> {
     let Some(settings) = daemon::settings(rendered) else { return Ok(Vec::new()) };
     let namespace = settings.namespace;
@@ -197,7 +197,7 @@ async fn resolve(host: &str) -> Result<BTreeSet<IpAddr>, String> {
 /// A name that nobody has made a record of: only a wildcard answers for it.
 fn random_label() -> String {
     let mut random = [0; 6];
-    // A label that can be guessed asks as well.
+    // Without randomness, a predictable label works too.
     let _ = getrandom::fill(&mut random);
     format!("bko-check-{}", hex::encode(random))
 }

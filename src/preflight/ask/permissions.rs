@@ -37,7 +37,7 @@ impl Asker<'_> {
         for object in self.rendered.objects.iter().filter(|object| access::is_role(&object.id)) {
             match self.cluster.get(&object.id).await {
                 Ok(live) => known.roles.extend(live),
-                // That it may not be looked at is told with all the rest.
+                // The missing permission is reported later, with the others.
                 Err(RequestError::Forbidden { .. }) => {}
                 Err(error) => return Err(error),
             }
@@ -54,7 +54,7 @@ pub async fn permissions(cluster: &Cluster, needs: &Needs, purposes: &[Purpose])
     reviewed(cluster, &Semaphore::new(cluster.concurrency()), needs, purposes).await
 }
 
-/// How resources of these kinds are called, by the bundle or by the API server.
+/// The plural names of these kinds, from the bundle or the API server.
 pub async fn known_plurals<'a>(
     cluster: &Cluster,
     rendered: &Rendered,
@@ -65,8 +65,7 @@ pub async fn known_plurals<'a>(
     plurals
 }
 
-/// How the API server calls the resources of these kinds. What it does not
-/// serve is left out.
+/// The API server's plural names for these kinds. Unserved kinds are left out.
 pub async fn served_plurals<'a>(cluster: &Cluster, kinds: impl Iterator<Item = &'a ObjectId>) -> Plurals {
     let mut plurals = Plurals::new();
     for id in kinds {
@@ -123,8 +122,8 @@ impl Reviewer<'_> {
         Ok(name.map_or_else(|| "the user of this kubeconfig".to_owned(), |name| format!("user \"{name}\"")))
     }
 
-    /// The same as [`Self::may`]; who may not list everything may still list
-    /// each kind that there is.
+    /// The same as [`Self::may`]; a user who may not list everything may still list each kind that
+    /// there is.
     async fn may_all_of(&self, permission: &Permission) -> Result<bool, RequestError> {
         let may = self.may(permission).await?;
         if may || permission.resource != EVERYTHING {
@@ -156,7 +155,7 @@ impl Reviewer<'_> {
     }
 }
 
-/// Who may do everything need not be asked two hundred times.
+/// The wildcard permission. A user who has it needs none of the two hundred other reviews.
 fn everything() -> Permission {
     let all = || EVERYTHING.to_owned();
     Permission { namespace: None, group: all(), resource: all(), name: None, verb: all() }

@@ -56,7 +56,7 @@ impl Asker<'_> {
         let namespace = if stand_in { STAND_IN } else { &trial.namespace };
         let path = format!("/api/v1/namespaces/{namespace}/pods?dryRun=All&fieldManager={INSTALLER_MANAGER}");
         match self.post(&format!("try the pod of {}", trial.what), &path, &sent).await? {
-            // Named among the permissions already.
+            // The permissions check already reports this.
             Answer::No { forbidden: true, .. } => Ok(None),
             Answer::No { code, message, .. } => Ok(Some(pods::refused(check, trial, code, &message, room))),
             Answer::Yes(got) => {
@@ -79,7 +79,7 @@ impl Asker<'_> {
         } else {
             String::new()
         };
-        // What our own pods lose breaks nothing that they need: they ask for little.
+        // Mutations do not break our own pods, which need few privileges.
         let effect = |mutation: &Mutation| match (check, admission::effect(mutation)) {
             (Check::DaemonPods, effect) => effect,
             (_, (verdict, _)) => (verdict.min(Verdict::Warn), "the pod is not as it was asked for"),
@@ -98,7 +98,7 @@ impl Asker<'_> {
         let by = if suspects.is_empty() { "somebody unknown".to_owned() } else { suspects.join(" or ") };
         let message = format!("{what}: changed by {by}{tried}\n- {}", lines.join("\n- "));
         let hint = format!("exempt namespace \"{namespace}\" from it");
-        // Whoever does this in another namespace need not do it in the daemons'.
+        // A mutation in the stand-in namespace may not happen in the daemons' own.
         let certain = !stand_in || !suspects.is_empty();
         Ok(if worst == Verdict::Fail && certain { check.fail(message, hint) } else { check.warn(message, hint) })
     }

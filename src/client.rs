@@ -1,10 +1,9 @@
 //! The client of a farm: route → build → complete around stock `docker buildx`
 //! or `buildctl`.
 //!
-//! In goes what to build and how to reach the routing API; out comes the
-//! builder's own output and exit code. It reads no environment (the command
-//! line does) and runs wherever the builders do: what differs between systems
-//! is in `platform`.
+//! In: what to build and how to reach the routing API. Out: the builder's own output and exit code.
+//! IO: the network, temporary files and the builder's process. It reads no environment (the command
+//! line does) and runs wherever the builders do: system-specific code is in `platform`.
 
 mod api;
 pub mod builder;

@@ -1,4 +1,6 @@
 //! The `bko-install` executable.
+//!
+//! In: the command line. Out: an exit code. IO: that of the command.
 
 use std::process::ExitCode;
 

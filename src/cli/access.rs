@@ -64,7 +64,7 @@ pub(super) struct ApiArgs {
 
 const AUDIENCE: &str = "buildkit-operator";
 
-/// Empty is none: clap's own parser of paths refuses what CI systems set.
+/// Accepts an empty path. CI systems set empty variables, and clap's own path parser refuses them.
 fn folder(text: &str) -> Result<PathBuf, std::convert::Infallible> {
     Ok(PathBuf::from(text))
 }
@@ -73,7 +73,7 @@ fn address(text: &str) -> Result<Option<IpAddr>, String> {
     or_nothing(text, |text| text.parse().map_err(|_| "want an IPv4 or IPv6 address".to_owned()))
 }
 
-/// CI systems set a variable to nothing as often as they leave it out.
+/// Treats an empty value as absent: CI systems set empty variables as often as they leave them out.
 pub(super) fn or_nothing<T>(text: &str, parse: impl Fn(&str) -> Result<T, String>) -> Result<Option<T>, String> {
     match text.trim() {
         "" => Ok(None),
@@ -81,19 +81,20 @@ pub(super) fn or_nothing<T>(text: &str, parse: impl Fn(&str) -> Result<T, String
     }
 }
 
-/// What is left of a value that counts.
+/// The trimmed value, unless it is empty.
 pub(super) fn value(given: Option<&String>) -> Option<&str> {
     given.map(|text| text.trim()).filter(|text| !text.is_empty())
 }
 
-/// An address of the routing API, read without showing what is none.
+/// Parses the address of the routing API. The error hides any password in it.
 pub(super) fn base_url(text: &str) -> Result<BaseUrl, Failure> {
     let parsed = text.parse::<BaseUrl>();
     parsed.map_err(|error| Failure::new(Code::Usage, error).hint("`bko-install credentials` prints it"))
 }
 
 impl ApiArgs {
-    /// Everything that leads to a farm on this host, unless it was given; `certificate` says whether that was.
+    /// Fills in the options that were not given from the farm on this host. `certificate` says
+    /// whether a client certificate was given.
     #[expect(clippy::disallowed_methods, reason = "shell: reads the token of a farm on this host")]
     pub(super) fn use_host(&mut self, info: &Info, certificate: bool) -> anyhow::Result<()> {
         self.buildd_url = Some(info.base());
@@ -103,7 +104,7 @@ impl ApiArgs {
         if let (None, Some(gateway)) = (self.gateway_ip.flatten(), info.gateway) {
             self.gateway_ip = Some(Some(gateway));
         }
-        // Who says who it is means that.
+        // An explicit token or identity takes precedence.
         let given = value(self.token.as_ref()).or(value(self.id_token.as_ref()));
         if let (None, Some(path)) = (given, &info.token) {
             let token = std::fs::read_to_string(path).with_context(|| format!("cannot read \"{}\"", path.display()))?;
@@ -112,12 +113,12 @@ impl ApiArgs {
         Ok(())
     }
 
-    /// Where the routing API is, if that is said.
+    /// The address of the routing API, if one was given.
     pub(super) fn base(&self) -> Result<Option<BaseUrl>, Failure> {
         value(self.buildd_url.as_ref()).map(base_url).transpose()
     }
 
-    /// The folder with the client certificate, which counts before values.
+    /// The folder with the client certificate. It takes precedence over inline values.
     pub(super) fn folder(&self) -> Option<&PathBuf> {
         self.client_certs.as_ref().filter(|folder| !folder.as_os_str().is_empty())
     }
@@ -127,7 +128,7 @@ impl ApiArgs {
         value(self.ca.as_ref())
     }
 
-    /// Where daemons are, if not where the answer says.
+    /// Overrides for the daemon address in the routing answer.
     pub(super) fn gateway(&self, port: Option<u16>) -> Gateway {
         let host = self.gateway_host.clone().filter(|host| !host.is_empty());
         Gateway { host, port, address: self.gateway_ip.flatten() }
@@ -144,7 +145,7 @@ impl ApiArgs {
         let authority = authority.transpose().map_err(certificates)?;
         let trust = api_trust(authority.as_deref()).map_err(tls)?;
         let gateway = self.gateway(None);
-        // The API has a name below the gateway's domain, and needs the same help.
+        // The API has a name below the gateway's domain, and needs the same address override.
         let text = base.to_string();
         let host = text.split("://").nth(1).and_then(|rest| rest.split([':', '/']).next()).unwrap_or_default();
         let domain = gateway.host.or_else(|| host.strip_prefix("api.").map(str::to_owned));
@@ -153,7 +154,7 @@ impl ApiArgs {
         Ok(Api { base, http: Http::new(trust, pinned), token: self.token()?, admin })
     }
 
-    /// Who asks: a token counts before an identity.
+    /// The caller's credential. A token takes precedence over an identity.
     pub(super) fn token(&self) -> Result<TokenSource, Failure> {
         let fixed = token("BUILDKIT_OPERATOR_TOKEN", self.token.as_ref())?;
         let identity = token("BUILDKIT_OPERATOR_ID_TOKEN", self.id_token.as_ref())?;
@@ -173,7 +174,7 @@ impl ApiArgs {
 
 fn token(variable: &str, given: Option<&String>) -> Result<Option<Token>, Failure> {
     let token = given.and_then(|text| Token::new(text));
-    // As some CI systems hand over variables of type file.
+    // Some CI systems pass a variable of type file as a path.
     if given.is_some_and(|text| text.trim().starts_with('/') && Path::new(text.trim()).is_file()) {
         let error = anyhow!("{variable} is the path of a file, and not what is in it");
         return Err(Failure::new(Code::Usage, error).hint("make it a variable that holds the token itself"));
@@ -185,13 +186,13 @@ fn token(variable: &str, given: Option<&String>) -> Result<Option<Token>, Failur
     Err(Failure::new(Code::Usage, error).hint("it is the token alone, without a name, quotes or \"Bearer\" before it"))
 }
 
-/// No client certificate.
+/// The failure for a client certificate that cannot be read.
 pub(super) fn certificates(error: CertificatesError) -> Failure {
     Failure::new(Code::Usage, error)
         .hint("`bko-install credentials` prints the certificate, `bko-install certs export` writes its files")
 }
 
-/// No certificate that can be used.
+/// The failure for a certificate that cannot be used.
 pub(super) fn tls(error: TlsError) -> Failure {
     Failure::new(Code::Usage, error).hint(RENEW)
 }
@@ -199,7 +200,7 @@ pub(super) fn tls(error: TlsError) -> Failure {
 /// How to get another certificate.
 pub(super) const RENEW: &str = "fetch it anew: `bko-install credentials`";
 
-/// What to do about a call that failed, by who was shown to be calling.
+/// A hint for a failed call. It depends on the credential that was sent.
 pub(super) fn hint(error: &ApiError, shown: Shown) -> Option<String> {
     Some(match error {
         ApiError::Refused { status, text, .. } => match status.as_u16() {
@@ -237,7 +238,7 @@ pub(super) fn hint(error: &ApiError, shown: Shown) -> Option<String> {
     })
 }
 
-/// In the words of the TLS library.
+/// Picks a hint by the message of the TLS library.
 fn distrusted(why: &str) -> &'static str {
     let why = why.to_lowercase();
     if why.contains("expired") {
@@ -249,7 +250,7 @@ fn distrusted(why: &str) -> &'static str {
     }
 }
 
-/// In the server's words as `identity::Refused` has them.
+/// Picks a hint by the server's message, which comes from `identity::Refused`.
 fn unauthorized(text: &str, shown: Shown) -> &'static str {
     let says = |words: &str| text.contains(words);
     match shown {

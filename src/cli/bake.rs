@@ -1,5 +1,4 @@
-//! `bko-install bake`: what a bake file, or one of Compose, says, on the daemon
-//! of the project.
+//! `bko-install bake`: builds a bake or Compose file on the project's daemon.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -115,7 +114,7 @@ impl BakeArgs {
     fn job(&self, keep: &mut Keep<'_>) -> Result<Bake, Failure> {
         let DefinitionArgs { files, metadata_file, .. } = &self.definition;
         for file in files.iter().filter(|file| file.as_os_str() != "-" && !is_remote(&file.to_string_lossy())) {
-            // Where the URL of a repository comes first, it is there.
+            // If the first target is a repository URL, the file is in that repository.
             let elsewhere = self.targets.first().is_some_and(|target| is_remote(target));
             if !elsewhere && !file.is_file() {
                 let error = anyhow!("there is no bake or Compose file \"{}\"", file.display());

@@ -1,4 +1,7 @@
 //! `bko-install build`.
+//!
+//! In: the command's options. Out: the builder's output and exit code. IO: local files, the routing
+//! API and the builder's process.
 
 pub(super) mod args;
 pub(super) mod check;

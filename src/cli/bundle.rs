@@ -41,12 +41,11 @@ pub struct Recorded {
     pub profile: Option<String>,
     /// Overrides of values: [`Values::overrides`] of the last run.
     pub overrides: BTreeMap<String, Value>,
-    /// Values of what is taken over, below those that are given: where they are
-    /// from, and a values file.
+    /// Values of an adopted release: their source and a values file. Explicit values override them.
     pub release: Option<(String, String)>,
 }
 
-/// A profile, its values, and what comes of them.
+/// A profile, its values, and the rendered objects.
 #[derive(Clone, Debug)]
 pub struct Bundled {
     /// The profile.
@@ -137,7 +136,7 @@ impl BundleArgs {
         let mut files = Vec::new();
         collect(folder, folder, &mut files)
             .map_err(|error| usage_of(error.context(format!("cannot read bundle \"{}\"", folder.display()))))?;
-        // One for the life of the process, like the embedded one.
+        // The bundle lives as long as the process, like the embedded one.
         Bundle::parse(files).map(|bundle| &*Box::leak(Box::new(bundle))).map_err(usage)
     }
 
@@ -184,7 +183,7 @@ fn collect(root: &Path, folder: &Path, files: &mut Vec<(String, String)>) -> any
 
 const DEFAULT_PROFILE: &str = "default";
 
-/// What looks like a path is one.
+/// A name that looks like a path is treated as a path.
 fn profile_source(profile: &str) -> Result<ProfileSource, Failure> {
     if !profile.contains('/') && !profile.ends_with(".yaml") && !profile.ends_with(".yml") {
         return Ok(ProfileSource::Named(profile.to_owned()));

@@ -1,4 +1,7 @@
 //! `bko-install certs`.
+//!
+//! In: the command's options. Out: tables, certificate files and changed Secrets. IO: the API
+//! server, local files and the terminal.
 
 pub(super) mod export;
 mod issue;
@@ -95,7 +98,7 @@ pub(super) async fn fetch(client: &kube::Client, namespace: &str, name: &str) ->
     Ok(fetch_secret(client, namespace, name).await?.map(LiveSecret::from))
 }
 
-/// The same with all that the API server says of it.
+/// Fetches the whole Secret, with its metadata.
 pub(super) async fn fetch_secret(
     client: &kube::Client,
     namespace: &str,
@@ -106,7 +109,7 @@ pub(super) async fn fetch_secret(
     secrets.get_opt(name).await.map_err(|error| refused("get", namespace, name, &error))
 }
 
-/// What is made, as the installation in the cluster declares it.
+/// Reads the declarations of the installation in the cluster.
 async fn declarations(client: &kube::Client, namespace: &str) -> Result<Declarations, Failure> {
     let (name, key) = (Declarations::CONFIG_MAP, Declarations::KEY);
     let maps: Api<ConfigMap> = Api::namespaced(client.clone(), namespace);
@@ -126,7 +129,7 @@ fn parse(text: &str, place: &str) -> Result<Declarations, Failure> {
     Ok(parsed.with_context(|| format!("{place} holds no declarations of Secrets that this version understands"))?)
 }
 
-/// What the API server's refusal to `get` or `patch` a Secret is about.
+/// The failure for a refused `get` or `patch` of a Secret.
 pub(super) fn refused(verb: &str, namespace: &str, name: &str, error: &kube::Error) -> Failure {
     let what = format!("{} Secret \"{namespace}/{name}\"", if verb == "get" { "read" } else { "write" });
     if matches!(error, kube::Error::Api(status) if status.code == 403) {

@@ -1,4 +1,7 @@
 //! `bko-install cluster`.
+//!
+//! In: the command's options. Out: events, reports and an exit code. IO: the API server, local
+//! files and the terminal.
 
 mod bundle;
 mod check;
@@ -87,13 +90,12 @@ pub struct LookArgs {
     pub timeout: Duration,
 }
 
-/// How a run that writes is told, in words.
+/// Help text that describes the output of a run that writes.
 const LIVE: &str = "On a terminal its last lines show what is done, with what each part waits for and why; elsewhere, \
     and where TERM is dumb, a line tells of everything that happens. With --output json each is a line of JSON, and so \
     is a failure. Ctrl-C stops after the requests in flight, once more at once; the same command goes on from there.";
 
-/// Carries a run out, with a view where there is a terminal for it. In JSON,
-/// its failure is its last event.
+/// Carries out a run, with a live view on a terminal. In JSON, a failure is the last event.
 async fn told<T>(
     args: &RunArgs,
     global: &Global,
@@ -118,7 +120,7 @@ pub struct WhereArgs {
 }
 
 impl WhereArgs {
-    /// The same as options of a bundle.
+    /// Converts these options to bundle options.
     fn bundle(&self) -> BundleArgs {
         let set = self.namespace.iter().map(|name| format!("namespaces.operator={name}")).collect();
         BundleArgs { set, ..BundleArgs::default() }

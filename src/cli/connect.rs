@@ -1,4 +1,4 @@
-//! The way to the API server that the flags name. Shell.
+//! Connects to the API server that the flags name. Shell.
 
 use tokio::time::Instant;
 
@@ -15,7 +15,7 @@ pub(super) async fn connect(global: &Global) -> Result<kube::Client, Failure> {
     connect_as(INSTALLER_MANAGER, global).await
 }
 
-/// The same under another name, which audit logs show as the user agent.
+/// Connects with another user agent, which audit logs show.
 ///
 /// # Errors
 /// A [`ConnectError`], with its hint.
@@ -23,7 +23,7 @@ pub(in crate::cli) async fn connect_as(user_agent: &str, global: &Global) -> Res
     client::connect(&options(user_agent, global)).await.map_err(failure)
 }
 
-/// The same within the deadline of a run.
+/// Connects within the deadline of a run.
 ///
 /// # Errors
 /// A [`ConnectError`], with its hint.

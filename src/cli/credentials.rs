@@ -1,4 +1,7 @@
 //! `bko-install credentials`.
+//!
+//! In: the command's options. Out: address, token and client certificate. IO: reads the API server
+//! or the state folder, and writes to standard output.
 
 mod format;
 mod host;
@@ -110,7 +113,7 @@ pub fn run(args: CredentialsArgs, global: &Global) -> Result<(), Failure> {
     report::print(&text)
 }
 
-/// What is handed over, and the Deployment that could have told more.
+/// The credentials, and the Deployment that could not be read, if any.
 struct Handover {
     credentials: Credentials,
     unread: Option<String>,
@@ -153,14 +156,14 @@ async fn gather(args: &CredentialsArgs, global: &Global) -> Result<Handover, Fai
     Ok(Handover { credentials: made(found, &secret.data)?, unread: installed.unread })
 }
 
-/// All but the certificate, and where that is.
+/// Everything except the certificate, and where to find the certificate.
 struct Found {
     url: String,
     token: Option<String>,
     gateway: Option<(String, u16)>,
     path: String,
     expires: Timestamp,
-    /// What to do if it is none.
+    /// The hint to give if the certificate is invalid.
     mend: String,
 }
 
@@ -170,20 +173,20 @@ fn made(found: Found, data: &SecretData) -> Result<Credentials, Failure> {
     let mut pem = || -> Result<String, Failure> {
         let (_, bytes) = files.next().ok_or_else(|| anyhow!("{path} lacks a key"))?;
         let text = String::from_utf8(bytes.to_vec()).with_context(|| format!("{path} holds no PEM"))?;
-        // Around the PEM there may be anything.
+        // Arbitrary text may surround the PEM.
         let odd = text.chars().any(|c| c.is_control() && !c.is_ascii_whitespace());
         if odd { Err(anyhow!("{path} holds control characters, which are no PEM").into()) } else { Ok(text) }
     };
     let (gateway_host, gateway_port) = gateway.unzip();
     let (ca, cert, key) = (pem()?, pem()?, pem()?);
-    // No daemon takes a certificate whose key is another's.
+    // Daemons refuse a certificate that does not match its key.
     client::check_pair(ca.as_bytes(), cert.as_bytes(), key.as_bytes())
         .map_err(|error| anyhow::Error::new(error).context(format!("{path} holds no client certificate that works")))
         .map_err(|error| Failure::from(error).hint(mend))?;
     Ok(Credentials { version: 1, url, token, ca, cert, key, expires, gateway_host, gateway_port })
 }
 
-/// The token; none where everybody may call.
+/// The token; `None` if the API needs no authentication.
 async fn token(client: &kube::Client, place: &Place, installed: &Installed) -> Result<Option<String>, Failure> {
     let Some(name) = place.token_secret.as_ref().or(installed.token_secret.as_ref()) else { return Ok(None) };
     let path = format!("{}/{name}", place.operator_namespace);

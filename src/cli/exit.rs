@@ -59,8 +59,8 @@ impl<E: Into<anyhow::Error>> From<E> for Failure {
     }
 }
 
-/// Prints what went wrong to standard error and returns the process's exit code.
-/// That the reader of standard output has gone away is no failure, as for `--help`.
+/// Prints what went wrong to standard error and returns the process's exit code. A closed standard
+/// output is not a failure, as for `--help`.
 pub fn finish(result: Result<(), Failure>) -> ExitCode {
     let Err(failure) = result else { return ExitCode::SUCCESS };
     if failure.error.as_ref().is_some_and(is_unread) {

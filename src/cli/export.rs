@@ -131,16 +131,16 @@ struct Exported<'a> {
     files: Vec<&'a str>,
     /// Secrets that the first step makes.
     made_in_cluster: Vec<String>,
-    /// Secrets that nobody makes.
+    /// Secrets that the user has to make.
     yours_to_make: Vec<String>,
 }
 
-/// `user:password@`; a user alone, as of SSH, is none.
+/// Whether the URL contains `user:password@`. A user alone, as in SSH URLs, does not count.
 fn has_password(url: &str) -> bool {
     url.rsplit_once('@').is_some_and(|(before, _)| before.rsplit("://").next().is_some_and(|user| user.contains(':')))
 }
 
-/// The bundle with the step that makes what no export holds, if there is anything to make.
+/// Renders the bundle. Adds the step that makes the Secrets in the cluster, if any are needed.
 fn rendered(args: &BundleArgs) -> Result<Rendered, Failure> {
     let (mut profile, values) = args.resolve(Recorded::default(), &args.default_image()?)?;
     let bundle = bundle::bundle()?;
@@ -193,7 +193,7 @@ fn write(dir: &Path, files: &[export::File], earlier: &[PathBuf]) -> Result<(), 
     // A component that is gone must not be applied from a stale file.
     for path in earlier.iter().filter(|path| !paths.contains(path)) {
         std::fs::remove_file(path).with_context(|| format!("cannot remove \"{}\"", path.display()))?;
-        // Nor a level from a stale folder; one that still holds something stays.
+        // Remove the folders of stale levels too, unless they still hold something.
         for folder in path.ancestors().skip(1).take_while(|folder| *folder != dir) {
             if std::fs::remove_dir(folder).is_err() {
                 break;

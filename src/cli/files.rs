@@ -5,9 +5,9 @@ use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
-/// A file under a temporary name beside its place, which [`commit`] renames
-/// over it. Dropped before, it leaves nothing. What is there and no ordinary
-/// file, such as `/dev/null` or a pipe, is written to instead.
+/// A file under a temporary name beside its place, which [`commit`] renames over it. If it is
+/// dropped first, it leaves nothing behind. A target that is not a regular file, such as
+/// `/dev/null` or a pipe, is written directly.
 ///
 /// [`commit`]: Replacement::commit
 #[derive(Debug)]
@@ -21,11 +21,11 @@ impl Replacement {
     /// Opens the temporary file, with the mode that the final one shall have.
     ///
     /// # Errors
-    /// The operating system's.
+    /// An error of the operating system.
     pub fn new(target: &Path, mode: u32) -> io::Result<Self> {
         let target = match target.metadata() {
             Ok(existing) if existing.is_dir() => return Err(io::ErrorKind::IsADirectory.into()),
-            // Through a link, so that the link stays.
+            // Follow a symbolic link, so that the link stays.
             Ok(existing) if existing.is_file() => target.canonicalize()?,
             Ok(_) => {
                 let writer = BufWriter::new(OpenOptions::new().write(true).open(target)?);
@@ -35,7 +35,7 @@ impl Replacement {
         };
         let name = target.file_name().ok_or(io::ErrorKind::IsADirectory)?;
         let temporary = target.with_file_name(format!(".{}.{}.tmp", name.display(), std::process::id()));
-        // What a killed process of the same number left.
+        // A killed process with the same id may have left this file.
         let _ = std::fs::remove_file(&temporary);
         let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary)?;
         Ok(Self { target, temporary: Some(temporary), writer: BufWriter::new(file) })
@@ -46,10 +46,10 @@ impl Replacement {
         &mut self.writer
     }
 
-    /// Puts the file in its place, on disk first.
+    /// Syncs the file to disk, then renames it into place.
     ///
     /// # Errors
-    /// The operating system's; the place is then as it was.
+    /// An IO error. The target is then unchanged.
     pub fn commit(mut self) -> io::Result<()> {
         self.writer.flush()?;
         if let Some(temporary) = &self.temporary {

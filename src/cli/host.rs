@@ -32,7 +32,7 @@ const STOP: Duration = Duration::from_secs(30);
 /// How long a cache may take to be pruned.
 const PRUNE: Duration = Duration::from_secs(660);
 
-/// Pause between two looks at a file that is followed.
+/// How often a followed file is polled.
 const LOOK: Duration = Duration::from_millis(200);
 
 /// Print what the daemon of a project has said.
@@ -117,7 +117,7 @@ pub struct AcceptArgs {
 /// The state folder of these flags.
 ///
 /// # Errors
-/// It cannot be one.
+/// The path cannot be used as a state folder.
 pub fn layout(state: &StateArgs) -> Result<Layout, Failure> {
     let layout = state.folder(rustix::process::geteuid().as_raw()).and_then(Layout::new);
     layout.map_err(|error| {
@@ -126,7 +126,7 @@ pub fn layout(state: &StateArgs) -> Result<Layout, Failure> {
     })
 }
 
-/// The farm that runs on this host, in the folder that is named, or in the usual one if one does.
+/// The farm that runs on this host, in the named state folder or else in the default one.
 ///
 /// # Errors
 /// None runs in the folder that is named, or it cannot be asked.
@@ -135,7 +135,7 @@ pub async fn running(state: &StateArgs) -> Result<Option<(Layout, Info)>, Failur
     let layout = match layout(state) {
         Ok(layout) => layout,
         Err(failure) if named => return Err(failure),
-        // A folder that nobody named need not be one.
+        // An unusable default folder is not an error.
         Err(_) => return Ok(None),
     };
     match ask(&layout.control(), Method::GET, "/info", PATIENCE).await {
@@ -162,7 +162,7 @@ pub fn refused(error: AskError) -> Failure {
     }
 }
 
-/// Where keys are found.
+/// The hint that says where to find project keys.
 const LISTS: &str = "`bko-install ps --all` lists the projects";
 
 /// All projects of the farm on this host.
@@ -232,13 +232,13 @@ pub fn stop(args: &StopArgs, global: &Global) -> Result<(), Failure> {
 /// Runs `rm`.
 ///
 /// # Errors
-/// The farm refuses; what came before is removed.
+/// The farm refuses a key. Earlier keys are already removed.
 pub fn rm(args: &RmArgs, global: &Global) -> Result<(), Failure> {
     let socket = layout(&args.state)?.control();
     super::block_on(async {
         for key in &args.keys {
             let path = format!("/projects/{key}?cut={}&within={}", args.cut_builds, args.wait.as_secs());
-            // The farm answers before.
+            // The farm answers before this timeout.
             ask::<()>(&socket, Method::DELETE, &path, args.wait + PATIENCE).await.map_err(refused)?;
             told(args.output, global, &json!({"key": key.as_str(), "removed": true}), &format!("removed {key}"))?;
         }
@@ -249,7 +249,7 @@ pub fn rm(args: &RmArgs, global: &Global) -> Result<(), Failure> {
 /// Runs `accept`.
 ///
 /// # Errors
-/// The farm refuses; what came before is accepted.
+/// The farm refuses a key. Earlier keys are already accepted.
 pub fn accept(args: &AcceptArgs, global: &Global) -> Result<(), Failure> {
     let socket = layout(&args.state)?.control();
     super::block_on(async {
@@ -270,7 +270,7 @@ pub fn accept(args: &AcceptArgs, global: &Global) -> Result<(), Failure> {
 /// Runs `prune`.
 ///
 /// # Errors
-/// The farm refuses; what came before is pruned.
+/// The farm refuses a key. Earlier keys are already pruned.
 pub fn prune(args: &PruneArgs, global: &Global) -> Result<(), Failure> {
     let layout = layout(&args.state)?;
     super::block_on(async {
@@ -323,7 +323,7 @@ fn is_unused(project: &Summary, span: Duration, now: Timestamp) -> bool {
     used.is_none_or(|used| used >= span)
 }
 
-/// Why caches that nobody has used for long stay all the same.
+/// Explains why some long-unused caches were kept.
 fn held(projects: &[Summary]) -> Option<String> {
     let keys: Vec<_> = projects.iter().map(|project| project.key.as_str()).collect();
     (!keys.is_empty()).then(|| {
@@ -335,10 +335,10 @@ fn held(projects: &[Summary]) -> Option<String> {
     })
 }
 
-/// Copies what a daemon has said; to a terminal, without what that would obey.
+/// Copies a daemon's output. Strips control sequences when writing to a terminal.
 struct Said {
     terminal: bool,
-    /// The begin of a character that is not whole yet.
+    /// The first bytes of an incomplete character.
     rest: Vec<u8>,
 }
 
@@ -376,7 +376,7 @@ mod tests {
     fn a_terminal_obeys_nothing_that_a_daemon_says() {
         let mut said = Said { terminal: true, rest: Vec::new() };
         let mut text = said.shown("a \u{1b}[31mred\u{1b}]0;title\u{7}\n\u{e9}".as_bytes());
-        // A character that comes in two parts is whole all the same.
+        // A character that is split across two writes stays intact.
         let letter = "\u{20ac}".as_bytes();
         text += &said.shown(&letter[..1]);
         text += &said.shown(&letter[1..]);

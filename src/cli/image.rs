@@ -57,7 +57,7 @@ pub fn run(args: ImageArgs, global: &Global) -> Result<(), Failure> {
         let written = image::write(&platforms, reference, &mut out).map_err(fail)?;
         out.flush()?;
         if !global.quiet {
-            // Whether the summary is read is of no account for the archive.
+            // A failure to print the summary does not affect the archive.
             let _ = summary(&written, args.json, &mut io::stderr().lock());
         }
         return Ok(());

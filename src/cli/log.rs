@@ -23,7 +23,7 @@ impl LogArgs {
         self.start_to(global, std::io::stderr);
     }
 
-    /// The same to somewhere else than standard error.
+    /// Starts logging to `writer` instead of standard error.
     pub fn start_to<W>(&self, global: &Global, writer: W)
     where
         W: for<'a> MakeWriter<'a> + Send + Sync + 'static,

@@ -75,7 +75,7 @@ fn list(out: &mut impl Write, bundle: &Bundle, output: Output) -> Result<(), Fai
     Ok(())
 }
 
-/// A value is a line to copy into a values file, under what it is for.
+/// Prints each value under its description, as a line to copy into a values file.
 fn show_text(out: &mut impl Write, bundle: &Bundle, profile: &Profile, values: &Values) -> io::Result<()> {
     writeln!(out, "profile {}: {}\n", profile.name, profile.description)?;
     for (level, components) in &profile.runlevels {

@@ -1,4 +1,7 @@
 //! `bko-install ps`: what runs where, from the routing API or from the cluster.
+//!
+//! In: the command's options. Out: a table, or one line per change. IO: the routing API, the
+//! control socket or the API server, and the terminal.
 #![expect(clippy::disallowed_methods, reason = "shell: ages are told at the time of asking")]
 
 pub(super) mod changes;
@@ -23,10 +26,10 @@ use changes::Changes;
 use source::Source;
 use table::Look;
 
-/// How often a farm that is watched is asked.
+/// How often `--watch` polls the farm.
 const EVERY: Duration = Duration::from_secs(2);
 
-/// Columns of a page that nobody looks at in a terminal: nothing is cut for a program that reads it.
+/// The width used when output is not a terminal: nothing is truncated for programs.
 const UNSEEN: u16 = u16::MAX;
 
 /// Show what runs where: daemons, their builds, what the cache answered, and when they go to zero
@@ -125,7 +128,7 @@ async fn once(args: &PsArgs, source: &Source, colour: bool) -> Result<(), Failur
 /// nothing flickers.
 async fn redraw(args: &PsArgs, source: &Source, colour: bool) -> Result<(), Failure> {
     let mut ticks = ticks();
-    // The last page that was known stays above why there is no other.
+    // The last good page stays on screen, above the error.
     let mut kept = String::new();
     let mut first = true;
     loop {
@@ -136,7 +139,7 @@ async fn redraw(args: &PsArgs, source: &Source, colour: bool) -> Result<(), Fail
                 kept = args.page(&projects, Look { width, colour });
                 kept.clone()
             }
-            // A farm that cannot be asked at all is an error; one that could, is waited for.
+            // Fail if the first poll fails. After a successful poll, keep trying.
             Err(failure) if first => return Err(failure),
             Err(failure) => {
                 let why = table::wrapped(&printable::line(&format!("trying again: {}", why(failure)), 1000), width);
@@ -157,7 +160,7 @@ async fn follow(args: &PsArgs, source: &Source) -> Result<(), Failure> {
         ticks.tick().await;
         match source.projects().await {
             Ok(mut projects) => {
-                // Who saw it warm shall hear that it is at zero.
+                // Keep projects that were shown as warm, so that their scaling to zero is reported.
                 projects.retain(|project| args.shows(project) || changes.knows(&project.key));
                 let now = Timestamp::now();
                 let lines: Vec<String> = match args.output {

@@ -62,8 +62,7 @@ pub fn print(text: &str) -> Result<(), Failure> {
     Ok(out.flush()?)
 }
 
-/// Prints to standard error, whatever the text has come from. Who has closed it
-/// does not want to know.
+/// Prints text from any source safely to standard error. Ignores a closed stream.
 pub fn complain(text: &str) {
     let _ = writeln!(io::stderr().lock(), "{}", printable(text));
 }
@@ -100,7 +99,7 @@ pub fn failed<T>(output: Output, result: &Result<T, Failure>) {
     if let (Output::Json, Err(Failure { code, error: Some(error), hint })) = (output, result) {
         let causes: Vec<String> = error.chain().map(ToString::to_string).collect();
         let failed = Failed { message: causes.join(": "), hint: hint.as_deref(), exit_code: *code as u8 };
-        // The failure itself counts for more than that nobody reads of it.
+        // A failure to print must not hide the original failure.
         let _ = print_json(&failed);
     }
 }
@@ -112,7 +111,7 @@ pub fn reporter(global: &Global, output: Output) -> Reporter {
     let global = global.clone();
     Arc::new(move |event| match (output, &event) {
         (Output::Json, event) => {
-            // Who has pressed Ctrl-C looks at the terminal, wherever the events go.
+            // The user who pressed Ctrl-C is watching the terminal, wherever the events go.
             if *event == Event::Stopping {
                 message(&global, &event.to_string());
             }

@@ -52,7 +52,7 @@ impl Block {
     /// from now on, if any are given.
     pub(in crate::cli) fn draw(&mut self, said: &str, lines: Option<Vec<String>>, size: Size) -> String {
         let columns = usize::from(size.columns.max(1));
-        // A terminal that has become narrower has broken what is on it.
+        // A terminal that became narrower has rewrapped its lines.
         let above: usize = self.drawn.iter().map(|drawn| drawn.div_ceil(columns).max(1)).sum();
         let above = above.min(usize::from(size.rows.max(1)) - 1);
         self.lines = lines.unwrap_or_else(|| std::mem::take(&mut self.lines));
@@ -70,7 +70,7 @@ impl Block {
     }
 }
 
-/// Columns of a line: what is no colour.
+/// The width of a line, without its colour codes.
 fn columns_of(line: &str) -> usize {
     let (mut columns, mut escaped) = (0, false);
     for c in line.chars() {
@@ -94,7 +94,7 @@ impl Screen {
         self.write(text, None);
     }
 
-    /// What stands below them.
+    /// Replaces the block below the scrolling lines.
     pub(in crate::cli) fn show(&self, lines: Vec<String>) {
         self.write("", Some(lines));
     }
@@ -103,9 +103,9 @@ impl Screen {
         let mut block: MutexGuard<'_, Block> = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let text = block.draw(said, lines, size());
         let mut out = io::stdout().lock();
-        // Terminals that know it show the whole of it at once; the others ignore it.
+        // Synchronized output: terminals that support it draw the text at once, and others ignore it.
         let text = format!("\x1b[?2026h{text}\x1b[?2026l");
-        // Whoever does not read it does not want it.
+        // Ignore a closed output.
         let _ = out.write_all(text.as_bytes()).and_then(|()| out.flush());
     }
 }
@@ -122,7 +122,7 @@ impl Write for Screen {
     }
 }
 
-/// Of the terminal at this moment.
+/// The current size of the terminal.
 pub(in crate::cli) fn size() -> Size {
     match rustix::termios::tcgetwinsize(io::stdout()) {
         Ok(size) if size.ws_col > 0 => Size { columns: size.ws_col, rows: size.ws_row.max(2) },
@@ -147,7 +147,7 @@ mod tests {
                 }
                 '\x1b' => {
                     let code: String = chars.by_ref().skip(1).take_while(|c| c.is_ascii_digit()).collect();
-                    // The letter was taken along: a number moves up, none clears.
+                    // The final letter is already consumed. A code with a number moves up; one without clears.
                     match code.parse::<usize>() {
                         Ok(up) => at.0 = at.0.checked_sub(up).expect("above the screen"),
                         Err(_) => {

@@ -1,4 +1,5 @@
-//! `bko-install step`: what `up` and BuildKit start around daemons and their steps. Nobody else has a use for it.
+//! `bko-install step`: internal helpers that `up` and BuildKit start around daemons and their build
+//! steps.
 
 use clap::Subcommand;
 
@@ -19,14 +20,14 @@ pub enum StepCommand {
     Run(RunArgs),
 }
 
-/// Runs one.
+/// Runs the command.
 ///
 /// # Errors
-/// It does not become what it is to be.
+/// The helper cannot set up or start its program.
 pub fn run(command: StepCommand) -> Result<(), Failure> {
     match command {
         StepCommand::Enter(args) => launch::enter(&args).map_err(|error| {
-            // In one line: it is looked for among the output of the daemon.
+            // Print one line: `up` searches the daemon's output for it.
             complain(&format!("bko-install: {:#}", anyhow::Error::from(error)));
             Failure::silent(Code::Failed)
         }),

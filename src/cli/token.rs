@@ -45,7 +45,7 @@ pub struct RotateArgs {
 const TOKEN: &str = "token";
 /// Key of the Secret that holds the one before.
 const PREVIOUS: &str = "previous";
-/// As the installer makes it.
+/// The token length that the installer uses.
 const BYTES: usize = 32;
 
 /// Runs the command.
@@ -84,7 +84,7 @@ async fn rotate(args: RotateArgs, global: &Global) -> Result<(), Failure> {
     told(&args, global, &path, true, if args.drop_previous { DROPPED } else { ROTATED })
 }
 
-/// A message for people; for programs, which tokens there are. None is shown.
+/// Prints a message, or in JSON which tokens exist. Never prints a token.
 fn told(args: &RotateArgs, global: &Global, path: &str, changed: bool, text: &str) -> Result<(), Failure> {
     match args.output.output {
         Output::Json => {
@@ -102,7 +102,7 @@ const ROTATED: &str = "there is a new token; the previous one stays valid beside
     hand the new one out:  bko-install credentials\n\
     then end the old one:  bko-install token rotate --drop-previous";
 
-/// What to write, if anything; refused by the server if the Secret is not the one that was read.
+/// The patch to write, if any. The API server refuses it if the Secret changed since it was read.
 fn change(live: &Secret, drop_previous: bool, fresh: String) -> Result<Option<Value>, Failure> {
     let held = |key: &str| live.data.as_ref().and_then(|data| data.get(key)).filter(|value| !value.0.is_empty());
     let metadata = json!({"resourceVersion": live.metadata.resource_version, "uid": live.metadata.uid});

@@ -1,4 +1,7 @@
 //! `bko-install up`.
+//!
+//! In: the command's options. Out: a greeting and a live view. IO: the terminal, and the farm that
+//! it runs on this host.
 
 mod view;
 
@@ -62,7 +65,7 @@ pub fn run(command: UpCommand, global: &Global) -> Result<(), Failure> {
     let (screen, quiet) = (command.screen(global), global.quiet);
     let colour = command.terminal.colour(global);
     match &screen {
-        // Both lead to the one terminal.
+        // Standard output and standard error share the terminal.
         Some(screen) if std::io::stderr().is_terminal() => {
             let screen = screen.clone();
             command.log.start_to(global, move || screen.clone());
@@ -83,7 +86,7 @@ pub fn run(command: UpCommand, global: &Global) -> Result<(), Failure> {
                 }
                 None if quiet => None,
                 None => {
-                    // Whoever does not read it does not want it.
+                    // Ignore a closed output.
                     let _ = report::print(&greeting);
                     Some(tokio::spawn(view::tell(farm, known, projects)))
                 }
@@ -106,7 +109,7 @@ pub fn run(command: UpCommand, global: &Global) -> Result<(), Failure> {
 /// A bar on a terminal, a line for every tenth elsewhere.
 fn fetched(screen: Option<&Screen>, quiet: bool, said: &AtomicU64, came: u64, total: u64) {
     let (total, came) = (total.max(1), came.min(total));
-    // A bar moves by halves of a hundredth.
+    // The bar moves in steps of half a percent.
     let step = came * if screen.is_some() { 200 } else { 10 } / total;
     if quiet || said.swap(step, Ordering::Relaxed) == step {
         return;
@@ -192,17 +195,17 @@ fn greeting(info: &Info) -> String {
     )
 }
 
-/// How buildx trusts a daemon and is trusted by it; `name` where it is dialled by an address instead.
+/// The TLS options of buildx for a daemon. `name` is the server name when the daemon is dialled by address.
 fn options(info: &Info, name: Option<&str>) -> String {
     let certs = info.certificates.display();
     let name = name.map(|name| format!(",servername={name}")).unwrap_or_default();
     format!("cacert={certs}/ca.pem,cert={certs}/cert.pem,key={certs}/key.pem{name}")
 }
 
-/// What makes the daemon of a project a builder of `docker buildx` on this host. Its address never changes.
+/// The command that registers a project's daemon as a `docker buildx` builder on this host. Its address never changes.
 fn builder(info: &Info, project: &Summary) -> Option<String> {
     let mut endpoint = Endpoint::parse(&project.endpoint)?;
-    // DNS need not know here what other hosts call it.
+    // The name that other hosts use may not resolve on this host.
     endpoint.address = info.gateway;
     let options = options(info, endpoint.server_name());
     let url = endpoint.url();
@@ -211,10 +214,10 @@ fn builder(info: &Info, project: &Summary) -> Option<String> {
     Some(format!("{} ({}): {}", table::name(project), project.arch, shell::command_line(&words)))
 }
 
-/// Most projects whose builders are told at the start.
+/// The most builder commands that the greeting prints.
 const BUILDERS: usize = 10;
 
-/// The same for those that were used last, at the start.
+/// The builder commands of the most recently used projects, for the greeting.
 fn builders(info: &Info, mut projects: Vec<Summary>) -> String {
     projects.retain(|project| !project.fork);
     projects.sort_by_key(|project| Reverse(project.last_used));

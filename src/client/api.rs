@@ -1,4 +1,4 @@
-//! The routing API as a client sees it: one call each, no repetition.
+//! The routing API as a client sees it: one call each, no retries.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -57,7 +57,7 @@ impl FromStr for BaseUrl {
         }
         let trimmed = text.trim().trim_end_matches('/');
         let base = trimmed.strip_suffix("/route").unwrap_or(trimmed);
-        // A password may be in it, with or without a scheme before.
+        // The text may contain a password, with or without a scheme.
         let refuse = || ParseBaseUrl(if base.contains('@') { "…@…".to_owned() } else { text.to_owned() });
         let uri: Uri = base.parse().map_err(|_| refuse())?;
         let host = uri.host().is_some_and(|host| !host.is_empty()) && !base.contains('@');
@@ -67,8 +67,7 @@ impl FromStr for BaseUrl {
 }
 
 impl BaseUrl {
-    /// Whether nobody on the way can change what it answers: by TLS, or because
-    /// there is no way.
+    /// Whether answers are safe from tampering, because the connection uses TLS or is local.
     pub fn is_protected(&self) -> bool {
         let Place::Url(url) = &self.0 else { return true };
         let Ok(uri) = url.parse::<Uri>() else { return false };
@@ -112,7 +111,7 @@ pub struct RouteRequest {
 pub struct Routed {
     /// The project.
     pub key: String,
-    /// What ends the build; older servers give none.
+    /// The id that completes the build. Older servers send none.
     #[serde(default)]
     pub(super) build_id: String,
     /// `tcp://host:port`.
@@ -128,7 +127,7 @@ impl fmt::Debug for Routed {
     }
 }
 
-/// How far a daemon is that was woken.
+/// The state of a daemon that was woken.
 #[derive(Clone, Copy, Debug, Deserialize)]
 pub(super) struct Warmth {
     /// Whether a build could begin.
@@ -149,9 +148,9 @@ pub struct Cache {
     pub region: String,
     /// Where it is, if not at Amazon.
     pub endpoint_url: String,
-    /// The cache's name within.
+    /// The cache's name within the bucket.
     pub name: String,
-    /// Whether somebody else writes it this time.
+    /// Whether another build exports the cache this time.
     pub skip_export: bool,
 }
 
@@ -179,7 +178,7 @@ pub enum ApiError {
         status: StatusCode,
         /// Its reason.
         text: String,
-        /// When it wants to be asked again.
+        /// The delay that the server asks for before a retry.
         retry_after: Option<Duration>,
         /// What the daemon was waiting for.
         waiting_for: Option<String>,
@@ -194,11 +193,11 @@ pub enum ApiError {
 pub struct Api {
     /// Where it is.
     pub base: BaseUrl,
-    /// How to get there.
+    /// The HTTP client.
     pub http: Http,
-    /// Who asks.
+    /// The caller's credential.
     pub token: TokenSource,
-    /// Who may ask for anything.
+    /// The admin token, which may act for any repository.
     pub admin: Option<Token>,
 }
 
@@ -220,7 +219,7 @@ impl Api {
     /// Wakes a daemon, and waits for nothing.
     pub(super) async fn prewarm(&self, request: &RouteRequest) -> Result<Warmth, ApiError> {
         let response = self.post("/prewarm", request).await?;
-        // The one call that is accepted only.
+        // This is the only call that answers 202 Accepted.
         if response.status == StatusCode::ACCEPTED { read(&response, "/prewarm") } else { Err(refusal(&response)) }
     }
 
@@ -280,7 +279,7 @@ fn refusal(response: &Response) -> ApiError {
     let reason = response.status.canonical_reason().unwrap_or("no reason");
     let mut text = match text.chars().next() {
         None => reason.to_owned(),
-        // Of a proxy or another server.
+        // HTML comes from a proxy or another server.
         Some('<') => format!("{reason}, with a page in HTML as no routing API has it"),
         Some(_) => text,
     };
@@ -295,7 +294,7 @@ fn refusal(response: &Response) -> ApiError {
     }
 }
 
-/// Most characters of what a server says that are shown.
+/// The most characters of a server's message that are shown.
 const LONGEST: usize = 500;
 
 fn through(response: &Response) -> String {

@@ -1,5 +1,7 @@
-//! The command lines of stock builders: what is printed is what is run. Pure,
-//! but for [`find()`].
+//! The command lines of stock builders.
+//!
+//! In: a job, its daemons and the certificate paths. Out: commands, printed exactly as they are
+//! run. IO: none, except in [`find()`].
 
 mod bake;
 mod buildctl;
@@ -23,12 +25,12 @@ pub use find::{FindError, Wanted, find};
 pub enum Job {
     /// One image.
     Build(Spec),
-    /// What a bake file, or one of Compose, says.
+    /// The targets of a bake or Compose file.
     Bake(Bake),
 }
 
 impl Job {
-    /// How the builder shows its progress, if that was said.
+    /// The builder's progress mode, if one was given.
     pub fn progress(&self) -> Option<&str> {
         match self {
             Self::Build(spec) => spec.progress.as_deref(),
@@ -52,7 +54,7 @@ impl Job {
         }
     }
 
-    /// The same, with the caches that its daemons have elsewhere.
+    /// The job with the external caches of its daemons added.
     fn cached(&self, nodes: &[Node]) -> Self {
         let mut job = self.clone();
         let (from, to) = match &mut job {
@@ -61,7 +63,7 @@ impl Job {
         };
         from.extend(nodes.iter().filter_map(|node| node.cache.as_ref()).filter_map(import));
         if let [node] = nodes {
-            // Of several daemons each would write the caches of all.
+            // With several daemons, each would write the caches of all.
             to.extend(node.cache.as_ref().and_then(export));
         }
         to.iter_mut().for_each(forgive);
@@ -100,7 +102,7 @@ pub struct Spec {
     pub sbom: Option<String>,
     /// `type=registry,ref=…`.
     pub cache_from: Vec<String>,
-    /// The same.
+    /// Same syntax as `cache_from`.
     pub cache_to: Vec<String>,
     /// Where to write what was built, as JSON.
     pub metadata_file: Option<PathBuf>,
@@ -138,7 +140,7 @@ pub type Command = Vec<OsString>;
 /// What has to be run, in this order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Commands {
-    /// Makes the daemons known; none for buildctl.
+    /// Registers the daemons with buildx; empty for buildctl.
     pub create: Vec<Command>,
     /// Builds.
     pub build: Command,
@@ -148,8 +150,8 @@ pub struct Commands {
 }
 
 impl Builder {
-    /// What to run to build on these daemons. `nonce` tells builds at once from
-    /// one another: each has a builder of its own, which ends with it.
+    /// What to run to build on these daemons. `nonce` keeps concurrent builds apart: each has a
+    /// builder of its own, which ends with it.
     ///
     /// # Errors
     /// The builder cannot do something of what is asked.
@@ -175,7 +177,7 @@ impl Builder {
         Ok(Commands { create, build, remove: Some(buildx::remove(program, &[&name])) })
     }
 
-    /// What forgets builders by their names, if this one knows any.
+    /// The command that removes the named builders; `None` for buildctl.
     pub fn forget(&self, names: &[&str]) -> Option<Command> {
         match self {
             Self::Buildx(program) if !names.is_empty() => Some(buildx::remove(program, names)),
@@ -184,7 +186,7 @@ impl Builder {
     }
 }
 
-/// An export that buildx takes from one daemon alone.
+/// Finds an export that buildx supports with a single daemon only.
 fn archive(job: &Job) -> Option<String> {
     let kinds = ["type=oci", "type=docker", "type=tar"];
     let is_archive =
@@ -224,7 +226,7 @@ fn forgive(cache_to: &mut String) {
     }
 }
 
-/// As Docker tells URLs from folders.
+/// Whether the context is a URL, by Docker's rules.
 pub fn is_remote(context: &str) -> bool {
     // `user@host:path`, and no folder of that name.
     let ssh = context.split_once(':').is_some_and(|(host, _)| host.contains('@') && !host.contains('/'));

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use super::platform;
 
-/// Files of a certificate, by either way to name them.
+/// The file names of a certificate, in both layouts.
 const NAMES: [[&str; 3]; 2] = [["ca.pem", "cert.pem", "key.pem"], ["ca.crt", "tls.crt", "tls.key"]];
 
 /// Where the certificate comes from.
@@ -45,7 +45,7 @@ pub enum CertificatesError {
     /// No such folder.
     #[error("there is no folder \"{}\" with a client certificate", folder.display())]
     NoFolder {
-        /// Which.
+        /// The path.
         folder: PathBuf,
     },
     /// No such file.
@@ -59,10 +59,10 @@ pub enum CertificatesError {
     Read {
         /// Which file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
-    /// The value is nothing of the kind.
+    /// The value is not PEM in any accepted form.
     #[error("the {what} is neither PEM, nor PEM in base64, nor the path of a file")]
     NotPem {
         /// `certificate`, for example.
@@ -78,7 +78,7 @@ pub enum CertificatesError {
 pub struct Private(TempDir);
 
 impl Private {
-    /// Makes one.
+    /// Creates the folder.
     ///
     /// # Errors
     /// [`CertificatesError::Private`].
@@ -102,7 +102,7 @@ impl Private {
     /// [`CertificatesError::Private`].
     pub fn write(&self, name: &str, content: &[u8]) -> Result<PathBuf, CertificatesError> {
         let write = || {
-            // Made by the library with mode 0600, never opened when it is there.
+            // The library creates the file with mode 0600 and never opens an existing one.
             let mut file = tempfile::Builder::new().prefix(name).rand_bytes(0).tempfile_in(self.0.path())?;
             file.write_all(content)?;
             file.keep().map_err(|error| error.error).map(|(_, path)| path)
@@ -170,7 +170,7 @@ impl Certificates {
     }
 }
 
-/// The authority in a folder, which needs no more than that.
+/// Reads the authority from a folder. The other two files may be missing.
 ///
 /// # Errors
 /// Says what is missing.
@@ -185,7 +185,7 @@ fn incomplete(folder: &Path) -> CertificatesError {
     if folder.is_dir() { CertificatesError::Incomplete { folder } } else { CertificatesError::NoFolder { folder } }
 }
 
-/// The files of a folder, by either way to name them.
+/// Finds the files of a folder, in either layout.
 fn paths(folder: &Path) -> Result<Paths, CertificatesError> {
     let whole =
         std::path::absolute(folder).map_err(|source| CertificatesError::Read { path: folder.to_owned(), source })?;
@@ -216,7 +216,7 @@ const BEGIN: &str = "-----BEGIN ";
 
 fn decoded(value: &str) -> Option<Vec<u8>> {
     if value.contains(BEGIN) {
-        // Some CI systems keep a value of several lines in one.
+        // Some CI systems store a multi-line value on one line.
         let lines = if value.trim().contains('\n') { value.to_owned() } else { value.replace("\\n", "\n") };
         return Some(format!("{}\n", lines.trim()).into_bytes());
     }

@@ -1,5 +1,5 @@
-//! Whether the daemon takes our connection, asked before a builder is: its
-//! errors name the cause, and nothing has been built when it has gone away.
+//! Probes the daemon before a builder starts. The probe's errors name the cause, and a lost daemon
+//! is noticed before anything is built.
 
 use std::io;
 use std::net::IpAddr;
@@ -30,15 +30,15 @@ pub struct Endpoint {
 }
 
 impl Endpoint {
-    /// As the builders take it.
+    /// The URL in the builders' syntax.
     pub fn url(&self) -> String {
         let bracketed = |host: &str| if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
         let host = self.address.map_or_else(|| bracketed(&self.host), |address| bracketed(&address.to_string()));
         format!("tcp://{host}:{}", self.port)
     }
 
-    /// The same in other characters, for builders that want no two daemons at
-    /// one address: behind a gateway they all are.
+    /// The same address, spelled differently. Builders refuse two daemons at one address, but
+    /// daemons behind a gateway share one.
     pub fn other_url(&self) -> String {
         match self.address {
             Some(IpAddr::V4(address)) => format!("tcp://[{}]:{}", address.to_ipv6_mapped(), self.port),
@@ -66,28 +66,28 @@ impl Endpoint {
 /// Why the daemon takes no connection.
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
-    /// Its name is not known here.
+    /// Its name does not resolve.
     #[error("cannot resolve \"{host}\", where the daemon is")]
     Resolve {
         /// The name.
         host: String,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
-    /// It has another certificate than it should.
+    /// Its certificate is not trusted.
     #[error("the certificate of \"{host}\" is not trusted: {why}")]
     NotTrusted {
         /// The name.
         host: String,
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// It does not want our certificate.
+    /// It refuses our certificate.
     #[error("the daemon at \"{host}\" refuses the client certificate: {why}")]
     Refused {
         /// The name.
         host: String,
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// It is not there, or has gone away.
@@ -95,7 +95,7 @@ pub enum DialError {
     Away {
         /// The name.
         host: String,
-        /// Why.
+        /// The reason.
         why: String,
     },
 }
@@ -125,7 +125,7 @@ pub(super) async fn probe(endpoint: &Endpoint, tls: &Arc<ClientConfig>) -> Resul
     tokio::time::timeout(PATIENCE, answered).await.unwrap_or_else(|_| Err(away("no answer in time".into())))
 }
 
-/// Which side distrusts which, or that somebody has gone away.
+/// Classifies an error: one side distrusts the other, or the connection was lost.
 fn told(endpoint: &Endpoint, error: &io::Error) -> DialError {
     use rustls::AlertDescription as Alert;
     let host = endpoint.host.clone();

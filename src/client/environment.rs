@@ -1,17 +1,16 @@
-//! Which variables a builder, and any other program that the client runs, does
-//! not get: what says to the farm, or to the CI system, who asks. Pure.
+//! Hides the variables that hold credentials for the farm or the CI system from builders and other
+//! child programs. Pure.
 //!
-//! Builders need much of the rest: `DOCKER_CONFIG`, `BUILDX_*`, `AWS_*` and
-//! `ACTIONS_RUNTIME_TOKEN` for caches, `SSH_AUTH_SOCK`, proxies, and whatever
-//! `--secret id=…,env=…` and `--build-arg NAME` name. So it is a list of what is
-//! taken away.
+//! Builders need much of the rest: `DOCKER_CONFIG`, `BUILDX_*`, `AWS_*` and `ACTIONS_RUNTIME_TOKEN`
+//! for caches, `SSH_AUTH_SOCK`, proxies, and whatever `--secret id=…,env=…` and `--build-arg NAME`
+//! name. So this is a denylist.
 
 use std::ffi::OsString;
 
-/// Ours, all of them.
+/// The prefix of our own variables, which are all hidden.
 const OWN: &str = "BUILDKIT_OPERATOR_";
 
-/// Identities of CI jobs, and what gives out identities.
+/// Variables that hold the identity of a CI job, or that can request one.
 const IDENTITIES: [&str; 9] = [
     "ACTIONS_ID_TOKEN_REQUEST_TOKEN",
     "ACTIONS_ID_TOKEN_REQUEST_URL",
@@ -24,17 +23,17 @@ const IDENTITIES: [&str; 9] = [
     "SYSTEM_OIDCREQUESTURI",
 ];
 
-/// What a program that the client runs gets of the client's environment: all but what is hidden.
+/// The environment of a child program: the client's own, without the hidden variables.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Surroundings {
-    /// Variables that stay with us.
+    /// Variables that child programs do not get.
     pub hidden: Vec<OsString>,
-    /// Whether it shall use no colour either.
+    /// Whether to turn off colour in the child too.
     pub plain: bool,
 }
 
 impl Surroundings {
-    /// Of an environment with these variables.
+    /// Takes the names of the variables that are set.
     pub fn new(names: impl Iterator<Item = OsString>, plain: bool) -> Self {
         Self { hidden: secrets(names), plain }
     }
@@ -50,12 +49,12 @@ impl Surroundings {
     }
 }
 
-/// Whether a variable stays with us.
+/// Whether a variable is hidden from child programs.
 pub fn is_secret(name: &str) -> bool {
     name.starts_with(OWN) || IDENTITIES.contains(&name)
 }
 
-/// Those that stay with us, of all that are set.
+/// Picks the variables to hide.
 pub fn secrets(names: impl Iterator<Item = OsString>) -> Vec<OsString> {
     names.filter(|name| name.to_str().is_some_and(is_secret)).collect()
 }

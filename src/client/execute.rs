@@ -1,5 +1,5 @@
-//! Runs a builder: in the foreground with its own output and our signals, or
-//! in the background with its words kept for an error.
+//! Runs a builder: in the foreground with its own output and our signals, or in the background with
+//! its output kept for an error.
 
 use std::io;
 use std::process::Stdio;
@@ -28,18 +28,18 @@ pub enum ExecuteError {
     Start {
         /// The command line.
         command: String,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
     /// It cannot be waited for.
     #[error("cannot wait for the builder")]
     Wait(#[source] io::Error),
-    /// It refuses.
+    /// It exits with an error.
     #[error("`{command}` failed: {said}")]
     Failed {
         /// The command line.
         command: String,
-        /// Its last words.
+        /// The end of its output.
         said: String,
     },
 }
@@ -48,9 +48,9 @@ pub enum ExecuteError {
 #[derive(Debug)]
 pub(super) struct Ended {
     pub(super) code: u8,
-    /// Who asked it to end.
+    /// The signal that stopped it, if any.
     pub(super) stopped: Option<Stop>,
-    /// What it said, if that passed through here.
+    /// The progress read from its output, if that was piped through us.
     pub(super) progress: Option<Progress>,
 }
 
@@ -79,7 +79,7 @@ pub(super) async fn attached(
     let passing = child.stderr.take().map(|stderr| tokio::spawn(pass_through(stderr)));
     let (code, stopped) = wait(&mut child, stops).await.map_err(ExecuteError::Wait)?;
     let progress = match passing {
-        // Whoever the builder started may keep its end of the pipe.
+        // A child of the builder may keep the pipe open.
         Some(task) => tokio::time::timeout(Duration::from_secs(2), task).await.ok().and_then(Result::ok),
         None => None,
     };
@@ -121,7 +121,7 @@ async fn pass_through(mut stderr: ChildStderr) -> Progress {
     while let Ok(n @ 1..) = stderr.read(&mut buffer).await {
         let bytes = buffer.get(..n).unwrap_or_default();
         progress.read(bytes);
-        // Who has closed it does not want to know; the builder goes on.
+        // Ignore a closed output: the builder goes on.
         let _ = ours.write_all(bytes).await;
         let _ = ours.flush().await;
     }
@@ -132,7 +132,7 @@ async fn pass_through(mut stderr: ChildStderr) -> Progress {
 /// Runs a short command whose output nobody needs if it succeeds.
 ///
 /// # Errors
-/// It fails, with its last line; it does not run, or not end.
+/// The command fails, does not start or times out. A failure carries its last line of output.
 pub async fn quietly(command: &Command, surroundings: &Surroundings) -> Result<(), ExecuteError> {
     let shown = || shell::command_line(command);
     let mut process = process(command, surroundings);

@@ -17,7 +17,7 @@ pub enum BuildError {
     Refused {
         /// Which build.
         what: String,
-        /// Why.
+        /// The cause.
         source: ApiError,
     },
     /// No daemon in time.
@@ -25,12 +25,12 @@ pub enum BuildError {
     NotInTime {
         /// Which build.
         what: String,
-        /// For how long was asked.
+        /// How long the client waited.
         waited: Duration,
         /// The last refusal.
         source: Option<ApiError>,
     },
-    /// The answer names no place.
+    /// The answer holds no valid endpoint.
     #[error("the routing API answers with endpoint \"{0}\": want tcp://HOST:PORT")]
     Endpoint(String),
     /// The daemon takes no connection.
@@ -38,7 +38,7 @@ pub enum BuildError {
     Dial {
         /// The project.
         key: String,
-        /// Why.
+        /// The cause.
         source: DialError,
     },
     /// The builder cannot do that.
@@ -50,31 +50,31 @@ pub enum BuildError {
     /// The certificate cannot be used.
     #[error("the client certificate cannot be used")]
     Tls(#[source] TlsError),
-    /// Signals cannot be had.
+    /// Signal handlers cannot be installed.
     #[error("cannot listen to signals")]
     Signals(#[source] std::io::Error),
-    /// What an earlier build wrote would stay.
+    /// The result file of an earlier build cannot be removed.
     #[error("cannot remove \"{}\", which an earlier build wrote", path.display())]
     Old {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
-    /// What was built cannot be told.
+    /// The metadata file cannot be written.
     #[error("cannot write what was built to \"{}\"", path.display())]
     Metadata {
-        /// Where to.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
-    /// What was built is not known.
+    /// The digest file cannot be written.
     #[error("the image was built, but its digest cannot be written to \"{}\": {why}", path.display())]
     Digest {
-        /// Where to.
+        /// The file.
         path: PathBuf,
-        /// Why.
+        /// The reason.
         why: String,
     },
 }

@@ -1,10 +1,10 @@
-//! Where daemons are, if not where the answer says. Pure; no IO.
+//! Overrides the daemon address in a routing answer. Pure; no IO.
 
 use std::net::IpAddr;
 
 use super::dial::Endpoint;
 
-/// Where daemons are, if not where the answer says.
+/// Overrides for the daemon address in a routing answer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Gateway {
     /// The domain below which they have their names.
@@ -16,7 +16,7 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// Where a daemon is.
+    /// Applies the overrides to an endpoint.
     pub fn place(&self, mut endpoint: Endpoint) -> Endpoint {
         if let Some(domain) = &self.host {
             let daemon = endpoint.host.split('.').next().unwrap_or_default();

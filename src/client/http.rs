@@ -1,5 +1,7 @@
-//! One HTTP/1 request a connection, over TCP or TLS, through a proxy where the
-//! environment names one. A build makes two or three.
+//! A small HTTP/1 client with one connection per request; a build makes two or three.
+//!
+//! In: a request. Out: the whole response. IO: TCP, TLS or a Unix socket, through a proxy if the
+//! environment names one.
 
 mod fault;
 
@@ -29,7 +31,7 @@ use fault::broken;
 pub(super) use fault::of_tls;
 
 const CONNECT: Duration = Duration::from_secs(10);
-/// No answer of ours is longer: 500 projects with their builds.
+/// Fits our longest answer: 500 projects with their builds.
 const BODY_LIMIT: usize = 16 << 20;
 
 /// An answer.
@@ -76,7 +78,7 @@ impl Http {
         Self { tls, proxies: Matcher::from_env(), pinned }
     }
 
-    /// One request and its whole answer. Redirections are answers.
+    /// Sends one request and reads the whole answer. Does not follow redirects.
     pub(super) async fn send(
         &self,
         method: Method,
@@ -103,7 +105,7 @@ impl Http {
         }
     }
 
-    /// The same over a socket of this host.
+    /// Sends one request over a Unix socket.
     pub(super) async fn send_to(
         &self,
         socket: &Path,
@@ -241,7 +243,7 @@ fn proxy_auth(proxy: &Intercept) -> Option<HeaderValue> {
     proxy.basic_auth().cloned().or_else(raw)
 }
 
-/// A way through the proxy to the target.
+/// Opens a tunnel through the proxy to the target.
 async fn tunnel(
     stream: TcpStream,
     proxy: &Intercept,
@@ -266,8 +268,8 @@ async fn tunnel(
     Ok(TokioIo::new(upgraded))
 }
 
-/// A way through the proxy that the environment names for this URL; nothing
-/// when it names none.
+/// Opens a tunnel through the proxy that the environment names for this URL; `None` if it names
+/// none.
 pub(crate) async fn proxied(
     proxies: &Matcher,
     url: &Uri,
@@ -286,12 +288,12 @@ where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(|e| broken(host, e))?;
-    // Ended with this function, so that a caller who leaves leaves at once.
+    // The task ends with this function, so cancelling the call closes the connection at once.
     let connection = tokio::spawn(connection);
     let _ended = AbortOnDrop(connection.abort_handle());
     let response = match sender.send_request(request).await {
         Ok(response) => response,
-        // It had ended before it took the request, and knows why: an alert, for example.
+        // The connection ended before it took the request. Its task has the cause, such as a TLS alert.
         Err(error) if error.is_canceled() => {
             let cause = tokio::time::timeout(CONNECT, connection).await.ok().and_then(Result::ok).and_then(Result::err);
             return Err(broken(host, cause.unwrap_or(error)));

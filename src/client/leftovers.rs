@@ -10,7 +10,7 @@ use super::execute;
 use super::narrate::Narrator;
 use super::session::Build;
 
-/// What cannot be removed is none of this build's business.
+/// Removes stale builders. A failure does not affect this build.
 pub(super) async fn remove(build: &Build, narrator: &Narrator) {
     let Some(entries) = build.builders.as_ref().and_then(|folder| folder.read_dir().ok()) else { return };
     let now = SystemTime::now();
@@ -25,7 +25,7 @@ pub(super) async fn remove(build: &Build, narrator: &Narrator) {
 fn stale(entry: &DirEntry, now: SystemTime) -> Option<String> {
     let name = entry.file_name().into_string().ok()?;
     let made = entry.metadata().and_then(|metadata| metadata.modified()).ok()?;
-    // One of the future is new.
+    // A creation time in the future counts as new.
     let age = now.duration_since(made).unwrap_or_default();
     is_stale(&name, age).then_some(name)
 }

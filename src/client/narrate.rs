@@ -1,5 +1,5 @@
-//! What a person sees while nothing is built yet: one line that lives on a
-//! terminal, a line for every change elsewhere. To standard error.
+//! Progress messages before the build starts, on standard error: one updating line on a terminal, a
+//! line per change elsewhere.
 
 use std::future::Future;
 use std::io::{IsTerminal as _, Write as _};
@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::now;
 use crate::printable::{line, printable};
 
-/// Tells what is going on.
+/// Prints progress messages.
 #[derive(Debug)]
 pub struct Narrator {
     quiet: bool,
@@ -23,7 +23,7 @@ impl Narrator {
         Self { quiet, terminal: std::io::stderr().is_terminal(), last: Mutex::default() }
     }
 
-    /// Whether a person watches.
+    /// Whether the output is a terminal.
     pub(super) fn terminal(&self) -> bool {
         self.terminal
     }
@@ -69,7 +69,7 @@ impl Narrator {
         }
     }
 
-    /// Off a terminal nothing is said twice in a row.
+    /// Without a terminal, the same message is not printed twice in a row.
     fn once(&self, what: &str) {
         let mut last = self.last.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         if *last != what {
@@ -84,7 +84,7 @@ impl Narrator {
 
     fn write(&self, text: &str) {
         let mut err = std::io::stderr().lock();
-        // Who has closed it does not want to know.
+        // Ignore a closed output.
         let _ = err.write_all(text.as_bytes()).and_then(|()| err.flush());
     }
 }

@@ -1,10 +1,10 @@
 //! What a builder's own messages say of a build that failed: whether its steps
 //! had begun, and whether the daemon went away. Pure; no IO.
 
-/// What has passed so far.
+/// What the output has shown so far.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
-    /// The beginning of a line whose end has not passed yet.
+    /// The start of an incomplete line.
     pub(super) partial: Vec<u8>,
     /// A step of the Dockerfile was begun, or found in the cache.
     pub began: bool,
@@ -12,7 +12,7 @@ pub struct Progress {
     pub lost: bool,
     /// Something took too long: before the first step, most likely the connection.
     pub late: bool,
-    /// What the builder ended with, if it is known how that is mended.
+    /// The builder's final error, if we have a hint for it.
     pub trouble: Option<Trouble>,
 }
 
@@ -83,7 +83,7 @@ const LOST: [&str; 14] = [
 ];
 
 impl Progress {
-    /// Reads on.
+    /// Reads the next bytes of output.
     pub fn read(&mut self, bytes: &[u8]) {
         for &byte in bytes {
             if byte == b'\n' || byte == b'\r' {
@@ -95,7 +95,7 @@ impl Progress {
         }
     }
 
-    /// Nothing follows.
+    /// Marks the end of the output.
     pub fn end(&mut self) {
         self.read(b"\n");
     }

@@ -4,19 +4,19 @@ use std::time::Duration;
 
 use super::api::ApiError;
 
-/// How long nobody at all may answer: an address that is wrong should not cost
-/// the patience meant for a daemon that wakes.
+/// How long to retry without any answer. A wrong address should fail sooner than the wait for a
+/// waking daemon.
 const SILENCE: Duration = Duration::from_secs(30);
 const LONGEST: Duration = Duration::from_secs(10);
 
-/// One call after the other.
+/// The retry state of a call.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Patience {
-    /// For how long in all.
+    /// The total time allowed.
     pub(super) budget: Duration,
     /// Calls that failed so far.
     failures: u32,
-    /// Since when nobody has answered; none once somebody did.
+    /// When the calls began to go unanswered; `None` after an answer.
     silent_since: Option<Duration>,
 }
 
@@ -56,7 +56,7 @@ impl Patience {
         self.failures += 1;
         let backoff = Duration::from_millis(500).saturating_mul(1 << self.failures.min(6)).min(LONGEST);
         let left = self.budget.saturating_sub(elapsed);
-        // Asked to come back later than there is time for, the last moment is the best.
+        // If the server asks for a longer delay than is left, retry at the last moment.
         match asked.unwrap_or(backoff) {
             _ if left.is_zero() => Next::TimeIsUp,
             wait if wait < left => Next::Again(wait),

@@ -53,7 +53,7 @@ impl Stops {
     /// Listens.
     ///
     /// # Errors
-    /// The operating system's.
+    /// An error of the operating system.
     pub fn listen() -> io::Result<Self> {
         use tokio::signal::unix::{SignalKind, signal};
         Ok(Self {
@@ -63,7 +63,7 @@ impl Stops {
         })
     }
 
-    /// The next one. May be dropped and called again.
+    /// Waits for the next signal. Cancel safe.
     pub async fn next(&mut self) -> Stop {
         tokio::select! {
             _ = self.interrupt.recv() => Stop::Interrupt,
@@ -83,7 +83,7 @@ impl Stops {
         Ok(Self {})
     }
 
-    /// The next one. May be dropped and called again.
+    /// Waits for the next signal. Cancel safe.
     pub async fn next(&mut self) -> Stop {
         if tokio::signal::ctrl_c().await.is_err() {
             std::future::pending::<()>().await;
@@ -100,7 +100,7 @@ pub fn forward(child: &mut tokio::process::Child, stop: Stop) {
         Stop::Interrupt => Signal::INT,
         Stop::Terminate | Stop::HangUp => Signal::TERM,
     };
-    // A child that was not waited for keeps its number.
+    // A child keeps its process id until it is waited for.
     let pid = child.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);
     if let Some(pid) = pid {
         let _ = kill_process(pid, signal);
@@ -130,7 +130,7 @@ pub fn code(status: std::process::ExitStatus) -> u8 {
 /// Connects to a socket of this host.
 ///
 /// # Errors
-/// The operating system's.
+/// An error of the operating system.
 #[cfg(unix)]
 pub async fn connect(socket: &Path) -> io::Result<tokio::net::UnixStream> {
     tokio::net::UnixStream::connect(socket).await
@@ -139,23 +139,23 @@ pub async fn connect(socket: &Path) -> io::Result<tokio::net::UnixStream> {
 /// Connects to a socket of this host.
 ///
 /// # Errors
-/// There are none here.
+/// Always: this system has no Unix sockets.
 #[cfg(not(unix))]
 pub async fn connect(_socket: &Path) -> io::Result<tokio::io::DuplexStream> {
     Err(io::ErrorKind::Unsupported.into())
 }
 
-/// Lets nobody else into a directory.
+/// Restricts a directory to its owner.
 ///
 /// # Errors
-/// The operating system's.
+/// An error of the operating system.
 #[cfg(unix)]
 pub fn make_private(directory: &Path) -> io::Result<()> {
     use std::os::unix::fs::PermissionsExt as _;
     std::fs::set_permissions(directory, std::fs::Permissions::from_mode(0o700))
 }
 
-/// Lets nobody else into a directory: that of temporary files is private there.
+/// Does nothing: the temporary directory is already private on this system.
 ///
 /// # Errors
 /// None here.

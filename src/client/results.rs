@@ -1,5 +1,4 @@
-//! The files in which a build says what it made: none of an earlier build stays
-//! where this one fails.
+//! The result files of a build. A failed build leaves no result of an earlier one.
 #![expect(clippy::disallowed_methods, reason = "reads and writes what the builder wrote of the image")]
 
 use std::fs::OpenOptions;
@@ -29,9 +28,8 @@ fn remove(path: &Path) -> io::Result<()> {
     OpenOptions::new().write(true).truncate(true).open(path).map(drop)
 }
 
-/// Who wants the digest needs what was built; and buildctl makes a file that
-/// everybody can write, whatever the umask is: it gets a private one. Returns
-/// where to that one has to go.
+/// Redirects the metadata to a private file where needed: the digest is read from it, and buildctl
+/// makes the file world-writable whatever the umask. Returns the path that the user asked for.
 pub(super) fn keep_metadata(build: &mut Build) -> Option<PathBuf> {
     let buildctl = matches!(build.builder, Builder::Buildctl(_));
     let wanted = build.job.metadata_file().take_if(|_| buildctl);
@@ -41,7 +39,7 @@ pub(super) fn keep_metadata(build: &mut Build) -> Option<PathBuf> {
     wanted
 }
 
-/// Writes what a build that succeeded has made; `wanted` of [`keep_metadata`].
+/// Writes the results of a successful build. `wanted` comes from [`keep_metadata`].
 pub(super) fn write(build: &mut Build, wanted: Option<PathBuf>) -> Result<(), BuildError> {
     let Some(kept) = build.job.metadata_file().clone() else { return Ok(()) };
     if let Some(path) = wanted {

@@ -24,36 +24,36 @@ use super::tls;
 use super::{leftovers, results};
 use crate::key::Project;
 
-/// How long a release may take; with somebody waiting for us to end, less.
+/// How long a release may take. It gets less time after a signal.
 const RELEASE: Duration = Duration::from_secs(30);
 const HASTY_RELEASE: Duration = Duration::from_secs(8);
-/// How long one call of it may take, unless that is said.
+/// The default timeout of one release call.
 const RELEASE_CALL: Duration = Duration::from_secs(10);
-/// Pause between two looks whether a daemon is warm.
+/// How often to poll whether a daemon is warm.
 const WARMING: Duration = Duration::from_secs(5);
 /// Pause after a call that we cut off.
 const SOON: Duration = Duration::from_secs(1);
 
-/// What to build, where, and with whom.
+/// What to build, where, and with which builder.
 #[derive(Debug)]
 pub struct Build {
     /// The routing API.
     pub api: Api,
     /// One for each architecture.
     pub requests: Vec<RouteRequest>,
-    /// What the builder is told.
+    /// The builder's job.
     pub job: Job,
     /// The client's certificate.
     pub certificates: Certificates,
-    /// What must be a file for the time of the build.
+    /// The folder for temporary files of the build.
     pub private: Private,
     /// Which builder.
     pub builder: Builder,
-    /// Where daemons are, if not where the answer says.
+    /// Overrides for the daemon address in a routing answer.
     pub gateway: Gateway,
     /// How long a daemon may take to wake.
     pub route_wait: Duration,
-    /// How long one call of the routing API may take, if not as long as that.
+    /// The timeout of one call of the routing API; `route_wait` by default.
     pub api_timeout: Option<Duration>,
     /// Whether to ask for a build only once its daemon is ready.
     pub wait_warm: bool,
@@ -61,7 +61,7 @@ pub struct Build {
     pub retries: u32,
     /// Where to write the image's digest.
     pub digest_file: Option<PathBuf>,
-    /// What builders get of our environment.
+    /// The part of our environment that builders inherit.
     pub surroundings: Surroundings,
     /// Where buildx keeps its builders, if that is known.
     pub builders: Option<PathBuf>,
@@ -165,8 +165,8 @@ impl Build {
         execute::attached(&commands.build, &self.surroundings, watched, stops).await
     }
 
-    /// What became of a build that failed. What was drawn on a terminal is not
-    /// known here: its steps count as begun, and the daemon is asked itself.
+    /// Finds out how far a failed build got. Output to a terminal is not captured, so then the
+    /// steps count as begun and the daemon is probed.
     async fn judge(&self, progress: Option<Progress>, nodes: &[Node]) -> Result<Progress, BuildError> {
         let mute = matches!(self.job.progress(), Some("quiet" | "none" | "rawjson"));
         match progress {
@@ -183,12 +183,12 @@ impl Build {
         }
     }
 
-    /// Routes every architecture, and looks whether the daemons take us.
+    /// Routes every architecture, and checks that the daemons accept our connection.
     async fn prepare(&self, routes: &Mutex<Vec<Routed>>, narrator: &Narrator) -> Result<Vec<Node>, BuildError> {
         let tls = tls::daemon_trust(&self.certificates).map_err(BuildError::Tls)?;
         let all = self.requests.iter().map(|request| async {
             let routed = self.route(request, narrator).await?;
-            // Kept where it is released even if another architecture fails.
+            // Record the route now, so that it is released even if another architecture fails.
             routes.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push(routed.clone());
             let endpoint = Endpoint::parse(&routed.endpoint).ok_or(BuildError::Endpoint(routed.endpoint))?;
             let endpoint = self.gateway.place(endpoint);
@@ -203,8 +203,8 @@ impl Build {
         try_join_all(all).await
     }
 
-    /// A bucket that somebody on the way names would get the cache, and give what
-    /// builds begin with.
+    /// Whether to trust the bucket in the answer. An attacker who could change it would read the
+    /// cache and poison builds.
     fn believes_caches(&self, narrator: &Narrator) -> bool {
         let protected = self.api.base.is_protected();
         if !protected {
@@ -224,9 +224,8 @@ impl Build {
         Ok(routed)
     }
 
-    /// Returns when the daemon is ready. Where nothing can be woken ahead of a
-    /// build, as for forks, the build is asked for right away: its answer says
-    /// whatever there is to say.
+    /// Waits until the daemon is ready. Returns at once if it cannot be prewarmed, as for forks:
+    /// the route call then reports any problem.
     async fn warm(&self, request: &RouteRequest, begun: Instant, narrator: &Narrator) -> Result<(), BuildError> {
         let prewarm = async || match self.api.prewarm(request).await {
             Ok(warmth) if !warmth.ready => None,
@@ -237,8 +236,7 @@ impl Build {
         self.ask(request, begun, narrator, prewarm).await
     }
 
-    /// Calls until there is an answer, as long as that may help and there is
-    /// time; `None` is one that says: later.
+    /// Retries a call while that may help and time is left. A call returns `None` for "not yet".
     async fn ask<T>(
         &self,
         request: &RouteRequest,
@@ -256,7 +254,7 @@ impl Build {
             let error = match narrator.wait(&waiting_for, timeout(within, call())).await {
                 Ok(Some(Ok(answer))) => return Ok(answer),
                 Ok(Some(Err(error))) => error,
-                // Cut by us: the server wakes the daemon all the same.
+                // Our timeout ended the call. The server still wakes the daemon.
                 Err(_) if within < left => {
                     narrator.wait(&waiting_for, sleep(SOON)).await;
                     continue;
@@ -285,7 +283,7 @@ impl Build {
 
     /// Releases what was routed; a signal meanwhile ends the wait.
     async fn release(&self, routes: &[Routed], hasty: bool, stops: &mut Stops, narrator: &Narrator) -> Option<Stop> {
-        // Where nobody listens on this host, it is because `up` has ended: whoever comes next starts it within seconds.
+        // A dead local socket means that `up` has ended. A restart takes seconds, so a short wait is enough.
         let budget = if hasty || self.api.base.socket().is_some() { HASTY_RELEASE } else { RELEASE };
         let all = routes.iter().map(|routed| self.release_one(routed, budget, narrator));
         let all = futures::future::join_all(all);

@@ -1,4 +1,4 @@
-//! Words that a POSIX shell reads as they were meant. Pure; no IO.
+//! Quoting for a POSIX shell. Pure; no IO.
 
 use std::ffi::OsStr;
 
@@ -8,7 +8,7 @@ pub fn quote(word: &str) -> String {
     if !word.is_empty() && word.chars().all(plain) { word.to_owned() } else { quote_always(word) }
 }
 
-/// One word, always in single quotes: within those, nothing means anything.
+/// One word, always in single quotes: no character is special there.
 pub fn quote_always(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }

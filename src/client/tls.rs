@@ -1,4 +1,4 @@
-//! Whom the client trusts, and who it is.
+//! The client's TLS configuration: trusted authorities and its own certificate.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ pub enum TlsError {
     /// No key within the PEM.
     #[error("the client's key holds no private key")]
     NoKey,
-    /// Its time has passed.
+    /// The certificate has expired.
     #[error("the client's certificate has expired on {0}")]
     Expired(Timestamp),
     /// The library refuses.
@@ -36,11 +36,10 @@ fn builder() -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, TlsError> {
         .map_err(TlsError::Setup)
 }
 
-/// Trusts what the system trusts, or, where it has nothing, what Mozilla does;
-/// and the authority of the farm.
+/// Trusts the farm's authority and the system's roots, or Mozilla's roots if the system has none.
 ///
 /// # Errors
-/// The authority is none.
+/// The authority is not a valid certificate.
 pub fn api_trust(authority: Option<&[u8]>) -> Result<Arc<ClientConfig>, TlsError> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
@@ -55,7 +54,7 @@ pub fn api_trust(authority: Option<&[u8]>) -> Result<Arc<ClientConfig>, TlsError
     Ok(Arc::new(config))
 }
 
-/// Looks whether a daemon could take the certificate.
+/// Checks that a daemon could accept the certificate.
 ///
 /// # Errors
 /// Says why not.
@@ -70,7 +69,7 @@ pub fn check(certificates: &Certificates, now: Timestamp) -> Result<(), TlsError
     }
 }
 
-/// Looks whether the three, in PEM, can be used together, whatever the time.
+/// Checks that authority, certificate and key, in PEM, can be used together. Ignores expiry.
 ///
 /// # Errors
 /// Says why not.
@@ -78,7 +77,7 @@ pub fn check_pair(ca: &[u8], cert: &[u8], key: &[u8]) -> Result<(), TlsError> {
     trust(ca, cert, key).map(drop)
 }
 
-/// Trusts the farm alone, and is the client.
+/// Trusts only the farm's authority, and presents the client certificate.
 pub(super) fn daemon_trust(certificates: &Certificates) -> Result<Arc<ClientConfig>, TlsError> {
     trust(&certificates.ca, &certificates.cert, &certificates.key)
 }

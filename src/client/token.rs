@@ -1,5 +1,5 @@
-//! Who the client says that it is: a token, or an identity that the CI system
-//! vouches for, fetched anew for every call since it lives for minutes only.
+//! The client's credential: a token, or an identity that the CI system vouches for, fetched anew
+//! forevery call since it lives for minutes only.
 
 use http::header::{ACCEPT, AUTHORIZATION, HeaderName, HeaderValue};
 use http::{HeaderMap, Method, StatusCode, Uri};
@@ -8,7 +8,7 @@ use super::http::{Http, HttpError};
 
 const ADMIN: HeaderName = HeaderName::from_static("x-buildkit-operator-admin-token");
 
-/// A credential, which shows itself to nobody by accident.
+/// A credential that is never printed by accident.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Token(String);
 
@@ -47,7 +47,7 @@ pub struct Mint {
     pub audience: String,
 }
 
-/// What to show at each call.
+/// The credential to send with each call.
 #[derive(Debug)]
 pub enum TokenSource {
     /// Nothing.
@@ -82,7 +82,7 @@ pub enum TokenError {
 }
 
 impl TokenError {
-    /// Whether the same may work a moment later.
+    /// Whether a retry may succeed.
     pub fn is_temporary(&self) -> bool {
         match self {
             Self::Fetch(error) => error.is_temporary(),
@@ -92,7 +92,7 @@ impl TokenError {
     }
 }
 
-/// What is shown, in one word.
+/// The kind of credential that is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shown {
     /// Nothing.
@@ -106,7 +106,7 @@ pub enum Shown {
 }
 
 impl TokenSource {
-    /// What is shown at each call.
+    /// The kind of credential that each call sends.
     pub fn shown(&self) -> Shown {
         match self {
             Self::Nobody => Shown::Nothing,

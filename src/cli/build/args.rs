@@ -204,7 +204,7 @@ fn duration(text: &str) -> Result<Duration, String> {
     }
 }
 
-/// Not nothing: a call without any time fails.
+/// Refuses zero: a call with no time would always fail.
 fn call(text: &str) -> Result<Option<Duration>, String> {
     or_nothing(text, |text| {
         let time = duration(text)?;

@@ -1,4 +1,4 @@
-//! What can be known of a build before a daemon is woken for it.
+//! Local checks of a build, made before a daemon is woken for it.
 
 #![expect(clippy::disallowed_methods, reason = "looks for an SSH agent, as builders do")]
 
@@ -13,7 +13,7 @@ use crate::cli::exit::{Code, Failure};
 use crate::client::builder::{Spec, is_remote};
 use crate::client::shell::quote;
 
-/// Refuses what cannot work, and returns what to warn of.
+/// Refuses a build that cannot work, and returns warnings.
 pub(super) fn check(args: &BuildArgs, spec: &Spec) -> Result<Vec<String>, Failure> {
     if !is_remote(&spec.context) && spec.context != "-" {
         sources(spec)?;
@@ -61,7 +61,7 @@ fn sources(spec: &Spec) -> Result<(), Failure> {
     }
 }
 
-/// Whether a file has the name of one for bake, or for Compose.
+/// Whether the file is named like a bake or Compose file.
 fn is_definition(file: &Path) -> bool {
     let name = file.file_name().unwrap_or_default().to_string_lossy().to_lowercase();
     let of_compose = ["compose.", "docker-compose."].iter().any(|start| name.starts_with(start));
@@ -69,7 +69,7 @@ fn is_definition(file: &Path) -> bool {
     name.ends_with(".hcl") || (name.starts_with("docker-bake.") && name.ends_with(".json")) || (of_compose && listed)
 }
 
-/// Whether the builder's own arguments hold this one.
+/// Whether the extra arguments for the builder contain this flag.
 fn gives(extra: &[OsString], short: &str, long: &str) -> bool {
     extra.iter().any(|word| {
         let word = word.to_string_lossy();
@@ -78,7 +78,7 @@ fn gives(extra: &[OsString], short: &str, long: &str) -> bool {
     })
 }
 
-/// Mistakes that builders find only once they are connected.
+/// Checks a tag for mistakes that builders find only after they connect.
 fn named(tag: &str) -> Result<(), Failure> {
     let repository = tag.split('@').next().unwrap_or_default();
     let path = repository.split_once('/').map_or(repository, |(_, path)| path);
@@ -93,7 +93,7 @@ fn named(tag: &str) -> Result<(), Failure> {
     Err(usage(error, "want registry.example.org/shop:1, in lower case, without https:// before it"))
 }
 
-/// An agent, or the files of keys.
+/// Checks that the SSH agent or the key files exist.
 fn reachable(ssh: &str) -> Result<(), Failure> {
     let error = match ssh.split_once('=') {
         None if std::env::var_os("SSH_AUTH_SOCK").is_none_or(|socket| socket.is_empty()) => {
@@ -114,7 +114,7 @@ pub(in crate::cli) fn to_write(flag: &str, path: &Path) -> Result<(), Failure> {
     writable(path).map_err(|error| Failure::new(Code::Usage, error.context(format!("{flag} cannot be written"))))
 }
 
-/// Leaves what is there as it is.
+/// Tests for write access without changing an existing file.
 fn writable(path: &Path) -> anyhow::Result<()> {
     if path.is_dir() {
         return Err(anyhow!("\"{}\" is a folder", path.display()));

@@ -6,7 +6,7 @@ use crate::client::builder::{FindError, Unsupported};
 use crate::client::{ApiError, BuildError, DialError, Shown};
 use crate::local::control::Info;
 
-/// `local`: of the farm on this host.
+/// Maps a build error to a failure. `local` is set when the farm runs on this host.
 pub(in crate::cli) fn failure(error: BuildError, shown: Shown, local: Option<&Info>) -> Failure {
     let code = match &error {
         BuildError::NotInTime { .. } => Code::NotReady,
@@ -18,7 +18,7 @@ pub(in crate::cli) fn failure(error: BuildError, shown: Shown, local: Option<&In
     Failure { hint, ..Failure::new(code, error) }
 }
 
-/// What mends each.
+/// A hint for each unsupported feature.
 fn instead(error: &Unsupported) -> &'static str {
     match error {
         Unsupported::Archive(_) => {

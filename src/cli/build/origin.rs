@@ -1,4 +1,4 @@
-//! Which repository a context is of.
+//! Finds the repository that a build context belongs to.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use std::process::Stdio;
 use crate::cli::exit::{Code, Failure};
 use crate::client::builder::is_remote;
 
-/// Why that is not known.
+/// Why the repository is unknown.
 #[derive(Debug, thiserror::Error)]
 enum OriginError {
     #[error("no repository: git is not installed, and so nobody knows where the context is from")]
@@ -39,8 +39,8 @@ impl OriginError {
     }
 }
 
-/// The repository that was named, or else that of the context: its URL, or the
-/// remote "origin" of where it lies.
+/// The repository that was named, or else that of the context: its URL, or the remote "origin" of
+/// its checkout.
 pub(super) async fn repository(named: Option<&str>, context: &str) -> Result<String, Failure> {
     let found = match named {
         Some(repo) if is_path(repo) => Err(OriginError::Local(repo.to_owned())),
@@ -54,7 +54,7 @@ pub(super) async fn repository(named: Option<&str>, context: &str) -> Result<Str
     })
 }
 
-/// Not what could be a name after a host.
+/// Whether the text is a file path, as opposed to `host/name`.
 fn is_path(repo: &str) -> bool {
     repo.starts_with("file://") || matches!(repo.split('/').next(), Some("." | ".." | "~"))
 }
@@ -82,7 +82,7 @@ async fn origin(context: &str) -> Result<String, OriginError> {
     })?;
     if output.status.success() {
         let url = String::from_utf8_lossy(&output.stdout).trim().to_owned();
-        // A clone of a folder says nothing of where that came from.
+        // The origin of a clone of a local folder does not identify the repository.
         let local = is_path(&url) || url.starts_with('/');
         return if local { Err(OriginError::Local(url)) } else { Ok(url) };
     }

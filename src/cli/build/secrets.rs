@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use super::args::SecretArgs;
 use crate::cli::exit::{Code, Failure};
 
-/// Names on the builder's command line; a line of base64 is longer.
+/// Longest secret name. Names appear on the builder's command line, and a line of base64 is longer than this.
 const LONGEST_NAME: usize = 63;
 
-/// What is wrong with one.
+/// What is wrong with a secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 enum Fault {
     #[error("is not NAME=VALUE")]
@@ -41,14 +41,14 @@ enum Secret<'a> {
         id: &'a str,
         value: &'a str,
     },
-    /// As the builders take it.
+    /// A reference in the builders' own syntax.
     Reference {
         id: String,
         text: &'a str,
     },
 }
 
-/// What the builder is told; `keep` makes a value a file.
+/// The secret arguments for the builder. `keep` writes a value to a file.
 pub(in crate::cli) fn secrets(
     given: &SecretArgs,
     keep: &mut dyn FnMut(&str, &str) -> Result<PathBuf, Failure>,
@@ -90,7 +90,7 @@ fn file(variable: &str) -> Result<String, Fault> {
     if path.is_empty() || path.contains(['=', '\n']) {
         return Ok(variable.to_owned());
     }
-    // No secret has no `=`, so nothing else can be meant.
+    // Every secret contains `=`, so this text cannot be one.
     let told = path.starts_with(['/', '.', '~']);
     match Path::new(path) {
         path if path.is_file() => {}

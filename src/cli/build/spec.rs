@@ -1,4 +1,4 @@
-//! From the options of `build` to what a builder is told.
+//! Turns the options of `build` into the builder's job.
 
 use anyhow::anyhow;
 
@@ -12,8 +12,8 @@ use crate::cli::exit::{Code, Failure};
 use crate::client::Narrator;
 use crate::client::builder::Spec;
 
-/// The reference's `--context` names what to build; ours, on every command,
-/// a context of the kubeconfig, which a build has no use for.
+/// Picks the build context. The reference uses `--context` for it. Our global `--context` names a
+/// kubeconfig context, which a build does not need.
 pub(super) fn context(args: &BuildArgs, global: &Global) -> Result<String, Failure> {
     match (&args.source, &global.context) {
         (Some(_), Some(_)) => {
@@ -35,7 +35,7 @@ pub(super) fn spec(
         let error = anyhow!("--push without --tag: where to?");
         return Err(Failure::new(Code::Usage, error).hint("name the image with --tag registry.example.org/shop:1"));
     }
-    // A stage of its own leaves the project as it is.
+    // `--stage` picks the Dockerfile stage without changing the project.
     let target = value(image.stage.as_ref()).or(value(args.route.target.as_ref())).unwrap_or_default();
     let spec = Spec {
         context,

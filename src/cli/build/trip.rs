@@ -1,5 +1,5 @@
-//! From options to a build, whatever is built: everything that can be known
-//! here is, before anybody is called.
+//! Turns options into a build, for both `build` and `bake`. All local checks run before the first
+//! network call.
 #![expect(clippy::disallowed_methods, reason = "whether a certificate has ended depends on the time")]
 
 use std::fmt::Write as _;
@@ -25,22 +25,22 @@ use crate::local::control::Info;
 use crate::names::{BUILDS_NAMESPACE, DAEMON_PORT};
 use crate::printable::printable;
 
-/// Makes a secret's value a file, by the file's name.
+/// Writes a secret's value to a file with the given name.
 pub(in crate::cli) type Keep<'k> = dyn FnMut(&str, &str) -> Result<PathBuf, Failure> + 'k;
 
-/// How to get to the farm and back.
+/// The options for reaching the farm and running a build there.
 pub(in crate::cli) struct Trip<'a> {
     pub(in crate::cli) route: &'a RouteArgs,
     pub(in crate::cli) access: &'a AccessArgs,
     pub(in crate::cli) run: &'a RunArgs,
     pub(in crate::cli) global: &'a Global,
-    /// The farm on this host, if that is the one.
+    /// The farm on this host, if the build goes there.
     pub(in crate::cli) local: Option<Info>,
 }
 
-/// What is built, as far as the way there is concerned.
+/// The parts of a job that routing and running need.
 pub(in crate::cli) struct Cargo<'a> {
-    /// Of which the repository is, unless that is named.
+    /// The build context. It determines the repository unless one is named.
     pub(in crate::cli) context: &'a str,
     /// Where to write the image's digest.
     pub(in crate::cli) digest_file: Option<PathBuf>,
@@ -58,7 +58,7 @@ pub(in crate::cli) async fn host(access: &mut AccessArgs) -> Result<Option<Info>
 }
 
 impl Trip<'_> {
-    /// Routes, builds and releases; or prints what that would be.
+    /// Routes, builds and releases. A dry run only prints the commands.
     pub(in crate::cli) async fn go(
         &self,
         cargo: Cargo<'_>,
@@ -107,7 +107,7 @@ impl Trip<'_> {
         })
     }
 
-    /// The way to the routing API, and what daemons want to see.
+    /// Opens the routing API client and the client certificate for the daemons.
     fn open(&self, private: &Private) -> Result<(Api, Certificates), Failure> {
         let base = self.access.api.base()?.ok_or_else(|| {
             Failure::new(
@@ -129,8 +129,8 @@ impl Trip<'_> {
         Ok((self.access.api.api(base)?, certificates))
     }
 
-    /// The commands that would be run, for a shell; nobody is called. What is
-    /// not known yet stands in `<>`.
+    /// The commands that would run, quoted for a shell. Makes no network call. Unknown values
+    /// appear in `<>`.
     async fn rehearsal(
         &self,
         cargo: Cargo<'_>,
@@ -174,10 +174,10 @@ impl Trip<'_> {
     }
 }
 
-/// What a pull request from a fork lacks.
+/// The hint for a pull request from a fork, which gets no secrets.
 const FORK: &str = "A pull request from a fork is given no secrets: docs/build.md says how to build those";
 
-/// What the builder would be told: it refuses what it cannot do.
+/// The builder's commands. Fails if the builder cannot do the job.
 async fn commands(
     builder: &Builder,
     job: &Job,
@@ -186,7 +186,7 @@ async fn commands(
     global: &Global,
 ) -> Result<Commands, Failure> {
     let commands = builder.commands(job, nodes, paths, "").map_err(fail::unsupported)?;
-    // What bake does not understand wakes no daemon.
+    // Let bake check the definition first, so that a bad one wakes no daemon.
     if let (Builder::Buildx(program), Job::Bake(bake)) = (builder, job)
         && let Some(rehearsal) = bake.rehearsal(program)
     {
@@ -199,13 +199,13 @@ async fn commands(
     Ok(commands)
 }
 
-/// What builders get of our environment.
+/// The part of our environment that builders inherit.
 pub(in crate::cli) fn surroundings(global: &Global) -> Surroundings {
     Surroundings::new(std::env::vars_os().map(|(name, _)| name), global.no_color)
 }
 
 impl RunArgs {
-    /// Where buildx keeps its builders, as it finds that itself.
+    /// The folder where buildx keeps its builders, found the way buildx finds it.
     fn builders(&self) -> Option<PathBuf> {
         let docker = || value(self.docker_config.as_ref()).map(PathBuf::from);
         let home = || std::env::home_dir().map(|home| home.join(".docker"));
@@ -219,7 +219,7 @@ fn node(request: &RouteRequest, endpoint: &str) -> Node {
     Node { arch: request.arch.clone(), endpoint: Endpoint::parse(endpoint).unwrap_or(unknown), cache: None }
 }
 
-/// Three values count for more than nothing and less than a folder.
+/// Loads the client certificate. A folder takes precedence over the three inline values.
 fn certificates(access: &AccessArgs, private: &Private) -> Result<Option<Certificates>, Failure> {
     let given = match (access.api.folder(), access.api.ca(), value(access.cert.as_ref()), value(access.key.as_ref())) {
         (Some(folder), ..) => Given::Folder(folder.clone()),
@@ -247,7 +247,7 @@ fn certificates(access: &AccessArgs, private: &Private) -> Result<Option<Certifi
 /// Stands for a repository that only the identity names.
 const UNKNOWN: &str = "identity/of/the-job";
 
-/// One for each architecture.
+/// One route request per architecture.
 async fn requests(route: &RouteArgs, context: &str, vouched: bool) -> Result<Vec<RouteRequest>, Failure> {
     let repo = match repository(value(route.repo.as_ref()), context).await {
         Err(_) if vouched && value(route.repo.as_ref()).is_none() => None,
@@ -268,7 +268,7 @@ async fn requests(route: &RouteArgs, context: &str, vouched: bool) -> Result<Vec
     arches(&route.arches)?.into_iter().map(request).collect()
 }
 
-/// As the server will read it.
+/// The project, derived the way the server derives it.
 fn project(request: &RouteRequest, repo: &str) -> Result<Project, Failure> {
     let RouteRequest { name, target, arch, untrusted, .. } = request;
     let repo = crate::key::Repo::normalize(repo).map_err(key::refuse)?;

@@ -53,7 +53,7 @@ pub(super) async fn run(args: ExportArgs, client: kube::Client, global: &Global)
     }
 }
 
-/// File name and content, from either way to name a Secret's keys.
+/// File names and contents. Accepts both layouts of a Secret's keys.
 pub(in crate::cli) fn files(data: &SecretData) -> Vec<(&'static str, &[u8])> {
     [("ca.pem", "ca.crt"), ("cert.pem", "tls.crt"), ("key.pem", "tls.key")]
         .into_iter()

@@ -31,7 +31,7 @@ struct Row {
     secret: String,
     verdict: &'static str,
     reason: String,
-    /// Of an authority that is being replaced: how far that is.
+    /// The rotation stage, for an authority that is being replaced.
     #[serde(skip_serializing_if = "Option::is_none")]
     rotation: Option<String>,
     #[serde(flatten)]

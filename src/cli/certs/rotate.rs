@@ -81,7 +81,7 @@ pub(super) async fn run(args: RotateArgs, global: &Global) -> Result<(), Failure
     report::print_json(&json!({"stage": stage, "since": since, "secrets": ensured}))
 }
 
-/// The one write that begins a stage, if one is to begin; the stage that follows.
+/// Begins a stage with one write, if one is due. Returns the resulting stage.
 async fn step(
     cluster: &Cluster,
     declared: &Declarations,
@@ -96,7 +96,7 @@ async fn step(
     let cut_off = outcomes.iter().any(|outcome| !matches!(outcome.decision, Decision::Keep | Decision::Provided(_)));
     let due = |since: Timestamp| args.overlap.is_some_and(|overlap| now.duration_since(since) >= signed(overlap));
     let next = match stage {
-        // A stage that was cut off is completed first: nobody can have acted upon it.
+        // An interrupted stage is completed first: no client can have acted on it yet.
         Stage::Trust { .. } | Stage::Sign { .. } if cut_off && !args.abort => return Ok(stage),
         Stage::Drop => return Ok(stage),
         _ if args.abort => rotate::abort(data).map_err(refused)?,
@@ -116,7 +116,7 @@ async fn step(
     Ok(rotate::stage(&next))
 }
 
-/// When nobody has the old authority any more, nobody needs to be told so.
+/// Ends the rotation. Once no Secret holds the old authority, it need not be listed as retired.
 async fn finish(cluster: &Cluster, spec: &CertificateSpec) -> Result<Stage, Failure> {
     let live = look(cluster, std::slice::from_ref(spec)).await.map_err(session::failure)?;
     let next = rotate::go_on(authority(spec, &live)?, Timestamp::now()).map_err(refused)?;
@@ -133,7 +133,7 @@ fn authority<'l>(spec: &CertificateSpec, live: &'l LiveSecrets) -> Result<&'l Se
     })
 }
 
-/// Daemons that were started before they could know what this stage is about.
+/// Daemons that started too early to have loaded this stage's certificates.
 async fn ignorant(cluster: &Cluster, declared: &Declarations, since: Timestamp) -> Result<Vec<String>, Failure> {
     let serves = |spec: &&CertificateSpec| {
         spec.name == "daemon" && matches!(&spec.role, Role::Leaf { usages, .. } if usages.contains(&Usage::ServerAuth))

@@ -1,4 +1,4 @@
-//! From the command line, and what an earlier run recorded, to objects.
+//! Renders objects from the command line and the record of an earlier run.
 
 use serde_json::Value;
 
@@ -31,8 +31,8 @@ pub(super) async fn wanted(cluster: &Cluster, args: &BundleArgs) -> Result<Wante
     recorded(args, first, record)
 }
 
-/// The same, for what finds out later, and tells with all the rest, that the
-/// record may not be read.
+/// Like `wanted`, but tolerates a record that may not be read. The caller reports that later, with
+/// its other findings.
 pub(super) async fn wanted_unless_forbidden(cluster: &Cluster, args: &BundleArgs) -> Result<Wanted, Failure> {
     let first = render(args, None, None, &args.default_image()?)?;
     match record::find(cluster, &first.rendered.operator_namespace).await {
@@ -48,8 +48,8 @@ fn recorded(args: &BundleArgs, first: Wanted, record: Option<Record>) -> Result<
     }
 }
 
-/// The same; of a release that is taken over, what its user had set counts, too.
-/// From then on, the record has it.
+/// Like `wanted`. With `adopt`, the user's values of the adopted release apply too, and the record
+/// keeps them.
 pub(super) async fn wanted_of(cluster: &Cluster, args: &BundleArgs, adopt: bool) -> Result<Wanted, Failure> {
     let wanted = wanted_unless_forbidden(cluster, args).await?;
     if !adopt || wanted.record.is_some() {
@@ -100,7 +100,7 @@ fn render(
     Ok(Wanted { rendered, settings, values, record, release: None })
 }
 
-/// Where the installation is whose record is found; nothing when there is none.
+/// The namespace of the installation's record, if there is one.
 pub(super) async fn namespace(cluster: &Cluster, args: &BundleArgs) -> Result<Option<String>, Failure> {
     let wanted = render(args, None, None, "unused/image:v0")?;
     let found = record::locate(cluster, &wanted.rendered.operator_namespace).await;

@@ -119,7 +119,7 @@ async fn planned(cluster: &Cluster, wanted: &Wanted, findings: &[Finding]) -> Re
         let hint = hint.unwrap_or_else(|| "`bko-install cluster plan` shows it, too".into());
         found.push(Check::Plan.fail(message.join(": "), hint));
     }
-    // What such a tool installs, it keeps: the installation may well be fine.
+    // A GitOps tool manages the objects it installs, so the installation may well be fine.
     found.extend(owners.into_iter().map(|(owner, objects)| {
         let first = objects.first().map(String::as_str).unwrap_or_default();
         Check::Plan.warn(
@@ -136,7 +136,7 @@ async fn planned(cluster: &Cluster, wanted: &Wanted, findings: &[Finding]) -> Re
     Ok(found)
 }
 
-/// What is found of the installation; nothing when there is none.
+/// Findings about the installation; `None` if nothing is installed.
 async fn installation(cluster: &Cluster, args: &CheckArgs, wanted: &Wanted) -> Result<Option<Finding>, Failure> {
     if wanted.record.is_none() {
         return Ok(None);
@@ -185,7 +185,7 @@ fn readiness(status: &Status) -> Finding {
     }
 }
 
-/// Every finding and a last line; with `--quiet`, what needs somebody only.
+/// Every finding and a summary line. With `--quiet`, only the findings that need action.
 fn text(checks: &Report, global: &Global) -> String {
     let count = |verdict| checks.with(verdict).count();
     let shown = checks.findings.iter().filter(|finding| !global.quiet || finding.verdict != Verdict::Ok);

@@ -12,7 +12,7 @@ use crate::plan::{Progress, Revision};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// So many lines of a failure are printed.
+/// How many lines of a failure are printed.
 const LINES: usize = 5;
 
 /// Print the runs that wrote.

@@ -74,7 +74,7 @@ pub(super) async fn run(args: InitArgs, global: &Global) -> Result<(), Failure> 
     Ok(())
 }
 
-/// What was installed, as it is told of.
+/// The summary of an installation.
 struct Told {
     namespace: String,
     route: String,
@@ -118,7 +118,7 @@ async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Resu
     let gateway = if domains.is_empty() {
         None
     } else {
-        // What is not known yet, `cluster check` tells later.
+        // `cluster check` later reports addresses that are not known yet.
         let addresses = ask::gateway(&cluster, &installation.rendered).await.unwrap_or_default();
         let records = domains.iter().map(|domain| dns::records(domain, &addresses)).filter(|text| !text.is_empty());
         let records = records.collect();

@@ -43,7 +43,7 @@ async fn watch_signals(interrupt: CancellationToken, report: Reporter) {
         if round > 0 {
             std::process::exit(Code::Interrupted as i32);
         }
-        // First: the run may end at once.
+        // Report first: the run may end at once.
         report(Event::Stopping);
         interrupt.cancel();
     }
@@ -167,7 +167,7 @@ fn code(error: &RequestError) -> Code {
         RequestError::Interrupted => Code::Interrupted,
         RequestError::Deadline { .. } | RequestError::Webhook { .. } => Code::NotReady,
         RequestError::Tracked { .. } | RequestError::Inherited { .. } | RequestError::Immutable { .. } => Code::Refused,
-        // A predecessor's, as what is inherited: consent is all that is lacking.
+        // A predecessor owns these fields, as with an inherited object: only consent is missing.
         RequestError::Contested { fields, .. } if fields.iter().all(|field| field.adoptable) => Code::Refused,
         _ => Code::Failed,
     }

@@ -58,7 +58,7 @@ pub(super) async fn run(args: UninstallArgs, global: &Global) -> Result<(), Fail
     Ok(())
 }
 
-/// What is said when there is nothing to remove.
+/// The message when there is nothing to remove.
 const NOTHING: &str = "nothing is installed in this cluster";
 
 async fn rehearse(args: &UninstallArgs, global: &Global) -> Result<(), Failure> {

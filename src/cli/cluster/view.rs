@@ -1,5 +1,7 @@
-//! What a run shows on a terminal: runlevels as a list, a line for each
-//! component with what it waits for, redrawn in place; warnings scroll by above.
+//! What a run shows on a terminal: runlevels as a list, a line for each component with what it
+//! waits for, redrawn in place; warnings scroll by above.
+//!
+//! In: the events of a run. Out: lines to draw. IO: the terminal.
 #![expect(clippy::disallowed_methods, reason = "shell: what is shown has a time")]
 
 mod state;
@@ -18,7 +20,7 @@ use crate::cluster::{Event, Reporter};
 use crate::printable::printable;
 use state::{End, View};
 
-/// How often it is looked whether something is to be drawn anew.
+/// How often the view checks whether it must redraw.
 const EVERY: Duration = Duration::from_millis(100);
 
 /// A view that follows the events of a run.
@@ -68,7 +70,7 @@ async fn follow(shared: Arc<Shared>) {
     loop {
         tokio::select! {
             _ = ticks.tick() => shared.draw(false),
-            // The terminal has broken what stood on it.
+            // A resize rewraps the lines on the screen, so redraw them all.
             _ = resized.recv() => shared.draw(true),
         }
     }
@@ -83,7 +85,7 @@ impl Shared {
         let told = self.view().take(event, self.began.elapsed());
         match told {
             Some(line) if std::io::stderr().is_terminal() => self.screen.say(&printable(&line)),
-            // Messages go where messages were sent.
+            // Messages follow standard error, wherever it was redirected.
             Some(line) => report::complain(&line),
             None => {}
         }

@@ -1,4 +1,4 @@
-//! Credentials in the words of those who need them. Pure; no IO.
+//! Formats credentials for shells and CI systems. Pure; no IO.
 
 use jiff::Timestamp;
 use serde::Serialize;
@@ -9,16 +9,16 @@ use crate::client::shell::quote_always;
 #[derive(Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Credentials {
-    /// Of this schema.
+    /// The version of this schema.
     pub(super) version: u32,
     pub(super) url: String,
-    /// Absent where everybody may call.
+    /// Absent if the API needs no authentication.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) token: Option<String>,
     pub(super) ca: String,
     pub(super) cert: String,
     pub(super) key: String,
-    /// When the certificate ends.
+    /// When the certificate expires.
     pub(super) expires: Timestamp,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) gateway_host: Option<String>,
@@ -71,8 +71,8 @@ pub(super) fn github(credentials: &Credentials) -> String {
     lines.join("\n")
 }
 
-/// Creates a variable, or changes it: GitLab's command line does only one of
-/// the two at a time. What asks must not read the script, which may be piped.
+/// Creates a variable, or changes it: GitLab's command line does only one of the two at a time. The
+/// lookup must not read the script, which may be piped.
 const PUT: &str = r#"where="$*"
 put() {
   name=$1 value=$2 how=set

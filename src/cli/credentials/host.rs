@@ -10,7 +10,7 @@ use crate::client::BaseUrl;
 use crate::local::certificates::read;
 use crate::local::control::Info;
 
-/// Reads them.
+/// Reads the credentials from the state folder.
 pub(super) fn gather(args: &CredentialsArgs, url: Option<BaseUrl>, info: &Info) -> Result<Credentials, Failure> {
     let folder = &info.certificates;
     let path = format!("\"{}\"", folder.display());

@@ -45,7 +45,7 @@ const TOKEN_SECRET: &str = "buildkit-operator-token";
 const SERVER: &str = "buildkit-operator-buildd";
 const TOKEN_VARIABLE: &str = "BUILDKIT_OPERATOR_AUTH_TOKEN";
 
-/// Reads them. Who may only read Secrets gets the defaults.
+/// Reads the settings. A caller that may only read Secrets gets the defaults.
 pub(in crate::cli) async fn read(client: &kube::Client, place: &Place) -> Result<Installed, Failure> {
     let deployments: Api<Deployment> = Api::namespaced(client.clone(), &place.operator_namespace);
     let path = format!("{}/{SERVER}", place.operator_namespace);

@@ -1,4 +1,4 @@
-//! What has changed since the last look, one line each. Pure.
+//! Reports the changes since the last poll, one line each. Pure.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use super::table::{finished, name, running, state};
 use crate::printable::printable;
 use crate::provisioner::project::{ActiveBuild, Phase, Summary};
 
-/// Remembers the last look.
+/// Remembers the last poll.
 #[derive(Debug, Default)]
 pub(in crate::cli) struct Changes {
     seen: BTreeMap<String, Summary>,
@@ -16,7 +16,7 @@ pub(in crate::cli) struct Changes {
 }
 
 impl Changes {
-    /// Whether a project was told of.
+    /// Whether the project has been reported before.
     pub(in crate::cli) fn knows(&self, key: &str) -> bool {
         self.seen.contains_key(key)
     }
@@ -75,13 +75,14 @@ fn news(before: Option<&Summary>, project: &Summary, since: Option<Timestamp>, n
     }));
     let last = project.last_build.as_ref();
     let ended = |project: &Summary| project.last_build.as_ref().map(|build| build.reference.clone());
-    // What ended before the first look is no news. A project can appear and finish a build between two looks.
+    // Builds that ended before the first poll are not reported. A project can appear and finish a
+    // build between two polls.
     let newest = last.filter(|build| match before {
         Some(before) => ended(before) != ended(project),
         None => since.is_some_and(|since| build.completed.as_second() >= since.as_second()),
     });
     let newest_id = newest.map(|build| build.reference.as_str());
-    // The list tells how the newest ended; of others between two looks only that they did.
+    // The list gives the result of the newest build only. Other builds are only known to have ended.
     if let Some(active) = &project.active_builds {
         let runs = |id: &str| active.iter().any(|build| build.reference == id);
         let over = ran.iter().filter(|id| !runs(id) && Some(**id) != newest_id);
@@ -96,7 +97,7 @@ fn news(before: Option<&Summary>, project: &Summary, since: Option<Timestamp>, n
     news
 }
 
-/// Warm at both looks, and another time of getting there.
+/// Whether the daemon restarted between two polls that both found it warm.
 fn is_restarted(before: &Summary, project: &Summary) -> bool {
     let warm = before.phase == Phase::Warm && project.phase == Phase::Warm;
     warm && before.since.zip(project.since).is_some_and(|(before, now)| before != now)
@@ -147,7 +148,7 @@ mod tests {
             steps: None,
             error: None,
         };
-        // One that came and went between two looks, and two whose end was not the last.
+        // One build began and ended between two polls. Two others ended before it.
         let after = Summary { last_build: Some(last), ..warm() };
         assert_eq!(
             told(vec![running, after]),

@@ -25,10 +25,10 @@ use crate::provisioner::project::{Page, Summary};
 /// How long one answer of the routing API may take.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Projects that the API server gives at once.
+/// Page size for listing projects.
 const CHUNK: u32 = 500;
 
-/// What has been tried before the cluster was.
+/// The message lists the sources that were tried before the cluster.
 const NO_FARM: &str = "no farm to ask: none runs on this host, no routing API is named, and no cluster answers";
 
 pub(super) enum Source {
@@ -100,7 +100,7 @@ async fn pages(api: &RoutingApi) -> Result<Vec<Summary>, Failure> {
     loop {
         let page = ask(api, &path).await?;
         let begins = page.projects.first().map(|project| project.key.clone());
-        // Pages go on in the order of their keys, or they would never end.
+        // Keys must increase from page to page, or paging might never end.
         let goes_on = match (&begins, projects.last()) {
             (Some(first), Some(last)) => *first > last.key,
             (first, _) => first.is_some() || page.next.is_none(),

@@ -7,13 +7,13 @@ use jiff::Timestamp;
 
 use crate::provisioner::project::{ActiveBuild, FinishedBuild, KeptBy, Phase, Summary};
 
-/// From here on there is room for more columns.
+/// From this width on, the table has more columns.
 const WIDE: u16 = 110;
 
 /// Narrowest column for the names of projects.
 const NAME: usize = 12;
 
-/// How it is to look.
+/// Display options.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::cli) struct Look {
     pub(in crate::cli) width: u16,
@@ -106,7 +106,7 @@ pub(in crate::cli) fn name(project: &Summary) -> String {
     printable(&name)
 }
 
-/// As people say it.
+/// The word and the colour for a phase.
 pub(in crate::cli) fn state(phase: Phase) -> (&'static str, &'static str) {
     match phase {
         Phase::Pending => ("new", YELLOW),
@@ -117,7 +117,7 @@ pub(in crate::cli) fn state(phase: Phase) -> (&'static str, &'static str) {
     }
 }
 
-/// Those that run, of those that were routed here; `?` while nobody can tell.
+/// Running builds out of routed builds; `?` while the number is unknown.
 fn builds(project: &Summary) -> String {
     let routed = project.in_flight.count;
     match project.active_builds.as_ref().map(Vec::len) {
@@ -199,7 +199,7 @@ fn painted(text: &str, colour: &str, wanted: bool) -> String {
     if wanted && !colour.is_empty() { format!("{colour}{text}{RESET}") } else { text.to_owned() }
 }
 
-/// A text that is cut where the width ends.
+/// Truncates the end of a text to fit the width.
 pub(in crate::cli) fn clip(text: &str, width: usize) -> String {
     if text.chars().count() <= width {
         return text.to_owned();
@@ -207,7 +207,7 @@ pub(in crate::cli) fn clip(text: &str, width: usize) -> String {
     text.chars().take(width.saturating_sub(1)).chain(['…']).collect()
 }
 
-/// A text whose end is what matters.
+/// Truncates the start of a text, because its end matters more.
 fn clip_front(text: &str, width: usize) -> String {
     let count = text.chars().count();
     if count <= width {
@@ -216,13 +216,13 @@ fn clip_front(text: &str, width: usize) -> String {
     std::iter::once('…').chain(text.chars().skip(count + 1 - width)).collect()
 }
 
-/// What others wrote, within one line.
+/// Makes untrusted text safe to print on one line.
 fn printable(text: &str) -> String {
     crate::printable::line(text, 500)
 }
 
-/// One frame: goes to the top, writes every line over the one that was there,
-/// and clears what is left below. What does not fit is counted.
+/// One frame: goes to the top, writes every line over the one that was there, and clears what is
+/// left below. Lines that do not fit are replaced by their count.
 pub(in crate::cli) fn frame(text: &str, height: u16, first: bool) -> String {
     let room = usize::from(height).saturating_sub(1).max(1);
     let lines: Vec<&str> = text.trim_end_matches('\n').split('\n').collect();
@@ -238,7 +238,7 @@ pub(in crate::cli) fn frame(text: &str, height: u16, first: bool) -> String {
     out
 }
 
-/// A line over as many as it needs: the cause of an error stands at its end.
+/// Wraps a line instead of truncating it: the cause of an error is at its end.
 pub(in crate::cli) fn wrapped(line: &str, width: u16) -> String {
     let width = usize::from(width.max(1));
     let (mut lines, mut last) = (Vec::new(), String::new());

@@ -23,7 +23,7 @@ use crate::provisioner::project::{Phase, Selection, Summary};
 /// How often it is drawn.
 const EVERY: Duration = Duration::from_secs(1);
 
-/// The block, for as long as the farm runs.
+/// Redraws the block for as long as the farm runs.
 pub(super) async fn draw(farm: Arc<Farm>, mut known: Known, screen: Screen, colour: bool) {
     let mut ticks = ticks();
     let Ok(mut resized) = signal(SignalKind::window_change()) else { return };
@@ -38,10 +38,10 @@ pub(super) async fn draw(farm: Arc<Farm>, mut known: Known, screen: Screen, colo
     }
 }
 
-/// The lines, for as long as the farm runs.
+/// Prints a line per change for as long as the farm runs.
 pub(super) async fn tell(farm: Arc<Farm>, mut known: Known, at_start: Vec<Summary>) {
     let (mut ticks, mut changes) = (ticks(), Changes::default());
-    // What was there when the farm began is no news.
+    // Do not report the state at startup as a change.
     changes.lines(at_start, Timestamp::now());
     loop {
         ticks.tick().await;
@@ -50,21 +50,21 @@ pub(super) async fn tell(farm: Arc<Farm>, mut known: Known, at_start: Vec<Summar
         lines.extend(changes.lines(projects, Timestamp::now()));
         let mut out = report::stdout();
         for line in lines {
-            // Whoever does not read it does not want it.
+            // Ignore a closed output.
             let _ = writeln!(out, "{line}");
         }
         let _ = out.flush();
     }
 }
 
-/// Projects whose builders were told.
+/// Projects whose builder commands have been printed.
 pub(super) struct Known {
     info: Info,
     keys: HashSet<String>,
 }
 
 impl Known {
-    /// Those of the greeting.
+    /// Starts with the projects that existed at the greeting.
     pub(super) fn new(info: &Info, projects: &[Summary]) -> Self {
         let keys = projects.iter().map(|project| project.key.clone()).collect();
         Self { info: info.clone(), keys }
@@ -104,7 +104,7 @@ pub(super) fn projects(farm: &Farm) -> Vec<Summary> {
 fn block(mut projects: Vec<Summary>, now: Timestamp, size: Size, colour: bool) -> Vec<String> {
     let look = Look { width: size.columns, colour };
     let head = table::clip(&format!("── {}", totals(&projects)), size.columns.into());
-    // What scrolls by above needs room, too.
+    // Leave room for the lines that scroll above.
     let room = usize::from(size.rows.saturating_mul(2) / 3).max(3);
     projects.sort_by_key(|project| (project.phase == Phase::Idle, std::cmp::Reverse(project.last_used)));
     let mut lines = vec![head];

@@ -1,4 +1,4 @@
-//! `docker buildx bake`: what a bake file, or one of Compose, says. Pure.
+//! The `docker buildx bake` command for a bake or Compose file. Pure.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -62,10 +62,9 @@ impl Bake {
         self.ended(command)
     }
 
-    /// Says what would be baked, and so whether the file, its targets and the
-    /// overrides are as they must be. Needs no daemon, unless the file is
-    /// somewhere else; what comes through a pipe can be read only once. Of
-    /// secrets there may be no files yet.
+    /// The command that prints the resolved definition, which validates the file, targets and
+    /// overrides. `None` for a remote file, which needs a daemon, and for a pipe, which can be read
+    /// only once. Secrets are left out: their files may not exist yet.
     pub fn rehearsal(&self, program: &[OsString]) -> Option<Command> {
         let elsewhere = self.targets.first().is_some_and(|target| super::is_remote(target));
         let piped = self.files.iter().any(|file| file.as_os_str() == "-");

@@ -12,12 +12,12 @@ pub enum Unsupported {
     /// One daemon at a time.
     #[error("buildctl builds for one architecture at a time: several need `docker buildx`")]
     Architectures,
-    /// Nor does buildx, when what comes out is one file.
+    /// Even buildx cannot export several architectures as one file.
     #[error(
         "an image of several architectures cannot be exported as one archive, as {0} asks: want --push, or --output type=local,dest=FOLDER"
     )]
     Archive(String),
-    /// It knows no Docker.
+    /// It cannot load an image into Docker.
     #[error("buildctl cannot load an image into Docker: that needs `docker buildx`")]
     Load,
     /// It reads neither a context nor a Dockerfile from a pipe.
@@ -122,7 +122,7 @@ fn options(spec: &Spec) -> Result<Vec<String>, Unsupported> {
     Ok(options)
 }
 
-/// In the words of buildctl, and with the names that buildx adds by itself.
+/// The outputs in buildctl's syntax, with the names that buildx would add.
 fn outputs(spec: &Spec) -> Vec<String> {
     let names = csv(&format!("name={}", spec.tags.join(",")));
     let told = |output: &String| match output.as_str() {

@@ -8,8 +8,8 @@ use super::stale::PREFIX;
 use super::{Command, Node, Spec, csv, words};
 use crate::client::Paths;
 
-/// One name for the same daemons, certificates and build, another for any
-/// other: two builds at once never change one another's builder.
+/// A builder name derived from the daemons, certificates and build, so that concurrent builds never
+/// share a builder.
 pub(super) fn name(nodes: &[Node], paths: &Paths, nonce: &str) -> String {
     let mut hash = Sha256::new();
     hash.update(nonce);
@@ -24,7 +24,7 @@ pub(super) fn name(nodes: &[Node], paths: &Paths, nonce: &str) -> String {
     format!("{PREFIX}{}", digest.get(..16).unwrap_or_default())
 }
 
-/// With a node's name, creating is the same as bringing up to date.
+/// With a node name, `create` also updates an existing node.
 pub(super) fn create(program: &[OsString], name: &str, nodes: &[Node], paths: &Paths) -> Vec<Command> {
     let several = nodes.len() > 1;
     // There are two architectures, and so at most two at one address.
@@ -100,7 +100,7 @@ pub(super) fn build(program: &[OsString], name: &str, spec: &Spec, nodes: &[Node
     command
 }
 
-/// The daemon itself is not ours to stop.
+/// Removes the builders and leaves their daemons running.
 pub(super) fn remove(program: &[OsString], names: &[&str]) -> Command {
     [program, &words(&["rm", "--keep-daemon"]), &words(names)].concat()
 }

@@ -1,4 +1,4 @@
-//! Which builder is there and works.
+//! Finds a builder that is installed and works.
 
 use std::io;
 use std::process::Stdio;

@@ -1,11 +1,11 @@
-//! Builders of ours that nobody will use any more: of versions that kept one
-//! for each project, and of builds that were killed. Pure.
+//! Recognises our stale builders: those of killed builds, and those of versions that kept one per
+//! project. Pure.
 
 use std::time::Duration;
 
 /// What the names of our builders begin with.
 pub(super) const PREFIX: &str = "bko-build-";
-/// What they began with when they were kept.
+/// The prefix used by versions that kept their builders.
 const KEPT: &str = "bko-";
 /// Digits of a hash that follow.
 const DIGITS: usize = 16;
@@ -13,7 +13,7 @@ const DIGITS: usize = 16;
 /// no harm, but one that is forgotten before it begins ends it.
 const OLD: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Whether a builder, made so long ago, is one of them.
+/// Whether a builder with this name and age is stale.
 pub fn is_stale(name: &str, age: Duration) -> bool {
     match name.strip_prefix(PREFIX) {
         Some(digits) => is_hash(digits) && age >= OLD,

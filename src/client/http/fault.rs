@@ -16,7 +16,7 @@ pub enum HttpError {
     Resolve {
         /// The name.
         host: String,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
     /// Nobody listens.
@@ -24,7 +24,7 @@ pub enum HttpError {
     Connect {
         /// `host:port`.
         address: String,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
     /// The server's certificate is not trusted.
@@ -32,15 +32,15 @@ pub enum HttpError {
     NotTrusted {
         /// The server.
         host: String,
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// The two do not agree on TLS, and will not.
+    /// TLS negotiation fails, and a retry will not help.
     #[error("no TLS with \"{host}\": {why}")]
     Tls {
         /// The server.
         host: String,
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// It answers, but not in HTTP.
@@ -48,21 +48,21 @@ pub enum HttpError {
     Foreign {
         /// The server.
         host: String,
-        /// Why.
+        /// The reason.
         why: String,
     },
-    /// The environment names a proxy of another kind.
+    /// The environment names an unsupported kind of proxy.
     #[error("the proxy {0} of the environment cannot be used: want http://HOST:PORT")]
     UnknownProxy(String),
     /// The proxy refuses.
     #[error("the proxy answers {0}")]
     Proxy(StatusCode),
-    /// Something of all this, with a proxy on the way.
+    /// One of the other errors occurred behind a proxy.
     #[error("the way leads through the proxy {proxy} of the environment")]
     Through {
         /// `host:port`.
         proxy: String,
-        /// What.
+        /// The error.
         source: Box<HttpError>,
     },
     /// The connection broke.
@@ -70,29 +70,29 @@ pub enum HttpError {
     Exchange {
         /// The server.
         host: String,
-        /// Why.
+        /// The cause.
         source: Box<dyn Error + Send + Sync>,
     },
 }
 
 impl HttpError {
-    /// Whether the same may work a moment later.
+    /// Whether a retry may succeed.
     pub fn is_temporary(&self) -> bool {
         match self.innermost() {
-            // Of other answers it will not change its mind.
+            // Any other answer of a proxy is final.
             Self::Proxy(status) => matches!(status.as_u16(), 502..=504),
             Self::Connect { source, .. } => source.kind() != io::ErrorKind::PermissionDenied,
             error => matches!(error, Self::Resolve { .. } | Self::Exchange { .. }),
         }
     }
 
-    /// What went wrong, whatever the way.
+    /// The error without the proxy wrapper.
     pub fn innermost(&self) -> &Self {
         if let Self::Through { source, .. } = self { source } else { self }
     }
 }
 
-/// What TLS says, if that is what went wrong. An `io::Error` hides what it wraps.
+/// Finds a TLS error among the causes. An `io::Error` hides what it wraps.
 pub(in crate::client) fn of_tls<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
     let inner = |error: &'a (dyn Error + 'static)| match error.downcast_ref::<io::Error>() {
         Some(io) => io.get_ref().map(|inner| inner as &(dyn Error + 'static)),
@@ -101,13 +101,13 @@ pub(in crate::client) fn of_tls<'a>(error: &'a (dyn Error + 'static)) -> Option<
     std::iter::successors(Some(error), |error| inner(*error)).find_map(|error| error.downcast_ref())
 }
 
-/// What will not heal is told from a connection that broke.
+/// Separates permanent errors from a broken connection.
 pub(super) fn broken(host: &str, source: impl Into<Box<dyn Error + Send + Sync>>) -> HttpError {
     use rustls::AlertDescription as Alert;
     let (host, source) = (host.to_owned(), source.into());
     let why = match of_tls(&*source) {
         Some(rustls::Error::InvalidCertificate(why)) => return HttpError::NotTrusted { host, why: why.to_string() },
-        // A gateway whose backend is away, or one that ends.
+        // The gateway's backend is away, or the gateway is shutting down.
         Some(rustls::Error::AlertReceived(Alert::InternalError | Alert::CloseNotify | Alert::UserCanceled)) => None,
         Some(rustls::Error::AlertReceived(Alert::CertificateRequired | Alert::BadCertificate)) => {
             Some("it wants a client certificate, as daemons do and no routing API does".to_owned())

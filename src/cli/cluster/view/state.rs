@@ -1,5 +1,6 @@
-//! The view as a value: events go in, lines come out. Pure; the time is that
-//! since the run began.
+//! The view as a value.
+//!
+//! In: events, with the time since the run began. Out: lines. IO: none.
 
 mod line;
 mod step;
@@ -20,7 +21,7 @@ use step::Step;
 pub(super) enum End {
     /// Everything is ready.
     Well,
-    /// Something is not.
+    /// Something is not ready.
     Badly,
 }
 
@@ -31,7 +32,7 @@ pub(super) struct View {
     plan: Option<Planned>,
     levels: Vec<Level>,
     steps: Vec<Step>,
-    /// What stays although it is no longer wanted, and why.
+    /// Objects that stay although they are no longer wanted, each with the reason.
     kept: BTreeMap<ObjectId, String>,
     end: Option<(End, Duration)>,
 }
@@ -50,7 +51,7 @@ struct Level {
     runlevel: Runlevel,
     components: Vec<Component>,
     began: Option<Duration>,
-    /// When it was ready, or the run ended before.
+    /// When it became ready, or when the run ended if that came first.
     ended: Option<Duration>,
     ready: bool,
 }
@@ -71,7 +72,7 @@ impl View {
         Self { colour, plan: None, levels: Vec::new(), steps: Vec::new(), kept: BTreeMap::new(), end: None }
     }
 
-    /// Takes an event in; what it has to say that does not go by.
+    /// Applies an event. Returns a line to print permanently, if the event has one.
     pub(super) fn take(&mut self, event: &Event, at: Duration) -> Option<String> {
         match event {
             Event::Planned { counts, levels, steps } => {
@@ -155,7 +156,7 @@ impl View {
         }
     }
 
-    /// As it is to be drawn: never wider, and not higher, as far as that can be.
+    /// The lines to draw. They never exceed the width, and fit the height where possible.
     pub(super) fn lines(&self, size: Size, at: Duration) -> Vec<String> {
         let width = usize::from(size.columns);
         let names = self.levels.iter().flat_map(|level| &level.components).map(|component| component.name.len());
@@ -168,11 +169,11 @@ impl View {
         });
         let kept = (true, self.painted(step::kept(&self.kept), width));
         let whole: Vec<(bool, Vec<String>)> = levels.chain(steps).chain([kept]).collect();
-        // What scrolls by above needs room, too.
+        // Leave room for the lines that scroll above.
         let room = usize::from(size.rows).saturating_sub(3).max(3);
         let mut surplus = (1 + whole.iter().map(|(_, own)| own.len()).sum::<usize>()).saturating_sub(room);
         for (is_settled, mut own) in whole {
-            // Those that are done, and those to come, can do with a line each.
+            // Finished and pending parts shrink to one line each.
             if surplus > 0 && is_settled && own.len() > 1 {
                 surplus = surplus.saturating_sub(own.len() - 1);
                 own.truncate(1);
@@ -273,7 +274,7 @@ impl Component {
     }
 }
 
-/// What is said of a component.
+/// The displayed state of a component.
 struct Shown {
     mark: Mark,
     text: String,

@@ -46,7 +46,7 @@ fn planned() -> Event {
 const WHY: &str = "0 of 2 replicas available; pod \"buildkit-operator-buildd-5c9f-x2x\": waits for an image: \
                    registry.example.com/bko-install:1.2.3 is being pulled";
 
-/// A run, as far as the number of its events.
+/// A run after its first `events` events.
 fn run(events: usize, colour: bool) -> View {
     let applied = |kind: &str, name: &str| Event::Applied { object: id(kind, name), verb: Verb::Created };
     let level = |runlevel| Event::Level { runlevel, writes: 1, objects: 4 };
@@ -149,7 +149,7 @@ fn a_cause_is_broken_between_words() {
     assert_eq!(lines("unbreakable", 5), ["unbr…"]);
 }
 
-/// What comes from a cluster commands no terminal.
+/// Text from a cluster must not send control sequences to the terminal.
 #[test]
 fn what_is_waited_for_is_printable() {
     let mut view = run(8, false);
@@ -163,7 +163,7 @@ fn planned_step(title: &str, objects: &[(&str, &str)]) -> PlannedStep {
     PlannedStep { title: title.into(), objects: objects.iter().map(|(kind, name)| id(kind, name)).collect() }
 }
 
-/// A removal, as far as the number of its events.
+/// A removal after its first `events` events.
 fn removal(events: usize) -> View {
     let steps = vec![
         planned_step("custom resources, while their controller runs", &[("BuildProject", "a"), ("BuildProject", "b")]),
@@ -242,7 +242,7 @@ fn what_is_pruned_and_kept_is_below_the_levels() {
     view.take(&Event::Deleted { object: id("Service", "old") }, Duration::from_secs(71));
     insta::assert_snapshot!("80_pruned", drawn(&view, 80, 40, 75));
     insta::assert_snapshot!("120_pruned", drawn(&view, 120, 40, 75));
-    // What belongs to no step is told.
+    // An event that belongs to no step is printed.
     let other = Event::Deleted { object: id("Secret", "release") };
     assert!(view.take(&other, Duration::ZERO).is_some());
 }

@@ -40,7 +40,7 @@ impl Mark {
     }
 }
 
-/// What is said of one thing.
+/// One line of the view.
 #[derive(Debug)]
 pub(super) struct Line {
     mark: Mark,
@@ -52,12 +52,12 @@ pub(super) struct Line {
 }
 
 impl Line {
-    /// Of a level or a step.
+    /// The heading of a level or a step.
     pub(super) fn head(mark: Mark, text: String, time: Option<Duration>) -> Self {
         Self { mark, indent: 0, text, time, why: String::new() }
     }
 
-    /// Of what is in one.
+    /// An entry under a heading.
     pub(super) fn entry(mark: Mark, text: String, time: Option<Duration>) -> Self {
         Self { indent: 2, ..Self::head(mark, text, time) }
     }
@@ -66,8 +66,7 @@ impl Line {
         Self { why, ..self }
     }
 
-    /// As it is drawn. The cause is what a person needs: it gets lines of its
-    /// own where there is no room for it.
+    /// Renders the line. The cause matters most, so it gets its own lines if it does not fit.
     pub(super) fn drawn(self, width: usize, colour: bool) -> Vec<String> {
         let Self { mark, indent, text, time, why } = self;
         let line = format!("{:indent$}{} {text}", "", mark.sign());

@@ -7,7 +7,7 @@ use super::line::{Line, Mark};
 use crate::cluster::PlannedStep;
 use crate::manifest::ObjectId;
 
-/// How many are told one by one.
+/// How many objects are listed individually.
 const SHOWN: usize = 5;
 
 /// One step of a removal.
@@ -16,7 +16,7 @@ pub(super) struct Step {
     pub(super) title: String,
     pub(super) objects: BTreeSet<ObjectId>,
     pub(super) deleted: BTreeSet<ObjectId>,
-    /// What is not gone yet although it was deleted, and why.
+    /// Deleted objects that still exist, each with the reason.
     pub(super) waiting: BTreeMap<ObjectId, String>,
     pub(super) began: Option<Duration>,
     /// When everything was gone.

@@ -1,14 +1,15 @@
-//! The farm on one host: the same decisions as in a cluster, over a local
-//! store and processes of this host.
+//! The farm on one host: the same decisions as in a cluster, over a local store and processes of
+//! this host.
 //!
-//! `writer` owns the projects and makes every change persistent (`store`,
-//! `journal`); [`index`] is what everything else reads. `keeper` carries out,
-//! per project, what the pure decisions of the build farm say; [`farm`] is the
-//! [`Provisioner`](crate::provisioner::Provisioner). [`runtime`] and [`storage`]
-//! know how daemons are run and caches kept: what comes beside processes and
-//! file systems has its place there; [`steps`] lies between what they build and the
-//! host. Pure: [`address`], [`layout`], [`record`], [`recovery`], [`configuration`],
-//! [`budget::plan`], [`cgroup::place`].
+//! In: the flags of `up`, and build requests. Out: running daemons with their caches. IO: the state
+//! folder, processes, cgroups and sockets.
+//!
+//! `writer` owns the projects and makes every change persistent (`store`, `journal`); [`index`] is
+//! what everything else reads. `keeper` carries out, per project, what the pure decisions of the
+//! build farm say; [`farm`] is the [`Provisioner`](crate::provisioner::Provisioner). [`runtime`]
+//! and [`storage`] know how daemons are run and caches kept: other backends belong there; [`steps`]
+//! isolates build steps from the host. Pure: [`address`], [`layout`], [`record`], [`recovery`],
+//! [`configuration`], [`budget::plan`], [`cgroup::place`].
 
 pub mod address;
 pub mod args;

@@ -9,11 +9,10 @@ use sha2::{Digest, Sha256};
 /// fails in one case of sixteen.
 const TRIES: u32 = 64;
 
-/// The first address in the key's row that nobody has; `None` when all are taken.
+/// The first free address in the key's sequence; `None` when all are taken.
 ///
-/// The row is `127.a.b.c` from SHA-256 over the key, then over the key, NUL and
-/// 1, 2, …. `127.0.0.0/16`, where other programs of a host listen, and the ends
-/// of each /24 are left out.
+/// The sequence is `127.a.b.c` from SHA-256 over the key, then over the key, NUL and 1, 2, ….
+/// `127.0.0.0/16`, where other programs of a host listen, and the ends of each /24 are left out.
 pub fn choose(key: &str, taken: impl Fn(Ipv4Addr) -> bool) -> Option<Ipv4Addr> {
     (0..TRIES).filter_map(|n| nth(key, n)).find(|address| !taken(*address))
 }

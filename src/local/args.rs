@@ -1,4 +1,6 @@
 //! Flags of `bko-install up`.
+//!
+//! In: the command line and the environment. Out: typed settings. IO: none beyond clap's.
 
 mod values;
 
@@ -23,7 +25,7 @@ pub use values::{Buildkit, GatewayListen};
 #[derive(Clone, Debug, Args)]
 pub struct StateArgs {
     /// Folder of everything that the farm keeps [default: /var/lib/bko for root, else ~/.local/state/bko]
-    // A variable that is set to nothing is not set, which clap's own parser of paths refuses.
+    // An empty variable counts as unset. clap's own path parser would refuse it.
     #[arg(long, env = "BKO_STATE_DIR", value_name = "DIR")]
     pub state_dir: Option<OsString>,
     /// Where an ordinary user's programs keep state.
@@ -206,7 +208,7 @@ impl UpArgs {
         Some(self.domain.clone()).filter(|domain| !domain.is_empty())
     }
 
-    /// What decides, given the port that clients dial.
+    /// The farm's settings, given the port that clients dial.
     pub fn settings(&self, port: u16) -> Settings {
         let seconds = |n: u32| Duration::from_secs(n.into());
         let LifeArgs { idle_seconds, fork_idle_seconds, .. } = self.life;

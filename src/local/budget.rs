@@ -1,6 +1,7 @@
-//! One budget over all caches: when they come to more, those that nobody has
-//! used for longest are pruned first, by BuildKit's own garbage collection, and
-//! never one that a build uses.
+//! Keeps all caches within one budget. BuildKit's own garbage collection prunes the least recently
+//! used first, and never one that a build uses.
+//!
+//! In: the budget and the cache sizes. Out: pruned caches. IO: the daemons' sockets and the store.
 #![expect(clippy::disallowed_methods, reason = "shell: judges entries at the time of asking")]
 
 pub mod plan;
@@ -24,7 +25,7 @@ use plan::{Cache, plan};
 const START: Duration = Duration::from_secs(60);
 const PRUNE: Duration = Duration::from_secs(600);
 
-/// When each cache was last used that could give no more.
+/// The caches that could free no more, each with its last use.
 type Spent = HashMap<String, Option<Timestamp>>;
 
 /// Keeps the budget until the farm ends; caches are added up `every` so often.
@@ -42,7 +43,7 @@ pub async fn keep(core: Arc<Core>, budget: u64, every: Duration) {
             match core.draining.run_until_cancelled(prune(&core, &key, bytes)).await {
                 Some(Ok(freed)) => {
                     tracing::info!(project.key = key, freed.bytes = freed, "pruned for the cache budget");
-                    // Or its daemon would be woken for nothing, again and again.
+                    // Remember an exhausted cache, or its daemon would be woken again and again for nothing.
                     if freed < before.bytes.saturating_sub(bytes) {
                         spent.insert(key, before.used);
                     }
@@ -67,11 +68,11 @@ fn cache(core: &Core, record: &Record, spent: &Spent) -> Cache {
     Cache { key, bytes: noted.unwrap_or(0), used, busy }
 }
 
-/// Has a daemon prune its cache to so many bytes; one at zero is up only for that.
+/// Has a daemon prune its cache to `bytes`. A daemon at zero is started just for that.
 async fn prune(core: &Core, key: &str, bytes: u64) -> Result<u64, String> {
     let said = |error: &dyn std::error::Error| error.to_string();
     if core.index.live(key).is_none() {
-        // The last use stays what it was, or the cache would be the newest of all.
+        // Wake it without counting a use, or its cache would become the most recently used.
         core.writer.submit(key, Change::Wake).await.map_err(|error| said(&error))?;
         ready(core, key).await?;
     }

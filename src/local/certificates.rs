@@ -19,7 +19,7 @@ use crate::certificate::{CertificateSpec, Decision, LiveCertificate, LiveSecret,
 use crate::key::ProjectKey;
 use crate::manifest::Runlevel;
 
-/// Why certificates cannot be had.
+/// Why certificates cannot be read or made.
 #[derive(Debug, thiserror::Error)]
 pub enum CertificatesError {
     /// A file cannot be read or written.
@@ -30,7 +30,7 @@ pub enum CertificatesError {
     Authority {
         /// Its folder.
         folder: PathBuf,
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// A certificate cannot be made.
@@ -56,7 +56,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 #[derive(Clone, Debug)]
 pub struct Certificates {
     layout: Layout,
-    /// Under which daemons are reached beside their addresses.
+    /// The domain under which daemons are reached, besides their addresses.
     domain: Option<String>,
     /// Names of the routing API over TLS.
     api: Vec<String>,
@@ -78,7 +78,7 @@ impl Certificates {
         self.make(client(), &self.layout.certificate("client")).map(drop)
     }
 
-    /// Makes those of clients and of the routing API anew, if that is due. Keepers do so for their daemons.
+    /// Renews the certificates of clients and of the routing API, if due. Keepers renew those of their daemons.
     ///
     /// # Errors
     /// See [`CertificatesError`].
@@ -224,7 +224,7 @@ fn write(folder: &Path, data: &SecretData) -> Result<(), CertificatesError> {
 /// Writes a file that only its owner reads, whole or not at all.
 pub(super) fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
     let temporary = path.with_extension("tmp");
-    // One that a run left which was cut. What is made new is no link, wherever that leads.
+    // Remove the leftover of an interrupted run. Creating the file anew never follows a link.
     match fs::remove_file(&temporary) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => {}
@@ -259,7 +259,7 @@ mod tests {
         }
         fs::write(layout.certificate("ca").join("ca.pem"), "no PEM").unwrap();
         assert!(matches!(Certificates::open(layout.clone(), None), Err(CertificatesError::Authority { .. })));
-        // What nobody trusts yet is made anew as a whole.
+        // An authority that no client trusts yet is simply made again.
         fs::remove_dir_all(layout.certificate("client")).unwrap();
         Certificates::open(layout.clone(), None).unwrap();
         Certificates::open(layout, None).unwrap();

@@ -1,5 +1,7 @@
-//! A cgroup for each daemon, where this process may make some: all that it
-//! starts is ended with it, and accounted to it. v1 and v2.
+//! A cgroup (v1 or v2) for each daemon, where this process may create them. Everything that a
+//! daemon starts is accounted to it and ends with it.
+//!
+//! In: project keys. Out: their cgroups. IO: `/proc`, the cgroup file system and signals.
 #![expect(clippy::disallowed_methods, reason = "shell: reads and makes what is below /sys/fs/cgroup")]
 
 pub mod place;
@@ -29,27 +31,27 @@ pub struct Cgroups {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Group {
     folders: Vec<PathBuf>,
-    /// Of its steps alone.
+    /// The cgroups that hold only its steps.
     others: Vec<PathBuf>,
 }
 
 /// How long the end of processes that were killed is waited for.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// A cgroup that is made to find out whether one can be.
+/// The name of a trial cgroup, which tests whether cgroups can be created.
 const PROBE: &str = ".probe";
 
-/// Pause between two looks at those.
+/// Pause between two checks for killed processes.
 const LOOK: Duration = Duration::from_millis(5);
 
-/// Enters the first arguments, as many as the very first says, then becomes the
-/// rest. The shell itself enters, so nothing is ever started outside.
+/// A script that enters the cgroups in its first arguments, whose count comes first, and then
+/// executes the rest. The shell itself enters, so nothing ever starts outside.
 const ENTER: &str =
     r#"n=$1; shift; while [ "$n" -gt 0 ]; do { echo 0 >"$1"; } 2>/dev/null || :; shift; n=$((n - 1)); done; exec "$@""#;
 
 impl Cgroups {
-    /// Finds out where this process may make cgroups, if anywhere. `asked` is
-    /// below the mount points; empty, there shall be none.
+    /// Finds out where this process may make cgroups, if anywhere. `asked` is below the mount
+    /// points; an empty value turns cgroups off.
     ///
     /// # Errors
     /// Why there are none.
@@ -69,7 +71,7 @@ impl Cgroups {
         if place.mounts.is_empty() { Err(why) } else { Ok(Self { place, layout: layout.clone() }) }
     }
 
-    /// Below the mount points, for steps of a daemon's builds.
+    /// The parent cgroup of a daemon's steps, relative to the mount points.
     pub fn parent(&self, key: &str) -> String {
         format!("{}/{key}", self.place.path)
     }
@@ -95,7 +97,7 @@ impl Cgroups {
         }
     }
 
-    /// Ends what a daemon left behind that runs no more.
+    /// Kills the processes that a stopped daemon left behind.
     pub async fn clear(&self, key: &str) {
         let folders = self.place.mounts.iter().map(|mount| below(mount, &self.parent(key)));
         let folders = folders.filter(|folder| folder.exists()).collect();
@@ -110,7 +112,7 @@ impl Cgroups {
         Some(Group { folders: folders.collect(), others: self.others(&path) })
     }
 
-    /// Ends what daemons left behind that ended unseen; those of `kept` run.
+    /// Kills the leftovers of daemons that ended unobserved. The daemons in `kept` still run.
     pub async fn sweep(&self, kept: &HashSet<String>) {
         let mut left: HashMap<String, Group> = HashMap::new();
         for mount in &self.place.mounts {
@@ -139,7 +141,7 @@ impl Cgroups {
 }
 
 impl Group {
-    /// A command line that is the given one, within the cgroup from its first moment.
+    /// Wraps a command line so that it runs in the cgroup from the start.
     pub fn enter(&self, words: &[OsString]) -> Vec<OsString> {
         let files = self.folders.iter().map(|folder| folder.join(DAEMON).join("cgroup.procs").into_os_string());
         let head = ["/bin/sh", "-c", ENTER, "sh", &self.folders.len().to_string()].map(OsString::from);
@@ -170,14 +172,14 @@ impl Group {
     }
 }
 
-/// Whether a process that this one starts may go there: one does.
+/// Tests whether a child process may enter the cgroup, by starting one.
 fn enterable(folder: &Path) -> io::Result<()> {
     let probe = folder.join(PROBE);
     fs::create_dir(&probe).or_else(|error| if probe.exists() { Ok(()) } else { Err(error) })?;
     let mut command = Command::new("/bin/sh");
     command.args(["-c", "echo 0 >\"$1\"", "sh"]).arg(probe.join("cgroup.procs")).env_clear();
     let status = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status();
-    // Not before the kernel has freed who was there: swept later.
+    // This fails until the kernel has freed the process. A later sweep removes it.
     let _ = fs::remove_dir(&probe);
     if status?.success() { Ok(()) } else { Err(io::Error::other("no process may be moved there")) }
 }
@@ -189,7 +191,7 @@ fn below(mount: &Path, path: &str) -> PathBuf {
 /// Processes of a cgroup and of those below.
 fn members(folder: &Path) -> Vec<i32> {
     let own = fs::read_to_string(folder.join("cgroup.procs")).unwrap_or_default();
-    // Those of other namespaces are told as 0.
+    // Processes of other namespaces are listed as 0.
     let mut pids: Vec<_> = own.lines().filter_map(|line| line.parse().ok()).filter(|pid| *pid > 0).collect();
     children(folder).iter().for_each(|child| pids.extend(members(child)));
     pids

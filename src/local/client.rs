@@ -52,7 +52,7 @@ pub async fn ask<T: DeserializeOwned>(
     })?;
     let exchange = async {
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
-        // Ends with its sender.
+        // The connection task ends when the sender is dropped.
         tokio::spawn(connection);
         let mut request = Request::builder().method(method).uri(path).body(Body::empty())?;
         request.headers_mut().insert(header::HOST, HeaderValue::from_static("farm"));

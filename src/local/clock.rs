@@ -1,6 +1,6 @@
-//! Time goes by, and certificates end; the clock of the host may be wrong, and be put right while the farm runs.
-//! Times that are yet to come are taken for now, or a daemon would be kept until
-//! then; going forward makes builds look old, and what runs is never cut for that.
+//! Renews certificates and handles jumps of the host's clock. After a jump back, future timestamps
+//! are reset to now, or a daemon would be kept until then. A jump forward makes builds look old,
+//! but never cuts a running one.
 #![expect(clippy::disallowed_methods, reason = "shell: looks at both clocks")]
 
 use std::sync::Arc;
@@ -17,10 +17,10 @@ use crate::families::build_farm::ledger::Outcome;
 /// How often the clocks are compared.
 const EVERY: Duration = Duration::from_secs(5);
 
-/// What a clock may be put right by without a word.
+/// The largest clock correction that is ignored.
 pub const SLACK: SignedDuration = SignedDuration::from_secs(30);
 
-/// By how much the wall clock went another way than the steady one, if that is worth a word. Pure.
+/// How far the wall clock jumped against the monotonic one, if that exceeds the slack. Pure.
 pub fn jumped(wall: SignedDuration, steady: Duration) -> Option<SignedDuration> {
     let by = wall.saturating_sub(SignedDuration::try_from(steady).unwrap_or(SignedDuration::MAX));
     (by.abs() > SLACK).then_some(by)
@@ -66,7 +66,7 @@ fn renew(core: &Core) {
     }
 }
 
-/// Takes every time that is yet to come for now; returns how many projects had one.
+/// Resets every future timestamp to now. Returns how many projects had one.
 ///
 /// # Errors
 /// The store's.

@@ -30,21 +30,21 @@ pub struct Programs {
 pub struct Common {
     /// Where everything is.
     pub layout: Layout,
-    /// What runs.
+    /// The programs to run.
     pub programs: Programs,
-    /// What the user gave for all daemons.
+    /// The user's configuration for all daemons.
     pub base: Base,
     /// Size of the disk that caches share, in bytes.
     pub disk: u64,
     /// Port that daemons listen on, each on its own address.
     pub port: u16,
-    /// Variables of daemons; their own come after.
+    /// Variables for all daemons. Each daemon's own are added after them.
     pub environment: Vec<(String, OsString)>,
     /// `PATH` of daemons: theirs first, then this process's.
     pub path: OsString,
     /// Name of the user that runs them, where it is known.
     pub user: Option<String>,
-    /// What lies between steps of builds and this host.
+    /// How build steps are isolated from this host.
     pub steps: Steps,
 }
 
@@ -66,7 +66,7 @@ impl Common {
         let mut words: Vec<OsString> = Vec::new();
         if let Some(rootlesskit) = &self.programs.rootlesskit {
             words.push(rootlesskit.into());
-            // Where the daemon is reached is on the host; its own network is made within.
+            // The daemon's listener belongs in the host's network. Its own network is created inside.
             words.extend(["--net=host", "--copy-up=/run"].map(OsString::from));
         }
         words.extend(self.steps.enter(Some(SocketAddrV4::new(address, self.port))));
@@ -76,7 +76,7 @@ impl Common {
         let mut environment = self.environment.clone();
         environment.push(("PATH".to_owned(), self.path.clone()));
         if self.programs.rootlesskit.is_some() {
-            // Where runc keeps what runs, as long as it is told that this is no real root.
+            // runc keeps its state here when it knows that it is not the real root.
             environment.push(("XDG_RUNTIME_DIR".to_owned(), self.layout.daemon(key).join("runtime").into()));
             environment.push(("USER".to_owned(), self.user.clone().unwrap_or_else(|| "user".to_owned()).into()));
         }
@@ -88,7 +88,7 @@ impl Common {
         Room::on_disk(gib(cache_gi), self.disk)
     }
 
-    /// How a daemon is asked. Needs a runtime to run in.
+    /// A client for a daemon. Needs a tokio runtime.
     ///
     /// # Errors
     /// When its socket has no address.
@@ -106,7 +106,7 @@ impl Common {
             tls.into_iter().map(|(name, file)| (name.to_owned(), text(&certificates.join(file)))).collect();
         let socket = format!("unix://{}", self.layout.socket(key).display());
         let reached = match self.steps.network {
-            // It is handed what listens on this host.
+            // The daemon inherits a listener in the host's network.
             Some(_) => "fd://".to_owned(),
             None => format!("tcp://{address}:{}", self.port),
         };
@@ -116,7 +116,7 @@ impl Common {
             grpc.insert("address".to_owned(), Value::Array(addresses));
             grpc.insert("tls".to_owned(), Value::Table(tls));
         }
-        // Daemons must not share the one that is usual.
+        // Daemons must not share the default socket.
         let traces = [("socketPath".to_owned(), text(&self.layout.traces(key)))].into_iter().collect();
         table.insert("otel".to_owned(), Value::Table(traces));
         table.insert("root".to_owned(), text(&self.layout.cache(key)));
@@ -136,7 +136,7 @@ impl Common {
                 oci.insert("enabled".to_owned(), Value::Boolean(true));
                 oci.insert("binary".to_owned(), text(&Steps::runtime(&self.layout)));
                 if self.steps.network.is_some() {
-                    // That of the daemon, which is not the host's.
+                    // `host` means the daemon's network here, not this host's.
                     oci.entry("networkMode").or_insert_with(|| Value::String("host".to_owned()));
                 }
                 if let Some(steps) = steps {
@@ -163,7 +163,7 @@ impl Configuration {
         toml::to_string(&table).unwrap_or_default()
     }
 
-    /// What identifies it, with the certificate that the daemon reads at its start.
+    /// A fingerprint of the configuration and of the certificate that the daemon reads at startup.
     pub fn fingerprint(&self, certificate: &[u8]) -> String {
         let mut hash = Sha256::new();
         hash.update(&self.toml);

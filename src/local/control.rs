@@ -1,5 +1,5 @@
-//! The farm's own socket in the state folder: for `ps`, `logs`, `stop`, `rm`,
-//! `prune` and `accept` of whoever may open it, and for what watches it. Plain HTTP.
+//! The farm's own socket in the state folder: for `ps`, `logs`, `stop`, `rm`, `prune` and `accept`,
+//! and for monitoring. Plain HTTP.
 #![expect(clippy::disallowed_methods, reason = "shell: judges entries at the time of asking")]
 
 use std::io;
@@ -31,7 +31,7 @@ use crate::key::ProjectKey;
 use crate::provisioner::Provisioner as _;
 use crate::provisioner::project::Selection;
 
-/// How this farm is used.
+/// What clients need to know to use this farm.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Info {
@@ -69,13 +69,13 @@ impl Info {
         format!("unix://{}", self.socket.display())
     }
 
-    /// How its folder is named to commands, with a space before; nothing where it is the usual one.
+    /// The flag that names its state folder, with a leading space; empty for the default folder.
     pub fn state_flag(&self) -> String {
         state_flag(self.usual, &self.state)
     }
 }
 
-/// How a state folder is named to commands, with a space before; nothing where it is the usual one.
+/// The flag that names a state folder, with a leading space; empty for the default folder.
 pub fn state_flag(usual: bool, folder: &Path) -> String {
     match usual {
         true => String::new(),
@@ -86,18 +86,18 @@ pub fn state_flag(usual: bool, folder: &Path) -> String {
 /// What the handlers work with.
 #[derive(Debug)]
 pub struct Control {
-    /// What is known and can be changed.
+    /// The farm's shared state.
     pub core: Arc<Core>,
-    /// The same projects as the routing API tells of.
+    /// The provisioner, shared with the routing API.
     pub farm: Arc<Farm>,
-    /// How it is used.
+    /// The information for clients.
     pub info: Info,
 }
 
 /// Binds a socket, which only its owner may open. One that an earlier run left is replaced.
 ///
 /// # Errors
-/// The operating system's.
+/// An error of the operating system.
 pub fn bind(path: &Path) -> io::Result<UnixListener> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -125,7 +125,7 @@ type Shared = State<Arc<Control>>;
 /// How much later than its client a daemon may say that a build has ended.
 const LATE: Duration = Duration::from_secs(2);
 
-/// Pause between two looks at that.
+/// Pause between two checks for the end of a build.
 const LOOK: Duration = Duration::from_millis(20);
 
 /// How long the end of a daemon is waited for: one that did not say at once that nothing runs there is asked again
@@ -234,7 +234,7 @@ impl Control {
 }
 
 impl Control {
-    /// Removes a cache whole whose daemon has no room to prune it, after it was sent to zero.
+    /// Stops a daemon that has no room to prune, and removes its whole cache.
     async fn remove_idle(&self, key: &ProjectKey) -> Result<Json<Pruned>, Refusal> {
         self.free(key).await?;
         if self.core.writer.submit(key.as_str(), Change::Rest { cut: false }).await? == Outcome::StillWanted {
@@ -261,12 +261,12 @@ async fn project(State(control): Shared, Segment(key): Segment<String>) -> Resul
 struct Manner {
     #[serde(default)]
     cut: bool,
-    /// Seconds that the end of a cache is waited for.
+    /// Seconds to wait for the cache to be removed.
     #[serde(default = "erase")]
     within: u64,
 }
 
-/// How long that is, unless the call says otherwise.
+/// The default wait for the removal of a cache.
 fn erase() -> u64 {
     120
 }
@@ -286,7 +286,7 @@ async fn stop(
         return Err(Refusal::building(control.builds(&control.find(key.as_str())?.1).0));
     }
     if cut {
-        // After its builds are forgotten: it would be started again for them.
+        // Cut only after its builds are forgotten, or they would start it again.
         core.cut(key.as_str());
         core.index.poke(key.as_str());
     }
@@ -297,7 +297,7 @@ async fn stop(
     Ok(Json(Stopped { ended }))
 }
 
-/// What a stop came to.
+/// The result of a stop.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Stopped {
     /// Whether its daemon has ended; if not, a build has come, or it takes its time.
@@ -337,7 +337,7 @@ async fn remove(
     }
 }
 
-/// What accepting came to.
+/// The result of an accept.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct Accepted {
     /// Whether the project was pinned to a repository.
@@ -351,10 +351,10 @@ async fn accept(State(control): Shared, Segment(key): Segment<String>) -> Result
     Ok(Json(Accepted { pinned: outcome == Outcome::Done }))
 }
 
-/// What pruning one cache came to.
+/// The result of pruning one cache.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub struct Pruned {
-    /// Bytes that BuildKit freed; none are told of a cache that was removed whole.
+    /// Bytes that BuildKit freed; absent if the whole cache was removed.
     pub bytes: Option<u64>,
     /// Whether the cache was removed whole.
     pub removed: bool,

@@ -32,11 +32,11 @@ pub struct Core {
     pub common: Common,
     /// How they are run.
     pub runtime: Runtime,
-    /// What decides.
+    /// The farm's settings.
     pub settings: Arc<Settings>,
-    /// What is known.
+    /// The current records and daemons.
     pub index: Arc<Index>,
-    /// The way to change it.
+    /// The only writer of the records.
     pub writer: Arc<Writer>,
     /// Certificates.
     pub certificates: Certificates,
@@ -44,9 +44,9 @@ pub struct Core {
     pub storage: Storage,
     /// The disk that caches share.
     pub disk: Disk,
-    /// What the gateway is told of daemons.
+    /// The gateway's table of daemons.
     pub directory: Arc<Directory>,
-    /// What the gateway tells.
+    /// The gateway's open streams.
     pub streams: Arc<Streams>,
     /// Builds that ended.
     pub counters: Counters,
@@ -54,13 +54,13 @@ pub struct Core {
     pub clock: Clock,
     /// Snapshots kept of a cache.
     pub keep_snapshots: usize,
-    /// Cancelled when the farm ends as soon as nothing runs.
+    /// Cancelled to end the farm once no build runs.
     pub draining: CancellationToken,
-    /// Cancelled when it ends whatever runs.
+    /// Cancelled to end the farm at once, cutting builds.
     pub cutting: CancellationToken,
-    /// Who uses a cache: its daemon, or who copies it.
+    /// A lock per cache, held by its daemon or during a copy.
     pub caches: Caches,
-    /// Daemons that go whatever runs there; those that have gone so, and when.
+    /// Daemons to stop despite running builds, each with the time it stopped, once it has.
     pub cuts: Mutex<HashMap<String, Option<Instant>>>,
     /// Whether untrusted builds run beside others, with nothing but a process between them.
     pub unisolated_forks: bool,
@@ -101,26 +101,26 @@ impl Core {
         self.cuts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Lets a daemon go whatever runs there, once. Its keeper has to be told.
+    /// Marks a daemon to be stopped once, despite running builds. The caller must notify its keeper.
     pub fn cut(&self, key: &str) {
         let mut cuts = self.cuts();
         cuts.retain(|_, gone| gone.is_none_or(|at| at.elapsed() < AFTER_CUT));
         cuts.insert(key.to_owned(), None);
     }
 
-    /// Whether it was said that a daemon goes whatever runs there.
+    /// Whether a daemon is marked to be stopped despite running builds.
     pub(super) fn is_cut(&self, key: &str) -> bool {
         matches!(self.cuts().get(key), Some(None))
     }
 
-    /// It has gone.
+    /// Notes that a marked daemon has stopped.
     pub(super) fn uncut(&self, key: &str) {
         if let Some(gone) = self.cuts().get_mut(key) {
             gone.get_or_insert_with(instant);
         }
     }
 
-    /// Whether whoever dials a daemon is likely a client whose build was cut.
+    /// Whether a dial of this daemon probably comes from a client whose build was cut.
     pub(super) fn was_cut(&self, key: &str) -> bool {
         self.cuts().get(key).is_some_and(|gone| gone.is_none_or(|at| at.elapsed() < AFTER_CUT))
     }
@@ -130,7 +130,7 @@ impl Core {
         self.unisolated_forks || self.runtime.isolates()
     }
 
-    /// Ends and unmounts what a dead daemon left below its cache. Only for who has that cache alone.
+    /// Ends and unmounts what a dead daemon left below its cache. The caller must have exclusive use of the cache.
     pub(super) async fn clear(&self, key: &str) {
         self.runtime.clear(key, &self.common.layout.cache(key)).await;
     }

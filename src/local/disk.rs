@@ -1,6 +1,9 @@
-//! The disk that all caches of one host share. It is looked at before a build
-//! begins and while builds run; when it is nearly full, caches that no build
-//! uses are pruned, the least recently used first, before a build fails.
+//! The disk that all caches of one host share. It is looked at before a build begins and while
+//! builds run; when it is nearly full, caches that no build uses are pruned, the least recently
+//! used first, before a build fails.
+//!
+//! In: disk usage and the projects. Out: pruned caches, or a refusal to start a build. IO: the file
+//! system and the daemons' sockets.
 #![expect(clippy::disallowed_methods, reason = "shell: judges entries and looks at the time of asking")]
 
 pub mod plan;
@@ -28,10 +31,10 @@ use crate::families::build_farm::build::room::size;
 use crate::families::build_farm::lifecycle;
 use plan::{Cache, Marks, Shortage, Step, next, shortage};
 
-/// Pause between two looks, while builds may fill the disk soon and otherwise.
+/// The poll intervals: while builds may fill the disk soon, and otherwise.
 const LOOK: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
 
-/// How long a route waits for room. What takes longer goes on beside its build.
+/// How long a route waits for room. After that, pruning continues beside its build.
 const ROUTE: Duration = Duration::from_secs(20);
 
 /// How long BuildKit may take to prune.
@@ -40,14 +43,14 @@ const PRUNE: Duration = Duration::from_secs(300);
 /// After a prune BuildKit may remove files a moment later.
 const REMOVED: Duration = Duration::from_secs(1);
 
-/// Less than this is not worth that moment.
+/// A prune of fewer bytes is not worth waiting for.
 const LITTLE: u64 = 16 << 20;
 
 /// For how long a cache that could give no more is left alone, unless it is used.
 const SPENT: Duration = Duration::from_secs(30);
 
-/// For how long a cache is waited for that no entry holds, though its daemon
-/// says that a build runs there: it says a moment after its client that one has ended.
+/// How long to wait for a cache without entries whose daemon still reports a build. The daemon
+/// reports the end a moment after the client.
 const ENDING: Duration = Duration::from_secs(2);
 
 /// Pause after no cache could make room.
@@ -60,9 +63,9 @@ pub struct Disk {
     /// The command that frees room.
     frees: String,
     reserve: Reserve,
-    /// Held by whoever makes room: each cache that could give no more, when it was last used then, and when that was.
+    /// Locked while room is made. Maps each exhausted cache to its last use and to the time it was exhausted.
     spent: Mutex<HashMap<String, (Option<Timestamp>, Instant)>>,
-    /// Whether it was told that there is no room.
+    /// Whether the lack of room has been logged.
     told: AtomicBool,
 }
 
@@ -78,7 +81,7 @@ pub struct Full {
 }
 
 impl Disk {
-    /// That of a state folder, which commands name by `flag`.
+    /// The disk of a state folder. `flag` names that folder in suggested commands.
     pub fn new(folder: &Path, flag: &str) -> Self {
         Self {
             folder: folder.to_owned(),
@@ -89,7 +92,7 @@ impl Disk {
         }
     }
 
-    /// Adds how to mend it to what a full disk made fail.
+    /// Adds a hint to an error message that a full disk caused.
     pub fn explain(&self, text: String) -> String {
         let full = text.contains("No space left on device") && !text.contains(&self.frees);
         if full { format!("{text}; {}", self.frees) } else { text }
@@ -101,7 +104,7 @@ impl Disk {
         measured.unwrap_or_else(|error| Err(io::Error::other(error)))
     }
 
-    /// Keeps room for what frees room, while there is plenty.
+    /// Reserves space for later prunes, while there is plenty.
     async fn keep_reserve(&self, volume: Volume) {
         let reserve = Reserve::new(&self.folder);
         // Without it a disk that is full is only harder to mend.
@@ -136,11 +139,11 @@ pub fn warning(folder: &Path, flag: &str) -> Option<String> {
     ))
 }
 
-/// The size of the disk that a folder is on; a size that varies a little, as
-/// that of a quota may, is always the same.
+/// The size of the disk that a folder is on; it is rounded, so that a slightly varying quota gives
+/// a stable value.
 ///
 /// # Errors
-/// The operating system's.
+/// An error of the operating system.
 pub fn total(folder: &Path) -> io::Result<u64> {
     let total = upkeep::volume(folder)?.bytes_total;
     let step = (total.checked_next_power_of_two().unwrap_or(1 << 63) / 64).max(1);
@@ -171,7 +174,7 @@ pub async fn watch(core: Arc<Core>) {
 /// # Errors
 /// [`Full`], when nothing can be begun any more.
 pub async fn before_build(core: &Core, key: &str) -> Result<(), Full> {
-    // A disk that cannot be measured is told by what fails on it.
+    // If the disk cannot be measured, later failures report the problem.
     let Ok(volume) = core.disk.measure().await else { return Ok(()) };
     if shortage(&volume, true).is_none() {
         return Ok(());
@@ -226,7 +229,7 @@ async fn make_room(core: &Core, own: Option<&str>) -> bool {
                 0
             }
         };
-        // Builds write meanwhile: what gave nothing is not waited for.
+        // Builds keep writing, so do not wait after a prune that freed next to nothing.
         let wait = if given < LITTLE { Duration::ZERO } else { REMOVED };
         if !enough(core, building, wait).await {
             spent.insert(key.clone(), (used.get(key).copied().flatten(), Instant::now()));
@@ -263,7 +266,7 @@ fn cache(
     Cache {
         own: own == Some(key.as_str()),
         used,
-        // The client whose build has ended may be back by the time that its daemon says so.
+        // A client may start its next build before the daemon reports the end of the last.
         busy: entries || (builds && own != Some(key.as_str())),
         ending: builds && !entries,
         up: live.is_some(),
@@ -272,7 +275,7 @@ fn cache(
     }
 }
 
-/// What came of a step.
+/// The result of a step.
 struct Freed {
     bytes: u64,
     said: String,
@@ -283,7 +286,7 @@ async fn take(core: &Core, step: &Step, free: Option<u64>) -> Result<Freed, Stri
     match step {
         Step::Ask(key) => ask(core, key, free).await,
         Step::Wake(key) => {
-            // The last use stays what it was, or the cache would be the newest of all.
+            // Wake it without counting a use, or its cache would become the most recently used.
             if core.draining.is_cancelled() {
                 // Nothing is started any more.
                 return remove(core, key).await;
@@ -320,7 +323,7 @@ async fn remove(core: &Core, key: &str) -> Result<Freed, String> {
     let removed = core.storage.remove(&core.common.layout.cache(key)).await;
     removed.map_err(|error| super::keeper::chain(&error))?;
     note(core, key, 0).await;
-    // How much that was is not known; it was there.
+    // The freed size is unknown, but the cache did exist.
     Ok(Freed { bytes: LITTLE, said: "removed the cache of a daemon at zero".to_owned() })
 }
 
@@ -335,7 +338,7 @@ async fn note(core: &Core, key: &str, bytes: u64) {
     }
 }
 
-/// Says once that there is too little room.
+/// Logs once that there is too little room.
 fn tell(core: &Core, volume: &Volume) {
     if plan::is_nearly_full(volume) && !core.disk.told.swap(true, Ordering::Relaxed) {
         tracing::error!(

@@ -6,7 +6,7 @@ use std::ffi::OsString;
 
 use tokio::process::Command;
 
-/// What daemons get, where it is set.
+/// The variables that daemons inherit.
 pub const NAMED: [&str; 19] = [
     "PATH",
     "HOME",
@@ -29,10 +29,10 @@ pub const NAMED: [&str; 19] = [
     "no_proxy",
 ];
 
-/// The name of a variable that daemons may get beside those.
+/// Checks the name of an additional variable for daemons.
 ///
 /// # Errors
-/// It is none, or one of our own.
+/// It is not a valid name, or it is one of our own variables.
 pub fn name(text: &str) -> Result<String, String> {
     let well_formed = !text.is_empty()
         && !text.starts_with(|c: char| c.is_ascii_digit())
@@ -46,7 +46,7 @@ pub fn name(text: &str) -> Result<String, String> {
     Ok(text.to_owned())
 }
 
-/// Those of an environment that daemons get.
+/// Picks the variables that daemons inherit.
 pub fn chosen(
     all: impl Iterator<Item = (OsString, OsString)>,
     further: &[String],
@@ -55,12 +55,12 @@ pub fn chosen(
         .filter(|(name, _)| NAMED.contains(&name.as_str()) || further.contains(name))
 }
 
-/// Those of this process.
+/// Picks them from this process's environment.
 pub fn of_this_process(further: &[String]) -> Vec<(String, OsString)> {
     chosen(std::env::vars_os(), further).collect()
 }
 
-/// Gives a helper those that are named, and no other.
+/// Restricts a helper's environment to the listed variables.
 pub(super) fn restrict(command: &mut Command) -> &mut Command {
     command.env_clear().envs(of_this_process(&[]))
 }

@@ -24,10 +24,10 @@ use crate::key::{Arch, Project, ProjectKey, RepositoryIds};
 use crate::provisioner::project::{BuildKit, Detail, Owner, Page, Selection};
 use crate::provisioner::{BuildId, ProvisionError, Provisioner, Released};
 
-/// When to try again what the store could not keep.
+/// The retry delay after a failed write to the store.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 
-/// The same after no cache could make room on the disk.
+/// The retry delay when no cache could make room on the disk.
 const FULL_RETRY_AFTER: Duration = Duration::from_secs(30);
 
 /// How new projects are made.
@@ -46,19 +46,19 @@ pub struct Farm {
     terms: Terms,
 }
 
-/// Whoever asks again makes it anew.
+/// The error for a project that was deleted. A retry creates it again.
 fn gone(key: &ProjectKey) -> ProvisionError {
     let message = format!("project {key} was removed meanwhile");
     ProvisionError::Unavailable { message, retry_after: Duration::from_secs(1) }
 }
 
-/// What gives a cache to a repository that has other ids.
+/// The command that hands a cache to a repository with different ids.
 fn accept(key: &ProjectKey) -> String {
     format!("bko-install accept {key}")
 }
 
 impl Farm {
-    /// Over what the keepers work with, too.
+    /// A provisioner over the state that the keepers share.
     pub fn new(core: Arc<Core>, terms: Terms) -> Self {
         Self { core, terms }
     }
@@ -77,7 +77,7 @@ impl Farm {
         ProvisionError::Unavailable { message, retry_after: RETRY_AFTER }
     }
 
-    /// New builds are sent elsewhere, or later, while the farm ends.
+    /// Refuses new builds while the farm shuts down.
     fn open(&self) -> Result<(), ProvisionError> {
         if self.core.draining.is_cancelled() {
             let message = "the farm is ending".to_owned();
@@ -86,7 +86,7 @@ impl Farm {
         Ok(())
     }
 
-    /// What this host can build.
+    /// Refuses a project that this host cannot build.
     fn accept(&self, project: &Project, key: &ProjectKey) -> Result<(), ProvisionError> {
         if key.is_fork() && !self.core.runtime.isolates() && !self.terms.unisolated_forks {
             return Err(ProvisionError::Forbidden(
@@ -102,8 +102,8 @@ impl Farm {
         Ok(())
     }
 
-    /// Whether the project that is there, if any is, may serve this; and the ids
-    /// that it has to be pinned to.
+    /// Checks that the existing project, if any, may serve this request. Returns the ids to pin it
+    /// to.
     fn check(&self, project: &Project, key: &ProjectKey) -> Result<Option<RepositoryIds>, ProvisionError> {
         let Some(record) = self.core.index.get(key.as_str()) else { return Ok(None) };
         let there = &record.project;
@@ -203,7 +203,7 @@ impl Provisioner for Farm {
         loop {
             let mut changed = std::pin::pin!(notify.notified());
             changed.as_mut().enable();
-            // It was there, and nobody makes it again for whoever waits here.
+            // The project was deleted, and waiting will not bring it back.
             if self.core.index.get(key.as_str()).is_none() {
                 return Err(gone(key));
             }

@@ -1,5 +1,7 @@
-//! BuildKit from its stock image, without Docker: pulled from a registry,
-//! verified, and unpacked into the state folder.
+//! Fetches BuildKit from its stock image, without Docker.
+//!
+//! In: an image reference. Out: verified programs in the state folder. IO: the registry and the
+//! file system.
 #![expect(clippy::disallowed_methods, reason = "shell: reads and writes files")]
 
 mod credentials;
@@ -24,10 +26,9 @@ use super::certificates::replace;
 use super::files;
 use manifest::Layer;
 
-/// The stock image that `--buildkit auto` falls back to. A digest belongs behind
-/// the tag, `…:v0.34.2-rootless@sha256:…`: nothing else is accepted then. Without
-/// one, the digest that came first is told, noted, and nothing else is accepted
-/// from then on.
+/// The stock image that `--buildkit auto` falls back to. A digest belongs behind the tag,
+/// `…:v0.34.2-rootless@sha256:…`: nothing else is accepted then. Without one, the first digest that
+/// is fetched is logged and pinned.
 pub const STOCK: &str = crate::families::build_farm::settings::DAEMON_IMAGE;
 
 /// Where it comes from.
@@ -41,7 +42,7 @@ pub struct Source {
     pub docker_config: Option<PathBuf>,
 }
 
-/// Why BuildKit could not be had from its image.
+/// Why BuildKit could not be fetched from its image.
 #[derive(Debug, thiserror::Error)]
 pub enum FetchError {
     /// Not a mirror.
@@ -52,44 +53,44 @@ pub enum FetchError {
     Pull {
         /// The image, as asked for.
         image: String,
-        /// Why.
+        /// The cause.
         source: Box<OciDistributionError>,
     },
-    /// The registry has not got what this state folder holds to.
+    /// The registry does not have the digest that this state folder has pinned.
     #[error("cannot pull \"{image}\": the registry has not got {digest}, which it was when it first came here")]
     Held {
         /// The image, as asked for.
         image: String,
-        /// What it was.
+        /// The pinned digest.
         digest: String,
-        /// Where that is noted.
+        /// The file that holds the pin.
         file: PathBuf,
         /// What the registry said.
         source: Box<OciDistributionError>,
     },
-    /// A part of it never came whole.
+    /// A part of the image could not be downloaded completely.
     #[error("cannot pull \"{image}\": {digest} ended early {tries} times")]
     Cut {
         /// The image, as asked for.
         image: String,
         /// The part.
         digest: String,
-        /// How often in a row nothing more of it came.
+        /// How many attempts in a row made no progress.
         tries: u32,
-        /// Why, the last time.
+        /// The last error.
         source: io::Error,
     },
-    /// What came is not what was promised.
+    /// The download does not match its digest.
     #[error("cannot pull \"{image}\": what came is not {digest}, but {came}")]
     Differs {
         /// The image, as asked for.
         image: String,
-        /// What was promised.
+        /// The expected digest.
         digest: String,
-        /// What came.
+        /// The actual digest.
         came: String,
     },
-    /// What it says of itself cannot be.
+    /// The image's manifest is invalid.
     #[error("cannot pull \"{image}\": its manifest is refused: {why}")]
     Manifest {
         /// The image, as asked for.
@@ -139,11 +140,11 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// A connection that brings nothing for so long is cut.
 const STALLED: Duration = Duration::from_secs(30);
 
-/// Told of bytes that came and bytes in all.
+/// Called with the bytes received and the total.
 pub type Progress<'a> = &'a (dyn Fn(u64, u64) + Sync);
 
-/// Makes sure that `bin` has the programs of an image; returns its digest. What
-/// is there of the same image stays; what an image was when it first came is held to.
+/// Makes sure that `bin` has the programs of an image; returns its digest. Existing files of the
+/// same image are kept, and an image stays pinned to its first digest.
 ///
 /// # Errors
 /// See [`FetchError`].
@@ -170,7 +171,7 @@ pub async fn fetch(source: &Source, bin: &Path, progress: Progress<'_>) -> Resul
     let client = client(&place);
     let auth = credentials::find(source.docker_config.as_deref(), place.resolve_registry()).await;
     client.auth(&place, &auth, RegistryOperation::Pull).await.map_err(pull)?;
-    // Of the index, where there is one: the same on every architecture.
+    // Prefer the digest of the index: it is the same on every architecture.
     let pulled = client.pull_image_manifest_and_list_digest(&place, &auth).await;
     let (manifest, digest, index) = pulled.map_err(pull)?;
     let digest = index.unwrap_or(digest);
@@ -191,7 +192,7 @@ pub async fn fetch(source: &Source, bin: &Path, progress: Progress<'_>) -> Resul
 }
 
 impl Source {
-    /// Where the image is asked for, which is `held` if that is known.
+    /// The reference to pull, with the pinned digest `held` if there is one.
     fn place(&self, held: Option<&String>) -> Result<Reference, FetchError> {
         let image = held.map_or_else(|| self.image.clone(), |digest| self.image.clone_with_digest(digest.clone()));
         let Some(mirror) = &self.mirror else { return Ok(image) };
@@ -201,14 +202,14 @@ impl Source {
         };
         let place = format!("{}/{}{rest}", mirror.trim_end_matches('/'), image.repository());
         let place = place.parse::<Reference>().map_err(|_| FetchError::Mirror(mirror.clone()))?;
-        // What looks like no host is taken for a part of a repository.
+        // The parser reads a mirror that does not look like a host as part of the repository.
         if mirror.starts_with(place.registry()) { Ok(place) } else { Err(FetchError::Mirror(mirror.clone())) }
     }
 }
 
 /// Plain HTTP for a registry on this host only, as Docker has it.
 fn client(place: &Reference) -> Client {
-    // Somebody else may have chosen one, which will do.
+    // A provider that is already installed will do.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let registry = place.resolve_registry().to_owned();
     let host = registry.rsplit_once(':').map_or(registry.as_str(), |(host, _)| host);
@@ -239,7 +240,7 @@ impl Pulling<'_> {
         Ok(files)
     }
 
-    /// Goes on where an earlier try, or an earlier run, was cut.
+    /// Downloads a layer, resuming an interrupted attempt or run.
     async fn layer(&self, layer: &Layer<'_>, file: &Path, came: &(dyn Fn(u64) + Sync)) -> Result<(), FetchError> {
         let io = |error| FetchError::File(file.to_owned(), error);
         let Layer { descriptor: layer, size, .. } = *layer;
@@ -297,7 +298,7 @@ impl Pulling<'_> {
             have += bytes.len() as u64;
             came(have);
             if have > size {
-                // What it is will not be what was promised.
+                // The digest check will reject it.
                 return Ok(());
             }
         }

@@ -1,5 +1,5 @@
-//! Files of the state folder, opened for writing: never through a link, and
-//! never one that is also somewhere else, or somebody else's.
+//! Files of the state folder, opened for writing: never through a link, and never one that has
+//! another hard link or another owner.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -14,7 +14,7 @@ use rustix::fs::OFlags;
 /// # Errors
 /// The operating system's; or the file is not a plain one that belongs to this user alone.
 pub(super) fn open(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
-    // Without waiting for whoever reads a pipe that was put there.
+    // Do not block if a pipe was put in the file's place.
     let flags = OFlags::NOFOLLOW | OFlags::NONBLOCK;
     let flags = i32::try_from(flags.bits()).map_err(io::Error::other)?;
     let opened = options.create(true).mode(0o600).custom_flags(flags).open(path);

@@ -1,6 +1,5 @@
-//! Whether a state folder is believed: what others could have put there, or
-//! could put there at any time, is not. What decides is pure; `take` looks,
-//! makes the folder, or closes it.
+//! Decides whether a state folder is trusted: it is not if other users could have written to it, or
+//! still can. The decision is pure; `take` inspects, creates or restricts the folder.
 
 use std::fs::{self, DirBuilder, Metadata, Permissions};
 use std::io;
@@ -10,14 +9,14 @@ use std::path::{Path, PathBuf};
 /// Why a folder is not used.
 #[derive(Debug, thiserror::Error)]
 pub enum FolderError {
-    /// Another user's.
+    /// It belongs to another user.
     #[error("the state folder \"{}\" belongs to user {owner}, not to user {user} who runs this", folder.display())]
     Owner {
         /// The folder.
         folder: PathBuf,
-        /// Whose it is.
+        /// Its owner.
         owner: u32,
-        /// Who runs this.
+        /// The current user.
         user: u32,
     },
     /// A folder for everybody's files, as `/tmp` is.
@@ -42,20 +41,20 @@ pub enum FolderError {
     /// Others may enter it, and it is no state folder: closing it would lock them out.
     #[error("the folder \"{}\" holds other things than the state of a farm, and others use it", .0.display())]
     NoState(PathBuf),
-    /// Something in it is another's.
+    /// An entry belongs to another user.
     #[error("\"{}\" in the state folder belongs to user {owner}, not to user {user} who runs this", entry.display())]
     Foreign {
-        /// What it is.
+        /// The entry.
         entry: PathBuf,
-        /// Whose.
+        /// Its owner.
         owner: u32,
-        /// Who runs this.
+        /// The current user.
         user: u32,
     },
     /// Something in it could be changed by others.
     #[error("others may write to \"{}\" in the state folder (mode {mode:04o}), so it may be theirs", entry.display())]
     Writable {
-        /// What it is.
+        /// The entry.
         entry: PathBuf,
         /// Its mode.
         mode: u32,
@@ -65,7 +64,7 @@ pub enum FolderError {
     Above {
         /// The folder above.
         folder: PathBuf,
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// It cannot be looked at, made or closed.
@@ -150,13 +149,13 @@ impl Entry {
         self.path.file_name().is_some_and(|own| own == name)
     }
 
-    /// What file systems make by themselves in their topmost folder.
+    /// Whether a file system creates this entry by itself in its root.
     fn is_of_the_system(&self) -> bool {
         self.owner == 0 && self.kind == Kind::Folder && self.is("lost+found")
     }
 }
 
-/// What makes a folder the state of a farm: the first two are made at once, the last is what a backup has.
+/// The files that mark a state folder. The first two are created at once; a backup has the last.
 const MARKS: [&str; 3] = ["state.redb", "journal", "token"];
 
 /// What has to be done with a folder before it is used.
@@ -166,7 +165,7 @@ enum Verdict {
     Close,
 }
 
-/// Decides. `held` is what the folder holds, and some of what that holds.
+/// Judges a folder. `held` lists its entries and some of theirs.
 fn judge(folder: &Entry, held: &[Entry], user: u32) -> Result<Verdict, FolderError> {
     let (path, mode) = (folder.path.clone(), folder.mode);
     if folder.owner != user {
@@ -187,7 +186,7 @@ fn judge(folder: &Entry, held: &[Entry], user: u32) -> Result<Verdict, FolderErr
     if let Some(entry) = held.iter().find(|entry| entry.owner != user) {
         return Err(FolderError::Foreign { entry: entry.path.clone(), owner: entry.owner, user });
     }
-    // Where nobody else can enter, modes below say nothing.
+    // If no other user can enter the folder, the modes inside do not matter.
     let writable = |entry: &&&Entry| entry.kind != Kind::Other && entry.mode & 0o022 != 0;
     if let Some(entry) = held.iter().find(writable).filter(|_| others) {
         return Err(FolderError::Writable { entry: entry.path.clone(), mode: entry.mode });
@@ -195,7 +194,7 @@ fn judge(folder: &Entry, held: &[Entry], user: u32) -> Result<Verdict, FolderErr
     Ok(if others { Verdict::Close } else { Verdict::Keep })
 }
 
-/// What users and files of other user namespaces look like from within one.
+/// The id that unmapped owners have inside a user namespace.
 const UNKNOWN: u32 = 65_534;
 
 /// Why others could exchange what is below a folder.
@@ -218,7 +217,7 @@ pub(super) fn take(root: &Path, user: u32) -> Result<(), FolderError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             return DirBuilder::new().recursive(true).mode(0o700).create(root).map_err(io);
         }
-        // A link is as good as whoever made it.
+        // A link is only as trustworthy as its owner.
         Ok(link) if link.is_symlink() && ![0, user].contains(&link.uid()) => {
             return Err(FolderError::Owner { folder: root.to_owned(), owner: link.uid(), user });
         }
@@ -233,7 +232,7 @@ pub(super) fn take(root: &Path, user: u32) -> Result<(), FolderError> {
     let folder = Entry::new(root.to_owned(), &metadata);
     if judge(&folder, &held(root).map_err(io)?, user)? == Verdict::Close {
         fs::set_permissions(root, Permissions::from_mode(0o700)).map_err(io)?;
-        // What came in between, nobody has looked at.
+        // Check again: entries may have appeared before the folder was closed.
         judge(&folder, &held(root).map_err(io)?, user)?;
         tracing::warn!(
             "the state folder was open to others (mode {:04o}), and is its owner's alone now (0700)",
@@ -247,7 +246,7 @@ pub(super) fn take(root: &Path, user: u32) -> Result<(), FolderError> {
 fn above(root: &Path, user: u32) -> Result<(), FolderError> {
     let there = root.ancestors().skip(1).find(|folder| folder.exists()).unwrap_or(Path::new("/"));
     let real = there.canonicalize().map_err(|error| FolderError::Io(there.to_owned(), error))?;
-    // Where the folder itself is a link, those that it leads to.
+    // If the folder is a link, check the ancestors of its target too.
     let behind = root.canonicalize().ok().and_then(|path| path.parent().map(Path::to_owned));
     let behind = behind.as_deref().unwrap_or(&real);
     for folder in there.ancestors().chain(real.ancestors()).chain(behind.ancestors()) {
@@ -361,7 +360,7 @@ mod tests {
         fs::rename(root.join("file"), root.join("token")).unwrap();
         take(&root, user).unwrap();
         assert_eq!(fs::metadata(&root).unwrap().mode() & 0o7777, 0o700);
-        // Nor is a folder believed that another could be put in the place of.
+        // A folder that others could replace is not trusted either.
         fs::set_permissions(folder.path(), Permissions::from_mode(0o777)).unwrap();
         assert!(matches!(take(&root, user), Err(FolderError::Above { .. })));
         assert!(matches!(take(&folder.path().join("new"), user), Err(FolderError::Above { .. })));

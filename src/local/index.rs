@@ -24,7 +24,7 @@ pub struct Live {
     pub cache: Option<CacheRoom>,
 }
 
-/// All of it.
+/// The current state of the farm.
 #[derive(Debug)]
 pub struct Index {
     records: RwLock<HashMap<String, Arc<Record>>>,
@@ -32,7 +32,7 @@ pub struct Index {
     waiters: Mutex<HashMap<String, Weak<Notify>>>,
     /// Removals whose daemons and caches are still there, by key; a project of that name may be there again.
     removals: Mutex<HashMap<String, usize>>,
-    /// Told the key of everything that changes.
+    /// Receives the key of everything that changes.
     changes: mpsc::UnboundedSender<String>,
 }
 
@@ -74,7 +74,7 @@ impl Index {
         self.removals.lock().unwrap_or_else(PoisonError::into_inner).get(key).copied().unwrap_or(0)
     }
 
-    /// So many removals have nothing left.
+    /// Notes that `count` removals are complete.
     pub(super) fn erased(&self, key: &str, count: usize) {
         let mut removals = self.removals.lock().unwrap_or_else(PoisonError::into_inner);
         let left = removals.remove(key).unwrap_or(0).saturating_sub(count);
@@ -83,7 +83,7 @@ impl Index {
         }
     }
 
-    /// Takes over what the writer has made persistent, and what it removed on the way.
+    /// Publishes the changes and removals that the writer has persisted.
     pub(super) fn publish(&self, changes: Vec<(String, Option<Arc<Record>>)>, removed: Vec<String>) {
         {
             let mut removals = self.removals.lock().unwrap_or_else(PoisonError::into_inner);
@@ -113,7 +113,7 @@ impl Index {
         !self.live.read().unwrap_or_else(PoisonError::into_inner).is_empty()
     }
 
-    /// Takes over what a keeper knows of its daemon.
+    /// Publishes a keeper's view of its daemon.
     pub(super) fn set_live(&self, key: &str, live: Option<Live>) {
         {
             let mut all = self.live.write().unwrap_or_else(PoisonError::into_inner);
@@ -161,7 +161,7 @@ impl Index {
                 None => {}
             }
         }
-        // Nobody keeps daemons any more when the farm ends.
+        // The receiver is gone when the farm ends.
         let _ = self.changes.send(key);
     }
 }

@@ -1,11 +1,10 @@
-//! Changes since the base of the store was written: whole records, appended.
-//! What was appended survives the end of this process, however it ends; only a
-//! power cut may take what the kernel has not written yet.
+//! Changes since the base of the store was written: whole records, appended. An appended entry
+//! survives the end of this process, however it ends; only a power cut may take what the kernel has
+//! not written yet.
 //!
-//! An entry is its length (4 bytes, little endian), the first 8 bytes of its
-//! SHA-256, and JSON. A length of 0, or the first entry that is not whole, ends
-//! the journal. What is behind that is of the past: the file is written over and
-//! never shortened, so that its blocks stay its own when the disk is full.
+//! An entry is its length (4 bytes, little endian), the first 8 bytes of its SHA-256, and JSON. A
+//! length of 0, or the first entry that is not whole, ends the journal. Later bytes are stale: the
+//! file is written over and never shortened, so that its blocks stay its own when the disk is full.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -21,7 +20,7 @@ use super::record::Record;
 /// One change: the record as it is now; none when it is gone.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Entry<R = Record> {
-    /// The version of the base that it follows; of an older one it says nothing.
+    /// The version of the base that it follows. Entries for an older base are ignored.
     pub base: u64,
     /// The project.
     pub key: String,
@@ -41,17 +40,17 @@ pub struct Journal {
 
 const HEAD: usize = 12;
 
-/// What ends the journal: the length of no entry.
+/// The end marker: a length of zero.
 const END: [u8; 4] = [0; 4];
 
-/// Room that it has whatever else fills the disk: for hundreds of changes.
+/// Preallocated space, enough for hundreds of changes on a full disk.
 const ROOM: u64 = 1 << 20;
 
 impl Journal {
     /// Opens the journal and reads what is in it. A torn end is cut off.
     ///
     /// # Errors
-    /// The operating system's.
+    /// An error of the operating system.
     pub fn open(path: &Path) -> io::Result<(Self, Vec<Entry>)> {
         let mut file = files::open(path, OpenOptions::new().read(true).write(true))?;
         let mut bytes = Vec::new();
@@ -100,7 +99,7 @@ impl Journal {
         self.file.seek(SeekFrom::Start(self.end)).and_then(|_| self.file.write_all(&END))
     }
 
-    /// Without it a full disk only fails sooner.
+    /// Preallocates space. A failure only makes a full disk fail sooner.
     fn keep_room(&self) {
         let _ = fallocate(&self.file, FallocateFlags::KEEP_SIZE, 0, ROOM);
     }
@@ -113,7 +112,7 @@ impl Journal {
     /// Forgets all entries: the base has them now.
     ///
     /// # Errors
-    /// The operating system's.
+    /// An error of the operating system.
     pub fn clear(&mut self) -> io::Result<()> {
         self.end = 0;
         self.finish().or_else(|_| self.file.set_len(0))?;
@@ -205,7 +204,7 @@ mod tests {
         let (mut journal, _) = Journal::open(&path).unwrap();
         let blocks = || std::fs::metadata(&path).unwrap().blocks() * 512;
         let before = blocks();
-        // Of one length, so that what is written over it ends where an old one begins.
+        // The entries have equal lengths, so a new one ends exactly where an old one begins.
         journal.append(&[entry("p1"), entry("p2"), entry("p3")]).unwrap();
         journal.clear().unwrap();
         assert_eq!(keys(&Journal::open(&path).unwrap().1), [""; 0]);

@@ -1,6 +1,9 @@
-//! Keeps one daemon: starts it when it is wanted, watches it, and takes it
-//! down when nothing wants or uses it. One task per project that has something
-//! to do; what it does is decided by the build farm's pure functions.
+//! Keeps one daemon: starts it when it is wanted, watches it, and takes it down when nothing wants
+//! or uses it. One task per project that has something to do; what it does is decided by the build
+//! farm's pure functions.
+//!
+//! In: the project's record and the daemon's activity. Out: a running or stopped daemon, and its
+//! status. IO: its process, socket and files.
 #![expect(clippy::disallowed_methods, reason = "shell: decisions are dated here")]
 
 mod all;
@@ -51,9 +54,9 @@ struct Keeper {
     core: Arc<Core>,
     key: ProjectKey,
     running: Option<Running>,
-    /// What routes are told.
+    /// The state that routes see.
     state: DaemonState,
-    /// Starts that failed since one went well, and when the next may be.
+    /// Failed starts since the last success, and the earliest time for the next.
     failures: u32,
     not_before: Option<Instant>,
     /// What was seen of its builds and streams, and what was last said of them.
@@ -90,7 +93,7 @@ impl Keeper {
         loop {
             let mut changed = std::pin::pin!(notify.notified());
             changed.as_mut().enable();
-            // Before the step: what comes while it lasts must end the wait after it.
+            // Read these before the step, so that a cancellation during it ends the following wait.
             let (drained, cut) = (core.draining.is_cancelled(), core.cutting.is_cancelled());
             let step = self.step().await;
             let next = step.unwrap_or_else(|error| {
@@ -124,7 +127,7 @@ impl Keeper {
             self.erase().await;
             self.core.index.erased(self.key.as_str(), removals);
             *self = Self::new(self.core.clone(), self.key.clone());
-            // One that was routed to meanwhile begins anew.
+            // A project that was routed to meanwhile starts afresh.
             let again = self.core.index.get(self.key.as_str()).is_some();
             return Ok(if again { Next::Again } else { Next::Rest });
         };
@@ -139,7 +142,7 @@ impl Keeper {
         match (want, self.running.is_some()) {
             (Want::Zero, false) => self.rest(&record, now).await,
             (Want::Zero, true) => self.take_down(&record, Closing::Idle).await,
-            // It was let in by an `up` that had been told to.
+            // An earlier `up` allowed forks and admitted this one.
             (_, false) if self.key.is_fork() && !self.core.takes_forks() => self.rest(&record, now).await,
             (_, false) => self.start(&record).await,
             (_, true) => self.hold(&record, now).await,
@@ -196,7 +199,7 @@ impl Keeper {
             }
             let born = record.project.metadata.creation_timestamp.as_ref().map_or(now, |t| t.0);
             let left = lifecycle::FORK_REAP_GRACE.saturating_sub(lifecycle::age(born, now));
-            // What is older is still wanted, and is not let in.
+            // A fork that is older than the grace is still wanted, but may not run.
             let left = if left.is_zero() { RETRY } else { left };
             return Ok(Next::Wait(Some(left + Duration::from_millis(50))));
         }
@@ -226,7 +229,7 @@ impl Keeper {
             }
         }
         let _ = std::fs::remove_dir(layout.snapshots(key));
-        // Last: it is what says that something is left to remove.
+        // Remove this last: its presence shows that the removal is unfinished.
         match std::fs::remove_dir_all(layout.daemon(key)) {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
                 tracing::warn!(project.key = key, %error, "the folder of a daemon could not be removed");
@@ -235,7 +238,7 @@ impl Keeper {
         }
     }
 
-    /// Tells everybody who reads.
+    /// Publishes the daemon's state to the index and the gateway.
     fn publish(&self, record: &Record, live: Option<Live>, announced: Announced) {
         self.core.announce(&self.key, record, announced);
         let known = self.core.index.live(self.key.as_str());
@@ -272,7 +275,7 @@ impl Keeper {
     }
 }
 
-/// Returns when the daemon has ended, or one of its builds. Neither does where nothing runs.
+/// Returns when the daemon or one of its builds has ended. Never returns without a daemon.
 async fn ended_or_news(running: &mut Option<Running>) -> Option<Exit> {
     let Some(Running { process, observation, noted, .. }) = running else { return std::future::pending().await };
     tokio::select! {

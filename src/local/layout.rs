@@ -1,4 +1,4 @@
-//! What is where below the state folder. Pure.
+//! The paths below the state folder. Pure.
 
 use std::path::{Path, PathBuf};
 
@@ -11,7 +11,7 @@ pub struct Layout {
 /// Why a folder cannot hold the state.
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 pub enum LayoutError {
-    /// There is no usual one.
+    /// There is no home folder for the default.
     #[error("no state folder: HOME is not set to a folder, and an ordinary user's state is below it")]
     NoHome,
     /// Its sockets would not fit.
@@ -20,10 +20,10 @@ pub enum LayoutError {
          be; choose one of at most {ROOT_MAX} bytes"
     )]
     TooLong(String, usize),
-    /// Daemons must find it from wherever they are.
+    /// The path is relative. Daemons must find it from any working directory.
     #[error("the state folder \"{0}\" is not an absolute path")]
     Relative(String),
-    /// Their configuration is text.
+    /// The path is not text, which the daemons' configuration requires.
     #[error("the state folder \"{0}\" is not UTF-8 without control characters, quotes or backslashes")]
     NotText(String),
 }

@@ -13,7 +13,7 @@ pub struct Lock {
     _file: File,
 }
 
-/// Why it cannot be had.
+/// Why the lock cannot be taken.
 #[derive(Debug, thiserror::Error)]
 pub enum LockError {
     /// Somebody else has it.

@@ -18,7 +18,7 @@ const TAIL: u64 = 16 << 10;
 /// between is lost.
 ///
 /// # Errors
-/// The operating system's.
+/// An error of the operating system.
 pub fn bound(layout: &Layout, key: &str) -> io::Result<()> {
     let log = layout.log(key);
     if fs::metadata(&log)?.len() < LIMIT {
@@ -33,7 +33,7 @@ pub fn bound(layout: &Layout, key: &str) -> io::Result<()> {
 /// The last lines, from a position on.
 ///
 /// # Errors
-/// The operating system's.
+/// An error of the operating system.
 pub fn tail(path: &Path, from: u64, lines: usize) -> io::Result<String> {
     let mut file = File::open(path)?;
     let length = file.metadata()?.len();
@@ -49,7 +49,7 @@ pub fn tail(path: &Path, from: u64, lines: usize) -> io::Result<String> {
 /// error that it logged, else whatever comes last. Stack traces say little.
 ///
 /// # Errors
-/// The operating system's.
+/// An error of the operating system.
 pub fn last_word(path: &Path, from: u64) -> io::Result<Option<String>> {
     let text = tail(path, from, usize::MAX)?;
     let lines: Vec<_> = text.lines().filter(|line| !line.starts_with(char::is_whitespace)).collect();
@@ -61,7 +61,7 @@ pub fn last_word(path: &Path, from: u64) -> io::Result<Option<String>> {
     Ok(line.map(|line| line.chars().take(LINE).collect()))
 }
 
-/// Characters of a line that are told.
+/// The most characters of a line that are reported.
 const LINE: usize = 500;
 
 #[cfg(test)]

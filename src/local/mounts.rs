@@ -21,7 +21,7 @@ fn below(mountinfo: &str, folder: &Path) -> Vec<PathBuf> {
     points
 }
 
-/// Whether the root of whoever reads this is an overlay over layers below a folder.
+/// Whether the process with this mountinfo has an overlay root whose layers lie below a folder.
 fn rooted(mountinfo: &str, folder: &Path) -> bool {
     let root = mountinfo.lines().filter(|line| line.split(' ').nth(4) == Some("/"));
     root.filter_map(|line| line.split_once(" - overlay ")).any(|(_, rest)| {
@@ -52,12 +52,12 @@ fn unescaped(text: &str) -> PathBuf {
 
 /// Unmounts everything below a folder, whoever still uses it. Returns how many were mounted.
 ///
-/// What lies in the user namespace of an ordinary user's daemon has gone with it, and is not seen here.
+/// Mounts in the user namespace of a rootless daemon vanish with it, and are not visible here.
 ///
 /// # Errors
-/// What the first that stays says, with its path.
+/// The error and path of the first mount that stays.
 pub fn detach(folder: &Path) -> io::Result<usize> {
-    // The kernel knows no symbolic links.
+    // The kernel lists mount points with symbolic links resolved.
     let folder = match folder.canonicalize() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
         folder => folder?,
@@ -77,14 +77,14 @@ pub fn detach(folder: &Path) -> io::Result<usize> {
 /// Processes whose root is made of layers below a folder: steps that outlived their daemon.
 pub fn strays(folder: &Path) -> Vec<ProcessId> {
     let Ok(folder) = folder.canonicalize() else { return vec![] };
-    // Steps of root's daemons are in its own user namespace. In another, anybody mounts what looks like a step's root.
+    // Steps of root's daemons share our user namespace. In any other, a user could fake a step's root.
     let namespace = |pid: &str| std::fs::read_link(format!("/proc/{pid}/ns/user")).ok();
     let own = namespace("self").filter(|_| rustix::process::geteuid().is_root());
     let roots = |seen: &procfs::Seen| {
         if own.is_some() && namespace(&seen.id.pid.to_string()) != own {
             return false;
         }
-        // Those of others cannot be read, and are none of ours.
+        // Processes of other users cannot be read, and are not ours.
         std::fs::read_to_string(format!("/proc/{}/mountinfo", seen.id.pid)).is_ok_and(|text| rooted(&text, &folder))
     };
     procfs::all().into_iter().filter(|seen| !seen.ended && roots(seen)).map(|seen| seen.id).collect()

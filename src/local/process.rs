@@ -37,7 +37,7 @@ pub struct Invocation {
 pub struct Process {
     id: ProcessId,
     handle: AsyncFd<OwnedFd>,
-    /// Only of those that we started: whose end we must hear of.
+    /// Set only for a process that we started, which we must reap.
     child: Option<Child>,
     /// Where it is, with all that it starts; none where cgroups cannot be made.
     group: Option<Group>,
@@ -65,7 +65,7 @@ impl Process {
     /// Starts a program whose output is appended to `log`, within a cgroup if there is one.
     ///
     /// # Errors
-    /// The operating system's.
+    /// An error of the operating system.
     pub fn start(invocation: &Invocation, log: &Path, group: Option<Group>) -> io::Result<Self> {
         let log = open_log(log)?;
         let entering = group.as_ref().map(|group| group.enter(&invocation.words));
@@ -92,7 +92,7 @@ impl Process {
 
     /// Takes over a process that somebody else started; `None` when it has ended.
     pub fn adopt(id: ProcessId, group: Option<Group>) -> Option<Self> {
-        // In this order: the handle is then of the process that is looked at.
+        // Open the handle first, so that it refers to the process that is then checked.
         let handle = handle(id.pid).ok()?;
         let seen = procfs::one(id.pid)?;
         (seen.id == id && !seen.ended).then_some(Self { id, handle, child: None, group })
@@ -127,7 +127,7 @@ impl Process {
     /// Ends it at once, with all that it has started.
     pub async fn kill(&mut self) -> Exit {
         let family = procfs::descendants(self.id.pid, &procfs::all());
-        // Handles first: they are of the processes that are meant, whatever comes.
+        // Open the handles first, so that a reused process id cannot be hit.
         let family: Vec<_> = family.into_iter().filter_map(|id| Self::adopt(id, None)).collect();
         if let Some(group) = pid(self.id.pid) {
             let _ = kill_process_group(group, Signal::KILL);
@@ -136,7 +136,7 @@ impl Process {
         let exit = self.ended().await;
         for mut member in family {
             let _ = pidfd_send_signal(member.handle.get_ref(), Signal::KILL);
-            // Whoever uses the cache next must find it alone.
+            // Wait, so that the next user of the cache has it alone.
             let _ = timeout(FAMILY, member.ended()).await;
         }
         self.clear().await;

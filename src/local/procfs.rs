@@ -9,13 +9,13 @@ use super::record::ProcessId;
 /// One process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// It.
+    /// The process's id and start time.
     pub id: ProcessId,
     /// Its parent.
     pub parent: u32,
     /// The leader of its group.
     pub group: u32,
-    /// Whether it has ended and waits for its parent to hear of it.
+    /// Whether it is a zombie.
     pub ended: bool,
     /// Its command line; empty for those of the kernel.
     pub arguments: Vec<String>,

@@ -10,13 +10,13 @@ use super::configuration::Programs;
 /// Why there is no BuildKit.
 #[derive(Debug, thiserror::Error)]
 pub enum ProgramsError {
-    /// Nothing of that name can be run.
+    /// No executable has that name.
     #[error("there is no executable \"{name}\" on PATH or in \"{folder}\"", name = .0, folder = .1.display())]
     Missing(&'static str, PathBuf),
-    /// What was named cannot be run.
+    /// The named file cannot be run.
     #[error("--buildkit: \"{}\" is no executable buildkitd, and no folder with one", .0.display())]
     NotBuildkit(PathBuf),
-    /// What was named is not believed.
+    /// The named file is not trusted.
     #[error("--buildkit: \"{}\" is not run, {why}", file.display())]
     NotSafe {
         /// What was named.
@@ -24,17 +24,17 @@ pub enum ProgramsError {
         /// Why not.
         why: String,
     },
-    /// An ordinary user needs more.
+    /// A program that rootless daemons need is missing.
     #[error("an ordinary user runs buildkitd within a user namespace, and that needs the program {0}")]
     Rootless(&'static str),
-    /// And ids to give away.
+    /// The user has no range of subordinate ids.
     #[error("an ordinary user runs buildkitd within a user namespace, and that needs a range of ids for \"{who}\" in {}", .files.join(" and "))]
     NoRange {
         /// The user.
         who: String,
-        /// Where there is none.
+        /// The files that lack a range.
         files: Vec<&'static str>,
-        /// What makes one.
+        /// The command that adds one.
         command: String,
     },
 }
@@ -135,10 +135,10 @@ const SUBGID: &str = "/etc/subgid";
 /// Ids that a range must have: those of most images.
 const RANGE: u64 = 65_536;
 
-/// The first id that distributions give away.
+/// The first subordinate id that distributions assign.
 const FIRST: u64 = 100_000;
 
-/// Whether a user has ids of both kinds; else what gives it those that it lacks.
+/// Checks that a user has subordinate uids and gids. The error has the command that adds them.
 fn has_ranges(subuid: &str, subgid: &str, user: &User) -> Result<(), ProgramsError> {
     let lacks = [(SUBUID, subuid, "subuids"), (SUBGID, subgid, "subgids")];
     let lacks: Vec<_> = lacks.into_iter().filter(|(_, text, _)| !has_range(text, user)).collect();
@@ -152,7 +152,7 @@ fn has_ranges(subuid: &str, subgid: &str, user: &User) -> Result<(), ProgramsErr
     Err(ProgramsError::NoRange { who, files: lacks.iter().map(|(file, ..)| *file).collect(), command })
 }
 
-/// Where a range begins that is nobody's in any of these files.
+/// The start of a range that is free in all these files.
 fn free(files: &[&str]) -> u64 {
     let mut taken: Vec<_> = files.iter().flat_map(|text| text.lines().filter_map(range)).collect();
     taken.sort_unstable();
@@ -162,7 +162,7 @@ fn free(files: &[&str]) -> u64 {
     })
 }
 
-/// One line: `name:first:count`; what it gives away.
+/// Parses the range of a line `name:first:count`.
 fn range(line: &str) -> Option<(u64, u64)> {
     let mut fields = line.trim().split(':').skip(1).map(|field| field.parse().ok());
     Some((fields.next()??, fields.next()??))
@@ -183,7 +183,7 @@ pub fn on_path(path: &OsStr, name: &str, user: u32) -> Option<PathBuf> {
     search(&folders, name, user)
 }
 
-/// The first that is there and is believed. A folder that is given relative to wherever this runs is not looked into.
+/// The first trusted program of that name. Relative folders are skipped.
 fn search(folders: &[PathBuf], name: &str, user: u32) -> Option<PathBuf> {
     let files = folders.iter().filter(|folder| folder.is_absolute()).map(|folder| folder.join(name));
     files.filter(|file| is_executable(file)).find(|file| {
@@ -203,7 +203,7 @@ fn unsafe_for(file: &Path, user: u32) -> Option<String> {
         if mode & 0o002 != 0 {
             return Some(format!("since everybody may write to {what} (mode {mode:04o})"));
         }
-        // Of another user namespace, users are not known.
+        // Owners outside our user namespace appear as 65534.
         (![0, user, 65_534].contains(&owner)).then(|| format!("since {what} belongs to user {owner}"))
     };
     of(file, "it").or_else(|| of(file.parent()?, "its folder"))

@@ -22,13 +22,13 @@ pub struct Record {
     pub process: Option<ProcessId>,
 }
 
-/// A process, told from a later one of the same number by when it began.
+/// Identifies a process. The start time distinguishes it from a later one with the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProcessId {
     /// Its number.
     pub pid: u32,
-    /// When it began, in clock ticks since the host did.
+    /// Its start time, in clock ticks since boot.
     pub started: u64,
 }
 
@@ -41,7 +41,7 @@ impl Record {
         Self { project, address, process: None }
     }
 
-    /// The record with every time that is yet to come taken for now; `None` when there is none.
+    /// The record with every future timestamp reset to now; `None` if it has none.
     pub fn until(&self, now: Timestamp) -> Option<Self> {
         let mut record = self.clone();
         let past = |time: &mut Time| time.0 = time.0.min(now);
@@ -51,7 +51,7 @@ impl Record {
             status.recent_build_times.iter_mut().for_each(past);
             status.last_cache_export_grant.iter_mut().for_each(past);
             status.inflight.iter_mut().for_each(|entry| past(&mut entry.since));
-            // This one is to come, but not later than a dial of now would make it.
+            // This time belongs in the future, but no later than a dial now would set it.
             status.wake_until.iter_mut().for_each(|until| until.0 = until.0.min(now + WAKE));
         }
         (record != *self).then_some(record)

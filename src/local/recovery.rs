@@ -11,16 +11,16 @@ use super::record::ProcessId;
 pub struct Found {
     /// The daemon of each project: its builds may go on.
     pub daemons: HashMap<String, ProcessId>,
-    /// Nobody's any more, with the project that they were of.
+    /// Daemons that no project owns any more, each with its former project.
     pub orphans: Vec<(String, ProcessId)>,
-    /// What only claims to be a daemon of ours, and is left alone.
+    /// Processes that only claim to be our daemons. They are left alone.
     pub strangers: Vec<ProcessId>,
 }
 
-/// Whose processes are ours.
+/// The criteria for our own processes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Owner {
-    /// Who runs this.
+    /// The current user.
     pub user: u32,
     /// What daemons are started with, by device and inode.
     pub programs: Vec<(u64, u64)>,
@@ -36,13 +36,12 @@ impl Owner {
     }
 }
 
-/// Sorts the processes of the host. `recorded` has every project, and the
-/// process that was last noted for it; `is_ours` says of a process, and of
-/// whether it is the one that was noted, whether it is believed.
+/// Sorts the processes of the host. `recorded` has every project, and the process that was last
+/// noted for it; `is_ours` decides whether a process is trusted, given whether it is the noted one.
 ///
-/// Ours are those whose command line names a configuration below the state
-/// folder, if they are believed; of those that started one another, the first.
-/// Where two claim a project, the recorded one has it, else the older.
+/// A trusted process is ours if its command line names a configuration below the state folder. In a
+/// chain of such processes, the topmost counts. If two claim a project, the recorded one wins, else
+/// the older.
 pub fn sort(
     layout: &Layout,
     recorded: &HashMap<String, Option<ProcessId>>,

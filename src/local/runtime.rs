@@ -1,7 +1,7 @@
-//! How daemons are run: the one place that knows. `process` is all there is;
-//! containers (`incus`, `docker`) would be further variants of [`Runtime`], and
-//! what they must answer is what is asked here: may untrusted builds run beside
-//! others, what is a daemon started with, and which one is it after a restart.
+//! How daemons are run: the one place that knows. `process` is all there is; containers (`incus`,
+//! `docker`) would be further variants of [`Runtime`], and would answer the same questions: may
+//! untrusted builds run beside others, what is a daemon started with, and which one is it after a
+//! restart.
 
 use std::collections::HashSet;
 use std::io;
@@ -23,12 +23,12 @@ pub enum Kind {
     Process,
 }
 
-/// What daemons are started and found by.
+/// Starts daemons and finds them again.
 #[derive(Clone, Debug)]
 pub enum Runtime {
     /// Processes of this host, each in a cgroup of its own where there may be some.
     Process {
-        /// Where these are.
+        /// The cgroups, if they can be created.
         cgroups: Option<Cgroups>,
     },
 }
@@ -59,7 +59,7 @@ impl Runtime {
     /// Starts a daemon whose output is appended to `log`.
     ///
     /// # Errors
-    /// The operating system's.
+    /// An error of the operating system.
     pub fn start(&self, key: &str, invocation: &Invocation, log: &Path) -> io::Result<Process> {
         let Self::Process { cgroups } = self;
         let group = cgroups.as_ref().and_then(|cgroups| match cgroups.make(key) {
@@ -78,8 +78,8 @@ impl Runtime {
         Process::adopt(id, cgroups.as_ref().and_then(|cgroups| cgroups.find(key, id.pid)))
     }
 
-    /// Ends what a daemon left behind that runs no more and whose cache is `cache`, and unmounts it: the kernel does
-    /// neither for one that was killed.
+    /// Kills and unmounts the leftovers of a stopped daemon whose cache is `cache`. The kernel does
+    /// neither when a daemon is killed.
     pub async fn clear(&self, key: &str, cache: &Path) {
         let Self::Process { cgroups } = self;
         if let Some(cgroups) = cgroups {
@@ -97,7 +97,7 @@ impl Runtime {
         }
     }
 
-    /// Ends what daemons left behind that ended while nobody watched; those of `kept` run.
+    /// Kills the leftovers of daemons that ended unobserved. The daemons in `kept` still run.
     pub async fn sweep(&self, kept: &HashSet<String>) {
         let Self::Process { cgroups } = self;
         if let Some(cgroups) = cgroups {

@@ -1,12 +1,14 @@
-//! What lies between the steps of builds and this host.
+//! Isolates build steps from this host.
 //!
-//! A daemon and its steps have a network of their own: [`launch`] makes it, and becomes the daemon there. Its way out
-//! is slirp4netns, a program that connects from this host's network on their behalf; what it must not reach is
-//! [`closed`] by routes. [`relay`] takes what they may have of this host's loopback in there. [`runtime`] is what
-//! BuildKit runs steps with: it takes rights from them, and becomes runc. Nothing of this is a part of the host's own
-//! network, so nothing is left of it when the daemon has ended.
+//! A daemon and its steps have a network of their own: [`launch`] makes it, and executes the daemon
+//! in it. Its way out is slirp4netns, a program that connects from this host's network on their
+//! behalf; forbidden addresses are [`closed`] by routes. [`relay`] forwards the allowed parts of
+//! this host's loopback. [`runtime`] is what BuildKit runs steps with: it drops their privileges
+//! and executes runc. Nothing of this is a part of the host's own network, so nothing is left of it
+//! when the daemon has ended.
 //!
-//! Pure, but for [`Steps::install`].
+//! In: the programs and the allowed exceptions. Out: command lines. IO: none in this file, except
+//! [`Steps::install`].
 
 pub mod closed;
 pub mod launch;
@@ -23,7 +25,7 @@ use std::path::{Path, PathBuf};
 use super::certificates::replace;
 use super::layout::Layout;
 
-/// Where slirp4netns has its own network: addresses that are nobody's (RFC 5737), so that none is covered.
+/// The network of slirp4netns. These addresses are reserved (RFC 5737), so they hide no real host.
 pub const NETWORK: &str = "192.0.2.0/24";
 
 /// Where it answers name lookups, with the answers of this host.
@@ -34,7 +36,7 @@ pub const NAMESERVER: &str = "192.0.2.3";
 pub struct Steps {
     /// This program, which enters daemons into their network and takes rights from their steps.
     pub program: PathBuf,
-    /// How daemons have a network of their own; the host's, where that was allowed.
+    /// The daemons' own network; `None` if they may use the host's.
     pub network: Option<Network>,
     /// Whether an ordinary user's steps see no processes but their own. Root's never do.
     pub own_processes: bool,
@@ -43,14 +45,14 @@ pub struct Steps {
 /// A network of a daemon's own.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Network {
-    /// The way out.
+    /// The program that provides outbound connections.
     pub slirp4netns: PathBuf,
     /// TCP ports of this host's loopback address that are reached from within.
     pub host_ports: Vec<u16>,
 }
 
 impl Steps {
-    /// What comes before the command line of a daemon. `listen` is where it is reached, on this host.
+    /// The prefix of a daemon's command line. `listen` is where it is reached, on this host.
     pub fn enter(&self, listen: Option<SocketAddrV4>) -> Vec<OsString> {
         let Some(network) = &self.network else { return vec![] };
         let mut words: Vec<OsString> = vec![(&self.program).into(), "step".into(), "enter".into()];
@@ -61,15 +63,15 @@ impl Steps {
         words
     }
 
-    /// What BuildKit is told to run steps with.
+    /// The runtime that BuildKit is configured to run steps with.
     pub fn runtime(layout: &Layout) -> PathBuf {
         layout.run().join("step-runtime")
     }
 
-    /// Writes that: BuildKit runs a program without arguments of ours.
+    /// Writes the runtime's wrapper script, because BuildKit cannot pass our arguments.
     ///
     /// # Errors
-    /// The operating system's.
+    /// An error of the operating system.
     pub fn install(&self, layout: &Layout, runc: &Path) -> io::Result<()> {
         let file = Self::runtime(layout);
         replace(&file, script(&self.program, runc)?.as_bytes())?;

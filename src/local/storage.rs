@@ -1,6 +1,8 @@
-//! Caches on disk: made, copied and removed by what the file system can do
-//! best. A cache appears whole or not at all. What can do it otherwise (`zfs`)
-//! would be a further [`Kind`]: a probe, and its way to make, copy and remove.
+//! Creates, copies and removes caches with the best method of the file system. A cache appears
+//! whole or not at all. Another backend (`zfs`) would be a further [`Kind`], with a probe and these
+//! three operations.
+//!
+//! In: project keys. Out: caches and snapshots. IO: the file system and helper programs.
 
 mod probe;
 
@@ -81,7 +83,7 @@ pub const AGAIN: Duration = Duration::from_secs(60);
 /// `BTRFS_SUPER_MAGIC`.
 const BTRFS: i64 = 0x9123_683e;
 
-/// What is not finished, and so may be removed at any time.
+/// The name prefix of unfinished caches, which may be removed at any time.
 const UNFINISHED: &str = ".unfinished-";
 
 impl Storage {
@@ -105,7 +107,7 @@ impl Storage {
         Ok(storage)
     }
 
-    /// What it came to.
+    /// The kind that was chosen.
     pub fn kind(&self) -> Kind {
         self.kind
     }
@@ -141,7 +143,7 @@ impl Storage {
         names
     }
 
-    /// Removes a cache or a snapshot. What is not there is no error.
+    /// Removes a cache or a snapshot. A missing one is not an error.
     ///
     /// # Errors
     /// See [`StorageError`].
@@ -149,7 +151,7 @@ impl Storage {
         if !path.exists() {
             return Ok(());
         }
-        // First out of the way: half a cache must never be taken for one.
+        // Rename it first: a half-removed cache must never be taken for a whole one.
         let aside = unfinished(path);
         let renamed = || fs::rename(path, &aside).map_err(|error| StorageError::Folder(path.to_owned(), error));
         match detach(path).and_then(|()| renamed()) {
@@ -162,7 +164,7 @@ impl Storage {
         self.discard(&aside, path).await
     }
 
-    /// Why something of a cache is left that was removed; none when nothing is.
+    /// Why parts of a removed cache remain; `None` if none do.
     pub fn left(&self, path: &Path) -> Option<String> {
         self.lefts().values().find(|left| left.of == path).map(|left| left.why.clone())
     }
@@ -170,7 +172,7 @@ impl Storage {
     /// Tries again to remove what could not be removed.
     pub async fn again(&self) {
         let left = self.lefts().clone();
-        // What is in its place still may be a cache again by now.
+        // A path that was never renamed may hold a new cache by now.
         for (path, Left { of, .. }) in left.into_iter().filter(|(path, _)| name(path).starts_with(UNFINISHED)) {
             if self.discard(&path, &of).await.is_ok() {
                 tracing::info!(path = %path.display(), "what could not be removed is removed now");
@@ -206,7 +208,7 @@ impl Storage {
         let renamed = |()| fs::rename(&draft, target).map_err(|error| StorageError::Folder(target.to_owned(), error));
         let made = drafted.and_then(renamed);
         if made.is_err() {
-            // What it says is why there is no cache; what is left of it is in nobody's way.
+            // The original error matters more, and a leftover draft does no harm.
             let _ = self.discard(&draft, &draft).await;
         }
         made
@@ -244,7 +246,7 @@ impl Storage {
         self.run("rm", &["--recursive".as_ref(), "--force".as_ref(), "--one-file-system".as_ref(), path.as_ref()]).await
     }
 
-    /// One that cannot be removed is in nobody's way.
+    /// Removes unfinished caches. One that cannot be removed does no harm.
     async fn sweep(&self) {
         let caches = self.layout.caches();
         let snapshots = self.layout.root().join("snapshots");
@@ -287,7 +289,7 @@ fn name(path: &Path) -> String {
     path.file_name().unwrap_or_default().to_string_lossy().into_owned()
 }
 
-/// A name that nothing has: what an earlier removal left keeps its own.
+/// An unused name, which does not collide with leftovers of earlier removals.
 fn unfinished(path: &Path) -> PathBuf {
     let name = name(path);
     let first = path.with_file_name(format!("{UNFINISHED}{name}"));

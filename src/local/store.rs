@@ -1,5 +1,6 @@
-//! Keeps the records: a redb file as the base, and a journal of what changed
-//! since. See ADR 10.
+//! Keeps the records: a redb file as the base, and a journal of what changed since. See ADR 10.
+//!
+//! In: changed records. Out: all records, at startup. IO: these two files.
 #![expect(clippy::disallowed_methods, reason = "shell: the base is written once a second at most")]
 
 use std::collections::{HashMap, HashSet};
@@ -27,7 +28,7 @@ pub const FOLD_EVERY: Duration = Duration::from_secs(1);
 /// Why records cannot be kept or read.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The base is not one, or damaged.
+    /// The base is damaged, or is not a database.
     #[error("the state file \"{}\" is damaged: {why}", .path.display())]
     Corrupt {
         /// The file.
@@ -40,7 +41,7 @@ pub enum StoreError {
     Io {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
     /// Another process has it open.
@@ -81,7 +82,7 @@ pub struct Store {
     version: u64,
     journal: Journal,
     journal_path: PathBuf,
-    /// What the base does not know yet.
+    /// Changes that are not in the base yet.
     pending: HashMap<String, Option<Arc<Record>>>,
     folded: Instant,
 }
@@ -159,7 +160,7 @@ impl Store {
 fn open(path: &Path) -> Result<Database, StoreError> {
     let file = files::open(path, OpenOptions::new().read(true).write(true));
     file.map_err(|source| StoreError::Io { path: path.to_owned(), source })?;
-    // What it takes for impossible in a file of its own it panics about.
+    // redb panics on some kinds of corruption.
     let opened = std::panic::catch_unwind(|| Database::create(path));
     let opened =
         opened.map_err(|_| StoreError::Corrupt { path: path.to_owned(), why: "redb gave up on it".to_owned() })?;
@@ -217,7 +218,7 @@ fn commit(base: &Database, version: u64, changes: &HashMap<String, Option<Arc<Re
 fn fault(path: &Path, error: impl Into<redb::Error>) -> StoreError {
     let path = path.to_owned();
     match error.into() {
-        // What redb does not recognise as its own it reports so.
+        // redb reports an unrecognised file with this error.
         redb::Error::Io(source) if source.kind() == io::ErrorKind::InvalidData => {
             StoreError::Corrupt { path, why: source.to_string() }
         }

@@ -1,5 +1,7 @@
-//! `bko-install up`: store, daemons, gateway, routing API and control socket
-//! of one host, composed.
+//! `bko-install up`: store, daemons, gateway, routing API and control socket of one host, composed.
+//!
+//! In: the flags. Out: a farm that runs until a signal. IO: the state folder, processes and
+//! listeners.
 
 mod buildkit;
 mod error;
@@ -38,8 +40,8 @@ pub use error::UpError;
 use prepare::prepare;
 use serve::serve;
 
-/// Runs the farm until a signal, drains, and returns. `progress` is told of
-/// bytes of BuildKit that are fetched, `greet` when the farm is up.
+/// Runs the farm until a signal, drains, and returns. `progress` reports the download of BuildKit,
+/// and `greet` is called when the farm is up.
 ///
 /// # Errors
 /// See [`UpError`].
@@ -107,7 +109,7 @@ pub async fn run(args: UpArgs, progress: Progress<'_>, greet: impl FnOnce(&Info,
     ended
 }
 
-/// Says what caches get where the disk has less than they may ask for.
+/// Warns if the disk is smaller than the configured cache size.
 fn warn_of_small_disk(core: &Core, args: &UpArgs) {
     let (asked, room) = (args.daemons.cache_volume_gi, core.common.room(args.daemons.cache_volume_gi));
     let folder = core.common.layout.root().display();

@@ -1,5 +1,5 @@
-//! Who knows of a daemon's builds on one host: the daemon itself, and the
-//! gateway in this process. Pure.
+//! The sources of a daemon's activity on one host: the daemon itself, and the gateway in this
+//! process. Pure.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use crate::companion::observation::{Link, Moment, Observation};
 use crate::families::build_farm::truth::{Answers, Daemon, Gateway};
 use crate::gateway::streams::Summary;
 
-/// What a daemon said is believed for this long.
+/// A daemon's answer stays valid for this long.
 const HEARSAY: Duration = Duration::from_secs(5);
 
 /// What both say now. Without an observation there is no process.

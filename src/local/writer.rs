@@ -1,6 +1,8 @@
-//! The one writer of the records: a thread that takes what waits, applies each
-//! change by the same pure functions as in a cluster, makes the outcome
-//! persistent in one write, publishes it and answers.
+//! The one writer of the records: a thread that takes the queued changes, applies each change by
+//! the same pure functions as in a cluster, makes the outcome persistent in one write, publishes it
+//! and answers.
+//!
+//! In: changes. Out: their outcomes, and an updated index. IO: the store.
 #![expect(clippy::disallowed_methods, reason = "shell: operations are dated when they are applied")]
 
 use std::collections::HashMap;
@@ -31,9 +33,9 @@ pub enum Change {
     Apply(Operation),
     /// A project that may not exist yet. It counts as just made.
     Create(Box<BuildProjectSpec>),
-    /// It is of the repository with these ids from now on.
+    /// Pins the project to the repository with these ids.
     Pin(RepositoryIds),
-    /// It is of whichever repository asks for it next.
+    /// Unpins the project: the next repository that asks for it gets it.
     Unpin,
     /// Its daemon is this process, or none.
     Process(Option<ProcessId>),
@@ -46,11 +48,11 @@ pub enum Change {
     Room(CacheRoom),
     /// Its daemon is wanted for a moment, whenever it was last used.
     Wake,
-    /// Its times that are yet to come are taken for now.
+    /// Resets the project's future timestamps to now.
     Rewind,
-    /// It goes, if it is a fork that nothing wants.
+    /// Removes the project if it is a fork that nothing wants.
     Reap,
-    /// It goes.
+    /// Removes the project.
     Remove,
 }
 
@@ -66,7 +68,7 @@ pub enum WriteError {
     /// No address is left.
     #[error("no loopback address is free for another project")]
     NoAddress,
-    /// A rule about whose projects are whose.
+    /// An ownership or quota rule refuses it.
     #[error(transparent)]
     Denied(Denied),
     /// The farm is ending.
@@ -85,7 +87,7 @@ struct Request {
 /// Requests that go out in one write.
 const BATCH: usize = 1024;
 
-/// The way to the writer's thread.
+/// A handle to the writer's thread.
 #[derive(Debug)]
 pub struct Writer {
     requests: Mutex<Option<Sender<Request>>>,
@@ -96,7 +98,7 @@ impl Writer {
     /// Starts the thread.
     ///
     /// # Errors
-    /// When the system has no room for one.
+    /// The thread cannot be spawned.
     pub fn start(
         store: Store,
         index: Arc<Index>,
@@ -168,7 +170,7 @@ impl Desk {
         }
     }
 
-    /// The journal has everything meanwhile.
+    /// Folds the journal into the base. If that fails, the journal still has everything.
     fn fold(&mut self) {
         if let Err(error) = self.store.fold() {
             tracing::error!(error = %with_cause(&error), "the state could not be written to its file, trying again");
@@ -188,7 +190,7 @@ impl Desk {
             removed.extend(removes.filter(|_| matches!(outcome, Ok(Outcome::Done))));
             answers.push((answer, outcome));
         }
-        // Nothing to do writes nothing.
+        // Unchanged records are not written.
         draft.retain(|key, record| self.index.get(key).as_deref() != record.as_deref());
         let changes: Vec<_> = draft.into_iter().collect();
         if !changes.is_empty() {
@@ -203,7 +205,7 @@ impl Desk {
             self.index.publish(changes, removed);
         }
         for (answer, outcome) in answers {
-            // Who has gone does not want its answer.
+            // The caller may be gone.
             let _ = answer.send(outcome);
         }
     }

@@ -1,4 +1,4 @@
-//! What flags of `bko-install up` may be set to, read and written. Pure.
+//! Parses and prints the values of the flags of `bko-install up`. Pure.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
@@ -16,7 +16,7 @@ pub enum Buildkit {
     Auto,
     /// A file `buildkitd`, or the folder that has it.
     Path(PathBuf),
-    /// An image as moby/buildkit.
+    /// An image such as moby/buildkit.
     Image(Reference),
 }
 
@@ -27,7 +27,7 @@ impl FromStr for Buildkit {
         if s == "auto" {
             return Ok(Self::Auto);
         }
-        // As a shell tells programs from paths.
+        // A leading `/` or `.` marks a path.
         if s.starts_with(['/', '.']) {
             return Ok(Self::Path(s.into()));
         }
@@ -100,7 +100,7 @@ impl std::fmt::Display for GatewayListen {
     }
 }
 
-/// What cannot hold a single layer was meant otherwise: 300 for 300Gi.
+/// A size too small for one layer is a typo, such as 300 for 300Gi.
 const FEWEST: u64 = 1 << 20;
 
 const WANT: &str = "want a number with Ki, Mi, Gi or Ti, such as 200Gi";

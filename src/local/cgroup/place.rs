@@ -1,5 +1,4 @@
-//! Where a farm's cgroups are: what `/proc/self/mountinfo` and
-//! `/proc/self/cgroup` say, read. Pure.
+//! Locates a farm's cgroups from `/proc/self/mountinfo` and `/proc/self/cgroup`. Pure.
 
 use std::path::{Path, PathBuf};
 
@@ -14,7 +13,7 @@ pub struct Place {
     pub mounts: Vec<PathBuf>,
     /// Those of v1 that daemons do not enter; runc puts their steps there all the same.
     pub others: Vec<PathBuf>,
-    /// Below each of them; begins with a slash.
+    /// The path below each mount point. It begins with a slash.
     pub path: String,
 }
 
@@ -47,8 +46,8 @@ pub fn name(layout: &Layout) -> String {
     format!("bko-{}", hex::encode(&hash[..6]))
 }
 
-/// The cgroups that a process is in, of those that are a farm's daemon's: the
-/// path of the whole, below a mount point. `own` is its `/proc/<pid>/cgroup`.
+/// The daemon cgroup of this farm that a process is in, relative to a mount point. `own` is its
+/// `/proc/<pid>/cgroup`.
 pub fn of_daemon(own: &str, layout: &Layout, key: &str) -> Option<String> {
     let end = format!("/{}/{key}/{DAEMON}", name(layout));
     let paths = own.lines().filter_map(|line| line.splitn(3, ':').nth(2));

@@ -5,19 +5,19 @@ use jiff::Timestamp;
 
 use crate::companion::prune::Volume;
 
-/// How much of a disk is how little.
+/// Thresholds of free space, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Marks {
-    /// With less free no build is begun: what is left is for what frees.
+    /// Below this no build starts: the rest is needed for pruning.
     pub stop: u64,
-    /// With less free the disk is nearly full, and idle caches are pruned.
+    /// Below this the disk is nearly full, and idle caches are pruned.
     pub low: u64,
-    /// The same while builds run, which may write faster than anything is pruned.
+    /// Replaces `low` while builds run, which may write faster than pruning frees.
     pub ahead: u64,
 }
 
 impl Marks {
-    /// Of a disk of so many bytes.
+    /// The thresholds for a disk of `total` bytes.
     pub fn of(total: u64) -> Self {
         Self {
             stop: (total / 100).clamp(1 << 20, 64 << 20),
@@ -27,7 +27,7 @@ impl Marks {
     }
 }
 
-/// With less free, a daemon at zero is not started to prune its cache: it writes itself.
+/// With less free space, a daemon at zero is not started to prune its cache: starting needs space too.
 const START: u64 = 64 << 20;
 
 /// With less free, builds may have filled the disk by the time that a daemon at zero is up.
@@ -36,7 +36,7 @@ const HURRY: u64 = 1 << 30;
 /// From this share on inodes run out. BuildKit does not know which cache has how many.
 const INODES: f64 = 0.95;
 
-/// What there is too little of.
+/// The resource that is running out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shortage {
     /// Bytes; so many must be free, as BuildKit counts them.
@@ -45,14 +45,14 @@ pub enum Shortage {
     Inodes,
 }
 
-/// What there is too little of, if anything. `building` while builds run, or one is about to.
+/// The resource that is running out, if any. `building` is true while builds run, or one is about to.
 pub fn shortage(volume: &Volume, building: bool) -> Option<Shortage> {
     let marks = Marks::of(volume.bytes_total);
     let least = if building { marks.ahead } else { marks.low };
     if volume.inode_ratio() > INODES {
         return Some(Shortage::Inodes);
     }
-    // A little beyond, or the next prune would be due at once.
+    // Free a little more, or the next prune would be due at once.
     let enough = least + least / 4 + volume.reserved();
     (volume.bytes_available < least).then_some(Shortage::Bytes(enough))
 }
@@ -62,7 +62,7 @@ pub fn is_full(volume: &Volume) -> bool {
     volume.bytes_available < Marks::of(volume.bytes_total).stop
 }
 
-/// Whether whoever looks should be told.
+/// Whether the user should be warned.
 pub fn is_nearly_full(volume: &Volume) -> bool {
     volume.bytes_available < Marks::of(volume.bytes_total).low || volume.inode_ratio() > INODES
 }
@@ -76,11 +76,11 @@ pub struct Cache {
     pub used: Option<Timestamp>,
     /// Whether builds are in flight or run there.
     pub busy: bool,
-    /// Whether builds run there that nothing holds any more.
+    /// Whether its daemon still reports builds that have been released.
     pub ending: bool,
     /// Whether its daemon runs.
     pub up: bool,
-    /// Whether it has lately given what it could.
+    /// Whether a recent prune has exhausted it.
     pub spent: bool,
     /// Whether the build that is about to begin is its own.
     pub own: bool,
@@ -91,20 +91,20 @@ pub struct Cache {
 pub enum Step {
     /// Its daemon drops what was used least recently.
     Ask(String),
-    /// The same, after it was started for that.
+    /// Its daemon is started first, and then prunes.
     Wake(String),
     /// It goes whole: its daemon is at zero, and there is no room or no time to start it.
     Remove(String),
 }
 
-/// The next step, if any cache can give room: of those that no build uses the
-/// least recently used. Only when none is left, and writes are about to fail, is
-/// one asked that builds use: for what they do not, as BuildKit itself would.
-/// That is put off, and so is its own cache, while another is `ending` soon.
+/// The next step, if any cache can free space. It picks the least recently used cache without
+/// builds. If none is left and writes are about to fail, it prunes the unused records of a busy
+/// cache, as BuildKit itself would. Busy caches and the caller's own are spared while another is
+/// `ending` soon.
 pub fn next(mut caches: Vec<Cache>, volume: &Volume, shortage: Shortage, ending: bool) -> Option<Step> {
     let hurry = caches.iter().any(|cache| cache.busy) && volume.bytes_available < HURRY;
     caches.retain(|cache| !cache.spent);
-    // Whose build is about to begin uses its cache most recently of all.
+    // The cache of the build that is about to begin counts as the most recently used.
     caches.sort_by(|a, b| (a.own, a.used, &a.key).cmp(&(b.own, b.used, &b.key)));
     let last_resort = is_nearly_full(volume) && !ending;
     let idle = caches.iter().find(|cache| !(cache.busy || cache.own && ending));
@@ -148,7 +148,7 @@ mod tests {
         ] {
             assert_eq!(shortage(&volume, building), want, "{volume:?} {building}");
         }
-        // What only root may write counts as free for BuildKit, and not for us.
+        // Space reserved for root counts as free for BuildKit, but not for us.
         let reserved = Volume { bytes_available: 200 * MB, ..disk(1200 * MB, 260 * MB) };
         assert_eq!(shortage(&reserved, true), Some(Shortage::Bytes(435 * MB)));
     }

@@ -78,7 +78,7 @@ async fn ask(helper: &str, name: &str) -> Option<RegistryAuth> {
         return None;
     }
     let mut command = Command::new(format!("docker-credential-{helper}"));
-    // Helpers need what their users have set for them, such as `AWS_PROFILE`; not who we are.
+    // Helpers need what their users have set for them, such as `AWS_PROFILE`; they do not get our credentials.
     for name in crate::client::secrets(std::env::vars_os().map(|(name, _)| name)) {
         command.env_remove(name);
     }

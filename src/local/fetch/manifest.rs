@@ -1,5 +1,5 @@
-//! What a registry says of an image, before anything of it is fetched: nobody
-//! has verified it then, and it names files and sizes. Pure.
+//! Validates an image's manifest before any layer is fetched. It is untrusted at that point, and it
+//! names files and sizes. Pure.
 
 use oci_client::manifest::{OciDescriptor, OciImageManifest};
 

@@ -1,5 +1,5 @@
-//! What an image was when it first came whole: nothing else is accepted under
-//! its name from then on. One line for each image, `NAME DIGEST`.
+//! Pins each image to the digest of its first complete download: nothing else is accepted under its
+//! name from then on. One line for each image, `NAME DIGEST`.
 
 use std::fs;
 use std::io;
@@ -7,7 +7,7 @@ use std::path::Path;
 
 use crate::local::certificates::replace;
 
-/// The digest that is held to; none where an image never came.
+/// The pinned digest; `None` if the image was never fetched.
 pub(super) fn read(file: &Path, image: &str) -> io::Result<Option<String>> {
     let text = match fs::read_to_string(file) {
         Ok(text) => text,
@@ -17,7 +17,7 @@ pub(super) fn read(file: &Path, image: &str) -> io::Result<Option<String>> {
     Ok(lines(&text).find(|(name, _)| *name == image).map(|(_, digest)| digest.to_owned()))
 }
 
-/// Holds to a digest from now on.
+/// Pins a digest.
 pub(super) fn hold(file: &Path, image: &str, digest: &str) -> io::Result<()> {
     if read(file, image)?.is_some() {
         return Ok(());

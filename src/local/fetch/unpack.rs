@@ -11,11 +11,11 @@ use tar::Archive;
 
 use super::FetchError;
 
-/// What is taken, from `/usr/bin`; those marked so must be there.
+/// The programs to extract from `/usr/bin`. `true` marks the required ones.
 const PROGRAMS: [(&str, bool); 4] =
     [("buildkitd", true), ("buildkit-runc", true), ("buildctl", false), ("rootlesskit", false)];
 
-/// Bytes of a layer that are read, and of a program that are written: a small file may hold a lot of nothing.
+/// Bytes of a layer that are read, and of a program that are written: a small file may decompress to a huge one.
 const LAYER_MAX: u64 = 4 << 30;
 const PROGRAM_MAX: u64 = 512 << 20;
 

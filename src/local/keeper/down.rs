@@ -21,25 +21,25 @@ use crate::provisioner::project::CacheRoom;
 /// A daemon that does not end by then is killed. It lets solves finish, and none runs.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// The same where somebody wants its builds to end.
+/// The time until the kill when its builds are being cut.
 const GRACE: Duration = Duration::from_secs(2);
 
 /// When a daemon that was busy is looked at again.
 const LOOK_AGAIN: Duration = Duration::from_secs(10);
 
-/// When it is while the farm ends: somebody waits for that.
+/// The recheck interval during shutdown, when the user is waiting.
 const DRAINING: Duration = Duration::from_millis(500);
 
-/// While the farm ends, an entry that neither a build nor a stream has stood behind for this long counts no more.
+/// During shutdown, an entry expires after this long without a build or a stream.
 const DRAINING_UNUSED: Duration = Duration::from_secs(30);
 
-/// When entries that a build or a stream stands behind are looked at again.
+/// When to recheck entries that a build or a stream still uses.
 const STILL_USED: Duration = Duration::from_secs(60);
 
 /// How long a daemon may take to add up its cache.
 const USAGE: Duration = Duration::from_secs(5);
 
-/// What ends the asking.
+/// The result of polling a daemon for activity.
 enum Asked {
     Quiet,
     Busy(Busy),
@@ -52,7 +52,7 @@ impl Keeper {
     pub(super) async fn take_down(&mut self, record: &Record, closing: Closing) -> Result<Next, WriteError> {
         let key = self.key.clone();
         self.note_builds().await?;
-        // What is forced is cut whatever runs there.
+        // A forced roll ignores running builds.
         let forced = matches!(closing, Closing::Force(_));
         if !forced && let Verdict::Busy(why) = self.look() {
             if record.project.status_or_default().gate.closed {
@@ -104,7 +104,7 @@ impl Keeper {
         Ok(Next::Rest)
     }
 
-    /// Somebody ends it, whatever runs there.
+    /// Stops the daemon on request, despite running builds.
     pub(super) async fn cut(&mut self, record: &Record) -> Result<Next, WriteError> {
         if self.running.is_some() {
             self.stop(record).await?;
@@ -162,7 +162,7 @@ impl Keeper {
         witness::answers(seen.as_ref(), self.core.streams.of(&self.key.daemon()), self.core.now())
     }
 
-    /// Looks once, and judges it together with the looks before.
+    /// Polls once, and judges the answers together with earlier ones.
     fn look(&mut self) -> Verdict {
         let now = self.core.now();
         let observed = Observations::after(self.observed.as_ref(), self.answers(), now);
@@ -171,8 +171,8 @@ impl Keeper {
         verdict
     }
 
-    /// Asks until the daemon, asked since, has been quiet for [`QUIET`], or
-    /// something else is the case.
+    /// Polls until fresh answers show the daemon quiet for [`QUIET`], or until it is busy or
+    /// wanted.
     async fn ask_until_quiet(&mut self, closing: Closing) -> Asked {
         let (core, key) = (self.core.clone(), self.key.clone());
         let began = core.now();
@@ -195,8 +195,8 @@ impl Keeper {
         }
     }
 
-    /// Releases entries that neither a build nor a stream has stood behind for
-    /// so long that nobody will come. Returns when to look again.
+    /// Releases entries that neither a build nor a stream has used for so long that their client is
+    /// gone. Returns when to look again.
     pub(super) async fn expire_unused(
         &mut self,
         record: &Record,
@@ -262,7 +262,7 @@ impl Keeper {
         if newest.is_some_and(|newest| newest <= now && lifecycle::age(newest, now) < every) {
             return;
         }
-        // Newest by its name, too, when the clock was put back.
+        // The name must sort last even if the clock was set back.
         let name = newest.map_or(now, |newest| now.max(newest + Duration::from_secs(1))).as_second().to_string();
         let _cache = core.caches.take(key).await;
         if let Err(error) = core.storage.snapshot(key, &name).await {
@@ -278,7 +278,7 @@ impl Keeper {
     }
 }
 
-/// When a daemon that is busy so is looked at again.
+/// When to recheck a daemon that is busy for this reason.
 fn again(why: &Busy) -> Duration {
     if *why == Busy::JustBuilt { QUIET } else { LOOK_AGAIN }
 }

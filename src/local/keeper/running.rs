@@ -1,4 +1,4 @@
-//! A daemon that runs, and those who watch it.
+//! A running daemon and the tasks that watch it.
 
 use std::time::Duration;
 
@@ -15,11 +15,11 @@ use crate::local::core::{Core, instant};
 use crate::local::process::Process;
 use crate::provisioner::project::CacheRoom;
 
-/// It ends with its keeper's wish, or by itself; dropped, it goes on.
+/// A running daemon. Dropping this value does not stop it.
 #[derive(Debug)]
 pub(super) struct Running {
     pub(super) process: Process,
-    /// How it is asked.
+    /// The client for its socket.
     pub(super) daemon: Daemon,
     /// What it says of its builds.
     pub(super) observation: watch::Receiver<Observation>,

@@ -1,4 +1,4 @@
-//! From zero to a daemon that takes builds, and back to one that fell.
+//! Starts a daemon, and handles its crashes.
 #![expect(clippy::disallowed_methods, reason = "shell: reads and writes what a daemon is started with")]
 
 use std::fs::{self, DirBuilder};
@@ -31,13 +31,13 @@ const ENDING: Duration = Duration::from_secs(5);
 const PRUNE: Duration = Duration::from_secs(60);
 const STOP: Duration = Duration::from_secs(10);
 
-/// Pause between two looks at one that starts, first and last.
+/// The first and the longest poll interval for a starting daemon.
 const LOOK: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
 
-/// One that ran for less than this before it fell cannot start.
+/// A daemon that crashes sooner than this counts as unable to start.
 const CANNOT_START: Duration = Duration::from_secs(10);
 
-/// Pause after a start that failed, first and last.
+/// The first and the longest pause after a failed start.
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
 impl Keeper {
@@ -66,7 +66,7 @@ impl Keeper {
         }
     }
 
-    /// Tells why, and waits before the next try.
+    /// Reports a failed start, and waits before the next try.
     async fn failed(&mut self, record: &Record, why: &str) -> Result<Next, WriteError> {
         let pause = BACKOFF.0.saturating_mul(1 << self.failures.min(6)).min(BACKOFF.1);
         self.failures += 1;
@@ -135,8 +135,8 @@ impl Keeper {
         Err(why)
     }
 
-    /// Takes from the copy that a fork begins with what its layers do not hold, but builds of its project have written:
-    /// cache mounts, which may hold whatever a step has left there. Its daemon does so, before anybody else reaches it.
+    /// Removes the cache mounts from the copy that a fork starts with: they may hold anything that
+    /// the project's builds left there. The fork's daemon does this before any client can reach it.
     async fn forget(&self, daemon: &Configuration, folder: &Path) -> Result<(), String> {
         let (core, key) = (&self.core, self.key.as_str());
         let layout = &core.common.layout;
@@ -160,7 +160,7 @@ impl Keeper {
         fs::remove_file(seeded(folder)).map_err(|error| error.to_string())
     }
 
-    /// Makes the cache: a fork's from the cache that it is a fork of.
+    /// Creates the cache. A fork's is a copy of its project's.
     async fn seed(&self, record: &Record, folder: &Path) -> Result<(), String> {
         let (core, key) = (&self.core, self.key.as_str());
         let parent = key.find('p').filter(|_| self.key.is_fork()).map(|at| &key[at..]);
@@ -168,7 +168,7 @@ impl Keeper {
         if let Some(parent) = parent {
             guard = core.caches.try_take(parent);
             if guard.is_none() && core.index.live(parent).is_none() {
-                // Its daemon is about to have ended.
+                // The project's daemon is about to stop.
                 guard = timeout(ENDING, core.caches.take(parent)).await.ok();
             }
             if guard.is_some() {
@@ -176,7 +176,7 @@ impl Keeper {
             }
             let layout = &core.common.layout;
             let newest = || core.storage.snapshots(parent).pop().map(|name| layout.snapshots(parent).join(name));
-            // A cache that is written to can only be copied in one go.
+            // A cache in use can only be copied atomically.
             let whole = (guard.is_some() || core.storage.copies_running()).then(|| layout.cache(parent));
             seed = whole.or_else(newest).filter(|seed| seed.exists());
         } else if let Some(name) = &record.project.spec.restore_from_snapshot {
@@ -185,7 +185,7 @@ impl Keeper {
         let cache = core.common.layout.cache(key);
         let copied = parent.is_some() && seed.is_some() && !cache.exists();
         if copied {
-            // Before the copy: one that a kill leaves must not be taken for one that is done with.
+            // Write the marker before the copy, so that a kill cannot leave a copy that looks cleaned.
             let noted = replace(&seeded(folder), b"");
             noted.map_err(|error| format!("cannot write to \"{}\": {error}", folder.display()))?;
         }
@@ -193,7 +193,7 @@ impl Keeper {
         drop(guard);
         prepared.map_err(|error| chain(&error))?;
         if seeded(folder).exists() {
-            // What builds of the project have said; a daemon makes another.
+            // This holds the history of the project's builds. The daemon creates a new one.
             let history = cache.join("history.db");
             match fs::remove_file(&history) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -215,7 +215,7 @@ impl Keeper {
         let fingerprint = fs::read_to_string(running_as(&folder)).unwrap_or_default();
         let pid = process.id().pid;
         if seeded(&folder).exists() {
-            // One that was started for us alone, and is not done.
+            // This daemon was started only to clean a fork's cache, and did not finish.
             let mut process = process;
             process.kill().await;
             return;
@@ -245,7 +245,7 @@ impl Keeper {
     pub(super) async fn fell(&mut self, exit: Exit) {
         let Some(mut running) = self.running.take() else { return };
         let age = running.age();
-        // What it had started must not go on writing to the cache.
+        // Its children must not go on writing to the cache.
         running.process.kill().await;
         self.core.clear(self.key.as_str()).await;
         drop(running);
@@ -266,7 +266,7 @@ impl Keeper {
         }
     }
 
-    /// What a start would use now; none where it cannot be told.
+    /// The fingerprint that a start would have now; `None` if it cannot be computed.
     pub(super) fn fingerprint(&self, record: &Record) -> Option<String> {
         let core = &self.core;
         let certificate = core.certificates.daemon(&self.key, record.address).ok()?;
@@ -288,12 +288,12 @@ async fn serves(client: &Daemon) {
     }
 }
 
-/// Where it is noted what a daemon was started with.
+/// The file that records a daemon's fingerprint.
 fn running_as(folder: &Path) -> PathBuf {
     folder.join("running-as")
 }
 
-/// Where it is noted that a cache is a copy that holds what is not for its builds.
+/// The marker of a copied cache that still holds data that its builds must not see.
 fn seeded(folder: &Path) -> PathBuf {
     folder.join("seeded")
 }

@@ -1,12 +1,12 @@
-//! What a daemon's own network does not lead to. Pure.
+//! The addresses that a daemon's network must not reach. Pure.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
 use super::netlink::{Kind, Route};
 
-/// Addresses of clouds, where whoever asks is given the host's own rights: link-local ones (metadata of most clouds),
-/// the agent of Azure, metadata of Alibaba, of Oracle.
+/// Cloud addresses that give any caller the host's credentials: link-local ones (metadata of most
+/// clouds), the agent of Azure, metadata of Alibaba, of Oracle.
 const METADATA: [(Ipv4Addr, u8); 4] = [
     (Ipv4Addr::new(169, 254, 0, 0), 16),
     (Ipv4Addr::new(168, 63, 129, 16), 32),
@@ -14,7 +14,7 @@ const METADATA: [(Ipv4Addr, u8); 4] = [
     (Ipv4Addr::new(192, 0, 0, 192), 32),
 ];
 
-/// What is closed, and what is answered within instead.
+/// The blocked routes, and the name servers that are relayed instead.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Closed {
     /// Routes of the daemon's network.
@@ -23,8 +23,8 @@ pub struct Closed {
     pub nameservers: Vec<IpAddr>,
 }
 
-/// Closes metadata addresses and this host's own. `fib_trie` is `/proc/net/fib_trie`, `resolv_conf` what this host asks
-/// for names: BuildKit reads that, too, and must have an answer.
+/// Closes metadata addresses and this host's own. `fib_trie` is `/proc/net/fib_trie`, `resolv_conf`
+/// lists this host's name servers: BuildKit reads that, too, and must have an answer.
 pub fn close(fib_trie: &str, resolv_conf: &str) -> Closed {
     let own = addresses(fib_trie);
     let prohibited = METADATA.into_iter().chain(own.iter().map(|address| (*address, 32)));
@@ -41,7 +41,7 @@ pub fn close(fib_trie: &str, resolv_conf: &str) -> Closed {
             _ => {}
         }
     }
-    // One that is answered within is not closed: it is there.
+    // An address that is served inside the network needs no blocking route.
     routes.retain(|route| route.length != 32 || !local.contains(&route.to));
     routes.extend(local.into_iter().map(|to| Route { to, length: 32, kind: Kind::Local }));
     Closed { routes, nameservers }

@@ -1,9 +1,10 @@
-//! Becomes a daemon in a network of its own.
+//! Executes a daemon in a network namespace of its own.
 //!
-//! Runs in this host's network, within the user namespace of an ordinary user. One thread makes the new network, since
-//! a network is a thread's; slirp4netns and the relay are started from outside of it, and end with the daemon. What
-//! listens for the gateway is made here, and handed over as systemd would: so the daemon is reached on this host, and
-//! nothing within its network leads there.
+//! Runs in this host's network, within the user namespace of an ordinary user. One thread makes the
+//! new network, since a network namespace belongs to a thread; slirp4netns and the relay are
+//! started from outside of it, and end with the daemon. The listener for the gateway is made here,
+//! and handed over as systemd would: so the daemon is reached on this host, and nothing within its
+//! network leads there.
 #![expect(clippy::disallowed_methods, reason = "shell: makes namespaces, starts programs")]
 
 use std::ffi::OsString;
@@ -46,7 +47,7 @@ pub struct EnterArgs {
 /// Why a daemon has no network of its own.
 #[derive(Debug, thiserror::Error)]
 pub enum LaunchError {
-    /// The kernel gives none.
+    /// The kernel refuses a network namespace.
     #[error("cannot make a network namespace")]
     Namespace(#[source] io::Error),
     /// The device that slirp4netns needs.
@@ -58,10 +59,10 @@ pub enum LaunchError {
     /// It ended at once.
     #[error("\"{}\" does not bring up the network", .0.display())]
     NotReady(PathBuf),
-    /// Something must not be reached, and would be.
+    /// A blocking route cannot be added.
     #[error("cannot close the network to \"{0}\"")]
     Route(String, #[source] io::Error),
-    /// Another has the address, or it is none of this host's.
+    /// The address is in use, or does not belong to this host.
     #[error("listen on {0}")]
     Listen(SocketAddrV4, #[source] io::Error),
     /// Anything else.
@@ -69,10 +70,10 @@ pub enum LaunchError {
     System(&'static str, #[source] io::Error),
 }
 
-/// Only the first of what a daemon is given by systemd's protocol is used: it is number 3.
+/// Passes the listener by systemd's socket activation protocol, as descriptor 3.
 const HAND_OVER: &str = r#"exec 3<&0 </dev/null; LISTEN_PID=$$ LISTEN_FDS=1 exec "$@""#;
 
-/// Descriptors that outlive the becoming are beyond those that a shell uses.
+/// Descriptors that must survive the exec are moved above those that a shell uses.
 const BEYOND: i32 = 20;
 
 /// Never returns when all went well: this process has become the daemon.
@@ -163,7 +164,7 @@ fn way_out(args: &EnterArgs, network: &OwnedFd) -> Result<(), LaunchError> {
         let _ = child.wait();
         return Err(LaunchError::NotReady(args.slirp4netns.clone()));
     }
-    // It ends when nobody has the other end of this any more: the daemon, and who still runs for it.
+    // slirp4netns exits when the daemon and its children have all closed the other end.
     let alive =
         fcntl_dupfd_cloexec(&alive, BEYOND).map_err(|error| LaunchError::System("keep a pipe", error.into()))?;
     inherited(&alive)?;
@@ -171,7 +172,7 @@ fn way_out(args: &EnterArgs, network: &OwnedFd) -> Result<(), LaunchError> {
     Ok(())
 }
 
-/// Starts a program that covers folders with its own, in mounts of its own: as root it would cover this host's.
+/// Starts a program in its own mount namespace. It mounts over folders, and as root it would hide this host's.
 fn apart(command: &mut Command) -> io::Result<Child> {
     #[expect(deprecated, reason = "sound: descriptors stay shared, only the mounts are left")]
     rustix::thread::unshare(UnshareFlags::NEWNS)?;
@@ -198,7 +199,7 @@ fn relay(args: &EnterArgs, nameservers: &[std::net::IpAddr], network: &OwnedFd) 
     }
 }
 
-/// As the daemon itself would: one that has just ended is in nobody's way.
+/// Binds as the daemon itself would, so that one that has just ended does not block the address.
 fn listen(address: SocketAddrV4) -> io::Result<TcpListener> {
     TcpListener::bind(address)
 }

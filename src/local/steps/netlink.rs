@@ -1,4 +1,4 @@
-//! Routes, told to the kernel: `rtnetlink(7)`. Writing and reading messages is pure; [`add`] talks.
+//! Adds routes through `rtnetlink(7)`. Encoding and decoding are pure; [`add`] talks to the kernel.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -8,11 +8,11 @@ use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, 
 /// A route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Route {
-    /// Where to.
+    /// The destination.
     pub to: Ipv4Addr,
-    /// Bits of it that count.
+    /// The prefix length.
     pub length: u8,
-    /// What happens to what goes there.
+    /// What happens to matching packets.
     pub kind: Kind,
 }
 

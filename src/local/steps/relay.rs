@@ -1,5 +1,5 @@
-//! What a daemon's network has of this host's loopback: name servers that answer there alone, and ports that were
-//! allowed. Each is listened for within, at the same address, and connected to from here. Does IO.
+//! Relays parts of this host's loopback into a daemon's network: loopback name servers and allowed
+//! ports. It listens inside at the same address, and connects from the host's network. Does IO.
 
 use std::io::{self, Write as _};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
@@ -28,16 +28,16 @@ pub struct RelayArgs {
 
 const DNS: u16 = 53;
 
-/// How long a name server is waited for; whoever asked asks again before.
+/// How long to wait for a name server. Clients retry sooner.
 const ANSWER: Duration = Duration::from_secs(10);
 
 /// After a connection could not be taken, for want of descriptors.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Relays until the parent ends. Standard input is the network; one byte is printed when it is listened there.
+/// Relays until the parent ends. Standard input is the network; one byte is printed once the relay listens there.
 ///
 /// # Errors
-/// The operating system's.
+/// An error of the operating system.
 pub fn run(args: &RelayArgs) -> io::Result<()> {
     set_parent_process_death_signal(Some(Signal::KILL))?;
     if getppid().is_none_or(|parent| parent.is_init()) {
@@ -81,7 +81,7 @@ fn listen(lookups: Vec<SocketAddr>, streams: Vec<SocketAddr>) -> io::Result<List
     Ok((datagrams, streams.into_iter().map(stream).collect::<io::Result<_>>()?))
 }
 
-/// Each lookup has a socket of its own, so that answers find back.
+/// Each lookup has a socket of its own, so that answers reach the right client.
 async fn datagrams_of(inside: tokio::net::UdpSocket, to: SocketAddr) {
     let (inside, mut question) = (Arc::new(inside), vec![0; 65_535]);
     loop {

@@ -1,5 +1,5 @@
-//! What BuildKit runs steps with: takes rights from a step that it does not need, and becomes runc.
-//! `confine` is pure.
+//! The runtime that BuildKit runs steps with. It drops the privileges that a step does not need,
+//! and executes runc. `confine` is pure.
 #![expect(clippy::disallowed_methods, reason = "shell: reads and writes what runc reads")]
 
 use std::ffi::{OsStr, OsString};
@@ -25,15 +25,15 @@ pub struct RunArgs {
 /// Why a step does not run.
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
-    /// What it is cannot be read or written.
+    /// The step's specification cannot be read or written.
     #[error("cannot take rights from a step in \"{}\"", .0.display())]
     Confine(PathBuf, #[source] io::Error),
-    /// Nothing runs it.
+    /// runc cannot be started.
     #[error("cannot run \"{}\"", .0.display())]
     Run(PathBuf, #[source] io::Error),
 }
 
-/// Packets of any making, and those of others: whoever shares the network, such as the daemon, would be overheard.
+/// Raw sockets would let a step forge packets and overhear others on its network, such as the daemon.
 const TAKEN: [&str; 1] = ["CAP_NET_RAW"];
 
 /// Never returns when all went well: this process has become runc.
@@ -54,7 +54,7 @@ fn rewrite(file: &Path) -> io::Result<()> {
     std::fs::write(file, serde_json::to_vec(&description)?)
 }
 
-/// The file that says what is about to run; none where nothing is.
+/// The specification file of the process to run; `None` if the command runs none.
 fn description(words: &[OsString]) -> Option<PathBuf> {
     let (at, verb) = words.iter().enumerate().find_map(|(at, word)| match word.to_str()? {
         verb @ ("run" | "create" | "restore" | "exec") => Some((at, verb)),
@@ -62,7 +62,7 @@ fn description(words: &[OsString]) -> Option<PathBuf> {
     })?;
     let rest = words.get(at + 1..).unwrap_or_default();
     match verb {
-        // One without inherits what its container may.
+        // Without this flag, the process inherits its container's capabilities.
         "exec" => value(rest, "--process", "-p").map(PathBuf::from),
         _ => Some(value(rest, "--bundle", "-b").map_or_else(PathBuf::new, PathBuf::from).join("config.json")),
     }

@@ -1,4 +1,4 @@
-//! What is kept is there again, and what is damaged is said to be.
+//! Stored records come back, and damage is reported.
 
 use jiff::Timestamp;
 

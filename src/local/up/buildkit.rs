@@ -45,7 +45,7 @@ pub(super) async fn common(
     Ok(common)
 }
 
-/// On this host, else out of an image.
+/// Finds BuildKit on this host, or else fetches it from an image.
 async fn find_programs(
     args: &UpArgs,
     layout: &Layout,
@@ -79,7 +79,7 @@ async fn find_programs(
     Ok(find(Some(&bin))?)
 }
 
-/// As `/etc/subuid` names a user. The environment may be another's.
+/// The user's name as `/etc/subuid` has it. The environment may belong to another user.
 fn user_name(uid: u32) -> Option<String> {
     let text = std::fs::read_to_string("/etc/passwd").ok()?;
     text.lines().find_map(|line| {

@@ -19,7 +19,7 @@ use crate::runtime::listen::ListenAddress;
 use crate::runtime::tls::TlsError;
 use crate::sni::DomainsError;
 
-/// The way around a network of their own.
+/// The hint for running without a separate network.
 const HOST_NETWORK: &str = "accept with --allow-host-network that builds reach what this host does: its loopback \
     services, daemons of other projects, its cloud's metadata";
 
@@ -32,22 +32,22 @@ pub enum UpError {
     /// The state folder.
     #[error(transparent)]
     Folder(#[from] FolderError),
-    /// Somebody has it.
+    /// The state folder cannot be locked.
     #[error(transparent)]
     Lock(#[from] LockError),
     /// The store.
     #[error(transparent)]
     Store(#[from] StoreError),
-    /// The store, later.
+    /// A write to the store failed.
     #[error("cannot change the state")]
     Write(#[from] WriteError),
     /// No BuildKit.
     #[error(transparent)]
     Programs(#[from] ProgramsError),
-    /// Its image.
+    /// BuildKit's image cannot be fetched.
     #[error(transparent)]
     Fetch(#[from] FetchError),
-    /// One that cannot be run.
+    /// BuildKit cannot be run.
     #[error("\"{file}\" cannot be run: {why}", file = .0.display(), why = .1)]
     Buildkit(PathBuf, String),
     /// The caches.
@@ -62,7 +62,7 @@ pub enum UpError {
     /// A user's buildkitd.toml cannot be read.
     #[error("--buildkitd-config: cannot read \"{}\"", .0.display())]
     ReadBase(PathBuf, #[source] io::Error),
-    /// Or is none.
+    /// The user's buildkitd.toml is invalid.
     #[error("--buildkitd-config: {0}")]
     Base(BaseError),
     /// The routing API's flags.
@@ -74,25 +74,25 @@ pub enum UpError {
     /// Other hosts cannot use loopback addresses.
     #[error("--listen {0}: other hosts reach daemons by name only, so this needs --domain")]
     NoDomain(GatewayListen),
-    /// Whoever is on the way could read tokens.
+    /// Plain HTTP beyond loopback would expose tokens.
     #[error("--api-listen {0}: it has no TLS, so it is for loopback addresses only")]
     PlainApi(ListenAddress),
-    /// Two things on one address.
+    /// Two listeners share an address.
     #[error("--api-listen and --metrics-addr are both {0}: each needs a port of its own")]
     SameAddress(ListenAddress),
-    /// Two things on one port.
+    /// Two listeners share a port.
     #[error("--daemon-port {0} is the port that builds connect to, too")]
     SamePort(u16),
     /// Every daemon listens on the same port, which the gateway must know.
     #[error("--daemon-port 0: daemons need a port that is known; leave it out for 1235")]
     NoPort,
-    /// Both everybody and some may call.
+    /// The API is configured both as open and with a token.
     #[error("--auth-open lets everybody call, with a token or without: leave it out, or the token")]
     OpenWithToken,
     /// A token that no client can send.
     #[error("the token \"{}\" holds several lines, blanks or characters that no token has", .0.display())]
     OddToken(PathBuf),
-    /// Something else was named.
+    /// The named program is not buildkitd.
     #[error("--buildkit: \"{}\" is no buildkitd: asked for its version it says \"{said}\"", file.display())]
     NotBuildkitd {
         /// What was named.
@@ -100,25 +100,25 @@ pub enum UpError {
         /// Its first line.
         said: String,
     },
-    /// No way out of the network that daemons have.
+    /// slirp4netns is missing, so the daemons' network would have no way out.
     #[error("builds have a network of their own, and that needs the program slirp4netns, which is not on PATH")]
     NoWayOut,
-    /// There is one, and yet no network.
+    /// slirp4netns is installed, but the network cannot be set up.
     #[error("builds cannot have a network of their own here: {0}")]
     NoNetwork(String),
-    /// Steps would see everything.
+    /// Steps would see all processes of this host.
     #[error("steps cannot have a /proc of their own here: {0}")]
     NoProcesses(String),
-    /// A right that gives nothing.
+    /// The entitlement to the host's network would have no effect.
     #[error("--buildkitd-config: the entitlement \"network.host\" has no effect: builds have a network of their own")]
     NoHostNetwork,
-    /// A flag that gives nothing.
+    /// `--allow-host-processes` would have no effect.
     #[error("--allow-host-processes has no effect: steps of root's builds never see this host's processes")]
     OwnProcesses,
-    /// The farm's own.
+    /// An allowed host port is one of the farm's own.
     #[error("--host-port {0}: the farm itself has this port, and builds must not reach it")]
     HostPort(u16),
-    /// What runs steps cannot be written.
+    /// The runtime wrapper for steps cannot be written.
     #[error("cannot write what steps are run with below \"{}\"", .0.display())]
     StepRuntime(PathBuf, #[source] io::Error),
     /// A port is taken.
@@ -128,13 +128,13 @@ pub enum UpError {
         address: String,
         /// The flag that sets it.
         flag: &'static str,
-        /// Why.
+        /// The cause.
         source: io::Error,
     },
     /// The token.
     #[error("cannot read or make the token \"{}\"", .0.display())]
     Token(PathBuf, #[source] io::Error),
-    /// The system.
+    /// A system call failed.
     #[error("cannot {0}")]
     System(&'static str, #[source] io::Error),
 }

@@ -76,14 +76,14 @@ pub(super) fn prepare(args: &UpArgs, uid: u32) -> Result<Prepared, UpError> {
     Ok(Prepared { layout, lock, gateway, api, admin, route, token, port })
 }
 
-/// Without any word on who may call: whoever can read the token that is made here.
+/// Configures the routing API. If no authentication is configured, it uses a token that is generated here.
 fn route(args: &UpArgs, layout: &Layout) -> Result<(router::Config, Option<PathBuf>), UpError> {
     let mut flags = args.route.clone();
     let (given, folder) = (flags.auth_token.clone(), flags.auth_token_dir.clone());
     if flags.auth_open && (given.is_some() || folder.is_some()) {
         return Err(UpError::OpenWithToken);
     }
-    // Clients on this host find the one that was given, as they find the one that is made.
+    // Clients on this host find a given token the same way as a generated one.
     let handed = layout.run().join("token");
     let failed = |file: &Path| {
         let file = file.to_owned();
@@ -107,7 +107,7 @@ fn route(args: &UpArgs, layout: &Layout) -> Result<(router::Config, Option<PathB
     let config = router::Config::try_from(flags)?;
     match hand {
         Some(token) => replace(&handed, format!("{}\n", token.reveal()).as_bytes()).map_err(failed(&handed))?,
-        // Of an earlier run.
+        // Remove the token of an earlier run.
         None => match std::fs::remove_file(&handed) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(failed(&handed)(error)),
             _ => {}

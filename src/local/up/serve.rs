@@ -105,7 +105,7 @@ pub(super) async fn serve(
         cutting.cancel();
     });
     let kept = keepers.await;
-    // Until then: builds go on while the farm ends.
+    // The disk is watched until here, because builds go on during shutdown.
     disk_watch.abort();
     closing.cancel();
     tasks.close();
@@ -122,7 +122,7 @@ async fn sweep(core: Arc<Core>) {
     }
 }
 
-/// Under `api.<domain>`, through the gateway.
+/// Serves the routing API as `api.<domain>`, through the gateway.
 async fn api_over_tls(
     core: &Arc<Core>,
     router: &Router,
@@ -185,14 +185,14 @@ fn ask(core: Arc<Core>) -> Ask {
     })
 }
 
-/// Whether a dial does not wake a daemon: that of a client whose build was cut, and of untrusted builds where none run.
+/// Whether to refuse a wake: the client's build was just cut, or it is a fork and forks are not allowed.
 fn refused(core: &Core, key: &str) -> bool {
     let Some(record) = core.index.get(key) else { return false };
     let wanted = lifecycle::want(&record.project, &core.settings, Timestamp::now()) != Want::Zero;
     (core.was_cut(key) && !wanted) || (lifecycle::is_fork(&record.project) && !core.takes_forks())
 }
 
-/// What an end waits for, and how not to.
+/// Logs what the shutdown waits for, and how to skip the wait.
 fn tell_what_is_waited_for(core: &Core, info: &Info) {
     for record in core.index.all() {
         let (key, status) = (&record.project.spec.key, record.project.status_or_default());

@@ -1,4 +1,4 @@
-//! Whether this host can keep builds from itself, and what was allowed where it cannot.
+//! Checks that this host can isolate builds, and applies the allowed exceptions.
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -19,7 +19,7 @@ use crate::printable::line;
 /// How long a network may take to come up.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// What was asked for, and what it needs.
+/// Resolves the requested isolation and finds the programs that it needs.
 pub(super) fn find(args: &UpArgs, programs: &Programs, base: &Base, user: &User) -> Result<Steps, UpError> {
     let flags = &args.daemons;
     let ordinary = programs.rootlesskit.is_some();
@@ -58,7 +58,7 @@ pub(super) fn find(args: &UpArgs, programs: &Programs, base: &Base, user: &User)
     Ok(Steps { program, network, own_processes: !flags.allow_host_processes })
 }
 
-/// Makes what daemons will have, once, around a program that ends by itself.
+/// Tests the daemons' isolation once, with a program that exits by itself.
 pub(super) async fn check(common: &Common) -> Result<(), UpError> {
     let runc = common.programs.runc.as_deref().unwrap_or(Path::new("runc"));
     let layout = &common.layout;

@@ -1,4 +1,4 @@
-//! What the writer answers is so, whatever happens next.
+//! Every change that the writer confirms is durable.
 
 use super::super::layout::Layout;
 use super::super::store::tests::record;

@@ -1,5 +1,8 @@
-//! The sidecar beside each daemon: whether it is healthy, what it builds and
-//! what its cache holds; its drain; room on its volume. BuildKit stays stock.
+//! The sidecar beside each daemon: whether it is healthy, what it builds and what its cache holds;
+//! its drain; room on its volume. BuildKit stays stock.
+//!
+//! In: flags and the daemon's answers. Out: probes, status and metrics. IO: the daemon's socket,
+//! the cache volume, an HTTP listener and a control socket.
 //!
 //! | Core | |
 //! |---|---|
@@ -110,7 +113,7 @@ pub enum RunCompanion {
     /// Signals cannot be handled.
     #[error("cannot handle signals")]
     HandleSignals(#[source] std::io::Error),
-    /// The executable cannot be left for the hook.
+    /// The executable cannot be copied for the hook.
     #[error("cannot copy this executable into \"{0}\"")]
     Install(PathBuf, #[source] std::io::Error),
     /// The HTTP address is not free.
@@ -124,10 +127,10 @@ pub enum RunCompanion {
     Ended(&'static str, #[source] Option<std::io::Error>),
 }
 
-/// How long requests under way are waited for in the end.
+/// How long shutdown waits for requests in flight.
 const FAREWELL: Duration = Duration::from_millis(500);
 
-/// Runs the companion until it is told to end and no build runs.
+/// Runs the companion until it has received a signal to stop and no build runs.
 ///
 /// # Errors
 /// When it cannot begin, or a listener fails.
@@ -144,8 +147,8 @@ pub async fn run(args: CompanionArgs) -> Result<(), RunCompanion> {
         () = signals.next() => {}
         ended = ended(&mut parts) => return Err(ended),
     }
-    // The cluster ends a sidecar after the daemon. Whatever else ends it early
-    // must not take probes, metrics and the hook from a build that still runs.
+    // The cluster ends a sidecar after the daemon. An earlier signal must not take probes, metrics
+    // and the hook from a build that still runs.
     tokio::select! {
         _ = watch.drain(false, budget) => {}
         () = signals.next() => tracing::warn!("ending at once, on a second signal"),

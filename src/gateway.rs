@@ -1,5 +1,8 @@
-//! The gateway: reads the server name of a TLS ClientHello, maps it to a
-//! daemon, and relays the still-encrypted bytes. It terminates no TLS.
+//! The gateway: reads the server name of a TLS ClientHello, maps it to a daemon, and relays the
+//! still-encrypted bytes. It terminates no TLS.
+//!
+//! In: client connections and the directory of daemons. Out: relayed streams, wake requests and
+//! metrics. IO: TCP, and the file of rules.
 //!
 //! A connection's way: accept → `peek` (deadlines) → `tally` (limits) → `backend`
 //! (choose, `wake` and hold, dial) → replay → `relay` → end. A refused client
@@ -54,10 +57,10 @@ const KEEPALIVE: (Duration, Duration, u32) = (Duration::from_secs(30), Duration:
 /// gRPC, and so BuildKit's client, sets for itself.
 const USER_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Refused clients that may take their time at once to read their alert.
+/// How many refused clients may linger at once to read their alert.
 const LINGERING: usize = 256;
 
-/// What the gateway is told. Times are from accept unless they say otherwise.
+/// The gateway's configuration. Times are from accept unless they say otherwise.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// Domains and limits, as they are now.
@@ -70,13 +73,13 @@ pub struct Config {
     pub hello: Duration,
     /// Until the daemon is reached: stock clients give up 20 s after they began.
     pub hold: Duration,
-    /// For one address of a daemon, from its dial. The reference's.
+    /// For one address of a daemon, counted from its dial. The same as in the reference.
     pub dial: Duration,
     /// For the TLS handshake of client and daemon, from when the daemon was reached.
     pub handshake: Duration,
     /// For one half of a stream without a byte, after the other has ended.
     pub half_close: Duration,
-    /// For a stream without a byte either way; any time without it.
+    /// For a stream without a byte either way; `None` means no limit.
     pub idle: Option<Duration>,
 }
 
@@ -158,17 +161,17 @@ enum Refusal {
     Gone,
 }
 
-/// What a gateway works with, and others too.
+/// The state that the gateway shares with the rest of the process.
 #[derive(Clone, Debug)]
 pub struct Links {
     /// Which daemon is where. It should have been filled before the first client
     /// comes: a name that is not in it is refused.
     pub directory: Arc<Directory>,
-    /// Told of every stream to a daemon.
+    /// Records every stream to a daemon.
     pub streams: Arc<Streams>,
-    /// Counts.
+    /// The metrics.
     pub metrics: Arc<Metrics>,
-    /// The way to the control plane.
+    /// Asks the control plane to wake daemons.
     pub waker: Arc<Waker>,
 }
 
@@ -266,7 +269,7 @@ mod tests {
         let client = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         let peer = client.local_addr().unwrap();
         let connection = connection::serve(Arc::new(gateway()), client, peer);
-        // Buffers apart, this is what 10,000 idle streams cost 10,000 times.
+        // Every idle stream costs this much besides its buffers, and there may be 10,000.
         assert!(size_of_val(&connection) <= 1480, "{} bytes", size_of_val(&connection));
     }
 

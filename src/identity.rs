@@ -1,10 +1,10 @@
-//! Verified identities of CI providers: (token, configuration, keys, now) →
-//! [`Verified`] or [`Refused`].
+//! Verifies identities of CI providers.
 //!
-//! A provider's job token (OpenID Connect) says which repository a job works
-//! for, and whether its code has been reviewed. Nothing of a token is believed
-//! before its signature is, except which issuer's keys to try. Pure; no IO:
-//! keys and time are arguments.
+//! In: a token, the configuration, keys and the time. Out: [`Verified`] or [`Refused`]. IO: none.
+//!
+//! A provider's job token (OpenID Connect) says which repository a job works for, and whether its
+//! code has been reviewed. Before its signature is verified, a token only selects the issuer whose
+//! keys are tried.
 
 pub mod allowlist;
 pub mod authorities;
@@ -30,7 +30,7 @@ use token::Token;
 /// How far a provider's clock may be from ours, in seconds.
 pub const LEEWAY: i64 = 60;
 
-/// Who a job is, on its provider's word.
+/// A job's identity, as its provider asserts it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Verified {
     /// The provider's type, such as `github`.
@@ -48,9 +48,8 @@ pub struct Verified {
 }
 
 impl Verified {
-    /// Whether it may have a say about the builds of a daemon of its own
-    /// repository: unreviewed code only about forks, and not about those of
-    /// another pull request.
+    /// Whether the job may act on the builds of a daemon of its own repository. Unreviewed code may
+    /// act only on forks, and not on those of another pull request.
     pub fn may_touch(&self, key: &ProjectKey) -> bool {
         if !self.untrusted {
             return true;
@@ -75,16 +74,16 @@ pub enum Refused {
     /// Not signed by that key.
     #[error("the token's signature is wrong")]
     Signature,
-    /// For somebody else.
+    /// It is meant for another audience.
     #[error("the token's audience is another")]
     Audience,
-    /// Its time has passed.
+    /// It has expired.
     #[error("the token has expired")]
     Expired,
-    /// Its time has not come.
+    /// It is not valid yet.
     #[error("the token is not valid yet")]
     TooEarly,
-    /// Genuine, but it does not say what it must.
+    /// It is genuine, but a required claim is missing or invalid.
     #[error("the token's claim {0}")]
     Claim(String),
     /// Genuine, but its repository is not on the list.

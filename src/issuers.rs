@@ -1,11 +1,9 @@
-//! The keys of CI providers, kept fresh in the background; and what they say of
-//! a token.
+//! Keeps the keys of CI providers fresh in the background, and verifies tokens with them.
 //!
-//! In go tokens; out come verified identities or why not. A request waits for
-//! no issuer, except one that carries a key id nobody has seen: at most once a
-//! minute it has the keys looked up again, and waits a moment for them. Keys of
-//! an issuer that cannot be reached stay good for a day; while there are none
-//! at all, its tokens can be neither accepted nor refused.
+//! In: tokens. Out: verified identities, or the reason for a refusal. IO: HTTPS to the issuers. A
+//! request waits for an issuer only if its key id is unknown: that triggers a look-up, at most once
+//! a minute, and a short wait. Keys of an issuer that cannot be reached stay good for a day; while
+//! there are none at all, its tokens can be neither accepted nor refused.
 #![expect(clippy::disallowed_methods, reason = "shell: tokens and keys have an age")]
 
 mod fetch;
@@ -37,11 +35,11 @@ pub struct Timing {
     pub refresh: Duration,
     /// From a failed look-up to the next: at first, doubled each time.
     pub retry: Duration,
-    /// The longest that this becomes.
+    /// The longest retry delay.
     pub retry_most: Duration,
     /// Least time from a look-up to one that an unknown key id causes.
     pub ask_again: Duration,
-    /// How long keys are good that could not be looked up again.
+    /// How long keys stay valid when they cannot be refreshed.
     pub stale: Duration,
     /// How long one look-up may take.
     pub budget: Duration,
@@ -67,7 +65,7 @@ impl Default for Timing {
 /// Why a token gives no identity now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Rejected {
-    /// It never will.
+    /// The token is refused for good.
     Refused(Refused),
     /// Its issuer's keys are not known yet.
     Unavailable {
@@ -83,7 +81,7 @@ pub struct Issuers(Arc<Inner>);
 struct Inner {
     config: Config,
     timing: Timing,
-    /// As `config.providers`: one each, never mixed.
+    /// One per entry of `config.providers`, in the same order.
     issuers: Vec<Issuer>,
     metrics: Metrics,
 }
@@ -117,7 +115,7 @@ impl std::fmt::Debug for Issuers {
 
 impl Issuers {
     /// Prepares to look up the keys of every provider; [`keep_fresh`](Self::keep_fresh) does.
-    /// `ca_file` holds authorities in PEM that are believed beside the public ones.
+    /// `ca_file` holds authorities in PEM that are trusted beside the public ones.
     ///
     /// # Errors
     /// When a file of authorities cannot be read or holds none.
@@ -132,7 +130,7 @@ impl Issuers {
         Ok(Self(Arc::new(Inner { metrics: Metrics::default(), config, timing, issuers })))
     }
 
-    /// What is counted of them.
+    /// The metrics of the issuers.
     pub fn metrics(&self) -> &Metrics {
         &self.0.metrics
     }
@@ -152,7 +150,7 @@ impl Issuers {
         result
     }
 
-    /// Also the issuer, if it is one of ours.
+    /// Verifies a token, and also returns its issuer if that is a configured one.
     async fn check(&self, token: &str) -> (&str, Result<Verified, Rejected>) {
         let token = match Token::parse(token) {
             Ok(token) => token,
@@ -232,7 +230,7 @@ impl Issuer {
         matches!(timeout(timing.patience, changes.wait_for(|state| state.looked > before)).await, Ok(Ok(_)))
     }
 
-    /// Until it is time, or somebody asks and may.
+    /// Sleeps until the next refresh, or until a look-up is requested and allowed.
     async fn rest(&self, until: Instant, ask_from: Instant) {
         loop {
             tokio::select! {

@@ -1,8 +1,9 @@
-//! The routing key: request → [`ProjectKey`] → daemon name → endpoint.
+//! The routing key.
 //!
-//! All builds that must share a cache resolve to the same key, hence to the
-//! same daemon. The key is byte for byte the reference's for every repository
-//! reference that it normalises sanely. Pure; no IO.
+//! In: a request. Out: its [`ProjectKey`], daemon name and endpoint. IO: none.
+//!
+//! All builds that must share a cache resolve to the same key, hence to the same daemon. The key is
+//! byte for byte the reference's forevery repository reference that it normalises sanely.
 
 mod ids;
 
@@ -29,9 +30,9 @@ pub struct Project {
     pub arch: Arch,
     /// Whether the build comes from code that nobody has reviewed.
     pub untrusted: bool,
-    /// The pull request that an untrusted build belongs to, on a provider's word.
+    /// The pull request that an untrusted build belongs to, as its provider asserts.
     pub pull_request: Option<NonZeroU32>,
-    /// The repository's ids, on a provider's word.
+    /// The repository's ids, as its provider asserts them.
     pub ids: Option<RepositoryIds>,
 }
 
@@ -71,7 +72,7 @@ pub enum KeyError {
     /// A scheme that is no Git transport.
     #[error("repo has the scheme \"{0}\", want https, http, ssh, git or git+ssh")]
     UnsupportedScheme(String),
-    /// Something like a password, where none is cut off.
+    /// The reference seems to hold a password that normalisation would not remove.
     #[error("repo has an \"@\" behind its host, before which a password may stand")]
     Credentials,
     /// A URL without a host.
@@ -99,11 +100,10 @@ const SCHEMES: [&str; 7] = ["https", "http", "git", "ssh", "git+ssh", "git+https
 impl Repo {
     /// Normalises a repository reference.
     ///
-    /// URL form (`scheme://[user@]host[:port]/path`), scp form
-    /// (`user@host:path`), `host[:port]/path` and bare names all converge.
-    /// A port is dropped only in URL form and in `host:port/path` without a
-    /// user: in scp form the colon begins the path, so digits after it are a
-    /// path segment. Query and fragment are dropped. What looks like a password
+    /// URL form (`scheme://[user@]host[:port]/path`), scp form (`user@host:path`),
+    /// `host[:port]/path` and bare names all converge. A port is dropped only in URL form and in
+    /// `host:port/path` without a user: in scp form the colon begins the path, so digits after it
+    /// are a path segment. Query and fragment are dropped. Text that looks like a password
     /// elsewhere, as after `https:/`, is refused.
     ///
     /// # Errors
@@ -138,7 +138,7 @@ impl Repo {
         if joined.is_empty() {
             return Err(KeyError::RepoRequired);
         }
-        // It would be kept and shown for as long as the project is. A name may begin with one.
+        // A password would be stored and shown for as long as the project exists. A segment may begin with `@`.
         if joined.split('/').any(|segment| segment.char_indices().any(|(at, c)| c == '@' && at > 0)) {
             return Err(KeyError::Credentials);
         }
@@ -199,8 +199,8 @@ impl Project {
         Self::of(Repo::normalize(repo)?, name, target, arch, untrusted)
     }
 
-    /// The same of a repository that is normalised already, which must not
-    /// happen twice: what a check has seen is what becomes the key.
+    /// Like `new`, for a normalised repository. It must not be normalised twice: the key must come
+    /// from the value that was checked.
     ///
     /// # Errors
     /// The first part at fault, in the order name, target, arch.
@@ -213,8 +213,8 @@ impl Project {
         Ok(Self { repo, name, target, arch: arch.parse()?, untrusted, pull_request: None, ids: None })
     }
 
-    /// The same of a request, whose parts may not be longer than [`LONGEST`].
-    /// A repository must survive normalisation before its length counts.
+    /// Like `new`, for a request, whose parts may not be longer than [`LONGEST`]. A repository must
+    /// survive normalisation before its length counts.
     ///
     /// # Errors
     /// See [`Project::new`], and [`KeyError::TooLong`].
@@ -224,7 +224,7 @@ impl Project {
         Self::of(normalised, name, target, arch, untrusted)
     }
 
-    /// The same of a repository that a token has named.
+    /// Like `requested`, for a repository that a token has named.
     ///
     /// # Errors
     /// See [`Project::of`], and [`KeyError::TooLong`].
@@ -273,8 +273,8 @@ impl ProjectKey {
         Self(format!("fork{}", self.0))
     }
 
-    /// The key of the ephemeral daemon for one pull request of this project. It
-    /// is as long as a daemon's name allows, and what is a fork's key stays one.
+    /// The key of the ephemeral daemon for one pull request of this project. It fits into a
+    /// daemon's name, and is still recognised as a fork's key.
     pub fn fork_of(&self, pull_request: NonZeroU32) -> Self {
         Self(format!("fork{pull_request}-{}", self.0))
     }
@@ -289,14 +289,14 @@ impl ProjectKey {
         self.0.starts_with("fork")
     }
 
-    /// The key of the project that a fork is of; any other is its own.
+    /// The key of a fork's project. Any other key is returned unchanged.
     pub fn canonical(&self) -> Self {
         let Some(rest) = self.0.strip_prefix("fork") else { return self.clone() };
         let key = rest.split_once('-').map_or(rest, |(_, key)| key);
         Self(key.to_owned())
     }
 
-    /// The pull request whose fork this is the key of.
+    /// The pull request of this fork's key.
     pub fn pull_request(&self) -> Option<NonZeroU32> {
         self.0.strip_prefix("fork")?.split_once('-')?.0.parse().ok()
     }

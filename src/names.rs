@@ -1,5 +1,6 @@
 //! Newtypes at the borders: names that the rest of the program may trust.
-//! Pure; no IO.
+//!
+//! In: text. Out: validated names. IO: none.
 
 use std::fmt;
 use std::str::FromStr;
@@ -20,7 +21,7 @@ pub const INSTALLER_MANAGER: &str = "bko-install";
 /// Field manager of everything the controller applies; never shared.
 pub const CONTROLLER_MANAGER: &str = "bko-controller";
 
-/// Label of every object of ours: the component that it is of.
+/// The label on every object of ours that names its component.
 pub const COMPONENT_LABEL: &str = "bko-install/component";
 
 /// Default namespace of the control plane.

@@ -1,24 +1,25 @@
-//! Text from elsewhere, made fit to be shown: the one place that decides what a
-//! terminal may see. Pure; no IO.
+//! Text from elsewhere, made fit to be shown: the one place that decides what a terminal may see.
+//!
+//! In: untrusted text. Out: text that is safe to print. IO: none.
 
-/// Nothing that a terminal obeys, and no password of a URL. Line breaks stay.
+/// Strips terminal control characters and URL passwords. Line breaks stay.
 pub fn printable(text: &str) -> String {
     let shown = |c: char| if obeyed(c) { '\u{fffd}' } else { c };
     masked(text).replace("\r\n", "\n").chars().map(shown).collect()
 }
 
-/// The same as one line of at most so many characters.
+/// Like `printable`, as one line of at most `most` characters.
 pub fn line(text: &str, most: usize) -> String {
     printable(text.trim()).chars().map(|c| if c.is_whitespace() { ' ' } else { c }).take(most).collect()
 }
 
-/// JSON that says the same without a character that a terminal obeys.
+/// Equivalent JSON without terminal control characters.
 pub fn json(text: &str) -> String {
     let escaped = |c: char| if obeyed(c) { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() };
     text.chars().map(escaped).collect()
 }
 
-/// Moves a cursor, colours, or turns the direction in which text is read.
+/// Whether a character can move the cursor, change colours or reverse the text direction.
 fn obeyed(c: char) -> bool {
     let turns = matches!(c, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     turns || matches!(c, '\u{2028}' | '\u{2029}') || (c.is_control() && c != '\n' && c != '\t')

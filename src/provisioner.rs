@@ -1,7 +1,10 @@
-//! What turns a project key into a running, addressable daemon.
+//! Turns a project key into a running, addressable daemon.
 //!
-//! The routing API is written against this trait alone. Implementations: the
-//! build farm on Kubernetes, and, later, one host without Kubernetes.
+//! In: projects and builds. Out: endpoints and project summaries. IO: none here; implementations do
+//! their own.
+//!
+//! The routing API is written against this trait alone. Implementations: the build farm on
+//! Kubernetes, and one host without Kubernetes.
 
 pub mod project;
 
@@ -78,7 +81,7 @@ pub enum Released {
 pub enum Denial {
     /// Its key is that of another project.
     Contested,
-    /// Its repository has other ids than the one whose project it is.
+    /// Its repository's ids differ from those that the project is pinned to.
     OtherIds,
     /// Its repository has as many projects as it may have.
     TooManyProjects,
@@ -110,7 +113,7 @@ pub enum ProvisionError {
     /// The caller may not have this.
     #[error("{0}")]
     Forbidden(String),
-    /// A rule about whose projects are whose.
+    /// An ownership or quota rule refuses it.
     #[error("{message}")]
     Denied {
         /// Which rule.
@@ -150,9 +153,8 @@ pub enum ProvisionError {
 /// also for one key: two first calls start one daemon.
 #[async_trait]
 pub trait Provisioner: Send + Sync + 'static {
-    /// Makes the project exist, and, if it is new, wanted: a newborn counts as
-    /// just used. An existing project's settings are left alone; it is that of
-    /// its key only if it was made for the same.
+    /// Makes the project exist, and, if it is new, wanted: a newborn counts as just used. An
+    /// existing project's settings are left alone; it is used only if it matches the request.
     async fn ensure(&self, project: &Project) -> Result<ProjectKey, ProvisionError>;
 
     /// Counts the project as used now, so that its daemon runs for one idle
@@ -167,8 +169,8 @@ pub trait Provisioner: Send + Sync + 'static {
     /// [`Released::Nothing`] and writes nothing.
     async fn end(&self, key: &ProjectKey, build: Option<&BuildId>) -> Result<Released, ProvisionError>;
 
-    /// Whose builds the key is for; nothing when there is no such project. What
-    /// cannot be told is an error, never nothing.
+    /// The owner of a project; `None` if there is no such project. An uncertain answer is an error,
+    /// never `None`.
     async fn owner(&self, key: &ProjectKey) -> Result<Option<Owner>, ProvisionError>;
 
     /// Whether the daemon can take a build now. Answers from memory.

@@ -2,9 +2,9 @@
 //! [`Provisioner`], on the wire as the reference has them; and what can be read
 //! of projects: `/projects`, `/projects/{key}` and `/openapi.json`.
 //!
-//! In go HTTP requests; out come answers, one audit line each, and metrics. It
-//! knows nothing of Kubernetes. A request passes, in this order: source → identify →
-//! rate → method → decode → validate → ensure → begin → ready? → queue → wait.
+//! In: HTTP requests. Out: answers, one audit line each, and metrics. IO: its listeners, the token
+//! files and the provisioner. It knows nothing of Kubernetes. A request passes, in this order:
+//! source → identify → rate → method → decode → validate → ensure → begin → ready? → queue → wait.
 
 mod answer;
 mod args;
@@ -46,7 +46,7 @@ use coldstart::ColdStarts;
 pub struct Config {
     /// Who may call.
     pub auth: Auth,
-    /// How often, each caller.
+    /// The rate limit of each caller.
     pub rate: RateLimit,
     /// How often a source address may have a token verified, or present a wrong one or none.
     pub source_rate: RateLimit,
@@ -56,7 +56,7 @@ pub struct Config {
     pub route_wait: Duration,
     /// Whether `/complete` without a build id is refused.
     pub require_build_id: bool,
-    /// Whose `X-Forwarded-For` is believed.
+    /// Whose `X-Forwarded-For` is trusted.
     pub trusted_proxies: TrustedProxies,
     /// How many connections at once, over all its listeners; 0 for any number.
     pub max_conns: usize,

@@ -1,5 +1,8 @@
-//! What every long-running role shares: admin listener, serving over HTTP, talk
-//! among our own processes, descriptors, lease, shutdown.
+//! What every long-running role shares: admin listener, serving over HTTP, talk among our own
+//! processes, descriptors, lease, shutdown.
+//!
+//! In: listen addresses, handlers and signals. Out: served connections, leadership and shutdown
+//! notices. IO: sockets, signals, certificate files and the Lease.
 
 pub(crate) mod accept;
 pub mod admin;

@@ -1,13 +1,12 @@
 //! The server name of a TLS ClientHello, and the daemon that it means ([`Domains`]).
 //!
-//! In: the bytes received so far, however TCP and TLS records split them. Out:
-//! a name, incomplete, or the reason for a rejection. Pure; reads nothing behind
-//! the received bytes and never panics.
+//! In: the bytes received so far, however TCP and TLS records split them. Out: a name, incomplete,
+//! or the reason for a rejection. IO: none. It reads nothing beyond the received bytes and never
+//! panics.
 //!
-//! Nothing is decided before the whole ClientHello is there: a half-read hello
-//! has sent connections to a wrong backend in other proxies. What comes behind
-//! the hello is left to the daemon; [`Handshake`] only tells when both sides have
-//! shaken hands.
+//! Nothing is decided before the whole ClientHello is there: a half-read hello has sent connections
+//! to a wrong backend in other proxies. The bytes after the hello are left to the daemon;
+//! [`Handshake`] only tells when both sides have shaken hands.
 
 mod domains;
 mod handshake;
@@ -198,7 +197,7 @@ fn server_name(body: &[u8]) -> Result<String, Reason> {
     while !extensions.is_empty() {
         let kind = extensions.number(2)?;
         let data = extensions.vector(2)?;
-        // Two of them: the daemon might believe the other one.
+        // Refuse a second server name: the daemon might use the other one.
         if kind == SERVER_NAME_EXTENSION && found.replace(data).is_some() {
             return Err(Reason::Malformed);
         }

@@ -1,4 +1,7 @@
-//! Logs: `tracing`, one line per event; to standard error unless a command has its own place for them.
+//! Logs: `tracing`, one line per event; to standard error unless a command has its own place for
+//! them.
+//!
+//! In: a filter and a format. Out: log lines. IO: writes them.
 
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::MakeWriter;
@@ -12,8 +15,8 @@ pub enum LogFormat {
     Json,
 }
 
-/// Starts logging. `filter` is a `tracing` directive list, for example
-/// `info,bko_install::gateway=debug`; a malformed directive is left out.
+/// Starts logging. `filter` is a `tracing` directive list, for example `info,kube=debug`; a
+/// malformed directive is left out.
 pub fn start(filter: &str, format: LogFormat) {
     start_to(filter, format, std::io::stderr);
 }
@@ -24,7 +27,7 @@ where
     W: for<'a> MakeWriter<'a> + Send + Sync + 'static,
 {
     let filter = EnvFilter::builder().parse_lossy(filter);
-    // Standard error that cannot be written is nothing to tell on standard error.
+    // A failure to write standard error cannot be reported there.
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(writer)

@@ -1,4 +1,6 @@
-//! The one door to the YAML parser, with limits. Pure.
+//! The only access to the YAML parser, with limits.
+//!
+//! In: text. Out: values. IO: none.
 //!
 //! YAML can be small and mean something huge: an alias repeats what its anchor
 //! holds, and aliases of aliases multiply. The parser bounds how often aliases
@@ -26,7 +28,7 @@ pub const MAX_SCALAR_BYTES: usize = 2 * MAX_BYTES;
 /// at each of them for every further token.
 const MAX_OPEN_BRACKETS: usize = 1000;
 
-/// Why a text is no value.
+/// Why a text cannot be parsed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// Not YAML, or not what was asked for.
@@ -69,8 +71,8 @@ pub fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
     serde_yaml::from_str(text).map_err(Error::Parse)
 }
 
-/// The documents of a text, up to and with the first that is not YAML. One that
-/// is not what was asked for hides no other.
+/// The documents of a text, up to and including the first that is not YAML. A document of the wrong
+/// type does not hide later ones.
 pub fn documents<T: DeserializeOwned>(text: &str) -> Vec<Result<T, Error>> {
     let walk = Walk::default();
     if let Err(error) = walk.text(text) {
@@ -119,7 +121,7 @@ impl Default for Walk {
 }
 
 impl Walk {
-    /// What the text itself shows, before anything is parsed.
+    /// Checks the limits that need no parsing.
     fn text(&self, text: &str) -> Result<(), Error> {
         if text.len() > MAX_BYTES {
             return Err(Error::TooLong { found: text.len() });
@@ -274,7 +276,7 @@ mod tests {
         refused(&text);
     }
 
-    /// Few jumps, much behind each: what the parser's own limit lets through.
+    /// Few aliases, each to a large value: the parser's own limit lets this through.
     #[test]
     fn a_long_list_that_is_repeated_often_is_refused() {
         let text = format!("long: &long [{}]\nall: [{}]\n", ["w"; 2000].join(","), ["*long"; 1000].join(","));

@@ -1,5 +1,5 @@
-//! What changes something: over a unix socket that only the pod's own user can
-//! open, in a volume that build steps do not have.
+//! The endpoints that change state. They use a Unix socket that only the pod's user can open, in a
+//! volume that build steps cannot see.
 
 use std::fs::{DirBuilder, Permissions, remove_dir, remove_file, rename, set_permissions};
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
@@ -18,7 +18,7 @@ use super::daemon::{AskDaemon, Daemon};
 use super::upkeep::PRUNE_LIMIT;
 use super::watch::Watch;
 
-/// How long the cache may take to tell what it holds.
+/// The timeout for reading the cache's usage.
 const CACHE_LIMIT: Duration = Duration::from_secs(10);
 
 /// What control acts on.
@@ -26,7 +26,7 @@ const CACHE_LIMIT: Duration = Duration::from_secs(10);
 pub struct Targets {
     /// The daemon and the gate.
     pub watch: Watch,
-    /// Whose cache is pruned.
+    /// The daemon whose cache is pruned.
     pub daemon: Daemon,
     /// How long a drain waits unless it says otherwise.
     pub budget: Duration,

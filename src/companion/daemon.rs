@@ -24,7 +24,7 @@ use tonic::{Code, Status};
 use super::observation::{Build, Identity};
 use super::progress::Vertex;
 
-/// Finished builds that are asked for, and kept where more are told.
+/// How many finished builds are requested, and kept if the daemon sends more.
 const HISTORY: usize = 50;
 const LIMIT: i32 = 50;
 
@@ -73,7 +73,7 @@ pub enum AskDaemon {
 }
 
 impl AskDaemon {
-    /// Whether it could not because its volume is full.
+    /// Whether the call failed because the daemon's volume is full.
     pub fn lacks_room(&self) -> bool {
         matches!(self, Self::Refused(_, _, Code::ResourceExhausted, _))
     }
@@ -176,7 +176,7 @@ impl Daemon {
         .await
     }
 
-    /// Tells what becomes of the vertices of a running build, until it ends.
+    /// Reports the vertex updates of a running build until it ends.
     ///
     /// # Errors
     /// When the daemon goes away, or refuses.
@@ -193,7 +193,7 @@ impl Daemon {
         followed.await.map_err(|status| self.refused("Status", &status))
     }
 
-    /// What serves on the socket.
+    /// Identifies the daemon on the socket.
     ///
     /// # Errors
     /// When the daemon does not answer in time, or refuses.
@@ -240,7 +240,7 @@ impl Daemon {
     /// When the daemon does not finish in time, or refuses.
     pub async fn prune(&self, min_free: Option<u64>, within: Duration) -> Result<Pruned, AskDaemon> {
         let min_free_space = signed(min_free.unwrap_or(0));
-        // Older daemons drop everything when so much is free by the time that they look, unless they may keep it all.
+        // Older daemons prune everything if enough space is already free, unless they are allowed to keep it all.
         let max_used_space = if min_free.is_some() { i64::MAX } else { 0 };
         self.removed(PruneRequest { all: true, min_free_space, max_used_space, ..Default::default() }, within).await
     }
@@ -251,7 +251,7 @@ impl Daemon {
     /// # Errors
     /// When the daemon does not finish in time, or refuses.
     pub async fn prune_to(&self, bytes: u64, within: Duration) -> Result<Pruned, AskDaemon> {
-        // Nothing said is nothing kept, and so is 0.
+        // BuildKit treats 0 like an absent limit and keeps nothing.
         self.removed(PruneRequest { all: true, max_used_space: signed(bytes), ..Default::default() }, within).await
     }
 
@@ -310,7 +310,7 @@ impl AskDaemon {
 }
 
 impl Builds {
-    /// Older daemons know no limit, and tell all that they have.
+    /// Older daemons ignore the limit and send their whole history.
     fn finish(&mut self, build: Build) {
         self.finished.push(build);
         if self.finished.len() > 4 * HISTORY {

@@ -14,11 +14,11 @@ pub const QUIET: Duration = Duration::from_secs(2);
 /// is waited for. It cannot be asked, but a wedged one must not hold a repair.
 pub const SILENCE: Duration = Duration::from_secs(60);
 
-/// What was asked for, and when.
+/// A drain request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Drain {
-    /// When the gate was closed. What was asked of the daemon before does not
-    /// count: a build may have begun since.
+    /// When the gate was closed. Earlier queries of the daemon do not count: a build may have begun
+    /// since.
     pub began: Moment,
     /// How long to wait at most.
     pub budget: Duration,
@@ -118,7 +118,7 @@ mod tests {
             (Answering, 1, Some(400), 400, 400, done(Budget)),
             (Unknown, 0, None, 0, 400, done(Budget)),
             (Silent(S(90)), 1, Some(90), 399, 400, done(Budget)),
-            // Never heard.
+            // The daemon has never answered.
             (Unknown, 0, None, 0, 110, Verdict::Wait),
             // No process: nothing to wait for.
             (Gone(S(90)), 0, Some(99), 100, 100, done(Outcome::Gone)),

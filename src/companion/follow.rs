@@ -1,6 +1,5 @@
-//! Follows running builds: one stream of the daemon's socket for each, dropped
-//! when the build ends. Who follows holds nothing up; what it misses is merely
-//! not known.
+//! Follows running builds: one stream of the daemon's socket for each, dropped when the build ends.
+//! A follower blocks nothing, and missed updates are simply lost.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,7 +13,7 @@ use super::progress::Progress;
 /// Builds that are followed at once.
 const FOLLOWED: usize = 32;
 
-/// Those that are followed.
+/// The builds that are being followed.
 #[derive(Debug)]
 pub struct Followers {
     daemon: Daemon,
@@ -39,7 +38,7 @@ impl Followers {
         Self { daemon, followed: HashMap::new() }
     }
 
-    /// Follows these builds and no others, and adds to them how far they are.
+    /// Follows exactly these builds, and fills in their progress.
     pub fn complete(&mut self, active: &mut [Build]) {
         self.followed.retain(|reference, _| active.iter().any(|build| build.reference == *reference));
         for build in active {

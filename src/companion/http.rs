@@ -18,7 +18,7 @@ use super::observation::{self, Build, Gate, Identity};
 use super::upkeep::Sample;
 use super::watch::Watch;
 
-/// A sample older than this is none.
+/// A sample older than this is ignored.
 const STALE: Duration = Duration::from_secs(10);
 
 /// What the endpoints answer from.
@@ -94,11 +94,11 @@ struct Builds {
     draining: bool,
     /// Age of `active`: when the daemon last answered.
     heard_ms_ago: u64,
-    /// Since a build last ran; absent when none was ever seen.
+    /// Time since a build last ran; absent when none was ever seen.
     idle_ms: Option<u64>,
     active: Vec<Build>,
     finished: Vec<Build>,
-    /// When BuildKit last lost what it knew of its cache.
+    /// When BuildKit last lost its cache metadata.
     cache_reset: Option<Timestamp>,
 }
 

@@ -52,13 +52,13 @@ fn cgroup_directory(cgroup: &str) -> Option<String> {
     (!path.split('/').any(|part| part == "..")).then(|| format!("{root}{path}"))
 }
 
-/// The number after a name at the begin of a line.
+/// The number after a name at the start of a line.
 fn field(text: &str, name: &str) -> Option<u64> {
     let mut lines = text.lines().map(str::split_whitespace);
     lines.find_map(|mut words| (words.next()? == name).then(|| words.next()?.parse().ok())?)
 }
 
-/// The kernel's `some avg10`, in per cent there.
+/// Reads the kernel's `some avg10`, which is a percentage, as a share.
 fn waited(pressure: &str) -> Option<f64> {
     let some = pressure.lines().find_map(|line| line.strip_prefix("some "))?;
     let percent: f64 = some.split(' ').find_map(|word| word.strip_prefix("avg10="))?.parse().ok()?;

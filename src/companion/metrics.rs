@@ -24,7 +24,7 @@ pub struct ResultLabel {
     pub result: &'static str,
 }
 
-/// Why.
+/// The label for the reason of a prune.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct ReasonLabel {
     /// `inodes` or `bytes`.
@@ -100,7 +100,7 @@ impl Counters {
     }
 }
 
-/// What is true at the moment of a scrape. What is not known is left out.
+/// The current values at a scrape. Unknown values are left out.
 #[derive(Debug)]
 pub struct Present {
     /// The daemon.

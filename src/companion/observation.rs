@@ -30,11 +30,11 @@ pub struct Build {
     pub steps_completed: u32,
     /// How it failed: `exit code: 137`, or the name of a status code.
     pub error: Option<String>,
-    /// Of a build that runs, the step that has run longest, without its command.
+    /// The longest-running step of a running build, without its command.
     pub step: Option<String>,
 }
 
-/// What serves on the socket.
+/// Identifies the daemon on the socket.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Identity {
@@ -51,13 +51,13 @@ pub struct Answer {
     pub active: Vec<Build>,
     /// Builds that ended, newest first; `None` when it was not asked for them.
     pub finished: Option<Vec<Build>>,
-    /// What serves; `None` when it was not asked.
+    /// The daemon's identity; `None` when it was not requested.
     pub identity: Option<Identity>,
     /// Counts the processes that have served on the socket.
     pub process: u64,
 }
 
-/// How the daemon stands to us.
+/// The state of the connection to the daemon.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Link {
     /// It was never asked.
@@ -65,9 +65,9 @@ pub enum Link {
     Unknown,
     /// It answers.
     Answering,
-    /// It is there but has not answered since.
+    /// It listens, but has not answered since this moment.
     Silent(Moment),
-    /// Nothing has listened on the socket since: no process, or one that stops.
+    /// Nothing has listened on the socket since this moment: the process is gone or stopping.
     Gone(Moment),
 }
 
@@ -86,9 +86,9 @@ impl Link {
 /// All that is known of the daemon. `active` is what ran when it last answered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Observation {
-    /// How the daemon stands to us.
+    /// The state of the connection to the daemon.
     pub link: Link,
-    /// When the question behind this was asked.
+    /// When the query for this observation was sent.
     pub asked: Moment,
     /// When it last answered; the age of `active`.
     pub heard: Moment,
@@ -98,7 +98,7 @@ pub struct Observation {
     pub finished: Vec<Build>,
     /// When a build last ran.
     pub last_activity: Option<Moment>,
-    /// What serves.
+    /// The daemon's identity.
     pub identity: Identity,
     /// Counts the processes that have served on the socket.
     pub process: u64,
@@ -113,7 +113,7 @@ impl Observation {
         let running = (!answer.active.is_empty()).then_some(now);
         let ended = answer.finished.iter().flatten().filter(|build| !self.has_finished(&build.reference));
         let ended = ended.filter_map(|build| Some(now.saturating_sub(age(build.completed?, wall)))).max();
-        // What ran until the last look was active at least until then.
+        // A build that ran at the last poll was active at least until then.
         let stopped = (running.is_none() && !self.active.is_empty()).then_some(self.heard);
         Self {
             link: Link::Answering,
@@ -146,7 +146,7 @@ impl Observation {
         self.finished.iter().filter(|build| !earlier.has_finished(&build.reference)).collect()
     }
 
-    /// Whether the running builds are others than in `active`.
+    /// Whether the running builds differ from `active`.
     pub fn differs(&self, active: &[Build]) -> bool {
         let refs = |builds: &[Build]| builds.iter().map(|b| b.reference.clone()).collect::<BTreeSet<_>>();
         refs(&self.active) != refs(active)

@@ -1,6 +1,6 @@
-//! Watches the daemon: one task asks, and publishes what it learns. Everything
-//! else reads what it published, so nothing that a build step can call makes
-//! work for the daemon, and no answer of ours ever waits for one of its.
+//! Watches the daemon: one task asks, and publishes what it learns. Everything else reads what it
+//! published, so nothing that a build step can call makes work for the daemon, and our answers
+//! never wait for the daemon.
 #![expect(clippy::disallowed_methods, reason = "shell: observations have times")]
 
 use std::pin::pin;
@@ -15,21 +15,21 @@ use super::follow::Followers;
 use super::metrics::Counters;
 use super::observation::{Answer, Gate, Moment, Observation};
 
-/// Pause between two questions.
+/// Pause between two polls.
 const TICK: Duration = Duration::from_millis(400);
 /// A daemon that has not answered for so long is not ready.
 const LATE: Duration = Duration::from_secs(3);
 /// A question is given up after so long. Longer than [`LATE`]: a starved
 /// daemon's late answer still tells whether builds run.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// How often finished builds are asked for when nothing else says to: a build
-/// may be shorter than the pause between two questions.
+/// How often finished builds are fetched at least: a build may be shorter than the pause between
+/// two polls.
 const HISTORY_EVERY: Duration = Duration::from_secs(2);
 
-/// How much later it is asked for a history that was too large to be told.
+/// The delay before a history that was too large is requested again.
 const HISTORY_TOO_LARGE: Duration = Duration::from_secs(300);
 
-/// What an answer told.
+/// What an answer contained.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Told {
     /// Which builds run, and which ended.
@@ -61,9 +61,9 @@ impl Clock {
 /// The task that watches a daemon.
 #[derive(Debug)]
 pub struct Observer {
-    /// Whom to ask.
+    /// The daemon to poll.
     pub daemon: Daemon,
-    /// When.
+    /// The clock that dates observations.
     pub clock: Clock,
     /// Opened again when a new process serves; a change of it is a reason to
     /// ask at once.
@@ -82,12 +82,12 @@ impl Observer {
         let mut history_at: Option<Moment> = None;
         loop {
             let asked = self.clock.now();
-            // A drain is decided on what ended a moment ago, too.
+            // A drain also depends on builds that ended a moment ago.
             let due = history_at.is_none_or(|at| asked.saturating_sub(at) >= HISTORY_EVERY);
             let history = due || *gate.borrow_and_update() != Gate::Open;
             match self.look(asked, history, &mut followers).await {
                 Told::WithHistory => history_at = Some(asked),
-                // Nothing makes it smaller soon.
+                // The history will not shrink soon.
                 Told::TooMuch => history_at = Some(asked + HISTORY_TOO_LARGE),
                 Told::Active | Told::Nothing => {}
             }
@@ -98,7 +98,7 @@ impl Observer {
         }
     }
 
-    /// Asks once. Returns what was told.
+    /// Polls once, and returns what the answer contained.
     async fn look(&self, asked: Moment, history: bool, followers: &mut Followers) -> Told {
         let before = self.observation.borrow().clone();
         let mut question = pin!(self.ask(&before, history));
@@ -145,7 +145,7 @@ impl Observer {
         Ok((Answer { active: builds.active, finished, identity, process }, told))
     }
 
-    /// A history that cannot be told must not hide what runs.
+    /// Fetches the builds. An oversized history must not hide the running ones.
     async fn builds(&self, history: bool) -> Result<(Builds, Told), AskDaemon> {
         if !history {
             return Ok((self.daemon.builds(false, PATIENCE).await?, Told::Active));
@@ -166,7 +166,7 @@ impl Observer {
         if was != is {
             tracing::info!(daemon.link = is, daemon.was = was, builds = next.active.len(), "the daemon is {is}");
         }
-        // What ended before this process began was counted by another.
+        // An earlier companion counted the builds that ended before this one started.
         if before.process > 0 {
             next.ended_since(&before).into_iter().for_each(|build| self.counters.ended(build));
         }

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 
 use jiff::Timestamp;
 
-/// Vertices of one build that are told apart; later ones are not counted.
+/// The most vertices tracked per build. Later ones are not counted.
 const VERTICES: usize = 10_000;
 
 /// Longest label of a step, in characters.
@@ -14,7 +14,7 @@ const LABEL: usize = 100;
 /// The instructions of a Dockerfile that make steps.
 const INSTRUCTIONS: [&str; 9] = ["RUN", "COPY", "ADD", "FROM", "WORKDIR", "ONBUILD", "USER", "HEALTHCHECK", "VOLUME"];
 
-/// What BuildKit's own steps begin with. What follows may be anybody's.
+/// Name prefixes of BuildKit's own steps. The rest of a name may come from the user.
 const OWN: [&str; 9] = [
     "exporting to",
     "exporting cache",
@@ -30,7 +30,7 @@ const OWN: [&str; 9] = [
 /// One vertex, as BuildKit tells it whenever it changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Vertex {
-    /// Tells it from others.
+    /// Identifies the vertex.
     pub digest: String,
     /// What BuildKit calls it: its command, and so perhaps a secret.
     pub name: String,
@@ -58,7 +58,7 @@ struct State {
 }
 
 impl Progress {
-    /// Takes over what BuildKit says of a vertex.
+    /// Records an update of a vertex.
     pub fn update(&mut self, vertex: Vertex) {
         if self.vertices.len() >= VERTICES && !self.vertices.contains_key(&vertex.digest) {
             return;
@@ -94,9 +94,8 @@ impl Progress {
     }
 }
 
-/// A step without its command, which may hold secrets: its place and its
-/// instruction, as in `[build 2/5] RUN`. `None` where neither can be told from
-/// what somebody else has written.
+/// A step without its command, which may hold secrets: its place and its instruction, as in
+/// `[build 2/5] RUN`. `None` where neither can be separated from the user's text.
 fn label(name: &str) -> Option<String> {
     if let Some(own) = OWN.into_iter().find(|own| name.starts_with(own)) {
         return Some(own.to_owned());

@@ -38,7 +38,7 @@ fn ratio(part: u64, whole: u64) -> f64 {
     if whole == 0 { 0.0 } else { part as f64 / whole as f64 }
 }
 
-/// From which share on the cache is pruned.
+/// The usage at which the cache is pruned.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Thresholds {
     /// Share of the inodes.
@@ -58,9 +58,9 @@ const MARGIN: f64 = 0.08;
 /// Why the cache is pruned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Reason {
-    /// Inodes run out.
+    /// The volume is running out of inodes.
     Inodes,
-    /// Bytes run out.
+    /// The volume is running out of space.
     Bytes,
 }
 
@@ -97,7 +97,7 @@ pub fn decide(volume: &Volume, thresholds: Thresholds, running: Option<usize>) -
     };
     let full = inodes >= FULL || bytes >= FULL;
     match (running, reason) {
-        // A daemon that does not answer would not answer to this either.
+        // An unresponsive daemon would not answer a prune either.
         (None, _) => Decision::Held(reason),
         (Some(1..), _) if !full => Decision::Held(reason),
         // The cache does not know how many inodes an entry has.

@@ -1,6 +1,5 @@
-//! Room that is kept for making room. BuildKit writes its databases even to
-//! prune, so a volume that ran full would stay full: a file that holds nothing
-//! is given back then.
+//! Disk space reserved for pruning. BuildKit writes its databases even to prune, so a full volume
+//! would stay full. Deleting a placeholder file then frees the space.
 
 use std::fs::OpenOptions;
 use std::io;
@@ -14,7 +13,7 @@ const NAME: &str = ".bko-reserve";
 /// Enough for a database that grows by 16 MiB at a time, on volumes of a usual size.
 const MOST: u64 = 64 << 20;
 const LEAST: u64 = 4 << 20;
-/// The file is made while so many times its size is free.
+/// The file is created only while this many times its size is free.
 const PLENTY: u64 = 4;
 
 /// The file on the cache's volume.
@@ -24,7 +23,7 @@ pub struct Reserve {
 }
 
 impl Reserve {
-    /// Of the volume that `cache_dir` is on.
+    /// The reserve on the volume of `cache_dir`.
     pub fn new(cache_dir: &Path) -> Self {
         Self { path: cache_dir.join(NAME) }
     }

@@ -28,14 +28,13 @@ pub const PRUNE_LIMIT: Duration = Duration::from_secs(300);
 /// The volume and the memory at one moment.
 #[derive(Clone, Copy, Debug)]
 pub struct Sample {
-    /// When.
+    /// When the sample was taken.
     pub at: Moment,
     /// The cache's volume.
     pub volume: Volume,
     /// The daemon's memory.
     pub memory: Memory,
-    /// When BuildKit last found a database broken and began it anew: the cache
-    /// that it knew of is lost.
+    /// When BuildKit last replaced a broken database, which loses its cache.
     pub reset: Option<Timestamp>,
 }
 
@@ -66,7 +65,7 @@ pub async fn sample(cache_dir: PathBuf, daemon: Daemon, clock: Clock, publish: w
 /// What the file system of a folder holds.
 ///
 /// # Errors
-/// The operating system's.
+/// An error of the operating system.
 pub fn volume(path: &Path) -> std::io::Result<Volume> {
     let stat = rustix::fs::statvfs(path)?;
     Ok(Volume {
@@ -97,7 +96,7 @@ fn last_reset(path: &Path) -> Option<Timestamp> {
 /// The task that prunes.
 #[derive(Debug)]
 pub struct Pruner {
-    /// Whose cache.
+    /// The daemon whose cache is pruned.
     pub daemon: Daemon,
     /// Whether builds run.
     pub watch: Watch,
@@ -105,11 +104,11 @@ pub struct Pruner {
     pub samples: watch::Receiver<Option<Sample>>,
     /// When to prune.
     pub thresholds: Thresholds,
-    /// Room that is given back to prune.
+    /// Space that is freed so that a prune can run.
     pub reserve: Arc<Reserve>,
     /// Pause after a prune.
     pub pause: Duration,
-    /// What was done.
+    /// Counts the prunes.
     pub counters: Counters,
 }
 
@@ -167,7 +166,7 @@ impl Pruner {
             Err(error) => tracing::warn!(%error, "could not prune"),
         }
     }
-    /// Returns whether there is one; a failure is told once.
+    /// Returns whether the reserve exists. A failure is logged once.
     async fn keep_reserve(&self, volume: Volume, reserved: bool) -> bool {
         let reserve = self.reserve.clone();
         let kept = tokio::task::spawn_blocking(move || reserve.keep(&volume)).await;

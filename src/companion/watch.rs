@@ -100,7 +100,7 @@ impl Watch {
             if let Verdict::Done(outcome) = verdict {
                 return outcome;
             }
-            // A news or a step, whichever is first; both lead to another look.
+            // Check again after a new observation or one step, whichever comes first.
             let _ = timeout(STEP, observation.changed()).await;
         }
     }

@@ -1,10 +1,12 @@
 //! The build farm: stock `buildkitd` daemons, one warm cache per project.
 //!
-//! The reconcile is observe → validate → build → apply → status. What decides
-//! is pure: [`lifecycle`], [`roll`], [`health`], [`validate`], [`build`],
-//! [`status`], [`moment`], [`ledger`], [`truth`], [`project`], [`tenancy`] and
-//! [`defaults`].
-//! The rest carries it out.
+//! In: `BuildProject` objects, the farm's settings and build requests. Out: daemons and their
+//! status. IO: the API server, and HTTP to companions and gateways.
+//!
+//! The reconcile is observe → validate → build → apply → status. The deciding modules are pure:
+//! [`lifecycle`], [`roll`], [`health`], [`validate`], [`build`], [`status`], [`moment`],
+//! [`ledger`], [`truth`], [`project`], [`tenancy`] and [`defaults`]. The rest carries out their
+//! decisions.
 
 pub mod api;
 pub mod args;

@@ -33,7 +33,7 @@ pub(super) async fn accept(
             Ok(accepted) => serve(accepted),
             Err(error) => tokio::select! {
                 () = shutdown.cancelled() => break,
-                // Whoever has said nothing yet has the descriptors that others want.
+                // Evict unidentified clients to free file descriptors.
                 exhausted = trouble.met(&error) => if exhausted { gateway.tally.make_room() },
             },
         }

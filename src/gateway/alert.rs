@@ -1,4 +1,4 @@
-//! The last word to a refused client: a TLS alert, which it shows as the reason.
+//! Sends a refused client a TLS alert, which it shows as the reason.
 
 use std::time::Duration;
 
@@ -25,9 +25,9 @@ pub(super) fn record(rejection: Rejection) -> [u8; 7] {
     [21, 3, 3, 0, 2, 2, description]
 }
 
-/// Sends the alert, ends the connection, and reads away what the client still
-/// sends: closing a socket with unread bytes would reset it, and the reset may
-/// overtake the alert. With `linger` false the socket is closed at once.
+/// Sends the alert, ends the connection, and discards what the client still sends: closing a socket
+/// with unread bytes would reset it, and the reset may overtake the alert. With `linger` false the
+/// socket is closed at once.
 pub(super) async fn send(mut client: TcpStream, rejection: Rejection, pool: &Pool, linger: bool) {
     let farewell = async {
         client.write_all(&record(rejection)).await?;

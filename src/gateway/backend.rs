@@ -1,4 +1,4 @@
-//! From a name to a connection with what it means: choose, wake and hold, dial.
+//! Connects to the backend for a name: choose, wake and hold, dial.
 #![expect(clippy::disallowed_methods, reason = "measures how long it holds and dials")]
 
 use std::net::SocketAddr;
@@ -19,8 +19,8 @@ use super::{Gateway, Refusal, Rejection, tune};
 use crate::names::DaemonName;
 use crate::runtime::source::Prefix;
 
-/// How long news of a daemon is waited for that refused every connection: one
-/// that has just stopped is still listed for a moment.
+/// How long to wait for a directory update after a daemon refused every connection. One that has
+/// just stopped is still listed for a moment.
 const STALE: Duration = Duration::from_secs(2);
 
 /// What to do about one connection.
@@ -45,7 +45,7 @@ fn choose(backend: Option<Backend>, has_streams: bool) -> Choice {
     }
 }
 
-/// What a client is connected with.
+/// The backend side of a connection.
 pub(super) struct Backing {
     pub(super) stream: TcpStream,
     /// Cancelled when the pod behind the stream has gone, and at the end of the drain.
@@ -64,7 +64,7 @@ pub(super) async fn connect(
     let name = daemon.map_or(API, DaemonName::as_str);
     let mut news = gateway.directory.subscribe();
     let mut hold = None;
-    // Addresses that refused, and until when to believe that better ones come.
+    // Addresses that refused, and how long to wait for better ones.
     let mut refused = None;
     loop {
         news.borrow_and_update();

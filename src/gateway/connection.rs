@@ -40,7 +40,7 @@ pub(super) async fn serve(gateway: Arc<Gateway>, socket: TcpStream, peer: Socket
     let _active = Counted::new(&gateway.metrics.active);
     let peer = SocketAddr::new(peer.ip().to_canonical(), peer.port());
     let mut client = Client { peer, sni: None, accepted: Instant::now() };
-    // In a box of its own, which is gone while the stream lives.
+    // Boxed, so that its memory is freed before the long-lived stream begins.
     let routed = tokio::select! {
         routed = Box::pin(route(&gateway, &socket, &mut client)) => routed,
         () = gateway.cut.cancelled() => Err(Refusal::Rejected(Rejection::Draining)),
@@ -76,7 +76,7 @@ async fn route<'a>(gateway: &'a Gateway, socket: &TcpStream, client: &mut Client
     let limits = gateway.limits();
     let target = match &sni {
         Some(sni) => gateway.config.rules.borrow().domains.target(sni).ok_or(Rejection::Unmatched),
-        // An address is no name: only where it was dialled to tells whom it means.
+        // A client that dials an address sends no server name, so the dialled address identifies the daemon.
         None => dialled(gateway, socket).map(Target::Daemon).ok_or(Rejection::NoSni),
     };
     client.sni = sni.map(Into::into);
@@ -102,7 +102,7 @@ fn dialled(gateway: &Gateway, socket: &TcpStream) -> Option<DaemonName> {
     gateway.directory.at(socket.local_addr().ok()?.ip())
 }
 
-/// The ClientHello, unless the socket must make way for another.
+/// Reads the ClientHello, unless the connection is evicted first.
 async fn hello(
     gateway: &Gateway,
     socket: &TcpStream,

@@ -27,7 +27,7 @@ pub struct Backend {
 #[derive(Debug)]
 pub struct Directory {
     backends: RwLock<HashMap<String, Backend>>,
-    /// Whose clients dial an address instead of a name.
+    /// Daemons whose clients dial an address instead of a name.
     addresses: RwLock<HashMap<IpAddr, DaemonName>>,
     changed: watch::Sender<u64>,
     /// For every address with streams: cancelled when its pod has gone.
@@ -84,7 +84,7 @@ impl Directory {
         addresses.entry(address).or_insert_with(|| all.child_token()).clone()
     }
 
-    /// Says which daemon clients mean who dial this address without a name.
+    /// Sets the daemon for clients that dial this address without a name.
     pub fn set_address(&self, address: IpAddr, daemon: Option<DaemonName>) {
         let mut addresses = self.addresses.write().unwrap_or_else(PoisonError::into_inner);
         match daemon {
@@ -93,7 +93,7 @@ impl Directory {
         };
     }
 
-    /// The daemon that clients mean who dialled this address.
+    /// The daemon for clients that dialled this address.
     pub(super) fn at(&self, address: IpAddr) -> Option<DaemonName> {
         self.addresses.read().unwrap_or_else(PoisonError::into_inner).get(&address.to_canonical()).cloned()
     }

@@ -1,5 +1,5 @@
-//! How much at once. The limits may change while connections go on; who is
-//! there, and who makes way, is [`super::tally`].
+//! Limits on concurrent connections. They may change while connections are open. [`super::tally`]
+//! counts and evicts.
 
 use clap::Args;
 use serde::Deserialize;
@@ -7,15 +7,15 @@ use serde::Deserialize;
 /// How many connections at once, and bytes of their hellos; 0 stands for no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// That have shown a server name, as in the reference.
+    /// Connections that have sent a server name, as in the reference.
     pub connections: usize,
     /// Of these, from one source: an IPv4 address, or 64 bits of an IPv6 address.
     pub per_source: usize,
     /// Of these, for one daemon.
     pub per_daemon: usize,
-    /// That have shown no server name yet; a newcomer takes the place of the oldest.
+    /// Connections without a server name yet. A new one evicts the oldest.
     pub unidentified: usize,
-    /// That wait for their daemon.
+    /// Connections that wait for their daemon.
     pub held: usize,
     /// Bytes of all hellos that no daemon has taken yet; the largest is ended first.
     pub hello_bytes: usize,
@@ -73,7 +73,7 @@ impl From<LimitArgs> for Limits {
     }
 }
 
-/// Limits as a file gives them: what is absent is not changed.
+/// Limits from a file. Absent ones stay unchanged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct SomeLimits {
@@ -86,7 +86,7 @@ pub(super) struct SomeLimits {
 }
 
 impl SomeLimits {
-    /// These, and for what is absent `others`.
+    /// These limits, with absent ones taken from `others`.
     pub(super) fn or(self, others: Limits) -> Limits {
         Limits {
             connections: self.connections.unwrap_or(others.connections),
@@ -102,7 +102,7 @@ impl SomeLimits {
 /// Which limit keeps a connection out, or ends it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Full {
-    /// In all.
+    /// The total number of connections.
     Connections,
     /// From its source.
     Source,

@@ -55,7 +55,7 @@ pub struct Metrics {
 /// Labels of `rejected`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct RejectedLabels {
-    /// Why.
+    /// The reason.
     pub reason: Rejection,
 }
 
@@ -76,14 +76,14 @@ pub struct CloseLabels {
 /// Labels of `wakes`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct WakeLabels {
-    /// What came of it.
+    /// The result of the wake.
     pub verdict: Verdict,
 }
 
 /// Labels of `reloads`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct ReloadLabels {
-    /// `ok`, or `error`, and then what held before goes on to hold.
+    /// `ok` or `error`. After an error the previous rules stay in force.
     pub result: &'static str,
 }
 
@@ -210,7 +210,7 @@ impl Metrics {
     }
 }
 
-/// One more in a gauge, for as long as it lives.
+/// Increments a gauge until it is dropped.
 #[derive(Debug)]
 pub(super) struct Counted(Gauge);
 

@@ -25,20 +25,19 @@ pub(super) struct Hello {
 /// Steps in which a buffer grows: a usual hello takes one or two.
 const GROWTH: usize = 1024;
 
-/// Who is peeked at.
+/// The client whose hello is read.
 pub(super) struct Arriving<'a> {
     /// Its address.
     pub(super) peer: &'a mut SocketAddr,
-    /// Whether its word on another's address is believed.
+    /// Whether its PROXY header is trusted.
     pub(super) trusted: bool,
-    /// Told how many bytes it takes.
+    /// Accounts for the bytes that its hello occupies.
     pub(super) place: &'a Place<'a>,
 }
 
-/// Waits for a ClientHello. Both deadlines count from `accepted`, so that a
-/// client that drips gains nothing by it. A silent socket holds no buffer. When
-/// the peer is `trusted` with it, a PROXY header before the hello is taken away,
-/// and the source that it tells is put into `peer`.
+/// Waits for a ClientHello. Both deadlines count from `accepted`, so that a client gains nothing by
+/// sending slowly. A silent socket holds no buffer. When the peer is `trusted`, a PROXY header
+/// before the hello is taken away, and the source that it names is put into `peer`.
 pub(super) async fn peek(
     client: &TcpStream,
     accepted: Instant,

@@ -15,7 +15,7 @@ use super::limits::Full;
 /// At most one line of each reason in this time.
 const SPACING: Duration = Duration::from_secs(60);
 
-/// When each reason was last told, and how many came since.
+/// When each reason was last logged, and how many refusals came since.
 #[derive(Debug, Default)]
 pub(super) struct Refusals(Mutex<HashMap<(Rejection, Option<&'static str>), Told>>);
 
@@ -46,7 +46,7 @@ impl Refusals {
         }
     }
 
-    /// How many others of this reason have not been told, when it is time to say so.
+    /// Counts a refusal. If a log line is due, returns how many were suppressed.
     fn count(&self, rejection: Rejection, limit: Option<&'static str>) -> Option<u64> {
         let now = Instant::now();
         let mut told = self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,8 +1,10 @@
-//! Bytes both ways between a client and its daemon.
+//! Relays bytes both ways between a client and its daemon.
 //!
-//! The ends are carried over one by one; a reset of either side resets the
-//! other. Which bytes move is decided in `half`; here is only who is waited
-//! for, on tokio's readiness.
+//! In: two sockets and the bytes to replay. Out: how the stream ended, and its byte counts. IO: the
+//! two sockets.
+//!
+//! Each half-close is forwarded separately, and a reset of either side resets the other. `half`
+//! moves the bytes; this module only waits for tokio's readiness.
 #![expect(clippy::disallowed_methods, reason = "the surviving half of a stream has a deadline")]
 
 mod half;
@@ -45,7 +47,7 @@ pub enum Close {
     Idle,
     /// The TLS handshake did not end in time.
     HandshakeTimeout,
-    /// Made way for others before its handshake had ended.
+    /// It was evicted before its handshake ended.
     Evicted,
     /// The daemon's pod has left the cluster.
     DaemonGone,
@@ -85,11 +87,11 @@ pub(super) struct Ended {
 pub(super) struct Relay<'a> {
     pub(super) client: &'a TcpStream,
     pub(super) daemon: &'a TcpStream,
-    /// Told, from the end of the handshake on, whenever bytes move.
+    /// Updated whenever bytes move, once the handshake has ended.
     pub(super) streams: &'a Streams,
-    /// Its place; that of a proven client from the end of the handshake on.
+    /// Its place in the tally, which is safe from eviction after the handshake.
     pub(super) place: &'a Place<'a>,
-    /// Whose stream it is; nobody's when it is the routing API's.
+    /// The stream's daemon; `None` for the routing API.
     pub(super) name: Option<&'a DaemonName>,
     pub(super) pool: &'a Pool,
     pub(super) metrics: &'a Metrics,
@@ -133,7 +135,7 @@ impl Relay<'_> {
             if ended == [true, true] {
                 return Close::Finished;
             }
-            // A socket that failed may still have bytes to read; not for one that cannot be written.
+            // A failed socket may still have bytes to read. Stop once none can be moved.
             if let (false, Some(cause)) = (moved, failed) {
                 return cause;
             }
@@ -188,21 +190,21 @@ impl Relay<'_> {
     }
 }
 
-/// What a stream is at.
+/// The stage of a stream.
 enum Stage<'a> {
-    /// In a box of its own, which is gone while the stream lives.
+    /// Boxed, so that its memory is freed when the handshake ends.
     Shaking(Box<Shaking<'a>>),
     /// Client and daemon have shaken hands: the client has a certificate.
     Proven(Stream<'a>),
-    /// So have client and routing API, which asks for no certificate: it ends
-    /// when the client must make way, as any that has proven nothing.
+    /// The client has completed a handshake with the routing API, which asks for no certificate. It
+    /// has proven nothing, so it can still be evicted.
     Anonymous(BoxFuture<'a, Close>),
 }
 
 /// A TLS handshake that has not ended.
 struct Shaking<'a> {
     handshake: Handshake,
-    /// Ends when the client must go.
+    /// Resolves when the client must be disconnected.
     makes_way: BoxFuture<'a, Close>,
     _counted: Counted,
 }

@@ -1,5 +1,5 @@
-//! Reads the file of rules again when it has changed. A file that cannot be
-//! taken leaves in force what was, and says so.
+//! Reloads the file of rules when it changes. An invalid file is logged, and the previous rules
+//! stay in force.
 #![expect(clippy::disallowed_methods, reason = "shell: reads a file")]
 
 use std::path::{Path, PathBuf};
@@ -16,13 +16,13 @@ use super::rules::{Rules, RulesError};
 /// no watch of the file itself would see.
 const EVERY: Duration = Duration::from_secs(5);
 
-/// Why the file is not taken.
+/// Why the file is rejected.
 #[derive(Debug, thiserror::Error)]
 pub enum ReloadError {
     /// It cannot be read.
     #[error("read \"{}\"", .0.display())]
     Read(PathBuf, #[source] std::io::Error),
-    /// It makes no rules.
+    /// Its rules are invalid.
     #[error("\"{}\"", .0.display())]
     Rules(PathBuf, #[source] RulesError),
 }

@@ -1,5 +1,5 @@
-//! What may change while streams go on: domains, limits, and whose word on a
-//! client's address is believed. `reload` reads the file.
+//! Settings that may change while streams are open: domains, limits and trusted proxies. `reload`
+//! reads the file.
 
 use serde::Deserialize;
 use tokio::sync::watch;
@@ -9,18 +9,18 @@ use crate::runtime::network::{Networks, ParseNetwork};
 use crate::sni::{Domains, DomainsError};
 use crate::yaml;
 
-/// What every new connection is held to.
+/// The rules forevery new connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rules {
     /// Domains that daemons are reached under.
     pub domains: Domains,
     /// How many connections at once.
     pub limits: Limits,
-    /// Peers whose PROXY header is believed.
+    /// Peers whose PROXY header is trusted.
     pub proxy_from: Networks,
 }
 
-/// Why a file makes no rules.
+/// Why a file of rules is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum RulesError {
     /// Not what a configuration looks like.
@@ -34,7 +34,7 @@ pub enum RulesError {
     ProxyFrom(#[source] ParseNetwork),
 }
 
-/// A configuration file. What it leaves out is as the flags say.
+/// A configuration file. Settings that it omits come from the flags.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 struct File {
@@ -65,7 +65,7 @@ impl Rules {
         Ok(Self { domains, limits: limits.or(self.limits), proxy_from })
     }
 
-    /// These rules for good.
+    /// A channel that always holds these rules.
     pub fn fixed(self) -> watch::Receiver<Self> {
         watch::channel(self).1
     }

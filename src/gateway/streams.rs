@@ -1,5 +1,5 @@
-//! Which streams each daemon has through this gateway, of clients that have shaken
-//! hands with it, and when the last byte of each moved. The controller asks before it takes a daemon down.
+//! Tracks each daemon's streams through this gateway, from the end of their handshake, and when
+//! each last moved a byte. The controller asks before it takes a daemon down.
 #![expect(clippy::disallowed_methods, reason = "when a byte moved is a point on the monotonic clock")]
 
 use std::collections::HashMap;
@@ -45,7 +45,7 @@ impl Default for Streams {
 }
 
 impl Streams {
-    /// Counts one more, for as long as the answer lives.
+    /// Counts one more stream until the returned guard is dropped.
     pub(super) fn open(&self, daemon: &DaemonName) -> Stream<'_> {
         let moved = Arc::new(Moved(AtomicU64::new(self.now())));
         self.lock().entry(daemon.clone()).or_default().push(moved.clone());
@@ -108,14 +108,14 @@ impl Drop for Stream<'_> {
     }
 }
 
-/// Which daemon is asked about; all without it.
+/// The daemon to report on; all daemons if absent.
 #[derive(Debug, Deserialize)]
 struct About {
     daemon: Option<DaemonName>,
 }
 
-/// Tells the streams over HTTP: `{"buildkitd-p…": {"open": 2, "idleMs": 40}}`.
-/// With `?daemon=NAME` of that one alone, which is named even without streams.
+/// Serves the streams over HTTP: `{"buildkitd-p…": {"open": 2, "idleMs": 40}}`. With `?daemon=NAME`
+/// it lists only that daemon, even if it has no streams.
 pub fn router(streams: Arc<Streams>) -> Router {
     Router::new().route(PATH, get(tell)).with_state(streams)
 }

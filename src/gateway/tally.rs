@@ -1,6 +1,8 @@
-//! Who is there, in which stage, and who makes way. A client has proven itself
-//! when its TLS handshake has ended, and then nobody ends it. Before, it costs
-//! nothing to come, so whoever comes most makes way for the others.
+//! Counts connections by stage and picks those to evict. A client that has completed its TLS
+//! handshake is proven and is never evicted. Before that a connection costs the client nothing, so
+//! the source with the most connections is evicted first.
+//!
+//! In: stage changes and the limits. Out: places, refusals and evictions. IO: none.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -14,7 +16,7 @@ use crate::names::DaemonName;
 use crate::runtime::crowd::Crowd;
 use crate::runtime::source::Prefix;
 
-/// Everybody who is there now.
+/// All open connections.
 #[derive(Debug, Default)]
 pub(super) struct Tally(Mutex<Counts>);
 
@@ -32,7 +34,7 @@ struct Counts {
     admitted: usize,
     sources: HashMap<Prefix, usize>,
     daemons: HashMap<DaemonName, usize>,
-    /// Of all hellos.
+    /// The total size of all hellos.
     bytes: usize,
     /// Hellos by size, and of the same size by age.
     hellos: BTreeSet<(usize, Reverse<u64>)>,
@@ -54,7 +56,7 @@ enum Stage {
     Proven,
 }
 
-/// Tells a client that it makes way.
+/// Notifies a client of its eviction.
 #[derive(Debug, Default)]
 struct Eviction {
     by: OnceLock<Full>,
@@ -62,8 +64,8 @@ struct Eviction {
 }
 
 impl Tally {
-    /// One more, without a server name. A source that has more than its share
-    /// ends its own oldest, unless it is `shared` by many.
+    /// Adds a connection without a server name. A source above its share loses its oldest, unless
+    /// it is `shared` by many clients.
     pub(super) fn enter(&self, source: Prefix, shared: bool, limits: &Limits) -> Place<'_> {
         let mut counts = self.lock();
         if !shared {
@@ -83,7 +85,7 @@ impl Tally {
         Place { tally: self, number, eviction }
     }
 
-    /// Ends an eighth of those without a server name: files have run out.
+    /// Evicts an eighth of the connections without a server name, because file descriptors have run out.
     pub(super) fn make_room(&self) {
         let mut counts = self.lock();
         for _ in 0..counts.unidentified.len().div_ceil(8) {
@@ -189,7 +191,7 @@ pub(super) struct Place<'a> {
 }
 
 impl Place<'_> {
-    /// It comes from there, as a load balancer has told.
+    /// Moves the connection to the source that a load balancer reported.
     pub(super) fn comes_from(&self, source: Prefix, limits: &Limits) {
         let counts = &mut *self.tally.lock();
         if !counts.clients.contains_key(&self.number) {
@@ -203,8 +205,8 @@ impl Place<'_> {
         }
     }
 
-    /// Its hello takes so many bytes now. Where all together take too many, the
-    /// largest make way, itself perhaps: a hello that is usual is small.
+    /// Updates the size of its hello. If the total is over the limit, the largest are evicted,
+    /// perhaps this one: a normal hello is small.
     pub(super) fn takes(&self, bytes: usize, limits: &Limits) {
         let counts = &mut *self.tally.lock();
         counts.resize(self.number, bytes);
@@ -214,8 +216,8 @@ impl Place<'_> {
         }
     }
 
-    /// It has shown a server name. While places are taken by clients without a
-    /// handshake, one of these makes way.
+    /// Admits a client that has sent a server name. At a limit, a client with an unfinished
+    /// handshake may be evicted for it.
     pub(super) fn admit(&self, daemon: Option<&DaemonName>, limits: &Limits) -> Result<(), Full> {
         let counts = &mut *self.tally.lock();
         let Some(source) = counts.clients.get(&self.number).map(|client| client.source) else {
@@ -235,7 +237,7 @@ impl Place<'_> {
         Ok(())
     }
 
-    /// It waits for its daemon, for as long as the answer lives.
+    /// Counts the client as waiting for its daemon until the returned guard is dropped.
     pub(super) fn hold(&self, limits: &Limits) -> Result<Held<'_>, Full> {
         let counts = &mut *self.tally.lock();
         let Some(source) = counts.clients.get(&self.number).map(|client| client.source) else {
@@ -249,7 +251,7 @@ impl Place<'_> {
         Ok(Held { place: self, source })
     }
 
-    /// The TLS handshake has ended: nobody ends it from now on.
+    /// Marks the TLS handshake as complete. The client can no longer be evicted.
     pub(super) fn prove(&self) {
         let counts = &mut *self.tally.lock();
         if let Some(client) = counts.clients.get_mut(&self.number) {
@@ -258,13 +260,13 @@ impl Place<'_> {
         }
     }
 
-    /// Waits until it must make way.
+    /// Waits until the client is evicted.
     pub(super) async fn evicted(&self) -> Full {
         self.eviction.told.notified().await;
         self.evicted_by()
     }
 
-    /// Which limit made it make way.
+    /// The limit that caused the eviction.
     pub(super) fn evicted_by(&self) -> Full {
         self.eviction.by.get().copied().unwrap_or(Full::Connections)
     }

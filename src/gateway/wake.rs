@@ -1,5 +1,5 @@
-//! Asks the control plane to wake a daemon that a client has dialled. Many
-//! clients of one daemon ask once; what is asked goes on when they leave.
+//! Asks the control plane to wake a daemon that a client has dialled. Clients of one daemon share
+//! one request, which continues if they leave.
 #![expect(clippy::disallowed_methods, reason = "answers grow old")]
 
 use std::collections::HashMap;
@@ -24,10 +24,10 @@ pub const PATH: &str = "/internal/wake";
 /// An answer serves all clients of a daemon for this long.
 const FRESH: Duration = Duration::from_secs(10);
 
-/// One that lets nobody wait is asked for again sooner: a route may have come.
+/// A refusal is cached for less time: a route may have come.
 const REFUSED_FRESH: Duration = Duration::from_secs(1);
 
-/// When to ask again that nobody answered.
+/// The retry delay after an unanswered request.
 const AGAIN: Duration = Duration::from_secs(1);
 
 /// How long to go on asking: as long as a client may be held.
@@ -46,17 +46,17 @@ pub struct Dialled {
 /// The answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Told {
-    /// What comes of it.
+    /// The result of the wake.
     pub verdict: Verdict,
 }
 
-/// What comes of a dial.
+/// The result of a wake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
     /// The daemon is starting, or runs: wait for it.
     Starting,
-    /// It stays asleep: nobody who may route has asked for it lately.
+    /// It stays asleep: no authorised caller has routed to it lately.
     Asleep,
     /// No such project.
     Unknown,
@@ -95,7 +95,7 @@ pub(super) type Pending = Shared<BoxFuture<'static, Verdict>>;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct TooOften;
 
-/// The way to the control plane. Without one, clients just wait.
+/// Sends wakes to the control plane. Without one, clients just wait.
 pub struct Waker {
     ask: Option<Ask>,
     sources: Option<DefaultKeyedRateLimiter<Prefix>>,
@@ -121,13 +121,13 @@ impl fmt::Debug for Waker {
 }
 
 impl Waker {
-    /// Asks by `ask`, at most so often a minute for one source; 0 for no limit.
+    /// Sends wakes through `ask`, at most `per_source` a minute for one source; 0 means no limit.
     pub fn new(ask: Option<Ask>, per_source: u32) -> Self {
         let sources = NonZeroU32::new(per_source).map(|n| RateLimiter::keyed(Quota::per_minute(n)));
         Self { ask, sources, asked: Mutex::default() }
     }
 
-    /// What comes of a dial of `daemon`; `None` when nobody can be asked.
+    /// Requests a wake of `daemon`; `None` if there is no control plane to ask.
     pub(super) fn wake(
         &self,
         daemon: &DaemonName,

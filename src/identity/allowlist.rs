@@ -19,7 +19,7 @@ pub enum Pattern {
     Exactly(Repo),
 }
 
-/// Why a text is no pattern.
+/// Why a text is not a valid pattern.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParsePattern {
     /// A star in another place.
@@ -30,7 +30,7 @@ pub enum ParsePattern {
     Repo {
         /// The pattern.
         pattern: String,
-        /// Why.
+        /// The cause.
         source: KeyError,
     },
 }
@@ -65,7 +65,7 @@ impl Pattern {
 }
 
 impl Allowlist {
-    /// Of patterns.
+    /// An allowlist of these patterns.
     pub fn new(patterns: Vec<Pattern>) -> Self {
         Self(patterns)
     }

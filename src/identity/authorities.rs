@@ -9,7 +9,7 @@ use rustls::pki_types::pem::PemObject;
 #[error("want certificates in PEM, at least one, that can be used")]
 pub struct NoAuthority;
 
-/// Adds all of a text.
+/// Adds all certificates of a PEM text.
 ///
 /// # Errors
 /// When there is none, or one of them is broken.

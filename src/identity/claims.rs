@@ -1,7 +1,7 @@
 //! JSON objects in which every name occurs once. Pure; no IO.
 //!
-//! Parsers disagree on which of two equal names counts, and what two parts of a
-//! system read differently, somebody can make use of.
+//! Parsers disagree on which of two equal names counts, and an attacker can exploit that
+//! difference.
 
 use std::fmt;
 
@@ -61,7 +61,7 @@ impl Claims {
     }
 }
 
-/// JSON that refuses what occurs twice.
+/// A JSON value that refuses duplicate names.
 struct Strict(Value);
 
 impl<'de> Deserialize<'de> for Strict {

@@ -1,5 +1,5 @@
-//! Which providers are trusted, and for what: a file, and an environment whose
-//! every part replaces the file's. Pure; no IO.
+//! Which providers are trusted, and for what: a file, whose parts environment variables can
+//! replace. Pure; no IO.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::yaml;
 /// Where the parts come from. Blank counts as absent.
 #[derive(Clone, Debug, Default)]
 pub struct Sources {
-    /// Path and text of the file: YAML, of which JSON is a part.
+    /// Path and text of the file, in YAML or JSON.
     pub file: Option<(String, String)>,
     /// Providers, as a list in YAML or JSON.
     pub providers: Option<String>,
@@ -25,10 +25,10 @@ pub struct Sources {
     pub trust_events: Vec<String>,
 }
 
-/// Providers, and who of their callers may build. At least one provider.
+/// Providers, and which of their callers may build. At least one provider.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// No two with one issuer.
+    /// Each provider has a different issuer.
     pub providers: Vec<Provider>,
     /// Which repositories may build.
     pub allowlist: Allowlist,

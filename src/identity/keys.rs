@@ -29,13 +29,13 @@ pub struct Key {
     pub(super) key: DecodingKey,
 }
 
-/// Why a document is no set of keys.
+/// Why a document is not a key set.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseKeys {
     /// No JSON of that shape.
     #[error("not a JSON object with a list \"keys\"")]
     Shape,
-    /// More than anybody rotates through.
+    /// It has more keys than any rotation needs.
     #[error("{0} keys, want at most 100")]
     TooMany(usize),
 }
@@ -76,8 +76,8 @@ impl KeySet {
         self.unusable
     }
 
-    /// The one key of that id for that algorithm. A token without a key id is
-    /// of the one key that fits, if there is only one.
+    /// The one key of that id for that algorithm. A token without a key id uses the key that fits,
+    /// if there is only one.
     pub(super) fn find(&self, algorithm: &str, id: Option<&str>) -> Result<&Key, Refused> {
         let algorithm: Algorithm = algorithm.parse().map_err(|_| Refused::UnknownKey)?;
         let fits = |key: &&Key| key.algorithm == algorithm && (id.is_none() || key.id.as_deref() == id);

@@ -50,14 +50,14 @@ pub struct Provider {
     kind: Kind,
     /// Its type, as it is written.
     name: String,
-    /// Who signs.
+    /// The issuer that signs its tokens.
     pub issuer: Issuer,
-    /// Whom its tokens must be for.
+    /// The audience that its tokens must have.
     pub audience: String,
     repo_claim: String,
     host: String,
     allow_non_ascii: bool,
-    /// Whom its address is believed of, instead of the public authorities.
+    /// Authorities to trust for its TLS certificate, instead of the public ones.
     pub ca_file: Option<PathBuf>,
 }
 
@@ -135,12 +135,12 @@ fn elsewhere(issuer: &Issuer) -> String {
 }
 
 impl Provider {
-    /// Whether its tokens are for whichever farm has the same default.
+    /// Whether it uses the default audience, so that its tokens also work on any other farm that does.
     pub fn has_default_audience(&self) -> bool {
         self.audience == AUDIENCE
     }
 
-    /// Who a job is, by claims whose signature was checked.
+    /// Derives a job's identity from verified claims.
     pub(super) fn identity(&self, claims: &Claims, trusted_events: &BTreeSet<String>) -> Result<Verified, Refused> {
         Ok(Verified {
             provider: self.name.clone(),
@@ -168,8 +168,8 @@ impl Provider {
             return Err(no_path());
         }
         let repo = Repo::normalize(&format!("{}/{path}", self.host)).map_err(|_| no_path())?;
-        // `shop.git` would be taken for `shop`, which may be somebody else's. And
-        // what normalising once more would change has two names.
+        // `shop.git` would be taken for `shop`, which may be somebody else's. A path that a second
+        // normalisation would change is ambiguous too.
         let ends = path.get(path.len().saturating_sub(4)..).is_some_and(|end| end.eq_ignore_ascii_case(".git"));
         if ends || Repo::normalize(repo.as_str()).as_ref() != Ok(&repo) {
             return Err(wrong("ends in .git, which is no part of a repository's name"));
@@ -177,7 +177,7 @@ impl Provider {
         Ok(repo)
     }
 
-    /// What stays when a repository is renamed, and changes when its name is taken.
+    /// The ids, which survive a rename of the repository and change when another one takes its name.
     fn ids(&self, claims: &Claims) -> Result<Option<RepositoryIds>, Refused> {
         let (repository, owner) = match self.kind {
             Kind::Actions => ("repository_id", "repository_owner_id"),
@@ -187,8 +187,7 @@ impl Provider {
         Ok(RepositoryIds::new(id(claims, repository)?, id(claims, owner)?))
     }
 
-    /// What a token does not say counts against it, and so does an event that
-    /// nobody has listed.
+    /// A missing claim makes the job untrusted, and so does an unlisted event.
     fn untrusted(&self, claims: &Claims, trusted_events: &BTreeSet<String>) -> bool {
         match self.kind {
             Kind::Actions => {
@@ -216,7 +215,7 @@ impl Provider {
     }
 }
 
-/// Whether a letter outside of ASCII has a small one within: U+212A, the Kelvin sign, has `k`.
+/// Whether a non-ASCII letter lowercases to ASCII, as U+212A, the Kelvin sign, does to `k`.
 fn becomes_ascii(c: char) -> bool {
     !c.is_ascii() && c.to_lowercase().any(|small| small.is_ascii())
 }
@@ -292,7 +291,7 @@ mod tests {
             let got = identity(yaml, &claims, &[]).unwrap();
             assert_eq!((got.0.as_str(), got.1, got.2), want, "{yaml} {claims}");
         }
-        // Only what is listed is trusted; what is missing, or no text, is not.
+        // Only listed events are trusted. A missing or non-text event is not.
         for event in TRUSTED_EVENTS {
             assert!(!identity("{type: github}", &with("event_name", json!(event)), &[]).unwrap().1, "{event}");
             assert!(identity("{type: github}", &with("ref", json!("refs/pull/7/merge")), &[event]).unwrap().1);

@@ -14,13 +14,13 @@ static RING: CryptoProvider = CryptoProvider {
     key_utils: KeyUtils::new_unimplemented(),
 };
 
-/// Makes ring what checks signatures; at the first call, for the process.
+/// Installs ring as the process's signature verifier, on the first call.
 pub(super) fn use_ring() {
-    // An error says that it has been done.
+    // An error means that a provider is already installed.
     let _ = RING.install_default();
 }
 
-/// HMAC is none: whoever may check such a signature may also make it.
+/// HMAC is refused: anyone who can verify such a signature can also forge it.
 fn verifier(algorithm: &Algorithm, key: &DecodingKey) -> Result<Box<dyn JwtVerifier>, Error> {
     if asymmetric(*algorithm).is_none() || !key.family().algorithms().contains(algorithm) {
         return Err(ErrorKind::InvalidAlgorithm.into());

@@ -1,4 +1,4 @@
-//! What a token looks like, before anything of it is believed. Pure; no IO.
+//! Parses a token without verifying it. Pure; no IO.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -18,8 +18,8 @@ pub struct Token<'a> {
     claims: Claims,
 }
 
-/// Whether a credential wants to be a token: two dots, as no shared token of
-/// hex digits has.
+/// Whether a credential has the shape of a JWT: two dots, which a shared token of hex digits never
+/// has.
 pub fn looks_like(credential: &str) -> bool {
     credential.bytes().filter(|b| *b == b'.').count() == 2
 }

@@ -21,7 +21,7 @@ impl FromStr for HttpsUrl {
     type Err = ParseUrl;
 
     fn from_str(s: &str) -> Result<Self, ParseUrl> {
-        // A password in it is nobody's business.
+        // Keep a password out of the error.
         Self::read(s).ok_or_else(|| ParseUrl(if s.contains('@') { "…@…".to_owned() } else { s.to_owned() }))
     }
 }
@@ -90,7 +90,7 @@ impl fmt::Display for HttpsUrl {
     }
 }
 
-/// Who signs tokens. One slash at the end does not count; everything else does.
+/// The issuer of tokens. Comparison ignores one trailing slash and nothing else.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Issuer(HttpsUrl);
 
@@ -127,10 +127,10 @@ impl Issuer {
         [self.as_str().to_owned(), format!("{}/", self.as_str())]
     }
 
-    /// Where it tells about itself.
+    /// The URL of its discovery document.
     ///
     /// # Errors
-    /// Never in practice: what is appended keeps a URL one.
+    /// Never in practice: the appended path keeps the URL valid.
     pub fn discovery(&self) -> Result<HttpsUrl, ParseUrl> {
         format!("{}/.well-known/openid-configuration", self.as_str()).parse()
     }

@@ -1,5 +1,5 @@
-//! Discovery documents and key sets over HTTPS, within limits. Redirects are
-//! not followed: who an issuer is must not depend on who answers.
+//! Discovery documents and key sets over HTTPS, within limits. Redirects are not followed: a
+//! response must not be able to change the issuer.
 #![expect(clippy::disallowed_methods, reason = "shell: reads files of authorities")]
 
 use std::path::{Path, PathBuf};
@@ -44,7 +44,7 @@ pub enum RootsError {
     Read {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
     /// It holds no certificate in PEM, or a broken one.
@@ -66,7 +66,7 @@ pub enum FetchError {
     Connect {
         /// What was asked for.
         url: HttpsUrl,
-        /// Why.
+        /// The cause.
         source: std::io::Error,
     },
     /// No answer.
@@ -74,10 +74,10 @@ pub enum FetchError {
     Get {
         /// What was asked for.
         url: HttpsUrl,
-        /// Why.
+        /// The cause.
         source: hyper::Error,
     },
-    /// An answer that is none.
+    /// The answer has an unexpected status.
     #[error("get {url}: the answer is {status}{}", if status.is_redirection() { "; redirects are not followed" } else { "" })]
     Status {
         /// What was asked for.
@@ -85,7 +85,7 @@ pub enum FetchError {
         /// Its status.
         status: StatusCode,
     },
-    /// An answer without an end, or cut.
+    /// The answer is too long or truncated.
     #[error("get {url}: the answer is cut, or more than {limit} bytes")]
     Body {
         /// What was asked for.
@@ -99,7 +99,7 @@ pub enum FetchError {
         /// The document.
         url: HttpsUrl,
     },
-    /// Somebody else's.
+    /// The document names another issuer.
     #[error("{url} is of the issuer {found:?}, which is another; configure exactly the issuer that it names")]
     OtherIssuer {
         /// The document.
@@ -107,12 +107,12 @@ pub enum FetchError {
         /// Its issuer.
         found: String,
     },
-    /// Keys elsewhere than on the web.
+    /// The address of the keys is not a valid HTTPS URL.
     #[error("jwks_uri of {url}")]
     KeysUrl {
         /// The document.
         url: HttpsUrl,
-        /// Why.
+        /// The cause.
         source: ParseUrl,
     },
     /// No key set.
@@ -120,7 +120,7 @@ pub enum FetchError {
     Keys {
         /// The key set.
         url: HttpsUrl,
-        /// Why.
+        /// The cause.
         source: ParseKeys,
     },
     /// The issuer's address.
@@ -138,7 +138,7 @@ struct Discovery {
 }
 
 impl Fetcher {
-    /// Believes the public authorities, and those of a file.
+    /// Trusts the public authorities, and those of a file.
     pub(super) fn public(more: Option<&Path>) -> Result<Self, RootsError> {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter().cloned());
@@ -148,7 +148,7 @@ impl Fetcher {
         Self::trusting(roots)
     }
 
-    /// Believes the authorities of a file alone.
+    /// Trusts only the authorities of a file.
     pub(super) fn private(only: &Path) -> Result<Self, RootsError> {
         let mut roots = RootCertStore::empty();
         add(&mut roots, only)?;
@@ -162,7 +162,7 @@ impl Fetcher {
         Ok(Self { tls: TlsConnector::from(Arc::new(config)), proxies: Matcher::from_env() })
     }
 
-    /// Looks an issuer's keys up: where it says they are.
+    /// Fetches an issuer's keys from the address in its discovery document.
     pub(super) async fn keys(&self, issuer: &Issuer) -> Result<KeySet, FetchError> {
         let url = issuer.discovery().map_err(FetchError::Address)?;
         let document = self.get(&url, MAX_DISCOVERY).await?;

@@ -1,4 +1,4 @@
-//! What is counted of issuers. Labels are configured names, never what somebody sent.
+//! Metrics of issuers. Labels are configured names, never what somebody sent.
 
 use std::borrow::Cow;
 
@@ -18,7 +18,7 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Shows them under their names.
+    /// Adds the metrics to a registry.
     pub fn register(&self, registry: &mut Registry) {
         // The encoder appends `_total` to the names of counters.
         registry.register(

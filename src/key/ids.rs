@@ -1,5 +1,5 @@
-//! The ids of a repository: what stays when it is renamed, and what changes
-//! when somebody else takes its name. Pure; no IO.
+//! The ids of a repository. They survive a rename, and change when somebody else takes its name.
+//! Pure; no IO.
 
 /// Ids as a provider's token has them; at least one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -9,30 +9,30 @@ pub struct RepositoryIds {
 }
 
 impl RepositoryIds {
-    /// Of the repository and of its owner, as far as they are known; none when neither is.
+    /// Takes the known ids of the repository and its owner; `None` if neither is known.
     pub fn new(repository: Option<String>, owner: Option<String>) -> Option<Self> {
         let known = |id: Option<String>| id.filter(|id| !id.is_empty());
         let (repository, owner) = (known(repository), known(owner));
         (repository.is_some() || owner.is_some()).then_some(Self { repository, owner })
     }
 
-    /// The repository's own.
+    /// The repository's id.
     pub fn repository(&self) -> Option<&str> {
         self.repository.as_deref()
     }
 
-    /// Its owner's.
+    /// The owner's id.
     pub fn owner(&self) -> Option<&str> {
         self.owner.as_deref()
     }
 
-    /// Whether both can be of one repository: what only one of them says does not count.
+    /// Whether both can belong to one repository. An id that only one side has is ignored.
     pub fn agrees(&self, other: &Self) -> bool {
         let same = |a: &Option<String>, b: &Option<String>| a.is_none() || b.is_none() || a == b;
         same(&self.repository, &other.repository) && same(&self.owner, &other.owner)
     }
 
-    /// These, and of the other what they lack.
+    /// These ids, with missing ones taken from `other`.
     #[must_use]
     pub fn or(&self, other: &Self) -> Self {
         let either = |a: &Option<String>, b: &Option<String>| a.clone().or_else(|| b.clone());

@@ -68,18 +68,18 @@ pub enum KeptBy {
     Dial,
 }
 
-/// A value that this version knows: a newer server may say others.
+/// Falls back to the default for an unknown value, which a newer server may send.
 fn known<'de, D: Deserializer<'de>, T: DeserializeOwned + Default>(from: D) -> Result<T, D::Error> {
     let value = serde_json::Value::deserialize(from)?;
     Ok(serde_json::from_value(value).unwrap_or_default())
 }
 
-/// Whose builds a project is for.
+/// The repository that owns a project.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Owner {
     /// Normalised repository; empty where nobody has noted it.
     pub repo: String,
-    /// What that repository is known by since its first use: another may take its name.
+    /// The repository's ids, pinned at first use, because another repository may take its name.
     pub ids: Option<RepositoryIds>,
 }
 
@@ -138,7 +138,7 @@ pub struct Summary {
 }
 
 impl Summary {
-    /// Whose builds it is for.
+    /// The repository that owns it.
     pub fn owner(&self) -> Owner {
         Owner { repo: self.repo.clone(), ids: self.ids.clone() }
     }

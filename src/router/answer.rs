@@ -80,7 +80,7 @@ impl Answer {
         Self::json(StatusCode::ACCEPTED, &body, "prewarmed")
     }
 
-    /// What is asked to be shown.
+    /// The answer to a read.
     pub(super) fn shown(body: &impl Serialize) -> Result<Self, Refusal> {
         Self::json(StatusCode::OK, body, "shown")
     }
@@ -128,19 +128,19 @@ impl Refusal {
         self
     }
 
-    /// Whole seconds, rounded up: who comes back when told to should succeed.
+    /// Rounds up to whole seconds, so that a client that retries on time succeeds.
     fn retry_after(self, wait: Duration) -> Self {
         let seconds = wait.as_secs() + u64::from(wait.subsec_nanos() > 0);
         self.with(header::RETRY_AFTER, seconds.max(1).into())
     }
 
-    /// Nobody we know, or nobody who may.
+    /// The caller has no accepted credential.
     pub(super) fn unauthorized() -> Self {
         Self::new(StatusCode::UNAUTHORIZED, "Unauthorized")
             .with(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer realm=\"buildkit-operator\""))
     }
 
-    /// The same, with what is wrong with the token; none of it is shown.
+    /// Unauthorized, with what is wrong with the token. The token itself is never shown.
     pub(super) fn invalid_token(why: &Refused) -> Self {
         let description = header_text(&format!(
             "Bearer realm=\"buildkit-operator\", error=\"invalid_token\", error_description=\"{why}\""
@@ -148,12 +148,12 @@ impl Refusal {
         Self::new(StatusCode::UNAUTHORIZED, "Unauthorized").with(header::WWW_AUTHENTICATE, description)
     }
 
-    /// Somebody we know, who may not.
+    /// The caller is known, but not allowed.
     pub(super) fn forbidden() -> Self {
         Self::new(StatusCode::FORBIDDEN, "Forbidden")
     }
 
-    /// Nobody can tell yet who it is.
+    /// The caller's identity cannot be verified yet.
     pub(super) fn identity_unavailable(wait: Duration) -> Self {
         Self::new(StatusCode::SERVICE_UNAVAILABLE, "the keys of the token's issuer are not known yet").retry_after(wait)
     }
@@ -196,7 +196,7 @@ impl Refusal {
             ProvisionError::Denied { why, message } => match why {
                 Denial::Contested => Self::new(StatusCode::CONFLICT, message),
                 Denial::OtherIds | Denial::TooManyProjects => Self::new(StatusCode::FORBIDDEN, message),
-                // They go by themselves.
+                // Idle forks are deleted, so a retry can succeed.
                 Denial::TooManyForks => Self::new(StatusCode::TOO_MANY_REQUESTS, message).retry_after(FORKS),
             },
             ProvisionError::Unavailable { message, retry_after } => {
@@ -283,7 +283,7 @@ pub(super) async fn not_found() -> Response {
     Refusal::new(StatusCode::NOT_FOUND, "404 page not found").into_response()
 }
 
-/// Text of any origin as a header's value: what does not belong there becomes `?`.
+/// Text of any origin as a header's value: invalid characters become `?`.
 pub(super) fn header_text(text: &str) -> HeaderValue {
     let visible = text.chars().take(256).map(|c| if c == ' ' || c.is_ascii_graphic() { c } else { '?' });
     HeaderValue::from_str(&visible.collect::<String>()).unwrap_or(HeaderValue::from_static("?"))

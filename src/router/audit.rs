@@ -1,5 +1,6 @@
-//! One line in the log for each call, whatever becomes of it: who, what for,
-//! how it ended. Refusals of strangers are counted, and told now and then. Never a token, never a build id.
+//! One line in the log for each call, whatever becomes of it: who, what for, how it ended. Refusals
+//! of unidentified callers are all counted, but logged only now and then. Never a token, never a
+//! build id.
 #![expect(clippy::disallowed_methods, reason = "durations are measured here")]
 
 use std::net::IpAddr;
@@ -15,7 +16,7 @@ use super::strangers::Strangers;
 use crate::identity::{Refused, Verified};
 use crate::key::{Project, ProjectKey};
 
-/// Who calls while that is not known.
+/// The name of a caller that is not identified yet.
 const NOBODY: &str = "nobody";
 
 /// Status of a call whose client left before the answer; only ever logged.
@@ -84,8 +85,8 @@ impl Call {
         }
     }
 
-    /// Whether nobody knows who calls. Whoever proves a repository that may not
-    /// build is known.
+    /// Whether the caller is unidentified. A verified repository that may not build counts as
+    /// identified.
     fn by_a_stranger(&self) -> bool {
         self.who == NOBODY && !matches!(self.refused, Some(Refused::NotAllowed(_)))
     }
@@ -118,7 +119,7 @@ impl Call {
         response
     }
 
-    /// One line; of what anybody can cause by the thousand, one now and then.
+    /// Logs one line. Refusals that anybody can cause in bulk are logged only now and then.
     fn log(&self, status: u16, verdict: &str, waiting_for: Option<&str>) {
         if self.by_a_stranger() && status >= 400 && !self.strangers.tell(self.denied.unwrap_or("left")) {
             return;

@@ -11,7 +11,7 @@ pub use crate::runtime::network::ParseNetwork;
 
 const FORWARDED_FOR: HeaderName = HeaderName::from_static("x-forwarded-for");
 
-/// Networks whose `X-Forwarded-For` is believed; none by default.
+/// Networks whose `X-Forwarded-For` is trusted; none by default.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TrustedProxies(Networks);
 
@@ -25,8 +25,8 @@ impl FromStr for TrustedProxies {
 }
 
 impl TrustedProxies {
-    /// The client behind `peer`: from the nearest hop outwards, the first that
-    /// is not a proxy of ours. What stands before it anybody can have written.
+    /// The client behind `peer`: from the nearest hop outwards, the first that is not a proxy of
+    /// ours. Earlier entries can be forged.
     pub(super) fn client(&self, peer: IpAddr, headers: &HeaderMap) -> IpAddr {
         let mut client = peer.to_canonical();
         let hops: Vec<&str> =

@@ -50,8 +50,8 @@ impl ColdStarts {
 
     /// Queues for a slot, then waits in it. `ready` carries the budget of both.
     ///
-    /// Whoever queues listens already: a daemon that another route woke, or one
-    /// that cannot start, is answered at once, not after strangers' cold starts.
+    /// A queued route already waits for its daemon. If another route wakes it, or it cannot start,
+    /// the answer comes at once and not after other projects' cold starts.
     pub(super) async fn wait(
         &self,
         ready: impl Future<Output = Result<(), ProvisionError>>,
@@ -67,7 +67,7 @@ impl ColdStarts {
                         ProvisionError::NotReady { .. } => ColdStartError::Queued(ticket.position()),
                         error => ColdStartError::Provision(error),
                     }),
-                    // Fair: a slot that is given back goes to who queued first.
+                    // Fair: a slot that is given back goes to the route that queued first.
                     Ok(slot) = self.slots.acquire() => slot,
                 }
             }

@@ -102,8 +102,8 @@ impl Shared {
     }
 
     async fn prewarm(&self, call: &mut Call, request: Request) -> Result<Answer, Refusal> {
-        // Of unreviewed code this is its fork: it has no effect on the project,
-        // and learns nothing of it.
+        // For unreviewed code this is the fork, so the call neither affects nor reveals the
+        // project.
         let project = self.admit(call, request).await?;
         call.wants(&project);
         let deadline = call.since() + self.config.route_wait;
@@ -128,7 +128,7 @@ impl Shared {
         Ok(project?)
     }
 
-    /// Who calls, also for the audit log.
+    /// Identifies the caller, and notes it for the audit log.
     async fn identify(&self, call: &mut Call, headers: &HeaderMap) -> Result<Identity, Denied> {
         let identified = self.identity(headers, call.client()).await;
         match &identified {
@@ -138,8 +138,8 @@ impl Shared {
         identified
     }
 
-    /// Who calls from a source. One that has presented too much that was wrong
-    /// is told so before anything of it is looked at; what is right costs nothing.
+    /// Identifies a caller. A source with too many wrong credentials is refused before its
+    /// credential is checked. A valid credential costs nothing.
     pub(super) async fn identity(&self, headers: &HeaderMap, client: Option<IpAddr>) -> Result<Identity, Denied> {
         let (source, rate) = (Caller::source(client), &self.config.source_rate);
         if let Some(wait) = rate.spent(&source) {
@@ -155,8 +155,8 @@ impl Shared {
     async fn complete(&self, call: &mut Call, request: Request) -> Result<Answer, Refusal> {
         let identity = match self.identify(call, request.headers()).await {
             Ok(identity) => Ok(identity),
-            // A build may outlive its credential, or its provider's good days:
-            // whoever knows the id of a live build may end it.
+            // A build may outlive its credential, or its provider may be down. So the id of a live
+            // build is enough to end it.
             Err(denied @ (Denied::Unaccepted(_) | Denied::Unavailable(_))) => Err(denied),
             Err(denied) => return Err(denied.into()),
         };
@@ -167,11 +167,11 @@ impl Shared {
         call.ignores(ignored);
         let completion = completion?;
         let build = self.named_build(&completion.build_id, &identity)?;
-        // Any text may be sent; what is no key names no project.
+        // Any text may be sent. An invalid key names no project.
         let Ok(key) = completion.key.parse::<ProjectKey>() else { return completed(identity, Released::Nothing) };
         call.about(&key);
         if let Ok(Identity::Verified(who)) = &identity {
-            // Whether there is such a project is none of its business.
+            // Do not reveal whether the project exists.
             if !who.may_touch(&key) {
                 return Err(Refusal::forbidden());
             }
@@ -181,7 +181,7 @@ impl Shared {
         completed(identity, released)
     }
 
-    /// A job ends builds of its own repository alone. Who cannot be told is refused.
+    /// A job may end only the builds of its own repository. It is refused if the owner cannot be determined.
     async fn may_complete(&self, call: &Call, who: &Verified, key: &ProjectKey) -> Result<(), Refusal> {
         let owner = timeout_at(call.since() + self.config.route_wait, self.provisioner.owner(key))
             .await
@@ -190,7 +190,7 @@ impl Shared {
         if owner.is_none_or(|owner| is_owner(who, &owner)) { Ok(()) } else { Err(Refusal::forbidden()) }
     }
 
-    /// Runs to its end even if the caller leaves: half a release is none.
+    /// Runs to its end even if the caller leaves: a release must not stop halfway.
     async fn release(&self, call: &Call, key: ProjectKey, build: Option<BuildId>) -> Result<Released, Refusal> {
         let provisioner = Arc::clone(&self.provisioner);
         let released = self.releases.spawn(async move { provisioner.end(&key, build.as_ref()).await });

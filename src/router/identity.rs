@@ -44,7 +44,7 @@ impl Secret {
     }
 }
 
-/// A token as it was given, for who hands it on. Never shown.
+/// A token in plain text, for code that passes it on. Never printed.
 #[derive(Clone)]
 pub struct GivenToken(String);
 
@@ -54,7 +54,7 @@ impl GivenToken {
         Self(token.trim().to_owned())
     }
 
-    /// What callers are compared with.
+    /// The hash that presented tokens are compared with.
     pub fn secret(&self) -> Secret {
         Secret::new(&self.0)
     }
@@ -104,23 +104,22 @@ pub struct Auth {
     pub admin_token: Option<Secret>,
     /// The providers whose tokens are accepted.
     pub issuers: Option<Issuers>,
-    /// Whether anybody may.
+    /// Whether anybody may call.
     pub open: bool,
 }
 
-/// Why a way to call is none.
+/// Why the authentication settings are invalid.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 pub enum AuthError {
-    /// Neither a token nor the wish to be open: every call would be refused,
-    /// or, worse, none.
+    /// No credential is configured and the API is not declared open. It would refuse every call or,
+    /// worse, none.
     #[error(
         "nobody may call the routing API: neither a token nor an admin token is set, no identity provider is \
          configured, and it is not open; set BUILDKIT_OPERATOR_AUTH_TOKEN, --auth-token-dir or --oidc-config, or let \
          anybody call with --auth-open"
     )]
     Nobody,
-    /// Who presents nothing could act for any repository, so that identities
-    /// would restrict nobody.
+    /// An anonymous caller could act for any repository, so identities would restrict nobody.
     #[error(
         "--auth-open lets anybody act for any repository, beside identity providers that restrict who may; remove \
          --auth-open, or switch the providers off with --oidc-disable=true"
@@ -173,8 +172,8 @@ pub(super) fn may_see(identity: &Identity, key: &str, owner: &Owner) -> bool {
     }
 }
 
-/// Whether a job is of an owner's repository: of its name, in any spelling, and
-/// of its ids, as far as both are known.
+/// Whether a job belongs to the owner's repository: the name must match in any spelling, and so
+/// must the ids that both have.
 pub(super) fn is_owner(verified: &Verified, owner: &Owner) -> bool {
     let ids = verified.ids.as_ref().zip(owner.ids.as_ref());
     verified.repo.is(&owner.repo) && ids.is_none_or(|(own, pinned)| pinned.agrees(own))
@@ -192,7 +191,7 @@ pub(super) enum Denied {
     WrongAdmin,
     /// Is who it says, but its repository may not build.
     NotAllowed(Refused),
-    /// Nobody can tell yet. It may still release a build whose id it knows.
+    /// The identity cannot be verified yet. It may still release a build whose id it knows.
     Unavailable(Duration),
     /// Presented too many tokens to verify, or that were wrong.
     TooMany(Duration),
@@ -237,7 +236,7 @@ impl Auth {
         }
     }
 
-    /// Shows what is counted of identity providers.
+    /// Registers the metrics of identity providers.
     pub fn register_metrics(&self, registry: &mut Registry) {
         self.issuers.as_ref().map_or_else(Metrics::default, |issuers| issuers.metrics().clone()).register(registry);
     }
@@ -267,14 +266,14 @@ impl Auth {
         self.open
     }
 
-    /// Tells who calls. `may_verify` is asked before the work of verifying a
-    /// token, which anybody can cause.
+    /// Identifies the caller. `may_verify` is asked before the work of verifying a token, which
+    /// anybody can cause.
     pub(super) async fn identify(
         &self,
         headers: &HeaderMap,
         may_verify: impl FnOnce() -> Result<(), Duration>,
     ) -> Result<Identity, Denied> {
-        // What others on the way take for the one that counts need not be what counts here.
+        // Refuse duplicate headers: a proxy on the way may pick another one than we do.
         for (name, header) in [("Authorization", header::AUTHORIZATION), (ADMIN_NAME, ADMIN_HEADER)] {
             if headers.get_all(header).iter().nth(1).is_some() {
                 return Err(Denied::Twice(name));
@@ -297,7 +296,7 @@ impl Auth {
         }
     }
 
-    /// Nothing, when it is not for providers to say.
+    /// Verifies a provider's token; `None` if providers do not apply to this credential.
     async fn verify(
         &self,
         bearer: Option<&[u8]>,

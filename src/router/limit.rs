@@ -22,33 +22,33 @@ pub struct RateLimit(Option<Limiter>);
 
 struct Limiter {
     buckets: RateLimiter<Caller, DashMapStateStore<Caller>, RunTime, NoOpMiddleware<Duration>>,
-    /// Whose bucket was found empty, and until when it is.
+    /// Callers with an empty bucket, and when it refills.
     empty: Mutex<HashMap<Caller, Instant>>,
     /// Callers that have come since full buckets were last thrown away.
     calls: AtomicUsize,
 }
 
-/// So many calls are between two times of throwing full buckets away.
+/// Full buckets are discarded once per this many calls.
 const SWEEP: usize = 4096;
 
 /// Whose bucket it is.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Caller {
-    /// Whoever holds the admin token.
+    /// The holder of the admin token.
     Admin,
-    /// Whoever holds the shared token.
+    /// The holders of the shared token.
     Bearer,
     /// The jobs of one repository. Those of unreviewed code have their own, so
     /// that they cannot lock the others out.
     Repo { repo: String, untrusted: bool },
     /// A network that one party has: one IPv4 address, or an IPv6 /64.
     Source(IpAddr),
-    /// Somebody of whom not even the address is known.
+    /// A caller without a known address.
     Unknown,
 }
 
 impl Caller {
-    /// Of an identity.
+    /// The bucket of an identity.
     pub(super) fn of(identity: &Identity, source: Option<IpAddr>) -> Self {
         match identity {
             Identity::Admin => Self::Admin,
@@ -58,7 +58,7 @@ impl Caller {
         }
     }
 
-    /// Of an address.
+    /// The bucket of an address.
     pub(super) fn source(address: Option<IpAddr>) -> Self {
         match address.map(|address| address.to_canonical()) {
             None => Self::Unknown,
@@ -68,7 +68,7 @@ impl Caller {
     }
 }
 
-/// Why a rate is none.
+/// Why a rate is invalid.
 #[derive(Debug, thiserror::Error, PartialEq)]
 pub enum RateError {
     /// Negative, infinite or not a number.
@@ -116,7 +116,7 @@ impl RateLimit {
     /// Takes a token out of the caller's bucket, or says how long until there is one.
     pub(super) fn take(&self, caller: &Caller) -> Result<(), Duration> {
         let Some(Limiter { buckets, empty, calls }) = &self.0 else { return Ok(()) };
-        // A full bucket is as good as none; else anybody could fill the memory.
+        // A full bucket equals an absent one. Discard those, or anybody could fill the memory.
         if calls.fetch_add(1, Ordering::Relaxed) % SWEEP == SWEEP - 1 {
             buckets.retain_recent();
         }
@@ -132,7 +132,7 @@ impl RateLimit {
         })
     }
 
-    /// How long the caller's bucket stays empty that was found so; takes nothing.
+    /// How long until the caller's bucket refills, if it was found empty. Takes no token.
     pub(super) fn spent(&self, caller: &Caller) -> Option<Duration> {
         let Limiter { empty, .. } = self.0.as_ref()?;
         let mut empty = empty.lock().unwrap_or_else(PoisonError::into_inner);

@@ -133,7 +133,7 @@ impl Metrics {
         self.0.unidentified.get_or_create(&[("reason", why)]).inc();
     }
 
-    /// Begins to measure one route. Counts an error unless told otherwise.
+    /// Begins to measure one route. Counts an error unless `succeed` is called.
     pub(super) fn route(&self) -> RouteTimer {
         RouteTimer { metrics: self.clone(), started: Instant::now(), outcome: Outcome::Error }
     }

@@ -1,4 +1,4 @@
-//! What can be read of projects. Answered from memory, whoever asks how often.
+//! The read-only project endpoints. They always answer from memory.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -87,7 +87,7 @@ impl Shared {
         Ok((Answer::shown(&self.provisioner.projects(&selection))?, ignored))
     }
 
-    /// A list that is not complete yet looks like one that is.
+    /// Refuses until all projects are known: an incomplete list would look complete.
     fn knows_all(&self) -> Result<(), Refusal> {
         if self.provisioner.is_synced() { Ok(()) } else { Err(Refusal::not_synced()) }
     }
@@ -95,9 +95,9 @@ impl Shared {
     async fn show(&self, asked: Asked, key: &str) -> Result<Answer, Refusal> {
         let identity = self.reader(&asked).await?;
         self.knows_all()?;
-        // Any text may be asked for; what is no key names no project.
+        // Any text may be sent. An invalid key names no project.
         let project = key.parse::<ProjectKey>().ok().and_then(|key| self.provisioner.project(&key));
-        // Whether a project exists that the caller may not see is none of its business.
+        // Do not reveal the existence of a project that the caller may not see.
         let project = project.filter(|project| may_see(&identity, &project.summary.key, &project.summary.owner()));
         Answer::shown(&project.ok_or_else(Refusal::no_such_project)?)
     }

@@ -1,7 +1,7 @@
 //! Bodies: bytes → fields → what is asked for.
 //!
-//! Field names match in any case, of a repeated field the last wins, `null` is
-//! as good as absent, and what is unknown is ignored, but named.
+//! Field names match in any case, of a repeated field the last wins, `null` is as good as absent,
+//! and unknown fields are ignored but reported.
 
 use std::fmt;
 use std::time::Duration;
@@ -22,7 +22,7 @@ pub(super) const MAX_BODY: usize = 8 << 10;
 /// client still writing would be lost with the connection.
 const MAX_DISCARD: usize = 256 << 10;
 
-/// Patience with a body when the connection set no deadline.
+/// The timeout for a body when the connection set no deadline.
 const READ_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Why a request is refused with 400.
@@ -131,7 +131,7 @@ impl Fields {
     }
 }
 
-/// Reads one byte more than is allowed, and then throws away.
+/// Keeps one byte more than is allowed, and discards the rest.
 async fn collect(body: Body) -> Result<Vec<u8>, BadRequest> {
     let mut kept = Vec::new();
     let mut read = 0;
@@ -187,10 +187,9 @@ impl<'de> Deserialize<'de> for Fields {
     }
 }
 
-/// What `/route` and `/prewarm` ask for, and which fields were ignored. A
-/// verified identity says itself which repository it is of: what the body
-/// declares is not looked at. Whether its code is trusted, the body can only
-/// deny.
+/// What `/route` and `/prewarm` ask for, and which fields were ignored. A verified identity names
+/// its own repository, and the body's is ignored. The body can mark code as untrusted, never as
+/// trusted.
 pub(super) fn project(
     mut fields: Fields,
     bound: Option<&Verified>,

@@ -1,5 +1,5 @@
-//! Calls that are refused without an identity, which anybody can make by the
-//! thousand: counted one by one, logged one in a while for each reason.
+//! Calls that are refused without an identity, which anybody can make by the thousand: counted one
+//! by one, logged once in a while for each reason.
 #![expect(clippy::disallowed_methods, reason = "lines are told apart by the clock")]
 
 use std::collections::HashMap;
@@ -15,7 +15,7 @@ use super::metrics::Metrics;
 /// Least time from one line to the next of the same reason.
 const INTERVAL: Duration = Duration::from_secs(10);
 
-/// What is left of such calls.
+/// Counts such calls and limits their log lines.
 #[derive(Debug)]
 pub(super) struct Strangers {
     metrics: Metrics,
@@ -36,8 +36,8 @@ impl Strangers {
         Self { metrics, windows: Mutex::default() }
     }
 
-    /// Counts a call; says whether it has a line of its own. How many had none
-    /// is logged when the time is over.
+    /// Counts a call, and returns whether to log it. The number of suppressed calls is logged when
+    /// the window ends.
     pub(super) fn tell(self: &Arc<Self>, reason: &'static str) -> bool {
         self.metrics.unidentified(reason);
         let now = Instant::now();

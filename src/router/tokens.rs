@@ -12,13 +12,13 @@ use tracing::{info, warn};
 
 use super::Secret;
 
-/// From one look at the folder to the next.
+/// How often the folder is read.
 const INTERVAL: Duration = Duration::from_secs(2);
 
 /// The files that hold a token. The second is that of before a rotation.
 const FILES: [&str; 2] = ["token", "previous"];
 
-/// A token is no book.
+/// The largest token file, in bytes.
 const MAX_FILE: u64 = 4096;
 
 /// A folder with a file `token`, and perhaps one `previous`: a mounted Secret.
@@ -37,7 +37,7 @@ pub enum TokenDirError {
     Read {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The reason.
         why: String,
     },
     /// A file is too large.
@@ -60,12 +60,12 @@ impl TokenDir {
 
     pub(super) fn matches(&self, presented: &[u8]) -> bool {
         let tokens = self.tokens.read().unwrap_or_else(PoisonError::into_inner);
-        // All of them, whichever fits: how long it takes tells nothing.
+        // Compare with every token, so that the timing reveals nothing.
         tokens.iter().fold(false, |found, token| found | token.matches(presented))
     }
 
-    /// Reads the folder again and again. What cannot be read leaves the tokens
-    /// as they are: half a change must not lock everybody out.
+    /// Reads the folder again and again. A failed read leaves the tokens as they are: half a change
+    /// must not lock everybody out.
     pub(super) async fn follow(self, shutdown: CancellationToken) {
         let mut failing = false;
         loop {

@@ -1,6 +1,5 @@
-//! Accepting connections, past every error that a socket can raise: what has run
-//! out comes back only when connections end, so there is a pause, and a line in
-//! the log now and then.
+//! Keeps accepting connections after any socket error. Exhausted resources return only when
+//! connections end, so it pauses, and logs now and then.
 #![expect(clippy::disallowed_methods, reason = "spaces out its complaints")]
 
 use std::io;
@@ -18,18 +17,18 @@ const COMPLAINTS: Duration = Duration::from_secs(60);
 /// What an accept loop does about errors.
 #[derive(Debug)]
 pub(crate) struct Trouble {
-    /// Who listens, for the log.
+    /// The listener's name in the log.
     listener: &'static str,
     complained: Option<Instant>,
 }
 
 impl Trouble {
-    /// Of a listener that the log names so.
+    /// Takes the listener's name for the log.
     pub(crate) fn of(listener: &'static str) -> Self {
         Self { listener, complained: None }
     }
 
-    /// Takes an error. When something has run out, returns true after a pause.
+    /// Handles an error. If a resource is exhausted, pauses and returns true.
     pub(crate) async fn met(&mut self, error: &io::Error) -> bool {
         let listener = self.listener;
         if !exhausted(error) {

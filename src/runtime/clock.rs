@@ -17,7 +17,7 @@ impl Clock {
         Self(Arc::new(read))
     }
 
-    /// What it shows.
+    /// The current time.
     pub fn now(&self) -> Timestamp {
         (self.0)()
     }

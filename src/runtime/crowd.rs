@@ -1,18 +1,17 @@
-//! Who is there, by source and by age, and who makes way when there is no place
-//! left: the oldest of the source that has the most. A source that is there once
-//! is never sent away for one that is there often. Pure.
+//! Tracks connections by source and age, and picks the one to evict: the oldest of the source that
+//! has the most. A source with one connection is never evicted for a source with many. Pure.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
 
 use super::source::Prefix;
 
-/// Connections in one stage. Their numbers grow with the time they came.
+/// Connections in one stage, numbered in the order of their arrival.
 #[derive(Debug, Default)]
 pub(crate) struct Crowd {
     sources: HashMap<Prefix, BTreeSet<u64>>,
-    /// How many each source has, and the oldest of them: of two with as many, the
-    /// one whose oldest came first is the last.
+    /// Sources by their number of connections. On a tie, the source with the oldest connection
+    /// sorts last.
     ranking: BTreeSet<(usize, Reverse<u64>, Prefix)>,
     count: usize,
 }
@@ -69,8 +68,8 @@ impl Crowd {
         self.oldest_of(self.ranking.last()?.2)
     }
 
-    /// Who makes way for one more of `source`, so that sources are treated alike:
-    /// nobody, where no other would keep as many as it gets.
+    /// The connection to evict for a new one from `source`. `None` if its source would then have
+    /// fewer than `source`.
     pub(crate) fn gives_way_to(&self, source: Prefix) -> Option<u64> {
         let (most, _, whose) = *self.ranking.last()?;
         (most > self.of(source) + 1).then(|| self.oldest_of(whose)).flatten()

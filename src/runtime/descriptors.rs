@@ -8,8 +8,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 /// The soft limit that this process was started with.
 static GIVEN: OnceLock<Option<u64>> = OnceLock::new();
 
-/// Raises the soft limit to the hard one. Without success everything works as
-/// before, with fewer connections: that is told.
+/// Raises the soft limit to the hard one. A failure is logged, and only means fewer connections.
 pub fn raise() {
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
     if GIVEN.set(current).is_err() || current == maximum {

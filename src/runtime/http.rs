@@ -1,6 +1,7 @@
-//! Serving HTTP, the same way on every listener of ours: so many connections at
-//! once, so long for a head, a body, an answer and a rest, so many bytes of a
-//! head, and an end that waits for what is being answered.
+//! Serves HTTP the same way on all our listeners. It limits connections and header size, times out
+//! each phase, and lets open calls finish at shutdown.
+//!
+//! In: a listener, an application and its bounds. Out: responses. IO: sockets.
 #![expect(clippy::disallowed_methods, reason = "connections are held to the clock")]
 
 mod seats;
@@ -35,10 +36,10 @@ use seats::{Seat, Seats};
 /// Most bytes of a head: tokens of CI providers have up to 4 KiB.
 const HEAD: usize = 16 * 1024;
 
-/// At most one line on connections that made way in this time.
+/// Evictions are logged at most once in this time.
 const SPACING: Duration = Duration::from_secs(60);
 
-/// How long a connection may take for what.
+/// The timeouts of a connection's phases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Timeouts {
     /// The head of a request, from the connection's begin or its first byte.
@@ -54,7 +55,7 @@ pub struct Timeouts {
 }
 
 impl Timeouts {
-    /// The reference's, for routes that wait up to `route_wait`.
+    /// The reference's timeouts, for routes that wait up to `route_wait`.
     pub fn new(route_wait: Duration) -> Self {
         const ANSWER: Duration = Duration::from_secs(30);
         Self {
@@ -75,7 +76,7 @@ impl Timeouts {
     }
 }
 
-/// What a listener takes. Clones share their connections.
+/// The limits of a listener. Clones share one count of connections.
 #[derive(Clone, Debug)]
 pub struct Bounds {
     name: &'static str,
@@ -106,18 +107,18 @@ impl Bounds {
         Self::new("companion", Timeouts::new(Duration::ZERO), Self::SMALL)
     }
 
-    /// Those of a control socket, whose calls may take as long as a build.
+    /// The bounds of a control socket, whose calls may take very long.
     pub fn control() -> Self {
         const LONG: Duration = Duration::from_secs(30 * 24 * 3600);
         Self::new("control", Timeouts::new(LONG), Self::SMALL)
     }
 
-    /// How long a connection may take for what.
+    /// The timeouts of a connection's phases.
     pub fn timeouts(&self) -> Timeouts {
         self.timeouts
     }
 
-    /// A listener that the log names so, with so many connections at once; 0 for any number.
+    /// `name` appears in the log. `connections` is the limit; 0 means none.
     pub fn new(name: &'static str, timeouts: Timeouts, connections: usize) -> Self {
         Self { name, timeouts, seats: Arc::new(Seats::new(connections)) }
     }
@@ -140,10 +141,10 @@ pub struct Arrival {
 
 /// Where connections come from.
 pub trait Listen: Send + Sync + 'static {
-    /// One of them.
+    /// The type of a connection.
     type Io: AsyncRead + AsyncWrite + Unpin + Send + 'static;
 
-    /// Waits for the next.
+    /// Waits for the next connection.
     fn accept(&self) -> impl Future<Output = io::Result<(Self::Io, SocketAddr)>> + Send;
 }
 
@@ -158,7 +159,7 @@ impl Listen for TcpListener {
     }
 }
 
-/// Whoever may open the socket is on this host, and is no source of those that the gateway relays.
+/// Clients of a Unix socket are local, and count as a different source from relayed TCP clients.
 impl Listen for UnixListener {
     type Io = UnixStream;
 
@@ -195,7 +196,7 @@ pub async fn run(
         if seat.as_ref().is_none_or(|(_, full)| *full) {
             crowded.tell();
         }
-        // Otherwise it is closed at once: all that there are, are being answered.
+        // Without a seat the connection is closed at once: all others are being answered.
         if let Some((seat, _)) = seat {
             let connection = Connection { app: app.clone(), peer, timeouts, seat: Arc::new(seat) };
             let served = connection.accepted(stream, tls.clone(), shutdown.clone());
@@ -312,7 +313,7 @@ impl Connection {
     }
 }
 
-/// The body of a request that has not been asked in full before its end.
+/// A request body. The request counts as incomplete until the body ends.
 struct Asking {
     body: Incoming,
     seat: Arc<Seat>,
@@ -339,7 +340,7 @@ impl HttpBody for Asking {
     }
 }
 
-/// What a connection is at.
+/// The phase of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     /// Reads the head of a request.

@@ -49,8 +49,7 @@ impl InternalToken {
     }
 }
 
-/// Lets those through to `routes` who have the token. Without a token there are
-/// no such routes.
+/// Requires the token for `routes`. Without a token there are no such routes.
 pub fn guarded(token: Option<InternalToken>, routes: Router) -> Router {
     match token {
         Some(token) => routes.layer(from_fn_with_state(token, admit)),
@@ -93,7 +92,7 @@ const ANSWER_LIMIT: usize = 1024 * 1024;
 /// connection to a pod that has gone cannot stand for a new one at its address.
 ///
 /// # Errors
-/// Without an answer by `limit`, or with another than was expected.
+/// No answer comes within `limit`, or the answer is unexpected.
 pub async fn ask<T: DeserializeOwned>(
     address: SocketAddr,
     path_and_query: &str,
@@ -103,10 +102,10 @@ pub async fn ask<T: DeserializeOwned>(
     exchange(address, Method::GET, path_and_query, Body::empty(), token, limit).await
 }
 
-/// Tells one process something, as JSON, in the same way.
+/// Like `ask`, but sends a JSON body.
 ///
 /// # Errors
-/// Without an answer by `limit`, or with another than was expected.
+/// No answer comes within `limit`, or the answer is unexpected.
 pub async fn tell<T: DeserializeOwned>(
     address: SocketAddr,
     path: &str,
@@ -145,7 +144,7 @@ async fn send(address: SocketAddr, request: Request) -> Result<axum::body::Bytes
     let stream = TcpStream::connect(address).await.map_err(|error| AskError::Connect(address, error))?;
     let handshake = http1::handshake::<_, Body>(TokioIo::new(stream)).await;
     let (mut sender, connection) = handshake.map_err(|error| AskError::Request(address, error))?;
-    // Ends with its sender.
+    // The connection task ends when the sender is dropped.
     tokio::spawn(connection);
     let answer = sender.send_request(request).await.map_err(|error| AskError::Request(address, error))?;
     if !answer.status().is_success() {

@@ -70,8 +70,8 @@ pub async fn run(client: Client, config: Config, leading: watch::Sender<bool>, s
     }
 }
 
-/// Waits until the lease is free, and takes it. Returns with it until when it
-/// is good: others count from when it was written, hence we from before that.
+/// Waits until the lease is free, and takes it. Also returns its deadline. Others count from the
+/// write, so we count from just before it.
 async fn acquire(api: &Api<Lease>, config: &Config) -> (Lease, Instant) {
     let mut changes = Box::pin(watch_object(api.clone(), &config.name).default_backoff());
     let mut observed: Option<Lease> = None;

@@ -29,7 +29,7 @@ pub struct Files {
     pub key: PathBuf,
 }
 
-/// Why files make no certificate.
+/// Why the files hold no usable certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file cannot be read.
@@ -49,8 +49,8 @@ pub enum TlsError {
 /// A certificate that may be exchanged while it is served.
 pub struct Certificate {
     files: Files,
-    /// What the files were when they were last taken, and what they make; nothing
-    /// while they are not there.
+    /// The last accepted contents of the files, and their certificate; `None` while they are
+    /// missing.
     current: RwLock<Option<(Pem, Arc<CertifiedKey>)>>,
 }
 
@@ -83,7 +83,7 @@ impl Certificate {
         Ok(Arc::new(certificate))
     }
 
-    /// Shakes hands with it, for HTTP/1.1.
+    /// A TLS acceptor for HTTP/1.1 that serves this certificate.
     ///
     /// # Errors
     /// Never with the provider that is built in.
@@ -96,10 +96,10 @@ impl Certificate {
         Ok(TlsAcceptor::from(Arc::new(config)))
     }
 
-    /// Follows the files until `shutdown`. What cannot be served leaves the old
-    /// certificate in place, and is said once.
+    /// Follows the files until `shutdown`. Invalid files leave the old certificate in place, and
+    /// are logged once.
     pub async fn follow(self: Arc<Self>, shutdown: CancellationToken) {
-        // What is missing from the start has been said.
+        // Files that were missing at startup have already been logged.
         let mut complaint = self.look().err().map(|error| error.to_string());
         while shutdown.run_until_cancelled(tokio::time::sleep(EVERY)).await.is_some() {
             match self.look() {
@@ -121,7 +121,7 @@ impl Certificate {
         }
     }
 
-    /// Takes the files if they have changed.
+    /// Reloads the files if they have changed.
     fn look(&self) -> Result<bool, TlsError> {
         let pem = Pem::read(&self.files)?;
         let current = self.current.read().unwrap_or_else(PoisonError::into_inner);

@@ -1,6 +1,6 @@
-//! Whether the daemons' certificate covers the names by which clients reach
-//! them. A name that it lacks is told at the start: clients see a bare error of
-//! their TLS library, and only when they build.
+//! Whether the daemons' certificate covers the names by which clients reach them. A name that it
+//! lacks is logged at the start: clients see a bare error of their TLS library, and only when they
+//! build.
 
 use std::time::Duration;
 
@@ -11,10 +11,10 @@ use tokio::time::timeout;
 use crate::certificate::{LiveCertificate, LiveSecret};
 use crate::families::build_farm::settings::Settings;
 
-/// No look takes longer; a start waits for none.
+/// The timeout of the check. Startup does not wait for it.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Looks once, and says what is missing.
+/// Checks once, and logs the missing names.
 pub(super) async fn look(client: Client, settings: &Settings) {
     let (namespace, secret) = (settings.namespace.as_str(), settings.certs_secret.as_str());
     let api = Api::<Secret>::namespaced(client, namespace);

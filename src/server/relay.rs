@@ -30,7 +30,7 @@ pub(super) struct Relay {
     file: Option<(Rules, PathBuf, String, watch::Sender<Rules>)>,
 }
 
-/// What the gateway is told: by its flags, and by a file that was read.
+/// The gateway's configuration, from its flags and its file.
 pub(super) struct Told {
     flags: Rules,
     file: Option<(PathBuf, Rules, String)>,

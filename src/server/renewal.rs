@@ -1,5 +1,4 @@
-//! Certificates that end while the server runs: their successors, made by the
-//! replica that leads.
+//! Renews certificates that expire while the server runs. Only the leader does this.
 //!
 //! The same declarations and decisions as the installer's. Only Secrets that
 //! are there, and no authority: the server's role allows no more.
@@ -18,16 +17,16 @@ use crate::cluster::{Cluster, Event, Limits};
 use crate::install::secrets::{How, ensure};
 use crate::manifest::Declarations;
 
-/// How often it is looked. Windows are days long.
+/// How often certificates are checked. Renewal windows are days long.
 const EVERY: Duration = Duration::from_secs(3600);
 
-/// After a failure.
+/// The retry delay after a failure.
 const AGAIN: Duration = Duration::from_secs(60);
 
-/// No look takes longer.
+/// The timeout of one check.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Looks whenever this replica begins to lead, and every hour that it does.
+/// Checks when this replica becomes leader, and every hour while it leads.
 pub(super) async fn run(
     client: Client,
     file: PathBuf,

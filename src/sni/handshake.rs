@@ -1,9 +1,8 @@
-//! Whether a TLS handshake has ended, told from what passes both ways: kinds and
-//! lengths of records, and the ServerHello, which says the version. Pure.
+//! Whether a TLS handshake has ended, judged from the traffic in both directions: kinds and lengths
+//! of records, and the ServerHello, which says the version. Pure.
 //!
-//! A client that has only said hello costs nothing to be; one whose side of the
-//! handshake has passed is the daemon's to judge, and is ended by it when it is
-//! nobody the daemon knows.
+//! Sending a hello costs a client nothing. Once the client has completed its side of the handshake,
+//! the daemon judges it, and disconnects it if it is unknown.
 
 use super::{MAX_FRAGMENT, RECORD_HEADER, Reader, Reason};
 
@@ -27,7 +26,7 @@ pub struct Handshake {
     client: Side,
     server: Side,
     version: Version,
-    /// Of the ServerHello, until the version is known.
+    /// The bytes of the ServerHello, kept until the version is known.
     hello: Vec<u8>,
 }
 
@@ -65,7 +64,7 @@ impl Handshake {
             match (ended, self.version) {
                 (Some(CHANGE_CIPHER_SPEC), _) => self.client.changed = true,
                 (Some(HANDSHAKE), Version::Classic) if self.client.changed => self.client.done = true,
-                // Not before the server's: early data is no answer to anything.
+                // This counts only after the server's flight: early data proves nothing.
                 (Some(APPLICATION_DATA), Version::Tls13) if self.server.done => self.client.done = true,
                 _ => {}
             }

@@ -1,5 +1,7 @@
-//! From a valid project to the objects that serve it: a StatefulSet of one
-//! daemon with its cache volume, and its Service. Pure and deterministic.
+//! Builds the objects that serve a project, deterministically.
+//!
+//! In: a valid project and the settings. Out: a StatefulSet of one daemon with its cache volume,
+//! and its Service. IO: none.
 
 pub mod config;
 pub mod disruption;
@@ -55,9 +57,9 @@ pub fn epoch(object: &impl Resource) -> i64 {
     annotation.and_then(|epoch| epoch.parse().ok()).unwrap_or(0)
 }
 
-/// Notes the epoch under which a daemon comes up, on the StatefulSet and on its
-/// pods to be. So each start is a revision of its own, and a pod of an earlier
-/// one is known as such, even by who has not yet seen it end.
+/// Notes the epoch under which a daemon comes up, on the StatefulSet and on its pod template. So
+/// each start is a revision of its own, and a pod of an earlier one is recognised even before it is
+/// seen to end.
 pub fn stamp(set: &mut StatefulSet, epoch: i64) {
     set.metadata.annotations.get_or_insert_default().insert(GATE_EPOCH.to_owned(), epoch.to_string());
     if let Some(spec) = &mut set.spec {
@@ -66,7 +68,7 @@ pub fn stamp(set: &mut StatefulSet, epoch: i64) {
     }
 }
 
-/// In the selector of a Service whose daemon's gate is closed: no pod has it.
+/// The selector key that a Service gets while its daemon's gate is closed. No pod has this label.
 pub const GATE: &str = "buildkit-operator.socialgouv.github.io/gate";
 
 /// Whether a Service selects nothing because its gate was closed.

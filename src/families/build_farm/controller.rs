@@ -1,5 +1,8 @@
-//! The reconcile: observe → validate → build → apply → status, for one project
-//! at a time, many projects at once, on the leader only.
+//! The reconcile: observe → validate → build → apply → status, for one project at a time, many
+//! projects at once, on the leader only.
+//!
+//! In: the watched caches. Out: daemon objects, statuses and Events. IO: the API server, and HTTP
+//! to companions and gateways.
 
 mod endpoint;
 mod guard;
@@ -57,14 +60,14 @@ pub struct Controller {
     budgets: Api<PodDisruptionBudget>,
     notifier: Notifier,
     memory: Mutex<Memory>,
-    /// Ends of containers before this are of no interest.
+    /// Container exits before this time are ignored.
     begun: Timestamp,
     truth: Arc<Truth>,
     figures: Arc<Figures>,
     going_down: Semaphore,
 }
 
-/// Those who can tell what daemons do.
+/// The sources of information about daemon activity.
 pub struct Seen {
     /// Asked before a daemon is taken down.
     pub truth: Arc<Truth>,
@@ -78,14 +81,14 @@ pub enum ReconcileError {
     /// An object could not be written or read.
     #[error("{verb} {object}: {}", describe(.source))]
     Object {
-        /// What was tried.
+        /// The verb of the request.
         verb: &'static str,
-        /// On what.
+        /// The object of the request.
         object: String,
         /// The API server's answer.
         source: Box<kube::Error>,
     },
-    /// What was decided here is of an older epoch of the gate.
+    /// The decision was made under an older epoch of the gate.
     #[error("another replica is further: {0} is of a later epoch of the gate")]
     Overtaken(String),
     /// The status could not be written.
@@ -104,7 +107,7 @@ impl ReconcileError {
     }
 }
 
-/// Projects at once, and how many of them may be on their way down, which takes seconds.
+/// How many projects are reconciled at once, and how many of them may be scaling down, which takes seconds.
 const CONCURRENCY: u16 = 48;
 const GOING_DOWN: usize = 32;
 const RETRY: Duration = Duration::from_secs(2);
@@ -311,7 +314,7 @@ impl Controller {
         if let Some(spec) = &mut set.spec {
             spec.replicas = Some(want.replicas());
         }
-        // Somebody may have deleted the last one: this one is of the gate's epoch.
+        // The previous StatefulSet may have been deleted, so the new one takes the gate's current epoch.
         let gate = valid.project.status_or_default().gate;
         if gate.epoch > 0 {
             build::stamp(&mut set, gate.epoch + i64::from(gate.closed && want.replicas() > 0));

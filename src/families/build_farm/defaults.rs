@@ -1,5 +1,5 @@
-//! What a new project begins with, by rules over its repository: a file that the
-//! server reads at its start. Pure. Projects that exist are never changed.
+//! Defaults for new projects, chosen by rules that match the repository. The server reads the rules
+//! from a file at startup. Pure. Projects that exist are never changed.
 
 use glob::{MatchOptions, Pattern as Glob};
 use k8s_openapi::api::core::v1::ResourceRequirements;
@@ -13,7 +13,7 @@ use crate::manifest::{describe, parse_value};
 use crate::profile::strict;
 use crate::profile::syntax::{amount, is_quantity};
 
-/// Rules, of which the first that matches a new project counts, alone.
+/// A list of rules. Only the first that matches a new project applies.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ProjectDefaults(Vec<Rule>);
 
@@ -25,7 +25,7 @@ struct Rule {
     seed: Seed,
 }
 
-/// What a rule says of a new project. What it leaves out is as without it.
+/// The values that a rule sets for a new project. Fields that it omits keep their defaults.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Seed {
     /// Whether the daemon ever scales to zero.
@@ -67,7 +67,7 @@ pub struct RuleFault {
 }
 
 impl ProjectDefaults {
-    /// Reads rules in YAML, of which JSON is a part. Nothing makes no rules.
+    /// Reads rules from YAML or JSON. Empty text gives no rules.
     ///
     /// # Errors
     /// Every fault.
@@ -110,8 +110,8 @@ impl ProjectDefaults {
         self.0.iter().enumerate().filter(|(_, rule)| limited(rule)).map(|(index, _)| index).collect()
     }
 
-    /// What a new project begins with. A fork lives by its own rules, so that no
-    /// code of strangers keeps a daemon for ever; only its size counts.
+    /// The defaults for a new project. A fork takes only the cache size and the resources from a
+    /// rule, so that untrusted code cannot keep a daemon running forever.
     pub fn seed(&self, project: &Project) -> Seed {
         let seed = self.0.iter().find(|rule| rule.matches(project)).map(|rule| rule.seed.clone()).unwrap_or_default();
         if project.untrusted { Seed { tier: None, idle_timeout_sec: None, s3_cache: None, ..seed } } else { seed }
@@ -138,7 +138,7 @@ impl Reader<'_> {
         self.faults.push(RuleFault { index: self.index, field: field.to_owned(), what });
     }
 
-    /// What was read, or a fault of a field.
+    /// Returns the value, or records a fault for the field.
     fn take<T: Default>(&mut self, field: &str, read: Result<T, String>) -> T {
         read.unwrap_or_else(|what| {
             self.fault(field, what);
@@ -146,7 +146,7 @@ impl Reader<'_> {
         })
     }
 
-    /// The fields of a mapping, which has no others.
+    /// Reads the fields of a mapping. Unknown fields are faults.
     fn fields<'a>(&mut self, at: &str, raw: Option<&'a Value>, known: &[&str]) -> Fields<'a> {
         let Some(raw) = raw else { return Fields(None) };
         let wanted = known.join(", ");
@@ -175,7 +175,7 @@ fn rule(raw: &Value, reader: &mut Reader<'_>) -> Rule {
     const KNOWN: [&str; 9] =
         ["match", "tier", "idleTimeoutSec", "cacheVolumeGi", "s3Cache", "resources", "repo", "name", "arch"];
     let fields = reader.fields("", Some(raw), &KNOWN);
-    // As the reference writes rules: what matches stands beside what is set.
+    // The reference writes rules flat, with the match fields beside the values.
     let flat = MATCHED.into_iter().filter(|name| fields.get(name).is_some()).collect::<Vec<_>>();
     let (at, matches) = match (fields.get("match"), flat.first()) {
         (None, Some(_)) => ("", Fields(fields.0)),
@@ -220,7 +220,7 @@ fn repos(raw: Option<&Value>) -> Result<Allowlist, String> {
     patterns.iter().map(read).collect::<Result<_, _>>().map(Allowlist::new)
 }
 
-/// A pattern of shells; `[^a]` as Go writes it is `[!a]` here.
+/// A shell glob; `[^a]` as Go writes it is `[!a]` here.
 fn glob(raw: Option<&Value>) -> Result<Option<Glob>, String> {
     let text = match raw {
         None => return Ok(None),
@@ -246,7 +246,7 @@ fn word<T: for<'a> Deserialize<'a>>(raw: Option<&Value>, wanted: &str) -> Result
     }
 }
 
-/// Zero is none.
+/// Zero counts as unset.
 fn number(raw: Option<&Value>, most: i32) -> Result<Option<i32>, String> {
     let Some(raw) = raw else { return Ok(None) };
     match raw.as_i64().map(i32::try_from) {

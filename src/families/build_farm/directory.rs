@@ -19,17 +19,17 @@ use crate::runtime::admin::Readiness;
 
 const SERVICE_NAME: &str = "kubernetes.io/service-name";
 
-/// The daemons' pods: what is left of a stream when its pod has gone without a
-/// word. Endpoints would not tell, since they also go while a gate is closed.
+/// Tracks the daemons' pods, to end streams whose pod vanished without a reset. Endpoints cannot
+/// show that: they also disappear while a gate is closed.
 #[derive(Default)]
 struct Pods {
     known: HashMap<String, (Option<String>, Vec<IpAddr>)>,
-    /// During a relist: what it has not named yet.
+    /// During a relist, the pods that it has not listed yet.
     gone: BTreeSet<String>,
 }
 
 impl Pods {
-    /// Takes over an event; daemon and address of every pod that has left the API.
+    /// Applies an event. Returns the daemon and address of every pod that has left the API.
     fn on(&mut self, event: Event<Pod>) -> Vec<(String, IpAddr)> {
         match event {
             Event::Apply(pod) | Event::InitApply(pod) => {
@@ -67,7 +67,7 @@ fn lost(pod: &str, ips: Vec<IpAddr>) -> Vec<(String, IpAddr)> {
 struct Table {
     services: BTreeSet<String>,
     slices: HashMap<String, BTreeMap<String, EndpointSlice>>,
-    /// During a relist: what it has not named yet.
+    /// During a relist, the objects that it has not listed yet.
     gone_services: BTreeSet<String>,
     gone_slices: BTreeSet<(String, String)>,
 }
@@ -158,7 +158,7 @@ fn on_service(table: &mut Table, event: Event<Service>) -> Vec<String> {
             table.services.remove(&s.name_any());
             vec![s.name_any()]
         }
-        // A relist tells what there is; what it leaves out has gone.
+        // A relist is complete: objects that it omits are gone.
         Event::Init => {
             table.gone_services.clone_from(&table.services);
             Vec::new()

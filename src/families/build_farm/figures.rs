@@ -1,5 +1,5 @@
-//! What the companions of running daemons say of builds and of their caches,
-//! asked in the background, so that nobody who wants to know waits for them.
+//! Polls the companions of running daemons for builds and cache usage. It runs in the background,
+//! so that no reader waits for them.
 #![expect(clippy::disallowed_methods, reason = "shell: asks at intervals")]
 
 use std::collections::{HashMap, HashSet};
@@ -24,13 +24,13 @@ use crate::companion::observation::{Build, Identity};
 use crate::provisioner::project::{BuildKit, CacheRoom};
 use crate::runtime::internal::ask;
 
-/// How often it is looked whose turn it is.
+/// How often to check which daemons are due for a poll.
 const TICK: Duration = Duration::from_millis(500);
 
-/// How often a daemon is asked that builds, or is about to.
+/// The poll interval for a daemon that builds, or is about to.
 const BUSY: Duration = Duration::from_secs(2);
 
-/// How often any other is asked. Who dialled it without a route is seen this late.
+/// The poll interval for other daemons. A build without a route may go unnoticed for this long.
 const QUIET: Duration = Duration::from_secs(10);
 
 /// How long one answer may take.
@@ -39,8 +39,8 @@ const DEADLINE: Duration = Duration::from_secs(3);
 /// Companions that are asked at once.
 const AT_ONCE: usize = 32;
 
-/// What a companion may say at most: build steps share its network, and what
-/// they could say in its place must not fill our memory.
+/// Limits on a companion's answer. Build steps share its network and could answer in its place,
+/// which must not fill our memory.
 const ACTIVE: usize = 64;
 const FINISHED: usize = 50;
 const TEXT: usize = 200;
@@ -54,9 +54,9 @@ pub struct Told {
     pub finished: Vec<Build>,
     /// Room on the cache volume.
     pub cache: Option<CacheRoom>,
-    /// What serves.
+    /// The BuildKit that the daemon runs.
     pub buildkit: BuildKit,
-    /// When BuildKit last lost what it knew of its cache.
+    /// When BuildKit last lost its cache metadata.
     pub cache_reset: Option<Timestamp>,
 }
 
@@ -76,7 +76,7 @@ pub struct Figures {
 }
 
 impl Figures {
-    /// Knows nothing, and asks only when told to.
+    /// Starts empty, and polls only on request.
     pub fn new(view: Arc<View>, metrics: DaemonMetrics) -> Arc<Self> {
         let turns = Arc::new(Semaphore::new(AT_ONCE));
         Arc::new(Self { view, daemons: Mutex::default(), turns, metrics })
@@ -94,7 +94,7 @@ impl Figures {
         self.daemons().get(key).map(|daemon| daemon.told.clone())
     }
 
-    /// Asks a daemon now, whoever's turn it is.
+    /// Polls a daemon now, even if it is not due.
     pub async fn look(&self, key: &str) {
         let pods = self.view.pods();
         let found = pods.iter().find_map(|pod| watched(pod).filter(|(known, _)| known == key).zip(pod.uid()));
@@ -124,7 +124,7 @@ impl Figures {
         }
     }
 
-    /// Whose turn it is; those that have gone are forgotten.
+    /// The daemons that are due for a poll. Forgets those that are gone.
     fn due(&self) -> Vec<(String, String, IpAddr)> {
         let pods = self.view.pods();
         let running: Vec<_> = pods.iter().filter_map(|pod| Some((watched(pod)?, pod.uid()?))).collect();
@@ -161,7 +161,7 @@ impl Figures {
         );
         let news = {
             let mut daemons = self.daemons();
-            // What a pod says that has gone is of no interest.
+            // Ignore the answer of a pod that is gone.
             let Some(daemon) = daemons.get_mut(key).filter(|daemon| daemon.pod == pod) else { return };
             let next = daemon.told.after(builds.ok(), usage.ok());
             let news = next.finished != daemon.told.finished || next.cache_reset != daemon.told.cache_reset;
@@ -207,8 +207,8 @@ struct Builds {
 }
 
 impl Told {
-    /// What is known after another question. Who does not answer may be starved:
-    /// what runs there is then not known, the rest stands.
+    /// The state after another poll. A silent companion may be starved, so its running builds
+    /// become unknown and the rest is kept.
     fn after(&self, builds: Option<Builds>, usage: Option<CacheRoom>) -> Self {
         let cache = usage.or(self.cache);
         let Some(builds) = builds else { return Self { active: None, cache, ..self.clone() } };

@@ -1,9 +1,9 @@
 //! In which state a daemon is, and what keeps it from starting: pure functions
 //! of its pod and of what the cluster's Events say ([`super::signs`]).
 //!
-//! Every fault has a patience: how long after it was first seen it may still
-//! pass by itself. Without one it usually does, and is only told. Beyond it
-//! the daemon counts as failed, and routes are answered so at once.
+//! A fault may have a patience: the time, from when it was first seen, in which it may clear by
+//! itself. After that the daemon counts as failed, and routes fail at once. A fault without a
+//! patience usually clears, and is only reported.
 
 use std::fmt;
 use std::time::Duration;
@@ -23,8 +23,8 @@ pub enum DaemonState {
     Ready,
     /// Not yet, for this reason.
     Starting(String),
-    /// Not yet, and something is wrong that may pass by itself; with the time
-    /// that is left to it, if that is limited.
+    /// Not yet: it has a fault that may clear by itself. Holds the time left for that, if it is
+    /// limited.
     Troubled(Fault, Option<Duration>),
     /// Not before somebody mends this.
     Failed(Fault),
@@ -35,11 +35,11 @@ pub enum DaemonState {
 pub struct Fault {
     /// In CamelCase, as conditions and Events carry it.
     pub reason: &'static str,
-    /// The cluster's own words.
+    /// The cluster's own message.
     pub message: String,
-    /// How long it may pass by itself, counted from when it is first seen.
+    /// How long the fault may take to clear, counted from when it is first seen.
     pub patience: Option<Duration>,
-    /// When it was last said, if only an Event tells of it.
+    /// The time of the last Event, if only Events report the fault.
     pub heard: Option<Timestamp>,
 }
 
@@ -50,9 +50,9 @@ impl fmt::Display for Fault {
 }
 
 impl Fault {
-    /// For how much longer a build that came at `came`, and has waited since,
-    /// is not told of it: it may be mended, and the cluster says so by saying
-    /// nothing. `None` when it is told at once.
+    /// How much longer to withhold the fault from a build that arrived at `came`. The fault may be
+    /// fixed already, which shows only in that its Event stops repeating. `None` means to report it
+    /// now.
     pub fn may_be_mended(&self, came: Timestamp, waited: Duration) -> Option<Duration> {
         // Events are dated to the second.
         let said_before = self.heard.is_some_and(|heard| heard + Duration::from_secs(1) <= came);
@@ -74,7 +74,7 @@ impl Fault {
 const SHORT: Duration = Duration::from_secs(5);
 /// For a volume that is being made.
 const PROVISIONING: Duration = Duration::from_secs(30);
-/// Controllers say again within this time what still fails: they look at a claim every 15 s.
+/// Controllers repeat a lasting failure within this time: they check a claim every 15 s.
 const SAID_AGAIN: Duration = Duration::from_secs(30);
 /// A pod that failed is made anew by its controller.
 const REPLACED: Duration = Duration::from_secs(8);
@@ -82,7 +82,7 @@ const REPLACED: Duration = Duration::from_secs(8);
 const CANNOT_START: Duration = Duration::from_secs(10);
 /// One that ends again and again after longer runs is not waited for either.
 const MANY_RESTARTS: i32 = 5;
-/// After a run of this length kubelets begin anew to count pauses, and so do we: what was before is past.
+/// After a run of this length the kubelet resets its restart back-off, and we ignore earlier restarts too.
 const LONG_RUN: Duration = Duration::from_secs(600);
 
 /// What is known of a daemon that is wanted.
@@ -124,8 +124,8 @@ pub fn find(seen: Evidence<'_>, now: Timestamp) -> Option<Fault> {
         .or_else(|| unmounted(pod, seen.signs, now))
 }
 
-/// A pod that its node no longer ends: its StatefulSet makes no other until
-/// somebody says that the node is down, or it comes back.
+/// Detects a pod that is stuck terminating on a lost node. Its StatefulSet makes no other until the
+/// node is declared down or comes back.
 fn node_lost(pod: &Pod) -> Option<Fault> {
     let status = pod.status.as_ref()?;
     let taken =
@@ -139,10 +139,10 @@ fn node_lost(pod: &Pod) -> Option<Fault> {
     Some(Fault { reason: "NodeLost", message, patience: Some(SHORT), heard: None })
 }
 
-/// A pod that has a node, whose volumes it does not get: only Events say so.
+/// Detects a scheduled pod that does not get its volumes. Only Events report this.
 fn unmounted(pod: &Pod, signs: &Signs, now: Timestamp) -> Option<Fault> {
     let status = pod.status.as_ref()?;
-    // Once the sandbox stands, all volumes are there; what it waits for then is images.
+    // Once the sandbox exists, all volumes are mounted and the pod waits only for images.
     let stands = |c: &PodCondition| c.type_ == "PodReadyToStartContainers" && c.status == "True";
     let waits = status.phase.as_deref() == Some("Pending") && !status.conditions.iter().flatten().any(stands);
     pod.spec.as_ref()?.node_name.as_ref().filter(|_| waits)?;
@@ -188,7 +188,7 @@ fn unscheduled(pod: &Pod, seen: Evidence<'_>, now: Timestamp) -> Option<Fault> {
         // first consumer does not keep a pod from being scheduled.
         return Some(Fault { reason: "VolumeNotBound", message, patience: Some(PROVISIONING), heard: None });
     }
-    // What other pods use may be free at any time.
+    // Resources that other pods use may become free at any time.
     let never = unplaced::is_hopeless(&message) && !seen.signs.scaling_up(&pod.metadata, now);
     Some(Fault { reason: "Unschedulable", message, patience: never.then_some(seen.unschedulable), heard: None })
 }
@@ -213,7 +213,7 @@ fn container_fault(container: &ContainerStatus) -> Option<Fault> {
     Some(Fault { reason, message, patience, heard: None })
 }
 
-/// The registry answered, and has nothing for us.
+/// Whether the registry answered that the image is not available.
 fn is_missing(waiting: &ContainerStateWaiting) -> bool {
     const ANSWERS: [&str; 8] = [
         "not found",
@@ -247,7 +247,7 @@ pub struct End {
     pub container: String,
     /// What identifies this end among others of the same container.
     pub id: String,
-    /// When.
+    /// When it ended.
     pub at: Timestamp,
     /// Exit code.
     pub code: i32,
@@ -287,10 +287,10 @@ fn last_end(container: &ContainerStatus) -> Option<End> {
     })
 }
 
-/// The last line with words, of a length that a condition can carry.
+/// The last meaningful line, shortened to fit a condition.
 fn last_line(text: &str) -> Option<String> {
     const LONGEST: usize = 300;
-    // Some programs break the line before the code with which a helper of theirs ended.
+    // Some programs print the exit code of a helper on a line of its own.
     let line = text.lines().map(str::trim).rfind(|line| !line.is_empty() && !line.starts_with(':'))?;
     Some(line.chars().filter(|c| !c.is_control()).take(LONGEST).collect())
 }

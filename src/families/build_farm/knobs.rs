@@ -1,5 +1,5 @@
-//! Which setting of a node keeps a rootless daemon from starting, from the last
-//! words of the daemon. Pure.
+//! Finds the node setting that keeps a rootless daemon from starting, from the daemon's last
+//! output. Pure.
 
 /// What a daemon says, and what to do about it.
 const KNOBS: [(&[&str], &str); 6] = [
@@ -39,7 +39,7 @@ pub fn advice(words: &str) -> Option<&'static str> {
 mod tests {
     use super::*;
 
-    /// As `rootlesskit` 3 says it where the knob is so.
+    /// The messages are those of `rootlesskit` 3 for each setting.
     #[test]
     fn the_setting_is_named() {
         for (words, named) in [

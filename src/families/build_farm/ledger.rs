@@ -51,7 +51,7 @@ pub enum Operation {
 pub struct Ended {
     /// In any order.
     pub builds: Vec<EndedBuild>,
-    /// Where it is known.
+    /// The room on the cache volume, if known.
     pub cache: Option<CacheRoom>,
 }
 
@@ -60,7 +60,7 @@ pub struct Ended {
 pub enum Closing {
     /// Nothing wants the daemon any more.
     Idle,
-    /// It is made anew, for what was seen of it, and no build is in flight.
+    /// The daemon is recreated because of this observation, and no build is in flight.
     Roll(Seen),
     /// It is made anew whatever runs there: it is broken, or long overdue.
     Force(Seen),
@@ -82,7 +82,7 @@ impl Closing {
 /// What an operation did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It holds now.
+    /// The operation took effect.
     Done,
     /// Nothing matched, or nothing had to change.
     Nothing,
@@ -90,7 +90,7 @@ pub enum Outcome {
     Saturated(usize),
     /// Refused: the daemon is wanted.
     StillWanted,
-    /// Refused: nobody who may route has asked for the daemon lately.
+    /// Refused: no authorised caller has routed to the daemon lately.
     Forgotten,
 }
 
@@ -126,7 +126,7 @@ pub fn apply(project: &mut BuildProject, operation: &Operation, settings: &Setti
         Operation::Ended(ended) => remember_builds(status(project), ended),
         Operation::CloseGate(closing) => close(project, *closing, settings, now),
         Operation::OpenGate { epoch } => match &mut status(project).gate {
-            // Whoever was held up for long may find it closed anew.
+            // A delayed writer may find the gate closed again, under a later epoch.
             gate if gate.epoch == *epoch => set_gate(gate, false),
             _ => Outcome::Nothing,
         },
@@ -160,8 +160,8 @@ fn begin(project: &mut BuildProject, id: &str, settings: &Settings, now: Timesta
     Outcome::Done
 }
 
-/// Keeps the newest builds. Nothing changes unless one is new, so that a steady
-/// farm causes no write however often it is told of its history.
+/// Keeps the newest builds. Nothing changes unless one is new, so that a steady farm causes no
+/// write however often its history is reported.
 fn remember_builds(status: &mut BuildProjectStatus, ended: &Ended) -> Outcome {
     let known = |builds: &[EndedBuild], build: &EndedBuild| builds.iter().any(|b| b.reference == build.reference);
     let mut builds = status.last_builds.clone();
@@ -189,8 +189,8 @@ fn wake(project: &mut BuildProject, settings: &Settings, now: Timestamp) -> Outc
     Outcome::Done
 }
 
-/// Adds a route to the cadence. Where room is short, routes of a quarter-hour
-/// that has others give way first: a burst must not erase the day before it.
+/// Adds a route to the cadence. When the list is full, routes that share a quarter-hour with
+/// another are dropped first: a burst must not erase the day before it.
 fn remember(recent: &mut Vec<Time>, now: Timestamp) {
     recent.push(Time(whole_second(now)));
     recent.retain(|t| lifecycle::age(t.0, now) < lifecycle::CADENCE_WINDOW);

@@ -57,7 +57,7 @@ pub fn live_entries(
 /// Routes count towards the cadence for this long.
 pub const CADENCE_WINDOW: Duration = Duration::from_secs(24 * 3600);
 
-/// Routes within the same of these count once: a burst is one use.
+/// Routes within one such interval count once: a burst is one use.
 const CADENCE_STEP_SECONDS: i64 = 900;
 
 /// Idle time after which this project's daemon goes to zero.
@@ -106,9 +106,8 @@ pub fn want(project: &BuildProject, settings: &Settings, now: Timestamp) -> Want
     }
 }
 
-/// Whether a dial alone may wake the daemon: names are hashes of public names
-/// and the gateway sees no client certificate, so that somebody who may route
-/// must have asked for this one lately.
+/// Whether a dial alone may wake the daemon: names are hashes of public names and the gateway sees
+/// no client certificate, so an authorised caller must have routed to this daemon lately.
 pub fn wakeable(project: &BuildProject, settings: &Settings, now: Timestamp) -> bool {
     let status = project.status.iter();
     let mut asked = status.flat_map(|s| s.last_build_time.iter().chain(&s.recent_build_times));

@@ -26,7 +26,7 @@ pub struct ScaleLabels {
     pub direction: Direction,
 }
 
-/// Why a daemon that nothing registered wants was not taken down.
+/// Why a daemon without registered builds was not taken down.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
 pub enum Holder {
     /// BuildKit runs builds.
@@ -35,7 +35,7 @@ pub enum Holder {
     /// A client is connected through a gateway.
     #[expect(non_camel_case_types, reason = "the label's value")]
     stream,
-    /// Somebody who could know does not answer, or the cluster does not act.
+    /// A companion or gateway does not answer, or the cluster does not act.
     #[expect(non_camel_case_types, reason = "the label's value")]
     silence,
 }
@@ -66,7 +66,7 @@ pub struct Metrics {
     pub rolls_held: Gauge,
     /// Containers of daemons that were killed for memory.
     pub oom_kills: Counter,
-    /// Scale-downs put off because something holds the daemon that no entry stands for.
+    /// Scale-downs that were deferred because of unregistered activity.
     pub deferrals: Family<DeferralLabels, Counter>,
     /// Reconciles that failed and are tried again.
     pub reconcile_errors: Counter,
@@ -117,7 +117,7 @@ pub struct ProjectLabel {
     pub project: String,
 }
 
-/// Metrics of daemons, as their companions tell. Cheap to clone.
+/// Metrics of daemons, as their companions report them. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct DaemonMetrics {
     /// Builds that BuildKit runs.
@@ -133,7 +133,7 @@ impl DaemonMetrics {
         metrics
     }
 
-    /// What is known of a daemon: how many builds it runs, or nothing.
+    /// Sets a daemon's number of running builds; `None` if it is unknown.
     pub fn tell(&self, project: &str, active: Option<usize>) {
         let label = ProjectLabel { project: project.to_owned() };
         match active {

@@ -1,4 +1,4 @@
-//! The steps of a daemon's life that are told as Kubernetes Events. Pure.
+//! The steps of a daemon's life that are published as Kubernetes Events. Pure.
 
 use kube::runtime::events::{Event, EventType};
 
@@ -9,7 +9,7 @@ use super::status::{DEGRADED, Report};
 use super::tenancy::Denied;
 use crate::provisioner::Denial;
 
-/// One step, told once when it happens.
+/// One step, published once when it happens.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Moment {
     /// The daemon's objects were made.
@@ -24,15 +24,15 @@ pub enum Moment {
     RollHeld,
     /// It goes through zero to come back with its template.
     Rolled(Cause),
-    /// It cannot start, or not work as told, until somebody mends something.
+    /// It cannot start, or cannot work as configured, until a person fixes the cause.
     Failed(Fault),
     /// A container ended and was started again.
     Ended(End),
-    /// BuildKit found a database broken, and began it anew.
+    /// BuildKit replaced a broken database.
     CacheLost,
     /// An idle fork was deleted with its cache.
     Reaped,
-    /// A build was refused: it is of another repository, or another project fell on the key.
+    /// A build was refused: it belongs to another repository, or its key collides with another project's.
     Denied(Denied),
 }
 
@@ -81,7 +81,7 @@ impl Moment {
 /// The API server refuses notes of 1,024 bytes and more.
 const NOTE_BYTES: usize = 1000;
 
-/// What a report tells that the status before it did not.
+/// The Events for the changes between the previous status and a report.
 pub fn told_by(before: &BuildProjectStatus, report: &Report) -> Vec<Moment> {
     let mut moments = Vec::new();
     if report.phase == Phase::Warm && before.phase != Some(Phase::Warm) {

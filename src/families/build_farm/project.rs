@@ -179,7 +179,7 @@ fn room(room: api::CacheRoom) -> CacheRoom {
     CacheRoom { bytes_used: bytes(room.bytes_used), bytes_total: bytes(room.bytes_total) }
 }
 
-/// What the companion tells, and what the object remembers, newest first.
+/// Finished builds from the companion and from the status, newest first.
 fn ended(status: &BuildProjectStatus, told: Option<&Told>) -> Vec<FinishedBuild> {
     let told = told.iter().flat_map(|told| &told.finished);
     let mut builds: Vec<FinishedBuild> = told.filter_map(finished).collect();
@@ -224,8 +224,8 @@ pub fn remember(build: &Build) -> Option<EndedBuild> {
     })
 }
 
-/// As it will be read back: what differs only by being written would be written
-/// again and again.
+/// Rounds to the stored precision. Otherwise the value would differ after every read and be written
+/// again.
 fn micro(time: Timestamp) -> MicroTime {
     let down = TimestampRound::new().smallest(Unit::Microsecond).mode(RoundMode::Floor);
     time.round(down).unwrap_or(time).into()

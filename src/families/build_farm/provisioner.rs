@@ -40,9 +40,9 @@ pub struct Farm {
     recorder: Recorder,
     /// Projects that are being made, and their repositories: the caches do not have them yet.
     making: Mutex<HashMap<String, String>>,
-    /// When it was last told of a project that a build was denied it.
+    /// When each project last got an Event about a denied build.
     told: Mutex<HashMap<String, Instant>>,
-    /// How long an API outage is waited out before a caller is told.
+    /// How long an API outage is waited out before the caller gets an error.
     budget: Duration,
 }
 
@@ -64,7 +64,7 @@ impl Drop for Making<'_> {
     }
 }
 
-/// Whoever asks again makes it anew.
+/// The error for a project that was deleted. A retry creates it again.
 fn gone(key: &ProjectKey) -> ProvisionError {
     let message = format!("project {key} was deleted meanwhile");
     ProvisionError::Unavailable { message, retry_after: Duration::from_secs(1) }
@@ -145,8 +145,8 @@ impl Farm {
         }
     }
 
-    /// Whether the project's repository may have one more. It counts as there
-    /// until the value is dropped; what other replicas make meanwhile does not.
+    /// Reserves a place in the repository's quota of projects until the value is dropped. Projects
+    /// that other replicas create meanwhile are not counted.
     fn reserve(&self, project: &Project, key: &ProjectKey) -> Result<Making<'_>, ProvisionError> {
         let known = self.view.projects().state();
         let mut making = self.making.lock().unwrap_or_else(PoisonError::into_inner);
@@ -157,12 +157,12 @@ impl Farm {
         Ok(Making { farm: self, key: key.to_string() })
     }
 
-    /// Whether a project that is there may serve this.
+    /// Checks that an existing project may serve this request.
     fn check(&self, project: &Project, there: &BuildProject) -> Result<(), ProvisionError> {
         tenancy::check(project, there).map_err(|denied| self.deny(there, denied))
     }
 
-    /// Tells of it beside the project, once a minute at most.
+    /// Publishes the denial as an Event on the project, at most once a minute.
     fn deny(&self, there: &BuildProject, denied: Denied) -> ProvisionError {
         let (key, now) = (there.name_any(), Instant::now());
         let denied = denied.or_accept(&format!(
@@ -250,7 +250,7 @@ impl Farm {
 impl Provisioner for Farm {
     async fn ensure(&self, project: &Project) -> Result<ProjectKey, ProvisionError> {
         let key = project.key();
-        // It can never work as the farm is: whoever tries again would only hear the same.
+        // This can never work with the farm's settings, so a retry would not help.
         servable(project.arch, &self.settings).map_err(|why| ProvisionError::Forbidden(why.to_string()))?;
         // A fork begins with what its project has.
         let canonical = project.canonical_key();

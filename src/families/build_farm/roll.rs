@@ -39,7 +39,7 @@ pub struct Seen {
 /// What becomes of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Roll {
-    /// Nothing now, and nothing later by the passing of time alone, unless told.
+    /// No roll now. Check again after this long, if a time is given.
     No(Option<Duration>),
     /// The changed template waits for builds; look again after this long.
     Hold(Duration),

@@ -1,4 +1,4 @@
-//! On which nodes daemons run, as told on the command line. Pure.
+//! On which nodes daemons run, as configured. Pure.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -17,7 +17,7 @@ use crate::profile::strict;
 pub struct Scheduling {
     /// Labels that a node must have.
     pub node_selector: BTreeMap<String, String>,
-    /// Taints that daemons stand.
+    /// Taints that daemons tolerate.
     pub tolerations: Vec<Toleration>,
     /// Finer rules.
     pub affinity: Option<Affinity>,
@@ -35,9 +35,8 @@ impl Default for Scheduling {
 }
 
 impl Scheduling {
-    /// The labels that the node of a daemon for `arch` must have. The build's
-    /// architecture wins over a selector for all: a build that lands on the
-    /// wrong machine is slower than none.
+    /// The labels that the node of a daemon for `arch` must have. The build's architecture wins
+    /// over a selector for all: a build on the wrong architecture is uselessly slow.
     pub fn selector(&self, arch: Arch) -> BTreeMap<String, String> {
         let mut selector = self.node_selector.clone();
         if self.pin_arch {
@@ -47,7 +46,7 @@ impl Scheduling {
     }
 }
 
-/// Why a text says nothing of nodes.
+/// Why a text is not a valid placement.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseScheduling {
     /// It is no JSON.
@@ -67,12 +66,12 @@ impl FromStr for Scheduling {
         }
         let syntax = |error: serde_json::Error| ParseScheduling::Json(error.to_string());
         let raw: Value = serde_json::from_str(json).map_err(syntax)?;
-        // A list would be taken for the fields in their order.
+        // Serde would read a list as the fields in order.
         if !raw.is_object() {
             return Err(ParseScheduling::Field(format!("want a mapping, found {}", describe(&raw))));
         }
         let asked = strict::read(&raw).map_err(ParseScheduling::Field)?;
-        // Of two fields of one name, the first is gone by now.
+        // Parse the text again to catch duplicate fields, which the JSON value has lost.
         serde_json::from_str::<Self>(json).map_err(syntax)?;
         Ok(asked)
     }

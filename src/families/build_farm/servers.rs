@@ -54,7 +54,7 @@ impl Servers {
     /// Asks one after the other until one answers.
     ///
     /// # Errors
-    /// When none does: what the last one said.
+    /// No server answers. Holds the last error.
     pub async fn wake(&self, daemon: DaemonName) -> Result<Verdict, String> {
         let mut last = "no server is ready".to_owned();
         for address in self.in_turn() {
@@ -67,7 +67,7 @@ impl Servers {
         Err(last)
     }
 
-    /// Those that are ready; each time another comes first.
+    /// The ready servers, rotated on each call.
     fn in_turn(&self) -> Vec<IpAddr> {
         let mut ready = self.ready.lock().unwrap_or_else(PoisonError::into_inner);
         if !ready.is_empty() {

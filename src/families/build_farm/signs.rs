@@ -1,9 +1,8 @@
 //! What the cluster's Events say of a daemon that does not start: some faults
 //! show nowhere else. Pure.
 //!
-//! An Event outlives what it tells of by an hour, and names are used again. So
-//! it counts only for the very object that it is about, by its uid, and not
-//! where something newer says otherwise.
+//! An Event outlives its cause by an hour, and names are used again. So it counts only for the very
+//! object that it is about, by its uid, and not where something newer says otherwise.
 
 use std::time::Duration;
 
@@ -16,21 +15,21 @@ use super::lifecycle::age;
 use super::status::{PROGRESSING, READY, holds_since};
 use crate::names::DAEMON_PREFIX;
 
-/// Controllers repeat themselves at least this often while a fault lasts: the
-/// longest pause of their queues is 1,000 s. What is older was mended since.
+/// Controllers repeat themselves at least this often while a fault lasts: the longest pause of
+/// their queues is 1,000 s. An older Event describes a fault that has been fixed.
 const CURRENT: Duration = Duration::from_secs(1200);
 
 /// Events that never matter here, as a field selector: most of them.
 pub const SELECTOR: &str = "involvedObject.kind!=BuildProject,reason!=Scheduled,reason!=Pulling,reason!=Pulled,\
                             reason!=Created,reason!=Started,reason!=Killing,reason!=SuccessfulCreate,reason!=Unhealthy";
 
-/// One thing that was said.
+/// One relevant Event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sign {
     kind: Kind,
-    /// In the cluster's words.
+    /// The Event's message.
     pub message: String,
-    /// When it was last said.
+    /// When the Event last occurred.
     pub at: Timestamp,
     /// The uid of the object that it is about, where the Event has it.
     about: Option<String>,
@@ -77,7 +76,7 @@ impl Sign {
 pub struct Signs([Option<Sign>; 5]);
 
 impl Signs {
-    /// Takes over a sign, unless a newer one is known. Whether it was.
+    /// Stores a sign, unless a newer one is known. Returns whether it was stored.
     pub fn note(&mut self, sign: Sign) -> bool {
         let slot = &mut self.0[sign.kind as usize];
         let newer = slot.as_ref().is_none_or(|known| known.at < sign.at);
@@ -87,7 +86,7 @@ impl Signs {
         newer
     }
 
-    /// Whether everything in it is of the past.
+    /// Whether all its signs have expired.
     pub fn is_stale(&self, now: Timestamp) -> bool {
         self.0.iter().flatten().all(|sign| age(sign.at, now) >= CURRENT)
     }
@@ -118,12 +117,12 @@ impl Signs {
         self.current(Kind::MountFailed, pod, now)
     }
 
-    /// What is said of this object, and not of an earlier one of its name.
+    /// The current sign about this object, ignoring earlier objects of the same name.
     fn current(&self, kind: Kind, object: &ObjectMeta, now: Timestamp) -> Option<&Sign> {
         let sign = self.0[kind as usize].as_ref().filter(|sign| age(sign.at, now) < CURRENT)?;
         let is_it = match (&sign.about, &object.uid) {
             (Some(about), Some(uid)) => about == uid,
-            // Whoever wrote the Event left the uid out.
+            // The Event has no uid.
             _ => object.creation_timestamp.as_ref().is_none_or(|born| sign.at >= born.0),
         };
         is_it.then_some(sign)
@@ -138,15 +137,14 @@ pub fn is_bound(claim: &PersistentVolumeClaim) -> bool {
 /// Clocks of a cluster differ by so much.
 const SKEW: Duration = Duration::from_secs(5);
 
-/// Since when a daemon waits for the pod that it does not have: what was said
-/// before that is of an earlier pod, which was created after all. Nothing where
-/// that cannot be told; what was said then counts.
+/// Since when a daemon has been waiting for its pod. Older Events concern an earlier pod, which was
+/// created after all. `None` if unknown; then all Events count.
 pub fn waits_since(status: &BuildProjectStatus) -> Option<Timestamp> {
     let since = match status.phase? {
         Phase::Scaling => holds_since(status, PROGRESSING),
-        // It had a pod when it became so.
+        // It had a pod when it entered this phase.
         Phase::Warm => holds_since(status, READY),
-        // It is on its way up, and whoever brings it up has not said so yet.
+        // It is scaling up, and the status does not say so yet.
         Phase::Idle => return Some(Timestamp::MAX),
         Phase::Failed | Phase::Pending => None,
     };

@@ -19,7 +19,7 @@ pub const PROGRESSING: &str = "Progressing";
 /// Somebody has to mend something.
 pub const DEGRADED: &str = "Degraded";
 
-/// Something that its specification says has no effect. Only there while it holds.
+/// A field of the specification has no effect. The condition is present only while it holds.
 pub const FIELDS_WITHOUT_EFFECT: &str = "FieldsWithoutEffect";
 
 /// The part of a status that the reconcile owns.
@@ -120,7 +120,7 @@ impl Report {
         Self { phase, replicas: facts.replicas, endpoint, generation, conditions }
     }
 
-    /// With a word on fields that this version does not act on.
+    /// Adds a condition that names the fields that this version ignores.
     #[must_use]
     pub fn with_fields_without_effect(mut self, fields: &[&str]) -> Self {
         if !fields.is_empty() {
@@ -142,7 +142,7 @@ impl Report {
     /// Sets the reported fields. A condition that still says the same keeps
     /// its transition time, so that a steady daemon causes no write.
     pub fn apply(&self, status: &mut BuildProjectStatus, now: Timestamp) {
-        // Since when it has failed is not since when something else was wrong.
+        // A failure gets its own transition time, even if something else was wrong before.
         let anew = self.phase == Phase::Failed && status.phase != Some(Phase::Failed);
         status.phase = Some(self.phase);
         status.replicas = self.replicas;
@@ -193,7 +193,7 @@ fn outcome(facts: Facts<'_>) -> (Phase, &'static str, String) {
         (_, DaemonState::Ready) => (Phase::Warm, "DaemonReady", "ready for builds".to_owned()),
         (_, DaemonState::Failed(fault)) => (Phase::Failed, fault.reason, fault.message.clone()),
         (_, DaemonState::Troubled(fault, _)) => (Phase::Scaling, fault.reason, fault.message.clone()),
-        // Of the many steps of a start none is worth a write.
+        // The individual steps of a start are not worth a write.
         (_, DaemonState::Starting(_)) => (Phase::Scaling, "DaemonStarting", "waiting for the daemon".to_owned()),
     }
 }

@@ -1,6 +1,5 @@
-//! Whose a project is: whether what a build asks for is what its key already
-//! stands for, whether the repository is still the one whose cache it is, and
-//! how many projects one repository may have. Pure.
+//! Ownership of projects. Checks that a request matches the project under its key, that the
+//! repository still owns the cache, and that it stays within its quota of projects. Pure.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -28,7 +27,7 @@ const ORPHANS: usize = 10;
 pub struct Denied {
     /// Which rule.
     pub why: Denial,
-    /// What to tell its client.
+    /// The message for the client.
     pub message: String,
 }
 
@@ -37,7 +36,7 @@ impl Denied {
         Self { why, message }
     }
 
-    /// The same with what gives a cache to a repository that has other ids.
+    /// Adds the command that hands the cache to a repository with different ids.
     #[must_use]
     pub fn or_accept(mut self, command: &str) -> Self {
         if self.why == Denial::OtherIds {
@@ -47,8 +46,8 @@ impl Denied {
     }
 }
 
-/// Checks that a project which is there may serve a build: that it was made for
-/// the same, and is still of the same repository.
+/// Checks that an existing project may serve a build: it must match the request and still belong to
+/// the same repository.
 ///
 /// # Errors
 /// [`Denial::Contested`] and [`Denial::OtherIds`].
@@ -66,9 +65,8 @@ pub fn check(wanted: &Project, there: &BuildProject) -> Result<(), Denied> {
 
 /// Whether a specification was made for what is wanted.
 ///
-/// One whose fields give its own key is compared field by field. An adopted one
-/// may lack fields, or spell them as its maker did: of such a one only what it
-/// says can differ.
+/// A specification whose fields yield its own key is compared field by field. An adopted one may
+/// lack fields or spell them differently, so only the fields that it has are compared.
 fn is_for(wanted: &Project, spec: &BuildProjectSpec) -> bool {
     let arch = spec.arch.as_str();
     // Only how a name and a target are spelled is of interest here.
@@ -88,7 +86,7 @@ pub fn pinned(metadata: &ObjectMeta) -> Option<RepositoryIds> {
     RepositoryIds::new(annotation(REPOSITORY_ID), annotation(OWNER_ID))
 }
 
-/// Whose builds a project is for.
+/// The owner of a project.
 pub fn owner(project: &BuildProject) -> Owner {
     Owner { repo: project.spec.repo.clone(), ids: pinned(&project.metadata) }
 }
@@ -133,8 +131,8 @@ pub fn unpin(metadata: &mut ObjectMeta) -> bool {
     pins.contains(&true)
 }
 
-/// Checks that a repository may have one more project, or fork, beside those
-/// that there are: `key` and `repo` of each. No `most` is no bound.
+/// Checks that a repository may have one more project or fork. Takes the `key` and `repo` of each
+/// existing one. Without `most` there is no limit.
 ///
 /// # Errors
 /// [`Denial::TooManyProjects`] and [`Denial::TooManyForks`].
@@ -227,11 +225,11 @@ mod tests {
         arm.spec.arch = Arch::Arm64;
         assert_eq!(check(&shop, &arm).unwrap_err().why, Denial::Contested);
 
-        // A key that was made with a name, of an object that lacks it.
+        // The key was derived with a name, but the object lacks that name.
         let web = wanted("github.com/acme/shop", "web", "");
         let lacking = there(web.canonical_key().as_str(), "github.com/acme/shop", "", "default");
         assert_eq!(check(&web, &lacking), Ok(()));
-        // An object whose fields are whole says all of it: it has no name.
+        // An object with complete fields is taken literally: it has no name.
         assert!(check(&web, &there(SHOP, "github.com/acme/shop", "", "default")).is_err());
         // A name that normalising once more would change is still its own.
         let odd = wanted("github.com/acme/kit.git.git", "", "");
@@ -294,10 +292,10 @@ mod tests {
         assert_eq!(ask(&of("t20", 0), 20), Err(Denial::TooManyProjects));
         assert_eq!(ask(&of("t19", 0), 20), Ok(()), "what is there is not one more");
         assert_eq!(ask(&wanted("github.com/acme/other", "", ""), 20), Ok(()), "another repository");
-        // Forks of what nobody has built: a tenth.
+        // Forks of projects that were never built get a tenth of the quota.
         assert_eq!([ask(&of("x1", 7), 20), ask(&of("x2", 7), 20)], [Ok(()), Ok(())]);
         assert_eq!(ask(&of("x3", 8), 20), Err(Denial::TooManyForks));
-        // Of what is there: as many as projects.
+        // Forks of existing projects get the full quota.
         for n in 2..20 {
             assert_eq!(ask(&of(&format!("t{n}"), 7), 20), Ok(()));
         }

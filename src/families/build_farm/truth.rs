@@ -1,9 +1,10 @@
-//! Whether a daemon may be taken down, from what those say who can know: the
-//! companion beside it, which asks BuildKit, and the gateways, which see the
-//! streams. Pure; `ask` and `gateways` do the asking.
+//! Decides whether a daemon may be taken down.
 //!
-//! Whoever does not answer counts as busy, for a bounded time: a daemon that is
-//! kept too long costs money, one that is taken too early costs a build.
+//! In: the answers of its companion, which asks BuildKit, and of the gateways, which see the
+//! streams. Out: quiet or busy. IO: none here; `ask` and `gateways` collect the answers.
+//!
+//! A source that does not answer counts as busy, for a bounded time: a daemon that is kept too long
+//! costs money, one that is taken too early costs a build.
 
 pub mod ask;
 pub mod gateways;
@@ -24,8 +25,8 @@ pub const STREAM_IDLE: Duration = Duration::from_secs(60);
 /// How long a stream without any build holds its daemon.
 pub const STREAM_ALONE: Duration = Duration::from_secs(600);
 
-/// How long a gateway that has gone without an end is waited for: streams may
-/// live on behind a broken network.
+/// How long a gateway that vanished without a clean shutdown is waited for: streams may live on
+/// behind a broken network.
 pub const GATEWAY_GONE: Duration = Duration::from_secs(600);
 
 /// How long a gateway of another version is waited for, which has no way to say
@@ -33,10 +34,10 @@ pub const GATEWAY_GONE: Duration = Duration::from_secs(600);
 /// known to BuildKit.
 pub const GATEWAY_FOREIGN: Duration = Duration::from_secs(600);
 
-/// What a companion says is believed for this long.
+/// A companion's answer stays valid for this long.
 const HEARSAY: Duration = Duration::from_secs(5);
 
-/// Looks that lie further apart than this have nothing to do with one another.
+/// Polls further apart than this are unrelated.
 const SAME_LOOK: Duration = Duration::from_secs(60);
 
 /// What is known of the daemon itself.
@@ -48,7 +49,7 @@ pub enum Daemon {
     Unwatched,
     /// The companion, or the daemon behind it, does not answer.
     Silent(String),
-    /// The companion told.
+    /// The companion answered.
     Told {
         /// Builds that run.
         active: usize,
@@ -62,15 +63,15 @@ pub enum Daemon {
 pub struct Gateway {
     /// Name of its pod.
     pub name: String,
-    /// When it went without having been seen to end; `None` while it is there.
+    /// When it vanished without a clean shutdown; `None` while it exists.
     pub gone: Option<Moment>,
     /// The daemon's streams through it, or why it does not say.
     pub said: Result<Summary, String>,
-    /// Whether it serves no such question, as one of the reference that drains.
+    /// Whether it lacks the streams endpoint, as a draining gateway of the reference does.
     pub foreign: bool,
 }
 
-/// What one look found.
+/// The answers of one poll.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Answers {
     /// Of the daemon.
@@ -89,17 +90,17 @@ pub struct Observations {
     silent: Option<Moment>,
     /// Since when streams have moved bytes.
     streaming: Option<Moment>,
-    /// Since when a gateway is there that cannot say.
+    /// Since when a gateway without the streams endpoint has been present.
     foreign: Option<Moment>,
 }
 
 impl Observations {
-    /// Whether a look now continues this one.
+    /// Whether a poll at `now` continues this series.
     pub fn counts(&self, now: Moment) -> bool {
         now.saturating_sub(self.looked) <= SAME_LOOK
     }
 
-    /// Adds a look to what was observed before.
+    /// Adds a poll to the earlier observations.
     pub fn after(previous: Option<&Self>, answers: Answers, now: Moment) -> Self {
         let previous = previous.filter(|previous| previous.counts(now));
         let since = |holds: bool, before: Option<Moment>| holds.then(|| before.unwrap_or(now));
@@ -121,8 +122,8 @@ impl Answers {
         self.gateways.iter().flatten().find(|gateway| gateway.said.as_ref().is_ok_and(moves))
     }
 
-    /// A gateway that does not say what streams it has. One that cannot counts
-    /// as long as it is waited for.
+    /// A gateway that does not report its streams. One that lacks the endpoint counts only until
+    /// its wait expires.
     fn silent_gateway(&self, now: Moment, foreign: bool) -> Option<&Gateway> {
         let counts = |gateway: &&Gateway| {
             gateway.gone.is_none_or(|gone| now.saturating_sub(gone) < GATEWAY_GONE) && (foreign || !gateway.foreign)
@@ -143,7 +144,7 @@ pub enum Busy {
     /// New clients may still arrive.
     #[error("its Service still has endpoints")]
     Reachable,
-    /// It cannot be told whether builds run.
+    /// It is unknown whether builds run.
     #[error("it does not say whether builds run: {0}")]
     Silent(String),
     /// Bytes move between the daemon and a client.
@@ -162,7 +163,7 @@ pub enum Busy {
 pub enum Verdict {
     /// Nothing happens there.
     Quiet,
-    /// Something may.
+    /// The daemon may be in use.
     Busy(Busy),
 }
 
@@ -191,8 +192,8 @@ pub fn quiet(seen: &Observations, max_build: Duration, now: Moment) -> Verdict {
     }
 }
 
-/// Whether entries that are older than `age` stand for nothing: for all that
-/// time no build has run, and no stream is open. Only those who know can say.
+/// Whether entries older than `age` are unused: no build has run for that long, and no stream is
+/// open. False if a source cannot answer.
 pub fn unused(answers: &Answers, age: Duration, now: Moment) -> bool {
     let idle = matches!(answers.daemon, Daemon::Told { active: 0, idle } if idle.is_none_or(|idle| idle >= age));
     let open = |gateway: &Gateway| gateway.said.as_ref().is_ok_and(|summary| summary.open > 0);

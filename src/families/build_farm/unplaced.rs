@@ -7,8 +7,8 @@
 //! affinity/selector. preemption: 0/3 nodes are available: 1 Preemption is not
 //! helpful for scheduling, 2 No preemption victims found for incoming pod."
 
-/// As the scheduler says of a node that takes the pod however many others go:
-/// its labels or taints keep it off, or it is too small.
+/// The scheduler's phrase for a node that cannot take the pod however many others leave: labels or
+/// taints exclude it, or it is too small.
 const NOT_HELPFUL: &str = "Preemption is not helpful for scheduling";
 
 /// What keeps a pod off a node for good.
@@ -18,8 +18,7 @@ const NEVER: [&str; 2] = ["didn't match Pod's node affinity/selector", "had unto
 /// away, a node that is cordoned, and taints that are not named.
 const PASSES: [&str; 3] = ["node.kubernetes.io/", "were unschedulable", "untolerated taint(s)"];
 
-/// Whether no node that there is will ever take the pod. Whatever the scheduler
-/// says in other words than these may pass.
+/// Whether no existing node will ever take the pod. Unrecognised reasons count as temporary.
 pub fn is_hopeless(message: &str) -> bool {
     let (reasons, preemption) = message.split_once("preemption:").unwrap_or((message, ""));
     let Some((nodes, counted)) = counts(reasons) else { return false };

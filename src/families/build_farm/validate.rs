@@ -64,13 +64,13 @@ pub fn servable(arch: Arch, settings: &Settings) -> Result<(), Invalid> {
     Err(Invalid::Architecture { arch, known: known.clone() })
 }
 
-/// Fields of a project that say something, and that this version does not act
-/// on. They are accepted because objects of the reference have them.
+/// Fields of a project that are set, and that this version does not act on. They are accepted
+/// because objects of the reference have them.
 pub fn without_effect(spec: &BuildProjectSpec) -> Vec<&'static str> {
     let told = [
         ("snapshotEverySec", spec.snapshot_every_sec != 0),
         ("fanout", spec.fanout != 0),
-        // `never` is what happens, and `cadence` is what every object says that was never asked.
+        // `never` matches the actual behaviour, and `cadence` is the default of every object.
         ("s3CachePolicy", spec.s3_cache_policy == S3CachePolicy::Always),
     ];
     told.into_iter().filter(|(_, said)| *said).map(|(field, _)| field).collect()

@@ -1,5 +1,7 @@
-//! What this process knows of the farm: caches kept by watches, and who waits
-//! for them to change. Nothing here polls.
+//! This process's view of the farm.
+//!
+//! In: watch events. Out: cached objects, and notifications when they change. IO: watches on the
+//! API server; nothing polls.
 #![expect(clippy::disallowed_methods, reason = "shell: notes when faults are first seen")]
 
 mod follow;
@@ -56,7 +58,7 @@ pub struct View {
     waiters: Mutex<HashMap<String, Weak<Notify>>>,
     triggers: Mutex<Option<mpsc::UnboundedSender<ObjectRef<BuildProject>>>>,
     filled: watch::Sender<bool>,
-    /// What the user gave for all daemons; the error of the newest, if it has one.
+    /// The user's configuration for all daemons, and the error in its newest version, if any.
     base: Mutex<(Base, Option<BaseError>)>,
 }
 
@@ -109,7 +111,7 @@ impl View {
         *self.filled.borrow()
     }
 
-    /// A store wakes only one of those who wait for it: this is the one.
+    /// A store wakes only one waiter, so this task is the only one that waits on it.
     async fn fill(self: Arc<Self>, base: oneshot::Receiver<()>) {
         let _ = tokio::join!(
             base,
@@ -168,8 +170,7 @@ impl View {
         self.own(&self.budgets, key, project)
     }
 
-    /// What an earlier project of the same name has left goes with it, and tells
-    /// nothing of this one.
+    /// Ignores objects of an earlier project of the same name: they are deleted with it.
     fn own<K>(&self, store: &Store<K>, key: &ProjectKey, project: &ObjectMeta) -> Option<Arc<K>>
     where
         K: Resource<Scope = k8s_openapi::NamespaceResourceScope> + Clone + 'static,
@@ -179,7 +180,7 @@ impl View {
         found.filter(|object| !is_of_namesake(&**object, project))
     }
 
-    /// Takes over a copy that a write returned, unless a newer one is known.
+    /// Stores a copy that a write returned, unless a newer one is known.
     pub fn publish(&self, project: BuildProject) {
         let name = project.name_any();
         {
@@ -192,13 +193,12 @@ impl View {
         self.notify(&name);
     }
 
-    /// What the user gave for all daemons: the newest that can be read, and what
-    /// is wrong with a newer one.
+    /// The newest readable configuration for all daemons, and the error in a newer one, if any.
     pub fn base(&self) -> (Base, Option<BaseError>) {
         self.base.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Tells those who wait for news of a key that there are some.
+    /// Wakes the tasks that wait for changes to a key.
     pub fn nudge(&self, key: &str) {
         self.notify(key);
     }
@@ -316,8 +316,8 @@ impl View {
         self.signs().remove(key);
     }
 
-    /// Looks whether a fault that was seen is still there. Whoever looks next may
-    /// do so when it has gone and come again, and must not count the time between.
+    /// Checks whether a known fault persists. Otherwise a fault that clears and returns before the
+    /// next check would count as continuous.
     fn look_again(&self, key: &str) {
         if self.faults().contains_key(key)
             && let Ok(key) = key.parse::<ProjectKey>()

@@ -18,8 +18,8 @@ use crate::names::DaemonName;
 /// How long an outage of the API server is waited out; the gateway asks again.
 const BUDGET: Duration = Duration::from_secs(3);
 
-/// What a dial of `daemon` comes to. When this returns [`Verdict::Starting`], the
-/// daemon is kept for [`super::lifecycle::WAKE`], or is wanted for longer anyway.
+/// Handles a dial of `daemon`. When this returns [`Verdict::Starting`], the daemon is kept for
+/// [`super::lifecycle::WAKE`], or is wanted for longer anyway.
 ///
 /// # Errors
 /// When the API server cannot be reached, or refuses.

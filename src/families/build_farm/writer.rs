@@ -1,6 +1,6 @@
-//! The one way to write a project's status: operations for one project are
-//! gathered while a write is under way, and go out together in the next one.
-//! A conflict reads the truth again and decides again; nothing is ever lost.
+//! The one way to write a project's status: operations for one project are gathered while a write
+//! is under way, and go out together in the next one. A conflict reads the object again and decides
+//! again; nothing is ever lost.
 #![expect(clippy::disallowed_methods, reason = "shell: operations are dated when they are applied")]
 
 use std::collections::HashMap;
@@ -24,7 +24,7 @@ pub enum WriteError {
     /// The project does not exist (any more).
     #[error("no such project")]
     Gone,
-    /// The API server did not answer, or only with faults that pass, in time.
+    /// The API server gave no answer in time, or only transient errors.
     #[error("write project status: {0}")]
     Unavailable(String),
     /// The API server refused.

@@ -4,7 +4,7 @@
 use std::io;
 use std::sync::{Mutex, PoisonError};
 
-/// Bytes of a buffer: two of these a stream are the most that it ever holds.
+/// The size of a buffer. A stream holds at most two.
 pub(super) const BUFFER: usize = 32 * 1024;
 
 /// Buffers kept for reuse; more are in use only while readers are slow.

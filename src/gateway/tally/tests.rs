@@ -135,7 +135,7 @@ fn one_source_has_a_quarter_of_the_seats_unless_it_is_a_load_balancer() {
     assert_eq!(evicted(&other), None);
     let balanced: Vec<_> = (0..5).map(|_| tally.enter(source("192.0.2.2"), true, &limits)).collect();
     assert!(balanced.iter().all(|place| evicted(place).is_none()));
-    // Each is its client's from the header on.
+    // After its PROXY header, each connection counts towards the real client.
     balanced.iter().for_each(|place| place.comes_from(source("192.0.2.3"), &limits));
     assert_eq!(balanced.iter().filter(|place| evicted(place).is_none()).count(), 2);
 }

@@ -1,6 +1,6 @@
-//! How many connections a listener has at once, and which makes way for another:
-//! the one that has rested longest, then the oldest that has not asked yet, of
-//! the source that has the most of these. One that is being answered never does.
+//! Limits a listener's connections. At the limit it evicts the one that has been idle longest, or
+//! else the oldest incomplete request of the source that has the most. A connection that is being
+//! answered is never evicted.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,9 +21,9 @@ pub(super) struct Seats {
 struct State {
     next: u64,
     taken: HashMap<u64, Taken>,
-    /// Those that have not asked, or not all of it.
+    /// Connections without a complete request.
     asking: Crowd,
-    /// Those that have been answered, by how long ago.
+    /// Idle connections, by the time of their last answer.
     idle: BTreeMap<u64, u64>,
 }
 
@@ -36,12 +36,12 @@ struct Taken {
 }
 
 impl Seats {
-    /// So many; any number when it is 0.
+    /// Allows `limit` connections; 0 means no limit.
     pub(super) fn new(limit: usize) -> Self {
         Self { limit, state: Mutex::default() }
     }
 
-    /// One more, and whether another had to make way; none when all others are being answered.
+    /// Takes a seat, and says whether that evicted another connection. `None` if all are being answered.
     pub(super) fn take(self: &Arc<Self>, source: Prefix) -> Option<(Seat, bool)> {
         let mut state = self.lock();
         let full = self.limit != 0 && state.taken.len() >= self.limit;
@@ -54,7 +54,7 @@ impl Seats {
         Some((Seat { seats: Arc::clone(self), number, evicted }, full))
     }
 
-    /// Ends an eighth of those that are not being answered: files have run out.
+    /// Evicts an eighth of the connections that are not being answered, because file descriptors have run out.
     pub(super) fn make_room(&self) {
         let mut state = self.lock();
         for _ in 0..(state.asking.len() + state.idle.len()).div_ceil(8) {
@@ -91,7 +91,7 @@ impl State {
         Some(taken)
     }
 
-    /// Neither asks nor rests.
+    /// Removes a connection from the lists of eviction candidates.
     fn unlist(&mut self, number: u64) -> Option<&mut Taken> {
         let taken = self.taken.get_mut(&number)?;
         self.asking.remove(taken.source, number);
@@ -102,7 +102,7 @@ impl State {
     }
 }
 
-/// One connection's, free again when dropped.
+/// One connection's seat, freed when dropped.
 #[derive(Debug)]
 pub(super) struct Seat {
     seats: Arc<Seats>,
@@ -111,7 +111,7 @@ pub(super) struct Seat {
 }
 
 impl Seat {
-    /// It has begun to ask.
+    /// A request has begun.
     pub(super) fn asks(&self) {
         let state = &mut *self.seats.lock();
         if let Some(source) = state.unlist(self.number).map(|taken| taken.source) {
@@ -119,12 +119,12 @@ impl Seat {
         }
     }
 
-    /// It has asked, and is being answered.
+    /// The request is complete and is being answered.
     pub(super) fn asked(&self) {
         self.seats.lock().unlist(self.number);
     }
 
-    /// It has been answered.
+    /// The answer is sent, and the connection is idle.
     pub(super) fn rests(&self) {
         let state = &mut *self.seats.lock();
         let since = state.number();
@@ -134,7 +134,7 @@ impl Seat {
         }
     }
 
-    /// Waits until it must make way.
+    /// Waits until the connection is evicted.
     pub(super) async fn evicted(&self) {
         self.evicted.notified().await;
     }
@@ -175,7 +175,7 @@ mod tests {
         assert!(evicted(&all[1]));
         let seventh = take(&seats, 7).unwrap();
         assert_eq!([&all[0], &fifth, &sixth].map(evicted).iter().filter(|evicted| **evicted).count(), 1);
-        // Nobody who is being answered makes way.
+        // A connection that is being answered is never evicted.
         [&fifth, &sixth, &seventh, &all[0]].into_iter().for_each(Seat::asked);
         assert!(take(&seats, 8).is_none());
         drop(all);

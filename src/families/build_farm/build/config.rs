@@ -8,8 +8,8 @@ use super::room::Room;
 /// Settings of the worker that older daemons know for the same thing.
 const REPLACED: [&str; 4] = ["gckeepstorage", "reservedSpace", "maxUsedSpace", "minFreeSpace"];
 
-/// What the user gave for all daemons: mirrors, certificate authorities,
-/// registries. Kept as it is, but for garbage collection.
+/// The user's configuration for all daemons: mirrors, certificate authorities, registries. Kept as
+/// it is, except for garbage collection.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Base {
     table: Table,
@@ -25,7 +25,7 @@ pub enum BaseError {
     /// The worker is not configured by tables.
     #[error("buildkitd.toml: \"{0}\" must be a table")]
     NotATable(&'static str),
-    /// The switch has a third value.
+    /// The `gc` switch has an unknown value.
     #[error("gc: \"{0}\" is not known; \"keep\" keeps the garbage collection of buildkitd.toml")]
     Gc(String),
 }
@@ -59,8 +59,8 @@ impl Base {
     }
 }
 
-/// What BuildKit chooses by itself, but for `native`, which copies every layer:
-/// it falls back to that in silence where overlays cannot be mounted.
+/// The snapshotters that BuildKit picks by itself, except `native`. That one copies every layer,
+/// and BuildKit silently falls back to it where overlays cannot be mounted.
 const SNAPSHOTTERS: [&str; 2] = ["overlayfs", "fuse-overlayfs"];
 
 impl Base {

@@ -1,5 +1,7 @@
-//! The pod of a daemon: a stock `buildkitd`, confined as far as it can be, and
-//! the companion beside it. Pure.
+//! The pod of a daemon: a stock `buildkitd`, confined as far as it can be, and the companion beside
+//! it.
+//!
+//! In: a valid project, the settings and the cache size. Out: a pod template. IO: none.
 
 mod companion;
 
@@ -39,7 +41,7 @@ pub const REGISTRY_CA_ANNOTATION: &str = "buildkit-operator.socialgouv.github.io
 /// ones: where distributions have them, and where ours are mounted.
 const CERTIFICATE_DIRS: &str = "/etc/ssl/certs:/etc/buildkit";
 
-/// Longest grace that a daemon gets beyond its build, and in all.
+/// The grace that a daemon gets beyond its longest build, and the upper limit of its grace.
 const GRACE_MARGIN_SECONDS: u64 = 120;
 const GRACE_MAX_SECONDS: u64 = 3720;
 
@@ -68,7 +70,7 @@ pub fn template(project: &Valid<'_>, settings: &Settings, base: &Base, room: Roo
             init_containers: companion.map(|image| vec![companion::container(image, confinement, &told)]),
             containers: vec![daemon(project, settings, confinement)],
             volumes: Some(volumes(project, settings)),
-            // Builds run code of strangers: nothing of the cluster is handed to the pod.
+            // Builds run untrusted code: nothing of the cluster is handed to the pod.
             automount_service_account_token: Some(false),
             enable_service_links: Some(false),
             node_selector: Some(scheduling.selector(project.spec.arch)),
@@ -137,7 +139,7 @@ fn daemon(project: &Valid<'_>, settings: &Settings, confinement: Confinement<'_>
         liveness_probe: Some(liveness),
         lifecycle,
         resources: Some(resources(project, settings)),
-        // Why it ended, in its own words: some causes show nowhere else.
+        // Keep the daemon's last log lines: some causes show nowhere else.
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
         volume_mounts: Some(mounts),
         security_context: Some(confinement.container_security()),
@@ -159,7 +161,7 @@ fn arguments(port: u16) -> Vec<String> {
         "--addr",
         SOCKET,
         "--addr",
-        // No address: every family that the pod has.
+        // Without an address, the daemon listens on every IP family of the pod.
         &format!("tcp://:{port}"),
         "--tlscacert",
         "/certs/ca.pem",
@@ -186,8 +188,8 @@ fn probe(period: i32, timeout: i32, failures: i32) -> Probe {
     }
 }
 
-/// Requests always, so that the scheduler sees a daemon. No memory limit by
-/// default: on cgroup v2 one hungry step would end the whole daemon.
+/// Always sets requests, so that the scheduler sees a daemon. No memory limit by default: on cgroup
+/// v2 one hungry step would end the whole daemon.
 fn resources(project: &Valid<'_>, settings: &Settings) -> ResourceRequirements {
     let asked = &project.spec.resources;
     let (cpu, memory) = match project.spec.tier {
@@ -269,8 +271,8 @@ pub fn claimed(name: &str, claim: &str) -> Volume {
     Volume { name: name.to_owned(), persistent_volume_claim: Some(source), ..Volume::default() }
 }
 
-/// On the node's disk, of which it may take so much: beyond, the kubelet evicts
-/// the pod before the node is full.
+/// A size-limited volume on the node's disk. Above the limit the kubelet evicts the pod, before the
+/// node fills up.
 fn bounded_dir(name: &str, gib: i32) -> Volume {
     let source = EmptyDirVolumeSource { size_limit: Some(Quantity(format!("{gib}Gi"))), ..Default::default() };
     Volume { name: name.to_owned(), empty_dir: Some(source), ..Volume::default() }

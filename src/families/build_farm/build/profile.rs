@@ -51,7 +51,7 @@ impl<'a> Confinement<'a> {
 
     /// Arguments beside those that every daemon has.
     pub fn arguments(self) -> impl Iterator<Item = String> {
-        // Without privileges there is no second process namespace to be had.
+        // An unprivileged daemon cannot create a second process namespace.
         (self == Self::Rootless).then(|| "--oci-worker-no-process-sandbox".to_owned()).into_iter()
     }
 
@@ -103,8 +103,8 @@ impl<'a> Confinement<'a> {
     }
 }
 
-/// The image for root beside a rootless one: the tag without its ending. A
-/// digest names the rootless image, so it goes too.
+/// Derives the rootful image from a rootless one by dropping the tag's suffix. A digest names the
+/// rootless image, so it is dropped too.
 fn rootful(image: &str) -> String {
     let tagged = image.split('@').next().unwrap_or(image);
     tagged.strip_suffix("-rootless").unwrap_or(image).to_owned()

@@ -12,8 +12,8 @@ const MARGIN_PERCENT: u64 = 10;
 /// Largest floor, as a share of a disk that caches share: no one cache may keep the others from theirs.
 const SHARED_FLOOR_PERCENT: u64 = 10;
 
-/// Sizes in bytes. A percentage in `buildkitd.toml` would be one of the disk
-/// under the volume, which may be far larger than the volume's quota.
+/// Sizes in bytes. A percentage in `buildkitd.toml` would refer to the disk under the volume, which
+/// may be far larger than the volume's quota.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Room {
     /// Size that the others are shares of.
@@ -27,16 +27,16 @@ pub struct Room {
 }
 
 impl Room {
-    /// Of a cache with a volume of its own. `asked` is the size that its
-    /// project asks for, `capacity` what the volume has, where that is known:
-    /// a size that was raised later changes no volume.
+    /// The limits of a cache with a volume of its own. `asked` is the size that its project asks
+    /// for, `capacity` what the volume has, where that is known: a size that was raised later
+    /// changes no volume.
     pub fn on_volume(asked: u64, capacity: Option<u64>) -> Self {
         let size = capacity.map_or(asked, |capacity| asked.min(capacity));
         let share = |percent: u64| part(size, percent);
         Self { size, floor: share(FLOOR_PERCENT), ceiling: share(CEILING_PERCENT), margin: share(MARGIN_PERCENT) }
     }
 
-    /// Of one of the caches that share a disk of so many bytes.
+    /// The limits of a cache that shares a disk of `disk` bytes with others.
     pub fn on_disk(asked: u64, disk: u64) -> Self {
         let room = Self::on_volume(asked, Some(disk));
         Self { floor: room.floor.min(part(disk, SHARED_FLOOR_PERCENT)), ..room }

@@ -1,7 +1,6 @@
-//! The Service of a daemon while its gate is closed: it selects nothing, so that
-//! nobody reaches the daemon by its name any more, the gateway included. Streams
-//! that are open stay open; whoever dials waits for the next pod, or for the
-//! gate to open again.
+//! The Service of a daemon while its gate is closed: it selects nothing, so that nobody reaches the
+//! daemon by its name any more, the gateway included. Streams that are open stay open; a new client
+//! waits for the next pod, or for the gate to open again.
 #![expect(clippy::disallowed_methods, reason = "shell: waits are measured")]
 
 use std::time::Duration;
@@ -20,7 +19,7 @@ use crate::names::CONTROLLER_MANAGER;
 
 /// How long the cluster may take to forget an endpoint. Usually some milliseconds.
 const FORGETTING: Duration = Duration::from_secs(5);
-/// And to list it again.
+/// How long the cluster may take to list an endpoint again.
 const LISTING: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(20);
 /// kube-proxy's default `minSyncPeriod`.
@@ -37,7 +36,7 @@ pub(super) enum Shut {
 }
 
 impl Controller {
-    /// Makes the Service, unless it is there, and opens it to where its gate is open.
+    /// Creates the Service if it is missing, and opens it if the gate is open.
     pub(super) async fn apply_service(&self, valid: &Valid<'_>, service: Service) -> Result<(), ReconcileError> {
         let (key, name) = (&valid.key, valid.key.daemon());
         let Some(live) = self.view.service(key, &valid.project.metadata) else {
@@ -48,7 +47,7 @@ impl Controller {
         if live.spec.as_ref().and_then(|s| s.type_.as_deref()) == Some("LoadBalancer") {
             self.patch_service(&name, json!({"spec": {"type": "ClusterIP"}})).await?;
         }
-        // Whoever shut it was not told that the gate is open again, or died before it was opened.
+        // The replica that shut the Service missed the reopening of the gate, or died before it could open the Service.
         let gate = valid.project.status_or_default().gate;
         if build::is_shut(&live) && !gate.closed && build::epoch(&*live) < gate.epoch {
             self.open(key, gate.epoch).await?;
@@ -58,10 +57,10 @@ impl Controller {
 
     /// Has the Service select nothing, and waits until it has no endpoints.
     ///
-    /// The Service is read after the gate was closed and written with the
-    /// resourceVersion read: who reopens the gate writes it in any case, so
-    /// that a write of before fails. One that was reopened before the reading is
-    /// left, which a replica that has just begun to lead may not know of yet.
+    /// The Service is read after the gate was closed, and written with that resourceVersion.
+    /// Reopening the gate always writes the Service, so an older write fails. A Service that was
+    /// reopened before the read is left alone: a replica that has just become leader may not know
+    /// of that yet.
     pub(super) async fn shut(&self, key: &ProjectKey, epoch: i64) -> Result<Shut, ReconcileError> {
         let name = key.daemon();
         let Some(live) = self.services.get_opt(&name).await.map_err(Self::error("get", format!("Service {name}")))?
@@ -79,9 +78,8 @@ impl Controller {
         Ok(if self.until_listed(&name, false, FORGETTING).await? { Shut::Done } else { Shut::Stays })
     }
 
-    /// Waits until a daemon that stays as it is can be reached by its name
-    /// again. The gateway follows the endpoints itself; nodes do so a moment
-    /// later, and refuse who dials before.
+    /// Waits until a daemon that stays as it is can be reached by its name again. The gateway
+    /// follows the endpoints itself; nodes do so a moment later, and refuse clients until then.
     pub(super) async fn until_reachable(&self, key: &ProjectKey) -> Result<(), ReconcileError> {
         self.until_listed(&key.daemon(), true, LISTING).await?;
         if self.settings.gateway.is_none() {
@@ -107,13 +105,13 @@ impl Controller {
         }
     }
 
-    /// Has the Service select its daemon again. It is written even when it does,
-    /// so that a [`shut`](Self::shut) still under way fails; and as it was read,
-    /// so that this fails when it is held up until the gate is closed anew.
+    /// Makes the Service select its daemon again. It always writes, so that a [`shut`](Self::shut)
+    /// still under way fails. It uses the resourceVersion that it read, so that this write fails if
+    /// it is delayed until the gate closes again.
     pub(super) async fn open(&self, key: &ProjectKey, epoch: i64) -> Result<(), ReconcileError> {
         let name = key.daemon();
         let live = self.services.get_opt(&name).await.map_err(Self::error("get", format!("Service {name}")))?;
-        // Somebody deleted it, and the next pass makes it anew; or another replica is further.
+        // Somebody deleted it, and the next pass makes it anew; or another replica has reached a later epoch.
         let Some(live) = live.filter(|live| build::epoch(live) <= epoch) else { return Ok(()) };
         let change = json!({
             "metadata": {"resourceVersion": live.metadata.resource_version, "annotations": epoch_annotation(epoch)},

@@ -24,7 +24,7 @@ impl Controller {
         let there = self.memory().budget(key, seen, now);
         let name = valid.key.daemon();
         let (there, verb, result) = match disruption::change(there, builds, replicas > 0, quiet) {
-            // What is believed is looked at again, in case the watch never shows it.
+            // Recheck an assumed state later, in case the watch never confirms it.
             Change::None => return (there != seen).then_some(OWN_WRITE),
             Change::DeleteIn(left) => return Some(left + Duration::from_millis(50)),
             Change::Create => {

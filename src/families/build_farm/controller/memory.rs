@@ -13,18 +13,18 @@ use super::super::health::End;
 pub(super) struct Memory {
     /// Since when no build is in flight.
     quiet: HashMap<String, Timestamp>,
-    /// The last end of each container that was told.
+    /// The last reported exit of each container.
     told: HashMap<String, HashMap<String, String>>,
-    /// The last loss of a cache that was told.
+    /// The last reported loss of a cache.
     lost: HashMap<String, Timestamp>,
-    /// Whose changed template waits for builds.
+    /// Projects whose changed template waits for builds.
     held: HashSet<String>,
     /// What our own last write made of a disruption budget (there or not), and when.
     budgets: HashMap<String, (bool, Timestamp)>,
 }
 
-/// How long our own write of a budget is believed against the watch. A watch
-/// that lags longer than this has more to mend than one request too many.
+/// How long our own write of a budget overrides the watch. If a watch lags longer, one extra
+/// request hardly matters.
 pub(super) const OWN_WRITE: Duration = Duration::from_secs(30);
 
 impl Memory {
@@ -38,8 +38,8 @@ impl Memory {
         super::lifecycle::age(since, now)
     }
 
-    /// Ends that nobody was told of: newer than `begun`, when this process
-    /// began to look, and each once.
+    /// Container exits that are not reported yet and are newer than `begun`, when this process
+    /// began to watch.
     pub(super) fn news(&mut self, key: &str, ends: Vec<End>, begun: Timestamp) -> Vec<End> {
         let mut is_news = |end: &End| {
             let told = self.told.entry(key.to_owned()).or_default();
@@ -48,7 +48,7 @@ impl Memory {
         ends.into_iter().filter(|end| is_news(end)).collect()
     }
 
-    /// Whether the loss of a cache is news, as an end of a container is.
+    /// Whether the loss of a cache still has to be reported, by the same rule as container exits.
     pub(super) fn is_new_loss(&mut self, key: &str, at: Timestamp, begun: Timestamp) -> bool {
         self.lost.insert(key.to_owned(), at) != Some(at) && at >= begun
     }

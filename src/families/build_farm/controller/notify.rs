@@ -33,9 +33,9 @@ impl Notifier {
         Self(sender)
     }
 
-    /// Tells of a moment in a project's life.
+    /// Queues an Event about a project.
     pub(super) fn tell(&self, project: &BuildProject, moment: Moment) {
-        // A full queue means an API server that does not answer: others say so.
+        // A full queue means that the API server does not answer, which is reported elsewhere.
         let _ = self.0.try_send((project.object_ref(&()), moment));
     }
 }

@@ -1,4 +1,4 @@
-//! What a pass tells: the status, and Events about what is new.
+//! The output of a reconcile: the status, and Events about changes.
 
 use std::time::Duration;
 
@@ -18,8 +18,8 @@ use super::{Controller, ReconcileError, STATUS_BUDGET};
 use crate::provisioner::project::CacheRoom;
 
 impl Controller {
-    /// Writes the report and tells what is new in it. Returns when the daemon's
-    /// state changes by the passing of time alone.
+    /// Writes the report and publishes Events for its changes. Returns when the daemon's state
+    /// changes by the passing of time alone.
     pub(super) async fn report(
         &self,
         valid: &Valid<'_>,
@@ -36,7 +36,7 @@ impl Controller {
             .with_fields_without_effect(&without_effect(valid.spec));
         let before = self.view.project(key).map(|p| p.status_or_default()).unwrap_or_default();
         let moments = moment::told_by(&before, &report);
-        // Begun together, they are one write.
+        // Operations that are submitted together become one write.
         let written = self.writer.submit(key, Operation::Report(Box::new(report)), STATUS_BUDGET);
         let (written, noted) = tokio::join!(written, self.note_builds(key));
         written?;
@@ -63,7 +63,7 @@ impl Controller {
         Ok(())
     }
 
-    /// Tells of containers that ended and were started again, and of a cache that was lost.
+    /// Publishes Events for restarted containers and for a lost cache.
     fn tell_ends(&self, valid: &Valid<'_>) {
         let ends = self.view.pod(&valid.key).map(|pod| health::ends(&pod)).unwrap_or_default();
         for end in self.memory().news(valid.key.as_str(), ends, self.begun) {

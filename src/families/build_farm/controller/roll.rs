@@ -21,7 +21,7 @@ use super::{Controller, ReconcileError};
 use crate::names::CONTROLLER_MANAGER;
 
 impl Controller {
-    /// Makes a running daemon anew if it is time.
+    /// Recreates a running daemon if that is due.
     pub(super) async fn roll(
         &self,
         valid: &Valid<'_>,
@@ -49,7 +49,7 @@ impl Controller {
     fn seen(&self, valid: &Valid<'_>, live: &StatefulSet, desired: &StatefulSet, now: Timestamp) -> Seen {
         let failed = matches!(self.view.daemon(&valid.key), DaemonState::Failed(_));
         let status = valid.project.status_or_default();
-        // Something else may have been wrong for long before.
+        // Degraded may have held for another reason long before the failure.
         let since = || holds_since(&status, DEGRADED).filter(|_| status.phase == Some(Phase::Failed)).unwrap_or(now);
         Seen {
             outdated: live.annotations().get(TEMPLATE_HASH) != desired.annotations().get(TEMPLATE_HASH),

@@ -31,10 +31,10 @@ const SEEN_ENDING: Duration = Duration::from_secs(5);
 /// When a daemon that was busy is looked at again.
 const LOOK_AGAIN: Duration = Duration::from_secs(10);
 
-/// When it is, whose turn has not come.
+/// When to retry a daemon that is waiting for its turn to scale down.
 const NEXT_TURN: Duration = Duration::from_secs(1);
 
-/// When entries that a build or a stream stands behind are looked at again.
+/// When to recheck entries that a build or a stream still uses.
 const STILL_USED: Duration = Duration::from_secs(60);
 
 /// Pause between two looks at a daemon that is quiet so far.
@@ -59,11 +59,11 @@ impl Scaled {
     }
 }
 
-/// What ends the asking.
+/// The result of polling a daemon for activity.
 enum Asked {
     /// It has been quiet for long enough.
     Quiet,
-    /// It is not.
+    /// It is busy.
     Busy(Busy),
     /// A build arrived, here or at another replica.
     Wanted,
@@ -82,16 +82,16 @@ impl Controller {
         // Daemons that come up must not wait behind many that go down.
         let Ok(_turn) = self.going_down.try_acquire() else { return Ok(Scaled::kept(NEXT_TURN)) };
         let get = async || self.sets.get(&name).await.map_err(Self::error("get", format!("StatefulSet {name}")));
-        // What is forced is cut whatever runs there; a broken daemon would not even answer.
+        // A forced roll ignores running builds. A broken daemon would not answer anyway.
         let forced = matches!(closing, Closing::Force(_));
-        // First without the gate: a daemon that is busy for hours causes no writes.
+        // Check before closing the gate, so that a daemon that is busy for hours causes no writes.
         if !forced && let Verdict::Busy(why) = self.truth.look(&valid.key, self.settings.max_build).await {
             if self.gate_closed(key) {
                 self.reopen(valid, &get().await?, desired).await?;
             }
             return Ok(self.deferred(key, &why));
         }
-        // What was built last stands in its history, which goes to sleep with it.
+        // Save the latest builds first: the daemon's history is unavailable at zero.
         if !forced {
             self.figures.look(key).await;
             self.note_builds(key).await?;
@@ -99,11 +99,11 @@ impl Controller {
         if self.writer.submit(key, Operation::CloseGate(closing), STATUS_BUDGET).await? == Outcome::StillWanted {
             return Ok(Scaled::to(1));
         }
-        // Read before the asking: whoever reopens the gate meanwhile, even on
-        // another replica, changes its resourceVersion, and our write fails.
+        // Read before polling. If any replica reopens the gate meanwhile, the resourceVersion
+        // changes and our write fails.
         let mut live = get().await?;
         let epoch = self.epoch(key);
-        // Another replica has begun to reopen it, which is ended first.
+        // Another replica has begun to reopen the gate. Finish that first.
         let asked = if build::epoch(&live) > epoch {
             Asked::Wanted
         } else if forced {
@@ -139,9 +139,8 @@ impl Controller {
         Scaled::kept(LOOK_AGAIN)
     }
 
-    /// Keeps new clients away, and asks until the daemon has been quiet for
-    /// [`QUIET`] since, or something else is the case. A build that is registered
-    /// meanwhile is not kept waiting.
+    /// Keeps new clients away, and asks until the daemon has been quiet for [`QUIET`], or turns out
+    /// to be busy or wanted. A build that is registered meanwhile is not kept waiting.
     async fn ask_until_quiet(&self, valid: &Valid<'_>, closing: Closing, epoch: i64) -> Result<Asked, ReconcileError> {
         let asking = async {
             match self.shut(&valid.key, epoch).await? {
@@ -184,8 +183,8 @@ impl Controller {
         }
     }
 
-    /// Releases entries that neither a build nor a stream has stood behind for
-    /// so long that nobody will come. Returns when to look again.
+    /// Releases entries that neither a build nor a stream has used for so long that their client is
+    /// gone. Returns when to look again.
     pub(super) async fn expire_unused(&self, valid: &Valid<'_>) -> Result<Option<Duration>, ReconcileError> {
         let (Some(age), true) = (self.settings.unused_entry, self.settings.companion.is_some()) else {
             return Ok(None);

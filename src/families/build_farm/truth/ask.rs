@@ -1,5 +1,4 @@
-//! Asks those who know: the companion in the daemon's pod, and every gateway.
-//! Decides nothing.
+//! Polls the companion in the daemon's pod, and every gateway. Decides nothing.
 #![expect(clippy::disallowed_methods, reason = "shell: looks are dated on the monotonic clock")]
 
 use std::collections::HashMap;
@@ -32,13 +31,13 @@ pub struct Witnesses {
     pub namespace: String,
     /// Port of the gateways' admin listeners.
     pub port: u16,
-    /// What they know us by.
+    /// The token that authenticates us to them.
     pub token: Option<InternalToken>,
     /// Streams of this very process, when it is a gateway too.
     pub own: Option<Arc<Streams>>,
 }
 
-/// Asks, and remembers what it was told from one look to the next.
+/// Polls the sources, and remembers their answers between polls.
 pub struct Truth {
     view: Arc<View>,
     gateways: Arc<Gateways>,
@@ -48,7 +47,7 @@ pub struct Truth {
     seen: Mutex<HashMap<String, Seen>>,
 }
 
-/// What was seen of one daemon, and what was last told about it.
+/// The observations of one daemon, and the last reason that was logged for it.
 struct Seen {
     observations: Observations,
     told: Option<Discriminant<Busy>>,
@@ -63,7 +62,7 @@ impl Truth {
         Arc::new(Self { view, gateways, token, own, began, seen: Mutex::default() })
     }
 
-    /// Looks once, and judges it together with the looks before.
+    /// Polls once, and judges the answers together with earlier ones.
     pub async fn look(&self, key: &ProjectKey, max_build: Duration) -> Verdict {
         let answers = self.ask(key).await;
         let now = self.now();
@@ -77,8 +76,7 @@ impl Truth {
         verdict
     }
 
-    /// Whether it is worth telling again that a daemon is busy: for another
-    /// reason than it was.
+    /// Whether a busy daemon is worth logging again, because the reason has changed.
     pub fn is_news(&self, key: &str, why: &Busy) -> bool {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let why = Some(std::mem::discriminant(why));
@@ -95,7 +93,7 @@ impl Truth {
         self.began.elapsed()
     }
 
-    /// What all who can know say now.
+    /// The current answers of all sources.
     pub async fn ask(&self, key: &ProjectKey) -> Answers {
         let pod = self.view.pod(key);
         let name = key.daemon();

@@ -1,6 +1,5 @@
-//! Which gateways there are: the endpoints of their Service, watched. One that
-//! went without having been seen to end is remembered, since its streams may
-//! live on where we cannot see them.
+//! Which gateways there are: the endpoints of their Service, watched. One that vanished without a
+//! clean shutdown is remembered, since its streams may live on where we cannot see them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
@@ -26,7 +25,7 @@ pub struct Listed {
     pub name: String,
     /// Its admin listener.
     pub address: SocketAddr,
-    /// When it went without having been seen to end.
+    /// When it vanished without a clean shutdown.
     pub gone: Option<Moment>,
 }
 
@@ -47,7 +46,7 @@ struct Roster {
 }
 
 impl Roster {
-    /// Takes over one slice; `None` when it has gone.
+    /// Stores one slice; `None` removes it.
     fn set(&mut self, slice: String, endpoints: Option<Endpoints>, now: Moment) {
         let before = match endpoints {
             Some(endpoints) => self.slices.insert(slice, endpoints),

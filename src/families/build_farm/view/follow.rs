@@ -85,8 +85,8 @@ impl View {
         }
     }
 
-    /// Replaces what a watch says by what is already known, if that is newer:
-    /// the answer to a write may overtake the watch.
+    /// Replaces a watched object with the cached copy if that is newer: the answer to a write may
+    /// overtake the watch.
     fn newest(&self, event: Event<BuildProject>) -> Event<BuildProject> {
         let newer = |p: &BuildProject| {
             let known = self.project(&p.name_any())?;
@@ -137,7 +137,7 @@ impl View {
         let api = Api::<K>::namespaced(client, &self.namespace);
         let kind = K::kind(&K::DynamicType::default()).into_owned();
         let config = watcher::Config::default();
-        // Who adopts a cache may find its claim without our labels.
+        // The claim of an adopted cache may lack our labels.
         let config = if kind == CLAIM { config } else { config.labels(DAEMON_SELECTOR) };
         let stream = watcher(api, config).default_backoff().modify(|object| {
             // Large and never read. Absent, not empty: an empty list in a write would reset it.

@@ -27,7 +27,7 @@ const CONTROL_DIR: &str = "/run/companion";
 const CONTROL_SOCKET: &str = "--control-socket=/run/companion/control.sock";
 const BIN_DIR: &str = "/run/companion-bin";
 
-/// What the sidecar is told of its daemon.
+/// The daemon's settings that the sidecar needs.
 pub(super) struct Told<'a> {
     /// How long a drain may take.
     pub(super) drain_seconds: u64,

@@ -85,10 +85,10 @@ pub struct CompanionArgs {
     /// Pause after a prune before the next
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = humantime::parse_duration, env = "BUILDKIT_OPERATOR_INODE_CHECK_INTERVAL")]
     pub inode_check_interval: Duration,
-    /// Share of the inodes from which on the cache is pruned
+    /// Share of used inodes at which the cache is pruned
     #[arg(long, value_name = "SHARE", default_value_t = 0.95, value_parser = share, env = "BUILDKIT_OPERATOR_INODE_THRESHOLD")]
     pub inode_threshold: f64,
-    /// Share of the bytes from which on the cache is pruned
+    /// Share of used bytes at which the cache is pruned
     #[arg(long, value_name = "SHARE", default_value_t = 0.93, value_parser = share, env = "BUILDKIT_OPERATOR_SPACE_THRESHOLD")]
     pub space_threshold: f64,
     /// Seconds that a drain waits at most

@@ -33,7 +33,7 @@ pub(super) struct ApiArgs {
     /// Authority of the daemons, without a folder: PEM, PEM in base64, or a file
     #[arg(long, env = "BUILDKIT_OPERATOR_CA", value_name = "PEM|FILE", hide_env_values = true)]
     ca: Option<String>,
-    /// Authority of the routing API, likewise [default: that of the daemons, and those of the system]
+    /// Authority of the routing API, in the same forms as --ca [default: that of the daemons, and those of the system]
     #[arg(long, env = "BUILDKIT_OPERATOR_API_CA", value_name = "PEM|FILE", hide_env_values = true)]
     api_ca: Option<String>,
     /// Token of the routing API; better in the variable, since a command line can be read by others
@@ -45,16 +45,16 @@ pub(super) struct ApiArgs {
     /// Identity that the CI system made for this job, as GitLab's `id_tokens` do
     #[arg(long, env = "BUILDKIT_OPERATOR_ID_TOKEN", value_name = "JWT", hide_env_values = true)]
     id_token: Option<String>,
-    /// Audience of identities that are asked of GitHub or Forgejo
+    /// Audience of the identity token requested from GitHub or Forgejo
     #[arg(long, env = "BUILDKIT_OPERATOR_OIDC_AUDIENCE", value_name = "AUDIENCE", default_value = AUDIENCE)]
     oidc_audience: String,
-    /// Where GitHub and Forgejo give out identities
+    /// URL at which GitHub or Forgejo issues identity tokens
     #[arg(long, env = "ACTIONS_ID_TOKEN_REQUEST_URL", hide = true, hide_env_values = true)]
     id_token_request_url: Option<String>,
-    /// What they want to see for it
+    /// Token that authorises the request for an identity token
     #[arg(long, env = "ACTIONS_ID_TOKEN_REQUEST_TOKEN", hide = true, hide_env_values = true)]
     id_token_request_token: Option<String>,
-    /// Domain of the gateway, instead of the answer's
+    /// Domain of the gateway; overrides the routing answer
     #[arg(long, env = "BUILDKIT_OPERATOR_GATEWAY_HOST", value_name = "DOMAIN", value_parser = crate::names::domain_or_nothing)]
     gateway_host: Option<String>,
     /// Address of the gateway, when DNS does not know its names

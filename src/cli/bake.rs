@@ -24,7 +24,7 @@ use crate::client::builder::{Bake, Builder, Job, Wanted, find, is_remote};
                        SIGTERM. File, targets and overrides are read before a daemon is woken."
 )]
 pub struct BakeArgs {
-    /// Targets and groups of the file [default: default]; the URL of a repository before them has the file there
+    /// Targets and groups of the file [default: default]; put a repository URL first to use its file
     #[arg(value_name = "TARGET")]
     targets: Vec<String>,
     /// Further arguments of `docker buildx bake`
@@ -48,10 +48,11 @@ pub struct BakeArgs {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Definition")]
 struct DefinitionArgs {
-    /// Bake file (HCL, JSON) or Compose file; may be repeated [default: compose.yaml, docker-compose.yml, docker-bake.json, docker-bake.hcl and their overrides, as far as they are there]
+    /// Bake file (HCL, JSON) or Compose file; may be repeated [default: compose.yaml,
+    /// docker-compose.yml, docker-bake.json, docker-bake.hcl and their overrides, where they exist]
     #[arg(long = "file", short, value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Other value of a field, such as `web.args.A=1` or `*.tags=r.example.org/web:1`; may be repeated
+    /// Override of a field, such as `web.args.A=1` or `*.tags=r.example.org/web:1`; may be repeated
     #[arg(long = "set", value_name = "TARGET.FIELD=VALUE")]
     overrides: Vec<String>,
     /// Value of a variable of the file; may be repeated

@@ -36,10 +36,10 @@ pub enum CertsCommand {
     /// The files have mode 0600, and a directory that is made has mode 0700. Files with other
     /// content are not overwritten, and then nothing is written. Prints the paths.
     Export(export::ExportArgs),
-    /// Make or renew in the cluster, now, what the next `cluster init` would
+    /// Issue or renew now what the next `cluster init` would
     ///
-    /// Certificates by their declarations in the cluster, and tokens that are missing. What is as
-    /// wanted is not written. A daemon reads its certificate when it starts.
+    /// Issues the certificates that are declared in the cluster, and missing tokens. Secrets that
+    /// are up to date are not written. A daemon reads its certificate when it starts.
     Issue(issue::IssueArgs),
     /// Replace the certificate authority while builds go on, in three stages
     ///

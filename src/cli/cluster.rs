@@ -38,13 +38,13 @@ pub enum ClusterCommand {
     Check(Box<check::CheckArgs>),
     /// Print components, levels, readiness and drift; exit code 4 when not ready
     Status(status::StatusArgs),
-    /// Print the runs that wrote, the latest last
+    /// Print the runs that changed the installation, oldest first
     History(history::HistoryArgs),
     /// Go back to what an earlier run had installed
     Rollback(rollback::RollbackArgs),
     /// Remove everything, in reverse; caches stay unless --delete-caches
     Uninstall(uninstall::UninstallArgs),
-    /// Let Helm know its release again that `init --adopt` made it forget
+    /// Restore the Helm release that `init --adopt` made Helm forget
     Unadopt(unadopt::UnadoptArgs),
 }
 
@@ -56,7 +56,7 @@ pub struct LimitArgs {
     pub concurrency: u16,
 }
 
-/// How a run that writes is told, and what it may take.
+/// Output and limits of a run that writes.
 #[derive(Clone, Debug, Args)]
 pub struct RunArgs {
     /// How to print events.
@@ -73,7 +73,7 @@ pub struct RunArgs {
     pub timeout: Duration,
 }
 
-/// What is looked at, and how it is told.
+/// Bundle, output and limits of a run that only reads.
 #[derive(Clone, Debug, Args)]
 pub struct LookArgs {
     /// Which bundle.

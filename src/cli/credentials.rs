@@ -32,7 +32,7 @@ use installed::Installed;
                        What cannot be read from the installation is named with the options."
 )]
 pub struct CredentialsArgs {
-    /// For whom
+    /// Format of the credentials
     #[arg(long, value_enum, default_value_t = Format::Env)]
     format: Format,
     /// Address of the routing API [default: `api.DOMAIN` through the gateway, else the Service within the cluster]
@@ -80,7 +80,7 @@ enum Format {
     Github,
     /// GitLab: `glab` commands that set variables, or change them.
     Gitlab,
-    /// Programs, and whoever sets the variables by hand, as for Forgejo.
+    /// JSON, for programs and for setting the variables by hand, as for Forgejo.
     Json,
 }
 

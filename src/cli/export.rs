@@ -18,7 +18,7 @@ use super::{Global, Output, OutputArgs};
 /// Write the manifests for GitOps; needs no cluster.
 #[derive(Debug, Args)]
 pub struct ExportArgs {
-    /// In which form
+    /// Format of the export
     #[arg(long, value_enum, default_value_t = Form::Plain)]
     format: Form,
     /// Folder to write to: empty, missing, or an earlier export

@@ -40,7 +40,7 @@ const LOOK: Duration = Duration::from_millis(200);
 pub struct LogsArgs {
     /// Key of the project
     key: ProjectKey,
-    /// Go on with what it says from now on
+    /// Keep printing new output
     #[arg(long, short)]
     follow: bool,
     /// Where the farm is.
@@ -73,7 +73,7 @@ pub struct RmArgs {
     /// End its builds, too
     #[arg(long)]
     cut_builds: bool,
-    /// How long to wait until its cache has gone; what takes longer goes on, and is an error here
+    /// How long to wait for the cache to be deleted; after that the command fails and the deletion continues
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = humantime::parse_duration)]
     wait: Duration,
     /// Where the farm is.
@@ -87,7 +87,7 @@ pub struct RmArgs {
 /// Empty the caches of projects that nobody has used for long.
 #[derive(Debug, Args)]
 pub struct PruneArgs {
-    /// Keys of projects, whenever they were used [default: all that were not used for --unused-for]
+    /// Keys of projects, however recently used [default: all that were not used for --unused-for]
     keys: Vec<ProjectKey>,
     /// How long a project must not have been used
     #[arg(long, value_name = "DURATION", default_value = "30d", value_parser = humantime::parse_duration)]

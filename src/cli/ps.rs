@@ -42,7 +42,7 @@ const UNSEEN: u16 = u16::MAX;
     whole shows 3/6, for example."
 )]
 pub struct PsArgs {
-    /// Go on: redraw on a terminal, else print what changes; Ctrl-C ends it
+    /// Keep watching: redraw on a terminal, else print what changes; Ctrl-C ends it
     #[arg(long, short)]
     watch: bool,
     /// How to print results; with --watch, json is one line for each change

@@ -12,11 +12,11 @@ use crate::local::steps::runtime::{self, RunArgs};
 /// One of them.
 #[derive(Debug, Subcommand)]
 pub enum StepCommand {
-    /// Become a daemon in a network of its own
+    /// Start a daemon in its own network namespace
     Enter(EnterArgs),
-    /// Take what is allowed of this host's loopback into that
+    /// Relay the allowed loopback ports of this host into that namespace
     Relay(RelayArgs),
-    /// Take rights from a step, and become runc
+    /// Drop a step's privileges and run runc
     Run(RunArgs),
 }
 

@@ -31,7 +31,7 @@ pub enum TokenCommand {
 /// Which token.
 #[derive(Debug, Args)]
 pub struct RotateArgs {
-    /// Make no new token, but end the old one
+    /// Revoke the previous token instead of making a new one
     #[arg(long)]
     drop_previous: bool,
     #[command(flatten)]

@@ -39,7 +39,7 @@ pub struct UpCommand {
     /// How it logs.
     #[command(flatten)]
     pub log: LogArgs,
-    /// Lines that only scroll, on a terminal too
+    /// Print plain lines instead of a live view, even on a terminal
     #[arg(long)]
     plain: bool,
     /// What it is shown on.

@@ -27,7 +27,7 @@ pub struct WaitIdleArgs {
     /// Control socket of the companion
     #[arg(long, value_name = "PATH", default_value = super::CONTROL_SOCKET, env = "BUILDKIT_OPERATOR_CONTROL_SOCKET")]
     pub control_socket: PathBuf,
-    /// The daemon's socket, asked when the companion cannot be
+    /// The daemon's socket, used when the companion is unreachable
     #[arg(long, value_name = "ADDRESS", default_value = super::BUILDKIT_ADDRESS, env = "BUILDKIT_OPERATOR_BUILDKIT_ADDR")]
     pub buildkit_addr: SocketAddress,
     /// Seconds to wait at most

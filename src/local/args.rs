@@ -80,7 +80,8 @@ pub struct UpArgs {
     /// `https://api.<domain>`
     #[arg(long, value_name = "ADDRESS")]
     pub api_listen: Option<ListenAddress>,
-    /// Address of /metrics, /healthz and /readyz for whoever reaches it, beside `control.sock` in the state folder
+    /// Address of /metrics, /healthz and /readyz, without authentication, in addition to
+    /// `control.sock` in the state folder
     #[arg(long, value_name = "ADDRESS")]
     pub metrics_addr: Option<ListenAddress>,
     /// How long builds may go on after the first Ctrl-C or SIGTERM; the second ends them
@@ -89,7 +90,7 @@ pub struct UpArgs {
     /// How many daemons one source may wake a minute by dialling them; 0 lifts the limit
     #[arg(long, value_name = "N", default_value_t = 60)]
     pub wakes_per_source: u32,
-    /// How long a stream may rest without a byte; 0s for any time
+    /// How long a stream may be idle; 0s lifts the limit
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = humantime::parse_duration)]
     pub stream_idle: Duration,
     /// How much at once.
@@ -116,7 +117,8 @@ pub struct DaemonArgs {
     /// Cgroup below which each daemon has its own [default: this process's, at the top with cgroup v1; "" for none]
     #[arg(long, value_name = "PATH")]
     pub cgroup: Option<String>,
-    /// What daemons run: auto is the buildkitd of PATH, else that of the stock image; or a file, a folder, an image
+    /// Which BuildKit the daemons run: auto is the buildkitd of PATH, else that of the stock image;
+    /// or a file, a folder, an image
     #[arg(long, value_name = "auto|PATH|IMAGE", default_value_t = Buildkit::Auto)]
     pub buildkit: Buildkit,
     /// Registry that has the same images, such as mirror.example.org/hub
@@ -125,7 +127,7 @@ pub struct DaemonArgs {
     /// Where Docker keeps credentials of registries.
     #[arg(long, env = "DOCKER_CONFIG", hide = true, hide_env = true)]
     pub docker_config: Option<OsString>,
-    /// File of the buildkitd.toml that all daemons begin with
+    /// Base buildkitd.toml for all daemons
     #[arg(long, value_name = "FILE")]
     pub buildkitd_config: Option<PathBuf>,
     /// Port that daemons listen on, each on a loopback address of its own
@@ -149,7 +151,7 @@ pub struct DaemonArgs {
     /// Snapshots to keep of each cache
     #[arg(long, value_name = "N", default_value_t = 3)]
     pub keep_snapshots: usize,
-    /// Let untrusted builds run beside others, though nothing but a process is between them
+    /// Let untrusted builds run beside others, with only process isolation between them
     #[arg(long)]
     pub allow_unisolated_forks: bool,
     /// Variable that daemons get beside PATH, HOME, proxies and the like; may be repeated. Steps of builds do not see it
@@ -159,8 +161,8 @@ pub struct DaemonArgs {
     /// metadata
     #[arg(long)]
     pub allow_host_network: bool,
-    /// Let steps see all processes of this host, and signal those of the user who runs this; only where an ordinary
-    /// user's steps cannot have their own
+    /// Let steps see all processes of this host, and signal those of the user who runs this; only
+    /// for hosts where rootless steps cannot get their own process namespace
     #[arg(long)]
     pub allow_host_processes: bool,
     /// TCP port of 127.0.0.1 that builds may reach, such as that of a registry on this host; may be repeated
@@ -189,8 +191,8 @@ pub struct LifeArgs {
     /// Age in seconds at which a build that was never released stops holding its daemon
     #[arg(long, value_name = "SECONDS", default_value_t = 7200, value_parser = clap::value_parser!(u32).range(1..))]
     pub max_build_seconds: u32,
-    /// Age in seconds from which it may do so sooner, when neither a build nor a stream is there; 0 waits for the
-    /// full age
+    /// Age in seconds at which an unreleased build stops holding a daemon that has no build and no
+    /// stream; 0 waits for --max-build-seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 600)]
     pub unused_entry_seconds: u32,
     /// Builds that may be in flight at once on one project

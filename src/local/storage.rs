@@ -28,11 +28,11 @@ use super::mounts;
 pub enum Kind {
     /// The best that the file system of the state folder can do.
     Auto,
-    /// A subvolume each; copies share what is the same, and are made at any time.
+    /// One subvolume per cache; copies share unchanged data and can be made while the daemon runs.
     Btrfs,
-    /// A folder each; copies share what is the same (XFS, btrfs).
+    /// One folder per cache; copies share unchanged data (XFS, btrfs).
     Reflink,
-    /// A folder each; copies are whole.
+    /// One folder per cache; copies duplicate all data.
     Dir,
 }
 

@@ -52,7 +52,7 @@ pub(in crate::cli) struct RunArgs {
     /// Repeat a build this often when its daemon goes away, even if steps had begun
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub(super) retries: u32,
-    /// Check what can be checked here, print the commands that would be run, and call nobody
+    /// Run the local checks and print the commands, without contacting the farm
     #[arg(long)]
     pub(in crate::cli) dry_run: bool,
     /// Where buildx keeps its builders
@@ -146,7 +146,7 @@ pub(in crate::cli) struct RouteArgs {
     /// Component of a monorepo
     #[arg(long, env = "BUILDKIT_OPERATOR_NAME", value_name = "NAME")]
     pub(super) name: Option<String>,
-    /// Target that has a daemon of its own; of a build also the stage of the Dockerfile, unless --stage names another
+    /// Target that has a daemon of its own; for `build` also the stage of the Dockerfile, unless --stage names another
     #[arg(long, env = "BUILDKIT_OPERATOR_TARGET", value_name = "TARGET")]
     pub(super) target: Option<String>,
     /// Architecture to build natively: amd64, arm64; several make one image for all, with docker
@@ -165,10 +165,11 @@ pub(in crate::cli) struct RouteArgs {
         value_parser = duration
     )]
     pub(super) route_wait: Duration,
-    /// Ask for the build only once the daemon is ready: where a proxy cuts answers that take long
+    /// Request the build only once the daemon is ready; use this behind a proxy that cuts slow answers
     #[arg(long, env = "BUILDKIT_OPERATOR_WAIT_WARM", value_parser = yes_or_no)]
     pub(super) wait_warm: bool,
-    /// How long one call of the routing API may take, which is repeated then [default: as long as --route-wait; 10 s to release a build]
+    /// How long one call of the routing API may take before it is retried [default: as long as
+    /// --route-wait; 10 s to release a build]
     #[arg(long, env = "BUILDKIT_OPERATOR_API_TIMEOUT", value_name = "DURATION", value_parser = call)]
     pub(super) api_timeout: Option<Maybe<Duration>>,
 }
@@ -182,10 +183,10 @@ pub(in crate::cli) struct AccessArgs {
     /// Client certificate, without a folder: PEM, PEM in base64, or a file
     #[arg(long, env = "BUILDKIT_OPERATOR_CERT", value_name = "PEM|FILE", hide_env_values = true)]
     pub(in crate::cli) cert: Option<String>,
-    /// Its key, likewise
+    /// Key of the client certificate, in the same forms as --cert
     #[arg(long, env = "BUILDKIT_OPERATOR_KEY", value_name = "PEM|FILE", hide_env_values = true)]
     pub(super) key: Option<String>,
-    /// Port of the gateway, instead of the answer's
+    /// Port of the gateway; overrides the routing answer
     #[arg(long, env = "BUILDKIT_OPERATOR_GATEWAY_PORT", value_name = "PORT", value_parser = port)]
     pub(super) gateway_port: Option<Maybe<u16>>,
     /// A farm on this host, used when no address of a routing API is given.

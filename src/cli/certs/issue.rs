@@ -17,13 +17,13 @@ use crate::names::OPERATOR_NAMESPACE;
 /// What to make, and where it is said.
 #[derive(Debug, Args)]
 pub struct IssueArgs {
-    /// Certificate that gets a successor before its time: daemon, client, api; may be repeated
+    /// Certificate to renew early: daemon, client, api; may be repeated
     #[arg(long, value_name = "NAME")]
     renew: Vec<String>,
-    /// Namespace of the control plane, whose ConfigMap says what is made
+    /// Namespace of the control plane, whose ConfigMap holds the declarations
     #[arg(long, value_name = "NAMESPACE", default_value = OPERATOR_NAMESPACE)]
     operator_namespace: String,
-    /// File that says it instead: the first step of an export has it mounted
+    /// Read the declarations from this file instead; the first step of an export mounts it
     #[arg(long, value_name = "FILE", hide = true)]
     declared: Option<PathBuf>,
     /// How long it may take

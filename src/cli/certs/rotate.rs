@@ -28,16 +28,16 @@ use crate::names::OPERATOR_NAMESPACE;
 /// How to go on.
 #[derive(Debug, Args)]
 pub struct RotateArgs {
-    /// Begin the next stage, if one has begun
+    /// Begin the next stage of a rotation in progress
     #[arg(long = "continue")]
     go_on: bool,
-    /// Begin the next stage if the present one is that old: for a schedule
+    /// Begin the next stage if the current one is at least this old; for scheduled runs
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration, conflicts_with = "go_on")]
     overlap: Option<Duration>,
-    /// Give up, which is possible as long as the old authority signs
+    /// Abort the rotation; possible while the old authority still signs
     #[arg(long, conflicts_with_all = ["go_on", "overlap"])]
     abort: bool,
-    /// Go on although the stage has just begun, or daemons run that do not know of it
+    /// Continue even if the stage has just begun, or daemons from before it still run
     #[arg(long)]
     force: bool,
     /// Namespace of the control plane

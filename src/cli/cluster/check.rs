@@ -26,11 +26,11 @@ pub struct CheckArgs {
     /// What is looked at.
     #[command(flatten)]
     pub look: LookArgs,
-    /// Print the least roles that suffice for these commands, as manifests for `kubectl apply --server-side`, and
-    /// check nothing; without names, for all that take nothing but what is installed: init, rollback, uninstall, rotate
+    /// Print the minimal roles for these commands, as manifests for `kubectl apply --server-side`,
+    /// and check nothing; without names, the roles for init, rollback, uninstall and rotate
     #[arg(long, value_name = "COMMAND", num_args = 0.., require_equals = true, value_delimiter = ',', default_missing_values = USUAL)]
     pub print_rbac: Option<Vec<Purpose>>,
-    /// Who is to have these roles
+    /// Service account that gets these roles
     #[arg(long, value_name = "NAMESPACE/NAME", requires = "print_rbac", default_value_t = Default::default())]
     pub service_account: Subject,
 }

@@ -21,7 +21,7 @@ pub struct InitArgs {
     /// Which bundle.
     #[command(flatten)]
     pub bundle: BundleArgs,
-    /// How it is told, and what it may take.
+    /// Output and limits.
     #[command(flatten)]
     pub run: RunArgs,
     /// What is allowed.
@@ -30,7 +30,7 @@ pub struct InitArgs {
     /// Which components.
     #[command(flatten)]
     pub choice: ChoiceArgs,
-    /// Install although checks of the cluster fail; what they find is a warning then
+    /// Install even if checks of the cluster fail; their findings become warnings
     #[arg(long)]
     pub skip_checks: bool,
     /// Kill the process there: intent, apply:N or level:rcN

@@ -16,7 +16,8 @@ pub struct AllowArgs {
     /// Take over fields that other managers own
     #[arg(long)]
     pub force_conflicts: bool,
-    /// Delete what is deleted with consent only: namespaces that hold anything else, definitions with live objects, volumes, more than a third of all
+    /// Allow deletions that need consent: namespaces that hold anything else, definitions with live
+    /// objects, volumes, more than a third of all objects
     #[arg(long)]
     pub confirm_prune: bool,
 }

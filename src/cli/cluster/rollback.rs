@@ -19,7 +19,7 @@ pub struct RollbackArgs {
     /// Which installation.
     #[command(flatten)]
     pub place: WhereArgs,
-    /// How it is told, and what it may take.
+    /// Output and limits.
     #[command(flatten)]
     pub run: RunArgs,
     /// What is allowed.

@@ -15,16 +15,16 @@ pub struct UninstallArgs {
     /// Which installation.
     #[command(flatten)]
     pub place: WhereArgs,
-    /// How it is told, and what it may take.
+    /// Output and limits.
     #[command(flatten)]
     pub run: RunArgs,
     /// Delete the caches of all projects, too; they cannot be brought back
     #[arg(long)]
     pub delete_caches: bool,
-    /// Go on although builds run, which end
+    /// Uninstall even while builds run, which ends them
     #[arg(long)]
     pub cut_builds: bool,
-    /// Print what would go, and write nothing; exit code 3 when there is anything
+    /// Print what would be deleted, and write nothing; exit code 3 when there is anything to delete
     #[arg(long)]
     pub dry_run: bool,
     /// Kill the process there: intent or apply:N

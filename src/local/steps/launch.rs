@@ -39,7 +39,7 @@ pub struct EnterArgs {
     /// Port of this host's loopback address that is reached from within
     #[arg(long, value_name = "PORT")]
     host_port: Vec<u16>,
-    /// What to become
+    /// Command to execute
     #[arg(last = true, required = true, value_name = "WORD")]
     words: Vec<OsString>,
 }

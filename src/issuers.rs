@@ -186,7 +186,7 @@ impl Issuers {
         if provider.has_default_audience() {
             info!(
                 oidc.issuer = provider.issuer.as_str(),
-                "the audience is the default of every farm: one that a job trusts can use its token here; give this farm \
+                "the audience is the default of every farm: another farm can replay a job's token here; give this farm \
                  an audience of its own"
             );
         }
@@ -257,7 +257,7 @@ impl Issuer {
             }
             Ok(_) => {}
             Err(error) if !was_failing => {
-                warn!(oidc.issuer = issuer, error = describe(error), "cannot look up an issuer's keys, trying on");
+                warn!(oidc.issuer = issuer, error = describe(error), "cannot look up an issuer's keys, trying again");
             }
             Err(_) => {}
         }

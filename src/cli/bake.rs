@@ -92,7 +92,7 @@ pub fn run(args: BakeArgs, global: &Global) -> ExitCode {
 async fn bake(mut args: BakeArgs, global: &Global) -> Result<u8, Failure> {
     if global.context.is_some() {
         let error = anyhow!("--context means nothing to bake: the file names what is built");
-        return Err(Failure::new(Code::Usage, error).hint("run it in the folder that the file counts from"));
+        return Err(Failure::new(Code::Usage, error).hint("run it in the folder that the file's paths are relative to"));
     }
     let local = trip::host(&mut args.access).await?;
     let context = args.targets.first().filter(|target| is_remote(target)).map_or(".", String::as_str);
@@ -119,7 +119,7 @@ impl BakeArgs {
             let elsewhere = self.targets.first().is_some_and(|target| is_remote(target));
             if !elsewhere && !file.is_file() {
                 let error = anyhow!("there is no bake or Compose file \"{}\"", file.display());
-                return Err(Failure::new(Code::Usage, error).hint("--file counts from here"));
+                return Err(Failure::new(Code::Usage, error).hint("--file is relative to the current folder"));
             }
         }
         if let Some(path) = metadata_file {

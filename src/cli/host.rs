@@ -257,7 +257,7 @@ pub fn accept(args: &AcceptArgs, global: &Global) -> Result<(), Failure> {
             let path = format!("/projects/{key}/accept");
             let accepted: Accepted = ask(&socket, Method::POST, &path, PATIENCE).await.map_err(refused)?;
             let what = match accepted.pinned {
-                true => "is the next repository's that proves its name",
+                true => "goes to the next verified repository of that name",
                 false => "was pinned to no repository",
             };
             let document = json!({"key": key.as_str(), "pinned": accepted.pinned});

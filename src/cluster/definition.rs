@@ -48,7 +48,7 @@ pub(super) async fn examine(cluster: &Cluster, object: &Object, live: &Value) ->
         cluster.report(Event::Warning { message });
     }
     for version in plan::dropped_served(live, &object.body) {
-        let message = format!("{}: version {version} is no longer served; who still asks for it gets a 404", object.id);
+        let message = format!("{}: version {version} is no longer served; requests for it get a 404", object.id);
         cluster.report(Event::Warning { message });
     }
     Ok(stored)

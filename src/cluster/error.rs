@@ -83,7 +83,7 @@ pub enum RequestError {
         causes: Vec<Cause>,
     },
     /// The new definition would make live objects unwritable.
-    #[error("{object}: the new schema does not accept what there is:{}", lines(broken))]
+    #[error("{object}: the new schema does not accept existing objects:{}", lines(broken))]
     Unfit {
         /// The definition.
         object: Box<ObjectId>,
@@ -106,7 +106,7 @@ pub enum RequestError {
         object: Box<ObjectId>,
     },
     /// A webhook could not be called until the deadline.
-    #[error("{webhook} does not answer, and the API server refuses what it is to see: {why}")]
+    #[error("{webhook} does not answer, and the API server refuses the requests that it must check: {why}")]
     Webhook {
         /// `webhook "a" of ValidatingWebhookConfiguration "b"`.
         webhook: String,

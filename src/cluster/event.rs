@@ -240,7 +240,7 @@ impl fmt::Display for Event {
             Self::Ready { object } => write!(f, "ready {object}"),
             Self::LevelReady { runlevel, duration_ms } => write!(f, "{runlevel}: ready after {duration_ms} ms"),
             Self::Retrying { request, why, delay_ms } => write!(f, "trying again in {delay_ms} ms to {request}: {why}"),
-            Self::Stopping => write!(f, "stopping after the requests in flight; once more stops at once"),
+            Self::Stopping => write!(f, "stopping after the requests in flight; Ctrl-C again stops at once"),
             Self::Warning { message } => write!(f, "warning: {message}"),
         }
     }

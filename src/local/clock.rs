@@ -44,11 +44,9 @@ pub async fn watch(core: Arc<Core>) {
         let Some(by) = jumped(Timestamp::now().duration_since(wall), steady.elapsed()) else { continue };
         let shown = shown(by);
         if by.is_negative() {
-            tracing::warn!(
-                "the clock of this host went back by {shown}: times that were noted later are taken for now"
-            );
+            tracing::warn!("the clock of this host went back by {shown}: timestamps in the future are reset to now");
             if let Err(error) = rewind(&core).await {
-                tracing::warn!(%error, "times that are yet to come could not be changed");
+                tracing::warn!(%error, "timestamps in the future could not be reset");
             }
         } else {
             tracing::warn!(

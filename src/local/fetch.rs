@@ -57,7 +57,7 @@ pub enum FetchError {
         source: Box<OciDistributionError>,
     },
     /// The registry does not have the digest that this state folder has pinned.
-    #[error("cannot pull \"{image}\": the registry has not got {digest}, which it was when it first came here")]
+    #[error("cannot pull \"{image}\": the registry has not got {digest}, the digest pinned at its first pull")]
     Held {
         /// The image, as asked for.
         image: String,
@@ -81,7 +81,7 @@ pub enum FetchError {
         source: io::Error,
     },
     /// The download does not match its digest.
-    #[error("cannot pull \"{image}\": what came is not {digest}, but {came}")]
+    #[error("cannot pull \"{image}\": the download is not {digest}, but {came}")]
     Differs {
         /// The image, as asked for.
         image: String,
@@ -114,7 +114,7 @@ impl FetchError {
     pub fn hint(&self) -> Option<String> {
         match self {
             Self::Pull { .. } | Self::Cut { .. } => Some(
-                "what came is kept, and the next `up` goes on from there; --buildkit-mirror names a registry that has \
+                "the download is kept, and the next `up` resumes it; --buildkit-mirror names a registry that has \
                  the same images, --buildkit PATH a buildkitd that is here already"
                     .to_owned(),
             ),

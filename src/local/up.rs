@@ -165,8 +165,8 @@ async fn recover(core: &Arc<Core>) -> Result<HashMap<String, Process>, UpError> 
     }
     if clock::rewind(core).await? > 0 {
         tracing::warn!(
-            "the state knows of times that are yet to come, so this host's clock was put back, or is wrong now: they \
-             are taken for now"
+            "the state has timestamps in the future, so this host's clock was put back, or is wrong now: they \
+             are reset to now"
         );
     }
     Ok(daemons)

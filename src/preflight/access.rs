@@ -178,7 +178,7 @@ pub fn judge(needs: &Needs, lacking: &BTreeSet<Permission>, user: &str, purposes
     let account = user.strip_prefix("user \"system:serviceaccount:").and_then(|rest| rest.strip_suffix('"'));
     let account = account.map_or_else(|| "NAMESPACE/NAME".to_owned(), |account| account.replacen(':', "/", 1));
     let hint = format!(
-        "let {user} do so: somebody who may runs `bko-install cluster check {} --service-account {account} | kubectl \
+        "let {user} do so: an administrator runs `bko-install cluster check {} --service-account {account} | kubectl \
          apply --server-side -f -`",
         Purpose::printed_by(purposes)
     );
@@ -188,7 +188,7 @@ pub fn judge(needs: &Needs, lacking: &BTreeSet<Permission>, user: &str, purposes
     let grants = missing(&needs.grants);
     let unbound: BTreeSet<Permission> = grants.iter().filter(|grant| !may_escalate(grant, lacking)).cloned().collect();
     if !unbound.is_empty() {
-        let message = format!("nobody may give away what they do not have, and our Roles give it: {}", list(&unbound));
+        let message = format!("you must hold the permissions that our Roles grant: {}", list(&unbound));
         findings.push(Check::Permissions.fail(message, hint));
     }
     let checks = missing(&needs.checks);

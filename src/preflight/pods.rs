@@ -69,7 +69,7 @@ pub fn refused(check: Check, trial: &Trial, code: u16, message: &str, room: Room
     let quota = message.contains("exceeded quota") || message.contains("failed quota");
     if (room.relabelled && security) || (room.stand_in && (security || quota)) {
         // The refusal depends on the namespace, and the pod's real namespace will differ.
-        return check.ok(format!("{what}: accepted but for what its namespace will allow"));
+        return check.ok(format!("{what}: accepted, subject to its namespace's policy"));
     }
     if room.stand_in {
         let message =

@@ -224,7 +224,7 @@ impl Crowded {
         if self.told.is_none_or(|when| when.elapsed() > SPACING) {
             self.told = Some(Instant::now());
             let connections = std::mem::take(&mut self.since);
-            warn!(listener = self.name, connections, "all connections are taken: those that do not ask make way");
+            warn!(listener = self.name, connections, "all connections are taken: closing idle and slow ones");
         }
     }
 }

@@ -227,7 +227,7 @@ pub(crate) async fn a_repository_that_took_anothers_name_gets_its_cache_only_whe
     jobs.begin(&["--allow-unisolated-forks"]).await?;
     asks(&jobs, &ids(99, "65"), 403)?;
     let said = printed(jobs.farm.run("accept", &[KEY])?)?;
-    ensure!(said.contains("is the next repository's that proves its name"), "{said}");
+    ensure!(said.contains("goes to the next verified repository of that name"), "{said}");
     asks(&jobs, &ids(99, "65"), 200)?;
     asks(&jobs, &ids(74, "65"), 403)?;
     let unknown = jobs.farm.run("accept", &["p0000000000000000"])?;

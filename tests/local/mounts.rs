@@ -95,7 +95,8 @@ pub(crate) async fn what_a_killed_daemon_left_is_in_nobodys_way(machine: Arc<Mac
         // Nor does the second Ctrl-C.
         let (_, _build) = building(&mut farm, seconds + 30).await?;
         farm.signal(Signal::INT)?;
-        farm.until("it says how to end at once", SOON, |farm| Ok(farm.said().contains("once more ends them"))).await?;
+        farm.until("it says how to end at once", SOON, |farm| Ok(farm.said().contains("a second signal ends them")))
+            .await?;
         farm.signal(Signal::INT)?;
         farm.until("up ends", SOON, |farm| Ok(farm.ended()?.is_some())).await?;
         ensure!(mounted(&farm)?.is_empty() && sleeping(seconds + 30).is_empty(), "{:?}", mounted(&farm)?);

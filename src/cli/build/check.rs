@@ -53,11 +53,13 @@ fn sources(spec: &Spec) -> Result<(), Failure> {
         None => Err(usage(missing(&folder.join("Dockerfile")), "name another with --file")),
         Some(file) if file.is_file() || file == Path::new("-") || is_remote(&file.to_string_lossy()) => Ok(()),
         Some(file) if folder.join(file).is_file() => {
-            let hint =
-                format!("--file counts from here and not from the context: --file {}", folder.join(file).display());
+            let hint = format!(
+                "--file is relative to the current folder, not the context: --file {}",
+                folder.join(file).display()
+            );
             Err(usage(missing(file), &hint))
         }
-        Some(file) => Err(usage(missing(file), "--file counts from here and not from the context")),
+        Some(file) => Err(usage(missing(file), "--file is relative to the current folder, not the context")),
     }
 }
 

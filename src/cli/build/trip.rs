@@ -155,7 +155,7 @@ impl Trip<'_> {
         };
         let gateway = access.api.gateway(access.gateway_port.flatten());
         let mut text =
-            "# What stands in <> is not known yet, and where a daemon is, /route answers: this is where most are.\n"
+            "# Values in <> are not known yet. The daemon's address is the usual one; /route gives the real one.\n"
                 .to_owned();
         let (mut nodes, mut ends) = (Vec::new(), String::new());
         for request in &requests {

@@ -157,7 +157,7 @@ fn brake(daemons: &[String], since: Timestamp, now: Timestamp) -> Result<(), Fai
         return Ok(());
     }
     let error = anyhow!(
-        "{} started before {known} and trust what was trusted then: {}",
+        "{} started before {known} and still use the earlier ca.pem: {}",
         if daemons.len() == 1 { "1 daemon was".to_owned() } else { format!("{} daemons were", daemons.len()) },
         daemons.join(", ")
     );

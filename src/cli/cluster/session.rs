@@ -97,7 +97,7 @@ pub(in crate::cli) fn failure(error: InstallError) -> Failure {
             Failure::new(Code::Refused, error).hint("wait until they have ended, or cut them with --cut-builds")
         }
         error @ InstallError::Undeleted(_) => Failure::new(Code::Failed, error)
-            .hint("mend what keeps them, and run the same command again: it goes on from there"),
+            .hint("fix what blocks them, and run the same command again: it goes on from there"),
         error @ InstallError::LostSecret(_) => {
             Failure::new(Code::Failed, error).hint("`bko-install cluster init` makes it again; go back after that")
         }

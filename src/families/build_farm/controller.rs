@@ -89,7 +89,7 @@ pub enum ReconcileError {
         source: Box<kube::Error>,
     },
     /// The decision was made under an older epoch of the gate.
-    #[error("another replica is further: {0} is of a later epoch of the gate")]
+    #[error("another replica is ahead: {0} has a later epoch of the gate")]
     Overtaken(String),
     /// The status could not be written.
     #[error(transparent)]

@@ -99,7 +99,7 @@ impl Keeper {
             write(layout.configuration(key), &daemon.alone())?;
             self.forget(&daemon, &folder)
                 .await
-                .map_err(|why| format!("cannot take from a copy what is not for it: {why}"))?;
+                .map_err(|why| format!("cannot remove cache mounts from a fork's cache: {why}"))?;
         }
         write(layout.configuration(key), &daemon.toml)?;
         write(running_as(&folder), &fingerprint)?;

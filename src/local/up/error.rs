@@ -119,7 +119,7 @@ pub enum UpError {
     #[error("--host-port {0}: the farm itself has this port, and builds must not reach it")]
     HostPort(u16),
     /// The runtime wrapper for steps cannot be written.
-    #[error("cannot write what steps are run with below \"{}\"", .0.display())]
+    #[error("cannot write the runc wrapper below \"{}\"", .0.display())]
     StepRuntime(PathBuf, #[source] io::Error),
     /// A port is taken.
     #[error("listen on {address} ({flag})")]

@@ -92,7 +92,7 @@ pub(super) async fn serve(
 
     signals.next().await;
     readiness.set("ending", false);
-    tracing::info!("ending when the builds have ended; once more ends them");
+    tracing::info!("ending when the builds have ended; a second signal ends them");
     tell_what_is_waited_for(&core, &info);
     core.draining.cancel();
     let cutting = core.cutting.clone();

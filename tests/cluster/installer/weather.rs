@@ -336,7 +336,9 @@ pub(crate) async fn a_webhook_that_is_down_is_named_once(cluster: Arc<Cluster>) 
     let run = farm.init(&["--timeout=5s"]).await?.expect(4);
     farm.kubectl(&["delete", "validatingwebhookconfiguration", &name], "").await?;
     let named = format!("webhook \"down.example.org\" of ValidatingWebhookConfiguration \"{name}\" does not answer");
-    run.says(&format!("error: {named}, and the API server refuses what it is to see: Post \"https://127.0.0.1:1/x"));
+    run.says(&format!(
+        "error: {named}, and the API server refuses the requests that it must check: Post \"https://127.0.0.1:1/x"
+    ));
     run.says("failurePolicy");
     assert_eq!(run.err.matches("trying again").count(), 1, "{}", run.err);
     assert!(run.err.contains(&format!("to check ConfigMap {name}/m")), "{}", run.err);

@@ -31,7 +31,10 @@ async fn what_cannot_work_wakes_nobody_and_a_rehearsal_says_the_same() {
         (&["nowhere"][..], &["there is no folder \"nowhere\""][..]),
         (&["Dockerfile"], &["there is no folder \"Dockerfile\""]),
         (&["../empty"], &["there is no Dockerfile \"../empty/Dockerfile\"", "--file"]),
-        (&["../context", "--file", "../Other"], &["there is no Dockerfile \"../Other\"", "counts from here"]),
+        (
+            &["../context", "--file", "../Other"],
+            &["there is no Dockerfile \"../Other\"", "is relative to the current folder"],
+        ),
         (&["--file", "Missing"], &["there is no Dockerfile \"Missing\""]),
         (
             &["--digest-file", "no/where", "--output", "type=image"],

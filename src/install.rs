@@ -1,7 +1,8 @@
 //! The driver: render → observe → plan → record the intent → for each
 //! runlevel { apply → wait } → prune → record the outcome.
 //!
-//! Shell. A run that is cut off anywhere is completed by the next one.
+//! In: a rendered bundle and options. Out: the executed plan and a record. IO: the API server. A
+//! run that is cut off anywhere is completed by the next one.
 
 mod adopt;
 mod clock;
@@ -39,7 +40,7 @@ use crate::plan::{Desired, Origin, Plan, Record, plan};
 pub struct Prepared {
     /// The changes.
     pub plan: Plan,
-    /// What shall be there.
+    /// The desired objects.
     pub desired: Desired,
     /// The record of the last run.
     pub installed: Option<Record>,
@@ -53,7 +54,7 @@ pub async fn prepare(cluster: &Cluster, wanted: &Installation) -> Result<Prepare
     prepare_again(cluster, wanted, &Rehearsed::default()).await
 }
 
-/// The same, when a part of it has been rehearsed.
+/// Like `prepare`, but skips the dry runs that have already passed.
 async fn prepare_again(
     cluster: &Cluster,
     wanted: &Installation,
@@ -105,7 +106,7 @@ pub async fn init(cluster: &Cluster, wanted: &Installation) -> Result<Plan, Inst
     let rehearsed = Rehearsed::of(&plan);
     drop(plan);
     locked(cluster, &wanted.rendered.operator_namespace, async {
-        // Looks again, now that nobody else writes, and carries out what it sees.
+        // Plan again under the lock, and carry out that plan.
         let mut prepared = prepare_again(cluster, wanted, &rehearsed).await?;
         prepared.plan.made = usize::from(made);
         run::carry_out(cluster, wanted, prepared, Origin::Init).await
@@ -113,7 +114,7 @@ pub async fn init(cluster: &Cluster, wanted: &Installation) -> Result<Plan, Inst
     .await
 }
 
-/// Does something while nobody else may.
+/// Runs an operation while holding the lock.
 async fn locked<T>(
     cluster: &Cluster,
     namespace: &str,

@@ -1,9 +1,8 @@
 //! The plan: what a run will change, in order.
 //!
-//! In: the desired objects, what the API server showed and predicted for each,
-//! the record of the last run. Out: [`Plan`], a value that leaves nothing to
-//! decide while it runs; it is printed exactly as it is executed, and Secret
-//! data is masked in everything printed. Pure.
+//! In: the desired objects, what the API server showed and predicted for each, the record of the
+//! last run. Out: [`Plan`], a value that leaves nothing to decide while it runs; it is printed
+//! exactly as it is executed, and Secret data is masked in everything printed. IO: none.
 
 mod changes;
 mod check;

@@ -1,5 +1,4 @@
-//! `bko-install bake`: what a bake file, or one of Compose, says, on the daemon
-//! of the project.
+//! `bko-install bake`: builds a bake or Compose file on the project's daemon.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -25,7 +24,7 @@ use crate::client::builder::{Bake, Builder, Job, Wanted, find, is_remote};
                        SIGTERM. File, targets and overrides are read before a daemon is woken."
 )]
 pub struct BakeArgs {
-    /// Targets and groups of the file [default: default]; the URL of a repository before them has the file there
+    /// Targets and groups of the file [default: default]; put a repository URL first to use its file
     #[arg(value_name = "TARGET")]
     targets: Vec<String>,
     /// Further arguments of `docker buildx bake`
@@ -49,10 +48,11 @@ pub struct BakeArgs {
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Definition")]
 struct DefinitionArgs {
-    /// Bake file (HCL, JSON) or Compose file; may be repeated [default: compose.yaml, docker-compose.yml, docker-bake.json, docker-bake.hcl and their overrides, as far as they are there]
+    /// Bake file (HCL, JSON) or Compose file; may be repeated [default: compose.yaml,
+    /// docker-compose.yml, docker-bake.json, docker-bake.hcl and their overrides, where they exist]
     #[arg(long = "file", short, value_name = "FILE")]
     files: Vec<PathBuf>,
-    /// Other value of a field, such as `web.args.A=1` or `*.tags=r.example.org/web:1`; may be repeated
+    /// Override of a field, such as `web.args.A=1` or `*.tags=r.example.org/web:1`; may be repeated
     #[arg(long = "set", value_name = "TARGET.FIELD=VALUE")]
     overrides: Vec<String>,
     /// Value of a variable of the file; may be repeated
@@ -92,7 +92,7 @@ pub fn run(args: BakeArgs, global: &Global) -> ExitCode {
 async fn bake(mut args: BakeArgs, global: &Global) -> Result<u8, Failure> {
     if global.context.is_some() {
         let error = anyhow!("--context means nothing to bake: the file names what is built");
-        return Err(Failure::new(Code::Usage, error).hint("run it in the folder that the file counts from"));
+        return Err(Failure::new(Code::Usage, error).hint("run it in the folder that the file's paths are relative to"));
     }
     let local = trip::host(&mut args.access).await?;
     let context = args.targets.first().filter(|target| is_remote(target)).map_or(".", String::as_str);
@@ -115,11 +115,11 @@ impl BakeArgs {
     fn job(&self, keep: &mut Keep<'_>) -> Result<Bake, Failure> {
         let DefinitionArgs { files, metadata_file, .. } = &self.definition;
         for file in files.iter().filter(|file| file.as_os_str() != "-" && !is_remote(&file.to_string_lossy())) {
-            // Where the URL of a repository comes first, it is there.
+            // If the first target is a repository URL, the file is in that repository.
             let elsewhere = self.targets.first().is_some_and(|target| is_remote(target));
             if !elsewhere && !file.is_file() {
                 let error = anyhow!("there is no bake or Compose file \"{}\"", file.display());
-                return Err(Failure::new(Code::Usage, error).hint("--file counts from here"));
+                return Err(Failure::new(Code::Usage, error).hint("--file is relative to the current folder"));
             }
         }
         if let Some(path) = metadata_file {

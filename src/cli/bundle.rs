@@ -41,8 +41,7 @@ pub struct Recorded {
     pub profile: Option<String>,
     /// Overrides of values: [`Values::overrides`] of the last run.
     pub overrides: BTreeMap<String, Value>,
-    /// Values of what is taken over, below those that are given: where they are
-    /// from, and a values file.
+    /// Values of an adopted release: their source and a values file. Explicit values override them.
     pub release: Option<(String, String)>,
 }
 
@@ -173,7 +172,7 @@ fn collect(root: &Path, folder: &Path, files: &mut Vec<(String, String)>) -> any
 
 const DEFAULT_PROFILE: &str = "default";
 
-/// What looks like a path is one.
+/// A name that looks like a path is treated as a path.
 fn profile_source(profile: &str) -> Result<ProfileSource, Failure> {
     if !profile.contains('/') && !profile.ends_with(".yaml") && !profile.ends_with(".yml") {
         return Ok(ProfileSource::Named(profile.to_owned()));

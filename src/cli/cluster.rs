@@ -1,4 +1,7 @@
 //! `bko-install cluster`.
+//!
+//! In: the command's options. Out: events, reports and an exit code. IO: the API server, local
+//! files and the terminal.
 
 mod bundle;
 mod check;
@@ -36,13 +39,13 @@ pub enum ClusterCommand {
     Check(Box<check::CheckArgs>),
     /// Print components, levels, readiness and drift; exit code 4 when not ready
     Status(status::StatusArgs),
-    /// Print the runs that wrote, the latest last
+    /// Print the runs that changed the installation, oldest first
     History(history::HistoryArgs),
     /// Go back to what an earlier run had installed
     Rollback(rollback::RollbackArgs),
     /// Remove everything, in reverse; caches stay unless --delete-caches
     Uninstall(uninstall::UninstallArgs),
-    /// Let Helm know its release again that `init --adopt` made it forget
+    /// Restore the Helm release that `init --adopt` made Helm forget
     Unadopt(unadopt::UnadoptArgs),
 }
 
@@ -54,7 +57,7 @@ pub struct LimitArgs {
     pub concurrency: u16,
 }
 
-/// How a run that writes is told, and what it may take.
+/// Output and limits of a run that writes.
 #[derive(Clone, Debug, Args)]
 pub struct RunArgs {
     /// How to print events.
@@ -71,7 +74,7 @@ pub struct RunArgs {
     pub timeout: Duration,
 }
 
-/// What is looked at, and how it is told.
+/// Bundle, output and limits of a run that only reads.
 #[derive(Clone, Debug, Args)]
 pub struct LookArgs {
     /// Which bundle.
@@ -88,13 +91,12 @@ pub struct LookArgs {
     pub timeout: Duration,
 }
 
-/// How a run that writes is told, in words.
+/// Help text that describes the output of a run that writes.
 const LIVE: &str = "On a terminal its last lines show what is done, with what each part waits for and why; elsewhere, \
     and where TERM is dumb, a line tells of everything that happens. With --output json each is a line of JSON, and so \
     is a failure. Ctrl-C stops after the requests in flight, once more at once; the same command goes on from there.";
 
-/// Carries a run out, with a view where there is a terminal for it. In JSON,
-/// its failure is its last event.
+/// Carries out a run, with a live view on a terminal. In JSON, a failure is the last event.
 async fn told<T>(
     args: &RunArgs,
     global: &Global,
@@ -119,7 +121,7 @@ pub struct WhereArgs {
 }
 
 impl WhereArgs {
-    /// The same as options of a bundle.
+    /// Converts these options to bundle options.
     fn bundle(&self) -> BundleArgs {
         let set = self.namespace.iter().map(|name| format!("namespaces.operator={name}")).collect();
         BundleArgs { set, ..BundleArgs::default() }

@@ -16,9 +16,9 @@ pub enum Answer {
     No {
         /// Its HTTP status.
         code: u16,
-        /// Its words.
+        /// Its message.
         message: String,
-        /// Whether a permission is lacking, and not an admission plugin against it.
+        /// Whether a permission is missing, as opposed to a refusal by an admission plugin.
         forbidden: bool,
     },
 }

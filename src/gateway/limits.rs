@@ -1,5 +1,5 @@
-//! How much at once. The limits may change while connections go on; who is
-//! there, and who makes way, is [`super::tally`].
+//! Limits on concurrent connections. They may change while connections are open. [`super::tally`]
+//! counts and evicts.
 
 use clap::Args;
 use serde::Deserialize;
@@ -9,15 +9,15 @@ use crate::families::build_farm::config::{FarmConfig, help};
 /// How many connections at once, and bytes of their hellos; 0 stands for no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// That have shown a server name, as in the reference.
+    /// Connections that have sent a server name, as in the reference.
     pub connections: usize,
     /// Of these, from one source: an IPv4 address, or 64 bits of an IPv6 address.
     pub per_source: usize,
     /// Of these, for one daemon.
     pub per_daemon: usize,
-    /// That have shown no server name yet; a newcomer takes the place of the oldest.
+    /// Connections without a server name yet. A new one evicts the oldest.
     pub unidentified: usize,
-    /// That wait for their daemon.
+    /// Connections that wait for their daemon.
     pub held: usize,
     /// Bytes of all hellos that no daemon has taken yet; the largest is ended first.
     pub hello_bytes: usize,
@@ -82,7 +82,7 @@ impl LimitArgs {
     }
 }
 
-/// Limits as a file gives them: what is absent is not changed.
+/// Limits from a file. Absent ones stay unchanged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(super) struct SomeLimits {
@@ -95,7 +95,7 @@ pub(super) struct SomeLimits {
 }
 
 impl SomeLimits {
-    /// These, and for what is absent `others`.
+    /// These limits, with absent ones taken from `others`.
     pub(super) fn or(self, others: Limits) -> Limits {
         Limits {
             connections: self.connections.unwrap_or(others.connections),
@@ -111,7 +111,7 @@ impl SomeLimits {
 /// Which limit keeps a connection out, or ends it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Full {
-    /// In all.
+    /// The total number of connections.
     Connections,
     /// From its source.
     Source,

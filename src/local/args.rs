@@ -1,4 +1,6 @@
 //! Flags of `bko-install up`.
+//!
+//! In: the command line and the environment. Out: typed settings. IO: none beyond clap's.
 
 mod values;
 
@@ -24,7 +26,7 @@ pub use values::{Buildkit, GatewayListen};
 #[derive(Clone, Debug, Args)]
 pub struct StateArgs {
     /// Folder of everything that the farm keeps [default: /var/lib/bko for root, else ~/.local/state/bko]
-    // A variable that is set to nothing is not set, which clap's own parser of paths refuses.
+    // An empty variable counts as unset. clap's own path parser would refuse it.
     #[arg(long, env = "BKO_STATE_DIR", value_name = "DIR")]
     pub state_dir: Option<OsString>,
     /// Where an ordinary user's programs keep state.
@@ -79,7 +81,8 @@ pub struct UpArgs {
     /// `https://api.<domain>`
     #[arg(long, value_name = "ADDRESS")]
     pub api_listen: Option<ListenAddress>,
-    /// Address of /metrics, /healthz and /readyz for whoever reaches it, beside `control.sock` in the state folder
+    /// Address of /metrics, /healthz and /readyz, without authentication, in addition to
+    /// `control.sock` in the state folder
     #[arg(long, value_name = "ADDRESS")]
     pub metrics_addr: Option<ListenAddress>,
     /// How long builds may go on after the first Ctrl-C or SIGTERM; the second ends them
@@ -117,7 +120,8 @@ pub struct DaemonArgs {
     /// Cgroup below which each daemon has its own [default: this process's, at the top with cgroup v1; "" for none]
     #[arg(long, value_name = "PATH")]
     pub cgroup: Option<String>,
-    /// What daemons run: auto is the buildkitd of PATH, else that of the stock image; or a file, a folder, an image
+    /// Which BuildKit the daemons run: auto is the buildkitd of PATH, else that of the stock image;
+    /// or a file, a folder, an image
     #[arg(long, value_name = "auto|PATH|IMAGE", default_value_t = Buildkit::Auto)]
     pub buildkit: Buildkit,
     /// Registry that has the same images, such as mirror.example.org/hub
@@ -126,7 +130,7 @@ pub struct DaemonArgs {
     /// Where Docker keeps credentials of registries.
     #[arg(long, env = "DOCKER_CONFIG", hide = true, hide_env = true)]
     pub docker_config: Option<OsString>,
-    /// File of the buildkitd.toml that all daemons begin with
+    /// Base buildkitd.toml for all daemons
     #[arg(long, value_name = "FILE")]
     pub buildkitd_config: Option<PathBuf>,
     /// Port that daemons listen on, each on a loopback address of its own
@@ -151,7 +155,7 @@ pub struct DaemonArgs {
     /// Snapshots to keep of each cache
     #[arg(long, value_name = "N", default_value_t = 3)]
     pub keep_snapshots: usize,
-    /// Let untrusted builds run beside others, though nothing but a process is between them
+    /// Let untrusted builds run beside others, with only process isolation between them
     #[arg(long)]
     pub allow_unisolated_forks: bool,
     /// Variable that daemons get beside PATH, HOME, proxies and the like; may be repeated. Steps of builds do not see it
@@ -161,8 +165,8 @@ pub struct DaemonArgs {
     /// metadata
     #[arg(long)]
     pub allow_host_network: bool,
-    /// Let steps see all processes of this host, and signal those of the user who runs this; only where an ordinary
-    /// user's steps cannot have their own
+    /// Let steps see all processes of this host, and signal those of the user who runs this; only
+    /// for hosts where rootless steps cannot get their own process namespace
     #[arg(long)]
     pub allow_host_processes: bool,
     /// TCP port of 127.0.0.1 that builds may reach, such as that of a registry on this host; may be repeated
@@ -214,7 +218,7 @@ impl UpArgs {
         Some(self.domain.clone()).filter(|domain| !domain.is_empty())
     }
 
-    /// What decides, given the port that clients dial.
+    /// The farm's settings, given the port that clients dial.
     pub fn settings(&self, port: u16) -> Settings {
         let seconds = |n: u32| Duration::from_secs(n.into());
         let LifeArgs { idle_seconds, fork_idle_seconds, .. } = self.life;

@@ -6,7 +6,7 @@
 //! | a predecessor (kubectl's client-side apply, Helm, the reference's controller) | taken with all its fields, if the object carries our label or adoption was asked for |
 //! | what applied our export by server-side apply (kubectl, Flux, Argo CD), until we have applied the object ourselves | the same |
 //! | an autoscaler, of `spec.replicas`; an injector, of `caBundle` | left to it |
-//! | anybody else | as the component's policy says: `fail` unless told otherwise |
+//! | anybody else | as the component's policy says: `fail` by default |
 //! | Argo CD or Flux, of the object | refused |
 
 use std::sync::Arc;
@@ -91,7 +91,7 @@ pub struct Consent {
     pub adopt: bool,
     /// Any field of any manager may be taken.
     pub force: bool,
-    /// Nothing will be written: whose an object is does not matter.
+    /// Nothing will be written, so ownership does not matter.
     pub look: bool,
 }
 
@@ -153,9 +153,8 @@ fn text<'a>(entry: &'a Value, key: &str) -> &'a str {
     entry.get(key).and_then(Value::as_str).unwrap_or_default()
 }
 
-/// Whether the fields of an entry are those of what was here before us: never
-/// of a subresource, and never what somebody applies with kubectl by hand. What
-/// was `exported`, those have applied who apply exports.
+/// Whether a field manager is a predecessor. Subresource writers and manual kubectl applies never
+/// are. If the object was `exported`, the tools that apply exports count too.
 fn is_predecessor(entry: &Value, exported: bool) -> bool {
     text(entry, "subresource").is_empty()
         && match (text(entry, "manager"), text(entry, "operation")) {
@@ -166,8 +165,8 @@ fn is_predecessor(entry: &Value, exported: bool) -> bool {
         }
 }
 
-/// Whether an object comes from an export of ours: it has our label, and not
-/// from us. From our first apply on, what others apply is their own.
+/// Whether an object comes from an export of ours: it has our label, but we never applied it. After
+/// our first apply, other managers keep their fields.
 fn is_exported(live: &Value) -> bool {
     is_ours(live) && !is_applied(live)
 }
@@ -181,9 +180,8 @@ fn is_own(entry: &Value) -> bool {
     text(entry, "manager") == INSTALLER_MANAGER && text(entry, "operation") == "Apply"
 }
 
-/// The predecessors that own fields of an object. Of an object without any
-/// field management, the API server says with the next apply that what was
-/// there before owns everything.
+/// The predecessors that own fields of an object. If an object has no field management, the next
+/// apply assigns all its fields to a placeholder manager.
 pub fn predecessors(live: &Value) -> Vec<String> {
     if entries(live).next().is_none() {
         return vec!["before-first-apply".to_owned()];
@@ -195,8 +193,8 @@ pub fn predecessors(live: &Value) -> Vec<String> {
     names
 }
 
-/// The field management of an object when its predecessors' fields are ours.
-/// What we do not want then goes with our next apply.
+/// The field management of an object when its predecessors' fields are ours. Our next apply then
+/// removes the unwanted ones.
 pub fn taken_over(live: &Value) -> Value {
     let version = live.get("apiVersion").cloned().unwrap_or_default();
     let exported = is_exported(live);
@@ -240,7 +238,7 @@ pub fn without_predecessors(live: &Value, predicted: &Value) -> Value {
 /// Decides what becomes of conflicts.
 ///
 /// # Errors
-/// Those that a person has to decide.
+/// The conflicts that a person has to decide.
 pub fn resolve(
     live: &Value,
     wanted: &Value,
@@ -316,8 +314,8 @@ pub fn without(body: &Arc<Value>, yields: &[String]) -> Arc<Value> {
     body
 }
 
-/// Takes out a `caBundle` that is a placeholder: sent, it would end what an
-/// injector has put there, and every call of the webhook with it.
+/// Takes out a `caBundle` that is a placeholder: it would overwrite the injected bundle and break
+/// every call of the webhook.
 pub fn drop_placeholders(body: &mut Arc<Value>) {
     if has_placeholder(body) {
         without_placeholders(Arc::make_mut(body));

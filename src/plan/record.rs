@@ -61,7 +61,7 @@ pub struct Run {
 pub struct Revision {
     /// Its number, from 1.
     pub revision: u32,
-    /// What it was.
+    /// The command that made it.
     pub origin: Origin,
     /// The run itself.
     #[serde(flatten)]
@@ -187,7 +187,7 @@ fn inventory(plan: &Plan, installed: Option<&Record>) -> Vec<Entry> {
         entries.extend(level.changes.iter().map(|change| Entry {
             id: change.id.clone(),
             uid: match change.action {
-                // What is made anew gets another.
+                // A recreated object gets a new UID.
                 Action::Recreate { .. } => None,
                 _ => change.live.as_ref().and_then(|live| live.uid.clone()),
             },
@@ -196,7 +196,7 @@ fn inventory(plan: &Plan, installed: Option<&Record>) -> Vec<Entry> {
             digest: change.digest.clone(),
         }));
     }
-    // What is to be deleted stays until it is gone.
+    // An object to be deleted stays recorded until it is gone.
     let recorded: std::collections::BTreeMap<_, _> =
         installed.into_iter().flat_map(|record| &record.inventory).map(|entry| (entry.id.to_ref(), entry)).collect();
     let doomed = plan.deletions.iter().filter_map(|deletion| recorded.get(&deletion.id.to_ref())).copied();

@@ -13,7 +13,7 @@ const OLDEST: u32 = 29;
 /// The newest that the tests run against.
 const NEWEST: u32 = 36;
 
-/// What is found of the answer of `/version`.
+/// Findings about the answer of `/version`.
 pub fn version(answer: &Value) -> Finding {
     let number = |field: &str| {
         let text = answer[field].as_str().unwrap_or_default();
@@ -54,7 +54,7 @@ pub fn load_balancer(rendered: &Rendered, nodes: &[Value], services: &[Value]) -
         id.split_once("://").map(|(provider, _)| provider)
     });
     Some(match provider {
-        // Names that say that nobody gives out addresses.
+        // These providers do not assign load balancer addresses.
         Some(provider) if !matches!(provider, "kind" | "k3s" | "minikube" | "docker") => {
             Check::LOAD_BALANCER.ok(format!("nodes are of cloud \"{provider}\", which gives out addresses"))
         }
@@ -68,8 +68,8 @@ pub fn load_balancer(rendered: &Rendered, nodes: &[Value], services: &[Value]) -
     })
 }
 
-/// What is found of nodes for our own pods. Nodes may come when they are
-/// wanted, so that a lack is no failure.
+/// Findings about nodes for our own pods. Nodes may come when they are wanted, so that a lack is no
+/// failure.
 pub fn nodes(rendered: &Rendered, nodes: &[Value]) -> Vec<Finding> {
     let mut unplaced = Vec::new();
     for object in &rendered.objects {

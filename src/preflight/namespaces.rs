@@ -22,8 +22,8 @@ pub fn is_terminating(live: &Value) -> bool {
     live.pointer("/metadata/deletionTimestamp").is_some()
 }
 
-/// What is found of a namespace that is being deleted: nothing can be made in
-/// it, and it may never go by itself.
+/// Findings about a namespace that is being deleted: nothing can be made in it, and it may never go
+/// by itself.
 pub fn terminating(name: &str, live: &Value) -> Option<Finding> {
     if !is_terminating(live) {
         return None;
@@ -81,7 +81,7 @@ pub fn demand<'a>(workloads: impl Iterator<Item = &'a Value>) -> BTreeMap<String
     demand
 }
 
-/// What is found of the quotas of a namespace, for what is to come.
+/// Findings about the quotas of a namespace, for what is to come.
 pub fn quotas(namespace: &str, quotas: &[Value], demand: &BTreeMap<String, f64>) -> Vec<Finding> {
     let mut findings = Vec::new();
     for quota in quotas {

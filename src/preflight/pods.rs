@@ -13,7 +13,7 @@ use crate::manifest::{ObjectId, Rendered};
 /// A pod to create by dry run.
 #[derive(Clone, Debug)]
 pub struct Trial {
-    /// Whose it is: `Deployment farm/server`.
+    /// Its workload: `Deployment farm/server`.
     pub what: String,
     /// Its namespace.
     pub namespace: String,
@@ -71,8 +71,8 @@ pub fn trials(rendered: &Rendered) -> Vec<Trial> {
     rendered.objects.iter().filter_map(|object| trial(&object.id, &object.body)).collect()
 }
 
-/// The pod as it is sent: what comes with the installation and is not there yet
-/// is left out, since a pod that names it would be refused.
+/// The pod as it is sent: references to objects that are not installed yet are removed, since they
+/// would get it refused.
 pub fn prepared(trial: &Trial, absent: &BTreeSet<(String, String)>, stand_in: bool) -> Value {
     let mut pod = trial.pod.clone();
     let account = pod.pointer("/spec/serviceAccountName").and_then(Value::as_str).map(str::to_owned);
@@ -92,8 +92,8 @@ pub fn refused(trial: &Trial, code: u16, message: &str, room: Room) -> Finding {
     let security = message.contains("violates PodSecurity");
     let quota = message.contains("exceeded quota") || message.contains("failed quota");
     if (room.relabelled && security) || (room.stand_in && (security || quota)) {
-        // The namespace's own business, and its own is another.
-        return check.ok(format!("{what}: accepted but for what its namespace will allow"));
+        // The refusal depends on the namespace, and the pod's real namespace will differ.
+        return check.ok(format!("{what}: accepted, subject to its namespace's policy"));
     }
     if room.stand_in {
         let message =

@@ -44,7 +44,7 @@ pub struct ValueSpec {
     /// Its type.
     #[serde(rename = "type")]
     pub kind: Type,
-    /// What it is when nobody says otherwise.
+    /// Its default.
     pub default: Value,
     /// What it is for: one line.
     pub description: String,
@@ -140,7 +140,7 @@ impl ValueSpec {
         }
     }
 
-    /// A printable value: what is secret is not.
+    /// The value for printing, masked if it is secret.
     pub fn show(&self, value: &Value) -> Value {
         if self.secret && value != "" { "(secret)".into() } else { value.clone() }
     }

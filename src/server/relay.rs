@@ -31,7 +31,7 @@ pub(super) struct Relay {
     file: Option<(Overrides, PathBuf, String, watch::Sender<Rules>)>,
 }
 
-/// What the gateway is told: by its flags, and by a file that was read.
+/// The gateway's configuration, from its flags and its file.
 pub(super) struct Told {
     flags: Overrides,
     file: Option<(PathBuf, Rules, String)>,

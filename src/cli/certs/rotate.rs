@@ -28,16 +28,16 @@ use crate::names::OPERATOR_NAMESPACE;
 /// How to go on.
 #[derive(Debug, Args)]
 pub struct RotateArgs {
-    /// Begin the next stage, if one has begun
+    /// Begin the next stage of a rotation in progress
     #[arg(long = "continue")]
     go_on: bool,
-    /// Begin the next stage if the present one is that old: for a schedule
+    /// Begin the next stage if the current one is at least this old; for scheduled runs
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration, conflicts_with = "go_on")]
     overlap: Option<Duration>,
-    /// Give up, which is possible as long as the old authority signs
+    /// Abort the rotation; possible while the old authority still signs
     #[arg(long, conflicts_with_all = ["go_on", "overlap"])]
     abort: bool,
-    /// Go on although the stage has just begun, or daemons run that do not know of it
+    /// Continue even if the stage has just begun, or daemons from before it still run
     #[arg(long)]
     force: bool,
     /// Namespace of the control plane
@@ -81,7 +81,7 @@ pub(super) async fn run(args: RotateArgs, global: &Global) -> Result<(), Failure
     report::print_json(&json!({"stage": stage, "since": since, "secrets": ensured}))
 }
 
-/// The one write that begins a stage, if one is to begin; the stage that follows.
+/// Begins a stage with one write, if one is due. Returns the resulting stage.
 async fn step(
     cluster: &Cluster,
     declared: &Declarations,
@@ -96,7 +96,7 @@ async fn step(
     let cut_off = outcomes.iter().any(|outcome| !matches!(outcome.decision, Decision::Keep | Decision::Provided(_)));
     let due = |since: Timestamp| args.overlap.is_some_and(|overlap| now.duration_since(since) >= signed(overlap));
     let next = match stage {
-        // A stage that was cut off is completed first: nobody can have acted upon it.
+        // An interrupted stage is completed first: no client can have acted on it yet.
         Stage::Trust { .. } | Stage::Sign { .. } if cut_off && !args.abort => return Ok(stage),
         Stage::Drop => return Ok(stage),
         _ if args.abort => rotate::abort(data).map_err(refused)?,
@@ -116,7 +116,7 @@ async fn step(
     Ok(rotate::stage(&next))
 }
 
-/// When nobody has the old authority any more, nobody needs to be told so.
+/// Ends the rotation. Once no Secret holds the old authority, it need not be listed as retired.
 async fn finish(cluster: &Cluster, spec: &CertificateSpec) -> Result<Stage, Failure> {
     let live = look(cluster, std::slice::from_ref(spec)).await.map_err(session::failure)?;
     let next = rotate::go_on(authority(spec, &live)?, Timestamp::now()).map_err(refused)?;
@@ -133,7 +133,7 @@ fn authority<'l>(spec: &CertificateSpec, live: &'l LiveSecrets) -> Result<&'l Se
     })
 }
 
-/// Daemons that were started before they could know what this stage is about.
+/// Daemons that started too early to have loaded this stage's certificates.
 async fn ignorant(cluster: &Cluster, declared: &Declarations, since: Timestamp) -> Result<Vec<String>, Failure> {
     let serves = |spec: &&CertificateSpec| {
         spec.name == "daemon" && matches!(&spec.role, Role::Leaf { usages, .. } if usages.contains(&Usage::ServerAuth))
@@ -157,7 +157,7 @@ fn brake(daemons: &[String], since: Timestamp, now: Timestamp) -> Result<(), Fai
         return Ok(());
     }
     let error = anyhow!(
-        "{} started before {known} and trust what was trusted then: {}",
+        "{} started before {known} and still use the earlier ca.pem: {}",
         if daemons.len() == 1 { "1 daemon was".to_owned() } else { format!("{} daemons were", daemons.len()) },
         daemons.join(", ")
     );

@@ -1,4 +1,4 @@
-//! From the command line, and what an earlier run recorded, to objects.
+//! Renders objects from the command line and the record of an earlier run.
 
 use serde_json::Value;
 

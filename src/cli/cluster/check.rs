@@ -26,11 +26,11 @@ pub struct CheckArgs {
     /// What is looked at.
     #[command(flatten)]
     pub look: LookArgs,
-    /// Print the least roles that suffice for these commands, as manifests for `kubectl apply --server-side`, and
-    /// check nothing; without names, for all that take nothing but what is installed: init, rollback, uninstall, rotate
+    /// Print the minimal roles for these commands, as manifests for `kubectl apply --server-side`,
+    /// and check nothing; without names, the roles for init, rollback, uninstall and rotate
     #[arg(long, value_name = "COMMAND", num_args = 0.., require_equals = true, value_delimiter = ',', default_missing_values = USUAL)]
     pub print_rbac: Option<Vec<Purpose>>,
-    /// Who is to have these roles
+    /// Service account that gets these roles
     #[arg(long, value_name = "NAMESPACE/NAME", requires = "print_rbac", default_value_t = Default::default())]
     pub service_account: Subject,
 }
@@ -123,7 +123,7 @@ async fn planned(cluster: &Cluster, wanted: &Wanted, findings: &[Finding]) -> Re
         let hint = hint.unwrap_or_else(|| "`bko-install cluster plan` shows it, too".into());
         found.push(Check::PLAN.fail(message.join(": "), hint));
     }
-    // What such a tool installs, it keeps: the installation may well be fine.
+    // A GitOps tool manages the objects it installs, so the installation may well be fine.
     found.extend(owners.into_iter().map(|(owner, objects)| {
         let first = objects.first().map(String::as_str).unwrap_or_default();
         Check::PLAN.warn(
@@ -188,7 +188,7 @@ fn readiness(status: &Status) -> Finding {
     }
 }
 
-/// Every finding and a last line; with `--quiet`, what needs somebody only.
+/// Every finding and a summary line. With `--quiet`, only the findings that need action.
 fn text(checks: &Report, global: &Global) -> String {
     let count = |verdict| checks.with(verdict).count();
     let shown = checks.findings.iter().filter(|finding| !global.quiet || finding.verdict != Verdict::Ok);

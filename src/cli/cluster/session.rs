@@ -43,7 +43,7 @@ async fn watch_signals(interrupt: CancellationToken, report: Reporter) {
         if round > 0 {
             std::process::exit(Code::Interrupted as i32);
         }
-        // First: the run may end at once.
+        // Report first: the run may end at once.
         report(Event::Stopping);
         interrupt.cancel();
     }
@@ -96,7 +96,7 @@ pub(in crate::cli) fn failure(error: InstallError) -> Failure {
         error @ InstallError::InUse { work, .. } => Failure::new(Code::Refused, error)
             .hint(format!("wait until they have ended, or cut them with --cut-{work}")),
         error @ InstallError::Undeleted(_) => Failure::new(Code::Failed, error)
-            .hint("mend what keeps them, and run the same command again: it goes on from there"),
+            .hint("fix what blocks them, and run the same command again: it goes on from there"),
         error @ InstallError::LostSecret(_) => {
             Failure::new(Code::Failed, error).hint("`bko-install cluster init` makes it again; go back after that")
         }
@@ -166,7 +166,7 @@ fn code(error: &RequestError) -> Code {
         RequestError::Interrupted => Code::Interrupted,
         RequestError::Deadline { .. } | RequestError::Webhook { .. } => Code::NotReady,
         RequestError::Tracked { .. } | RequestError::Inherited { .. } | RequestError::Immutable { .. } => Code::Refused,
-        // A predecessor's, as what is inherited: consent is all that is lacking.
+        // A predecessor owns these fields, as with an inherited object: only consent is missing.
         RequestError::Contested { fields, .. } if fields.iter().all(|field| field.adoptable) => Code::Refused,
         _ => Code::Failed,
     }

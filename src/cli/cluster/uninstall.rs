@@ -16,7 +16,7 @@ pub struct UninstallArgs {
     /// Which installation.
     #[command(flatten)]
     pub place: WhereArgs,
-    /// How it is told, and what it may take.
+    /// Output and limits.
     #[command(flatten)]
     pub run: RunArgs,
     /// What may be lost.
@@ -56,7 +56,7 @@ pub(super) async fn run(args: UninstallArgs, global: &Global) -> Result<(), Fail
     Ok(())
 }
 
-/// What is said when there is nothing to remove.
+/// The message when there is nothing to remove.
 const NOTHING: &str = "nothing is installed in this cluster";
 
 async fn rehearse(args: &UninstallArgs, global: &Global) -> Result<(), Failure> {

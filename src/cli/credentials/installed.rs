@@ -51,7 +51,7 @@ impl From<&FarmConfig> for Installed {
 const SERVER: &str = "buildkit-operator-buildd";
 const TOKEN_VARIABLE: &str = "BUILDKIT_OPERATOR_AUTH_TOKEN";
 
-/// Reads them. Who may only read Secrets gets the defaults.
+/// Reads the settings. A caller that may only read Secrets gets the defaults.
 pub(in crate::cli) async fn read(client: &kube::Client, place: &Place) -> Result<Installed, Failure> {
     let namespace = &place.operator_namespace;
     let deployment = Api::<Deployment>::namespaced(client.clone(), namespace).get_opt(SERVER).await;

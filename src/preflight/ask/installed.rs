@@ -9,7 +9,7 @@ use crate::certificate::{CertificateSpec, Decision, LiveCertificate, LiveSecret}
 use crate::cluster::{Answer, Cluster, RequestError};
 use crate::manifest::Rendered;
 
-/// Days before its end from which a certificate that nobody here renews is told.
+/// Days before expiry from which a certificate that we do not renew is reported.
 const SOON: i64 = 14;
 
 /// The Secrets that others make.

@@ -19,7 +19,7 @@ use super::{Controller, ReconcileError};
 use crate::names::CONTROLLER_MANAGER;
 
 impl Controller {
-    /// Makes a running daemon anew if it is time.
+    /// Recreates a running daemon if that is due.
     pub(super) async fn roll(
         &self,
         valid: &Valid<'_>,

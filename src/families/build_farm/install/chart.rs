@@ -1,8 +1,8 @@
-//! What somebody had set of a Helm release of the reference, in our values. Pure.
+//! Maps the values of a Helm release of the reference to ours. Pure.
 //!
-//! In: the values that the user gave to Helm, the chart's own where ours are
-//! others, and the objects of the release. Out: ours that mean the same, and the
-//! names of those that have no equal, so that nothing is lost in silence.
+//! In: the values that the user gave to Helm, the chart's defaults where ours differ, and the
+//! objects of the release. Out: ours that mean the same, and the names of those that have no
+//! equivalent, so that nothing is lost in silence.
 
 use serde_json::{Map, Value};
 
@@ -34,10 +34,10 @@ fn daemon_image(chart: &Chart) -> Option<Value> {
     said.or_else(|| args.find_map(|arg| Some(arg.as_str()?.strip_prefix("--buildkit-image=")?.into())))
 }
 
-/// Theirs, ours, and how one becomes the other.
+/// A Helm value's name, our value's name, and the conversion.
 type Rule = (&'static str, &'static str, fn(&Value) -> Option<Value>);
 
-/// Values that mean the same. What is below a name of this table goes with it.
+/// Equivalent values. A name also covers the values nested below it.
 const RULES: [Rule; 50] = [
     ("adaptiveIdle.maxSeconds", "adaptiveIdle.maxSeconds", same),
     ("api.rateBurst", "api.rateBurst", same),
@@ -215,7 +215,7 @@ fn remove(map: &mut Map<String, Value>, path: &[&str]) {
     }
 }
 
-/// Names of everything that says something.
+/// Collects the names of all non-empty values.
 fn leaves(map: &Map<String, Value>, prefix: &str, names: &mut Vec<String>) {
     for (key, value) in map {
         let name = if prefix.is_empty() { key.clone() } else { format!("{prefix}.{key}") };
@@ -232,7 +232,7 @@ fn same(value: &Value) -> Option<Value> {
     Some(value.clone())
 }
 
-/// A text that says nothing when it is empty.
+/// A text that counts as unset when it is empty.
 fn filled(value: &Value) -> Option<Value> {
     let text = value.as_str()?;
     Some(if text.is_empty() { Value::Null } else { text.into() })
@@ -358,7 +358,7 @@ mod tests {
                 json!({"oidc": {"providers": [{"type": "github"}], "disable": true}, "auth": {"tokenSecret": "t"}}),
                 false,
             ),
-            // The admin's token opens for admins, and closes for nobody.
+            // An admin token alone does not close the API to others.
             (json!({"oidc": {"adminTokenSecret": "admin"}}), true),
         ] {
             assert_eq!(taken(config.clone()).get("auth.open").is_some(), open, "{config}");

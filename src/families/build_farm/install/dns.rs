@@ -15,7 +15,7 @@ pub(super) struct Addresses {
     pub ips: BTreeSet<IpAddr>,
     /// Host names, as some clouds give instead.
     pub hosts: BTreeSet<String>,
-    /// The Service asks for none: what leads there is not known here.
+    /// The Service requests no external address, so the way to it is unknown.
     pub unasked: bool,
 }
 

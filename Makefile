@@ -36,7 +36,7 @@ tools:
 
 # Static, so that it is also the whole of its own image.
 build:
-	$(STATIC) build --release --locked --target $(HOST)
+	$(STATIC) build --bin bko-install --release --locked --target $(HOST)
 	@mkdir -p $(TARGET_DIR)/release
 	@install -m 755 $(TARGET_DIR)/$(HOST)/release/bko-install $(EXECUTABLE)
 
@@ -67,14 +67,14 @@ simulation:
 .PHONY: demo-executable demo-tools
 demo-executable:
 	@echo 'demo: compiling bko-install (alone 4 minutes on two cores, once) …'
-	cargo build --locked --quiet
+	cargo build --bin bko-install --locked --quiet
 demo-tools:
 	@echo 'demo: building BuildKit, buildx and rootlesskit with Go beside it (alone 4 minutes, once) …'
 	@tests/tools/install.sh host
 
 demo:
 	@$(MAKE) --no-print-directory --jobs=2 demo-executable demo-tools
-	@echo 'demo: running a farm, building four times (half a minute) …'
+	@echo 'demo: running a farm, building three times (half a minute) …'
 	@PATH="$(BKO_CACHE)/bin:$$PATH" tests/demo/host.sh $(TARGET_DIR)/debug/bko-install
 
 demo-cluster:
@@ -88,7 +88,7 @@ bench: tools build
 	cargo bench --locked --profile dev --bench control_plane --bench one_host --bench installer
 
 lint:
-	cargo fmt --check
+	cargo fmt --all --check
 	cargo clippy --locked --all-targets -- -D warnings
 	cargo clippy --locked --test simulation --test mutants --test demo -- -D warnings
 	@tests/tools/install.sh lint
@@ -105,7 +105,7 @@ sbom:
 	@PATH="$(BKO_CACHE)/bin:$$PATH" tests/tools/sbom.sh $(HOST) $(SBOM)
 
 format:
-	cargo fmt
+	cargo fmt --all
 
 clean:
 	cargo clean

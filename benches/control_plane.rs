@@ -6,33 +6,25 @@
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]
 
-#[path = "../tests/cluster"]
-mod shared {
-    pub(crate) mod harness;
-}
-
-#[path = "../tests/cluster/farm.rs"]
-mod farm;
-
 use std::net::SocketAddr;
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use bko_install::names::CONTROLLER_MANAGER;
-use farm::{KEY, REPO, Server};
+use bko_core::names::CONTROLLER_MANAGER;
+use bko_testkit::play::Play;
+use bko_testkit::server::{KEY, REPO, Server};
+use bko_testkit::{Cluster, executable, process};
 use futures::StreamExt;
 use jiff::Timestamp;
-use shared::harness::play::Play;
-use shared::harness::{self, Cluster, executable, process};
 
 const LOAD: Duration = Duration::from_secs(6);
 
 async fn measure(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let size = std::fs::metadata(executable::executable()?)?.len();
     println!("executable: {size} bytes");
-    farm::define(&cluster).await?;
+    bko_testkit::server::define(&cluster).await?;
     let namespaces = cluster.namespaces("bench");
     namespaces.create(&cluster.client()).await?;
     println!("\n| role | start → ready, ms (5 runs) | memory after 5 s, MiB |\n|---|---|---|");
@@ -110,7 +102,7 @@ async fn load_row(cluster: &Cluster, namespace: &str, server: &Server, concurren
     took.sort_by(f64::total_cmp);
     let writes = cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
     let writes = writes.iter().filter(|w| w.namespace == namespace && w.resource == "buildprojects/status").count();
-    let left = farm::status(cluster, namespace, KEY).await.context("no project")?.inflight.len();
+    let left = bko_testkit::server::status(cluster, namespace, KEY).await.context("no project")?.inflight.len();
     let at = |share: f64| took[((took.len() - 1) as f64 * share) as usize];
     println!(
         "| c={concurrency} | {:.0} | {:.1} | {:.1} | {:.2} | {left} |",
@@ -129,7 +121,7 @@ fn resident_mib(pid: u32) -> anyhow::Result<f64> {
 }
 
 fn main() -> ExitCode {
-    harness::enter::<Cluster>(|cluster, runtime| match runtime.block_on(measure(cluster)) {
+    bko_testkit::enter::<Cluster>(|cluster, runtime| match runtime.block_on(measure(cluster)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error:#}");

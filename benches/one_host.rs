@@ -7,32 +7,24 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]
 #![allow(dead_code, reason = "a part of what tests of one host have")]
 
-#[path = "../tests/cluster"]
-mod shared {
-    pub(crate) mod harness;
-}
-
-#[path = "../tests/local/host.rs"]
-mod host;
-
 use std::process::{Command, ExitCode};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use axum::body::Body;
-use bko_install::key::ProjectKey;
-use bko_install::local::layout::Layout;
-use bko_install::local::record::Record;
-use bko_install::local::store::Store;
-use host::{Farm, Who};
+use bko_farm::host::layout::Layout;
+use bko_farm::host::record::Record;
+use bko_farm::host::store::Store;
+use bko_farm_core::key::ProjectKey;
+use bko_testkit::host::{Farm, Who};
+use bko_testkit::tools::Tools;
 use http::Request;
 use http_body_util::BodyExt as _;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
 use jiff::Timestamp;
 use serde_json::{Value, json};
-use shared::harness::{self, tools::Tools};
 use tokio::net::TcpStream;
 
 const REPO: &str = "github.com/acme/shop";
@@ -48,13 +40,13 @@ struct Machine {
     tools: Arc<Tools>,
 }
 
-impl harness::Tier for Machine {
+impl bko_testkit::Tier for Machine {
     const NAME: &'static str = "local";
     const PROGRAMS: &'static [&'static str] =
         &["buildkitd", "buildctl", "buildx", "rootlesskit", "runc", "newuidmap", "busybox", "setpriv"];
 
     async fn start(tools: Arc<Tools>) -> anyhow::Result<Self> {
-        host::furnish(&tools)?;
+        bko_testkit::host::furnish(&tools)?;
         Ok(Self { tools })
     }
 }
@@ -192,7 +184,7 @@ async fn measure(machine: Arc<Machine>) -> anyhow::Result<()> {
 }
 
 fn main() -> ExitCode {
-    harness::enter::<Machine>(|machine, runtime| match runtime.block_on(measure(machine)) {
+    bko_testkit::enter::<Machine>(|machine, runtime| match runtime.block_on(measure(machine)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error:#}");

@@ -4,9 +4,9 @@
 
 use std::process::ExitCode;
 
+use bko_engine::commands;
 use bko_install::PLATFORM;
-use bko_install::cli::dispatch;
 
 fn main() -> ExitCode {
-    dispatch::run(&PLATFORM, std::env::args_os())
+    commands::run(&PLATFORM, std::env::args_os())
 }

@@ -6,9 +6,8 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use bko_testkit::Cluster;
 use jiff::Timestamp;
-
-use crate::shared::harness::Cluster;
 
 /// What a run took.
 pub(crate) struct Measured {

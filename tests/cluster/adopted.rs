@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use bko_install::families::build_farm::api::{BuildProject, Phase};
+use bko_farm_core::api::{BuildProject, Phase};
+use bko_testkit::Cluster;
+use bko_testkit::server::{self, KEY, REPO, Server};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
@@ -13,8 +15,6 @@ use kube::{Api, ResourceExt};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use crate::farm::{self, KEY, REPO, Server};
-use crate::harness::Cluster;
 use crate::routes::{Farm, POD, farm};
 
 const DAEMON: &str = "buildkitd-p41bd34a2227aca39";
@@ -30,7 +30,7 @@ pub(crate) async fn a_daemon_of_the_reference_is_kept_as_it_runs(cluster: Arc<Cl
         let answer = server.route(REPO).await.context(tier)?;
         ensure!(answer["key"] == KEY && answer["ready"] == true, "{answer}");
         server.complete(&answer).await?;
-        farm::until(&cluster, &farm.namespace, KEY, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
+        server::until(&cluster, &farm.namespace, KEY, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
         // Longer than several looks.
         tokio::time::sleep(Duration::from_secs(3)).await;
         ensure!(identity(&cluster, &farm).await? == before, "{tier}: it was changed while it ran");
@@ -44,7 +44,7 @@ pub(crate) async fn a_daemon_of_the_reference_is_kept_as_it_runs(cluster: Arc<Cl
         // At zero it becomes ours, with the cache that it had.
         let idle = json!({"spec": {"idleTimeoutSec": 1}});
         api::<BuildProject>(&cluster, &farm).patch(KEY, &PatchParams::default(), &Patch::Merge(idle)).await?;
-        let idle = farm::until(&cluster, &farm.namespace, KEY, "idle", |p| phase(p) == Some(Phase::Idle)).await;
+        let idle = server::until(&cluster, &farm.namespace, KEY, "idle", |p| phase(p) == Some(Phase::Idle)).await;
         if idle.is_err() {
             eprintln!("{}", std::fs::read_to_string(format!("/run/bko/logs/server-{}.log", server.api.port()))?);
         }

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use bko_testkit::server::Server;
+use bko_testkit::{Cluster, repetitions};
 
-use crate::farm::Server;
-use crate::harness::{Cluster, repetitions};
 use crate::routes::farm;
 
 const TOKEN: &str = "for-callers";

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use bko_install::families::build_farm::api::{BuildProject, Phase};
-use bko_install::families::build_farm::build::pod::CONFIG_ANNOTATION;
-use bko_install::families::build_farm::build::room::quantity;
+use bko_farm_core::api::{BuildProject, Phase};
+use bko_farm_core::build::pod::CONFIG_ANNOTATION;
+use bko_farm_core::build::room::quantity;
+use bko_testkit::Cluster;
+use bko_testkit::server::{self, KEY, REPO, Server};
 use futures::future::try_join_all;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -17,8 +19,6 @@ use kube::runtime::wait::await_condition;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
-use crate::farm::{self, KEY, REPO, Server};
-use crate::harness::Cluster;
 use crate::routes::{POD, farm};
 
 const CLAIM: &str = "cache-buildkitd-p41bd34a2227aca39-0";
@@ -53,7 +53,7 @@ pub(crate) async fn a_claim_that_failed_before_its_class_existed_is_waited_for(
     let (status, text) = server.post("/route", &body).await?;
     ensure!(status == 503 && text.to_string().contains("late-class"), "{status} {text}");
     let failed = |p: &BuildProject| p.status_or_default().phase == Some(Phase::Failed);
-    farm::until(&cluster, &farm.namespace, KEY, "failed", failed).await?;
+    server::until(&cluster, &farm.namespace, KEY, "failed", failed).await?;
 
     let classes = make_class(&cluster, "late-class").await?;
     let volume = async {
@@ -71,7 +71,7 @@ pub(crate) async fn a_claim_that_failed_before_its_class_existed_is_waited_for(
     let late = answered.saturating_duration_since(bound);
     ensure!(late < Duration::from_secs(5), "answered {late:?} after the claim was bound");
     let healthy = |p: &BuildProject| p.status_or_default().phase == Some(Phase::Warm);
-    farm::until(&cluster, &farm.namespace, KEY, "warm", healthy).await?;
+    server::until(&cluster, &farm.namespace, KEY, "warm", healthy).await?;
     classes.delete("late-class", &DeleteParams::default()).await?;
     Ok(())
 }
@@ -201,9 +201,9 @@ pub(crate) async fn a_cache_that_asks_for_more_is_kept_within_its_volume_and_say
             c.type_ == "Degraded" && c.status == "True" && c.reason == "VolumeNotGrown" && c.message.contains(CLAIM)
         })
     };
-    farm::until(&cluster, &farm.namespace, KEY, "told that its volume does not grow", told).await?;
+    server::until(&cluster, &farm.namespace, KEY, "told that its volume does not grow", told).await?;
     let idle = |p: &BuildProject| p.status_or_default().phase == Some(Phase::Idle);
-    farm::until(&cluster, &farm.namespace, KEY, "at zero, where it takes a changed template", idle).await?;
+    server::until(&cluster, &farm.namespace, KEY, "at zero, where it takes a changed template", idle).await?;
     let build = server.route(REPO).await?;
     let [floor, ceiling, margin] = sizes(&sets.get(&format!("buildkitd-{KEY}")).await?)?;
     let capacity = 4 << 30;
@@ -214,6 +214,6 @@ pub(crate) async fn a_cache_that_asks_for_more_is_kept_within_its_volume_and_say
     let mended = |p: &BuildProject| {
         p.status_or_default().conditions.iter().any(|c| c.type_ == "Degraded" && c.status == "False")
     };
-    farm::until(&cluster, &farm.namespace, KEY, "as it should be", mended).await?;
+    server::until(&cluster, &farm.namespace, KEY, "as it should be", mended).await?;
     server.complete(&build).await
 }

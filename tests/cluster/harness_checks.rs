@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
+use bko_testkit::play::Play;
+use bko_testkit::{Cluster, control_plane, process};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service};
@@ -16,9 +18,6 @@ use kube::{Api, Client, ResourceExt};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt;
-
-use crate::harness::play::Play;
-use crate::harness::{Cluster, control_plane, process};
 
 const SOON: Duration = Duration::from_secs(10);
 

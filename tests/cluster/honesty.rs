@@ -4,14 +4,12 @@
 use std::sync::Arc;
 
 use anyhow::{Context, ensure};
+use bko_simulation::{Kind, Model, Preconditions, Refused, Stored, text};
+use bko_testkit::{Cluster, repetitions, server};
 use futures::{StreamExt, TryStreamExt, stream};
 use http::{Method, Request};
 use kube::Client;
 use serde_json::{Value, json};
-
-use crate::farm;
-use crate::harness::{Cluster, repetitions};
-use crate::model::{Kind, Model, Preconditions, Refused, Stored, text};
 
 const TRACES: usize = 5_000;
 const STEPS: usize = 30;
@@ -62,7 +60,7 @@ struct Side {
 }
 
 pub(crate) async fn the_model_answers_as_the_api_server_does(cluster: Arc<Cluster>) -> anyhow::Result<()> {
-    farm::define(&cluster).await?;
+    server::define(&cluster).await?;
     let namespaces = cluster.namespaces("honest");
     namespaces.create(&cluster.client()).await?;
     let (client, namespace) = (cluster.client(), &namespaces.builds);
@@ -278,7 +276,7 @@ fn modelled(model: &mut Model, kind: Kind, name: &str, step: Step, side: &Side) 
     let body = side.body(kind, name, step);
     let answer: Result<Stored, Refused> = match step {
         Step::Create => model.create(kind, body),
-        Step::Get => model.get(kind, name).cloned().ok_or(crate::model::NOT_FOUND),
+        Step::Get => model.get(kind, name).cloned().ok_or(bko_simulation::NOT_FOUND),
         Step::Replace(..) => model.replace(kind, name, body),
         Step::Status(..) => model.replace_status(kind, name, &body),
         Step::Merge(number) => model.merge(kind, name, &patch(number)),

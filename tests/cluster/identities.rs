@@ -5,9 +5,12 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use bko_install::families::build_farm::api::BuildProject;
-use bko_install::families::build_farm::tenancy::{OWNER_ID, REPOSITORY_ID};
-use bko_install::key::Project;
+use bko_farm_core::api::BuildProject;
+use bko_farm_core::key::Project;
+use bko_farm_core::tenancy::{OWNER_ID, REPOSITORY_ID};
+use bko_testkit::Cluster;
+use bko_testkit::issuer::{Issuer, Key};
+use bko_testkit::server::{self, KEY, Server};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Service};
 use kube::api::{Patch, PatchParams, PostParams};
@@ -15,9 +18,6 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::farm::{self, KEY, Server};
-use crate::harness::Cluster;
-use crate::issuer::{Issuer, Key};
 use crate::lifecycle::{told, until_told};
 use crate::routes::{Farm, farm};
 
@@ -75,11 +75,11 @@ pub(crate) async fn two_pull_requests_of_one_repository_get_two_daemons(cluster:
     ensure!(route(jobs.pull(7)).await?["endpoint"] == seven["endpoint"], "one pull request has one daemon");
 
     // All that is true of a fork is true of these.
-    let mut names = farm::names::<StatefulSet>(&cluster, &farm.namespace).await?;
+    let mut names = server::names::<StatefulSet>(&cluster, &farm.namespace).await?;
     names.sort();
     let want = [format!("buildkitd-fork7-{KEY}"), format!("buildkitd-fork8-{KEY}"), format!("buildkitd-{KEY}")];
     ensure!(names == want, "{names:?}");
-    ensure!(farm::names::<Service>(&cluster, &farm.namespace).await?.len() == 3);
+    ensure!(server::names::<Service>(&cluster, &farm.namespace).await?.len() == 3);
     let sets = kube::Api::<StatefulSet>::namespaced(cluster.client(), &farm.namespace);
     let set = serde_json::to_value(sets.get(&want[0]).await?)?;
     let labels = &set["spec"]["template"]["metadata"]["labels"];
@@ -100,16 +100,16 @@ pub(crate) async fn two_pull_requests_of_one_repository_get_two_daemons(cluster:
     ensure!(complete(&jobs.pull(8), &eight).await? == 204);
     let reaped = async {
         let eight = format!("fork8-{KEY}");
-        while farm::names::<BuildProject>(&cluster, &farm.namespace).await?.contains(&eight) {
+        while server::names::<BuildProject>(&cluster, &farm.namespace).await?.contains(&eight) {
             tokio::time::sleep(Duration::from_millis(500)).await;
         }
-        while farm::names::<PersistentVolumeClaim>(&cluster, &farm.namespace).await?.len() > 2 {
+        while server::names::<PersistentVolumeClaim>(&cluster, &farm.namespace).await?.len() > 2 {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         anyhow::Ok(())
     };
     tokio::time::timeout(Duration::from_secs(110), reaped).await.context("the fork is still there")??;
-    let status = farm::status(&cluster, &farm.namespace, &format!("fork7-{KEY}")).await.context("no fork of 7")?;
+    let status = server::status(&cluster, &farm.namespace, &format!("fork7-{KEY}")).await.context("no fork of 7")?;
     ensure!(status.inflight.len() == 2, "the other pull request's builds go on: {status:?}");
     Ok(())
 }
@@ -169,9 +169,9 @@ pub(crate) async fn a_job_ends_its_own_builds_on_every_replica(cluster: Arc<Clus
     let body = json!({"key": answer["key"], "buildId": answer["buildId"]});
     // The other replica has not made the project: it must not take it for unknown.
     ensure!(two.post_as(Some(&other), "/complete", &body).await?.0 == 403);
-    ensure!(farm::status(&cluster, &farm.namespace, KEY).await.context("no project")?.inflight.len() == 1);
+    ensure!(server::status(&cluster, &farm.namespace, KEY).await.context("no project")?.inflight.len() == 1);
     ensure!(two.post_as(Some(&own), "/complete", &body).await?.0 == 204);
-    ensure!(farm::status(&cluster, &farm.namespace, KEY).await.context("no project")?.inflight.is_empty());
+    ensure!(server::status(&cluster, &farm.namespace, KEY).await.context("no project")?.inflight.is_empty());
     Ok(())
 }
 
@@ -235,7 +235,7 @@ pub(crate) async fn a_key_that_is_anothers_is_refused_and_told_beside_its_projec
     let server = Server::start(&cluster, &farm.flags(&[])).await?;
     made(&cluster, &farm, &server, KEY, json!({"repo": "github.com/victim/payments", "target": "release"})).await?;
     for (path, untrusted) in [("/route", false), ("/prewarm", false), ("/route", true), ("/prewarm", true)] {
-        let body = json!({"repo": farm::REPO, "arch": "amd64", "untrusted": untrusted});
+        let body = json!({"repo": server::REPO, "arch": "amd64", "untrusted": untrusted});
         let (status, answer) = server.post(path, &body).await?;
         let told = answer.to_string().contains(&format!("the key {KEY} is another project's"));
         ensure!(status == 409 && told, "{path} {untrusted}: {status} {answer}");
@@ -246,7 +246,7 @@ pub(crate) async fn a_key_that_is_anothers_is_refused_and_told_beside_its_projec
     ensure!((server.metric(series).await? - 4.0).abs() < 0.1);
     let there = projects(&cluster, &farm).get(KEY).await?;
     ensure!(there.spec.repo == "github.com/victim/payments" && there.status_or_default().inflight.is_empty());
-    ensure!(farm::names::<BuildProject>(&cluster, &farm.namespace).await? == [KEY]);
+    ensure!(server::names::<BuildProject>(&cluster, &farm.namespace).await? == [KEY]);
 
     // What a predecessor has made is taken as it is, however it spelled and whatever it left out.
     for (name, fields) in [
@@ -341,7 +341,7 @@ pub(crate) async fn a_repository_has_so_many_projects_however_many_are_asked_for
     let farm = farm(&cluster, "bound").await?;
     let server = Server::start(&cluster, &farm.flags(&["--max-projects-per-repository=5"])).await?;
     let ask = |n: usize, untrusted: bool| {
-        let body = json!({"repo": farm::REPO, "target": format!("t{n}"), "arch": "amd64", "untrusted": untrusted});
+        let body = json!({"repo": server::REPO, "target": format!("t{n}"), "arch": "amd64", "untrusted": untrusted});
         let server = &server;
         async move { anyhow::Ok((n, server.post("/prewarm", &body).await?)) }
     };
@@ -353,7 +353,7 @@ pub(crate) async fn a_repository_has_so_many_projects_however_many_are_asked_for
         answers.iter().all(|(_, (status, answer))| *status == 202 || (*status == 403 && told(answer))),
         "{answers:?}"
     );
-    ensure!(farm::names::<BuildProject>(&cluster, &farm.namespace).await?.len() == 5);
+    ensure!(server::names::<BuildProject>(&cluster, &farm.namespace).await?.len() == 5);
     ensure!(ask(made[0], false).await?.1.0 == 202, "what is there is had");
     // Forks are bounded apart: those of what is there, and one of what is not.
     for n in &made[..4] {
@@ -363,7 +363,7 @@ pub(crate) async fn a_repository_has_so_many_projects_however_many_are_asked_for
     let statuses: Vec<_> = strangers.iter().map(|(_, (status, _))| *status).collect();
     ensure!(statuses.iter().filter(|status| **status == 202).count() == 1, "{statuses:?}");
     ensure!(statuses.iter().all(|status| [202, 429].contains(status)), "{statuses:?}");
-    ensure!(farm::names::<BuildProject>(&cluster, &farm.namespace).await?.len() == 10);
+    ensure!(server::names::<BuildProject>(&cluster, &farm.namespace).await?.len() == 10);
     let other = json!({"repo": "github.com/acme/other", "arch": "amd64"});
     ensure!(server.post("/prewarm", &other).await?.0 == 202, "another repository");
     Ok(())

@@ -19,6 +19,26 @@ mod settled;
 mod terminal;
 mod weather;
 
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::{Output, Stdio};
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context;
+use bko_testkit::audit::Write;
+use bko_testkit::namespaces::Namespaces;
+use bko_testkit::play::Play;
+use bko_testkit::{Cluster, executable};
+use jiff::Timestamp;
+use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::coordination::v1::Lease;
+use k8s_openapi::api::core::v1::{ConfigMap, Namespace, PersistentVolumeClaim, Pod, Secret};
+use kube::api::{ListParams, PostParams};
+use kube::{Api, Client, ResourceExt};
+use serde_json::{Value, json};
+use tokio::process::{Child, Command};
+
 pub(crate) use access::*;
 pub(crate) use adoption::*;
 use bundled::Bundled;
@@ -35,27 +55,6 @@ pub(crate) use runs::*;
 pub(crate) use settled::*;
 pub(crate) use terminal::*;
 pub(crate) use weather::*;
-
-use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
-use std::process::{Output, Stdio};
-use std::sync::Arc;
-use std::time::Duration;
-
-use anyhow::Context;
-use jiff::Timestamp;
-use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::coordination::v1::Lease;
-use k8s_openapi::api::core::v1::{ConfigMap, Namespace, PersistentVolumeClaim, Pod, Secret};
-use kube::api::{ListParams, PostParams};
-use kube::{Api, Client, ResourceExt};
-use serde_json::{Value, json};
-use tokio::process::{Child, Command};
-
-use crate::harness::audit::Write;
-use crate::harness::namespaces::Namespaces;
-use crate::harness::play::Play;
-use crate::harness::{Cluster, executable};
 
 const IMAGE: &str = "registry.example/bko-install:test";
 const AGENT: &str = concat!("bko-install/", env!("CARGO_PKG_VERSION"));

@@ -5,8 +5,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use bko_install::families::build_farm::api::{BuildProject, Phase};
-use bko_install::names::CONTROLLER_MANAGER;
+use bko_core::names::CONTROLLER_MANAGER;
+use bko_farm_core::api::{BuildProject, Phase};
+use bko_testkit::Cluster;
+use bko_testkit::play::NODE;
+use bko_testkit::server::{self, KEY, REPO, Server};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Event as CoreEvent, Pod, ResourceQuota};
@@ -18,9 +21,6 @@ use kube::runtime::wait::await_condition;
 use kube::{Api, Client, Config, ResourceExt};
 use serde_json::{Value, json};
 
-use crate::farm::{self, KEY, REPO, Server};
-use crate::harness::Cluster;
-use crate::harness::play::NODE;
 use crate::routes::{Farm, SOON, farm};
 
 const DAEMON: &str = "buildkitd-p41bd34a2227aca39";
@@ -154,12 +154,12 @@ pub(crate) async fn a_quota_fails_the_route_with_its_reason(cluster: Arc<Cluster
     let took = begun.elapsed();
     ensure!(status == 503 && text.to_string().contains("exceeded quota") && took < TOLD, "{status} {text} {took:?}");
     let degraded = |p: &BuildProject| reason(p, "Degraded") == "QuotaExceeded";
-    let project = farm::until(&cluster, &farm.namespace, KEY, "degraded", degraded).await?;
+    let project = server::until(&cluster, &farm.namespace, KEY, "degraded", degraded).await?;
     ensure!(project.status_or_default().phase == Some(Phase::Failed));
     ensure!(project.status_or_default().inflight.is_empty(), "the failed route still holds the daemon");
     until_told(&cluster, &farm, "QuotaExceeded").await?;
     quotas.delete("none", &DeleteParams::default()).await?;
-    farm::until(&cluster, &farm.namespace, KEY, "warm", |p| p.status_or_default().phase == Some(Phase::Warm)).await?;
+    server::until(&cluster, &farm.namespace, KEY, "warm", |p| p.status_or_default().phase == Some(Phase::Warm)).await?;
     let told = until_told(&cluster, &farm, "DaemonReady").await?;
     ensure!(told.get("QuotaExceeded") == Some(&1), "{told:?}");
     server.route(REPO).await.map(|_| ())
@@ -175,7 +175,7 @@ pub(crate) async fn a_claim_that_cannot_be_bound_fails_the_route(cluster: Arc<Cl
     let took = begun.elapsed();
     ensure!(status == 503 && text.to_string().contains("absent") && took < TOLD, "{status} {text} {took:?}");
     let degraded = |p: &BuildProject| reason(p, "Degraded") == "VolumeNotBound";
-    farm::until(&cluster, &farm.namespace, KEY, "degraded", degraded).await.map(|_| ())
+    server::until(&cluster, &farm.namespace, KEY, "degraded", degraded).await.map(|_| ())
 }
 
 pub(crate) async fn a_pod_that_no_node_takes_fails_the_route_unless_a_node_is_coming(
@@ -207,7 +207,7 @@ pub(crate) async fn a_pod_that_no_node_takes_fails_the_route_unless_a_node_is_co
     let events = api::<CoreEvent>(&cluster, &farm);
     events.create(&PostParams::default(), &serde_json::from_value(event)?).await?;
     let troubled = |p: &BuildProject| reason(p, "Progressing") == "Unschedulable";
-    farm::until(&cluster, &farm.namespace, KEY, "waiting for a node", troubled).await?;
+    server::until(&cluster, &farm.namespace, KEY, "waiting for a node", troubled).await?;
     let waiting = server.route(REPO);
     let node = async {
         tokio::time::sleep(TOLD).await;
@@ -250,11 +250,11 @@ pub(crate) async fn a_volume_that_another_node_holds_fails_the_route_until_it_is
     ensure!(status == 503 && text.to_string().contains("WaitingForDetach: Multi-Attach"), "{status} {text}");
     ensure!(answered.duration_since(seen) < TOLD, "{:?}", answered.duration_since(seen));
     let degraded = |p: &BuildProject| reason(p, "Degraded") == "WaitingForDetach";
-    farm::until(&cluster, &farm.namespace, KEY, "waiting for the detach", degraded).await?;
+    server::until(&cluster, &farm.namespace, KEY, "waiting for the detach", degraded).await?;
     // It is free: the pod starts, and what was answered before does not matter.
     farm.play.switch_on();
     let warm = |p: &BuildProject| p.status_or_default().phase == Some(Phase::Warm);
-    farm::until(&cluster, &farm.namespace, KEY, "warm", warm).await?;
+    server::until(&cluster, &farm.namespace, KEY, "warm", warm).await?;
     server.route(REPO).await.map(|_| ())
 }
 
@@ -307,7 +307,7 @@ pub(crate) async fn a_changed_template_waits_for_the_builds_in_flight(cluster: A
     })
     .await?;
     let held = |p: &BuildProject| reason(p, "Progressing") == "RollHeld" && reason(p, "Ready") == "DaemonReady";
-    farm::until(&cluster, &farm.namespace, KEY, "held and ready", held).await?;
+    server::until(&cluster, &farm.namespace, KEY, "held and ready", held).await?;
     ensure!(new.metric("buildkit_operator_daemon_rolls_held").await? >= 1.0);
     tokio::time::sleep(Duration::from_secs(3)).await;
     ensure!(image(Some(&sets.get(DAEMON).await?)).is_some_and(|image| image.contains("moby")), "rolled under a build");
@@ -335,13 +335,13 @@ pub(crate) async fn a_broken_daemon_on_an_old_template_is_rolled_at_once(cluster
     let state = json!({"waiting": {"reason": "CrashLoopBackOff"}, "running": null});
     play_status(&cluster, &farm, &json!({"containerStatuses": container(state, last, 3)})).await?;
     let degraded = |p: &BuildProject| reason(p, "Degraded") == "CrashLooping";
-    farm::until(&cluster, &farm.namespace, KEY, "degraded", degraded).await?;
+    server::until(&cluster, &farm.namespace, KEY, "degraded", degraded).await?;
     let (status, text) = old.post("/route", &body()).await?;
     ensure!(status == 503 && text.to_string().contains("CrashLooping"), "{status} {text}");
     old.terminate().await?;
     let _new = Server::start(&cluster, &farm.flags(&["--buildkit-image=example.org/new:1"])).await?;
     let warm = |p: &BuildProject| p.status_or_default().phase == Some(Phase::Warm);
-    let project = farm::until(&cluster, &farm.namespace, KEY, "warm again", warm).await?;
+    let project = server::until(&cluster, &farm.namespace, KEY, "warm again", warm).await?;
     ensure!(reason(&project, "Degraded").is_empty());
     ensure!(farm.play.wait_ready(POD, SOON).await? != before, "still the broken pod");
     let set = api::<StatefulSet>(&cluster, &farm).get(DAEMON).await?;
@@ -358,7 +358,7 @@ pub(crate) async fn the_steps_of_a_daemons_life_are_told_once(cluster: Arc<Clust
         server.complete(&server.route(REPO).await?).await?;
     }
     let warm = |p: &BuildProject| reason(p, "Ready") == "DaemonReady";
-    let project = farm::until(&cluster, &farm.namespace, KEY, "warm", warm).await?;
+    let project = server::until(&cluster, &farm.namespace, KEY, "warm", warm).await?;
     let conditions = project.status_or_default().conditions;
     let types: Vec<&str> = conditions.iter().map(|c| c.type_.as_str()).collect();
     ensure!(types == ["Ready", "Progressing", "Degraded"], "{types:?}");

@@ -6,8 +6,6 @@
 mod adopted;
 mod conformance;
 mod evidence;
-mod farm;
-mod harness;
 mod harness_checks;
 mod honesty;
 mod identities;
@@ -20,28 +18,11 @@ mod view;
 mod wake;
 mod wire;
 
-#[path = "../simulation/model.rs"]
-#[allow(dead_code, reason = "watches are the simulation's")]
-mod model;
-
-/// Where the benchmark, which shares some of these files, has the harness.
-mod shared {
-    pub(crate) use crate::harness;
-}
-
-#[path = "../vectors/differences.rs"]
-mod differences;
-
-#[path = "../vectors/issuer.rs"]
-mod issuer;
-
-#[path = "../vectors/replay.rs"]
-mod replay;
-
 use std::process::ExitCode;
 use std::time::Duration;
 
-use harness::{Cluster, Test};
+use bko_testkit::test;
+use bko_testkit::{Cluster, Test};
 
 fn tests() -> Vec<Test<Cluster>> {
     vec![
@@ -194,5 +175,5 @@ fn tests() -> Vec<Test<Cluster>> {
 }
 
 fn main() -> ExitCode {
-    harness::run(tests())
+    bko_testkit::run(tests())
 }

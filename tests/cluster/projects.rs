@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use anyhow::{Context, ensure};
-use bko_install::families::build_farm::api::BuildProject;
-use bko_install::families::build_farm::build::build;
-use bko_install::families::build_farm::build::config::Base;
-use bko_install::families::build_farm::settings::{Sandbox, Settings};
-use bko_install::families::build_farm::validate::validate;
+use bko_farm_core::api::BuildProject;
+use bko_farm_core::build::build;
+use bko_farm_core::build::config::Base;
+use bko_farm_core::settings::{Sandbox, Settings};
+use bko_farm_core::validate::validate;
+use bko_testkit::Cluster;
+use bko_testkit::server::{self, Server};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, PersistentVolumeClaim, Pod, Volume};
 use k8s_openapi::api::node::v1::RuntimeClass;
@@ -17,8 +19,6 @@ use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::runtime::wait::await_condition;
 use serde_json::{Value, json};
 
-use crate::farm::{self, Server};
-use crate::harness::Cluster;
 use crate::routes;
 
 fn project(name: &str, spec: Value) -> anyhow::Result<BuildProject> {
@@ -33,7 +33,7 @@ fn project(name: &str, spec: Value) -> anyhow::Result<BuildProject> {
 }
 
 async fn projects(cluster: &Cluster, prefix: &str) -> anyhow::Result<Api<BuildProject>> {
-    farm::define(cluster).await?;
+    server::define(cluster).await?;
     let namespaces = cluster.namespaces(prefix);
     namespaces.create(&cluster.client()).await?;
     Ok(Api::namespaced(cluster.client(), &namespaces.builds))
@@ -87,7 +87,7 @@ pub(crate) async fn fields_without_effect_are_named_by_a_condition(cluster: Arc<
         let conditions = project.status_or_default().conditions;
         conditions.into_iter().find(|c| c.type_ == "FieldsWithoutEffect" && c.status == "True").map(|c| c.message)
     };
-    let told = farm::until(&cluster, &farm.namespace, "pidle", "told of", |p| message(p).is_some()).await?;
+    let told = server::until(&cluster, &farm.namespace, "pidle", "told of", |p| message(p).is_some()).await?;
     let told = message(&told).unwrap_or_default();
     ensure!(
         told == "spec.snapshotEverySec, spec.fanout, spec.s3CachePolicy: accepted, and without effect in this version",
@@ -95,11 +95,11 @@ pub(crate) async fn fields_without_effect_are_named_by_a_condition(cluster: Arc<
     );
     // One that says nothing of the kind has no such condition, and it goes with its reason.
     let reported = |p: &BuildProject| !p.status_or_default().conditions.is_empty();
-    let plain = farm::until(&cluster, &farm.namespace, "pplain", "reported on", reported).await?;
+    let plain = server::until(&cluster, &farm.namespace, "pplain", "reported on", reported).await?;
     ensure!(message(&plain).is_none(), "{:?}", plain.status);
     let quiet = json!({"spec": {"snapshotEverySec": 0, "fanout": 0, "s3CachePolicy": "never"}});
     api.patch("pidle", &PatchParams::default(), &Patch::Merge(quiet)).await?;
-    farm::until(&cluster, &farm.namespace, "pidle", "quiet", |p| message(p).is_none()).await?;
+    server::until(&cluster, &farm.namespace, "pidle", "quiet", |p| message(p).is_none()).await?;
     Ok(())
 }
 
@@ -107,8 +107,8 @@ pub(crate) async fn an_architecture_without_a_companion_is_refused(cluster: Arc<
     let farm = routes::farm(&cluster, "arches").await?;
     let flags = farm.flags(&["--companion-image=i:1", "--companion-architectures=amd64"]);
     let server = Server::start(&cluster, &flags).await?;
-    server.route(farm::REPO).await?;
-    let (status, answer) = server.post("/route", &json!({"repo": farm::REPO, "arch": "arm64"})).await?;
+    server.route(server::REPO).await?;
+    let (status, answer) = server.post("/route", &json!({"repo": server::REPO, "arch": "arm64"})).await?;
     let reason = "spec.arch is \"arm64\", and the companion's image is for amd64";
     // Whoever tries again would only hear the same.
     ensure!(status == 403 && answer.to_string().replace('\\', "").contains(reason), "{status} {answer}");
@@ -119,8 +119,8 @@ pub(crate) async fn an_architecture_without_a_companion_is_refused(cluster: Arc<
     let told = |project: &BuildProject| {
         project.status_or_default().conditions.iter().any(|condition| condition.message.contains(reason))
     };
-    farm::until(&cluster, &farm.namespace, "parm", "refused with its reason", told).await?;
-    ensure!(farm::names::<StatefulSet>(&cluster, &farm.namespace).await? == [format!("buildkitd-{}", farm::KEY)]);
+    server::until(&cluster, &farm.namespace, "parm", "refused with its reason", told).await?;
+    ensure!(server::names::<StatefulSet>(&cluster, &farm.namespace).await? == [format!("buildkitd-{}", server::KEY)]);
     Ok(())
 }
 
@@ -130,8 +130,8 @@ pub(crate) async fn a_cache_stays_where_its_daemon_was_made(cluster: Arc<Cluster
     let farm = routes::farm(&cluster, "ephemeral").await?;
     let ephemeral = farm.flags(&["--cache-kind=emptyDir", "--cache-volume-gi=3", "--idle-seconds=1"]);
     let server = Server::start(&cluster, &ephemeral).await?;
-    let answer = server.route(farm::REPO).await?;
-    ensure!(farm::names::<PersistentVolumeClaim>(&cluster, &farm.namespace).await?.is_empty());
+    let answer = server.route(server::REPO).await?;
+    ensure!(server::names::<PersistentVolumeClaim>(&cluster, &farm.namespace).await?.is_empty());
     let pods: Api<Pod> = Api::namespaced(cluster.client(), &farm.namespace);
     let pod = serde_json::to_value(pods.get(routes::POD).await?.spec)?;
     let volumes = pod["volumes"].as_array().context("no volumes")?;
@@ -146,14 +146,14 @@ pub(crate) async fn a_cache_stays_where_its_daemon_was_made(cluster: Arc<Cluster
         let spec = set.and_then(|set| set.spec.as_ref());
         spec.is_some_and(|spec| serde_json::to_string(&spec.template).is_ok_and(|text| text.contains("a.test")))
     };
-    let name = format!("buildkitd-{}", farm::KEY);
+    let name = format!("buildkitd-{}", server::KEY);
     let limit = std::time::Duration::from_secs(30);
     tokio::time::timeout(limit, await_condition(sets.clone(), &name, changed)).await.context("no new template")??;
     let set = sets.get(&name).await?.spec.context("no spec")?;
     ensure!(set.volume_claim_templates.is_none(), "{:?}", set.volume_claim_templates);
-    server.route(farm::REPO).await?;
+    server.route(server::REPO).await?;
     let other = server.route("github.com/acme/other").await?;
-    let claims = farm::names::<PersistentVolumeClaim>(&cluster, &farm.namespace).await?;
+    let claims = server::names::<PersistentVolumeClaim>(&cluster, &farm.namespace).await?;
     let key = other["key"].as_str().context("no key")?;
     ensure!(claims == [format!("cache-buildkitd-{key}-0")], "{claims:?}");
     Ok(())

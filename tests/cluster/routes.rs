@@ -5,9 +5,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use bko_install::families::build_farm::api::{BuildProject, Phase};
-use bko_install::names::CONTROLLER_MANAGER;
-use bko_install::provisioner::BuildId;
+use bko_core::names::CONTROLLER_MANAGER;
+use bko_farm_core::api::{BuildProject, Phase};
+use bko_farm_core::provisioner::BuildId;
+use bko_testkit::fault_proxy::{At, FaultProxy};
+use bko_testkit::play::Play;
+use bko_testkit::server::{self, KEY, REPO, Server};
+use bko_testkit::{Cluster, control_plane};
 use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
@@ -17,12 +21,6 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::Api;
 use serde_json::json;
-
-use crate::farm::{self, KEY, REPO, Server};
-use crate::harness::Cluster;
-use crate::harness::control_plane;
-use crate::harness::fault_proxy::{At, FaultProxy};
-use crate::harness::play::Play;
 
 pub(crate) const POD: &str = "buildkitd-p41bd34a2227aca39-0";
 
@@ -37,7 +35,7 @@ pub(crate) struct Farm {
 
 /// Namespaces of the test's own, the type defined, pods played.
 pub(crate) async fn farm(cluster: &Cluster, prefix: &str) -> anyhow::Result<Farm> {
-    farm::define(cluster).await?;
+    server::define(cluster).await?;
     let namespaces = cluster.namespaces(prefix);
     namespaces.create(&cluster.client()).await?;
     let play = Play::start(cluster.client(), &namespaces.builds, Duration::from_millis(100));
@@ -73,19 +71,19 @@ pub(crate) async fn concurrent_routes_share_their_writes(cluster: Arc<Cluster>) 
     let farm = farm(&cluster, "burst").await?;
     let server = Server::start(&cluster, &farm.flags(&["--api-rate-limit=0"])).await?;
     server.complete(&server.route(REPO).await?).await?;
-    farm::until(&cluster, &farm.namespace, KEY, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
+    server::until(&cluster, &farm.namespace, KEY, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
     let since = Timestamp::now();
     let answers = try_join_all((0..200).map(|_| server.route(REPO))).await?;
     let ids: BTreeSet<_> = answers.iter().map(|answer| answer["buildId"].to_string()).collect();
     ensure!(ids.len() == 200, "{} distinct ids", ids.len());
-    let status = farm::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
+    let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
     ensure!(status.inflight.len() == 200 && status.inflight_builds == 200, "{} entries", status.inflight.len());
     let writes = cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
     let writes: Vec<_> = writes.iter().filter(|w| w.namespace == farm.namespace).collect();
     // Four or five, and more where the machine is slow enough that the calls come in several groups.
     ensure!(writes.len() <= 20, "{} writes: {writes:?}", writes.len());
     try_join_all(answers.iter().map(|answer| server.complete(answer))).await?;
-    let status = farm::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
+    let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
     ensure!(status.inflight.is_empty(), "{} entries left", status.inflight.len());
     Ok(())
 }
@@ -98,14 +96,14 @@ pub(crate) async fn a_thousand_routes_over_two_replicas_are_a_thousand_entries(
     let flags = farm.flags(&["--api-rate-limit=0"]);
     let servers = [Server::start(&cluster, &flags).await?, Server::start(&cluster, &flags).await?];
     servers[0].complete(&servers[0].route(REPO).await?).await?;
-    farm::until(&cluster, &farm.namespace, KEY, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
+    server::until(&cluster, &farm.namespace, KEY, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
     let (since, begun) = (Timestamp::now(), Instant::now());
     // All at once, half to each: any answer but 200 is an error.
     let answers = try_join_all((0..1000).map(|n| servers[n % 2].route(REPO))).await?;
     let took = begun.elapsed();
     let ids: BTreeSet<_> = answers.iter().map(|answer| answer["buildId"].to_string()).collect();
     ensure!(ids.len() == 1000, "{} distinct ids", ids.len());
-    let status = farm::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
+    let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
     let entries: BTreeSet<_> = status.inflight.iter().map(|entry| &entry.id).collect();
     ensure!(entries.len() == 1000 && status.inflight_builds == 1000, "{} entries", entries.len());
     let writes = cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
@@ -114,7 +112,7 @@ pub(crate) async fn a_thousand_routes_over_two_replicas_are_a_thousand_entries(
     // Some twenty, and more where calls come in more groups, as above.
     ensure!(writes <= 100, "{writes} writes");
     try_join_all(answers.iter().enumerate().map(|(n, answer)| servers[(n + 1) % 2].complete(answer))).await?;
-    let status = farm::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
+    let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
     ensure!(status.inflight.is_empty(), "{} entries left", status.inflight.len());
     Ok(())
 }
@@ -139,7 +137,7 @@ pub(crate) async fn no_answered_route_is_lost_with_its_server(cluster: Arc<Clust
         proxy.hit(1).await;
         let before = answers.iter().filter(|(_, before)| *before).count();
         ensure!(before < 400, "{at:?}: it had answered all before its third write");
-        let status = farm::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
+        let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
         let entries: BTreeSet<_> = status.inflight.iter().map(|entry| entry.id.clone()).collect();
         let mut ids = BTreeSet::new();
         for (answer, _) in &answers {
@@ -167,7 +165,7 @@ pub(crate) async fn a_release_right_after_its_route_finds_its_entry(cluster: Arc
     for i in 0..40 {
         let answer = first.route(REPO).await?;
         if i % 2 == 0 { &first } else { &second }.complete(&answer).await?;
-        let status = farm::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
+        let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
         ensure!(status.inflight.is_empty(), "pair {i}: {:?}", status.inflight);
     }
     Ok(())
@@ -213,20 +211,20 @@ pub(crate) async fn an_idle_daemon_goes_to_zero_and_comes_back(cluster: Arc<Clus
     let server = Server::start(&cluster, &farm.flags(&["--idle-seconds=2"])).await?;
     let answer = server.route(REPO).await?;
     tokio::time::sleep(Duration::from_secs(4)).await;
-    ensure!(farm::replicas(&cluster, &farm.namespace, KEY).await? == 1, "a build in flight was not enough");
+    ensure!(server::replicas(&cluster, &farm.namespace, KEY).await? == 1, "a build in flight was not enough");
     server.complete(&answer).await?;
-    let idle = farm::until(&cluster, &farm.namespace, KEY, "idle", |p| phase(p) == Some(Phase::Idle)).await?;
-    ensure!(farm::replicas(&cluster, &farm.namespace, KEY).await? == 0, "the daemon still runs");
+    let idle = server::until(&cluster, &farm.namespace, KEY, "idle", |p| phase(p) == Some(Phase::Idle)).await?;
+    ensure!(server::replicas(&cluster, &farm.namespace, KEY).await? == 0, "the daemon still runs");
     let gate = idle.status_or_default().gate;
     ensure!(gate.closed && gate.epoch == 1, "{gate:?}");
-    let claims = farm::names::<PersistentVolumeClaim>(&cluster, &farm.namespace).await?;
+    let claims = server::names::<PersistentVolumeClaim>(&cluster, &farm.namespace).await?;
     ensure!(claims == ["cache-buildkitd-p41bd34a2227aca39-0"], "{claims:?}");
 
     let first = farm.play.ready(POD);
     let again = server.route(REPO).await?;
     let second = farm.play.wait_ready(POD, SOON).await?;
     ensure!(Some(&second) != first.as_ref(), "answered with the old pod");
-    let status = farm::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
+    let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
     ensure!(!status.gate.closed && status.gate.epoch == 2, "{:?}", status.gate);
     ensure!(server.metric("buildkit_operator_scale_events_total{direction=\"up\"}").await? >= 1.0);
     server.complete(&again).await
@@ -241,7 +239,7 @@ pub(crate) async fn a_route_during_a_scale_down_gets_the_next_daemon(cluster: Ar
         let answer = server.route(REPO).await?;
         farm.play.wait_ready(POD, SOON).await?;
         tokio::time::sleep(Duration::from_millis(150)).await;
-        ensure!(farm::replicas(&cluster, &farm.namespace, KEY).await? == 1, "round {i}: taken down under a build");
+        ensure!(server::replicas(&cluster, &farm.namespace, KEY).await? == 1, "round {i}: taken down under a build");
         ensure!(farm.play.ready(POD).is_some(), "round {i}: its pod was deleted");
         server.complete(&answer).await?;
         // From "at once", over "while it is asked whether it is quiet", to "when it is all over".
@@ -260,18 +258,18 @@ pub(crate) async fn forks_are_apart_and_reaped_with_their_cache(cluster: Arc<Clu
     ensure!(canonical["endpoint"] != fork["endpoint"], "{canonical}");
     server.complete(&fork).await?;
     let gone = async {
-        while farm::names::<BuildProject>(&cluster, &farm.namespace).await?.len() > 1 {
+        while server::names::<BuildProject>(&cluster, &farm.namespace).await?.len() > 1 {
             tokio::time::sleep(Duration::from_millis(500)).await;
         }
-        while farm::names::<PersistentVolumeClaim>(&cluster, &farm.namespace).await?.len() > 1
-            || farm::names::<StatefulSet>(&cluster, &farm.namespace).await?.len() > 1
+        while server::names::<PersistentVolumeClaim>(&cluster, &farm.namespace).await?.len() > 1
+            || server::names::<StatefulSet>(&cluster, &farm.namespace).await?.len() > 1
         {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         anyhow::Ok(())
     };
     tokio::time::timeout(Duration::from_secs(110), gone).await.context("the fork is still there")??;
-    ensure!(farm::status(&cluster, &farm.namespace, KEY).await.context("no project")?.inflight.len() == 1);
+    ensure!(server::status(&cluster, &farm.namespace, KEY).await.context("no project")?.inflight.len() == 1);
     Ok(())
 }
 
@@ -281,11 +279,11 @@ pub(crate) async fn a_steady_farm_causes_no_writes(cluster: Arc<Cluster>) -> any
     for i in 0..10 {
         server.complete(&server.route(&format!("acme/steady{i}")).await?).await?;
     }
-    for project in farm::names::<BuildProject>(&cluster, &farm.namespace).await? {
-        farm::until(&cluster, &farm.namespace, &project, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
+    for project in server::names::<BuildProject>(&cluster, &farm.namespace).await? {
+        server::until(&cluster, &farm.namespace, &project, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
     }
     // Budgets outlive the last build by some seconds.
-    while !farm::names::<PodDisruptionBudget>(&cluster, &farm.namespace).await?.is_empty() {
+    while !server::names::<PodDisruptionBudget>(&cluster, &farm.namespace).await?.is_empty() {
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
     let since = Timestamp::now();
@@ -346,7 +344,7 @@ pub(crate) async fn an_outage_of_the_api_server_is_waited_out_or_said(cluster: A
         // The API server may take longer than the budget to come back.
         Err(_) => server.route(REPO).await?,
     };
-    let status = farm::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
+    let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
     ensure!(!status.inflight.is_empty(), "answered {answer} without an entry");
     Ok(())
 }

@@ -6,9 +6,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use axum::routing::get;
 use axum::{Json, Router};
-use bko_install::families::build_farm::api::Phase;
-use bko_install::gateway::streams::{PATH, Summary};
-use bko_install::runtime::internal::guarded;
+use bko_engine::runtime::internal::guarded;
+use bko_farm::gateway::streams::PATH;
+use bko_farm_core::activity::Summary;
+use bko_farm_core::api::Phase;
+use bko_testkit::Cluster;
+use bko_testkit::server::{self, KEY, REPO, Server};
 use jiff::Timestamp;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::Api;
@@ -16,8 +19,6 @@ use kube::api::{ListParams, PostParams};
 use serde_json::json;
 use tokio::net::TcpListener;
 
-use crate::farm::{self, KEY, REPO, Server};
-use crate::harness::Cluster;
 use crate::routes::{Farm, POD, SOON, farm, phase};
 
 /// Longer than the idle time, a look, and the quiet that is waited for.
@@ -32,14 +33,14 @@ async fn used_and_released(server: &Server) -> anyhow::Result<()> {
 async fn held(cluster: &Cluster, farm: &Farm, by: &str) -> anyhow::Result<()> {
     let pod = farm.play.wait_ready(POD, SOON).await?;
     tokio::time::sleep(HELD).await;
-    ensure!(farm::replicas(cluster, &farm.namespace, KEY).await? == 1, "taken down in spite of {by}");
+    ensure!(server::replicas(cluster, &farm.namespace, KEY).await? == 1, "taken down in spite of {by}");
     ensure!(farm.play.ready(POD).as_ref() == Some(&pod), "restarted in spite of {by}");
     Ok(())
 }
 
 async fn goes_idle(cluster: &Cluster, farm: &Farm) -> anyhow::Result<()> {
-    farm::until(cluster, &farm.namespace, KEY, "idle", |p| phase(p) == Some(Phase::Idle)).await?;
-    ensure!(farm::replicas(cluster, &farm.namespace, KEY).await? == 0, "the daemon still runs");
+    server::until(cluster, &farm.namespace, KEY, "idle", |p| phase(p) == Some(Phase::Idle)).await?;
+    ensure!(server::replicas(cluster, &farm.namespace, KEY).await? == 0, "the daemon still runs");
     Ok(())
 }
 
@@ -49,7 +50,7 @@ pub(crate) async fn a_build_that_nobody_registered_keeps_its_daemon(cluster: Arc
     let server = Server::start(&cluster, &farm.flags(&["--idle-seconds=1"])).await?;
     farm.play.builds().set(&["a-build"]);
     used_and_released(&server).await?;
-    farm::until(&cluster, &farm.namespace, KEY, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
+    server::until(&cluster, &farm.namespace, KEY, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
     let since = Timestamp::now();
     held(&cluster, &farm, "a build").await?;
     ensure!(server.metric("buildkit_operator_scale_down_deferrals_total{by=\"builds\"}").await? >= 1.0);
@@ -125,7 +126,7 @@ pub(crate) async fn a_route_ends_the_asking_at_once(cluster: Arc<Cluster>) -> an
     used_and_released(&server).await?;
     let mut took = Vec::new();
     for round in 1..=5 {
-        farm::until(&cluster, &farm.namespace, KEY, "asked", |p| p.status_or_default().gate.closed).await?;
+        server::until(&cluster, &farm.namespace, KEY, "asked", |p| p.status_or_default().gate.closed).await?;
         let pod = farm.play.wait_ready(POD, SOON).await?;
         // In the middle of the two seconds that it must be quiet for.
         tokio::time::sleep(Duration::from_millis(200 * round)).await;
@@ -133,7 +134,7 @@ pub(crate) async fn a_route_ends_the_asking_at_once(cluster: Arc<Cluster>) -> an
         let answer = server.route(REPO).await?;
         took.push(begun.elapsed());
         ensure!(farm.play.ready(POD).as_ref() == Some(&pod), "round {round}: another pod");
-        let gate = farm::status(&cluster, &farm.namespace, KEY).await.context("no project")?.gate;
+        let gate = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?.gate;
         ensure!(!gate.closed, "round {round}: {gate:?}");
         server.complete(&answer).await?;
     }
@@ -166,9 +167,9 @@ pub(crate) async fn nobody_is_let_in_while_the_gate_is_closed(cluster: Arc<Clust
     let server = Server::start(&cluster, &farm.flags(&["--idle-seconds=0"])).await?;
     used_and_released(&server).await?;
     let pod = farm.play.wait_ready(POD, SOON).await?;
-    farm::until(&cluster, &farm.namespace, KEY, "asked", |p| p.status_or_default().gate.closed).await?;
+    server::until(&cluster, &farm.namespace, KEY, "asked", |p| p.status_or_default().gate.closed).await?;
     until_endpoints(&cluster, &farm, 0).await?;
-    ensure!(farm::replicas(&cluster, &farm.namespace, KEY).await? == 1, "taken down before its endpoint had gone");
+    ensure!(server::replicas(&cluster, &farm.namespace, KEY).await? == 1, "taken down before its endpoint had gone");
     ensure!(farm.play.ready(POD).as_ref() == Some(&pod), "its pod ended before its endpoint had gone");
 
     let answer = server.route(REPO).await?;
@@ -188,12 +189,12 @@ pub(crate) async fn an_entry_that_nobody_uses_expires_early(cluster: Arc<Cluster
     farm.play.builds().set(&["a-build"]);
     server.route(REPO).await?;
     tokio::time::sleep(HELD).await;
-    let entries = farm::status(&cluster, &farm.namespace, KEY).await.context("no project")?.inflight;
+    let entries = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?.inflight;
     ensure!(entries.len() == 1, "released under a build");
 
     farm.play.builds().set(&[]);
     let other = server.route("acme/other").await?;
     let key = other["key"].as_str().context("no key")?;
-    farm::until(&cluster, &farm.namespace, key, "released", |p| p.status_or_default().inflight.is_empty()).await?;
-    farm::until(&cluster, &farm.namespace, key, "idle", |p| phase(p) == Some(Phase::Idle)).await.map(|_| ())
+    server::until(&cluster, &farm.namespace, key, "released", |p| p.status_or_default().inflight.is_empty()).await?;
+    server::until(&cluster, &farm.namespace, key, "idle", |p| phase(p) == Some(Phase::Idle)).await.map(|_| ())
 }

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use bko_install::families::build_farm::api::Phase;
-use bko_install::names::CONTROLLER_MANAGER;
+use bko_core::names::CONTROLLER_MANAGER;
+use bko_farm_core::api::Phase;
+use bko_testkit::server::{self, KEY, REPO, Server};
+use bko_testkit::{Cluster, executable, process};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::farm::{self, KEY, REPO, Server};
-use crate::harness::{Cluster, executable, process};
 use crate::routes::{POD, farm, phase};
 
 /// Longer than a daemon without builds is left unasked.
@@ -80,7 +80,7 @@ pub(crate) async fn a_project_tells_what_its_daemon_does_until_it_is_at_zero(
 }
 
 async fn digest(cluster: &Cluster, namespace: &str) -> anyhow::Result<String> {
-    let status = farm::status(cluster, namespace, KEY).await.context("no project")?;
+    let status = server::status(cluster, namespace, KEY).await.context("no project")?;
     Ok(status.inflight.first().context("no entry")?.id.clone())
 }
 
@@ -114,13 +114,13 @@ pub(crate) async fn what_builds_told_is_written_once_each(cluster: Arc<Cluster>)
     // In flight all the time, so that the daemon is asked every two seconds.
     server.route(REPO).await?;
     let told = |reference: &'static str| {
-        move |p: &bko_install::families::build_farm::api::BuildProject| {
+        move |p: &bko_farm_core::api::BuildProject| {
             p.status.as_ref().is_some_and(|s| s.last_builds.first().is_some_and(|b| b.reference == reference))
         }
     };
-    let project = farm::until(&cluster, &farm.namespace, KEY, "told", told("old-39")).await?;
+    let project = server::until(&cluster, &farm.namespace, KEY, "told", told("old-39")).await?;
     ensure!(project.status_or_default().last_builds.len() == 5, "bounded");
-    farm::until(&cluster, &farm.namespace, KEY, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
+    server::until(&cluster, &farm.namespace, KEY, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
     let writes = async |since: Timestamp| -> anyhow::Result<usize> {
         let writes = cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
         Ok(writes.iter().filter(|write| write.namespace == farm.namespace).count())
@@ -130,7 +130,7 @@ pub(crate) async fn what_builds_told_is_written_once_each(cluster: Arc<Cluster>)
     ensure!(writes(since).await? == 0, "a history that does not change was written");
     let since = Timestamp::now();
     farm.play.builds().end(ended("new", 50, Some("exit code: 7")));
-    let project = farm::until(&cluster, &farm.namespace, KEY, "told", told("new")).await?;
+    let project = server::until(&cluster, &farm.namespace, KEY, "told", told("new")).await?;
     ensure!(project.status_or_default().last_builds[0].error == "exit code: 7");
     tokio::time::sleep(Duration::from_secs(5)).await;
     ensure!(writes(since).await? == 1, "{} writes for one build", writes(since).await?);

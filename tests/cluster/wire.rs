@@ -5,19 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::ensure;
-use bko_install::families::build_farm::api::{BuildProject, Phase};
+use bko_farm_core::api::{BuildProject, Phase};
+use bko_testkit::differences::DIFFERENCES;
+use bko_testkit::play::Play;
+use bko_testkit::replay::{self, GROUPS, Subject};
+use bko_testkit::server::{self, Server};
+use bko_testkit::{Cluster, issuer};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Namespace, Pod, Service};
 use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams};
 use kube::{Api, ResourceExt};
 use serde::de::DeserializeOwned;
-
-use crate::differences::DIFFERENCES;
-use crate::farm::{self, Server};
-use crate::harness::Cluster;
-use crate::harness::play::Play;
-use crate::issuer;
-use crate::replay::{self, GROUPS, Subject};
 
 const NAMESPACE: &str = "buildkit-builds";
 
@@ -34,16 +32,16 @@ impl Subject for Recorded<'_> {
     }
 
     async fn inflight(&self, key: &str) -> Option<usize> {
-        farm::status(self.cluster, NAMESPACE, key).await.map(|status| status.inflight.len())
+        server::status(self.cluster, NAMESPACE, key).await.map(|status| status.inflight.len())
     }
 
     async fn let_pods_become_ready(&self) {
         self.play.switch_on();
-        for project in farm::names::<BuildProject>(self.cluster, NAMESPACE).await.unwrap() {
+        for project in server::names::<BuildProject>(self.cluster, NAMESPACE).await.unwrap() {
             // All of them were just asked for. One that has not been reconciled
             // since may still be called idle.
             let settled = |p: &BuildProject| p.status.as_ref().and_then(|s| s.phase) == Some(Phase::Warm);
-            farm::until(self.cluster, NAMESPACE, &project, "warm", settled).await.unwrap();
+            server::until(self.cluster, NAMESPACE, &project, "warm", settled).await.unwrap();
         }
     }
 
@@ -53,7 +51,7 @@ impl Subject for Recorded<'_> {
 }
 
 pub(crate) async fn every_recorded_exchange_comes_out_the_same(cluster: Arc<Cluster>) -> anyhow::Result<()> {
-    farm::define(&cluster).await?;
+    server::define(&cluster).await?;
     let metadata = ObjectMeta { name: Some(NAMESPACE.into()), ..ObjectMeta::default() };
     let namespace = Namespace { metadata, ..Namespace::default() };
     Api::<Namespace>::all(cluster.client()).create(&PostParams::default(), &namespace).await?;

@@ -3,23 +3,15 @@
 #![expect(clippy::disallowed_methods, reason = "the demo measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]
 
-#[path = "../cluster"]
-mod shared {
-    pub(crate) mod harness;
-}
-
-#[path = "../node/installation.rs"]
-mod installation;
-
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use bko_install::families::build_farm::api::Phase;
-use installation::Installation;
+use bko_farm_core::api::Phase;
+use bko_testkit::Node;
+use bko_testkit::installation::Installation;
 use serde_json::json;
-use shared::harness::{self, Node};
 
 async fn tell(node: Arc<Node>) -> anyhow::Result<()> {
     println!("A Kubernetes node runs in namespaces of its own at {}.", node.address());
@@ -40,9 +32,8 @@ async fn tell(node: Arc<Node>) -> anyhow::Result<()> {
     farm.complete(&cold).await?;
 
     println!("Waiting until the idle daemon is at zero; its cache stays …");
-    let idle = |p: &bko_install::families::build_farm::api::BuildProject| {
-        p.status.as_ref().and_then(|status| status.phase) == Some(Phase::Idle)
-    };
+    let idle =
+        |p: &bko_farm_core::api::BuildProject| p.status.as_ref().and_then(|status| status.phase) == Some(Phase::Idle);
     farm.until(&cold.key, "at zero", Duration::from_secs(60), idle).await?;
     let woken = farm.route(&body).await?;
     let third = farm.buildx(&woken, &image).await?;
@@ -65,7 +56,7 @@ async fn tell(node: Arc<Node>) -> anyhow::Result<()> {
 }
 
 fn main() -> ExitCode {
-    harness::enter::<Node>(|node, runtime| match runtime.block_on(tell(node)) {
+    bko_testkit::enter::<Node>(|node, runtime| match runtime.block_on(tell(node)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error:#}");

@@ -15,13 +15,13 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_install::PLATFORM;
-use bko_install::certificate::issue::{IssueError, LiveSecrets, Outcome, materialise};
-use bko_install::certificate::{
+use bko_core::certificate::issue::{IssueError, LiveSecrets, Outcome, materialise};
+use bko_core::certificate::{
     self, Authority, CertificateSpec, Decision, KeyState, LiveCertificate, LiveSecret, Malformed, Reason, SecretData,
     Usage, decide_authority, decide_leaf, secret_object,
 };
-use bko_install::manifest::Runlevel;
+use bko_core::object::Runlevel;
+use bko_install::PLATFORM;
 use jiff::Timestamp;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};

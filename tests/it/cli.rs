@@ -12,10 +12,10 @@ use std::fmt::Write as _;
 use std::path::Path;
 use std::process::{Command, Output};
 
+use bko_engine::cli::exit::Code;
+use bko_engine::commands;
+use bko_farm::cli::server::ServerCommand;
 use bko_install::PLATFORM;
-use bko_install::cli::dispatch;
-use bko_install::cli::exit::Code;
-use bko_install::cli::server::ServerCommand;
 use clap::FromArgMatches as _;
 
 fn run(args: &[&str]) -> Output {
@@ -58,7 +58,7 @@ fn reference() -> String {
     for (number, _, meaning) in CODES {
         writeln!(text, "| {number} | {meaning} |").unwrap();
     }
-    let mut root = dispatch::command(&PLATFORM).term_width(100).max_term_width(100);
+    let mut root = commands::command(&PLATFORM).term_width(100).max_term_width(100);
     root.build();
     describe(&root, &mut text);
     text
@@ -111,7 +111,7 @@ fn help_of_every_command_is_what_the_reference_shows() {
         found.push(command.get_bin_name().unwrap_or_default().to_owned());
         command.get_subcommands().for_each(|sub| walk(sub, found));
     }
-    let mut root = dispatch::command(&PLATFORM);
+    let mut root = commands::command(&PLATFORM);
     root.build();
     let mut paths = Vec::new();
     walk(&root, &mut paths);
@@ -135,7 +135,7 @@ fn every_option_and_command_has_a_description() {
         }
         command.get_subcommands().for_each(walk);
     }
-    let mut root = dispatch::command(&PLATFORM);
+    let mut root = commands::command(&PLATFORM);
     root.build();
     walk(&root);
     root.debug_assert();
@@ -194,7 +194,7 @@ fn every_command_that_prints_results_prints_them_as_json_too() {
             found.push(path);
         }
     }
-    let mut root = dispatch::command(&PLATFORM);
+    let mut root = commands::command(&PLATFORM);
     root.build();
     let mut found = Vec::new();
     walk(&root, &mut found);
@@ -208,7 +208,7 @@ fn every_command_that_prints_results_prints_them_as_json_too() {
 #[test]
 fn older_spellings_of_the_same_are_taken() {
     let parses =
-        |args: &[&str]| dispatch::command(&PLATFORM).try_get_matches_from([&["bko-install"], args].concat()).is_ok();
+        |args: &[&str]| commands::command(&PLATFORM).try_get_matches_from([&["bko-install"], args].concat()).is_ok();
     for args in [
         &["ps", "--format", "table"][..],
         &["ps", "--format=json"],
@@ -237,7 +237,7 @@ fn every_command_has_a_man_page_that_reads_well_and_holds_no_value_of_a_variable
     }
     let output = command.output().unwrap();
     assert!(output.status.success(), "{}", stderr(&output));
-    let mut root = dispatch::command(&PLATFORM);
+    let mut root = commands::command(&PLATFORM);
     root.build();
     let mut pages = Vec::new();
     walk(&root, &mut pages);
@@ -281,11 +281,11 @@ fn a_wrong_command_line_is_exit_code_2_and_says_what_is_wrong() {
 fn the_gateway_s_own_names_of_flags_are_taken() {
     let line = "bko-install server --roles=gateway --listen=:1 --health-listen=:2 --domain=b.example.org \
                 --namespace=n --daemon-port=3 --max-conns=4 --drain-seconds=5";
-    let cli = dispatch::command(&PLATFORM).try_get_matches_from(line.split_whitespace()).unwrap();
+    let cli = commands::command(&PLATFORM).try_get_matches_from(line.split_whitespace()).unwrap();
     let command = ServerCommand::from_arg_matches(cli.subcommand_matches("server").unwrap()).unwrap();
     let server = command.server;
     assert_eq!(server.metrics_addr.to_string(), ":2");
-    let mut config = bko_install::families::build_farm::config::FarmConfig::defaults().clone();
+    let mut config = bko_farm_core::config::FarmConfig::defaults().clone();
     server.gateway.apply(&mut config.gateway);
     let (settings, limits) = (server.farm.settings(&config).unwrap(), server.gateway.limits.or((&config).into()));
     assert_eq!((settings.port, limits.connections, config.gateway.drain_seconds), (3, 4, 5));

@@ -16,7 +16,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::Duration;
 
-use bko_install::companion::daemon::{AskDaemon, Daemon};
+use bko_farm::companion::daemon::{AskDaemon, Daemon};
 use rustix::process::Signal;
 use serde_json::Value;
 use tokio::time::{Instant, timeout};

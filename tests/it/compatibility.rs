@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use super::named;
+use crate::named;
 
 const ROWS: &str = include_str!("../../docs/reference/compatibility-rows.md");
 const PAGE: &str = include_str!("../../docs/compatibility.md");

@@ -1,17 +1,17 @@
 //! The server's configuration: its defaults, its flags, and its way from a profile to a pod.
 
-use bko_install::families::build_farm::config::{FILE, FarmConfig, GATEWAY_CONFIG_MAP, SERVER_CONFIG_MAP, declaration};
-use bko_install::families::build_farm::install::daemon;
-use bko_install::families::build_farm::settings::Settings;
-use bko_install::gateway::rules::Rules;
-use bko_install::manifest::Rendered;
-use bko_install::names::{BUILDS_NAMESPACE, DAEMON_PORT};
-use bko_install::runtime::http::Bounds;
-use bko_install::server::ServerArgs;
+use bko_core::manifest::Rendered;
+use bko_engine::runtime::http::Bounds;
+use bko_farm::gateway::rules::Rules;
+use bko_farm::server::ServerArgs;
+use bko_farm_core::config::{FILE, FarmConfig, GATEWAY_CONFIG_MAP, SERVER_CONFIG_MAP, declaration};
+use bko_farm_core::install::daemon;
+use bko_farm_core::names::{BUILDS_NAMESPACE, DAEMON_PORT};
+use bko_farm_core::settings::Settings;
 use clap::{CommandFactory as _, Parser};
 use serde_json::{Value, json};
 
-use super::rendering::embedded;
+use crate::rendering::embedded;
 
 #[derive(Parser)]
 struct Flags {

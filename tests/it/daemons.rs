@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
-use bko_install::families::build_farm::api::BuildProject;
-use bko_install::families::build_farm::build::config::Base;
-use bko_install::families::build_farm::build::{as_made, build};
-use bko_install::families::build_farm::settings::{CacheKind, Sandbox, Settings};
-use bko_install::families::build_farm::validate::{Invalid, servable, validate};
-use bko_install::key::Arch;
+use bko_core::arch::Arch;
+use bko_farm_core::api::BuildProject;
+use bko_farm_core::build::config::Base;
+use bko_farm_core::build::{as_made, build};
+use bko_farm_core::settings::{CacheKind, Sandbox, Settings};
+use bko_farm_core::validate::{Invalid, servable, validate};
 
 fn project(yaml: &str) -> BuildProject {
     let mut project: BuildProject = serde_yaml::from_str(yaml).unwrap();

@@ -7,15 +7,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use bko_core::manifest;
+use bko_core::profile::{self, Request};
+use bko_core::value::{Type, ValueSpec};
+use bko_engine::commands;
+use bko_farm_core::api::BuildProject;
+use bko_farm_core::build::build;
+use bko_farm_core::build::config::Base;
+use bko_farm_core::lifecycle;
+use bko_farm_core::settings::Settings;
+use bko_farm_core::validate::{validate, without_effect};
 use bko_install::PLATFORM;
-use bko_install::cli::dispatch;
-use bko_install::families::build_farm::api::BuildProject;
-use bko_install::families::build_farm::build::{build, config::Base};
-use bko_install::families::build_farm::lifecycle;
-use bko_install::families::build_farm::settings::Settings;
-use bko_install::families::build_farm::validate::{validate, without_effect};
-use bko_install::manifest::{self};
-use bko_install::profile::{self, Request, Type, ValueSpec};
 use jiff::Timestamp;
 use kube::CustomResourceExt as _;
 use serde_json::{Value, json};
@@ -189,7 +191,9 @@ fn source() -> Vec<(String, String)> {
         }
     }
     let mut all = Vec::new();
-    walk(Path::new("src"), &mut all);
+    for member in ["src/core", "src/engine", "src/farm"] {
+        walk(Path::new(member), &mut all);
+    }
     all
 }
 
@@ -221,7 +225,11 @@ fn every_flag_is_read_by_somebody() {
         command.get_subcommands().for_each(|command| flags(command, all));
     }
     let mut all = BTreeSet::new();
-    flags(&dispatch::command(&PLATFORM), &mut all);
+    let mut root = commands::command(&PLATFORM);
+    root.build();
+    flags(&root, &mut all);
+    // These are named by the family and read by their prefix; the tests of `uninstall` show their effect.
+    assert!(all.remove("cut-builds") && all.remove("delete-caches"));
     assert!(all.len() > 100, "{}", all.len());
     let source = source();
     let read = |flag: &&String| source.iter().any(|(_, code)| reads(code, flag) || takes_apart(code, flag));
@@ -231,11 +239,11 @@ fn every_flag_is_read_by_somebody() {
 
 /// A struct that flags are parsed into, and the file that declares it.
 const PARSED: [(&str, &str); 5] = [
-    ("src/families/build_farm/settings.rs", "Settings"),
-    ("src/gateway.rs", "Config"),
-    ("src/gateway/limits.rs", "Limits"),
-    ("src/gateway/rules.rs", "Rules"),
-    ("src/router.rs", "Config"),
+    ("src/farm/core/settings.rs", "Settings"),
+    ("src/farm/gateway.rs", "Config"),
+    ("src/farm/gateway/limits.rs", "Limits"),
+    ("src/farm/gateway/rules.rs", "Rules"),
+    ("src/farm/route.rs", "Config"),
 ];
 
 #[test]
@@ -259,43 +267,43 @@ fn whatever_flags_are_parsed_into_is_read_by_a_role() {
 
 /// A verb that the server's Roles grant, and the code that needs it.
 const NEEDED: [(&str, &str, &str, &str); 37] = [
-    ("buildprojects", "get", "families/build_farm/writer.rs", "self.api.get_opt("),
-    ("buildprojects", "list", "families/build_farm/view/follow.rs", "Api::<BuildProject>"),
-    ("buildprojects", "watch", "families/build_farm/view/follow.rs", "Api::<BuildProject>"),
-    ("buildprojects", "create", "families/build_farm/provisioner.rs", "self.api.create("),
-    ("buildprojects", "patch", "families/build_farm/provisioner.rs", "self.api.patch("),
-    ("buildprojects", "delete", "families/build_farm/controller.rs", "self.projects.delete("),
-    ("buildprojects/status", "update", "families/build_farm/writer.rs", "self.api.replace_status("),
-    ("statefulsets", "get", "families/build_farm/controller/scale.rs", "self.sets.get("),
-    ("statefulsets", "list", "families/build_farm/view/follow.rs", "Api::<K>"),
-    ("statefulsets", "watch", "families/build_farm/view/follow.rs", "Api::<K>"),
-    ("statefulsets", "create", "families/build_farm/controller.rs", "self.sets.create("),
-    ("statefulsets", "update", "families/build_farm/controller/scale.rs", "self.sets"),
-    ("statefulsets", "patch", "families/build_farm/controller/roll.rs", "self.sets.patch("),
-    ("services", "get", "families/build_farm/controller/endpoint.rs", "self.services.get_opt("),
-    ("services", "list", "families/build_farm/view/follow.rs", "Api::<K>"),
-    ("services", "watch", "families/build_farm/view/follow.rs", "Api::<K>"),
-    ("services", "create", "families/build_farm/controller/endpoint.rs", "self.services.create("),
-    ("services", "patch", "families/build_farm/controller/endpoint.rs", "self.services.patch("),
-    ("persistentvolumeclaims", "list", "families/build_farm/view/follow.rs", "Api::<K>"),
-    ("persistentvolumeclaims", "watch", "families/build_farm/view/follow.rs", "Api::<K>"),
-    ("persistentvolumeclaims", "delete", "families/build_farm/controller.rs", "self.claims.delete("),
-    ("poddisruptionbudgets", "list", "families/build_farm/view/follow.rs", "Api::<K>"),
-    ("poddisruptionbudgets", "watch", "families/build_farm/view/follow.rs", "Api::<K>"),
-    ("poddisruptionbudgets", "create", "families/build_farm/controller/guard.rs", "self.budgets.create("),
-    ("poddisruptionbudgets", "delete", "families/build_farm/controller/guard.rs", "self.budgets.delete("),
-    ("pods", "list", "families/build_farm/view/follow.rs", "Api::<K>"),
-    ("pods", "watch", "families/build_farm/view/follow.rs", "Api::<K>"),
-    ("endpointslices", "list", "families/build_farm/controller/endpoint.rs", "self.slices.list("),
-    ("endpointslices", "watch", "families/build_farm/truth/gateways.rs", "watcher(api"),
-    ("configmaps", "list", "families/build_farm/view/follow.rs", "Api::<ConfigMap>"),
-    ("configmaps", "watch", "families/build_farm/view/follow.rs", "Api::<ConfigMap>"),
-    ("secrets", "get", "server/names.rs", "api.get(secret)"),
-    ("secrets", "patch", "server/renewal.rs", "ensure(&cluster"),
-    ("events", "list", "families/build_farm/view/follow.rs", "Api::<ClusterEvent>"),
-    ("events", "watch", "families/build_farm/view/follow.rs", "Api::<ClusterEvent>"),
-    ("events", "create", "families/build_farm/controller/notify.rs", "recorder.publish("),
-    ("events", "patch", "families/build_farm/controller/notify.rs", "recorder.publish("),
+    ("buildprojects", "get", "farm/controller/writer.rs", "self.api.get_opt("),
+    ("buildprojects", "list", "farm/controller/caches/follow.rs", "Api::<BuildProject>"),
+    ("buildprojects", "watch", "farm/controller/caches/follow.rs", "Api::<BuildProject>"),
+    ("buildprojects", "create", "farm/controller/provisioner.rs", "self.api.create("),
+    ("buildprojects", "patch", "farm/controller/provisioner.rs", "self.api.patch("),
+    ("buildprojects", "delete", "farm/controller.rs", "self.projects.delete("),
+    ("buildprojects/status", "update", "farm/controller/writer.rs", "self.api.replace_status("),
+    ("statefulsets", "get", "farm/controller/scale.rs", "self.sets.get("),
+    ("statefulsets", "list", "farm/controller/caches/follow.rs", "Api::<K>"),
+    ("statefulsets", "watch", "farm/controller/caches/follow.rs", "Api::<K>"),
+    ("statefulsets", "create", "farm/controller.rs", "self.sets.create("),
+    ("statefulsets", "update", "farm/controller/scale.rs", "self.sets"),
+    ("statefulsets", "patch", "farm/controller/roll.rs", "self.sets.patch("),
+    ("services", "get", "farm/controller/endpoint.rs", "self.services.get_opt("),
+    ("services", "list", "farm/controller/caches/follow.rs", "Api::<K>"),
+    ("services", "watch", "farm/controller/caches/follow.rs", "Api::<K>"),
+    ("services", "create", "farm/controller/endpoint.rs", "self.services.create("),
+    ("services", "patch", "farm/controller/endpoint.rs", "self.services.patch("),
+    ("persistentvolumeclaims", "list", "farm/controller/caches/follow.rs", "Api::<K>"),
+    ("persistentvolumeclaims", "watch", "farm/controller/caches/follow.rs", "Api::<K>"),
+    ("persistentvolumeclaims", "delete", "farm/controller.rs", "self.claims.delete("),
+    ("poddisruptionbudgets", "list", "farm/controller/caches/follow.rs", "Api::<K>"),
+    ("poddisruptionbudgets", "watch", "farm/controller/caches/follow.rs", "Api::<K>"),
+    ("poddisruptionbudgets", "create", "farm/controller/disruption_budget.rs", "self.budgets.create("),
+    ("poddisruptionbudgets", "delete", "farm/controller/disruption_budget.rs", "self.budgets.delete("),
+    ("pods", "list", "farm/controller/caches/follow.rs", "Api::<K>"),
+    ("pods", "watch", "farm/controller/caches/follow.rs", "Api::<K>"),
+    ("endpointslices", "list", "farm/controller/endpoint.rs", "self.slices.list("),
+    ("endpointslices", "watch", "farm/controller/gateways.rs", "watcher(api"),
+    ("configmaps", "list", "farm/controller/caches/follow.rs", "Api::<ConfigMap>"),
+    ("configmaps", "watch", "farm/controller/caches/follow.rs", "Api::<ConfigMap>"),
+    ("secrets", "get", "farm/server/names.rs", "api.get(secret)"),
+    ("secrets", "patch", "farm/server/renewal.rs", "ensure(&cluster"),
+    ("events", "list", "farm/controller/caches/follow.rs", "Api::<ClusterEvent>"),
+    ("events", "watch", "farm/controller/caches/follow.rs", "Api::<ClusterEvent>"),
+    ("events", "create", "farm/controller/notify.rs", "recorder.publish("),
+    ("events", "patch", "farm/controller/notify.rs", "recorder.publish("),
 ];
 
 /// Verbs of the leader's Lease.
@@ -331,7 +339,7 @@ fn the_server_may_do_what_its_code_does_and_nothing_else() {
         needed.insert((resource.to_owned(), verb.to_owned()));
     }
     for (verb, needle) in LEASES {
-        assert!(has("runtime/lease.rs", needle), "{verb} leases: no \"{needle}\"");
+        assert!(has("engine/runtime/lease.rs", needle), "{verb} leases: no \"{needle}\"");
         needed.insert(("leases".to_owned(), verb.to_owned()));
     }
     assert_eq!(granted, needed, "granted, and what is needed");

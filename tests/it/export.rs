@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, Output};
 
+use bko_core::manifest;
+use bko_core::profile::{self, Request};
 use bko_install::PLATFORM;
-use bko_install::manifest::{self};
-use bko_install::profile::{self, Request};
 use serde::Deserialize;
 use serde_json::Value;
 

@@ -1,6 +1,6 @@
 //! The pages on what went wrong for others, and on who is trusted with what, name tests that run.
 
-use super::named;
+use crate::named;
 
 #[test]
 fn every_named_test_runs() {

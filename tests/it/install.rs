@@ -17,9 +17,9 @@ use axum::Router;
 use axum::extract::State;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use bko_install::cluster::lock::{self, LockError};
-use bko_install::cluster::record::{self, RecordError};
-use bko_install::cluster::{Cluster, Event, Limits, RequestError};
+use bko_engine::cluster::lock::{self, LockError};
+use bko_engine::cluster::record::{self, RecordError};
+use bko_engine::cluster::{Cluster, Event, Limits, RequestError};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::time::Instant;
@@ -158,7 +158,7 @@ fn status(code: u16, message: &str) -> (u16, Value) {
 }
 
 struct Run {
-    result: Result<Option<bko_install::plan::Record>, RecordError>,
+    result: Result<Option<bko_core::plan::Record>, RecordError>,
     requests: usize,
     events: Vec<Event>,
 }

@@ -103,7 +103,7 @@ fn the_environment_names_what_no_flag_does() {
 
 #[test]
 fn this_machine_s_architecture_is_the_default() {
-    let native = bko_install::image::native_arch().unwrap().to_string();
+    let native = bko_engine::image::native_arch().unwrap().to_string();
     let args = ["--repo", "acme/shop", "--output", "json"];
     assert_eq!(json_of(&run(&args)), json_of(&command(&args).args(["--arch", &native]).output().unwrap()));
 }

@@ -1,6 +1,6 @@
 //! Recorded truths of the routing key.
 
-use bko_install::key::Project;
+use bko_farm_core::key::Project;
 use serde::Deserialize;
 
 #[derive(Deserialize)]

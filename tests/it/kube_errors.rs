@@ -15,7 +15,7 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::process::Command;
 
-use super::answering::answering;
+use crate::answering::answering;
 
 /// Knows its version, and refuses everything else so.
 async fn refusing(code: u16, message: &'static str) -> String {

@@ -10,6 +10,7 @@
 )]
 
 mod answering;
+mod architecture;
 mod build;
 mod certificates;
 mod cli;
@@ -32,7 +33,6 @@ mod ownership;
 mod plans;
 mod preflight;
 mod profiles;
-mod purity;
 mod readiness;
 mod rendering;
 mod router;

@@ -3,19 +3,18 @@
 
 use std::collections::BTreeMap;
 
-use bko_install::companion::daemon::{Daemon, Pruned};
-use bko_install::companion::memory::Memory;
-use bko_install::companion::metrics::{Counters, Present};
-use bko_install::companion::observation::{Build, Link, Observation};
-use bko_install::companion::prune::{Reason, Volume};
-use bko_install::companion::upkeep::Sample;
-use bko_install::companion::watch::Watch;
-use bko_install::families::build_farm::metrics::{DaemonMetrics, Metrics as ControllerMetrics};
-use bko_install::gateway::metrics::{CloseLabels, Metrics, OverLimitLabels, RejectedLabels, ReloadLabels, WakeLabels};
-use bko_install::gateway::wake::Verdict;
-use bko_install::gateway::{Close, Full, Rejection};
-use bko_install::issuers;
-use bko_install::router;
+use bko_farm::companion::daemon::{Daemon, Pruned};
+use bko_farm::companion::memory::Memory;
+use bko_farm::companion::metrics::{Counters, Present};
+use bko_farm::companion::prune::{Reason, Volume};
+use bko_farm::companion::upkeep::Sample;
+use bko_farm::companion::watch::Watch;
+use bko_farm::controller::metrics::{DaemonMetrics, Metrics as ControllerMetrics};
+use bko_farm::gateway::metrics::{CloseLabels, Metrics, OverLimitLabels, RejectedLabels, ReloadLabels, WakeLabels};
+use bko_farm::gateway::wake::Verdict;
+use bko_farm::gateway::{Close, Full, Rejection};
+use bko_farm::route::{self, issuers};
+use bko_farm_core::observation::{Build, Link, Observation};
 use prometheus_client::registry::Registry;
 
 /// Every metric of a process, with its kind.
@@ -74,7 +73,7 @@ async fn the_page_names_every_metric_of_every_role() {
     let roles: [(&str, Register); 6] = [
         ("Daemons", |registry| DaemonMetrics::register(registry).tell("p1", Some(1))),
         ("Controller", |registry| ControllerMetrics::default().register(registry)),
-        ("Routing API", |registry| drop(router::Metrics::register(registry))),
+        ("Routing API", |registry| drop(route::Metrics::register(registry))),
         ("Identity providers", identities),
         ("Gateway", gateway),
         ("Companion", companion),

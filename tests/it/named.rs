@@ -1,6 +1,6 @@
 //! Tests that pages name: each must be one that runs. `it::keys::same` is a
-//! function of that name in `tests/it/keys.rs`, and `src::key::…` one in
-//! `src/key.rs`. A function that only has the name is none.
+//! function of that name in `tests/it/keys.rs`, and `src::farm::core::key::…` one in
+//! `src/farm/core/key.rs`. A function that only has the name is none.
 
 use std::path::{Path, PathBuf};
 
@@ -22,29 +22,21 @@ pub(crate) fn fault(name: &str) -> Option<String> {
     if !runs {
         return Some("it is never run".to_owned());
     }
-    module
-        .split("::")
-        .skip(1)
-        .try_fold(PathBuf::from(if tier == "src" { "src" } else { "tests" }).join(root(tier)), |parent, part| {
-            is_declared(&parent, part).then(|| {
-                if parent.ends_with("main.rs") || parent.ends_with("lib.rs") {
-                    parent.parent().unwrap_or(Path::new("")).join(part)
-                } else {
-                    parent.join(part)
-                }
-            })
-        })
-        .is_none()
-        .then(|| format!("{} is a module of nobody", path.display()))
+    (!is_compiled(&path)).then(|| format!("{} is a module of nobody", path.display()))
 }
 
-fn root(tier: &str) -> String {
-    if tier == "src" { "lib.rs".to_owned() } else { format!("{tier}/main.rs") }
+/// Whether a chain of `mod` lines leads from the root of a crate to this file.
+fn is_compiled(file: &Path) -> bool {
+    let (Some(folder), Some(name)) = (file.parent(), file.file_stem().and_then(|name| name.to_str())) else {
+        return false;
+    };
+    let parent = folder.with_extension("rs");
+    ["lib.rs", "main.rs"].iter().any(|root| is_declared(&folder.join(root), name))
+        || is_declared(&parent, name) && is_compiled(&parent)
 }
 
-/// Whether a file, or the file of a folder, has `mod part`.
-fn is_declared(parent: &Path, part: &str) -> bool {
-    let file = if parent.extension().is_some() { parent.to_owned() } else { parent.with_extension("rs") };
+/// Whether a file has `mod part`.
+fn is_declared(file: &Path, part: &str) -> bool {
     let source = std::fs::read_to_string(file).unwrap_or_default();
     source.lines().map(str::trim).any(|line| {
         let line = line.trim_start_matches("pub(crate) ").trim_start_matches("pub(super) ").trim_start_matches("pub ");
@@ -99,7 +91,7 @@ pub(crate) fn names(text: &str) -> impl Iterator<Item = &str> {
 fn what_does_not_run_is_told_from_what_does() {
     for name in [
         "it::named::what_does_not_run_is_told_from_what_does",
-        "src::yaml::deep_nesting_is_refused_without_a_deep_stack",
+        "src::core::yaml::deep_nesting_is_refused_without_a_deep_stack",
         "cluster::routes::concurrent_routes_share_their_writes",
         "node::builds::daemon::a_changed_template",
     ] {
@@ -109,9 +101,9 @@ fn what_does_not_run_is_told_from_what_does() {
         ("it::named::sources", "it is never run"),
         ("it::named::missing", "no function"),
         ("it::nowhere::missing", "there is no"),
-        ("cluster::harness::play::nobody_is_this", "no function"),
-        ("src::yaml::from_str", "no function"),
-        ("src::key::no_such_test", "no function"),
+        ("cluster::routes::nobody_is_this", "no function"),
+        ("src::core::yaml::from_str", "no function"),
+        ("src::farm::core::key::no_such_test", "no function"),
     ] {
         assert!(fault(name).is_some_and(|fault| fault.starts_with(why)), "{name}: {:?}", fault(name));
     }

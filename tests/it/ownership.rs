@@ -4,8 +4,8 @@
 
 use std::sync::Arc;
 
-use bko_install::manifest::ObjectId;
-use bko_install::plan::{
+use bko_core::object::ObjectId;
+use bko_core::plan::{
     Consent, FieldConflict, FieldPolicy, Policy, drop_placeholders, helm_release, predecessors, resolve, taken_over,
     tracker, without, without_predecessors,
 };

@@ -3,14 +3,15 @@
 
 use std::collections::BTreeSet;
 
+use bko_core::manifest::{self, Rendered};
+use bko_core::object::{Object, ObjectId, Runlevel};
+use bko_core::preflight::access::{self, Besides, Known, Needs};
+use bko_core::preflight::role::{self, ServiceAccount};
+use bko_core::preflight::schema::custom_resources;
+use bko_core::preflight::{Finding, Verdict, pods};
+use bko_core::profile::{self, Request};
+use bko_farm_core::install::{FAMILY, daemon};
 use bko_install::PLATFORM;
-use bko_install::families::build_farm::install::{FAMILY, daemon};
-use bko_install::manifest::{self, Object, ObjectId, Rendered, Runlevel};
-use bko_install::preflight::access::{self, Besides, Known, Needs};
-use bko_install::preflight::role::{self, ServiceAccount};
-use bko_install::preflight::schema::custom_resources;
-use bko_install::preflight::{Finding, Verdict, pods};
-use bko_install::profile::{self, Request};
 use serde_json::{Value, json};
 
 fn rendered(profile: &str, set: &[&str]) -> Rendered {
@@ -77,7 +78,7 @@ fn every_workload_and_each_kind_of_daemon_is_tried() {
 /// The bundle's own definition, and a project of it.
 fn with_project(spec: Value) -> Finding {
     let mut rendered = rendered("dev", &[]);
-    let id = ObjectId::new(bko_install::names::GROUP, "v1alpha1", "BuildProject", Some("b"), "p");
+    let id = ObjectId::new(bko_farm_core::names::GROUP, "v1alpha1", "BuildProject", Some("b"), "p");
     let body = json!({"apiVersion": id.api_version(), "kind": "BuildProject", "metadata": {"name": "p"}, "spec": spec});
     rendered.objects.push(Object {
         id,

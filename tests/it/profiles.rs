@@ -4,9 +4,10 @@
 
 use std::collections::BTreeMap;
 
+use bko_core::bundle::Bundle;
+use bko_core::object::Runlevel;
+use bko_core::profile::{self, ProfileSource, Request, Values};
 use bko_install::PLATFORM;
-use bko_install::manifest::{Bundle, Runlevel};
-use bko_install::profile::{self, ProfileSource, Request, Values};
 use serde_json::json;
 
 const IMAGE: &str = "registry.example.com/bko-install:1.2.3";

@@ -7,7 +7,7 @@
     reason = "a test reads its fixtures, and fails by panicking"
 )]
 
-use bko_install::readiness::{Around, Pin, State, assess_among, culprit};
+use bko_core::readiness::{Around, Pin, State, assess_among, culprit};
 use serde::Deserialize;
 use serde_json::Value;
 

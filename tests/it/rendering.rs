@@ -7,21 +7,23 @@
     reason = "a test fails by panicking, and, on request, rewrites what is generated"
 )]
 
+use bko_core::bundle::Bundle;
+use bko_core::emit::to_yaml;
+use bko_core::fault::Faults;
+use bko_core::manifest::{self, Rendered, Renderer};
+use bko_core::preflight::images::images;
+use bko_core::profile::{self, Request};
+use bko_engine::commands;
+use bko_farm::cli::server::ServerCommand;
+use bko_farm::gateway::Limits;
+use bko_farm::gateway::rules::{Overrides, Rules};
+use bko_farm::server::Plan;
+use bko_farm_core::api::BuildProject;
+use bko_farm_core::build::config::{Base, buildkitd_toml};
+use bko_farm_core::build::room::{Room, gib};
+use bko_farm_core::config::{FarmConfig, SERVER_CONFIG_MAP};
+use bko_farm_core::install::server_config;
 use bko_install::PLATFORM;
-use bko_install::cli::dispatch;
-use bko_install::cli::server::ServerCommand;
-use bko_install::families::build_farm::api::BuildProject;
-use bko_install::families::build_farm::build::config::{Base, buildkitd_toml};
-use bko_install::families::build_farm::build::room::{Room, gib};
-use bko_install::families::build_farm::config::{FarmConfig, SERVER_CONFIG_MAP};
-use bko_install::families::build_farm::install::understood;
-use bko_install::gateway::Limits;
-use bko_install::gateway::rules::{Overrides, Rules};
-use bko_install::manifest::emit::to_yaml;
-use bko_install::manifest::{self, Bundle, Faults, Rendered, Renderer};
-use bko_install::preflight::images::images;
-use bko_install::profile::{self, Request};
-use bko_install::server::Plan;
 use clap::FromArgMatches as _;
 use clap::Parser;
 use kube::CustomResourceExt;
@@ -201,7 +203,7 @@ fn our_own_pods_run_where_their_image_does() {
 fn images_come_from_one_registry_but_for_those_that_are_named() {
     let list = |set: &[&str]| -> Vec<String> {
         let rendered = embedded("dev", set).unwrap();
-        let daemons = bko_install::family::requirements(&PLATFORM.families(), &rendered).pods;
+        let daemons = bko_core::family::requirements(&PLATFORM.families(), &rendered).pods;
         images(&rendered, daemons).into_iter().map(|image| image.image).collect()
     };
     let registry = "images.registry=mirror.example.com/hub";
@@ -229,7 +231,7 @@ fn daemons_hear_of_proxies_mirrors_and_authorities() {
     let bundle = PLATFORM.bundle().unwrap();
     let (profile, values) = profile::resolve(bundle, &request).unwrap();
     let rendered = manifest::render(bundle, &profile, &values).unwrap();
-    let settings = bko_install::families::build_farm::install::daemon::settings(&rendered).unwrap();
+    let settings = bko_farm_core::install::daemon::settings(&rendered).unwrap();
     let excepted = "localhost,127.0.0.1,::1,.svc,.corp.local,10.96.0.0/16,git.test";
     let proxy = |name: &str, value: &str| (name.to_owned(), value.to_owned());
     assert_eq!(
@@ -410,7 +412,7 @@ fn identity_providers_reach_the_server_and_a_change_restarts_it() {
     let providers = "oidc.providers=[{type: github}, {type: gitlab, issuer: 'https://git.acme.example'}]";
     let (one, file) = identities(&[providers, "server.podAnnotations.a/b=x: \"y\""]);
     let file = file.unwrap();
-    let config = bko_install::identity::config::Config::read(bko_install::identity::config::Sources {
+    let config = bko_farm_core::identity::config::Config::read(bko_farm_core::identity::config::Sources {
         file: Some(("oidc.yaml".to_owned(), file.as_str().unwrap().to_owned())),
         ..Default::default()
     });
@@ -437,7 +439,7 @@ fn identity_providers_reach_the_server_and_a_change_restarts_it() {
 
 #[test]
 fn rules_for_new_projects_reach_the_server_and_a_change_restarts_it() {
-    use bko_install::families::build_farm::defaults::ProjectDefaults;
+    use bko_farm_core::defaults::ProjectDefaults;
     const CHECKSUM: &str = "checksum/project-defaults";
     let rule = "projects.defaults=[{match: {repo: 'github.com/acme/*'}, tier: hot}]";
     let rendered = embedded("default", &[rule]).unwrap();
@@ -571,7 +573,7 @@ fn the_server_understands_every_argument() {
             mount(&format!("{folder}/config.json"), map.unwrap().body["data"]["config.json"].as_str().unwrap());
             let args = object.body.pointer("/spec/template/spec/containers/0/args").and_then(Value::as_array).unwrap();
             let args = args.iter().map(|arg| arg.as_str().unwrap().replace("/etc/buildkit-operator", mounted));
-            let cli = dispatch::command(&PLATFORM)
+            let cli = commands::command(&PLATFORM)
                 .try_get_matches_from(std::iter::once("bko-install".to_owned()).chain(args))
                 .unwrap();
             let command = ServerCommand::from_arg_matches(cli.subcommand_matches("server").unwrap()).unwrap();
@@ -605,7 +607,7 @@ fn the_custom_resource_definition_is_that_of_the_type() {
     let mut crd = serde_json::to_value(BuildProject::crd()).unwrap();
     as_the_api_server_says(&mut crd);
     let generated = to_yaml(&crd);
-    let generated = format!("# Generated from src/families/build_farm/api.rs by a test.\n{generated}");
+    let generated = format!("# Generated from src/farm/core/api.rs by a test.\n{generated}");
     if std::env::var_os("BKO_UPDATE").is_some() {
         std::fs::write(path, &generated).unwrap();
     }
@@ -846,7 +848,7 @@ fn labels_of_the_object_win_over_the_common_ones() {
             "app.kubernetes.io/instance": "buildkit-operator",
             "app.kubernetes.io/managed-by": "bko-install",
             "app.kubernetes.io/name": "own",
-            "app.kubernetes.io/version": bko_install::VERSION,
+            "app.kubernetes.io/version": bko_core::VERSION,
             "bko-install/component": "c",
             "z": "y",
         })
@@ -948,12 +950,12 @@ fn what_a_server_would_refuse_is_not_rendered() {
     let domain = "gateway.domains=a.test";
     for name in ["gateway.wakesPerSource", "cache.sizeGi", "projects.idleSeconds", "api.rateBurst"] {
         let set = &format!("{name}=99999999999");
-        let faults = understood::check(&embedded("default", &[domain, set]).unwrap()).unwrap_err().to_string();
+        let faults = server_config::check(&embedded("default", &[domain, set]).unwrap()).unwrap_err().to_string();
         assert!(faults.contains(&format!("its server would refuse \"config.json\": {name}: ")), "{faults}");
         assert!(!faults.contains('\n'), "{faults}");
     }
     for (profile, _) in profile::list(PLATFORM.bundle().unwrap()).unwrap() {
-        understood::check(&embedded(&profile, &[domain]).unwrap()).unwrap();
+        server_config::check(&embedded(&profile, &[domain]).unwrap()).unwrap();
     }
 }
 

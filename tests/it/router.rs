@@ -20,28 +20,20 @@ mod ps;
 mod tls;
 mod wire;
 
-#[path = "../vectors/differences.rs"]
-mod differences;
-
-#[path = "../vectors/issuer.rs"]
-mod issuer;
-
-#[path = "../vectors/replay.rs"]
-mod replay;
-
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::{HeaderMap, Request, StatusCode};
-use bko_install::router::{Auth, Config, Metrics, RateLimit, Router, Secret, Timeouts, TrustedProxies, run};
+use bko_farm::route::{Auth, Config, Metrics, RateLimit, Router, Secret, Timeouts, TrustedProxies, run};
 use http_body_util::BodyExt;
-use memory::Memory;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
+
+use memory::Memory;
 
 const SHOP: &str = r#"{"repo":"https://github.com/acme/shop","arch":"amd64"}"#;
 const SHOP_KEY: &str = "p41bd34a2227aca39";

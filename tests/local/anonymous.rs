@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use bko_testkit::host::{Farm, Who, printed};
 use socket2::{Domain, Socket, Type};
 
 use crate::Machine;
-use crate::host::{Farm, Who, printed};
 
 const REPO: &str = "github.com/acme/shop";
 

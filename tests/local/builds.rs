@@ -4,10 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
+use bko_testkit::host::{Farm, Who, cached, printed};
 use serde_json::json;
 
 use crate::Machine;
-use crate::host::{Farm, Who, cached, printed};
 
 const REPO: &str = "github.com/acme/shop";
 

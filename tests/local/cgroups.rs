@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use bko_testkit::host::{Farm, USER, Who};
+use bko_testkit::sandbox;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::Machine;
-use crate::harness::sandbox;
-use crate::host::{Farm, USER, Who};
 
 const REPO: &str = "github.com/acme/shop";
 const SOON: Duration = Duration::from_secs(30);

@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use bko_testkit::host::{Farm, Who, cached, context, printed};
+use bko_testkit::process::Process;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use serde_json::json;
 
 use crate::Machine;
-use crate::harness::process::Process;
-use crate::host::{Farm, Who, cached, context, printed};
 
 const REPO: &str = "github.com/acme/shop";
 

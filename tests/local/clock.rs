@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use bko_testkit::host::{Farm, Who, printed};
 
 use crate::Machine;
-use crate::host::{Farm, Who, printed};
 
 const SOON: Duration = Duration::from_secs(30);
 

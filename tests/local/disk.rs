@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use bko_testkit::host::{Farm, Routed, Who, printed};
+use bko_testkit::repetitions;
 use serde_json::json;
 
 use crate::Machine;
-use crate::harness::repetitions;
-use crate::host::{Farm, Routed, Who, printed};
 use crate::storage::mount;
 
 const MB: u64 = 1_000_000;

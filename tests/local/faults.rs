@@ -7,13 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use bko_install::local::layout::Layout;
-use bko_install::local::store::Store;
+use bko_farm::host::layout::Layout;
+use bko_farm::host::store::Store;
+use bko_testkit::host::{Farm, USER, Who, cached};
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
 use crate::Machine;
-use crate::host::{Farm, USER, Who, cached};
 
 const REPO: &str = "github.com/acme/shop";
 
@@ -214,20 +214,20 @@ pub(crate) async fn a_given_token_is_handed_to_clients_on_the_host(machine: Arc<
     let mut farm = Farm::up(&machine.tools, Who::Root, &["--auth-token=a-given-token"]).await?;
     let handed = farm.state.join("run/token");
     ensure!(std::fs::metadata(&handed)?.permissions().mode() & 0o777 == 0o600);
-    let credentials = crate::host::printed(farm.run("credentials", &["--format=json"])?)?;
+    let credentials = bko_testkit::host::printed(farm.run("credentials", &["--format=json"])?)?;
     ensure!(credentials.contains("\"a-given-token\""), "{credentials}");
     let context = farm.state.with_extension("context");
     std::fs::create_dir_all(&context)?;
     std::fs::write(context.join("Dockerfile"), "FROM scratch\nCOPY Dockerfile /\n")?;
     let context = context.display().to_string();
-    crate::host::printed(farm.run("build", &["--repo", REPO, "--builder", "buildctl", &context])?)?;
+    bko_testkit::host::printed(farm.run("build", &["--repo", REPO, "--builder", "buildctl", &context])?)?;
     let (status, said) = farm.request_as("a-given-token", "GET", "/projects", "")?;
     ensure!(status == 200, "{status} {said}");
     farm.stop().await?;
     ensure!(!handed.exists());
     farm.set_flags(&[]);
     farm.start().await?;
-    let credentials = crate::host::printed(farm.run("credentials", &["--format=json"])?)?;
+    let credentials = bko_testkit::host::printed(farm.run("credentials", &["--format=json"])?)?;
     ensure!(!credentials.contains("a-given-token"), "{credentials}");
     ensure!(farm.request_as("a-given-token", "GET", "/projects", "")?.0 == 401);
     Ok(())

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use anyhow::{Context as _, ensure};
+use bko_testkit::host::{Farm, Who, printed};
+use bko_testkit::process::{Process, answers};
 use oci_client::client::{ClientConfig, ClientProtocol, Config, ImageLayer};
 use oci_client::manifest::{OCI_IMAGE_INDEX_MEDIA_TYPE, OCI_IMAGE_MEDIA_TYPE};
 use oci_client::secrets::RegistryAuth;
@@ -15,8 +17,6 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::Machine;
-use crate::harness::process::{Process, answers};
-use crate::host::{Farm, Who, printed};
 
 const REGISTRY: u16 = 25_000;
 const CUTTING: u16 = 25_001;

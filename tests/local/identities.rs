@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use bko_install::local::layout::Layout;
-use bko_install::local::store::Store;
+use bko_farm::host::layout::Layout;
+use bko_farm::host::store::Store;
+use bko_testkit::host::{Farm, Who, printed};
+use bko_testkit::issuer::{Issuer, KEYS, Key};
+use bko_testkit::process;
 use serde_json::{Value, json};
 
 use crate::Machine;
-use crate::harness::process;
-use crate::host::{Farm, Who, printed};
-use crate::issuer::{Issuer, KEYS, Key};
 
 struct Jobs {
     issuer: Issuer,

@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::ensure;
+use bko_testkit::host::{Farm, Routed, Who, cached};
+use bko_testkit::repetitions;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::Machine;
-use crate::harness::repetitions;
-use crate::host::{Farm, Routed, Who, cached};
 
 const REPO: &str = "github.com/acme/shop";
 const SOON: Duration = Duration::from_secs(30);

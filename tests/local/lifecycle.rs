@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use bko_install::provisioner::project::Phase;
+use bko_farm_core::provisioner::project::Phase;
+use bko_testkit::host::{Farm, Who, cached};
 use rustix::process::Signal;
 
 use crate::Machine;
-use crate::host::{Farm, Who, cached};
 
 const REPO: &str = "github.com/acme/shop";
 
@@ -73,7 +73,7 @@ pub(crate) async fn a_build_that_nobody_registered_keeps_its_daemon(machine: Arc
     .await?;
     farm.complete(&routed)?;
     let output = build.wait_with_output().await?;
-    crate::host::printed(output).with_context(|| farm.said())?;
+    bko_testkit::host::printed(output).with_context(|| farm.said())?;
     ensure!(farm.said().contains("not scaled to zero"), "{}", farm.said());
     farm.until("the daemon goes to zero", SOON, |farm| Ok(farm.daemons().is_empty())).await
 }
@@ -92,7 +92,7 @@ pub(crate) async fn ctrl_c_lets_builds_end_first(machine: Arc<Machine>) -> anyho
     farm.until("the idle daemon goes", SOON, |farm| Ok(farm.daemons().len() == 1)).await?;
     let (status, said) = farm.post("/route", &serde_json::json!({"repo": REPO, "arch": "amd64"}))?;
     ensure!(status == 503 && said.contains("ending"), "{status} {said}");
-    crate::host::printed(build.wait_with_output().await?).context("the build was cut")?;
+    bko_testkit::host::printed(build.wait_with_output().await?).context("the build was cut")?;
     ensure!(farm.ended()?.is_none(), "it ended before its build was released");
     farm.complete(&routed)?;
     farm.until("up ends", SOON, |farm| Ok(farm.ended()?.is_some())).await?;
@@ -162,7 +162,7 @@ pub(crate) async fn cut_builds_end_at_once_and_stay_away(machine: Arc<Machine>) 
         let said = String::from_utf8_lossy(&refused.stderr).into_owned();
         ensure!(refused.status.code() == Some(5) && said.contains("1 build is in flight"), "{refused:?}");
         let begun = Instant::now();
-        crate::host::printed(farm.run(verb, &["--cut-builds", key])?)?;
+        bko_testkit::host::printed(farm.run(verb, &["--cut-builds", key])?)?;
         ensure!(begun.elapsed() < Duration::from_secs(6), "{verb} took {:?}", begun.elapsed());
         ensure!(farm.daemons().is_empty(), "{verb} returned before the daemon had ended");
         ensure!(!farm.is_registered(&routed)?, "the entry of a build that was cut is kept");
@@ -220,7 +220,7 @@ pub(crate) async fn stop_logs_rm_and_prune_do_what_they_say(machine: Arc<Machine
     ensure!(farm.run("rm", &[key])?.status.code() == Some(5));
     farm.complete(&routed)?;
     // Its daemon says a moment after the client that the build has ended: that is waited for.
-    crate::host::printed(farm.run("stop", &[key])?)?;
+    bko_testkit::host::printed(farm.run("stop", &[key])?)?;
     ensure!(farm.daemons().is_empty(), "it returned before the daemon had ended");
     let logs = farm.run("logs", &[key])?;
     ensure!(String::from_utf8_lossy(&logs.stdout).contains("running server on"), "{logs:?}");

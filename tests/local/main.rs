@@ -4,11 +4,6 @@
 #![expect(clippy::disallowed_methods, reason = "tests read clocks, files and the environment")]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]
 
-#[path = "../cluster"]
-mod shared {
-    pub(crate) mod harness;
-}
-
 mod anonymous;
 mod builds;
 mod cgroups;
@@ -17,10 +12,7 @@ mod clock;
 mod disk;
 mod faults;
 mod fetch;
-mod host;
 mod identities;
-#[path = "../vectors/issuer.rs"]
-mod issuer;
 mod killed;
 mod lifecycle;
 mod mounts;
@@ -36,17 +28,18 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use shared::harness;
+use bko_testkit::host;
 
-use harness::Test;
-use harness::tools::Tools;
+use bko_testkit::Test;
+use bko_testkit::test;
+use bko_testkit::tools::Tools;
 
 /// A machine with BuildKit and nothing else.
 pub(crate) struct Machine {
     pub(crate) tools: Arc<Tools>,
 }
 
-impl harness::Tier for Machine {
+impl bko_testkit::Tier for Machine {
     const NAME: &'static str = "local";
     const PROGRAMS: &'static [&'static str] = &[
         "docker-registry",
@@ -152,5 +145,5 @@ fn tests() -> Vec<Test<Machine>> {
 }
 
 fn main() -> ExitCode {
-    harness::run(tests())
+    bko_testkit::run(tests())
 }

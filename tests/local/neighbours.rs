@@ -8,12 +8,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
+use bko_testkit::host::{Farm, ROOM, USER, Who, cached};
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
 use crate::Machine;
-use crate::host::{Farm, ROOM, USER, Who, cached};
 
 const REPO: &str = "github.com/acme/shop";
 const SOON: Duration = Duration::from_secs(30);
@@ -226,7 +226,7 @@ pub(crate) async fn daemons_get_named_variables_and_nothing_else(machine: Arc<Ma
         let (status, said) = farm.request_as("hunter2-token", "POST", "/route", &body)?;
         ensure!(status == 200, "{status} {said}");
         let [(pid, _)] = farm.daemons()[..] else { anyhow::bail!("{:?}", farm.daemons()) };
-        let family = bko_install::local::procfs::descendants(pid, &bko_install::local::procfs::all());
+        let family = bko_farm::host::procfs::descendants(pid, &bko_farm::host::procfs::all());
         for pid in family.iter().map(|id| id.pid).chain([pid]) {
             let Ok(environ) = std::fs::read(format!("/proc/{pid}/environ")) else { continue };
             let environ = String::from_utf8_lossy(&environ).replace('\0', "\n");

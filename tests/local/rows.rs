@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use bko_testkit::host::{Farm, PROGRAMS, ROOM, USER, Who, printed};
 
 use crate::Machine;
-use crate::host::{Farm, PROGRAMS, ROOM, USER, Who, printed};
 
 const REPO: &str = "github.com/acme/shop";
 const SOON: Duration = Duration::from_secs(30);

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
+use bko_testkit::host::{Farm, USER, Who, printed};
 
 use crate::Machine;
-use crate::host::{Farm, USER, Who, printed};
 
 const REPO: &str = "github.com/acme/shop";
 

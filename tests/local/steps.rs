@@ -12,10 +12,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use bko_testkit::host::{Farm, USER, Who, printed};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::Machine;
-use crate::host::{Farm, USER, Who, printed};
 use outside::{HOST, Names, Outside, Service};
 
 const REPO: &str = "github.com/acme/shop";
@@ -233,7 +233,7 @@ pub(crate) async fn what_buildkit_fetches_for_a_build_is_kept_from_this_host_too
 fn helpers(farm: &Farm) -> Vec<i32> {
     let daemons: Vec<_> = farm.daemons().into_iter().map(|(pid, _)| pid).collect();
     let mut found = Vec::new();
-    for seen in bko_install::local::procfs::all() {
+    for seen in bko_farm::host::procfs::all() {
         let is_helper = seen.arguments.iter().any(|word| word.ends_with("slirp4netns") || word == "relay");
         if is_helper && daemons.contains(&seen.parent) {
             found.extend(i32::try_from(seen.id.pid));
@@ -243,7 +243,7 @@ fn helpers(farm: &Farm) -> Vec<i32> {
 }
 
 fn runs(pid: i32) -> bool {
-    u32::try_from(pid).ok().and_then(bko_install::local::procfs::one).is_some_and(|seen| !seen.ended)
+    u32::try_from(pid).ok().and_then(bko_farm::host::procfs::one).is_some_and(|seen| !seen.ended)
 }
 
 pub(crate) async fn nothing_of_a_daemons_network_outlives_it(machine: Arc<Machine>) -> anyhow::Result<()> {

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use bko_testkit::host::{Farm, Who, cached, printed};
 
 use crate::Machine;
-use crate::host::{Farm, Who, cached, printed};
 
 const REPO: &str = "github.com/acme/shop";
 

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use bko_testkit::host::{Farm, Who};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::Machine;
-use crate::host::{Farm, Who};
 
 const REPO: &str = "github.com/acme/shop";
 const SOON: Duration = Duration::from_secs(30);

@@ -5,9 +5,9 @@ use std::process::Command;
 use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
+use bko_testkit::executable::executable;
 
 use crate::Machine;
-use crate::harness::executable::executable;
 
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/systemd");
 

@@ -13,14 +13,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use bko_install::families::build_farm::api::{BuildProject, Phase};
-use bko_install::families::build_farm::lifecycle::WAKE;
+use bko_farm_core::api::{BuildProject, Phase};
+use bko_farm_core::lifecycle::WAKE;
+use bko_testkit::installation::{BUILDS, Installation, Route};
+use bko_testkit::{Node, repetitions};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{Api, ResourceExt};
 use serde_json::json;
-
-use crate::harness::{Node, repetitions};
-use crate::installation::{BUILDS, Installation, Route};
 
 const SOON: Duration = Duration::from_secs(60);
 

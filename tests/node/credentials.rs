@@ -7,11 +7,10 @@ use std::process::Command;
 use std::sync::Arc;
 
 use anyhow::{Context, ensure};
+use bko_testkit::installation::{DOMAIN, Installation, OPERATOR, bko};
+use bko_testkit::{Node, executable, process};
 use k8s_openapi::api::core::v1::Service;
 use kube::Api;
-
-use crate::harness::{Node, executable, process};
-use crate::installation::{DOMAIN, Installation, OPERATOR, bko};
 
 pub(crate) async fn a_ci_needs_nothing_but_the_credentials(node: Arc<Node>) -> anyhow::Result<()> {
     let farm = Installation::install(&node).await?;

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use bko_install::families::build_farm::api::{BuildProject, Phase};
+use bko_farm_core::api::{BuildProject, Phase};
+use bko_testkit::installation::{BUILDS, FLAGS, Installation, OPERATOR, Route, bko};
+use bko_testkit::{Node, process};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Pod};
@@ -13,9 +15,6 @@ use kube::api::{ListParams, PostParams};
 use kube::runtime::wait::await_condition;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
-
-use crate::harness::{Node, process};
-use crate::installation::{BUILDS, FLAGS, Installation, OPERATOR, Route, bko};
 
 const REPO: &str = "github.com/acme/cart";
 const SOON: Duration = Duration::from_secs(60);

@@ -9,7 +9,9 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
-use bko_install::families::build_farm::api::{BuildProject, Phase};
+use bko_farm_core::api::{BuildProject, Phase};
+use bko_testkit::installation::{BUILDS, DOMAIN, Installation, OPERATOR, Route};
+use bko_testkit::{Node, node, process};
 use futures::future::try_join_all;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{Node as NodeObject, Pod};
@@ -23,8 +25,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use crate::builds::servers::{own_pods, restart};
-use crate::harness::{Node, node, process};
-use crate::installation::{BUILDS, DOMAIN, Installation, OPERATOR, Route};
 
 const SOON: Duration = Duration::from_secs(60);
 

@@ -4,6 +4,8 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bko_testkit::node::BUILDKIT;
+use bko_testkit::{Node, process};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use kube::api::PostParams;
@@ -12,9 +14,6 @@ use kube::{Api, Resource};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-
-use crate::harness::node::BUILDKIT;
-use crate::harness::{Node, process};
 
 const SOON: Duration = Duration::from_secs(30);
 

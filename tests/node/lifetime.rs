@@ -8,15 +8,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use bko_testkit::installation::{BUILDS, FLAGS, Installation, OPERATOR, Route, bko};
+use bko_testkit::{Node, process};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, PersistentVolumeClaim, Pod, Secret};
 use kube::api::{DeleteParams, ListParams};
 use kube::runtime::wait::{await_condition, conditions};
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
-
-use crate::harness::{Node, process};
-use crate::installation::{BUILDS, FLAGS, Installation, OPERATOR, Route, bko};
 
 const REPO: &str = "github.com/acme/kept";
 const SOON: Duration = Duration::from_secs(60);

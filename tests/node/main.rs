@@ -3,28 +3,19 @@
 #![expect(clippy::disallowed_methods, reason = "tests read clocks, files and the environment")]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]
 
-#[path = "../cluster"]
-mod shared {
-    pub(crate) mod harness;
-}
-
 mod builds;
 mod credentials;
 mod farm;
 mod gate;
 mod harness_checks;
-mod installation;
 mod lifetime;
 mod refusals;
-#[path = "../cluster/farm.rs"]
-mod server;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
-use shared::harness;
-
-use harness::{Node, Test};
+use bko_testkit::test;
+use bko_testkit::{Node, Test};
 
 fn tests() -> Vec<Test<Node>> {
     vec![
@@ -48,5 +39,5 @@ fn tests() -> Vec<Test<Node>> {
 }
 
 fn main() -> ExitCode {
-    harness::run(tests())
+    bko_testkit::run(tests())
 }

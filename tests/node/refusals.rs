@@ -5,12 +5,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
+use bko_testkit::Node;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use kube::api::DeleteParams;
 use tokio::process::Command;
-
-use crate::harness::Node;
 
 /// Installs with an image into namespaces of its own, and returns what was said.
 async fn refused(node: &Node, prefix: &str, image: &str) -> anyhow::Result<String> {

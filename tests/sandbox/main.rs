@@ -5,19 +5,14 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a victim tells when it is up")]
 
-#[path = "../cluster"]
-mod shared {
-    pub(crate) mod harness;
-}
 mod traces;
 mod victim;
 
 use std::process::ExitCode;
 
+use bko_testkit::{Cluster, Node, process};
 use libtest_mimic::{Arguments, Trial};
-use shared::harness;
 
-use harness::{Cluster, Node, process};
 use victim::Victim;
 
 /// How a victim ends that is told to go on.
@@ -79,17 +74,17 @@ async fn run_pod(node: &Node) -> anyhow::Result<()> {
 }
 
 fn trial(name: &str, run: fn() -> anyhow::Result<()>) -> Trial {
-    Trial::test(name, move || run().map_err(|error| harness::registration::failed(&error)))
+    Trial::test(name, move || run().map_err(|error| bko_testkit::registration::failed(&error)))
 }
 
 fn main() -> ExitCode {
     if let Ok(tier) = std::env::var(victim::TIER) {
         return match tier.as_str() {
-            "node" => harness::enter::<Node>(|node, runtime| {
+            "node" => bko_testkit::enter::<Node>(|node, runtime| {
                 runtime.block_on(run_pod(&node)).unwrap();
                 victim::live()
             }),
-            _ => harness::enter::<Cluster>(|_, _| victim::live()),
+            _ => bko_testkit::enter::<Cluster>(|_, _| victim::live()),
         };
     }
     // One after another: each compares the machine before and after.

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use bko_simulation::{Change, Id, Kind, text};
 use serde_json::Value;
 
 use crate::builds::SLACK_MS;
 use crate::cluster::is_shut;
-use crate::model::{Change, Id, Kind, text};
 use crate::world::{CLUSTER, State, held};
 
 /// Annotation under which the gate's epoch stands on a StatefulSet.

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use axum::body::Body;
-use bko_install::provisioner::BuildId;
+use bko_farm_core::provisioner::BuildId;
 use http::Request;
 use http_body_util::BodyExt;
 use serde_json::{Value, json};

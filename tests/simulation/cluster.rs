@@ -5,11 +5,11 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bko_simulation::{Kind, Preconditions, text};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::check;
-use crate::model::{Kind, Preconditions, text};
 use crate::world::{CLUSTER, World};
 
 /// Runs all of them.
@@ -191,7 +191,7 @@ fn end(world: &Arc<World>, name: &str, pod: &Value) {
         world.pause(50, 4_000).await;
         let _ = world.change(CLUSTER, "forget", &id, &mut |model| {
             model.delete(id.0, &id.1, &exactly)?;
-            Ok(crate::model::Stored::default())
+            Ok(bko_simulation::Stored::default())
         });
     });
 }
@@ -215,7 +215,7 @@ fn bring(world: &Arc<World>, name: &str, set: &Value, revision: &str) {
         let ready = json!({"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}});
         let _ = world.change(CLUSTER, "ready", &id, &mut |model| {
             let pod = model.get(id.0, &id.1).filter(|pod| text(&pod.value, "/metadata/uid") == uid);
-            let mut next = (*pod.ok_or(crate::model::NOT_FOUND)?.value).clone();
+            let mut next = (*pod.ok_or(bko_simulation::NOT_FOUND)?.value).clone();
             next["status"] = ready["status"].clone();
             model.replace_status(id.0, &id.1, &next)
         });

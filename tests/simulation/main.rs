@@ -11,17 +11,20 @@ mod builds;
 mod check;
 mod client;
 mod cluster;
-mod model;
 mod network;
 mod replica;
 mod seeds;
 mod story;
 mod world;
 
+/// The code under test. `mutants.rs` has a breakable copy in its place.
+mod product {
+    pub(crate) use {bko_engine, bko_farm, bko_farm_core};
+}
+
 use std::process::ExitCode;
 use std::time::Instant;
 
-use bko_install as product;
 use libtest_mimic::{Arguments, Failed, Trial};
 
 fn main() -> ExitCode {

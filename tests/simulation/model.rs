@@ -1,5 +1,6 @@
 //! A modelled API server: objects, resource versions, conflicts, and the log
 //! that watches read. Values in, values out; no time, no randomness.
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs, reason = "tests")]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +10,7 @@ use serde_json::{Map, Value, json};
 
 /// The kinds that the control plane uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Kind {
+pub enum Kind {
     Project,
     StatefulSet,
     Service,
@@ -24,7 +25,7 @@ pub(crate) enum Kind {
 
 impl Kind {
     /// From the plural in a path.
-    pub(crate) fn from_plural(plural: &str) -> Option<Self> {
+    pub fn from_plural(plural: &str) -> Option<Self> {
         Some(match plural {
             "buildprojects" => Self::Project,
             "statefulsets" => Self::StatefulSet,
@@ -40,7 +41,7 @@ impl Kind {
         })
     }
 
-    pub(crate) fn plural(self) -> &'static str {
+    pub fn plural(self) -> &'static str {
         match self {
             Self::Project => "buildprojects",
             Self::StatefulSet => "statefulsets",
@@ -56,7 +57,7 @@ impl Kind {
     }
 
     /// Kind and version, for lists.
-    pub(crate) fn type_meta(self) -> (&'static str, &'static str) {
+    pub fn type_meta(self) -> (&'static str, &'static str) {
         match self {
             Self::Project => ("buildkit-operator.socialgouv.github.io/v1alpha1", "BuildProject"),
             Self::StatefulSet => ("apps/v1", "StatefulSet"),
@@ -91,26 +92,26 @@ impl Kind {
 }
 
 /// How many there are.
-pub(crate) const KINDS: usize = Kind::Event as usize + 1;
+pub const KINDS: usize = Kind::Event as usize + 1;
 
 /// Which object.
-pub(crate) type Id = (Kind, String);
+pub type Id = (Kind, String);
 
 /// Why a request was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Refused {
-    pub(crate) code: u16,
-    pub(crate) reason: &'static str,
+pub struct Refused {
+    pub code: u16,
+    pub reason: &'static str,
 }
 
-pub(crate) const NOT_FOUND: Refused = Refused { code: 404, reason: "NotFound" };
-pub(crate) const EXISTS: Refused = Refused { code: 409, reason: "AlreadyExists" };
-pub(crate) const CONFLICT: Refused = Refused { code: 409, reason: "Conflict" };
-pub(crate) const INVALID: Refused = Refused { code: 422, reason: "Invalid" };
+pub const NOT_FOUND: Refused = Refused { code: 404, reason: "NotFound" };
+pub const EXISTS: Refused = Refused { code: 409, reason: "AlreadyExists" };
+pub const CONFLICT: Refused = Refused { code: 409, reason: "Conflict" };
+pub const INVALID: Refused = Refused { code: 422, reason: "Invalid" };
 
 /// What happened to an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Change {
+pub enum Change {
     Added,
     Modified,
     Deleted,
@@ -118,20 +119,20 @@ pub(crate) enum Change {
 
 /// One entry of the log.
 #[derive(Clone, Debug)]
-pub(crate) struct Event {
-    pub(crate) id: Id,
-    pub(crate) change: Change,
-    pub(crate) version: u64,
+pub struct Event {
+    pub id: Id,
+    pub change: Change,
+    pub version: u64,
     /// Milliseconds of the world's time.
-    pub(crate) at: u64,
-    pub(crate) json: Bytes,
+    pub at: u64,
+    pub json: Bytes,
 }
 
 /// An object as stored.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Stored {
-    pub(crate) value: Arc<Value>,
-    pub(crate) json: Bytes,
+pub struct Stored {
+    pub value: Arc<Value>,
+    pub json: Bytes,
 }
 
 /// Where everything is, unless it says otherwise.
@@ -139,46 +140,46 @@ const NAMESPACE: &str = "buildkit-builds";
 
 /// The server's memory. One namespace.
 #[derive(Debug, Default)]
-pub(crate) struct Model {
+pub struct Model {
     objects: BTreeMap<Id, Stored>,
     version: u64,
     born: u64,
-    pub(crate) log: Vec<Event>,
+    pub log: Vec<Event>,
     /// What time it is, set by the owner before every request.
-    pub(crate) now: Now,
+    pub now: Now,
 }
 
 /// The server's time.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Now {
-    pub(crate) ms: u64,
+pub struct Now {
+    pub ms: u64,
     /// The same for people, whole seconds.
-    pub(crate) text: String,
+    pub text: String,
 }
 
 /// What a delete insists on.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Preconditions {
-    pub(crate) uid: Option<String>,
-    pub(crate) version: Option<String>,
+pub struct Preconditions {
+    pub uid: Option<String>,
+    pub version: Option<String>,
 }
 
 type Answer = Result<Stored, Refused>;
 
 impl Model {
-    pub(crate) fn version(&self) -> u64 {
+    pub fn version(&self) -> u64 {
         self.version
     }
 
-    pub(crate) fn get(&self, kind: Kind, name: &str) -> Option<&Stored> {
+    pub fn get(&self, kind: Kind, name: &str) -> Option<&Stored> {
         self.objects.get(&(kind, name.to_owned()))
     }
 
-    pub(crate) fn list(&self, kind: Kind) -> impl Iterator<Item = (&str, &Stored)> {
+    pub fn list(&self, kind: Kind) -> impl Iterator<Item = (&str, &Stored)> {
         self.objects.iter().filter(move |((k, _), _)| *k == kind).map(|((_, name), stored)| (name.as_str(), stored))
     }
 
-    pub(crate) fn create(&mut self, kind: Kind, mut value: Value) -> Answer {
+    pub fn create(&mut self, kind: Kind, mut value: Value) -> Answer {
         let name = text(&value, "/metadata/name").to_owned();
         let id = (kind, name);
         if self.objects.contains_key(&id) {
@@ -207,7 +208,7 @@ impl Model {
     }
 
     /// Replaces everything but the status.
-    pub(crate) fn replace(&mut self, kind: Kind, name: &str, mut value: Value) -> Answer {
+    pub fn replace(&mut self, kind: Kind, name: &str, mut value: Value) -> Answer {
         if kind.comes_by_replacement() && self.get(kind, name).is_none() {
             object(&mut value, "metadata").remove("resourceVersion");
             return self.create(kind, value);
@@ -225,7 +226,7 @@ impl Model {
     }
 
     /// Replaces the status and nothing else.
-    pub(crate) fn replace_status(&mut self, kind: Kind, name: &str, value: &Value) -> Answer {
+    pub fn replace_status(&mut self, kind: Kind, name: &str, value: &Value) -> Answer {
         let old = self.check(kind, name, value)?;
         let mut next = (*old.value).clone();
         copy(value, &mut next, "status");
@@ -233,7 +234,7 @@ impl Model {
     }
 
     /// A JSON merge patch.
-    pub(crate) fn merge(&mut self, kind: Kind, name: &str, patch: &Value) -> Answer {
+    pub fn merge(&mut self, kind: Kind, name: &str, patch: &Value) -> Answer {
         let old = self.get(kind, name).ok_or(NOT_FOUND)?.clone();
         let mut next = (*old.value).clone();
         merge(&mut next, patch);
@@ -243,7 +244,7 @@ impl Model {
         self.replace(kind, name, next)
     }
 
-    pub(crate) fn delete(&mut self, kind: Kind, name: &str, preconditions: &Preconditions) -> Answer {
+    pub fn delete(&mut self, kind: Kind, name: &str, preconditions: &Preconditions) -> Answer {
         let id = (kind, name.to_owned());
         let stored = self.objects.get(&id).ok_or(NOT_FOUND)?;
         let (uid, version) = (text(&stored.value, "/metadata/uid"), text(&stored.value, "/metadata/resourceVersion"));
@@ -300,12 +301,12 @@ impl Model {
 }
 
 /// The text at a pointer; empty when there is none.
-pub(crate) fn text<'a>(value: &'a Value, path: &str) -> &'a str {
+pub fn text<'a>(value: &'a Value, path: &str) -> &'a str {
     value.pointer(path).and_then(Value::as_str).unwrap_or_default()
 }
 
 /// How people name an object.
-pub(crate) fn describe((kind, name): &Id) -> String {
+pub fn describe((kind, name): &Id) -> String {
     match kind {
         // Named by the true time.
         Kind::Event => kind.plural().to_owned(),

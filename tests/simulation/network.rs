@@ -8,13 +8,13 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
+use bko_simulation::{Change, Event, Kind, Preconditions, Refused, Stored, text};
 use futures::stream;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::BodyExt;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 
-use crate::model::{Change, Event, Kind, Preconditions, Refused, Stored, text};
 use crate::world::World;
 
 /// The machine that a replica runs on.
@@ -191,7 +191,7 @@ impl Link {
         let query: Vec<(String, String)> = url(uri.query().unwrap_or_default());
         let parameter = |name: &str| query.iter().find(|(n, _)| n == name).map(|(_, value)| value.as_str());
         let Some(kind) = segments.first().and_then(|plural| Kind::from_plural(plural)) else {
-            return refusal(crate::model::NOT_FOUND);
+            return refusal(bko_simulation::NOT_FOUND);
         };
         let parsed: Value = if body.is_empty() { Value::Null } else { serde_json::from_slice(body).unwrap() };
         let who = &self.node.name;
@@ -203,7 +203,7 @@ impl Link {
             ("GET", None, _) => return self.list(kind, selected(kind, &query).as_deref()),
             ("GET", Some(name), _) => {
                 self.world.say(who, format_args!("get {}/{name}", kind.plural()));
-                self.world.state().model.get(kind, name).cloned().ok_or(crate::model::NOT_FOUND)
+                self.world.state().model.get(kind, name).cloned().ok_or(bko_simulation::NOT_FOUND)
             }
             ("POST", None, _) => {
                 let id = (kind, text(&parsed, "/metadata/name").to_owned());

@@ -4,17 +4,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::product::families::build_farm::controller::{Controller, Seen};
-use crate::product::families::build_farm::figures::Figures;
-use crate::product::families::build_farm::metrics::{DaemonMetrics, Metrics};
-use crate::product::families::build_farm::provisioner::Farm;
-use crate::product::families::build_farm::settings::Settings;
-use crate::product::families::build_farm::truth::ask::{Truth, Witnesses};
-use crate::product::families::build_farm::view::View;
-use crate::product::families::build_farm::writer::Writer;
-use crate::product::runtime::lease;
-use bko_install::router::{self, Auth, Config, RateLimit, Router, TrustedProxies};
-use bko_install::runtime::clock::Clock;
+use crate::product::bko_engine::runtime::lease;
+use crate::product::bko_farm::controller::caches::View;
+use crate::product::bko_farm::controller::companion_poller::Figures;
+use crate::product::bko_farm::controller::metrics::{DaemonMetrics, Metrics};
+use crate::product::bko_farm::controller::provisioner::Farm;
+use crate::product::bko_farm::controller::sources::{Truth, Witnesses};
+use crate::product::bko_farm::controller::writer::Writer;
+use crate::product::bko_farm::controller::{Controller, Seen};
+use crate::product::bko_farm_core::settings::Settings;
+use bko_core::clock::Clock;
+use bko_farm::route::{self, Auth, Config, RateLimit, Router, TrustedProxies};
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -79,7 +79,7 @@ impl Replica {
             trusted_proxies: TrustedProxies::default(),
             max_conns: 0,
         };
-        let router = Router::new(config, Arc::new(farm), router::Metrics::default());
+        let router = Router::new(config, Arc::new(farm), route::Metrics::default());
         let ((sender, elected), (relay, leading)) = (watch::channel(false), watch::channel(false));
         tokio::spawn(tell(elected, relay, observe));
         let lease = lease::Config { namespace: "buildkit-operator".into(), name: "leader".into(), identity, clock };

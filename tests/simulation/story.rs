@@ -3,12 +3,12 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use bko_simulation::Kind;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::client::{self, Servers};
 use crate::cluster;
-use crate::model::Kind;
 use crate::network::{Condition, Node};
 use crate::replica::{IDLE, Replica};
 use crate::seeds::Counts;

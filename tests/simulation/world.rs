@@ -6,13 +6,13 @@ use std::fmt::Display;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use bko_simulation::{Id, KINDS, Kind, Model, Now, Refused, Stored, text};
 use jiff::Timestamp;
 use serde_json::Value;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::builds::Builds;
-use crate::model::{Id, KINDS, Kind, Model, Now, Refused, Stored, text};
 use crate::seeds::Counts;
 
 /// The true time at which every simulation begins.
@@ -197,7 +197,7 @@ impl World {
             Ok(_) => format!("version {version}"),
             Err(refused) => format!("refused: {} {}", refused.code, refused.reason),
         };
-        state.say(who, format_args!("{what} {}: {outcome}", crate::model::describe(id)));
+        state.say(who, format_args!("{what} {}: {outcome}", bko_simulation::describe(id)));
         if version != before {
             let new = result.as_ref().ok().map(|stored| stored.value.clone());
             crate::check::written(&mut state, who, id, old.as_deref(), new.as_deref());

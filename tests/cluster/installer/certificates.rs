@@ -1,6 +1,6 @@
 //! Certificates in a cluster: who makes them, and how they are replaced.
 
-use bko_install::certificate::{LiveCertificate, SecretData};
+use bko_core::certificate::{LiveCertificate, SecretData};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams, PostParams};
 use serde_json::json;
@@ -153,7 +153,7 @@ pub(crate) async fn the_server_renews_what_is_about_to_end(cluster: Arc<Cluster>
     std::fs::write(&file, declared.to_string())?;
     let (file, builds, operator) = (file.display().to_string(), &farm.names.builds, &farm.names.operator);
     let flags = ["--namespace", builds, "--pod-namespace", operator, "--renew-certificates", &file];
-    let server = crate::farm::Server::through(&kubeconfig, &flags, &[]).await?;
+    let server = bko_testkit::server::Server::through(&kubeconfig, &flags, &[]).await?;
     let key = format!("{builds}/buildkit-daemon-certs/cert.pem");
     let secrets: Api<Secret> = Api::namespaced(farm.client(), builds);
     let renewed = |secret: Option<&Secret>| {

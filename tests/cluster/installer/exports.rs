@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use anyhow::ensure;
+use bko_core::manifest;
+use bko_core::object::{ObjectId, Runlevel};
+use bko_core::profile::{self, Request};
 use bko_install::PLATFORM;
-use bko_install::manifest::{self, Bundle, ObjectId, Runlevel};
-use bko_install::profile::{self, Request};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::ServiceAccount;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;

@@ -1,7 +1,8 @@
 //! Runs that are cut off, and the next run that completes them.
 
+use bko_testkit::control_plane;
+
 use super::*;
-use crate::harness::control_plane;
 
 pub(crate) async fn killed_after_the_intent(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     assert!(killed_at(cluster, "kill-intent", "intent").await?.is_empty());
@@ -65,7 +66,7 @@ pub(super) async fn no_orphans(farm: &Farm, record: &Value) -> anyhow::Result<()
             let mut kubectl = farm.cluster.tools().command("kubectl");
             kubectl.args(["get", kind, "--namespace", namespace, "--output=json", "--selector"]);
             kubectl.arg("app.kubernetes.io/managed-by=bko-install").arg("--kubeconfig").arg(farm.cluster.kubeconfig());
-            let list: Value = serde_json::from_str(&crate::harness::process::output(kubectl).await?)?;
+            let list: Value = serde_json::from_str(&bko_testkit::process::output(kubectl).await?)?;
             for object in list["items"].as_array().into_iter().flatten() {
                 let uid = &object["metadata"]["uid"];
                 assert!(inventory.iter().any(|entry| entry["uid"] == *uid), "orphan: {}", object["metadata"]["name"]);

@@ -1,7 +1,7 @@
 //! What the planner tells by itself, the API server tells too: an apply that
 //! [`is_settled`] calls needless changes nothing.
 
-use bko_install::plan::{difference, is_settled};
+use bko_core::plan::{difference, is_settled};
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams};
 
 use super::*;

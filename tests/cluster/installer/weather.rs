@@ -6,12 +6,12 @@ use std::net::Ipv4Addr;
 use std::os::unix::process::ExitStatusExt as _;
 
 use axum::{Json, Router, routing::post};
+use bko_testkit::fault_proxy::{At, FaultProxy};
+use bko_testkit::repetitions;
 use kube::api::{Patch, PatchParams};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
 
 use super::*;
-use crate::harness::fault_proxy::{At, FaultProxy};
-use crate::harness::repetitions;
 
 /// Kills runs at requests of any kind, before, at and after they are carried
 /// out, and completes them by the same command: no orphan, no second key.

@@ -329,7 +329,7 @@ fn noting(farm: &Farm, shell: &str) -> Command {
 }
 
 fn key(name: &str, target: &str, arch: &str, untrusted: bool) -> String {
-    bko_install::key::Project::requested(REPO, name, target, arch, untrusted).unwrap().key().to_string()
+    bko_farm_core::key::Project::requested(REPO, name, target, arch, untrusted).unwrap().key().to_string()
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -80,7 +80,7 @@ async fn with_certificates_in_variables_nothing_is_left_either() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_release_that_fails_is_a_warning() {
-    use bko_install::provisioner::ProvisionError;
+    use bko_farm_core::provisioner::ProvisionError;
     let farm = Farm::start().await;
     farm.memory.fail(Step::End, || ProvisionError::Refused("disk full".into()));
     let printed = ends_with(0, farm.build(&[])).await;
@@ -89,7 +89,7 @@ async fn a_release_that_fails_is_a_warning() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_release_is_tried_again() {
-    use bko_install::provisioner::ProvisionError;
+    use bko_farm_core::provisioner::ProvisionError;
     let farm = Farm::start().await;
     let away = || ProvisionError::Unavailable { message: "away".into(), retry_after: Duration::from_secs(1) };
     farm.memory.fail(Step::End, away);

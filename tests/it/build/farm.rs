@@ -7,7 +7,7 @@ use std::process::{Output, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_install::router::Timeouts;
+use bko_farm::route::Timeouts;
 use rcgen::ExtendedKeyUsagePurpose;
 use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt as _, BufReader};

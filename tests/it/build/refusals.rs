@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bko_install::provisioner::ProvisionError;
+use bko_farm_core::provisioner::ProvisionError;
 
 use super::daemon::{Authority, daemon};
 use super::farm::{Farm, Running, ends_with};

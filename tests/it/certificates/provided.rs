@@ -1,7 +1,7 @@
 //! Certificates that somebody else makes: what is told of them.
 
+use bko_core::certificate::{Gap, Layout, misplaced, provided};
 use bko_install::PLATFORM;
-use bko_install::certificate::{Gap, Layout, misplaced, provided};
 
 use super::*;
 

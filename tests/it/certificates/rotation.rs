@@ -1,7 +1,7 @@
 //! A rotation never leaves somebody out who did what the stage before asked:
 //! proven by handshakes of every old and new daemon with every old and new client.
 
-use bko_install::certificate::rotate::{self, Stage, StepError};
+use bko_core::certificate::rotate::{self, Stage, StepError};
 
 use super::*;
 

@@ -6,10 +6,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_install::companion::daemon::Daemon;
-use bko_install::companion::metrics::Counters;
-use bko_install::companion::observation::Observation;
-use bko_install::companion::watch::Watch;
+use bko_farm::companion::daemon::Daemon;
+use bko_farm::companion::metrics::Counters;
+use bko_farm::companion::watch::Watch;
+use bko_farm_core::observation::Observation;
 use bollard_buildkit_proto::google::protobuf::Timestamp;
 use bollard_buildkit_proto::moby::buildkit::v1::{
     BuildHistoryEvent, BuildHistoryEventType, BuildHistoryRecord, BuildHistoryRequest,

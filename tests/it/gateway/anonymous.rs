@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use bko_install::gateway::directory::API;
-use bko_install::gateway::metrics::OverLimitLabels;
-use bko_install::gateway::{Close, Config, Full, Limits, Rejection};
+use bko_farm::gateway::directory::API;
+use bko_farm::gateway::metrics::OverLimitLabels;
+use bko_farm::gateway::{Close, Config, Full, Limits, Rejection};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
@@ -232,7 +232,7 @@ fn the_limits_of_flags_and_of_profiles_are_the_same() {
     ] {
         assert_eq!(default("gateway", value).as_u64(), Some(limit as u64), "{value}");
     }
-    let connections = bko_install::runtime::http::Bounds::API as u64;
+    let connections = bko_engine::runtime::http::Bounds::API as u64;
     assert_eq!(default("server", "api.maxConns").as_u64(), Some(connections));
 }
 

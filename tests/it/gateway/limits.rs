@@ -3,18 +3,17 @@
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
-use bko_install::gateway::{Close, Config, Limits, Rejection};
+use bko_farm::gateway::{Close, Config, Limits, Rejection};
 use socket2::SockRef;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 
-use crate::router::answers::Log;
-
 use super::farm::{
     Authority, DAEMON, Farm, RawDaemon, alert, ask, config, limited, read_all, repetitions, until, within,
 };
 use super::hellos;
+use crate::router::answers::Log;
 
 const INTERNAL_ERROR: u8 = 80;
 
@@ -189,7 +188,7 @@ const STARVED_DAEMON: &str = "BKO_TEST_STARVED_DAEMON";
 #[ignore = "a process of its own, started by the test below it"]
 async fn a_starved_gateway() {
     let daemon = std::env::var(STARVED_DAEMON).unwrap().parse().unwrap();
-    bko_install::telemetry::start("info", bko_install::telemetry::LogFormat::Text);
+    bko_engine::telemetry::start("info", bko_engine::telemetry::LogFormat::Text);
     let farm = Farm::start(config()).await;
     farm.list(DAEMON, &[daemon]);
     let open = std::fs::read_dir("/proc/self/fd").unwrap().count() as u64;

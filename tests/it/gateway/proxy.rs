@@ -3,10 +3,10 @@
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
-use bko_install::gateway::metrics::ReloadLabels;
-use bko_install::gateway::rules::Overrides;
-use bko_install::gateway::{Close, Config, Limits, Rejection, reload};
-use bko_install::sni::Domains;
+use bko_farm::gateway::metrics::ReloadLabels;
+use bko_farm::gateway::rules::Overrides;
+use bko_farm::gateway::{Close, Config, Limits, Rejection, reload};
+use bko_farm_core::sni::Domains;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -145,7 +145,7 @@ async fn a_changed_file_is_taken_and_a_bad_one_is_not() {
     let (sender, mut rules) = watch::channel(first);
     let metrics = {
         let mut registry = prometheus_client::registry::Registry::default();
-        std::sync::Arc::new(bko_install::gateway::metrics::Metrics::register(&mut registry))
+        std::sync::Arc::new(bko_farm::gateway::metrics::Metrics::register(&mut registry))
     };
     let shutdown = CancellationToken::new();
     let following =

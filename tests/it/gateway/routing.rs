@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use bko_install::gateway::directory::Backend;
-use bko_install::gateway::{Close, Config, Limits, Rejection};
+use bko_farm::gateway::directory::Backend;
+use bko_farm::gateway::{Close, Config, Limits, Rejection};
 use rustls::AlertDescription;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 

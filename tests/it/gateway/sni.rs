@@ -1,6 +1,6 @@
 //! The parser: every prefix, every split, the limits, and rustls as an oracle.
 
-use bko_install::sni::{MAX_HANDSHAKE, MAX_RECORDS, MAX_WIRE, Peek, Reason, peek};
+use bko_farm_core::sni::{MAX_HANDSHAKE, MAX_RECORDS, MAX_WIRE, Peek, Reason, peek};
 use proptest::prelude::*;
 use rustls::server::Acceptor;
 use rustls::version::{TLS12, TLS13};

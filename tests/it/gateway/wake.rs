@@ -5,11 +5,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bko_install::gateway::directory::{API, Backend};
-use bko_install::gateway::metrics::WakeLabels;
-use bko_install::gateway::wake::{Verdict, Waker};
-use bko_install::gateway::{Close, Config, Rejection};
-use bko_install::names::DaemonName;
+use bko_farm::gateway::directory::{API, Backend};
+use bko_farm::gateway::metrics::WakeLabels;
+use bko_farm::gateway::wake::{Verdict, Waker};
+use bko_farm::gateway::{Close, Config, Rejection};
+use bko_farm_core::names::DaemonName;
 use futures::FutureExt;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;

@@ -5,10 +5,8 @@ use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use bko_install::provisioner::{Denial, ProvisionError};
-use bko_install::router::{
-    Auth, Config, ConfigError, GivenToken, Metrics, RateLimit, RouteArgs, Router, Secret, Timeouts,
-};
+use bko_farm::route::{Auth, Config, ConfigError, GivenToken, Metrics, RateLimit, RouteArgs, Router, Secret, Timeouts};
+use bko_farm_core::provisioner::{Denial, ProvisionError};
 use clap::Parser;
 use prometheus_client::registry::Registry;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

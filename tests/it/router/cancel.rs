@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::StatusCode;
-use bko_install::provisioner::ProvisionError;
-use bko_install::router::{Config, Metrics, Router, Timeouts};
+use bko_farm::route::{Config, Metrics, Router, Timeouts};
+use bko_farm_core::provisioner::ProvisionError;
 use prometheus_client::registry::Registry;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;

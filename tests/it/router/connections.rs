@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bko_install::router::Timeouts;
+use bko_farm::route::Timeouts;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -175,7 +175,7 @@ fn the_time_outs_are_the_reference_s() {
 
 /// A listener with so many places.
 async fn crowded(connections: usize) -> (std::net::SocketAddr, tokio_util::sync::CancellationToken) {
-    use bko_install::runtime::http::{self, Bounds};
+    use bko_engine::runtime::http::{self, Bounds};
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let app = axum::Router::new()

@@ -6,10 +6,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use bko_install::key::{Project, ProjectKey};
-use bko_install::names::BUILDS_NAMESPACE;
-use bko_install::provisioner::project::{Detail, InFlight, Owner, Page, Phase, Selection, Summary};
-use bko_install::provisioner::{BuildId, ProvisionError, Provisioner, Released};
+use bko_farm_core::key::{Project, ProjectKey};
+use bko_farm_core::names::BUILDS_NAMESPACE;
+use bko_farm_core::provisioner::project::{Detail, InFlight, Owner, Page, Phase, Selection, Summary};
+use bko_farm_core::provisioner::{BuildId, ProvisionError, Provisioner, Released};
 use tokio::sync::watch;
 
 /// What a route asks of its provisioner, step by step.

@@ -8,13 +8,13 @@ mod rules;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_install::identity::config::{Config as Identities, Sources};
-use bko_install::issuers::{Issuers, Timing};
-use bko_install::router::{Auth, Config, Metrics, Router};
+use bko_farm::route::issuers::{Issuers, Timing};
+use bko_farm::route::{Auth, Config, Metrics, Router};
+use bko_farm_core::identity::config::{Config as Identities, Sources};
+use bko_testkit::issuer::{Issuer, Key};
 use serde_json::{Value, json};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::issuer::{Issuer, Key};
 use super::memory::Memory;
 use super::{Answered, SHOP, call, open};
 
@@ -53,7 +53,7 @@ impl Api {
     /// With one GitHub-like issuer, whose keys are known.
     async fn of(issuer: &Issuer) -> Self {
         let api = Self::start(providers(&json!([issuer.provider("github")])), patient()).await;
-        issuer.until_asked(super::issuer::KEYS, 1).await;
+        issuer.until_asked(bko_testkit::issuer::KEYS, 1).await;
         api.until_known(&issuer.url).await;
         api
     }

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_install::provisioner::{Denial, ProvisionError};
-use bko_install::router::{Config, Metrics, RateLimit, Router};
+use bko_farm::route::{Config, Metrics, RateLimit, Router};
+use bko_farm_core::provisioner::{Denial, ProvisionError};
 use serde_json::Value;
 
 use super::memory::{Memory, Step};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bko_install::router::{Config, Metrics, RateLimit, Router};
+use bko_farm::route::{Config, Metrics, RateLimit, Router};
 use serde_json::Value;
 
 use super::memory::Memory;

@@ -4,6 +4,9 @@ use std::process::Stdio;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bko_farm::route::Timeouts;
+use bko_farm_core::key::Project;
+use bko_farm_core::provisioner::{BuildId, Provisioner};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
@@ -12,9 +15,6 @@ use tokio::time::timeout;
 use super::memory::Memory;
 use super::{Server, tokens};
 use crate::answering::answering;
-use bko_install::key::Project;
-use bko_install::provisioner::{BuildId, Provisioner};
-use bko_install::router::Timeouts;
 
 fn ps(server: &Server, args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_bko-install"));
@@ -34,7 +34,7 @@ async fn farm() -> (Server, Arc<Memory>) {
     (server, memory)
 }
 
-async fn add(memory: &Memory, repo: &str) -> bko_install::key::ProjectKey {
+async fn add(memory: &Memory, repo: &str) -> bko_farm_core::key::ProjectKey {
     let key = memory.ensure(&Project::new(repo, "", "", "amd64", false).unwrap()).await.unwrap();
     memory.make_ready(key.as_str());
     key

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use bko_install::router::{Metrics, Router, Timeouts, run};
-use bko_install::runtime::tls::{Certificate, Files};
+use bko_engine::runtime::tls::{Certificate, Files};
+use bko_farm::route::{Metrics, Router, Timeouts, run};
 use rcgen::ExtendedKeyUsagePurpose;
 use tokio::net::TcpListener;
 use tokio::process::Command;

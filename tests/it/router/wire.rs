@@ -3,14 +3,14 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use bko_install::router::{Config, GivenToken, RouteArgs, Secret, Timeouts};
+use bko_farm::route::{Config, GivenToken, RouteArgs, Secret, Timeouts};
+use bko_testkit::differences::DIFFERENCES;
+use bko_testkit::issuer::Recorded;
+use bko_testkit::replay::{self, Exchange, GROUPS, Subject, WITHOUT};
 use clap::Parser;
 
 use super::Server;
-use super::differences::DIFFERENCES;
-use super::issuer::Recorded;
 use super::memory::{Memory, Shared};
-use super::replay::{self, Exchange, GROUPS, Subject, WITHOUT};
 
 /// The recorded server's flags: the routing API's own, and its provisioner's.
 #[derive(Parser)]

@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use anyhow::{Context, ensure};
+use bko_testkit::installation::{BUILDS, DOMAIN, Installation, OPERATOR, bko};
+use bko_testkit::{Node, process};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -15,8 +17,6 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, ExtendedKeyUsa
 use serde_json::json;
 
 use super::{SOON, daemon, projects, same_pod};
-use crate::harness::{Node, process};
-use crate::installation::{BUILDS, DOMAIN, Installation, OPERATOR, bko};
 
 /// Longer than the roll of server and gateway, and the hand-over of the lead.
 const STEP: u32 = 75;
@@ -64,7 +64,7 @@ pub(super) async fn of_a_release(node: &Node, helm: &'static str) -> anyhow::Res
 }
 
 /// A project whose daemon is kept, and is ready when the release is taken over.
-async fn a_hot_daemon(farm: &Installation<'_>) -> anyhow::Result<(crate::installation::Route, String)> {
+async fn a_hot_daemon(farm: &Installation<'_>) -> anyhow::Result<(bko_testkit::installation::Route, String)> {
     let (route, uid) = daemon(farm, "hot").await?;
     let hot = json!({"spec": {"tier": "hot"}});
     projects(farm).patch(&route.key, &PatchParams::default(), &Patch::Merge(hot)).await?;

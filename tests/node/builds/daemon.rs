@@ -3,7 +3,8 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use bko_install::families::build_farm::build::ROLL_HELD_SINCE;
+use bko_farm_core::build::ROLL_HELD_SINCE;
+use bko_testkit::installation::{BUILDS, Installation};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
@@ -14,7 +15,6 @@ use kube::{Api, Client, Config, ResourceExt};
 use serde_json::json;
 
 use super::{BEYOND_IDLE, SOON, daemon, goes_idle, lasting, pod, pod_name, pods, projects, same_pod};
-use crate::installation::{BUILDS, Installation};
 
 /// Also: the idle timeout is reached meanwhile.
 pub(super) async fn an_entry_that_is_deleted_by_hand(farm: &Installation<'_>) -> anyhow::Result<()> {

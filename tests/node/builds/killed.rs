@@ -3,14 +3,14 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
-use bko_install::families::build_farm::api::Phase;
+use bko_farm_core::api::Phase;
+use bko_testkit::installation::{BUILDS, Installation, Route};
+use bko_testkit::repetitions;
 use futures::StreamExt;
 use kube::ResourceExt;
 use kube::runtime::watcher::watch_object;
 
 use super::{SOON, daemon, phase, pod, pod_name, projects};
-use crate::harness::repetitions;
-use crate::installation::{BUILDS, Installation, Route};
 
 const KILL: [&str; 3] = ["sh", "-c", "kill -9 $(pidof buildkitd)"];
 

@@ -3,15 +3,14 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use bko_testkit::fault_proxy::{At, FaultProxy};
+use bko_testkit::installation::{BUILDS, Installation};
+use bko_testkit::repetitions;
+use bko_testkit::server::Server;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, ResourceExt};
 use serde_json::Value;
-
-use crate::harness::fault_proxy::{At, FaultProxy};
-use crate::harness::repetitions;
-use crate::installation::{BUILDS, Installation};
-use crate::server::Server;
 
 const REPO: &str = "github.com/acme/decapitated";
 const ROUNDS: usize = 20;

@@ -3,8 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use bko_install::families::build_farm::api::BuildProject;
-use bko_install::key::{Arch, Project, Repo};
+use bko_core::arch::Arch;
+use bko_farm_core::api::BuildProject;
+use bko_farm_core::key::{Project, Repo};
+use bko_testkit::installation::{BUILDS, Installation, OPERATOR, Route};
+use bko_testkit::{process, repetitions};
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
@@ -13,8 +16,6 @@ use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
 use super::{daemon, lasting, pod, pod_name, pods, projects, same_pod};
-use crate::harness::{process, repetitions};
-use crate::installation::{BUILDS, Installation, OPERATOR, Route};
 
 /// Until a daemon that is short of everything serves again.
 const LATER: Duration = Duration::from_secs(120);

@@ -1,6 +1,7 @@
 //! Servers and gateways that end under a build.
 
 use anyhow::{Context, ensure};
+use bko_testkit::installation::{Installation, OPERATOR};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
@@ -8,7 +9,6 @@ use kube::runtime::wait::await_condition;
 use kube::{Api, ResourceExt};
 
 use super::{BEYOND_IDLE, SOON, daemon, goes_idle, same_pod};
-use crate::installation::{Installation, OPERATOR};
 
 pub(super) async fn servers_and_gateways_that_come_and_go(farm: &Installation<'_>) -> anyhow::Result<()> {
     let (route, uid) = daemon(farm, "rolled").await?;

@@ -4,13 +4,13 @@
 use std::process::Command;
 
 use anyhow::{Context, ensure};
+use bko_testkit::installation::{FLAGS, Installation, OPERATOR, bko};
+use bko_testkit::{executable, process};
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::Api;
 use serde_json::Value;
 
 use super::{daemon, same_pod};
-use crate::harness::{executable, process};
-use crate::installation::{FLAGS, Installation, OPERATOR, bko};
 
 /// Longer than two rolls of server and gateway.
 const STEP: u32 = 60;

@@ -1,12 +1,12 @@
 //! What is tried against those who accept tokens, each refused for its own reason.
 
+use bko_testkit::issuer::{Issuer, Key, assemble, encode, now};
 use ring::hmac;
 use serde_json::{Value, json};
 
-use super::super::answers::Log;
-use super::super::issuer::{Issuer, Key, assemble, encode, now};
-use super::super::{SHOP, call};
 use super::{Api, patient, providers, why};
+use crate::router::answers::Log;
+use crate::router::{SHOP, call};
 
 /// A name, a token, and what its sender is told.
 type Attack = (&'static str, String, &'static str);

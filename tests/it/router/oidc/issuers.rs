@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use bko_install::issuers::Timing;
+use bko_farm::route::issuers::Timing;
+use bko_testkit::issuer::{DISCOVERY, Issuer, KEYS, Key};
 use serde_json::json;
 
-use super::super::SHOP_KEY;
-use super::super::issuer::{DISCOVERY, Issuer, KEYS, Key};
 use super::{Api, patient, providers, why};
+use crate::router::SHOP_KEY;
 
 const UNAVAILABLE: &str = "the keys of the token's issuer are not known yet\n";
 

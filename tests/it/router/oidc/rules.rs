@@ -4,18 +4,18 @@ use std::net::{IpAddr, SocketAddr};
 
 use axum::body::Body;
 use axum::http::Request;
-use bko_install::identity::config::Sources;
-use bko_install::key::Project;
-use bko_install::provisioner::ProvisionError;
-use bko_install::router::{Arrival, Auth, Config, RateLimit, Secret};
+use bko_farm::route::{Arrival, Auth, Config, RateLimit, Secret};
+use bko_farm_core::identity::config::Sources;
+use bko_farm_core::key::Project;
+use bko_farm_core::provisioner::ProvisionError;
+use bko_testkit::issuer::{Issuer, Key, now};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use tower::ServiceExt;
 
-use super::super::issuer::{Issuer, Key, now};
-use super::super::memory::Step;
-use super::super::{SHOP, SHOP_KEY, call, open, tokens};
 use super::{Api, patient, providers, why};
+use crate::router::memory::Step;
+use crate::router::{SHOP, SHOP_KEY, call, open, tokens};
 
 struct Jobs {
     issuer: Issuer,

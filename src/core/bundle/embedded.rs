@@ -1,0 +1,27 @@
+//! Files of the bundle that are compiled into the executable.
+
+use include_dir::{Dir, include_dir};
+
+/// A folder of the repository: its path, such as `manifests/server`, and its files.
+pub type Folder = (&'static str, Dir<'static>);
+
+/// The folders that all families share.
+static SHARED: [Folder; 3] = [
+    ("manifests/bootstrap", include_dir!("$CARGO_MANIFEST_DIR/../../manifests/bootstrap")),
+    ("manifests/namespaces", include_dir!("$CARGO_MANIFEST_DIR/../../manifests/namespaces")),
+    ("profiles", include_dir!("$CARGO_MANIFEST_DIR/../../profiles")),
+];
+
+static GLOBALS: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../manifests/globals.yaml"));
+
+/// Path and text of the shared files, and of those in `folders`.
+pub fn files<'a>(folders: impl IntoIterator<Item = &'a Folder>) -> Vec<(String, String)> {
+    let mut files = vec![("manifests/globals.yaml".to_owned(), GLOBALS.to_owned())];
+    for (path, folder) in SHARED.iter().chain(folders) {
+        for file in folder.files() {
+            let text = String::from_utf8_lossy(file.contents()).into_owned();
+            files.push((format!("{path}/{}", file.path().display()), text));
+        }
+    }
+    files
+}

@@ -1,0 +1,135 @@
+//! The contract between the installer and a family of products.
+//!
+//! In: a rendered installation, live objects, lists that the shell has read.
+//! Out: what the family needs, finds and protects. IO: none. A family's verbs
+//! and roles touch the world, so they are in the engine's `Extension`.
+
+use serde_json::Value;
+
+use crate::bundle::Bundle;
+use crate::bundle::embedded::{self, Folder};
+use crate::fault::Faults;
+use crate::manifest::Rendered;
+use crate::plan::{Carried, Chart};
+use crate::preflight::Finding;
+use crate::preflight::requirements::{Observed, Requirements};
+use crate::profile::Values;
+use crate::value::Format;
+
+/// What the installer knows of a family. Begin with [`Family::new`] and set what applies.
+#[derive(Clone, Copy, Debug)]
+pub struct Family {
+    /// Its components say `family: NAME`, and the value `NAME.enabled` switches them on.
+    pub name: &'static str,
+    /// API group of its custom resources.
+    pub group: &'static str,
+    /// Its components and certificates.
+    pub folders: &'static [Folder],
+    /// Formats that its values may name.
+    pub formats: &'static [Format],
+    /// Reads its rendered configuration as its servers will, so that nothing is installed that cannot start.
+    pub validate: fn(&Rendered) -> Result<(), Faults>,
+    /// What it needs of a cluster beyond its rendered objects.
+    pub requirements: fn(&Rendered) -> Requirements,
+    /// Judges the cluster before the first write.
+    pub check: fn(&Rendered, &Observed) -> Vec<Finding>,
+    /// Work that an uninstall or a rollback must not cut.
+    pub work: Option<Work>,
+    /// Volumes that an uninstall keeps.
+    pub data: Option<Data>,
+    /// The Helm chart that `--adopt` takes over.
+    pub predecessor: Option<Predecessor>,
+}
+
+/// Work in progress. `--cut-PLURAL` consents to its end.
+#[derive(Clone, Copy, Debug)]
+pub struct Work {
+    /// What it is called, for example `jobs`.
+    pub plural: &'static str,
+    /// Whether a custom resource of the family's group has any.
+    pub is_running: fn(&Value) -> bool,
+}
+
+/// Volume claims that a family's controller makes. `--delete-PLURAL` consents to their deletion.
+#[derive(Clone, Copy, Debug)]
+pub struct Data {
+    /// What one is called, for example `database`.
+    pub singular: &'static str,
+    /// What several are called.
+    pub plural: &'static str,
+    /// Their label selector.
+    pub selector: &'static str,
+}
+
+/// Whether a value of this name is valid by itself.
+pub type Accepts<'a> = &'a dyn Fn(&str, &Value) -> bool;
+
+/// A product that a family replaces.
+#[derive(Clone, Copy, Debug)]
+pub struct Predecessor {
+    /// Name of its Helm chart.
+    pub chart: &'static str,
+    /// Values of `app.kubernetes.io/component` on the objects that must not run beside ours.
+    pub components: &'static [&'static str],
+    /// Name of the Lease that its controller and ours share.
+    pub lease: &'static str,
+    /// Label selector of the pods that may hold that Lease.
+    pub leaders: &'static str,
+    /// Maps the values of a release to ours.
+    pub values: fn(&Chart, Accepts<'_>) -> Carried,
+    /// A warning, if the adopted installation stays open to anybody.
+    pub open: fn(&Values) -> Option<&'static str>,
+}
+
+impl Family {
+    /// A family that consists of its manifests alone.
+    pub const fn new(name: &'static str, group: &'static str, folders: &'static [Folder]) -> Self {
+        Self {
+            name,
+            group,
+            folders,
+            formats: &[],
+            validate: |_| Ok(()),
+            requirements: |_| Requirements::default(),
+            check: |_, _| Vec::new(),
+            work: None,
+            data: None,
+            predecessor: None,
+        }
+    }
+
+    /// Whether an installation has this family.
+    pub fn is_on(&self, rendered: &Rendered) -> bool {
+        rendered.families.contains(self.name)
+    }
+}
+
+/// The shared files and those of these families, as one bundle.
+///
+/// # Errors
+/// Everything that is wrong with the files.
+pub fn bundle(families: &[Family]) -> Result<Bundle, Faults> {
+    Bundle::parse(embedded::files(families.iter().flat_map(|family| family.folders)), &formats(families))
+}
+
+/// The formats of these families.
+pub fn formats(families: &[Family]) -> Vec<Format> {
+    families.iter().flat_map(|family| family.formats).copied().collect()
+}
+
+/// What the families of an installation need together.
+pub fn requirements(families: &[Family], rendered: &Rendered) -> Requirements {
+    let mut all = Requirements::default();
+    for family in families.iter().filter(|family| family.is_on(rendered)) {
+        let Requirements { pods, lists, permissions } = (family.requirements)(rendered);
+        all.pods.extend(pods);
+        all.lists.extend(lists);
+        all.permissions.extend(permissions);
+    }
+    all
+}
+
+/// The products that these families replace.
+pub fn predecessors(families: &[Family]) -> impl Iterator<Item = &Predecessor> {
+    families.iter().filter_map(|family| family.predecessor.as_ref())
+}

@@ -1,0 +1,102 @@
+//! The bundle: embedded components, strict templates, parsed objects.
+//!
+//! In: the embedded files and resolved values. Out: [`Rendered`], the objects of an installation in
+//! apply order. Rendering is pure and deterministic: the same input gives the same bytes. IO: none.
+
+mod check;
+pub mod export;
+mod kinds;
+mod render;
+mod template;
+
+use serde::{Deserialize, Serialize};
+
+use crate::bundle::policy::Policy;
+use crate::certificate::{CertificateSpec, Layout, Mode};
+use crate::object::{Object, Runlevel};
+pub use render::{certificates, common_labels, render};
+pub use template::{RenderError, Renderer};
+
+/// A random value that is made once and kept: the API token, for example.
+/// Its Secret is no template, because the value must not be rendered anew.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GeneratedSecret {
+    /// Component that it belongs to.
+    pub component: String,
+    /// Level that it is applied in.
+    pub runlevel: Runlevel,
+    /// Namespace of the Secret.
+    pub namespace: String,
+    /// Name of the Secret.
+    pub name: String,
+    /// Key within the Secret.
+    pub key: String,
+    /// Random bytes, written as URL-safe base64 without padding.
+    pub bytes: usize,
+    /// Labels that every object of the bundle carries.
+    pub labels: std::collections::BTreeMap<String, String>,
+}
+
+/// Everything that a profile and its values ask for.
+#[derive(Clone, Debug)]
+pub struct Rendered {
+    /// Name of the profile.
+    pub profile: String,
+    /// Names of the families that it has components of.
+    pub families: std::collections::BTreeSet<String>,
+    /// Namespace of the control plane, which also holds the record.
+    pub operator_namespace: String,
+    /// Objects in apply order: by runlevel, then by kind, then by name.
+    pub objects: Vec<Object>,
+    /// Certificates to make or keep; with [`Mode::Provided`], only to check. Those of cert-manager
+    /// are among the objects.
+    pub certificates: Vec<CertificateSpec>,
+    /// Who makes them.
+    pub mode: Mode,
+    /// How their Secrets name their keys.
+    pub layout: Layout,
+    /// Random values to make or keep.
+    pub generated: Vec<GeneratedSecret>,
+    /// Random values that somebody else has to make.
+    pub expected: Vec<GeneratedSecret>,
+    /// What each component declares of its objects.
+    pub policies: std::collections::BTreeMap<String, Policy>,
+}
+
+/// The Secrets that are made where they are needed, and are in no manifest. The server and the
+/// first step of an export read this as JSON.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Declarations {
+    /// Certificates to make or keep.
+    pub certificates: Vec<CertificateSpec>,
+    /// Random values to make or keep.
+    pub generated: Vec<GeneratedSecret>,
+}
+
+impl Declarations {
+    /// Name of the ConfigMap that holds it, in the namespace of the control plane.
+    pub const CONFIG_MAP: &str = crate::names::DECLARATIONS;
+
+    /// Its key there.
+    pub const KEY: &str = "secrets.json";
+
+    /// Namespace and name of every Secret.
+    pub fn places(&self) -> impl Iterator<Item = (String, String)> {
+        let certificates = self.certificates.iter().map(|spec| (spec.namespace.clone(), spec.secret.clone()));
+        let values = self.generated.iter().map(|value| (value.namespace.clone(), value.name.clone()));
+        certificates.chain(values)
+    }
+
+    /// Whether there is nothing to make.
+    pub fn is_empty(&self) -> bool {
+        self.certificates.is_empty() && self.generated.is_empty()
+    }
+}
+
+impl Rendered {
+    /// The Secrets that we make.
+    pub fn declarations(&self) -> Declarations {
+        let certificates = if self.mode == Mode::Own { self.certificates.clone() } else { Vec::new() };
+        Declarations { certificates, generated: self.generated.clone() }
+    }
+}

@@ -1,0 +1,210 @@
+//! Decides about an object that is recorded and no longer wanted.
+//!
+//! In: [`Observed`]. Out: [`Step`], the verdict or the list that it still needs. No IO.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde_json::Value;
+
+use super::entry::Entry;
+use super::ownership::{is_ours, tracker};
+use super::prune::{Brake, Remains};
+use crate::names::{COMPONENT_LABEL, INSTALLER_MANAGER};
+use crate::object::{BOOTSTRAP, Live, ObjectId};
+
+/// The annotation that keeps an object.
+pub const KEEP: &str = "bko-install/keep";
+
+/// How many foreign objects a message names.
+const SHOWN: usize = 5;
+
+/// What is known of a recorded object so far.
+pub struct Observed<'a> {
+    /// Its entry in the inventory.
+    pub entry: &'a Entry,
+    /// The live object, if there is one.
+    pub live: Option<&'a Value>,
+    /// The answer to [`Step::ListNamespace`].
+    pub foreign: Option<Vec<ObjectId>>,
+    /// The answer to [`Step::CountInstances`].
+    pub instances: Option<usize>,
+}
+
+/// What the caller does next.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Step<'a> {
+    /// List the foreign objects in this namespace, and decide again.
+    ListNamespace,
+    /// Count the objects of this definition, and decide again.
+    CountInstances(&'a Value),
+    /// Refuse: this GitOps tool would bring the object back.
+    Tracked(String),
+    /// The verdict.
+    Done(Remains),
+}
+
+/// Decides whether the object may be deleted, and what needs consent.
+pub fn decide<'a>(observed: &Observed<'a>) -> Step<'a> {
+    let Some(live) = observed.live else { return Step::Done(Remains::Gone) };
+    let id = &observed.entry.id;
+    match custody(observed.entry, live) {
+        Custody::NotOurs(why) => return Step::Done(Remains::NotOurs(why.into())),
+        Custody::Kept => return Step::Done(Remains::Kept),
+        Custody::Tracked(owner) => return Step::Tracked(owner),
+        Custody::Ours => {}
+    }
+    let brake = match (id.group.as_str(), id.kind.as_str()) {
+        ("", "Namespace") => {
+            let Some(foreign) = &observed.foreign else { return Step::ListNamespace };
+            (!foreign.is_empty()).then(|| Brake::Foreign { objects: excerpt(foreign) })
+        }
+        ("apiextensions.k8s.io", "CustomResourceDefinition") => {
+            let Some(count) = observed.instances else { return Step::CountInstances(live) };
+            (count > 0).then_some(Brake::Instances { count })
+        }
+        ("", "PersistentVolumeClaim") => Some(Brake::Volume),
+        _ => None,
+    };
+    let uid = Live(live).uid().unwrap_or_default().to_owned();
+    Step::Done(Remains::Ours { uid, brakes: brake.into_iter().collect() })
+}
+
+/// Whether a recorded object is still ours to delete. Prune and uninstall share this rule.
+pub(super) enum Custody {
+    Ours,
+    NotOurs(&'static str),
+    Kept,
+    Tracked(String),
+}
+
+pub(super) fn custody(entry: &Entry, live: &Value) -> Custody {
+    if entry.uid.as_deref().is_some_and(|recorded| Some(recorded) != Live(live).uid()) {
+        Custody::NotOurs("it is another object of that name by now")
+    } else if !is_ours(live) {
+        Custody::NotOurs("it is no longer labelled as ours")
+    } else if Live(live).annotation(KEEP) == Some("true") {
+        Custody::Kept
+    } else {
+        tracker(&entry.id, live).map_or(Custody::Ours, Custody::Tracked)
+    }
+}
+
+fn excerpt(foreign: &[ObjectId]) -> Vec<String> {
+    let mut names: Vec<String> = foreign.iter().map(|id| format!("{} {}", id.kind, id.name)).collect();
+    names.sort();
+    if foreign.len() > SHOWN {
+        names.truncate(SHOWN);
+        names.push(format!("and {} more", foreign.len() - SHOWN));
+    }
+    names
+}
+
+/// Whether an unrecorded object belongs to somebody else. `our_managers` are
+/// the field managers of the installer and of the controllers that it runs.
+pub fn is_foreign(id: &ObjectId, metadata: &ObjectMeta, our_managers: &[&str]) -> bool {
+    !is_made_by_kubernetes(id, metadata) && !is_our_state(id, metadata, our_managers)
+}
+
+fn is_made_by_kubernetes(kind: &ObjectId, metadata: &ObjectMeta) -> bool {
+    let name = metadata.name.as_deref().unwrap_or_default();
+    let owned = metadata.owner_references.as_ref().is_some_and(|owners| !owners.is_empty());
+    let by = |label: &str| metadata.labels.as_ref().and_then(|labels| labels.get(label)).map(String::as_str);
+    match (kind.group.as_str(), kind.kind.as_str()) {
+        ("" | "events.k8s.io", "Event") | ("", "Endpoints") | ("metrics.k8s.io", _) => true,
+        ("", "ConfigMap") => name == "kube-root-ca.crt",
+        ("", "ServiceAccount") => name == "default",
+        ("", "Secret") => {
+            let annotations = metadata.annotations.as_ref();
+            annotations.is_some_and(|all| all.contains_key("kubernetes.io/service-account.name"))
+        }
+        ("discovery.k8s.io", "EndpointSlice") => by("endpointslice.kubernetes.io/managed-by").is_some(),
+        // A claim is data, whoever owns it.
+        ("", "PersistentVolumeClaim") => false,
+        _ => owned,
+    }
+}
+
+/// What this installation, or the controller that it runs, has made besides
+/// what is recorded: the record itself, leases. And what the first step of an
+/// export needed: it is over when an installation takes over from the export.
+fn is_our_state(kind: &ObjectId, metadata: &ObjectMeta, our_managers: &[&str]) -> bool {
+    let label = |name: &str| metadata.labels.as_ref().and_then(|labels| labels.get(name)).map(String::as_str);
+    if label(COMPONENT_LABEL) == Some(BOOTSTRAP.1) && label("app.kubernetes.io/managed-by") == Some(INSTALLER_MANAGER) {
+        return true;
+    }
+    let managers = metadata.managed_fields.iter().flatten().filter_map(|entry| entry.manager.as_deref());
+    let mut ours = managers.filter(|manager| our_managers.contains(manager));
+    kind.kind != "PersistentVolumeClaim" && ours.next().is_some()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::object::Runlevel;
+
+    fn entry(group: &str, kind: &str) -> Entry {
+        let id = ObjectId::new(group, "v1", kind, None, "a");
+        Entry { id, uid: Some("u".into()), component: "c".into(), runlevel: Runlevel::Rc0, digest: String::new() }
+    }
+
+    fn live(uid: &str, manager: &str, keep: &str, tracker: Option<&str>) -> Value {
+        let labels = json!({"app.kubernetes.io/managed-by": manager, "argocd.argoproj.io/instance": tracker});
+        json!({"metadata": {"uid": uid, "labels": labels, "annotations": {KEEP: keep}}})
+    }
+
+    fn ours(brakes: &[Brake]) -> Step<'static> {
+        Step::Done(Remains::Ours { uid: "u".into(), brakes: brakes.to_vec() })
+    }
+
+    #[test]
+    fn only_our_own_object_is_deleted() {
+        let not_ours = |why: &str| Step::Done(Remains::NotOurs(why.into()));
+        let entry = &entry("", "Service");
+        for (live, step) in [
+            (None, Step::Done(Remains::Gone)),
+            (Some(live("v", "Helm", "true", Some("x"))), not_ours("it is another object of that name by now")),
+            (Some(live("u", "Helm", "true", Some("x"))), not_ours("it is no longer labelled as ours")),
+            (Some(live("u", INSTALLER_MANAGER, "true", Some("x"))), Step::Done(Remains::Kept)),
+            (Some(live("u", INSTALLER_MANAGER, "false", Some("x"))), Step::Tracked("Argo CD application x".into())),
+            (Some(live("u", INSTALLER_MANAGER, "false", None)), ours(&[])),
+        ] {
+            assert_eq!(decide(&Observed { entry, live: live.as_ref(), foreign: None, instances: None }), step);
+        }
+    }
+
+    #[test]
+    fn an_object_with_content_needs_consent() {
+        let live = live("u", INSTALLER_MANAGER, "", None);
+        let namespace = entry("", "Namespace");
+        let definition = entry("apiextensions.k8s.io", "CustomResourceDefinition");
+        let pods = ["g", "f", "e", "d", "c", "b", "a"].map(|name| ObjectId::core("Pod", Some("a"), name)).to_vec();
+        let objects = ["Pod a", "Pod b", "Pod c", "Pod d", "Pod e", "and 2 more"].map(String::from).to_vec();
+        for (entry, foreign, instances, step) in [
+            (&namespace, None, None, Step::ListNamespace),
+            (&namespace, Some(Vec::new()), None, ours(&[])),
+            (&namespace, Some(pods), None, ours(&[Brake::Foreign { objects }])),
+            (&definition, None, None, Step::CountInstances(&live)),
+            (&definition, None, Some(0), ours(&[])),
+            (&definition, None, Some(2), ours(&[Brake::Instances { count: 2 }])),
+            (&entry("", "PersistentVolumeClaim"), None, None, ours(&[Brake::Volume])),
+        ] {
+            assert_eq!(decide(&Observed { entry, live: Some(&live), foreign, instances }), step);
+        }
+    }
+
+    #[test]
+    fn an_object_is_foreign_unless_kubernetes_or_we_made_it() {
+        let by = |manager: &str| json!({"managedFields": [{"manager": manager}]});
+        for (kind, metadata, foreign) in [
+            ("ConfigMap", json!({"name": "kube-root-ca.crt"}), false),
+            ("ConfigMap", by("kubectl"), true),
+            ("ConfigMap", by("us"), false),
+            ("PersistentVolumeClaim", by("us"), true),
+            ("Event", by("kubelet"), false),
+        ] {
+            let parsed = serde_json::from_value(metadata.clone()).unwrap();
+            assert_eq!(is_foreign(&entry("", kind).id, &parsed, &["us"]), foreign, "{kind} {metadata}");
+        }
+    }
+}

@@ -1,0 +1,211 @@
+//! What must hold of a cluster before the first write, and of an installation
+//! afterwards.
+//!
+//! In: the rendered bundle, and what the API server showed. Out: a [`Report`] of [`Finding`]s, each
+//! with a verdict, a hint and a place in the documentation. IO: only [`collect`] talks to the cluster;
+//! all decisions are pure.
+
+pub mod access;
+pub mod admission;
+pub mod facilities;
+pub mod images;
+pub mod mutating_admission;
+pub mod namespaces;
+pub mod pods;
+pub mod requirements;
+pub mod role;
+pub mod schema;
+pub mod secrets;
+
+use std::fmt;
+
+use serde::Serialize;
+use serde::ser::SerializeStruct as _;
+
+/// How a check ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Verdict {
+    /// It holds.
+    Ok,
+    /// An installation is possible; something will not work, or could not be looked at.
+    Warn,
+    /// An installation would not work.
+    Fail,
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Ok => "ok",
+            Self::Warn => "warn",
+            Self::Fail => "fail",
+        })
+    }
+}
+
+/// One check. The installer's own are constants here; families add theirs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Check {
+    rank: u16,
+    name: &'static str,
+}
+
+impl Check {
+    /// Version of the API server.
+    pub const SERVER_VERSION: Self = Self::new(10, "server-version");
+    /// What the installer may do.
+    pub const PERMISSIONS: Self = Self::new(20, "permissions");
+    /// Whether a Service gets an address.
+    pub const LOAD_BALANCER: Self = Self::new(70, "load-balancer");
+    /// Whether there are nodes for our pods.
+    pub const NODES: Self = Self::new(80, "nodes");
+    /// Whether namespaces are there to stay.
+    pub const NAMESPACES: Self = Self::new(90, "namespaces");
+    /// Quotas of the namespaces.
+    pub const QUOTA: Self = Self::new(100, "quota");
+    /// Whether the API server takes our own pods.
+    pub const PODS: Self = Self::new(120, "pods");
+    /// Custom resources against their schema.
+    pub const CUSTOM_RESOURCES: Self = Self::new(140, "custom-resources");
+    /// Whether the Secrets that others make are there and as they must be.
+    pub const SECRETS: Self = Self::new(170, "secrets");
+    /// Whether the API server takes everything that would be written.
+    pub const PLAN: Self = Self::new(180, "plan");
+    /// Whether the installation is ready.
+    pub const INSTALLATION: Self = Self::new(190, "installation");
+    /// Whether its certificates are valid.
+    pub const CERTIFICATES: Self = Self::new(200, "certificates");
+
+    /// A check. Reports are sorted by `rank`.
+    pub const fn new(rank: u16, name: &'static str) -> Self {
+        Self { rank, name }
+    }
+
+    /// `server-version`: also its heading in the documentation.
+    pub fn name(self) -> &'static str {
+        self.name
+    }
+
+    /// Where it is explained.
+    pub fn documentation(self) -> String {
+        format!("docs/check.md#{}", self.name())
+    }
+
+    /// It holds.
+    pub fn ok(self, message: impl Into<String>) -> Finding {
+        Finding { check: self, verdict: Verdict::Ok, message: message.into(), hint: None }
+    }
+
+    /// Something will not work, or could not be looked at.
+    pub fn warn(self, message: impl Into<String>, hint: impl Into<String>) -> Finding {
+        Finding { check: self, verdict: Verdict::Warn, message: message.into(), hint: Some(hint.into()) }
+    }
+
+    /// An installation would not work.
+    pub fn fail(self, message: impl Into<String>, hint: impl Into<String>) -> Finding {
+        Finding { check: self, verdict: Verdict::Fail, message: message.into(), hint: Some(hint.into()) }
+    }
+
+    /// The check lacks permission to read its input.
+    pub fn unseen(self, what: &str) -> Finding {
+        self.warn(
+            format!("not checked: you may not {what}"),
+            "the rules of `bko-install cluster check --print-rbac` allow it; the installation itself does without",
+        )
+    }
+}
+
+/// What one check found.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Finding {
+    /// Which check.
+    pub check: Check,
+    /// How it ended.
+    pub verdict: Verdict,
+    /// What was found, on one line or more.
+    pub message: String,
+    /// How to mend it; never with verdict `ok`.
+    pub hint: Option<String>,
+}
+
+impl Serialize for Finding {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut finding = serializer.serialize_struct("Finding", 5)?;
+        finding.serialize_field("check", self.check.name)?;
+        finding.serialize_field("verdict", &self.verdict)?;
+        finding.serialize_field("message", &self.message)?;
+        finding.serialize_field("hint", &self.hint)?;
+        finding.serialize_field("documentation", &self.check.documentation())?;
+        finding.end()
+    }
+}
+
+/// `fail  storage-class: …`, and the hint below.
+impl fmt::Display for Finding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:<5} {}: {}", self.verdict, self.check.name(), self.message.replace('\n', "\n      "))?;
+        if let Some(hint) = &self.hint {
+            write!(f, "\n      {hint} ({})", self.check.documentation())?;
+        }
+        Ok(())
+    }
+}
+
+/// What all checks found, in the order of [`Check`].
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Report {
+    /// The findings; a check may have several.
+    pub findings: Vec<Finding>,
+}
+
+impl Report {
+    /// In the order of the checks, and the worst of each first.
+    pub fn new(mut findings: Vec<Finding>) -> Self {
+        findings.sort_by(|a, b| (a.check, b.verdict).cmp(&(b.check, a.verdict)));
+        Self { findings }
+    }
+
+    /// The worst verdict.
+    pub fn verdict(&self) -> Verdict {
+        self.findings.iter().map(|finding| finding.verdict).max().unwrap_or(Verdict::Ok)
+    }
+
+    /// The findings of a verdict.
+    pub fn with(&self, verdict: Verdict) -> impl Iterator<Item = &Finding> {
+        self.findings.iter().filter(move |finding| finding.verdict == verdict)
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.findings.iter().try_for_each(|finding| writeln!(f, "{finding}"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_report_reads_from_top_to_bottom_and_its_json_has_a_link() {
+        let report = Report::new(vec![
+            Check::new(2, "dns").warn("nothing\nat all", "make a record"),
+            Check::new(1, "storage-class").ok("\"fast\""),
+            Check::new(1, "storage-class").fail("none", "choose one"),
+        ]);
+        assert_eq!(report.verdict(), Verdict::Fail);
+        assert_eq!(
+            report.to_string(),
+            "fail  storage-class: none\n      choose one (docs/check.md#storage-class)\n\
+             ok    storage-class: \"fast\"\n\
+             warn  dns: nothing\n      at all\n      make a record (docs/check.md#dns)\n"
+        );
+        let json = serde_json::to_value(&report).unwrap();
+        assert_eq!(json["findings"][2]["documentation"], "docs/check.md#dns");
+        assert_eq!(
+            (&json["findings"][0]["check"], &json["findings"][0]["verdict"]),
+            (&"storage-class".into(), &"fail".into())
+        );
+    }
+}

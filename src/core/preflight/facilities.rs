@@ -1,0 +1,180 @@
+//! What the cluster has: a version, runtime classes, nodes, load balancers. Pure.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::{Check, Finding};
+use crate::manifest::Rendered;
+
+/// Native sidecars are on by default from here on.
+const OLDEST: u32 = 29;
+
+/// The newest that the tests run against.
+const NEWEST: u32 = 36;
+
+/// Findings about the answer of `/version`.
+pub fn version(answer: &Value) -> Finding {
+    let number = |field: &str| {
+        let text = answer[field].as_str().unwrap_or_default();
+        // Some clouds write "29+".
+        text.trim_end_matches(|c: char| !c.is_ascii_digit()).parse::<u32>().ok()
+    };
+    let git = answer["gitVersion"].as_str().unwrap_or("an unknown version");
+    match (number("major"), number("minor")) {
+        (Some(1), Some(minor)) if minor < OLDEST => Check::SERVER_VERSION.fail(
+            format!("the API server is {git}; this needs 1.{OLDEST} or later, for native sidecars"),
+            "upgrade the cluster",
+        ),
+        (Some(1), Some(minor)) if minor <= NEWEST => Check::SERVER_VERSION.ok(git),
+        _ => Check::SERVER_VERSION.warn(
+            format!("the API server is {git}; this is tested with 1.{OLDEST} to 1.{NEWEST}"),
+            "look for a newer bko-install, and try on a cluster that may break",
+        ),
+    }
+}
+
+/// What is found of load balancers, if the bundle has a Service that wants one.
+pub fn load_balancer(rendered: &Rendered, nodes: &[Value], services: &[Value]) -> Option<Finding> {
+    let wanted =
+        rendered.objects.iter().find(|o| o.id.kind == "Service" && o.body["spec"]["type"] == "LoadBalancer")?;
+    let has_address = |service: &&Value| {
+        service["spec"]["type"] == "LoadBalancer"
+            && service
+                .pointer("/status/loadBalancer/ingress")
+                .and_then(Value::as_array)
+                .is_some_and(|list| !list.is_empty())
+    };
+    if let Some(service) = services.iter().find(has_address) {
+        let text = |field: &str| service["metadata"][field].as_str().unwrap_or_default();
+        return Some(Check::LOAD_BALANCER.ok(format!("Service {}/{} has an address", text("namespace"), text("name"))));
+    }
+    let provider = nodes.iter().find_map(|node| {
+        let id = node.pointer("/spec/providerID")?.as_str()?;
+        id.split_once("://").map(|(provider, _)| provider)
+    });
+    Some(match provider {
+        // These providers do not assign load balancer addresses.
+        Some(provider) if !matches!(provider, "kind" | "k3s" | "minikube" | "docker") => {
+            Check::LOAD_BALANCER.ok(format!("nodes are of cloud \"{provider}\", which gives out addresses"))
+        }
+        _ => Check::LOAD_BALANCER.warn(
+            format!(
+                "nothing shows that a Service of type LoadBalancer gets an address: {} may wait for ever",
+                wanted.id
+            ),
+            format!("install a load balancer such as MetalLB, or set {}.service.type=NodePort", wanted.component),
+        ),
+    })
+}
+
+/// Findings about nodes for our own pods. Nodes may come when they are wanted, so that a lack is no
+/// failure.
+pub fn nodes(rendered: &Rendered, nodes: &[Value]) -> Vec<Finding> {
+    let mut unplaced = Vec::new();
+    for object in &rendered.objects {
+        let Some(selector) = object.body.pointer("/spec/template/spec/nodeSelector").and_then(Value::as_object) else {
+            continue;
+        };
+        let fits = |node: &&Value| {
+            let labels = &node["metadata"]["labels"];
+            selector.iter().all(|(key, value)| labels.get(key) == Some(value))
+        };
+        if !nodes.iter().any(|node| fits(&node)) {
+            let labels: Vec<String> =
+                selector.iter().map(|(key, value)| format!("{key}={}", value.as_str().unwrap_or_default())).collect();
+            unplaced.push(Check::NODES.warn(
+                format!("{}: no node has the labels {}", object.id, labels.join(",")),
+                "label a node, change the value nodeSelector or images.architectures, or let an autoscaler make one",
+            ));
+        }
+    }
+    if unplaced.is_empty() {
+        let arches: BTreeSet<&str> =
+            nodes.iter().filter_map(|node| node["metadata"]["labels"]["kubernetes.io/arch"].as_str()).collect();
+        let arches = if arches.is_empty() {
+            String::new()
+        } else {
+            format!(", {}", arches.into_iter().collect::<Vec<_>>().join(" and "))
+        };
+        unplaced.push(match nodes.len() {
+            0 => Check::NODES.warn("there is no node at all", "add one, or let an autoscaler make one"),
+            count => Check::NODES.ok(format!("{count}{arches}")),
+        });
+    }
+    unplaced
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::object::{Object, ObjectId, Runlevel};
+    use crate::preflight::Verdict;
+
+    fn object(kind: &str, body: Value) -> Rendered {
+        let id = ObjectId::core(kind, Some("farm"), "gateway");
+        let object =
+            Object { id, component: "c".into(), runlevel: Runlevel::Rc4, body: body.into(), source: String::new() };
+        Rendered {
+            profile: "p".into(),
+            families: std::collections::BTreeSet::new(),
+            operator_namespace: "farm".into(),
+            objects: vec![object],
+            certificates: Vec::new(),
+            mode: crate::certificate::Mode::default(),
+            layout: crate::certificate::Layout::Pem,
+            generated: Vec::new(),
+            expected: Vec::new(),
+            policies: std::collections::BTreeMap::new(),
+        }
+    }
+
+    #[test]
+    fn an_old_api_server_fails_and_an_unknown_one_warns() {
+        for (major, minor, verdict) in [
+            ("1", "28", Verdict::Fail),
+            ("1", "28+", Verdict::Fail),
+            ("1", "29", Verdict::Ok),
+            ("1", "36", Verdict::Ok),
+            ("1", "37", Verdict::Warn),
+            ("2", "0", Verdict::Warn),
+            ("", "", Verdict::Warn),
+        ] {
+            assert_eq!(version(&json!({"major": major, "minor": minor})).verdict, verdict, "{major}.{minor}");
+        }
+    }
+
+    #[test]
+    fn a_load_balancer_is_believed_in_by_its_signs() {
+        let balancer = json!({"spec": {"type": "LoadBalancer"}});
+        let wanted = object("Service", balancer.clone());
+        let verdict = |nodes: &[Value], services: &[Value]| load_balancer(&wanted, nodes, services).unwrap().verdict;
+        let node = |id: &str| [json!({"spec": {"providerID": id}})];
+        assert_eq!(verdict(&node("aws:///eu/i-1"), &[]), Verdict::Ok);
+        assert_eq!(verdict(&node("kind://docker/kind/node"), &[]), Verdict::Warn);
+        assert_eq!(verdict(&[json!({})], std::slice::from_ref(&balancer)), Verdict::Warn);
+        let mut served = balancer;
+        served["status"] = json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}});
+        assert_eq!(verdict(&[], &[served]), Verdict::Ok);
+        assert_eq!(load_balancer(&object("Service", json!({"spec": {"type": "NodePort"}})), &[], &[]), None);
+    }
+
+    #[test]
+    fn pods_want_a_node_with_their_labels() {
+        let deployment = object(
+            "Deployment",
+            json!({"spec": {"template": {"spec": {"nodeSelector": {"kubernetes.io/arch": "amd64"}}}}}),
+        );
+        let node = |arch: &str| json!({"metadata": {"labels": {"kubernetes.io/arch": arch}}});
+        assert_eq!(nodes(&deployment, &[node("arm64"), node("amd64")])[0].message, "2, amd64 and arm64");
+        let found = nodes(&deployment, &[node("arm64")]);
+        assert!(
+            found[0].verdict == Verdict::Warn && found[0].message.contains("kubernetes.io/arch=amd64"),
+            "{}",
+            found[0]
+        );
+        assert_eq!(nodes(&object("Service", json!({})), &[])[0].verdict, Verdict::Warn);
+    }
+}

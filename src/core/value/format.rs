@@ -1,0 +1,107 @@
+//! Formats: rules for a value beyond its type. Families add their own. Pure.
+
+use k8s_openapi::api::core::v1::Toleration;
+use k8s_openapi::api::networking::v1::NetworkPolicyEgressRule;
+use serde_json::{Map, Value};
+
+use super::{strict, syntax};
+use crate::dns;
+use crate::document::describe;
+use crate::network::{is_cidr, is_network};
+
+/// What `format: NAME` means in the declaration of a value.
+#[derive(Clone, Copy, Debug)]
+pub struct Format {
+    /// The name.
+    pub name: &'static str,
+    /// What it checks.
+    pub rule: Rule,
+}
+
+/// A check. Its error is the whole message, such as `want …, found …`.
+#[derive(Clone, Copy, Debug)]
+pub enum Rule {
+    /// For a string, or each string of a list: what is wanted, and whether a text is that.
+    Text(&'static str, fn(&str) -> Result<bool, String>),
+    /// For a whole list.
+    List(fn(&[Value]) -> Result<(), String>),
+    /// For a whole mapping.
+    Map(fn(&Map<String, Value>) -> Result<(), String>),
+}
+
+impl Format {
+    /// The formats that every family may use.
+    pub const BUILT_IN: &[Self] = &[
+        Self::text("label", "a name of at most 63 of a-z, 0-9 and -", |text| Ok(dns::is_label(text))),
+        Self::text("name", "a name of a-z, 0-9, - and .", |text| Ok(dns::is_name(text))),
+        Self::text("network", "an address, or a network such as 10.0.0.0/8", |text| Ok(is_network(text))),
+        Self::text("cidr", "a network such as 10.0.0.0/8", |text| Ok(is_cidr(text))),
+        Self::text("registry", "a registry such as registry.example.com/mirror", |text| {
+            Ok(text.is_empty() || syntax::is_registry(text))
+        }),
+        Self::text("proxy", PROXY, proxy),
+        Self { name: "mirrors", rule: Rule::Map(mirrors) },
+        Self {
+            name: "tolerations",
+            rule: Rule::List(|items| each(items, |item| strict::read::<Toleration>(item).map(drop))),
+        },
+        Self { name: "egress", rule: Rule::List(|items| each(items, egress)) },
+    ];
+
+    /// A format of strings; see [`Rule::Text`].
+    pub const fn text(name: &'static str, wanted: &'static str, check: fn(&str) -> Result<bool, String>) -> Self {
+        Self { name, rule: Rule::Text(wanted, check) }
+    }
+}
+
+const PROXY: &str = "a proxy such as http://proxy.example.com:3128, without user and password";
+
+fn proxy(text: &str) -> Result<bool, String> {
+    if text.is_empty() || syntax::is_proxy(text) {
+        return Ok(true);
+    }
+    Err(format!("want {PROXY}, found something else (not shown: it may hold a password)"))
+}
+
+/// A rule of a NetworkPolicy, and what of it the API server would refuse.
+fn egress(item: &Value) -> Result<(), String> {
+    let rule: NetworkPolicyEgressRule = strict::read(item)?;
+    for (at, port) in rule.ports.iter().flatten().enumerate() {
+        if let Some(other) = port.protocol.as_deref().filter(|name| !matches!(*name, "TCP" | "UDP" | "SCTP")) {
+            return Err(format!("ports[{at}].protocol: want TCP, UDP or SCTP, found {other:?}"));
+        }
+    }
+    for (at, block) in rule.to.iter().flatten().enumerate().filter_map(|(at, peer)| Some((at, peer.ip_block.as_ref()?)))
+    {
+        let networks = std::iter::once(&block.cidr).chain(block.except.iter().flatten());
+        if let Some(bad) = networks.into_iter().find(|network| !is_cidr(network)) {
+            return Err(format!("to[{at}].ipBlock: want networks such as 10.0.0.0/8, found {bad:?}"));
+        }
+    }
+    Ok(())
+}
+
+/// Registries, each with the mirrors that are asked first.
+fn mirrors(map: &Map<String, Value>) -> Result<(), String> {
+    for (registry, mirrors) in map {
+        if !syntax::is_registry(registry) || registry.contains('/') {
+            return Err(format!("want registries such as docker.io, found {registry:?}"));
+        }
+        let list = mirrors.as_array().filter(|list| !list.is_empty());
+        let list =
+            list.ok_or_else(|| format!("\"{registry}\": want a list of mirrors, found {}", describe(mirrors)))?;
+        let good = |mirror: &&Value| mirror.as_str().is_some_and(syntax::is_registry);
+        if let Some(bad) = list.iter().find(|mirror| !good(mirror)) {
+            let wanted = "want mirrors such as mirror.example.com/hub";
+            return Err(format!("\"{registry}\": {wanted}, found {}", describe(bad)));
+        }
+    }
+    Ok(())
+}
+
+/// Every fault of a list.
+fn each(items: &[Value], check: impl Fn(&Value) -> Result<(), String>) -> Result<(), String> {
+    let fault = |(at, item): (usize, &Value)| check(item).err().map(|what| format!("item {at}: {what}"));
+    let faults: Vec<String> = items.iter().enumerate().filter_map(fault).collect();
+    if faults.is_empty() { Ok(()) } else { Err(faults.join("; ")) }
+}

@@ -1,0 +1,7 @@
+//! Build script. Whole folders are embedded, so a file that is added or removed must rebuild this crate.
+
+fn main() {
+    for folder in ["manifests/bootstrap", "manifests/namespaces", "profiles"] {
+        println!("cargo::rerun-if-changed=../../{folder}");
+    }
+}

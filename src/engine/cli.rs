@@ -1,0 +1,69 @@
+//! The kit that the verbs of the engine and of all families are made with.
+//!
+//! In: global flags. Out: connections, output, exit codes. IO: the terminal, files, the API server.
+
+pub mod bundle;
+pub mod connect;
+pub mod exit;
+pub mod files;
+pub mod log;
+pub mod platform;
+pub mod report;
+pub mod screen;
+pub mod session;
+
+use clap::{Args, ValueEnum};
+
+use exit::Failure;
+use platform::Platform;
+
+/// Options that every command takes.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Global options")]
+pub struct Global {
+    /// Path to the kubeconfig file [default: $KUBECONFIG, then ~/.kube/config, then the pod's service account]
+    #[arg(long, global = true, value_name = "FILE")]
+    pub kubeconfig: Option<std::path::PathBuf>,
+    /// Context of the kubeconfig to use; for `build`, the build context
+    #[arg(long, global = true, value_name = "NAME")]
+    pub context: Option<String>,
+    /// Never use colour
+    #[arg(long, global = true)]
+    pub no_color: bool,
+    /// Print errors only
+    #[arg(long, short, global = true, conflicts_with = "verbose")]
+    pub quiet: bool,
+    /// Print more; twice prints everything
+    #[arg(long, short, global = true, action = clap::ArgAction::Count)]
+    pub verbose: u8,
+    /// The families of this executable.
+    #[arg(skip = &platform::EMPTY)]
+    pub platform: &'static Platform,
+}
+
+/// How to print results; flattened into every command that prints any. Not
+/// global, because `--output` is a file of `image`, and an export of `build`.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct OutputArgs {
+    /// How to print results
+    #[arg(long, short, value_enum, default_value_t = Output::Text)]
+    pub output: Output,
+}
+
+/// How results are printed: data goes to standard output, messages to standard error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum Output {
+    /// For people.
+    #[value(alias = "table")]
+    Text,
+    /// For programs: one JSON document, or one event a line.
+    Json,
+}
+
+/// Runs an asynchronous command to its end.
+///
+/// # Errors
+/// The command's own, or that the runtime cannot start.
+pub fn block_on<T>(future: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+    tokio::runtime::Runtime::new()?.block_on(future)
+}

@@ -1,0 +1,52 @@
+//! Connects to the API server that the flags name. Shell.
+
+use bko_core::names::INSTALLER_MANAGER;
+use tokio::time::Instant;
+
+use super::Global;
+use super::exit::{Code, Failure};
+use crate::cluster::client::{self, ConnectError, ConnectOptions};
+
+/// Connects to the API server that the flags and the environment name.
+///
+/// # Errors
+/// A [`ConnectError`], with its hint.
+pub async fn connect(global: &Global) -> Result<kube::Client, Failure> {
+    connect_as(INSTALLER_MANAGER, global).await
+}
+
+/// Connects with another user agent, which audit logs show.
+///
+/// # Errors
+/// A [`ConnectError`], with its hint.
+pub async fn connect_as(user_agent: &str, global: &Global) -> Result<kube::Client, Failure> {
+    client::connect(&options(user_agent, global)).await.map_err(failure)
+}
+
+/// Connects within the deadline of a run.
+///
+/// # Errors
+/// A [`ConnectError`], with its hint.
+pub(crate) async fn connect_until(global: &Global, deadline: Instant) -> Result<kube::Client, Failure> {
+    let options = ConnectOptions { deadline: Some(deadline), ..options(INSTALLER_MANAGER, global) };
+    client::connect(&options).await.map_err(failure)
+}
+
+fn options<'a>(user_agent: &'a str, global: &'a Global) -> ConnectOptions<'a> {
+    ConnectOptions {
+        kubeconfig: global.kubeconfig.as_deref(),
+        context: global.context.as_deref(),
+        user_agent,
+        deadline: None,
+    }
+}
+
+fn failure(error: ConnectError) -> Failure {
+    let hint = error.hint();
+    let code = match error {
+        ConnectError::UnknownContext { .. } => Code::Usage,
+        ConnectError::Deadline { .. } => Code::NotReady,
+        _ => Code::Failed,
+    };
+    Failure::new(code, error).hint(hint)
+}

@@ -1,0 +1,140 @@
+//! The shell's half of the contract with families: verbs, roles, and looks at a live cluster.
+
+use std::process::ExitCode;
+use std::sync::OnceLock;
+
+use bko_core::bundle::Bundle;
+use bko_core::family::{self, Family};
+use bko_core::fault::Faults;
+use bko_core::manifest::Rendered;
+use bko_core::preflight::Finding;
+use bko_core::profile::Values;
+use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
+use futures::future::LocalBoxFuture;
+use serde_json::Value;
+
+use super::Global;
+use crate::cluster::{Cluster, RequestError};
+
+/// What one executable consists of.
+#[derive(Debug)]
+pub struct Platform {
+    /// The first line of `--help`.
+    pub about: &'static str,
+    /// Its families. `server` without `--roles` runs the first one that has roles.
+    pub extensions: &'static [Extension],
+    /// Verbs in the order of `--help`. Others follow them.
+    pub order: &'static [&'static str],
+    bundle: OnceLock<Result<Bundle, Faults>>,
+}
+
+/// Stands in while the command line is parsed.
+pub(super) static EMPTY: Platform = Platform::new("", &[], &[]);
+
+impl Platform {
+    /// An executable with these families.
+    pub const fn new(about: &'static str, extensions: &'static [Extension], order: &'static [&'static str]) -> Self {
+        Self { about, extensions, order, bundle: OnceLock::new() }
+    }
+
+    /// The pure half of each family.
+    pub fn families(&self) -> Vec<Family> {
+        self.extensions.iter().map(|extension| extension.family).collect()
+    }
+
+    /// The families that an installation has.
+    pub fn of<'a>(&self, rendered: &'a Rendered) -> impl Iterator<Item = &'static Extension> + use<'a> {
+        self.extensions.iter().filter(|extension| extension.family.is_on(rendered))
+    }
+
+    /// The embedded components and profiles, parsed once.
+    ///
+    /// # Errors
+    /// Faults of the embedded files; a test keeps them out of a release.
+    pub fn bundle(&self) -> Result<&Bundle, Faults> {
+        self.bundle.get_or_init(|| family::bundle(&self.families())).as_ref().map_err(Clone::clone)
+    }
+}
+
+/// What the checks of an installed family will find.
+pub type Health<'a> = LocalBoxFuture<'a, Result<Vec<Finding>, RequestError>>;
+
+/// A family with everything that it adds to the executable. Begin with [`Extension::new`].
+#[derive(Clone, Copy, Debug)]
+pub struct Extension {
+    /// Its pure half.
+    pub family: Family,
+    /// Its verbs.
+    pub verbs: Option<Verbs>,
+    /// Its roles of `server`.
+    pub roles: Option<Roles>,
+    /// Checks it once it is installed, for `cluster check`.
+    pub health: for<'a> fn(&'a Cluster, &'a Rendered) -> Health<'a>,
+    /// What `cluster init` prints about it at the end.
+    pub next_steps: for<'a> fn(&'a Cluster, &'a Rendered, &'a Values) -> LocalBoxFuture<'a, NextSteps>,
+}
+
+impl Extension {
+    /// A family that adds nothing to the shell.
+    pub const fn new(family: Family) -> Self {
+        Self {
+            family,
+            verbs: None,
+            roles: None,
+            health: |_, _| Box::pin(async { Ok(Vec::new()) }),
+            next_steps: |_, _, _| Box::pin(async { NextSteps::default() }),
+        }
+    }
+}
+
+/// How to use what was installed.
+#[derive(Debug, Default)]
+pub struct NextSteps {
+    /// For people: a label of at most eight characters, and a text.
+    pub lines: Vec<(&'static str, String)>,
+    /// For programs: fields of the event `installed`.
+    pub fields: Vec<(&'static str, Value)>,
+}
+
+/// Parsed arguments that can be carried out.
+pub trait Run: FromArgMatches {
+    /// Runs to the exit code of the process.
+    fn run(self, global: &Global) -> ExitCode;
+}
+
+type Runner = fn(&ArgMatches, &Global) -> Result<ExitCode, clap::Error>;
+
+fn run<T: Run>(matches: &ArgMatches, global: &Global) -> Result<ExitCode, clap::Error> {
+    Ok(T::from_arg_matches(matches)?.run(global))
+}
+
+/// Verbs at the root of the command line.
+#[derive(Clone, Copy, Debug)]
+pub struct Verbs {
+    pub(crate) add: fn(Command) -> Command,
+    pub(crate) has: fn(&str) -> bool,
+    pub(crate) run: Runner,
+}
+
+impl Verbs {
+    /// One verb for each variant of `T`.
+    pub const fn of<T: Subcommand + Run>() -> Self {
+        Self { add: T::augment_subcommands, has: T::has_subcommand, run: run::<T> }
+    }
+}
+
+/// Roles of `server`. One process runs roles of one family, so flags of families never collide.
+#[derive(Clone, Copy, Debug)]
+pub struct Roles {
+    /// What `--roles` may name.
+    pub names: &'static [&'static str],
+    pub(crate) add: fn(Command) -> Command,
+    pub(crate) run: Runner,
+}
+
+impl Roles {
+    /// `T` has all flags of `server` for these roles, `--roles` among them.
+    pub const fn of<T: Args + Run>(names: &'static [&'static str]) -> Self {
+        Self { names, add: T::augment_args, run: run::<T> }
+    }
+}

@@ -1,0 +1,136 @@
+//! The cluster: connect, observe, apply, wait, record, lock.
+//!
+//! In: desired objects, plans and records. Out: observations and events. IO: everything here talks
+//! to the API server. Every request has a deadline, and transient failures are retried until then.
+
+mod admission;
+pub mod apply;
+mod ask;
+pub mod client;
+mod definition;
+mod delete;
+mod diagnostics;
+mod error;
+mod event;
+mod kinds;
+pub(crate) mod leader;
+mod list;
+pub mod lock;
+pub mod observe;
+pub mod prune_candidates;
+pub mod record;
+mod refusal;
+mod request;
+mod retry;
+pub mod wait;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bko_core::family::Family;
+use bko_core::object::ObjectId;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+pub use ask::Answer;
+pub use error::RequestError;
+pub(crate) use event::PRUNED;
+pub use event::{Event, PlannedComponent, PlannedKept, PlannedLevel, PlannedStep, Reporter, Verb};
+
+const LAST_WORDS: Duration = Duration::from_secs(10);
+
+/// A cluster, and the limits within which this run may use it.
+#[derive(Clone)]
+pub struct Cluster {
+    client: kube::Client,
+    kinds: Arc<kinds::Kinds>,
+    limits: Limits,
+    interrupt: CancellationToken,
+    report: Reporter,
+    families: Arc<[Family]>,
+    webhooks: Arc<admission::Told>,
+}
+
+/// Limits of a run.
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    /// How many requests are in flight at once, at least one.
+    pub concurrency: usize,
+    /// When the whole run must have ended.
+    pub deadline: Instant,
+}
+
+impl Cluster {
+    /// A cluster behind a client. `interrupt` ends the run after the requests in flight; `report`
+    /// receives the events.
+    pub fn new(client: kube::Client, limits: Limits, interrupt: CancellationToken, report: Reporter) -> Self {
+        let limits = Limits { concurrency: limits.concurrency.max(1), ..limits };
+        Self {
+            kinds: Arc::new(kinds::Kinds::new(client.clone())),
+            client,
+            limits,
+            interrupt,
+            report,
+            families: Arc::default(),
+            webhooks: Arc::default(),
+        }
+    }
+
+    /// The same cluster, for an installer that has these families.
+    #[must_use]
+    pub fn with_families(self, families: Vec<Family>) -> Self {
+        Self { families: families.into(), ..self }
+    }
+
+    /// The installer's families, whether they are installed or not.
+    pub fn families(&self) -> &[Family] {
+        &self.families
+    }
+
+    /// The client, for requests that are none of an installation's.
+    pub fn client(&self) -> kube::Client {
+        self.client.clone()
+    }
+
+    /// Reports an event.
+    pub fn report(&self, event: Event) {
+        (self.report)(event);
+    }
+
+    /// How many requests may be in flight at once.
+    pub(crate) fn concurrency(&self) -> usize {
+        self.limits.concurrency
+    }
+
+    /// The same cluster with another deadline.
+    #[must_use]
+    pub fn until(&self, deadline: Instant) -> Self {
+        Self { limits: Limits { deadline, ..self.limits }, ..self.clone() }
+    }
+
+    /// The same cluster, for writes that must happen even after the deadline or an interruption.
+    #[must_use]
+    pub fn last_words(&self) -> Self {
+        let deadline = self.limits.deadline.max(request::now() + LAST_WORDS);
+        Self { interrupt: CancellationToken::new(), ..self.until(deadline) }
+    }
+
+    /// The same cluster, which reports events about `object` under the name `stands_for`.
+    pub(crate) fn standing_for(&self, object: &ObjectId, stands_for: &ObjectId) -> Self {
+        let (report, from, to) = (Arc::clone(&self.report), object.to_string(), stands_for.to_string());
+        let report: Reporter = Arc::new(move |event| {
+            report(match event {
+                Event::Retrying { request, why, delay_ms } => {
+                    Event::Retrying { request: request.replace(&from, &to), why, delay_ms }
+                }
+                event => event,
+            });
+        });
+        Self { report, ..self.clone() }
+    }
+
+    /// Whether the run was asked to end.
+    pub fn is_interrupted(&self) -> bool {
+        self.interrupt.is_cancelled()
+    }
+}

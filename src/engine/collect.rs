@@ -1,0 +1,207 @@
+//! Collects the input of the checks.
+//!
+//! In: the rendered bundle. Out: a report. IO: reads and dry runs on the API server, and DNS;
+//! nothing is written.
+
+mod installed;
+mod permissions;
+mod trial;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bko_core::family;
+use bko_core::manifest::Rendered;
+use bko_core::preflight::access::{self, Besides, Purpose};
+use bko_core::preflight::requirements::{Listed, Observed, Requirements};
+use bko_core::preflight::{Check, Finding, Report, facilities, namespaces, schema};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use serde_json::Value;
+use tokio::sync::Semaphore;
+
+use crate::cluster::{Answer, Cluster, RequestError};
+pub use installed::certificates;
+pub use permissions::{known_plurals, needs, permissions, served_plurals};
+
+/// A cluster asked by many at once, within the run's concurrency.
+struct Asker<'a> {
+    cluster: &'a Cluster,
+    rendered: &'a Rendered,
+    requirements: Requirements,
+    /// Namespaces as they are; absent from the map when they do not exist.
+    live: BTreeMap<String, Value>,
+    permits: Semaphore,
+}
+
+/// Checks a cluster before an installation of these objects. `besides` is what
+/// the run does beside applying them.
+///
+/// # Errors
+/// When the API server does not answer. What it refuses is a finding.
+pub async fn before(cluster: &Cluster, rendered: &Rendered, besides: &Besides) -> Result<Report, RequestError> {
+    let asker = Asker::new(cluster, rendered).await?;
+    let (version, permissions, families, facilities, rooms, pods, secrets) = tokio::try_join!(
+        asker.version(),
+        asker.permissions(besides),
+        asker.families(),
+        asker.facilities(),
+        asker.rooms(),
+        asker.pods(),
+        installed::provided(cluster, rendered),
+    )?;
+    let mut findings = vec![version];
+    for more in [permissions, families, facilities, rooms, pods, secrets, schema::custom_resources(rendered)] {
+        findings.extend(more);
+    }
+    findings.extend(asker.live.iter().filter_map(|(name, live)| namespaces::terminating(name, live)));
+    Ok(Report::new(findings))
+}
+
+impl<'a> Asker<'a> {
+    async fn new(cluster: &'a Cluster, rendered: &'a Rendered) -> Result<Self, RequestError> {
+        let permits = Semaphore::new(cluster.concurrency());
+        let requirements = family::requirements(cluster.families(), rendered);
+        let mut asker = Self { cluster, rendered, requirements, live: BTreeMap::new(), permits };
+        let names: BTreeSet<String> = asker.namespaces();
+        let found: Vec<Option<(String, Value)>> = stream::iter(names)
+            .map(|name| async {
+                Ok(match asker.get(&format!("/api/v1/namespaces/{name}")).await? {
+                    Answer::Yes(live) => Some((name, live)),
+                    Answer::No { code: 404, .. } => None,
+                    // It may well exist: its objects are tried there.
+                    Answer::No { .. } => Some((name, Value::Null)),
+                })
+            })
+            .buffer_unordered(cluster.concurrency())
+            .try_collect()
+            .await?;
+        asker.live = found.into_iter().flatten().collect();
+        Ok(asker)
+    }
+
+    /// Whether a namespace is being deleted. Another check reports that.
+    fn is_terminating(&self, namespace: &str) -> bool {
+        self.live.get(namespace).is_some_and(namespaces::is_terminating)
+    }
+
+    /// Every namespace that objects or pods are in, and our own.
+    fn namespaces(&self) -> BTreeSet<String> {
+        let of_objects = self.rendered.objects.iter().filter_map(|object| match object.id.kind.as_str() {
+            "Namespace" => Some(object.id.name.clone()),
+            _ => object.id.namespace.clone(),
+        });
+        of_objects.chain(access::pod_namespaces(self.rendered, &self.requirements)).collect()
+    }
+
+    fn missing(&self) -> BTreeSet<String> {
+        self.namespaces().into_iter().filter(|name| !self.live.contains_key(name)).collect()
+    }
+
+    async fn get(&self, path: &str) -> Result<Answer, RequestError> {
+        let _permit = self.permits.acquire().await;
+        self.cluster.ask(path).await
+    }
+
+    async fn post(&self, what: &str, path: &str, body: &Value) -> Result<Answer, RequestError> {
+        let _permit = self.permits.acquire().await;
+        self.cluster.ask_with(what, path, body).await
+    }
+
+    async fn list(&self, path: &str) -> Result<Listed, RequestError> {
+        Ok(match self.get(&format!("{path}?limit=500")).await? {
+            Answer::Yes(mut list) => match list["items"].take() {
+                Value::Array(items) => Listed::Items(items),
+                _ => Listed::Items(Vec::new()),
+            },
+            Answer::No { code: 404, .. } => Listed::Unserved,
+            Answer::No { .. } => Listed::Forbidden,
+        })
+    }
+
+    async fn version(&self) -> Result<Finding, RequestError> {
+        Ok(match self.get("/version").await? {
+            Answer::Yes(version) => facilities::version(&version),
+            Answer::No { message, .. } => {
+                Check::SERVER_VERSION.warn(format!("not known: {message}"), "ask for it by hand")
+            }
+        })
+    }
+
+    async fn permissions(&self, besides: &Besides) -> Result<Vec<Finding>, RequestError> {
+        let needs = access::install(self.rendered, &self.known(besides).await?, besides);
+        let purposes: &[Purpose] =
+            if besides.releases.is_empty() { &[Purpose::Init] } else { &[Purpose::Init, Purpose::Adopt] };
+        permissions::reviewed(self.cluster, &self.permits, &needs, purposes).await
+    }
+
+    /// Reads what the families require, and lets them judge it.
+    async fn families(&self) -> Result<Vec<Finding>, RequestError> {
+        let paths = &self.requirements.lists;
+        let answers = futures::future::try_join_all(paths.iter().map(|path| self.list(path))).await?;
+        let observed = Observed { namespaces: self.live.clone(), lists: paths.iter().cloned().zip(answers).collect() };
+        let on = self.cluster.families().iter().filter(|family| family.is_on(self.rendered));
+        Ok(on.flat_map(|family| (family.check)(self.rendered, &observed)).collect())
+    }
+
+    async fn facilities(&self) -> Result<Vec<Finding>, RequestError> {
+        let mut findings = Vec::new();
+        let nodes = match self.list("/api/v1/nodes").await? {
+            Listed::Items(nodes) => {
+                findings.extend(facilities::nodes(self.rendered, &nodes));
+                nodes
+            }
+            Listed::Forbidden | Listed::Unserved => {
+                findings.push(Check::NODES.unseen("list nodes"));
+                Vec::new()
+            }
+        };
+        // Without permission to list other Services, there is less evidence.
+        let services = match facilities::load_balancer(self.rendered, &nodes, &[]) {
+            None => Vec::new(),
+            Some(_) => match self.list("/api/v1/services").await? {
+                Listed::Items(services) => services,
+                Listed::Forbidden | Listed::Unserved => Vec::new(),
+            },
+        };
+        findings.extend(facilities::load_balancer(self.rendered, &nodes, &services));
+        Ok(findings)
+    }
+
+    /// Quotas of the namespaces that exist, for the workloads that do not.
+    async fn rooms(&self) -> Result<Vec<Finding>, RequestError> {
+        let mut findings = Vec::new();
+        let usable = |name: &&String| self.live.contains_key(*name) && !self.is_terminating(name);
+        for namespace in access::pod_namespaces(self.rendered, &self.requirements).iter().filter(usable) {
+            match self.list(&format!("/api/v1/namespaces/{namespace}/resourcequotas")).await? {
+                Listed::Items(quotas) if quotas.is_empty() => {}
+                Listed::Items(quotas) => {
+                    let demand = self.demand(namespace).await?;
+                    let found = namespaces::quotas(namespace, &quotas, &demand);
+                    if found.is_empty() {
+                        let message = format!("namespace \"{namespace}\" has room for what is to come");
+                        findings.push(Check::QUOTA.ok(message));
+                    }
+                    findings.extend(found);
+                }
+                Listed::Forbidden | Listed::Unserved => {
+                    findings.push(Check::QUOTA.unseen(&format!("list resourcequotas in namespace \"{namespace}\"")));
+                }
+            }
+        }
+        Ok(findings)
+    }
+
+    async fn demand(&self, namespace: &str) -> Result<BTreeMap<String, f64>, RequestError> {
+        let mut new = Vec::new();
+        for object in &self.rendered.objects {
+            let here = object.id.namespace.as_deref() == Some(namespace);
+            if here && object.id.kind == "Deployment" {
+                let path = format!("/apis/apps/v1/namespaces/{namespace}/deployments/{}", object.id.name);
+                // The quota already counts the pods of an existing workload.
+                if matches!(self.get(&path).await?, Answer::No { .. }) {
+                    new.push(&*object.body);
+                }
+            }
+        }
+        Ok(namespaces::demand(new.into_iter()))
+    }
+}

@@ -1,0 +1,143 @@
+//! The whole command line: the engine's verbs and those of the families.
+
+pub mod cluster;
+pub mod completions;
+pub mod export;
+pub mod image;
+pub mod images;
+pub mod man;
+pub mod profile;
+
+use std::ffi::OsString;
+use std::process::ExitCode;
+
+use clap::error::ErrorKind;
+use clap::{ArgMatches, Args as _, Command, FromArgMatches as _, Subcommand};
+
+use crate::cli::platform::{Platform, Roles, Run, Verbs};
+use crate::cli::{Global, exit};
+
+const SERVER: &str = "server";
+
+#[derive(Debug, Subcommand)]
+enum Verb {
+    /// Install, plan, check and inspect the platform in a cluster
+    #[command(subcommand)]
+    Cluster(cluster::ClusterCommand),
+    /// Write the manifests for GitOps; needs no cluster
+    Export(export::ExportArgs),
+    /// List and show profiles
+    #[command(subcommand)]
+    Profile(profile::ProfileCommand),
+    /// Write this executable as an OCI image; needs no Docker
+    Image(image::ImageArgs),
+    /// List the images that an installation pulls; needs no cluster
+    #[command(subcommand)]
+    Images(images::ImagesCommand),
+    /// Print a completion script for a shell
+    Completions {
+        /// Which shell
+        shell: clap_complete::Shell,
+    },
+    /// Write a man page of every command to a folder
+    Man {
+        /// Folder, such as /usr/local/share/man/man1; made if it is not there
+        dir: std::path::PathBuf,
+    },
+}
+
+impl Run for Verb {
+    fn run(self, global: &Global) -> ExitCode {
+        exit::finish(match self {
+            Self::Cluster(command) => cluster::run(command, global),
+            Self::Export(args) => export::run(args, global),
+            Self::Profile(command) => profile::run(command, global),
+            Self::Image(args) => image::run(args, global),
+            Self::Images(command) => images::run(command, global),
+            Self::Completions { shell } => completions::run(command(global.platform), shell),
+            Self::Man { dir } => man::run(command(global.platform), &dir),
+        })
+    }
+}
+
+/// Runs a command line, program name first, to its exit code. `--help` and wrong usage end the process.
+pub fn run(platform: &'static Platform, words: impl IntoIterator<Item = OsString>) -> ExitCode {
+    let words: Vec<OsString> = words.into_iter().collect();
+    let roles = roles(platform, first_role(&words));
+    let matches = with_roles(platform, roles).get_matches_from(words);
+    dispatch(platform, roles, &matches).unwrap_or_else(|error| error.format(&mut command(platform)).exit())
+}
+
+/// The definition of the command line, with the default roles of `server`.
+pub fn command(platform: &Platform) -> Command {
+    with_roles(platform, roles(platform, None))
+}
+
+fn with_roles(platform: &Platform, roles: Option<Roles>) -> Command {
+    let root = Command::new("bko-install").version(bko_core::VERSION).propagate_version(true);
+    let root = verbs(platform).fold(Global::augment_args(root), |root, verbs| (verbs.add)(root));
+    let rank = |name: &str| platform.order.iter().position(|verb| *verb == name).unwrap_or(platform.order.len());
+    root.subcommands(roles.map(|roles| Command::new(SERVER).about(about_server(platform)).defer(roles.add)))
+        .mut_subcommand("cluster", |verb| cluster::consents::add(verb, &platform.families()))
+        .mut_subcommands(|verb| {
+            let rank = rank(verb.get_name());
+            verb.display_order(rank)
+        })
+        .about(platform.about)
+        .disable_help_subcommand(true)
+        .subcommand_required(true)
+        .arg_required_else_help(true)
+}
+
+fn about_server(platform: &Platform) -> String {
+    let all = platform.extensions.iter().filter_map(|extension| extension.roles);
+    let names: Vec<&str> = all.flat_map(|roles| roles.names).copied().collect();
+    match names.split_last() {
+        Some((last, others @ [_, ..])) => format!("Run the roles {} and {last}", others.join(", ")),
+        _ => format!("Run the role {}", names.concat()),
+    }
+}
+
+fn dispatch(platform: &'static Platform, roles: Option<Roles>, matches: &ArgMatches) -> Result<ExitCode, clap::Error> {
+    let global = Global { platform, ..Global::from_arg_matches(matches)? };
+    if let Some((roles, flags)) = roles.zip(matches.subcommand_matches(SERVER)) {
+        return (roles.run)(flags, &global);
+    }
+    let owner = verbs(platform).find(|verbs| matches.subcommand_name().is_some_and(verbs.has));
+    (owner.ok_or_else(|| clap::Error::new(ErrorKind::MissingSubcommand))?.run)(matches, &global)
+}
+
+fn verbs(platform: &Platform) -> impl Iterator<Item = Verbs> {
+    platform.extensions.iter().filter_map(|extension| extension.verbs).chain([Verbs::of::<Verb>()])
+}
+
+/// The roles of the family that has this one. Any other role is left to the first family, which refuses it.
+fn roles(platform: &Platform, role: Option<&str>) -> Option<Roles> {
+    let all = || platform.extensions.iter().filter_map(|extension| extension.roles);
+    all().find(|roles| role.is_some_and(|role| roles.names.contains(&role))).or_else(|| all().next())
+}
+
+/// The first role decides which flags `server` has, so it is read before the parser exists.
+fn first_role(words: &[OsString]) -> Option<&str> {
+    let mut words = words.iter().filter_map(|word| word.to_str());
+    let rest = words.find_map(|word| word.strip_prefix("--roles"))?;
+    rest.strip_prefix('=').or_else(|| words.next())?.split(',').next()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_role_is_found_in_both_spellings() {
+        for (line, role) in [
+            ("x server --roles=a,b", Some("a")),
+            ("x -v server --roles b", Some("b")),
+            ("x server --roles", None),
+            ("x server", None),
+        ] {
+            let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
+            assert_eq!(first_role(&words), role, "{line}");
+        }
+    }
+}

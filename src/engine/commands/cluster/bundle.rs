@@ -1,0 +1,108 @@
+//! Renders objects from the command line and the record of an earlier run.
+
+use bko_core::manifest::Rendered;
+use bko_core::plan::{Record, ReleaseValues, Settings};
+use bko_core::profile::{IMAGE, Values};
+use serde_json::Value;
+
+use crate::cli::bundle::{BundleArgs, Recorded};
+use crate::cli::exit::Failure;
+use crate::cli::{Global, session};
+use crate::cluster::record::{self, RecordError};
+use crate::cluster::{Cluster, RequestError};
+use crate::install;
+
+/// What the command line asks for, rendered.
+pub(super) struct Wanted {
+    pub(super) rendered: Rendered,
+    pub(super) settings: Settings,
+    pub(super) values: Values,
+    /// The record of the installation that is there.
+    pub(super) record: Option<Record>,
+    /// What is taken over of a release's values.
+    pub(super) release: Option<ReleaseValues>,
+}
+
+/// Finds the installation that the command line means, and renders it once.
+pub(super) struct Source<'a> {
+    cluster: &'a Cluster,
+    global: &'a Global,
+    args: &'a BundleArgs,
+    /// Where the values of the command line alone would put the record.
+    namespace: String,
+}
+
+impl<'a> Source<'a> {
+    pub(super) fn new(cluster: &'a Cluster, global: &'a Global, args: &'a BundleArgs) -> Result<Self, Failure> {
+        let (_, values) = args.resolve(global, Recorded::default(), "unused/image:v0")?;
+        let namespace = values.get("namespaces.operator").and_then(Value::as_str).unwrap_or_default().to_owned();
+        Ok(Self { cluster, global, args, namespace })
+    }
+
+    /// The namespace of the installation's record, if there is one.
+    pub(super) async fn locate(&self) -> Result<Option<String>, Failure> {
+        record::locate(self.cluster, &self.namespace).await.map_err(session::record)
+    }
+
+    /// The installation's record, if there is one.
+    pub(super) async fn record(&self) -> Result<Option<Record>, Failure> {
+        record::find(self.cluster, &self.namespace).await.map_err(session::record)
+    }
+
+    /// What the command line asks for, on top of the record. With `adopt`, a
+    /// first installation begins from the values of a predecessor's release.
+    pub(super) async fn wanted(&self, adopt: bool) -> Result<Wanted, Failure> {
+        let record = match record::find(self.cluster, &self.namespace).await {
+            // The checks report this together with all other missing permissions.
+            Err(RecordError::Request { source: RequestError::Forbidden { .. }, .. }) => None,
+            record => record.map_err(session::record)?,
+        };
+        if !adopt || record.is_some() {
+            return self.on_top_of(record);
+        }
+        let releases = install::release_charts(self.cluster, &self.namespace).await.map_err(session::failure)?;
+        let Some(install::Release { release, chart, predecessor: Some(old) }) = releases.into_iter().next() else {
+            return self.on_top_of(None);
+        };
+        let values = (old.values)(&chart, &|name, value| self.args.accepts(self.global, name, value));
+        let file = (release.to_string(), serde_json::to_string(&values.taken)?);
+        let wanted = self.render(None, Some(file), &self.args.default_image()?)?;
+        let open = (old.open)(&wanted.values);
+        Ok(Wanted { release: (!values.is_empty()).then_some(ReleaseValues { release, values, open }), ..wanted })
+    }
+
+    /// What the command line asks for, on top of this record.
+    pub(super) fn on_top_of(&self, record: Option<Record>) -> Result<Wanted, Failure> {
+        self.render(record, None, &self.args.default_image()?)
+    }
+
+    /// What is installed, with the image that was installed.
+    pub(super) async fn installed(&self) -> Result<Option<Wanted>, Failure> {
+        let Some(record) = self.record().await? else { return Ok(None) };
+        let image = record.run.settings.image.clone();
+        self.render(Some(record), None, &image).map(Some)
+    }
+
+    fn render(
+        &self,
+        record: Option<Record>,
+        release: Option<(String, String)>,
+        default_image: &str,
+    ) -> Result<Wanted, Failure> {
+        let earlier = record.as_ref().map(|record| &record.run.settings);
+        let recorded = Recorded {
+            profile: earlier.map(|settings| settings.profile.clone()),
+            overrides: earlier.map(|settings| settings.overrides.clone()).unwrap_or_default(),
+            release,
+        };
+        let name = self.args.profile_name(&recorded).to_owned();
+        let (profile, values) = self.args.resolve(self.global, recorded, default_image)?;
+        let rendered = self.args.render(self.global, &profile, &values)?;
+        let settings = Settings {
+            profile: name,
+            overrides: values.overrides().clone(),
+            image: values.get(IMAGE).and_then(Value::as_str).unwrap_or(default_image).to_owned(),
+        };
+        Ok(Wanted { rendered, settings, values, record, release: None })
+    }
+}

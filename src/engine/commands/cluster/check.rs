@@ -1,0 +1,231 @@
+//! `bko-install cluster check`.
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+
+use bko_core::names::{INSTALLER_MANAGER, OPERATOR_NAMESPACE};
+use bko_core::plan::Progress;
+use bko_core::preflight::access::Purpose;
+use bko_core::preflight::role::{self, ServiceAccount};
+use bko_core::preflight::{Check, Finding, Report, Verdict};
+use clap::Args;
+
+use super::LookArgs;
+use super::bundle::{Source, Wanted};
+use crate::cli::exit::{Code, Failure};
+use crate::cli::{Global, Output, report, session};
+use crate::cluster::{Cluster, RequestError};
+use crate::collect;
+use crate::install::{self, InstallError, Installation, Status};
+
+/// [`Purpose::USUAL`] as the command line has it.
+const USUAL: [&str; 4] = ["init", "rollback", "uninstall", "rotate"];
+
+/// Check the cluster, and what is installed.
+#[derive(Debug, Args)]
+pub struct CheckArgs {
+    /// What is looked at.
+    #[command(flatten)]
+    pub look: LookArgs,
+    /// Print the minimal roles for these commands, as manifests for `kubectl apply --server-side`,
+    /// and check nothing; without names, the roles for init, rollback, uninstall and rotate
+    #[arg(long, value_name = "COMMAND", num_args = 0.., require_equals = true, value_delimiter = ',', default_missing_values = USUAL)]
+    pub print_rbac: Option<Vec<Purpose>>,
+    /// Service account that gets these roles
+    #[arg(long, value_name = "NAMESPACE/NAME", requires = "print_rbac", default_value_t = Default::default())]
+    pub service_account: Subject,
+}
+
+/// A service account as the command line names it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Subject(ServiceAccount);
+
+impl Default for Subject {
+    fn default() -> Self {
+        Self(ServiceAccount { namespace: OPERATOR_NAMESPACE.to_owned(), name: INSTALLER_MANAGER.to_owned() })
+    }
+}
+
+impl std::fmt::Display for Subject {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}/{}", self.0.namespace, self.0.name)
+    }
+}
+
+impl FromStr for Subject {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (namespace, name) = text.split_once('/').ok_or("must be NAMESPACE/NAME")?;
+        let namespace = bko_core::names::dns_label(namespace).map_err(|error| error.to_string())?;
+        let name = bko_core::names::object_name(name).map_err(|error| error.to_string())?;
+        Ok(Self(ServiceAccount { namespace, name }))
+    }
+}
+
+pub(super) async fn run(args: CheckArgs, global: &Global) -> Result<(), Failure> {
+    let cluster =
+        session::open(global, args.look.limits.concurrency, args.look.timeout, report::warnings(global)).await?;
+    let source = Source::new(&cluster, global, &args.look.bundle)?;
+    let wanted = match args.print_rbac {
+        Some(_) => source.on_top_of(source.record().await?)?,
+        None => source.wanted(false).await?,
+    };
+    let asked = |error| session::failure(InstallError::Observe(vec![error]));
+    if let Some(purposes) = &args.print_rbac {
+        let needs = install::permissions::needs(&cluster, &wanted.rendered, wanted.record.as_ref(), purposes).await;
+        let needs = needs.map_err(session::failure)?;
+        return report::print(&role::yaml(&needs, &args.service_account.0));
+    }
+    let besides = install::permissions::besides(&cluster, &wanted.rendered, wanted.record.as_ref()).await;
+    let besides = besides.map_err(asked)?;
+    let mut findings = collect::before(&cluster, &wanted.rendered, &besides).await.map_err(asked)?.findings;
+    findings.extend(planned(&cluster, &wanted, &findings).await?);
+    if let Some(installed) = installation(&cluster, &source, &wanted).await? {
+        findings.push(installed);
+        findings.extend(collect::certificates(&cluster, &wanted.rendered).await.map_err(asked)?);
+        for extension in global.platform.of(&wanted.rendered) {
+            findings.extend((extension.health)(&cluster, &wanted.rendered).await.map_err(asked)?);
+        }
+    }
+    let checks = Report::new(findings);
+    match args.look.output.output {
+        Output::Json => report::print_json(&checks)?,
+        Output::Text => report::print(&text(&checks, global))?,
+    }
+    if checks.verdict() == Verdict::Fail { Err(Failure::silent(Code::Failed)) } else { Ok(()) }
+}
+
+/// What `init` would find when it plans, beyond what the checks say.
+async fn planned(cluster: &Cluster, wanted: &Wanted, findings: &[Finding]) -> Result<Vec<Finding>, Failure> {
+    let installation = Installation::of(wanted.rendered.clone(), wanted.settings.clone());
+    let error = match install::prepare(cluster, &installation).await {
+        Ok(prepared) if prepared.plan.brakes.is_empty() => {
+            let counts = prepared.plan.counts();
+            return Ok(vec![Check::PLAN.ok(format!("the API server takes it: {counts}"))]);
+        }
+        Ok(prepared) => InstallError::Braked(prepared.plan.brakes),
+        Err(error) => error,
+    };
+    let mut found = Vec::new();
+    let mut owners: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for error in install::beyond(error, findings) {
+        if let InstallError::Observe(errors) = &error
+            && let [RequestError::Tracked { object, owner }] = errors.as_slice()
+        {
+            owners.entry(owner.clone()).or_default().push(object.to_string());
+            continue;
+        }
+        let Failure { code, error, hint } = session::failure(error);
+        if code == Code::Interrupted {
+            return Err(Failure { code, error, hint });
+        }
+        let message: Vec<String> = error.iter().flat_map(|error| error.chain()).map(ToString::to_string).collect();
+        let hint = hint.unwrap_or_else(|| "`bko-install cluster plan` shows it, too".into());
+        found.push(Check::PLAN.fail(message.join(": "), hint));
+    }
+    // A GitOps tool manages the objects it installs, so the installation may well be fine.
+    found.extend(owners.into_iter().map(|(owner, objects)| {
+        let first = objects.first().map(String::as_str).unwrap_or_default();
+        Check::PLAN.warn(
+            format!("`init` is refused: {} objects belong to {owner}, such as {first}", objects.len()),
+            "change the installation in its repository, or take it out of that tool's hands first",
+        )
+    }));
+    if found.is_empty() {
+        found.push(Check::PLAN.warn(
+            "not planned: what else the API server would refuse is not known",
+            "mend what fails, and check again",
+        ));
+    }
+    Ok(found)
+}
+
+/// What is found of the installation; nothing when there is none.
+async fn installation(cluster: &Cluster, source: &Source<'_>, wanted: &Wanted) -> Result<Option<Finding>, Failure> {
+    let Some(record) = &wanted.record else { return Ok(None) };
+    // Another executable's image gives other objects.
+    let other = if record.run.settings.image == wanted.settings.image { None } else { source.installed().await? };
+    let installed = other.as_ref().unwrap_or(wanted);
+    let installation = Installation::of(installed.rendered.clone(), installed.settings.clone());
+    Ok(Some(match install::status(cluster, &installation, record).await {
+        Ok(status) => readiness(&status),
+        Err(error) => {
+            Check::INSTALLATION.fail(error.to_string(), "`bko-install cluster plan` shows what stands in the way")
+        }
+    }))
+}
+
+fn readiness(status: &Status) -> Finding {
+    let components = || status.levels.iter().flat_map(|level| &level.components);
+    let objects: usize = components().map(|component| component.objects).sum();
+    let pending: Vec<String> = components()
+        .flat_map(|component| &component.pending)
+        .filter(|object| !object.optional)
+        .map(|object| format!("{}: {}", object.object, object.why))
+        .collect();
+    let look = "`bko-install cluster status` shows all of it";
+    match (status.state, pending.as_slice()) {
+        (Progress::Installed, []) if status.drift.is_empty() => {
+            Check::INSTALLATION.ok(format!("all {objects} objects are ready and as they were installed"))
+        }
+        (Progress::Installed, []) => Check::INSTALLATION.warn(
+            format!("all {objects} objects are ready; {} are not as they were installed", status.drift.len()),
+            "`bko-install cluster plan` shows the difference, `cluster init` mends it",
+        ),
+        (Progress::Installed, pending) => Check::INSTALLATION.fail(pending.join("\n"), look),
+        (Progress::Applying, _) => Check::INSTALLATION
+            .warn("the last run was cut off, or is still at work", "run `bko-install cluster init` again"),
+        (Progress::Uninstalling, _) => Check::INSTALLATION.warn(
+            "it is being uninstalled, or that was cut off",
+            "run `bko-install cluster uninstall` again, or `cluster init` to keep it",
+        ),
+        (Progress::Failed, pending) => {
+            let why = status.message.as_deref().and_then(|why| why.lines().next()).unwrap_or("unknown reason");
+            let lines: Vec<String> =
+                std::iter::once(format!("the last run failed: {why}")).chain(pending.to_vec()).collect();
+            Check::INSTALLATION.fail(lines.join("\n"), look)
+        }
+    }
+}
+
+/// Every finding and a summary line. With `--quiet`, only the findings that need action.
+fn text(checks: &Report, global: &Global) -> String {
+    let count = |verdict| checks.with(verdict).count();
+    let shown = checks.findings.iter().filter(|finding| !global.quiet || finding.verdict != Verdict::Ok);
+    let mut lines: Vec<String> = shown.map(ToString::to_string).collect();
+    lines.push(format!(
+        "{} ok, {} to know of, {} failed",
+        count(Verdict::Ok),
+        count(Verdict::Warn),
+        count(Verdict::Fail)
+    ));
+    lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_usual_purposes_are_called_as_they_are() {
+        use clap::ValueEnum as _;
+        assert_eq!(USUAL.map(|name| Purpose::from_str(name, false).unwrap()), Purpose::USUAL);
+        for purpose in Purpose::value_variants() {
+            assert_eq!(Purpose::from_str(&purpose.to_string(), false).as_ref(), Ok(purpose));
+        }
+        assert_eq!(Purpose::printed_by(&[Purpose::Uninstall]), "--print-rbac");
+        assert_eq!(
+            Purpose::printed_by(&[Purpose::DeleteCaches]),
+            "--print-rbac=init,rollback,uninstall,rotate,delete-caches"
+        );
+    }
+
+    #[test]
+    fn a_service_account_is_named_with_its_namespace() {
+        assert_eq!("ci/installer".parse::<Subject>().unwrap().to_string(), "ci/installer");
+        for wrong in ["installer", "/x", "ci/", "CI/x", "a/b/c"] {
+            assert!(wrong.parse::<Subject>().is_err(), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,98 @@
+//! `bko-install cluster init`.
+
+use bko_core::plan::{Counts, ReleaseValues};
+use clap::Args;
+use serde::Serialize;
+use serde_json::{Map, Value};
+
+use super::options::{AllowArgs, ChoiceArgs, options};
+use super::{LIVE, RunArgs, bundle, told};
+use crate::cli::bundle::BundleArgs;
+use crate::cli::exit::Failure;
+use crate::cli::{Global, Output, report, session};
+use crate::cluster::{Event, Reporter};
+use crate::install::{self, Installation, Options, StopPoint};
+
+/// Install or upgrade.
+#[derive(Debug, Args)]
+#[command(after_long_help = LIVE)]
+pub struct InitArgs {
+    /// Which bundle.
+    #[command(flatten)]
+    pub bundle: BundleArgs,
+    /// Output and limits.
+    #[command(flatten)]
+    pub run: RunArgs,
+    /// What is allowed.
+    #[command(flatten)]
+    pub allow: AllowArgs,
+    /// Which components.
+    #[command(flatten)]
+    pub choice: ChoiceArgs,
+    /// Install even if checks of the cluster fail; their findings become warnings
+    #[arg(long)]
+    pub skip_checks: bool,
+    /// Kill the process there: intent, apply:N or level:rcN
+    #[arg(long, hide = true, value_name = "POINT")]
+    pub stop_after: Option<StopPoint>,
+}
+
+/// The last event of a run that succeeded.
+#[derive(Debug, Serialize)]
+#[serde(tag = "event", rename = "installed", rename_all = "camelCase")]
+struct Installed {
+    profile: String,
+    image: String,
+    namespace: String,
+    /// What the families add.
+    #[serde(flatten)]
+    fields: Map<String, Value>,
+    #[serde(flatten)]
+    counts: Counts,
+    /// The same for people.
+    #[serde(skip)]
+    lines: Vec<(&'static str, String)>,
+}
+
+impl std::fmt::Display for Installed {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        writeln!(f, "\ninstalled profile {} in namespace {}", self.profile, self.namespace)?;
+        self.lines.iter().try_for_each(|(label, text)| writeln!(f, "  {label:<8} {text}"))?;
+        f.write_str("  status   bko-install cluster status")
+    }
+}
+
+pub(super) async fn run(args: InitArgs, global: &Global) -> Result<(), Failure> {
+    let run = async |reporter| carry_out(&args, global, reporter).await;
+    let installed = told(&args.run, global, run).await?;
+    match args.run.output.output {
+        Output::Json => report::print_json(&installed),
+        Output::Text if global.quiet => Ok(()),
+        Output::Text => report::print(&installed.to_string()),
+    }
+}
+
+async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Result<Installed, Failure> {
+    let cluster = session::open(global, args.run.limits.concurrency, args.run.timeout, reporter).await?;
+    let wanted = bundle::Source::new(&cluster, global, &args.bundle)?.wanted(args.allow.adopt).await?;
+    for message in wanted.release.iter().flat_map(ReleaseValues::warnings) {
+        cluster.report(Event::Warning { message });
+    }
+    for name in wanted.values.forgotten() {
+        let message = format!("recorded value \"{name}\" is unknown to this version and left out");
+        cluster.report(Event::Warning { message });
+    }
+    let (stop_after, skip_checks) = (args.stop_after, args.skip_checks);
+    let options = Options { stop_after, skip_checks, ..options(args.allow, &args.choice, &wanted.rendered)? };
+    let installation = Installation { rendered: wanted.rendered, settings: wanted.settings, options };
+    let plan = install::init(&cluster, &installation).await.map_err(session::failure)?;
+    let Installation { rendered, settings, .. } = installation;
+    let (mut fields, mut lines) = (Map::new(), Vec::new());
+    for extension in global.platform.of(&rendered) {
+        let next = (extension.next_steps)(&cluster, &rendered, &wanted.values).await;
+        fields.extend(next.fields.into_iter().map(|(name, value)| (name.to_owned(), value)));
+        lines.extend(next.lines);
+    }
+    let (namespace, counts) = (rendered.operator_namespace, plan.counts());
+    Ok(Installed { profile: settings.profile, image: settings.image, namespace, fields, counts, lines })
+}

@@ -1,0 +1,35 @@
+//! `bko-install cluster unadopt`.
+
+use std::time::Duration;
+
+use bko_core::names::OPERATOR_NAMESPACE;
+use clap::Args;
+
+use crate::cli::exit::{Code, Failure};
+use crate::cli::{Global, Output, OutputArgs, report, session};
+use crate::install::{self, AdoptError, InstallError};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Let Helm know its release again.
+#[derive(Debug, Args)]
+pub struct UnadoptArgs {
+    /// Namespace of the release
+    #[arg(long, value_name = "NAME", default_value = OPERATOR_NAMESPACE)]
+    pub namespace: String,
+    /// How to print.
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
+
+pub(super) async fn run(args: UnadoptArgs, global: &Global) -> Result<(), Failure> {
+    let cluster = session::open(global, 16, TIMEOUT, report::warnings(global)).await?;
+    match install::unadopt(&cluster, &args.namespace).await {
+        Ok(names) if args.output.output == Output::Json => report::print_json(&serde_json::json!({"secrets": names})),
+        Ok(names) => report::print(&format!("Helm knows again: {}", names.join(", "))),
+        Err(InstallError::Adopt(error @ AdoptError::NoCopy(_))) => {
+            Err(Failure::new(Code::Failed, error).hint("name the namespace of the release with --namespace"))
+        }
+        Err(error) => Err(session::failure(error)),
+    }
+}

@@ -1,0 +1,218 @@
+//! `bko-install export`.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, anyhow};
+use bko_core::manifest::Rendered;
+use bko_core::manifest::export::{self, Argo, Flux, FluxSource, Format};
+use bko_core::names::dns_label;
+use bko_core::object::BOOTSTRAP;
+use clap::{Args, ValueEnum};
+
+use crate::cli::bundle::{BundleArgs, Recorded};
+use crate::cli::exit::{Code, Failure};
+use crate::cli::report::complain;
+use crate::cli::{Global, Output, OutputArgs};
+
+/// Write the manifests for GitOps; needs no cluster.
+#[derive(Debug, Args)]
+pub struct ExportArgs {
+    /// Format of the export
+    #[arg(long, value_enum, default_value_t = Form::Plain)]
+    format: Form,
+    /// Folder to write to: empty, missing, or an earlier export
+    #[arg(long, value_name = "DIR")]
+    dir: PathBuf,
+    /// Folder of the export within the repository, for flux and argocd
+    #[arg(long, value_name = "PATH", default_value = ".")]
+    path: String,
+    /// Source of Flux that has the export: a GitRepository, an OCIRepository or a Bucket
+    #[arg(long, value_name = "KIND/[NAMESPACE/]NAME", default_value = "GitRepository/flux-system")]
+    flux_source: FluxSource,
+    /// Namespace of Flux's objects
+    #[arg(long, value_name = "NAME", default_value = "flux-system", value_parser = dns_label)]
+    flux_namespace: String,
+    /// URL of the repository that Argo CD reads; argocd needs it
+    #[arg(long, value_name = "URL", required_if_eq("format", "argocd"))]
+    repo: Option<String>,
+    /// Branch, tag or commit that Argo CD reads
+    #[arg(long, value_name = "REVISION", default_value = "HEAD")]
+    revision: String,
+    /// Namespace of Argo CD's applications
+    #[arg(long, value_name = "NAME", default_value = "argocd", value_parser = dns_label)]
+    argocd_namespace: String,
+    /// Project of Argo CD's applications
+    #[arg(long, value_name = "NAME", default_value = "default")]
+    argocd_project: String,
+    /// What to write
+    #[command(flatten)]
+    bundle: BundleArgs,
+    /// How to print.
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+/// The forms of an export.
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Form {
+    /// One file of manifests for each component, numbered in the order of applying
+    Plain,
+    /// A folder for each runlevel, with a kustomization in each and above them
+    Kustomize,
+    /// The same, and Kustomizations of Flux, each of which waits for the level before it
+    Flux,
+    /// A folder for each runlevel, and Applications of Argo CD in sync waves
+    Argocd,
+}
+
+impl ExportArgs {
+    fn format(&self) -> Format {
+        match self.format {
+            Form::Plain => Format::Plain,
+            Form::Kustomize => Format::Kustomize,
+            Form::Flux => Format::Flux(Flux {
+                source: self.flux_source.clone(),
+                namespace: self.flux_namespace.clone(),
+                path: self.path.clone(),
+            }),
+            Form::Argocd => Format::Argo(Argo {
+                repository: self.repo.clone().unwrap_or_default(),
+                revision: self.revision.clone(),
+                path: self.path.clone(),
+                namespace: self.argocd_namespace.clone(),
+                project: self.argocd_project.clone(),
+            }),
+        }
+    }
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// Faults of the profile or values; a folder that holds somebody's own files.
+pub fn run(args: ExportArgs, global: &Global) -> Result<(), Failure> {
+    if args.path.split('/').any(|step| step == "..") {
+        let error = anyhow!("--path \"{}\" leads out of the repository", args.path);
+        return Err(Failure::new(Code::Usage, error).hint("name a folder within it, such as clusters/prod/bko"));
+    }
+    if args.repo.as_deref().is_some_and(has_password) {
+        let error = anyhow!("--repo holds a password, and the export would hold it, too");
+        return Err(
+            Failure::new(Code::Usage, error).hint("leave it out: Argo CD has credentials of repositories itself")
+        );
+    }
+    let rendered = rendered(&args.bundle, global)?;
+    let files = export::files(&rendered, &args.format());
+    let mut stale = Vec::new();
+    earlier_files(&args.dir, &args.dir, &mut stale)?;
+    write(&args.dir, &files, &stale)?;
+    let told = Exported {
+        dir: &args.dir,
+        files: files.iter().map(|(name, _)| name.as_str()).collect(),
+        made_in_cluster: export::made_in_cluster(&rendered),
+        yours_to_make: export::yours_to_make(&rendered).into_iter().map(|(path, _)| path).collect(),
+    };
+    match args.output.output {
+        Output::Json => crate::cli::report::print_json(&told),
+        Output::Text if global.quiet => Ok(()),
+        Output::Text => {
+            told.report();
+            Ok(())
+        }
+    }
+}
+
+/// What was written, and what is still to do.
+#[derive(serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Exported<'a> {
+    dir: &'a Path,
+    files: Vec<&'a str>,
+    /// Secrets that the first step makes.
+    made_in_cluster: Vec<String>,
+    /// Secrets that the user has to make.
+    yours_to_make: Vec<String>,
+}
+
+/// Whether the URL contains `user:password@`. A user alone, as in SSH URLs, does not count.
+fn has_password(url: &str) -> bool {
+    url.rsplit_once('@').is_some_and(|(before, _)| before.rsplit("://").next().is_some_and(|user| user.contains(':')))
+}
+
+/// The bundle with the step that makes what no export holds, if there is anything to make.
+fn rendered(args: &BundleArgs, global: &Global) -> Result<Rendered, Failure> {
+    let (mut profile, values) = args.resolve(global, Recorded::default(), &args.default_image()?)?;
+    let (level, component) = BOOTSTRAP;
+    profile.runlevels.entry(level).or_default().push(component.to_owned());
+    let mut rendered = args.render(global, &profile, &values)?;
+    if rendered.declarations().is_empty() {
+        rendered.objects.retain(|object| object.component != component);
+        rendered.policies.remove(component);
+    }
+    Ok(rendered)
+}
+
+/// The files of an earlier export, in all its folders.
+#[expect(clippy::disallowed_methods, reason = "export writes files, and looks first whose it would replace")]
+fn earlier_files(root: &Path, dir: &Path, paths: &mut Vec<PathBuf>) -> Result<(), Failure> {
+    let shown = dir.display();
+    let entries = match std::fs::read_dir(dir) {
+        Ok(entries) => entries,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        Err(error) => return Err(anyhow::Error::new(error).context(format!("cannot read folder \"{shown}\"")).into()),
+    };
+    for entry in entries {
+        let entry = entry.with_context(|| format!("cannot read folder \"{shown}\""))?;
+        let (path, kind) = (entry.path(), entry.file_type().with_context(|| format!("cannot read \"{shown}\""))?);
+        if kind.is_dir() {
+            earlier_files(root, &path, paths)?;
+            continue;
+        }
+        let ours = kind.is_file()
+            && std::fs::read(&path).is_ok_and(|bytes| export::is_exported(&String::from_utf8_lossy(&bytes)));
+        if !ours {
+            let error = anyhow!("\"{}\" holds \"{}\", which no export wrote", root.display(), path.display());
+            return Err(Failure::new(Code::Refused, error)
+                .hint("choose an empty folder, a new one, or that of an earlier export"));
+        }
+        paths.push(path);
+    }
+    Ok(())
+}
+
+#[expect(clippy::disallowed_methods, reason = "export writes files")]
+fn write(dir: &Path, files: &[export::File], earlier: &[PathBuf]) -> Result<(), Failure> {
+    std::fs::create_dir_all(dir).with_context(|| format!("cannot make folder \"{}\"", dir.display()))?;
+    let paths: Vec<PathBuf> = files.iter().map(|(name, _)| dir.join(name)).collect();
+    for (path, (_, text)) in paths.iter().zip(files) {
+        let folder = path.parent().unwrap_or(dir);
+        std::fs::create_dir_all(folder).with_context(|| format!("cannot make folder \"{}\"", folder.display()))?;
+        std::fs::write(path, text).with_context(|| format!("cannot write \"{}\"", path.display()))?;
+    }
+    // A component that is gone must not be applied from a stale file.
+    for path in earlier.iter().filter(|path| !paths.contains(path)) {
+        std::fs::remove_file(path).with_context(|| format!("cannot remove \"{}\"", path.display()))?;
+        // Remove the folders of stale levels too, unless they still hold something.
+        for folder in path.ancestors().skip(1).take_while(|folder| *folder != dir) {
+            if std::fs::remove_dir(folder).is_err() {
+                break;
+            }
+        }
+    }
+    Ok(())
+}
+
+impl Exported<'_> {
+    fn report(&self) {
+        complain(&format!("wrote {} files to \"{}\"", self.files.len(), self.dir.display()));
+        if !self.made_in_cluster.is_empty() {
+            let made = self.made_in_cluster.join(", ");
+            complain(&format!("made in the cluster, because they hold secrets: {made}"));
+        }
+        if !self.yours_to_make.is_empty() {
+            complain(&format!("yours to make: {}", self.yours_to_make.join(", ")));
+        }
+        complain(&format!("\nhint: \"{}\" says how to apply it", self.dir.join(export::NOTE).display()));
+    }
+}

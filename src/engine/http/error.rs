@@ -1,0 +1,128 @@
+//! Why there is no answer, and whether asking again may help. Pure; no IO.
+
+use std::error::Error;
+use std::io;
+
+use http::StatusCode;
+
+/// Why there is no answer.
+#[derive(Debug, thiserror::Error)]
+pub enum HttpError {
+    /// Not a URL that can be dialled.
+    #[error("\"{0}\" is no http:// or https:// URL with a host")]
+    Url(String),
+    /// The name is not known.
+    #[error("cannot resolve \"{host}\"")]
+    Resolve {
+        /// The name.
+        host: String,
+        /// The cause.
+        source: io::Error,
+    },
+    /// Nobody listens.
+    #[error("cannot connect to {address}")]
+    Connect {
+        /// `host:port`.
+        address: String,
+        /// The cause.
+        source: io::Error,
+    },
+    /// The server's certificate is not trusted.
+    #[error("the certificate of \"{host}\" is not trusted: {why}")]
+    NotTrusted {
+        /// The server.
+        host: String,
+        /// The reason.
+        why: String,
+    },
+    /// TLS negotiation fails, and a retry will not help.
+    #[error("no TLS with \"{host}\": {why}")]
+    Tls {
+        /// The server.
+        host: String,
+        /// The reason.
+        why: String,
+    },
+    /// It answers, but not in HTTP.
+    #[error("\"{host}\" does not speak HTTP: {why}")]
+    Foreign {
+        /// The server.
+        host: String,
+        /// The reason.
+        why: String,
+    },
+    /// The environment names an unsupported kind of proxy.
+    #[error("the proxy {0} of the environment cannot be used: want http://HOST:PORT")]
+    UnknownProxy(String),
+    /// The proxy refuses.
+    #[error("the proxy answers {0}")]
+    Proxy(StatusCode),
+    /// One of the other errors occurred behind a proxy.
+    #[error("the way leads through the proxy {proxy} of the environment")]
+    Through {
+        /// `host:port`.
+        proxy: String,
+        /// The error.
+        source: Box<HttpError>,
+    },
+    /// The connection broke.
+    #[error("the exchange with \"{host}\" broke off")]
+    Exchange {
+        /// The server.
+        host: String,
+        /// The cause.
+        source: Box<dyn Error + Send + Sync>,
+    },
+}
+
+impl HttpError {
+    /// Whether a retry may succeed.
+    pub fn is_temporary(&self) -> bool {
+        match self.innermost() {
+            // Any other answer of a proxy is final.
+            Self::Proxy(status) => matches!(status.as_u16(), 502..=504),
+            Self::Connect { source, .. } => source.kind() != io::ErrorKind::PermissionDenied,
+            error => matches!(error, Self::Resolve { .. } | Self::Exchange { .. }),
+        }
+    }
+
+    /// The error without the proxy wrapper.
+    pub fn innermost(&self) -> &Self {
+        if let Self::Through { source, .. } = self { source } else { self }
+    }
+}
+
+/// Finds a TLS error among the causes. An `io::Error` hides what it wraps.
+pub fn of_tls<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
+    let inner = |error: &'a (dyn Error + 'static)| match error.downcast_ref::<io::Error>() {
+        Some(io) => io.get_ref().map(|inner| inner as &(dyn Error + 'static)),
+        None => error.source(),
+    };
+    std::iter::successors(Some(error), |error| inner(*error)).find_map(|error| error.downcast_ref())
+}
+
+/// Separates permanent errors from a broken connection.
+pub(super) fn broken(host: &str, source: impl Into<Box<dyn Error + Send + Sync>>) -> HttpError {
+    use rustls::AlertDescription as Alert;
+    let (host, source) = (host.to_owned(), source.into());
+    let why = match of_tls(&*source) {
+        Some(rustls::Error::InvalidCertificate(why)) => return HttpError::NotTrusted { host, why: why.to_string() },
+        // A relay's backend is away, or the relay is shutting down.
+        Some(rustls::Error::AlertReceived(Alert::InternalError | Alert::CloseNotify | Alert::UserCanceled)) => None,
+        Some(rustls::Error::AlertReceived(Alert::CertificateRequired | Alert::BadCertificate)) => {
+            Some("it wants a client certificate, which no API of ours does".to_owned())
+        }
+        Some(rustls::Error::AlertReceived(Alert::UnrecognisedName)) => Some("it knows no such name".to_owned()),
+        Some(rustls::Error::InvalidMessage(_)) => {
+            Some("it speaks something else: is it an http:// address?".to_owned())
+        }
+        Some(error @ (rustls::Error::AlertReceived(_) | rustls::Error::PeerIncompatible(_))) => Some(error.to_string()),
+        _ => None,
+    };
+    let garbled = source.downcast_ref::<hyper::Error>().filter(|error| error.is_parse()).map(ToString::to_string);
+    match (why, garbled) {
+        (Some(why), _) => HttpError::Tls { host, why },
+        (None, Some(why)) => HttpError::Foreign { host, why: format!("{why}; is it an https:// address?") },
+        (None, None) => HttpError::Exchange { host, source },
+    }
+}

@@ -1,0 +1,130 @@
+//! The driver: render → observe → plan → record the intent → for each
+//! runlevel { apply → wait } → prune → record the outcome.
+//!
+//! In: a rendered bundle and options. Out: the executed plan and a record. IO: the API server. A
+//! run that is cut off anywhere is completed by the next one.
+
+mod adopt;
+mod clock;
+mod desired;
+mod error;
+mod export_bootstrap;
+mod failpoint;
+mod installation;
+pub mod permissions;
+mod preflight;
+mod prune;
+mod rollback;
+mod run;
+pub mod secrets;
+mod status;
+mod uninstall;
+mod work;
+
+use bko_core::plan::{Desired, Origin, Plan, Record, plan};
+
+use crate::cluster::lock::{self, LockError};
+use crate::cluster::observe::{self, Rehearsed};
+use crate::cluster::{Cluster, Event, record};
+pub use adopt::{AdoptError, Release, release_charts, unadopt};
+pub use error::InstallError;
+pub use failpoint::{ParseStopPoint, StopPoint};
+pub use installation::{Installation, Options};
+pub use preflight::{Refusal, Reviewed, beyond, review};
+pub use rollback::{prepare_rollback, rollback};
+pub use status::{ComponentStatus, LevelStatus, ObjectStatus, Status, status};
+pub use uninstall::{Removal, Scope, prepare_uninstall, uninstall};
+
+/// What a run would do, and what it needs for that.
+#[derive(Debug)]
+pub struct Prepared {
+    /// The changes.
+    pub plan: Plan,
+    /// The desired objects.
+    pub desired: Desired,
+    /// The record of the last run.
+    pub installed: Option<Record>,
+}
+
+/// Decides what a run would do. Writes nothing.
+///
+/// # Errors
+/// See [`InstallError`].
+pub async fn prepare(cluster: &Cluster, wanted: &Installation) -> Result<Prepared, InstallError> {
+    prepare_again(cluster, wanted, &Rehearsed::default()).await
+}
+
+/// Like `prepare`, but skips the dry runs that have already passed.
+async fn prepare_again(
+    cluster: &Cluster,
+    wanted: &Installation,
+    rehearsed: &Rehearsed,
+) -> Result<Prepared, InstallError> {
+    let namespace = &wanted.rendered.operator_namespace;
+    let installed = record::load(cluster, namespace).await.map_err(InstallError::Record)?;
+    let mut desired = desired::desired(cluster, &wanted.rendered).await?;
+    desired::leave_out(&mut desired, installed.as_ref(), |component| wanted.options.leaves(component));
+    decide(cluster, wanted, desired, installed, rehearsed).await
+}
+
+/// Decides how to get to what is desired.
+async fn decide(
+    cluster: &Cluster,
+    wanted: &Installation,
+    desired: Desired,
+    installed: Option<Record>,
+    rehearsed: &Rehearsed,
+) -> Result<Prepared, InstallError> {
+    let Installation { rendered, settings, options } = wanted;
+    let (policies, consent) = (&rendered.policies, options.consent());
+    let observed = observe::observe(cluster, &desired.objects, policies, consent, rehearsed).await;
+    let observed = observed.map_err(InstallError::Observe)?;
+    let pruned = prune::pruned(cluster, &desired, installed.as_ref()).await?;
+    let mut plan = plan(&desired, &observed, pruned, installed.as_ref(), settings).map_err(InstallError::Plan)?;
+    if options.adopt {
+        adopt::extend(cluster, &mut plan, &observed, &rendered.operator_namespace).await?;
+    }
+    Ok(Prepared { plan, desired, installed })
+}
+
+/// Installs or upgrades, and returns the plan that was carried out. An empty
+/// plan takes no lock and writes nothing; it still waits until all is ready.
+///
+/// # Errors
+/// See [`InstallError`].
+pub async fn init(cluster: &Cluster, wanted: &Installation) -> Result<Plan, InstallError> {
+    let prepared = prepare(cluster, wanted).await.map(|prepared| (prepared.plan, prepared.installed));
+    let plan = preflight::checked(cluster, wanted, prepared).await?;
+    if plan.is_empty() {
+        cluster.report(Event::planned(&plan));
+        cluster.report(Event::UpToDate);
+        run::levels(cluster, &plan, &wanted.rendered.policies, &mut run::Journal::none(&wanted.options)).await?;
+        return Ok(plan);
+    }
+    run::brake(&plan, &wanted.options)?;
+    let made = run::make_namespace(cluster, &plan, &wanted.rendered.operator_namespace).await?;
+    let rehearsed = Rehearsed::of(&plan);
+    drop(plan);
+    locked(cluster, &wanted.rendered.operator_namespace, async {
+        // Plan again under the lock, and carry out that plan.
+        let mut prepared = prepare_again(cluster, wanted, &rehearsed).await?;
+        prepared.plan.made = usize::from(made);
+        run::carry_out(cluster, wanted, prepared, Origin::Init).await
+    })
+    .await
+}
+
+/// Runs an operation while holding the lock.
+async fn locked<T>(
+    cluster: &Cluster,
+    namespace: &str,
+    run: impl Future<Output = Result<T, InstallError>>,
+) -> Result<T, InstallError> {
+    let lock = lock::take(cluster, namespace, failpoint::identity()).await.map_err(InstallError::Lock)?;
+    let result = tokio::select! {
+        result = run => result,
+        () = lock.lost() => return Err(InstallError::Lock(LockError::Lost)),
+    };
+    lock.release().await;
+    result
+}

@@ -1,0 +1,98 @@
+//! Why an installation did not succeed. No IO.
+
+use bko_core::certificate::issue::IssueError;
+use bko_core::object::ObjectId;
+use bko_core::plan::{Brake, PlanError};
+
+use super::adopt::AdoptError;
+use super::preflight::Refusal;
+use crate::cluster::RequestError;
+use crate::cluster::lock::LockError;
+use crate::cluster::record::RecordError;
+use crate::cluster::wait::WaitError;
+
+/// Why an installation did not succeed.
+#[derive(Debug, thiserror::Error)]
+pub enum InstallError {
+    /// What there is cannot be seen, or the API server refuses what is to be.
+    #[error("{}", joined(.0))]
+    Observe(Vec<RequestError>),
+    /// A live Secret cannot be read.
+    #[error("Secret {secret}: {why}")]
+    ReadSecret {
+        /// `namespace/name`.
+        secret: String,
+        /// Why.
+        why: String,
+    },
+    /// Certificates cannot be made.
+    #[error(transparent)]
+    Certificates(IssueError),
+    /// The operating system gives no random numbers.
+    #[error("cannot make a random value")]
+    Random(#[source] getrandom::Error),
+    /// A defect of the planner.
+    #[error("cannot plan")]
+    Plan(#[source] PlanError),
+    /// The record.
+    #[error(transparent)]
+    Record(RecordError),
+    /// The lock.
+    #[error(transparent)]
+    Lock(LockError),
+    /// The cluster is not fit for it; nothing was written.
+    #[error(transparent)]
+    Preflight(Box<Refusal>),
+    /// A request failed.
+    #[error(transparent)]
+    Apply(RequestError),
+    /// Something is not ready.
+    #[error(transparent)]
+    Wait(WaitError),
+    /// Something needs consent.
+    #[error("{}", braked(.0))]
+    Braked(Vec<(Option<ObjectId>, Brake)>),
+    /// Something could not be deleted; it stays recorded.
+    #[error("{}", undeleted(.0))]
+    Undeleted(Vec<(ObjectId, RequestError)>),
+    /// There is nothing to roll back to, or to remove.
+    #[error("{0}")]
+    Nothing(String),
+    /// A Secret that an earlier revision needs is gone.
+    #[error("Secret {0} of that revision does not exist any more")]
+    LostSecret(String),
+    /// Work runs that would be cut.
+    #[error("{} {work} run: {}", objects.len(), objects.join(", "))]
+    InUse {
+        /// What its family calls it.
+        work: &'static str,
+        /// The custom resources that have some.
+        objects: Vec<String>,
+    },
+    /// A predecessor's release.
+    #[error(transparent)]
+    Adopt(AdoptError),
+}
+
+fn braked(brakes: &[(Option<ObjectId>, Brake)]) -> String {
+    let lines = brakes.iter().map(|(object, brake)| match object {
+        Some(object) => format!("\n  {object} {brake}"),
+        None => format!("\n  {brake}"),
+    });
+    format!("this would delete more than is done without consent:{}", lines.collect::<String>())
+}
+
+fn undeleted(failed: &[(ObjectId, RequestError)]) -> String {
+    let lines = failed.iter().map(|(object, error)| format!("\n  {object}: {error}"));
+    format!("{} of the objects could not be deleted, and stay recorded:{}", failed.len(), lines.collect::<String>())
+}
+
+fn joined(errors: &[RequestError]) -> String {
+    match errors {
+        [one] => one.to_string(),
+        many => {
+            let lines = many.iter().map(|error| format!("\n  {error}"));
+            format!("{} things stand in the way:{}", many.len(), lines.collect::<String>())
+        }
+    }
+}

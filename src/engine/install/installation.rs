@@ -1,0 +1,57 @@
+//! What a run installs, and what it may do. Values only; no IO.
+
+use bko_core::manifest::Rendered;
+use bko_core::plan::{Consent, Settings};
+
+use super::failpoint::StopPoint;
+
+/// What is to be installed, and how.
+#[derive(Clone, Debug)]
+pub struct Installation {
+    /// The rendered bundle.
+    pub rendered: Rendered,
+    /// What it was rendered from, for the record.
+    pub settings: Settings,
+    /// What is allowed, and what is left out.
+    pub options: Options,
+}
+
+/// What a run may do.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// Take over fields that other managers own.
+    pub force_conflicts: bool,
+    /// Install although checks of the cluster fail.
+    pub skip_checks: bool,
+    /// Take over an installation of a predecessor.
+    pub adopt: bool,
+    /// Delete what needs consent.
+    pub confirm_prune: bool,
+    /// Work that a rollback may cut, by its name.
+    pub cut: std::collections::BTreeSet<String>,
+    /// Only these components, unless empty.
+    pub only: Vec<String>,
+    /// All but these components.
+    pub skip: Vec<String>,
+    /// Where to cut the run off, for tests of what follows.
+    pub stop_after: Option<StopPoint>,
+}
+
+impl Options {
+    pub(super) fn consent(&self) -> Consent {
+        Consent { adopt: self.adopt, force: self.force_conflicts, look: false }
+    }
+
+    /// Whether a run leaves a component as it is.
+    pub fn leaves(&self, component: &str) -> bool {
+        let named = |list: &[String]| list.iter().any(|name| name == component);
+        named(&self.skip) || (!self.only.is_empty() && !named(&self.only))
+    }
+}
+
+impl Installation {
+    /// An installation as it is, to be looked at.
+    pub fn of(rendered: Rendered, settings: Settings) -> Self {
+        Self { rendered, settings, options: Options::default() }
+    }
+}

@@ -1,0 +1,250 @@
+//! Removing an installation: custom resources while their controller still
+//! runs, then everything in reverse, then definitions and namespaces. Caches
+//! stay unless they are asked for; a namespace that holds anything else stays.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use bko_core::object::ObjectId;
+use bko_core::plan::removal::{self, Data, Instance, Kept, LAST, Observed, Stage, Step};
+use bko_core::plan::{Deletion, Entry, Progress, Record};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use serde::Serialize;
+use serde_json::Value;
+
+use super::clock::now;
+use super::error::InstallError;
+use super::{export_bootstrap, locked, permissions, prune, work};
+use crate::cluster::record::{self, NAME};
+use crate::cluster::{Cluster, Event, PlannedKept, PlannedStep, RequestError};
+
+/// What goes with an installation.
+#[derive(Clone, Debug, Default)]
+pub struct Scope {
+    /// Data of families that goes too, by its name.
+    pub delete: BTreeSet<String>,
+    /// Work of families that may be cut, by its name.
+    pub cut: BTreeSet<String>,
+}
+
+/// What an uninstallation does, in order.
+#[derive(Debug, Serialize)]
+pub struct Removal {
+    /// The steps; each is over before the next begins.
+    pub steps: Vec<Stage>,
+    /// What stays, and why.
+    pub kept: Vec<Kept>,
+    #[serde(skip)]
+    record: Record,
+    /// The operator's namespace goes last, with record and lock.
+    #[serde(skip)]
+    last: Option<Deletion>,
+}
+
+impl Removal {
+    fn event(&self) -> Event {
+        let steps = self.steps.iter().filter_map(|step| PlannedStep::of(step.title, &step.deletions)).collect();
+        let kept = self.kept.iter().map(|kept| PlannedKept { object: kept.id.clone(), why: kept.why.clone() });
+        Event::Removing { steps, kept: kept.collect() }
+    }
+}
+
+impl fmt::Display for Removal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for step in self.steps.iter().filter(|step| !step.deletions.is_empty()) {
+            writeln!(f, "{}", step.title)?;
+            step.deletions.iter().try_for_each(|deletion| writeln!(f, "  delete  {}", deletion.id))?;
+        }
+        if !self.kept.is_empty() {
+            writeln!(f, "kept")?;
+        }
+        self.kept.iter().try_for_each(|kept| writeln!(f, "  keep    {}: {}", kept.id, kept.why))
+    }
+}
+
+/// Decides what goes. Writes nothing.
+///
+/// # Errors
+/// When nothing is installed, when work runs, when the cluster cannot be looked at.
+pub async fn prepare_uninstall(cluster: &Cluster, namespace: &str, scope: &Scope) -> Result<Removal, InstallError> {
+    let look = Look::new(cluster, namespace, scope).await?;
+    permissions::to_uninstall(cluster, &look.record, namespace, !scope.delete.is_empty()).await?;
+    look.removal().await
+}
+
+struct Look<'a> {
+    cluster: &'a Cluster,
+    scope: &'a Scope,
+    namespace: &'a str,
+    record: Record,
+}
+
+impl<'a> Look<'a> {
+    async fn new(cluster: &'a Cluster, namespace: &'a str, scope: &'a Scope) -> Result<Self, InstallError> {
+        let record = record::load(cluster, namespace).await.map_err(InstallError::Record)?;
+        let record = record.ok_or_else(|| InstallError::Nothing("nothing is installed in this cluster".into()))?;
+        Ok(Self { cluster, scope, namespace, record })
+    }
+
+    /// Reads what [`removal::decide`] asks for until it has a verdict.
+    async fn removal(self) -> Result<Removal, InstallError> {
+        let mut data = self.cluster.families().iter().filter_map(|family| family.data);
+        let data_title = data.next().filter(|_| data.next().is_none()).map_or("data", |only| only.plural);
+        let options = removal::Options { namespace: self.namespace, data_title };
+        let mut recorded = self.live().await.map_err(InstallError::Apply)?;
+        recorded.extend(export_bootstrap::find(self.cluster, &self.record).await.map_err(InstallError::Apply)?);
+        let mut observed = Observed { recorded: &recorded, instances: None, data: None, foreign: None };
+        loop {
+            match removal::decide(&observed, options) {
+                Step::ListInstances(definitions) => observed.instances = Some(self.instances(&definitions).await?),
+                Step::ListData => observed.data = Some(self.data().await?),
+                Step::ListNamespaces(names) => observed.foreign = Some(self.foreign(&names).await?),
+                Step::Tracked(all) => {
+                    let error = |(id, owner)| RequestError::Tracked { object: Box::new(id), owner };
+                    return Err(InstallError::Observe(all.into_iter().map(error).collect()));
+                }
+                Step::InUse(work, objects) => return Err(InstallError::InUse { work, objects }),
+                Step::Remove { stages, kept } => {
+                    let last = stages.last().and_then(|stage| stage.deletions.first()).cloned();
+                    return Ok(Removal { steps: stages, kept, record: self.record, last });
+                }
+            }
+        }
+    }
+
+    /// What is recorded and still there.
+    async fn live(&self) -> Result<Vec<(Entry, Value)>, RequestError> {
+        let look = |entry: Entry| async move {
+            Ok::<_, RequestError>(self.cluster.get_if_served(&entry.id).await?.map(|live| (entry, live)))
+        };
+        let all = stream::iter(self.record.inventory.clone()).map(look).buffered(16);
+        all.try_filter_map(|found| async { Ok(found) }).try_collect().await
+    }
+
+    /// Objects of the definitions that go.
+    async fn instances(&self, definitions: &[(&Entry, &Value)]) -> Result<Vec<Instance>, InstallError> {
+        let mut instances = Vec::new();
+        for (definition, live) in definitions {
+            for (id, object) in self.cluster.instances(live).await.map_err(InstallError::Apply)? {
+                let in_use = work::in_use(self.cluster, &id, &object.data, &self.scope.cut);
+                let deletion = Deletion::unrecorded(id, object.metadata.uid, &definition.component);
+                instances.push(Instance { deletion, in_use });
+            }
+        }
+        Ok(instances)
+    }
+
+    /// The volumes that families keep.
+    async fn data(&self) -> Result<Vec<Data>, InstallError> {
+        let namespaces = self.record.inventory.iter().filter_map(|entry| entry.id.namespace.as_deref());
+        let namespaces: BTreeSet<&str> = namespaces.collect();
+        let mut data = Vec::new();
+        let kinds = self.cluster.families().iter().filter_map(|family| family.data);
+        for (kind, namespace) in kinds.flat_map(|kind| namespaces.iter().map(move |namespace| (kind, *namespace))) {
+            let id = |name: &str| ObjectId::core("PersistentVolumeClaim", Some(namespace), name);
+            for claim in self.cluster.labelled(&id(""), kind.selector).await.map_err(InstallError::Apply)? {
+                let metadata = claim.metadata;
+                data.push(Data {
+                    deletion: Deletion::unrecorded(id(&metadata.name.unwrap_or_default()), metadata.uid, kind.plural),
+                    collected: metadata.owner_references.iter().flatten().any(|owner| owner.kind == "StatefulSet"),
+                    why_kept: format!("it is a {}; --delete-{} deletes it", kind.singular, kind.plural),
+                    consented: self.scope.delete.contains(kind.plural),
+                });
+            }
+        }
+        Ok(data)
+    }
+
+    /// Foreign objects in these namespaces.
+    async fn foreign(&self, namespaces: &[String]) -> Result<Vec<ObjectId>, InstallError> {
+        let mut foreign = Vec::new();
+        for name in namespaces {
+            foreign.extend(self.cluster.strangers(name, &self.record.inventory).await.map_err(InstallError::Apply)?);
+        }
+        Ok(foreign)
+    }
+}
+
+/// Removes an installation, and returns what was done.
+///
+/// # Errors
+/// See [`InstallError`]. What could not be deleted stays recorded; the same
+/// command goes on from there.
+pub async fn uninstall(
+    cluster: &Cluster,
+    namespace: &str,
+    scope: &Scope,
+    stop_after: Option<super::StopPoint>,
+) -> Result<Removal, InstallError> {
+    // Whether there is anything, and whether it may go, before the lock.
+    prepare_uninstall(cluster, namespace, scope).await?;
+    let removal = locked(cluster, namespace, async {
+        let mut removal = Look::new(cluster, namespace, scope).await?.removal().await?;
+        cluster.report(removal.event());
+        removal.record.run.state = Progress::Uninstalling;
+        removal.record.run.finished = None;
+        record::save(cluster, namespace, &mut removal.record, None).await.map_err(InstallError::Record)?;
+        super::failpoint::stop_at(stop_after, super::StopPoint::Intent);
+        let result = remove(cluster, &mut removal, stop_after).await;
+        if let Err(error) = result {
+            removal.record.run.message = Some(error.to_string());
+            removal.record.run.finished = Some(now());
+            let saved = record::save(&cluster.last_words(), namespace, &mut removal.record, None).await;
+            return Err(saved.map_err(InstallError::Record).err().map_or(error, |later| later));
+        }
+        if removal.last.is_none() {
+            record::delete(cluster, namespace).await.map_err(InstallError::Record)?;
+        }
+        Ok(removal)
+    })
+    .await?;
+    // The record and the lock are deleted with this namespace.
+    if let Some(last) = &removal.last {
+        without_pods(cluster, std::slice::from_ref(last)).await?;
+        prune::step(cluster, LAST, std::slice::from_ref(last), |_| {}).await?;
+    }
+    Ok(removal)
+}
+
+async fn remove(
+    cluster: &Cluster,
+    removal: &mut Removal,
+    stop_after: Option<super::StopPoint>,
+) -> Result<(), InstallError> {
+    let Removal { steps, record, last, .. } = removal;
+    let countdown = super::failpoint::Countdown::new(stop_after);
+    for step in steps.iter().filter(|step| last.as_ref().is_none_or(|last| step.deletions != [last.clone()])) {
+        if let Some(definition) = step.deletions.iter().find(|d| d.id.kind == "CustomResourceDefinition") {
+            latecomers(cluster, &definition.id).await?;
+        }
+        let gone = |id: &ObjectId| {
+            record.removed(id);
+            countdown.tick();
+        };
+        without_pods(cluster, &step.deletions).await?;
+        prune::step(cluster, step.title, &step.deletions, gone).await?;
+    }
+    Ok(())
+}
+
+/// Waits for the pods of namespaces that go, before they go.
+async fn without_pods(cluster: &Cluster, deletions: &[Deletion]) -> Result<(), InstallError> {
+    let namespaces = deletions.iter().filter(|d| d.id.kind == "Namespace" && d.id.group.is_empty());
+    for namespace in namespaces {
+        cluster.without_pods(&namespace.id.name).await.map_err(InstallError::Apply)?;
+    }
+    Ok(())
+}
+
+/// Custom resources that were made after the plan, by a controller that still ran.
+async fn latecomers(cluster: &Cluster, definition: &ObjectId) -> Result<(), InstallError> {
+    let Some(live) = cluster.get(definition).await.map_err(InstallError::Apply)? else { return Ok(()) };
+    let instances = cluster.instances(&live).await.map_err(InstallError::Apply)?;
+    let deletions: Vec<Deletion> =
+        instances.into_iter().map(|(id, object)| Deletion::unrecorded(id, object.metadata.uid, NAME)).collect();
+    if !deletions.is_empty() {
+        let message = format!("{} custom resources were made meanwhile, and go, too", deletions.len());
+        cluster.report(Event::Warning { message });
+    }
+    prune::prune(cluster, &deletions, |_| {}).await
+}

@@ -1,0 +1,17 @@
+//! What every long-running role shares: admin listener, serving over HTTP, talk among our own
+//! processes, descriptors, lease, shutdown.
+//!
+//! In: listen addresses, handlers and signals. Out: served connections, leadership and shutdown
+//! notices. IO: sockets, signals, certificate files and the Lease.
+
+pub mod accept;
+pub mod admin;
+pub mod crowd;
+pub mod descriptors;
+pub mod http;
+pub mod internal;
+pub mod lease;
+pub mod listen;
+pub mod shutdown;
+pub mod source;
+pub mod tls;

@@ -1,0 +1,101 @@
+//! The farm's verbs and roles.
+
+pub mod access;
+pub mod bake;
+pub mod build;
+pub mod certs;
+pub mod companion;
+pub mod credentials;
+pub mod host;
+pub mod key;
+pub mod ps;
+pub mod server;
+pub mod step;
+pub mod token;
+pub mod up;
+
+use std::process::ExitCode;
+
+use bko_engine::cli::platform::{Extension, Roles, Run, Verbs};
+use bko_engine::cli::{Global, exit};
+use bko_farm_core::install::FAMILY;
+use clap::Subcommand;
+
+use crate::probe;
+
+/// The build farm, as a part of an executable.
+pub const FARM: Extension = Extension {
+    family: FAMILY,
+    verbs: Some(Verbs::of::<Command>()),
+    roles: Some(Roles::of::<server::ServerCommand>(&["controller", "route", "gateway"])),
+    health: |cluster, rendered| Box::pin(probe::health(cluster, rendered)),
+    next_steps: |cluster, rendered, values| Box::pin(probe::next_steps(cluster, rendered, values)),
+};
+
+/// The verbs. Their flags are defined on demand, because the defaults of some are read from the bundle.
+#[derive(Debug, Subcommand)]
+#[command(defer = true)]
+pub enum Command {
+    /// Run the farm on this host; needs no cluster
+    Up(Box<up::UpCommand>),
+    /// Print what the daemon of a project on this host has said
+    Logs(Box<host::LogsArgs>),
+    /// Send the daemon of a project on this host to zero before its time; its cache stays
+    Stop(Box<host::StopArgs>),
+    /// Remove a project on this host with its cache and snapshots
+    Rm(Box<host::RmArgs>),
+    /// Empty the caches of projects on this host that nobody has used for long
+    Prune(Box<host::PruneArgs>),
+    /// Let a repository have the cache of a project on this host, though its ids have changed
+    Accept(Box<host::AcceptArgs>),
+    /// Build an image on the farm: route, build with docker buildx or buildctl, release
+    Build(Box<build::BuildArgs>),
+    /// Build what a bake or Compose file says on the farm: route, build with docker buildx, release
+    Bake(Box<bake::BakeArgs>),
+    /// Print what a CI system needs: address, token, certificate
+    Credentials(credentials::CredentialsArgs),
+    /// Replace the token of the routing API
+    #[command(subcommand)]
+    Token(token::TokenCommand),
+    /// List, export, make and replace certificates
+    #[command(subcommand)]
+    Certs(certs::CertsCommand),
+    /// Run the sidecar of a daemon
+    Companion(Box<companion::CompanionCommand>),
+    /// Show what runs where: daemons, their builds, and when they go to zero
+    Ps(Box<ps::PsArgs>),
+    /// Print the project key of a repository; needs no cluster
+    Key(key::KeyArgs),
+    /// Around daemons and their steps on this host
+    #[command(subcommand, hide = true)]
+    Step(step::StepCommand),
+}
+
+impl Run for Command {
+    fn run(self, global: &Global) -> ExitCode {
+        exit::finish(match self {
+            Self::Up(command) => up::run(*command, global),
+            Self::Logs(args) => host::logs(&args),
+            Self::Stop(args) => host::stop(&args, global),
+            Self::Rm(args) => host::rm(&args, global),
+            Self::Prune(args) => host::prune(&args, global),
+            Self::Accept(args) => host::accept(&args, global),
+            // Their exit codes are the builder's.
+            Self::Build(args) => return build::run(*args, global),
+            Self::Bake(args) => return bake::run(*args, global),
+            Self::Credentials(args) => credentials::run(args, global),
+            Self::Token(command) => token::run(command, global),
+            Self::Certs(command) => certs::run(command, global),
+            Self::Companion(command) => companion::run(*command, global),
+            Self::Ps(args) => ps::run(*args, global),
+            Self::Key(args) => key::run(args, global),
+            Self::Step(command) => step::run(command),
+        })
+    }
+}
+
+impl Run for server::ServerCommand {
+    fn run(self, global: &Global) -> ExitCode {
+        exit::finish(server::run(self, global))
+    }
+}

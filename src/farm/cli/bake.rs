@@ -1,0 +1,146 @@
+//! `bko-install bake`: builds a bake or Compose file on the project's daemon.
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::anyhow;
+use bko_engine::cli::exit::{self, Code, Failure};
+use bko_engine::cli::{Global, block_on};
+use clap::Args;
+
+use super::build::args::{AccessArgs, RouteArgs, RunArgs, SecretArgs};
+use super::build::check::to_write;
+use super::build::secrets::secrets;
+use super::build::trip::{self, Cargo, Keep, Trip};
+use crate::client::Narrator;
+use crate::client::builder::{Bake, Builder, Job, Wanted, find, is_remote};
+
+/// Build what a bake or Compose file says on the farm.
+#[derive(Debug, Args)]
+#[command(
+    after_long_help = "All targets are built on the daemon of the one project that the routing options name. Needs \
+                       docker buildx. The output is the builder's, and so is the exit code; 130 after Ctrl-C, 143 after \
+                       SIGTERM. File, targets and overrides are read before a daemon is woken."
+)]
+pub struct BakeArgs {
+    /// Targets and groups of the file [default: default]; put a repository URL first to use its file
+    #[arg(value_name = "TARGET")]
+    targets: Vec<String>,
+    /// Further arguments of `docker buildx bake`
+    #[arg(last = true, value_name = "BUILDER ARGS")]
+    extra: Vec<OsString>,
+    /// What it shall be.
+    #[command(flatten)]
+    definition: DefinitionArgs,
+    /// Where it goes.
+    #[command(flatten)]
+    route: RouteArgs,
+    /// How to get there.
+    #[command(flatten)]
+    access: AccessArgs,
+    /// How it is done.
+    #[command(flatten)]
+    run: RunArgs,
+}
+
+/// What shall be baked.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Definition")]
+struct DefinitionArgs {
+    /// Bake file (HCL, JSON) or Compose file; may be repeated [default: compose.yaml,
+    /// docker-compose.yml, docker-bake.json, docker-bake.hcl and their overrides, where they exist]
+    #[arg(long = "file", short, value_name = "FILE")]
+    files: Vec<PathBuf>,
+    /// Override of a field, such as `web.args.A=1` or `*.tags=r.example.org/web:1`; may be repeated
+    #[arg(long = "set", value_name = "TARGET.FIELD=VALUE")]
+    overrides: Vec<String>,
+    /// Value of a variable of the file; may be repeated
+    #[arg(long = "var", value_name = "NAME=VALUE")]
+    variables: Vec<String>,
+    /// Push the images to their registries
+    #[arg(long)]
+    push: bool,
+    /// Hand the images to the local Docker
+    #[arg(long)]
+    load: bool,
+    /// Secrets that every target gets beside those of the file.
+    #[command(flatten)]
+    secrets: SecretArgs,
+    /// Provenance attestation: true, false, mode=max
+    #[arg(long, value_name = "HOW")]
+    provenance: Option<String>,
+    /// SBOM attestation: true, false, or its generator
+    #[arg(long, value_name = "HOW")]
+    sbom: Option<String>,
+    /// Repeat every step
+    #[arg(long)]
+    no_cache: bool,
+    /// Write what was built to this file, as JSON
+    #[arg(long, value_name = "FILE")]
+    metadata_file: Option<PathBuf>,
+}
+
+/// Runs the command; the exit code is the builder's.
+pub fn run(args: BakeArgs, global: &Global) -> ExitCode {
+    match block_on(bake(args, global)) {
+        Ok(code) => ExitCode::from(code),
+        Err(failure) => exit::finish(Err(failure)),
+    }
+}
+
+async fn bake(mut args: BakeArgs, global: &Global) -> Result<u8, Failure> {
+    if global.context.is_some() {
+        let error = anyhow!("--context means nothing to bake: the file names what is built");
+        return Err(Failure::new(Code::Usage, error).hint("run it in the folder that the file's paths are relative to"));
+    }
+    let local = trip::host(&mut args.access).await?;
+    let context = args.targets.first().filter(|target| is_remote(target)).map_or(".", String::as_str);
+    let cargo = Cargo { context, digest_file: None };
+    let trip = Trip { route: &args.route, access: &args.access, run: &args.run, global, local };
+    let builder = async || builder(global).await;
+    trip.go(cargo, |keep| args.job(keep).map(Job::Bake), builder, &Narrator::new(global.quiet)).await
+}
+
+/// buildctl knows no bake files.
+async fn builder(global: &Global) -> Result<Builder, Failure> {
+    find(Wanted::Buildx, &trip::surroundings(global)).await.map_err(|error| {
+        let error = anyhow::Error::new(error).context("bake needs docker buildx, and buildctl does not do it instead");
+        Failure::new(Code::Failed, error)
+            .hint("install Docker with buildx, or buildx: https://github.com/docker/buildx")
+    })
+}
+
+impl BakeArgs {
+    fn job(&self, keep: &mut Keep<'_>) -> Result<Bake, Failure> {
+        let DefinitionArgs { files, metadata_file, .. } = &self.definition;
+        for file in files.iter().filter(|file| file.as_os_str() != "-" && !is_remote(&file.to_string_lossy())) {
+            // If the first target is a repository URL, the file is in that repository.
+            let elsewhere = self.targets.first().is_some_and(|target| is_remote(target));
+            if !elsewhere && !file.is_file() {
+                let error = anyhow!("there is no bake or Compose file \"{}\"", file.display());
+                return Err(Failure::new(Code::Usage, error).hint("--file is relative to the current folder"));
+            }
+        }
+        if let Some(path) = metadata_file {
+            to_write("--metadata-file", path)?;
+        }
+        Ok(Bake {
+            targets: self.targets.clone(),
+            files: files.clone(),
+            overrides: self.definition.overrides.clone(),
+            variables: self.definition.variables.clone(),
+            push: self.definition.push,
+            load: self.definition.load,
+            secrets: secrets(&self.definition.secrets, keep)?,
+            provenance: self.definition.provenance.clone(),
+            sbom: self.definition.sbom.clone(),
+            cache_from: Vec::new(),
+            cache_to: Vec::new(),
+            metadata_file: metadata_file.clone(),
+            progress: self.run.progress.clone(),
+            no_cache: self.definition.no_cache,
+            extra: self.extra.clone(),
+        })
+    }
+}

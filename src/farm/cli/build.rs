@@ -1,0 +1,40 @@
+//! `bko-install build`.
+//!
+//! In: the command's options. Out: the builder's output and exit code. IO: local files, the routing
+//! API and the builder's process.
+
+pub(super) mod args;
+pub(super) mod check;
+pub(super) mod fail;
+mod origin;
+pub(super) mod secrets;
+mod spec;
+pub(super) mod trip;
+
+use std::process::ExitCode;
+
+use bko_engine::cli::{Global, block_on, exit};
+
+use crate::client::Narrator;
+use crate::client::builder::{Job, find};
+pub use args::BuildArgs;
+use trip::{Cargo, Trip};
+
+/// Runs the command; the exit code is the builder's.
+pub fn run(args: BuildArgs, global: &Global) -> ExitCode {
+    match block_on(build(args, global)) {
+        Ok(code) => ExitCode::from(code),
+        Err(failure) => exit::finish(Err(failure)),
+    }
+}
+
+async fn build(mut args: BuildArgs, global: &Global) -> Result<u8, exit::Failure> {
+    let narrator = Narrator::new(global.quiet);
+    let local = trip::host(&mut args.access).await?;
+    let context = spec::context(&args, global)?;
+    let cargo = Cargo { context: &context, digest_file: args.image.digest_file.clone() };
+    let job = |keep: &mut trip::Keep<'_>| Ok(Job::Build(spec::spec(&args, context.clone(), &narrator, keep)?));
+    let builder = async || find(args.builder, &trip::surroundings(global)).await.map_err(fail::no_builder);
+    let trip = Trip { route: &args.route, access: &args.access, run: &args.run, global, local };
+    trip.go(cargo, job, builder, &narrator).await
+}

@@ -1,0 +1,136 @@
+//! What went wrong with a build, as an exit code and a way to mend it.
+
+use bko_engine::cli::exit::{Code, Failure};
+
+use crate::cli::access::{self, RENEW};
+use crate::client::builder::{FindError, Unsupported};
+use crate::client::{ApiError, BuildError, DialError, Shown};
+use crate::host::control::Info;
+
+/// Maps a build error to a failure. `local` is set when the farm runs on this host.
+pub(crate) fn failure(error: BuildError, shown: Shown, local: Option<&Info>) -> Failure {
+    let code = match &error {
+        BuildError::NotInTime { .. } => Code::NotReady,
+        BuildError::Unsupported(_) | BuildError::Tls(_) => Code::Usage,
+        BuildError::Old { .. } => Code::Usage,
+        _ => Code::Failed,
+    };
+    let hint = hint(&error, shown, local);
+    Failure { hint, ..Failure::new(code, error) }
+}
+
+/// A hint for each unsupported feature.
+fn instead(error: &Unsupported) -> &'static str {
+    match error {
+        Unsupported::Archive(_) => {
+            "push it with --push, or build each architecture by itself: --arch amd64, then arm64"
+        }
+        Unsupported::BuildArgument(_) => "write its value, as in NAME=VALUE, or choose --builder buildx",
+        Unsupported::Bake => "install Docker with buildx, or buildx: https://github.com/docker/buildx",
+        Unsupported::Architectures | Unsupported::Load | Unsupported::StandardInput => {
+            "choose the builder with --builder buildx"
+        }
+    }
+}
+
+pub(crate) fn unsupported(error: Unsupported) -> Failure {
+    let hint = instead(&error);
+    Failure::new(Code::Usage, error).hint(hint)
+}
+
+pub(crate) fn no_builder(error: FindError) -> Failure {
+    Failure::new(Code::Failed, error).hint(
+        "install Docker with buildx, or buildx, or buildctl: https://github.com/docker/buildx, \
+         https://github.com/moby/buildkit/releases",
+    )
+}
+
+fn hint(error: &BuildError, shown: Shown, local: Option<&Info>) -> Option<String> {
+    let state = local.map(Info::state_flag).unwrap_or_default();
+    Some(match error {
+        BuildError::Refused { source, .. } => return access::hint(source, shown),
+        BuildError::NotInTime { source: Some(source), .. } => match source {
+            ApiError::Refused { .. } if local.is_some() => format!(
+                "allow more time with --route-wait; `bko-install logs KEY{state}` prints what its daemon says, and \
+                 `bko-install ps --all{state}` the keys"
+            ),
+            ApiError::Refused { .. } => {
+                "allow more time with --route-wait; `kubectl get buildprojects` says what daemons wait for".into()
+            }
+            source => return access::hint(source, shown),
+        },
+        BuildError::NotInTime { .. } => "allow more time with --route-wait".into(),
+        BuildError::Dial { source: DialError::Resolve { host, .. }, .. } if host.contains(".svc") => {
+            "that name is known within the cluster only: from outside, install a gateway (gateway.domains)".into()
+        }
+        BuildError::Dial { source: DialError::Resolve { host, .. }, .. } => {
+            let domain = host.split_once('.').map_or("", |(_, domain)| domain);
+            format!("create the DNS record *.{domain}, or pass the gateway's address with --gateway-ip")
+        }
+        BuildError::Dial { source: DialError::NotTrusted { .. }, .. } => {
+            format!("the CA is not the daemon's, or its certificate lacks that name; {RENEW}")
+        }
+        BuildError::Dial { source: DialError::Refused { .. }, .. } => {
+            format!("it has expired, or comes from another farm; {RENEW}")
+        }
+        BuildError::Dial { source: DialError::Away { .. }, key } if local.is_some() => {
+            format!("`bko-install ps{state}` says whether it is up, `bko-install logs {key}{state}` what it says")
+        }
+        BuildError::Dial { source: DialError::Away { .. }, .. } => {
+            "is the gateway's port open to you? `bko-install cluster status` says whether it is ready".into()
+        }
+        BuildError::Tls(_) => RENEW.into(),
+        BuildError::Unsupported(error) => instead(error).into(),
+        _ => return None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use http::StatusCode;
+
+    use super::*;
+
+    fn info() -> Info {
+        Info {
+            pid: 1,
+            state: "/my farm".into(),
+            usual: false,
+            socket: "/my farm/api.sock".into(),
+            api: None,
+            port: 1,
+            token: None,
+            certificates: "/c".into(),
+            domain: None,
+            gateway: None,
+            buildkit: String::new(),
+            storage: String::new(),
+        }
+    }
+
+    fn refused(status: StatusCode, text: &str) -> ApiError {
+        ApiError::Refused { status, text: text.into(), retry_after: None, waiting_for: None }
+    }
+
+    #[test]
+    fn hints_speak_of_the_farm_that_was_asked() {
+        let late = BuildError::NotInTime {
+            what: "x".into(),
+            waited: std::time::Duration::ZERO,
+            source: Some(refused(StatusCode::SERVICE_UNAVAILABLE, "not ready")),
+        };
+        let (local, cluster) = (hint(&late, Shown::Token, Some(&info())), hint(&late, Shown::Token, None));
+        assert!(local.unwrap().contains("`bko-install logs KEY --state-dir '/my farm'`"));
+        assert!(cluster.unwrap().contains("kubectl"));
+    }
+
+    #[test]
+    fn a_403_with_a_reason_has_no_other() {
+        let hint = |text| {
+            let source = refused(StatusCode::FORBIDDEN, text);
+            hint(&BuildError::Refused { what: "x".into(), source }, Shown::Token, Some(&info()))
+        };
+        assert_eq!(hint("untrusted builds are not isolated from others on this host"), None);
+        assert!(hint("Forbidden").unwrap().contains("docs/identity.md"));
+    }
+}

@@ -1,0 +1,63 @@
+//! Turns the options of `build` into the builder's job.
+
+use anyhow::anyhow;
+use bko_engine::cli::Global;
+use bko_engine::cli::exit::{Code, Failure};
+
+use super::args::BuildArgs;
+use super::check::check;
+use super::secrets::secrets;
+use super::trip::Keep;
+use crate::cli::access::value;
+use crate::client::Narrator;
+use crate::client::builder::Spec;
+
+/// Picks the build context. The reference uses `--context` for it. Our global `--context` names a
+/// kubeconfig context, which a build does not need.
+pub(super) fn context(args: &BuildArgs, global: &Global) -> Result<String, Failure> {
+    match (&args.source, &global.context) {
+        (Some(_), Some(_)) => {
+            Err(Failure::new(Code::Usage, anyhow!("--context and CONTEXT are both given: they are the same here")))
+        }
+        (Some(context), None) | (None, Some(context)) => Ok(context.clone()),
+        (None, None) => Ok(".".to_owned()),
+    }
+}
+
+pub(super) fn spec(
+    args: &BuildArgs,
+    context: String,
+    narrator: &Narrator,
+    keep: &mut Keep<'_>,
+) -> Result<Spec, Failure> {
+    let image = &args.image;
+    if image.push && image.tags.is_empty() {
+        let error = anyhow!("--push without --tag: where to?");
+        return Err(Failure::new(Code::Usage, error).hint("name the image with --tag registry.example.org/shop:1"));
+    }
+    // `--stage` picks the Dockerfile stage without changing the project.
+    let target = value(image.stage.as_ref()).or(value(args.route.target.as_ref())).unwrap_or_default();
+    let spec = Spec {
+        context,
+        file: image.file.clone(),
+        target: target.to_owned(),
+        tags: image.tags.clone(),
+        push: image.push,
+        load: image.load,
+        outputs: image.outputs.clone(),
+        build_args: image.build_args.clone(),
+        labels: image.labels.clone(),
+        secrets: secrets(&image.secrets, keep)?,
+        ssh: image.ssh.clone(),
+        provenance: image.provenance.clone(),
+        sbom: image.sbom.clone(),
+        cache_from: image.cache_from.clone(),
+        cache_to: image.cache_to.clone(),
+        metadata_file: image.metadata_file.clone(),
+        progress: args.run.progress.clone(),
+        no_cache: image.no_cache,
+        extra: args.extra.clone(),
+    };
+    check(args, &spec)?.iter().for_each(|warning| narrator.warn(warning));
+    Ok(spec)
+}

@@ -1,0 +1,296 @@
+//! Turns options into a build, for both `build` and `bake`. All local checks run before the first
+//! network call.
+#![expect(clippy::disallowed_methods, reason = "whether a certificate has ended depends on the time")]
+
+use std::fmt::Write as _;
+use std::path::{Path, PathBuf};
+
+use anyhow::anyhow;
+use bko_core::printable::printable;
+use bko_core::shell;
+use bko_engine::cli::exit::{Code, Failure};
+use bko_engine::cli::{Global, report};
+use bko_engine::image::native_arch;
+use bko_farm_core::key::Project;
+use bko_farm_core::names::{BUILDS_NAMESPACE, DAEMON_PORT};
+use jiff::Timestamp;
+
+use super::args::{AccessArgs, RouteArgs, RunArgs};
+use super::fail;
+use super::origin::repository;
+use crate::cli::access::{self, value};
+use crate::cli::{host, key};
+use crate::client::builder::{Builder, Commands, Job, Node};
+use crate::client::{
+    self, Api, Build, Certificates, Endpoint, ExecuteError, Given, Narrator, Paths, Private, RouteRequest,
+};
+use crate::environment::Surroundings;
+use crate::host::control::Info;
+
+/// Writes a secret's value to a file with the given name.
+pub(crate) type Keep<'k> = dyn FnMut(&str, &str) -> Result<PathBuf, Failure> + 'k;
+
+/// The options for reaching the farm and running a build there.
+pub(crate) struct Trip<'a> {
+    pub(crate) route: &'a RouteArgs,
+    pub(crate) access: &'a AccessArgs,
+    pub(crate) run: &'a RunArgs,
+    pub(crate) global: &'a Global,
+    /// The farm on this host, if the build goes there.
+    pub(crate) local: Option<Info>,
+}
+
+/// The parts of a job that routing and running need.
+pub(crate) struct Cargo<'a> {
+    /// The build context. It determines the repository unless one is named.
+    pub(crate) context: &'a str,
+    /// Where to write the image's digest.
+    pub(crate) digest_file: Option<PathBuf>,
+}
+
+/// Without an address, the farm on this host is used if one runs.
+pub(crate) async fn host(access: &mut AccessArgs) -> Result<Option<Info>, Failure> {
+    if access.api.base()?.is_some() {
+        return Ok(None);
+    }
+    let Some((_, info)) = host::running(&access.state).await? else { return Ok(None) };
+    let given = access.cert.is_some();
+    access.api.use_host(&info, given)?;
+    Ok(Some(info))
+}
+
+impl Trip<'_> {
+    /// Routes, builds and releases. A dry run only prints the commands.
+    pub(crate) async fn go(
+        &self,
+        cargo: Cargo<'_>,
+        job: impl FnOnce(&mut Keep<'_>) -> Result<Job, Failure>,
+        builder: impl AsyncFnOnce() -> Result<Builder, Failure>,
+        narrator: &Narrator,
+    ) -> Result<u8, Failure> {
+        if self.run.dry_run {
+            report::print(&self.rehearsal(cargo, job, builder).await?)?;
+            return Ok(0);
+        }
+        let build = self.plan(cargo, job, builder).await?;
+        let shown = build.api.token.shown();
+        client::run(build, narrator).await.map_err(|error| fail::failure(error, shown, self.local.as_ref()))
+    }
+
+    /// What `client::run` needs.
+    async fn plan(
+        &self,
+        cargo: Cargo<'_>,
+        job: impl FnOnce(&mut Keep<'_>) -> Result<Job, Failure>,
+        builder: impl AsyncFnOnce() -> Result<Builder, Failure>,
+    ) -> Result<Build, Failure> {
+        let private = Private::new()?;
+        let (api, certificates) = self.open(&private)?;
+        let job = job(&mut |name, value| private.write(name, value.as_bytes()).map_err(access::certificates))?;
+        let requests = requests(self.route, cargo.context, api.token.vouches()).await?;
+        let nodes: Vec<_> = requests.iter().map(|request| node(request, "tcp://daemon:1234")).collect();
+        let builder = builder().await?;
+        commands(&builder, &job, &nodes, &certificates.paths, self.global).await?;
+        Ok(Build {
+            api,
+            requests,
+            job,
+            certificates,
+            private,
+            builder,
+            gateway: self.access.api.gateway(self.access.gateway_port.flatten()),
+            route_wait: self.route.route_wait,
+            api_timeout: self.route.api_timeout.flatten(),
+            wait_warm: self.route.wait_warm,
+            retries: self.run.retries,
+            digest_file: cargo.digest_file,
+            surroundings: surroundings(self.global),
+            builders: self.run.builders(),
+        })
+    }
+
+    /// Opens the routing API client and the client certificate for the daemons.
+    fn open(&self, private: &Private) -> Result<(Api, Certificates), Failure> {
+        let base = self.access.api.base()?.ok_or_else(|| {
+            Failure::new(
+                Code::Usage,
+                anyhow!("no farm: none runs on this host, and no address of a routing API is set"),
+            )
+            .hint(
+                "start one here with `bko-install up`; of a farm elsewhere, `bko-install credentials` prints \
+                     BUILDKIT_OPERATOR_BUILDD_URL and all the other variables that a client needs",
+            )
+        })?;
+        let certificates = certificates(self.access, private)?.ok_or_else(|| {
+            let error = anyhow!("no client certificate");
+            Failure::new(Code::Usage, error).hint(format!(
+                "set BUILDKIT_OPERATOR_CLIENT_CERTS to a folder with ca.pem, cert.pem and key.pem, or \
+                 BUILDKIT_OPERATOR_CA, _CERT and _KEY: `bko-install credentials` prints them. {FORK}"
+            ))
+        })?;
+        Ok((self.access.api.api(base)?, certificates))
+    }
+
+    /// The commands that would run, quoted for a shell. Makes no network call. Unknown values
+    /// appear in `<>`.
+    async fn rehearsal(
+        &self,
+        cargo: Cargo<'_>,
+        job: impl FnOnce(&mut Keep<'_>) -> Result<Job, Failure>,
+        builder: impl AsyncFnOnce() -> Result<Builder, Failure>,
+    ) -> Result<String, Failure> {
+        let access = self.access;
+        let certificates = certificates(access, &Private::new()?)?;
+        let folder = PathBuf::from("<certificates>");
+        let paths = certificates.filter(|certificates| certificates.lasting).map(|certificates| certificates.paths);
+        let paths = paths.unwrap_or_else(|| Paths {
+            ca: folder.join("ca.pem"),
+            cert: folder.join("cert.pem"),
+            key: folder.join("key.pem"),
+        });
+        let job = job(&mut |name, _| Ok(Path::new("<private>").join(name)))?;
+        let token = access.api.token()?;
+        let requests = requests(self.route, cargo.context, token.vouches()).await?;
+        let base = match access.api.base()? {
+            Some(base) => access.api.api(base)?.base.to_string(),
+            None => "<address of the routing API>".to_owned(),
+        };
+        let gateway = access.api.gateway(access.gateway_port.flatten());
+        let mut text =
+            "# Values in <> are not known yet. The daemon's address is the usual one; /route gives the real one.\n"
+                .to_owned();
+        let (mut nodes, mut ends) = (Vec::new(), String::new());
+        for request in &requests {
+            let repo = if request.repo.is_empty() { UNKNOWN } else { &request.repo };
+            let key = project(request, repo)?.key();
+            let node = node(request, &key.in_cluster_endpoint(BUILDS_NAMESPACE, DAEMON_PORT));
+            nodes.push(Node { endpoint: gateway.place(node.endpoint), ..node });
+            writeln!(text, "# POST {base}/route {}", serde_json::to_string(request)?)?;
+            writeln!(ends, "# POST {base}/complete {{\"key\":\"{key}\",\"buildId\":\"<of the answer>\"}}")?;
+        }
+        let commands = commands(&builder().await?, &job, &nodes, &paths, self.global).await?;
+        for command in commands.create.iter().chain([&commands.build]).chain(&commands.remove) {
+            writeln!(text, "{}", shell::command_line(command))?;
+        }
+        Ok(printable(&(text + &ends)))
+    }
+}
+
+/// The hint for a pull request from a fork, which gets no secrets.
+const FORK: &str = "A pull request from a fork is given no secrets: docs/build.md says how to build those";
+
+/// The builder's commands. Fails if the builder cannot do the job.
+async fn commands(
+    builder: &Builder,
+    job: &Job,
+    nodes: &[Node],
+    paths: &Paths,
+    global: &Global,
+) -> Result<Commands, Failure> {
+    let commands = builder.commands(job, nodes, paths, "").map_err(fail::unsupported)?;
+    // Let bake check the definition first, so that a bad one wakes no daemon.
+    if let (Builder::Buildx(program), Job::Bake(bake)) = (builder, job)
+        && let Some(rehearsal) = bake.rehearsal(program)
+    {
+        client::quietly(&rehearsal, &surroundings(global)).await.map_err(|error| match error {
+            ExecuteError::Failed { said, .. } => Failure::new(Code::Usage, anyhow!("nothing can be baked: {said}"))
+                .hint("`docker buildx bake --print` with the same files and targets says more, and needs no farm"),
+            error => error.into(),
+        })?;
+    }
+    Ok(commands)
+}
+
+/// The part of our environment that builders inherit.
+pub(crate) fn surroundings(global: &Global) -> Surroundings {
+    Surroundings::new(std::env::vars_os().map(|(name, _)| name), global.no_color)
+}
+
+impl RunArgs {
+    /// The folder where buildx keeps its builders, found the way buildx finds it.
+    fn builders(&self) -> Option<PathBuf> {
+        let docker = || value(self.docker_config.as_ref()).map(PathBuf::from);
+        let home = || std::env::home_dir().map(|home| home.join(".docker"));
+        let own = value(self.buildx_config.as_ref()).map(PathBuf::from);
+        Some(own.or_else(|| Some(docker().or_else(home)?.join("buildx")))?.join("instances"))
+    }
+}
+
+fn node(request: &RouteRequest, endpoint: &str) -> Node {
+    let unknown = Endpoint { host: "daemon".to_owned(), port: DAEMON_PORT, address: None };
+    Node { arch: request.arch.clone(), endpoint: Endpoint::parse(endpoint).unwrap_or(unknown), cache: None }
+}
+
+/// Loads the client certificate. A folder takes precedence over the three inline values.
+fn certificates(access: &AccessArgs, private: &Private) -> Result<Option<Certificates>, Failure> {
+    let given = match (access.api.folder(), access.api.ca(), value(access.cert.as_ref()), value(access.key.as_ref())) {
+        (Some(folder), ..) => Given::Folder(folder.clone()),
+        (None, Some(ca), Some(cert), Some(key)) => Given::Values { ca: ca.into(), cert: cert.into(), key: key.into() },
+        (None, _, None, None) => return Ok(None),
+        (None, ca, cert, _) => {
+            let missing = if ca.is_none() {
+                "_CA"
+            } else if cert.is_none() {
+                "_CERT"
+            } else {
+                "_KEY"
+            };
+            let error = anyhow!("BUILDKIT_OPERATOR{missing} is not set, but the rest of the client certificate is");
+            return Err(
+                Failure::new(Code::Usage, error).hint(format!("`bko-install credentials` prints all three. {FORK}"))
+            );
+        }
+    };
+    let certificates = Certificates::open(&given, private).map_err(access::certificates)?;
+    client::check(&certificates, Timestamp::now()).map_err(access::tls)?;
+    Ok(Some(certificates))
+}
+
+/// Stands for a repository that only the identity names.
+const UNKNOWN: &str = "identity/of/the-job";
+
+/// One route request per architecture.
+async fn requests(route: &RouteArgs, context: &str, vouched: bool) -> Result<Vec<RouteRequest>, Failure> {
+    let repo = match repository(value(route.repo.as_ref()), context).await {
+        Err(_) if vouched && value(route.repo.as_ref()).is_none() => None,
+        repo => Some(repo?),
+    };
+    let text = |text: &Option<String>| value(text.as_ref()).unwrap_or_default().to_owned();
+    let request = |arch: String| {
+        let (repo, untrusted) = (repo.clone().unwrap_or_default(), route.untrusted);
+        let request = RouteRequest { repo, name: text(&route.name), target: text(&route.target), arch, untrusted };
+        if request.repo.is_empty() {
+            let arch = project(&request, UNKNOWN)?.arch.to_string();
+            return Ok(RouteRequest { arch, ..request });
+        }
+        // Normalised here: the URL of a checkout in CI often holds a token.
+        let Project { repo, arch, .. } = project(&request, &request.repo)?;
+        Ok(RouteRequest { repo: repo.to_string(), arch: arch.to_string(), ..request })
+    };
+    arches(&route.arches)?.into_iter().map(request).collect()
+}
+
+/// The project, derived the way the server derives it.
+fn project(request: &RouteRequest, repo: &str) -> Result<Project, Failure> {
+    let RouteRequest { name, target, arch, untrusted, .. } = request;
+    let repo = bko_farm_core::key::Repo::normalize(repo).map_err(key::refuse)?;
+    Project::requested(repo.as_str(), name, target, arch, *untrusted).map_err(key::refuse)
+}
+
+fn arches(given: &[String]) -> Result<Vec<String>, Failure> {
+    let mut arches: Vec<String> = Vec::new();
+    for arch in given.iter().map(|arch| arch.trim()).filter(|arch| !arch.is_empty()) {
+        let arch = arch.strip_prefix("linux/").unwrap_or(arch).to_owned();
+        if !arches.contains(&arch) {
+            arches.push(arch);
+        }
+    }
+    if arches.is_empty() {
+        let native = native_arch().ok_or_else(|| {
+            let error = anyhow!("no daemon builds for this machine's architecture, {}", std::env::consts::ARCH);
+            Failure::new(Code::Usage, error).hint("name one with --arch amd64 or --arch arm64")
+        })?;
+        arches.push(native.to_string());
+    }
+    Ok(arches)
+}

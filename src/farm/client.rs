@@ -1,0 +1,35 @@
+//! The client of a farm: route → build → complete around stock `docker buildx`
+//! or `buildctl`.
+//!
+//! In: what to build and how to reach the routing API. Out: the builder's own output and exit code.
+//! IO: the network, temporary files and the builder's process. It reads no environment (the command
+//! line does) and runs wherever the builders do: system-specific code is in `platform`.
+
+mod api;
+pub mod builder;
+mod certificates;
+mod clock;
+mod dial;
+mod error;
+mod execute;
+mod gateway;
+mod leftovers;
+mod output;
+mod progress;
+mod results;
+mod retry;
+mod session;
+mod tls;
+mod token;
+
+pub use api::{Api, ApiError, BaseUrl, Cache, ParseBaseUrl, RouteRequest, Routed};
+pub use certificates::{Certificates, CertificatesError, Given, Paths, Private, authority, pem};
+pub use dial::{DialError, Endpoint};
+pub use error::BuildError;
+pub use execute::{ExecuteError, quietly};
+pub use gateway::Gateway;
+pub use output::Progress;
+pub use progress::Narrator;
+pub use session::{Build, run};
+pub use tls::{TlsError, api_trust, check, check_pair};
+pub use token::{Mint, Shown, Token, TokenError, TokenSource};

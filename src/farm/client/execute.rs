@@ -1,0 +1,150 @@
+//! Runs a builder: in the foreground with its own output and our signals, or in the background with
+//! its output kept for an error.
+
+use std::io;
+use std::process::Stdio;
+use std::time::Duration;
+
+use bko_core::shell;
+use bko_engine::os::{self, Stop, Stops};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::process::{Child, ChildStderr, Command as Process};
+use tokio::time::sleep_until;
+
+use super::builder::Command;
+use super::clock::now;
+use super::output::Progress;
+use crate::environment::Surroundings;
+
+/// How long a builder that was asked to end may take.
+const GRACE: Duration = Duration::from_secs(15);
+/// How long a command that only writes a file may take.
+const SHORT: Duration = Duration::from_secs(60);
+
+/// Why a builder did not run.
+#[derive(Debug, thiserror::Error)]
+pub enum ExecuteError {
+    /// It does not start.
+    #[error("cannot run `{command}`")]
+    Start {
+        /// The command line.
+        command: String,
+        /// The cause.
+        source: io::Error,
+    },
+    /// It cannot be waited for.
+    #[error("cannot wait for the builder")]
+    Wait(#[source] io::Error),
+    /// It exits with an error.
+    #[error("`{command}` failed: {said}")]
+    Failed {
+        /// The command line.
+        command: String,
+        /// The end of its output.
+        said: String,
+    },
+}
+
+/// A builder that has ended.
+#[derive(Debug)]
+pub(super) struct Ended {
+    pub(super) code: u8,
+    /// The signal that stopped it, if any.
+    pub(super) stopped: Option<Stop>,
+    /// The progress read from its output, if that was piped through us.
+    pub(super) progress: Option<Progress>,
+}
+
+fn process(command: &Command, surroundings: &Surroundings) -> Process {
+    let mut words = command.iter();
+    let mut process = Process::new(words.next().cloned().unwrap_or_default());
+    process.args(words).kill_on_drop(true);
+    surroundings.apply(&mut process);
+    process
+}
+
+/// Runs a builder to its end. Off a terminal its messages pass through here,
+/// byte for byte; on one they must not, or they would not be drawn.
+pub(super) async fn attached(
+    command: &Command,
+    surroundings: &Surroundings,
+    watched: bool,
+    stops: &mut Stops,
+) -> Result<Ended, ExecuteError> {
+    let mut process = process(command, surroundings);
+    if watched {
+        process.stderr(Stdio::piped());
+    }
+    let mut child =
+        process.spawn().map_err(|source| ExecuteError::Start { command: shell::command_line(command), source })?;
+    let passing = child.stderr.take().map(|stderr| tokio::spawn(pass_through(stderr)));
+    let (code, stopped) = wait(&mut child, stops).await.map_err(ExecuteError::Wait)?;
+    let progress = match passing {
+        // A child of the builder may keep the pipe open.
+        Some(task) => tokio::time::timeout(Duration::from_secs(2), task).await.ok().and_then(Result::ok),
+        None => None,
+    };
+    Ok(Ended { code, stopped, progress })
+}
+
+async fn wait(child: &mut Child, stops: &mut Stops) -> io::Result<(u8, Option<Stop>)> {
+    let mut stopped = None;
+    let mut deadline = None;
+    loop {
+        let late = async {
+            match deadline {
+                Some(deadline) => sleep_until(deadline).await,
+                None => std::future::pending().await,
+            }
+        };
+        tokio::select! {
+            status = child.wait() => {
+                let code = os::code(status?);
+                return Ok((stopped.map_or(code, Stop::code), stopped));
+            }
+            stop = stops.next() => {
+                os::forward(child, stop);
+                stopped.get_or_insert(stop);
+                deadline.get_or_insert(now() + GRACE);
+            }
+            () = late => {
+                child.start_kill()?;
+                deadline = Some(now() + GRACE);
+            }
+        }
+    }
+}
+
+async fn pass_through(mut stderr: ChildStderr) -> Progress {
+    let mut progress = Progress::default();
+    let mut buffer = vec![0; 16 * 1024];
+    let mut ours = tokio::io::stderr();
+    while let Ok(n @ 1..) = stderr.read(&mut buffer).await {
+        let bytes = buffer.get(..n).unwrap_or_default();
+        progress.read(bytes);
+        // Ignore a closed output: the builder goes on.
+        let _ = ours.write_all(bytes).await;
+        let _ = ours.flush().await;
+    }
+    progress.end();
+    progress
+}
+
+/// Runs a short command whose output nobody needs if it succeeds.
+///
+/// # Errors
+/// The command fails, does not start or times out. A failure carries its last line of output.
+pub async fn quietly(command: &Command, surroundings: &Surroundings) -> Result<(), ExecuteError> {
+    let shown = || shell::command_line(command);
+    let mut process = process(command, surroundings);
+    let output = tokio::time::timeout(SHORT, process.stdin(Stdio::null()).output())
+        .await
+        .map_err(|_| ExecuteError::Failed { command: shown(), said: "it does not end".into() })?
+        .map_err(|source| ExecuteError::Start { command: shown(), source })?;
+    if output.status.success() {
+        return Ok(());
+    }
+    let said = String::from_utf8_lossy(&output.stderr);
+    let said = said.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or("without a word").trim().to_owned();
+    Err(ExecuteError::Failed { command: shown(), said })
+}

@@ -1,0 +1,341 @@
+//! One build from its route to its release.
+
+use std::path::PathBuf;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use bko_engine::os::{Stop, Stops};
+use bko_farm_core::key::Project;
+use futures::future::try_join_all;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::api::{Api, ApiError, RouteRequest, Routed};
+use super::builder::{Builder, Commands, Job, Node};
+use super::certificates::{Certificates, Private};
+use super::clock::now;
+use super::dial::{self, DialError, Endpoint};
+use super::error::BuildError;
+use super::execute::{self, Ended, ExecuteError};
+use super::gateway::Gateway;
+use super::output::{self, Progress};
+use super::progress::Narrator;
+use super::retry::{Next, Patience, reason};
+use super::{leftovers, results, tls};
+use crate::environment::Surroundings;
+
+/// How long a release may take. It gets less time after a signal.
+const RELEASE: Duration = Duration::from_secs(30);
+const HASTY_RELEASE: Duration = Duration::from_secs(8);
+/// The default timeout of one release call.
+const RELEASE_CALL: Duration = Duration::from_secs(10);
+/// How often to poll whether a daemon is warm.
+const WARMING: Duration = Duration::from_secs(5);
+/// Pause after a call that we cut off.
+const SOON: Duration = Duration::from_secs(1);
+
+/// What to build, where, and with which builder.
+#[derive(Debug)]
+pub struct Build {
+    /// The routing API.
+    pub api: Api,
+    /// One for each architecture.
+    pub requests: Vec<RouteRequest>,
+    /// The builder's job.
+    pub job: Job,
+    /// The client's certificate.
+    pub certificates: Certificates,
+    /// The folder for temporary files of the build.
+    pub private: Private,
+    /// Which builder.
+    pub builder: Builder,
+    /// Overrides for the daemon address in a routing answer.
+    pub gateway: Gateway,
+    /// How long a daemon may take to wake.
+    pub route_wait: Duration,
+    /// The timeout of one call of the routing API; `route_wait` by default.
+    pub api_timeout: Option<Duration>,
+    /// Whether to ask for a build only once its daemon is ready.
+    pub wait_warm: bool,
+    /// How often a build whose daemon goes away is repeated.
+    pub retries: u32,
+    /// Where to write the image's digest.
+    pub digest_file: Option<PathBuf>,
+    /// The part of our environment that builders inherit.
+    pub surroundings: Surroundings,
+    /// Where buildx keeps its builders, if that is known.
+    pub builders: Option<PathBuf>,
+}
+
+enum Attempt {
+    Ended { code: u8, stopped: Option<Stop> },
+    Again(String),
+}
+
+/// Routes, builds and releases; returns the exit code.
+///
+/// # Errors
+/// When nothing was built, and no signal is the reason.
+pub async fn run(mut build: Build, narrator: &Narrator) -> Result<u8, BuildError> {
+    let mut stops = Stops::listen().map_err(BuildError::Signals)?;
+    results::forget(&mut build).map_err(|(path, source)| BuildError::Old { path, source })?;
+    let metadata = results::keep_metadata(&mut build);
+    leftovers::remove(&build, narrator).await;
+    let mut repeated = 0;
+    loop {
+        let routes = Mutex::new(Vec::new());
+        let result = build.attempt(&routes, repeated, &mut stops, narrator).await;
+        let routes = routes.into_inner().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let stopped = matches!(result, Ok(Attempt::Ended { stopped: Some(_), .. }));
+        let again = build.release(&routes, stopped, &mut stops, narrator).await;
+        match (result?, again) {
+            (Attempt::Ended { code, stopped: None }, None) => {
+                if code == 0 {
+                    results::write(&mut build, metadata)?;
+                }
+                return Ok(code);
+            }
+            (Attempt::Ended { stopped: Some(stop), .. }, _) | (_, Some(stop)) => {
+                narrator.say(stop.word());
+                return Ok(stop.code());
+            }
+            (Attempt::Again(why), None) => {
+                narrator.say(&format!("{why}; asking for a daemon once more"));
+                repeated += 1;
+            }
+        }
+    }
+}
+
+impl Build {
+    async fn attempt(
+        &self,
+        routes: &Mutex<Vec<Routed>>,
+        repeated: u32,
+        stops: &mut Stops,
+        narrator: &Narrator,
+    ) -> Result<Attempt, BuildError> {
+        let prepared = tokio::select! {
+            biased;
+            stop = stops.next() => return Ok(Attempt::Ended { code: stop.code(), stopped: Some(stop) }),
+            prepared = self.prepare(routes, narrator) => prepared,
+        };
+        let nodes = match prepared {
+            Ok(nodes) => nodes,
+            Err(BuildError::Dial { source: source @ DialError::Away { .. }, .. })
+                if repeated == 0 || repeated < self.retries =>
+            {
+                return Ok(Attempt::Again(source.to_string()));
+            }
+            Err(error) => return Err(error),
+        };
+        let nonce = self.private.path("").display().to_string();
+        let commands = self.builder.commands(&self.job, &nodes, &self.certificates.paths, &nonce)?;
+        let ended = self.work(&commands, stops, !narrator.terminal()).await;
+        if let Some(remove) = &commands.remove
+            && let Err(error) = execute::quietly(remove, &self.surroundings).await
+        {
+            narrator.warn(&error.to_string());
+        }
+        let ended = ended.map_err(BuildError::Execute)?;
+        if ended.code != 0 && ended.stopped.is_none() {
+            let progress = self.judge(ended.progress, &nodes).await?;
+            if output::repeats(&progress, repeated, self.retries) {
+                return Ok(Attempt::Again("the daemon has gone away".to_owned()));
+            }
+            if let Some(trouble) = progress.trouble {
+                narrator.hint(trouble.hint());
+            }
+        }
+        Ok(Attempt::Ended { code: ended.code, stopped: ended.stopped })
+    }
+
+    async fn work(&self, commands: &Commands, stops: &mut Stops, watched: bool) -> Result<Ended, ExecuteError> {
+        let create = async {
+            for create in &commands.create {
+                execute::quietly(create, &self.surroundings).await?;
+            }
+            Ok(())
+        };
+        tokio::select! {
+            biased;
+            stop = stops.next() => return Ok(Ended { code: stop.code(), stopped: Some(stop), progress: None }),
+            created = create => created?,
+        }
+        execute::attached(&commands.build, &self.surroundings, watched, stops).await
+    }
+
+    /// Finds out how far a failed build got. Output to a terminal is not captured, so then the
+    /// steps count as begun and the daemon is probed.
+    async fn judge(&self, progress: Option<Progress>, nodes: &[Node]) -> Result<Progress, BuildError> {
+        let mute = matches!(self.job.progress(), Some("quiet" | "none" | "rawjson"));
+        match progress {
+            Some(progress) if !mute => Ok(progress),
+            _ if self.retries == 0 => Ok(Progress { began: true, ..Progress::default() }),
+            _ => {
+                let tls = tls::daemon_trust(&self.certificates).map_err(BuildError::Tls)?;
+                let mut progress = Progress { began: true, ..Progress::default() };
+                for node in nodes {
+                    progress.lost |= matches!(dial::probe(&node.endpoint, &tls).await, Err(DialError::Away { .. }));
+                }
+                Ok(progress)
+            }
+        }
+    }
+
+    /// Routes every architecture, and checks that the daemons accept our connection.
+    async fn prepare(&self, routes: &Mutex<Vec<Routed>>, narrator: &Narrator) -> Result<Vec<Node>, BuildError> {
+        let tls = tls::daemon_trust(&self.certificates).map_err(BuildError::Tls)?;
+        let all = self.requests.iter().map(|request| async {
+            let routed = self.route(request, narrator).await?;
+            // Record the route now, so that it is released even if another architecture fails.
+            routes.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push(routed.clone());
+            let endpoint = Endpoint::parse(&routed.endpoint).ok_or(BuildError::Endpoint(routed.endpoint))?;
+            let endpoint = self.gateway.place(endpoint);
+            let what = format!("connecting to {}", endpoint.host);
+            narrator
+                .wait(&what, dial::probe(&endpoint, &tls))
+                .await
+                .map_err(|source| BuildError::Dial { key: routed.key.clone(), source })?;
+            let cache = routed.cache.filter(|_| self.believes_caches(narrator));
+            Ok(Node { arch: request.arch.clone(), endpoint, cache })
+        });
+        try_join_all(all).await
+    }
+
+    /// Whether to trust the bucket in the answer. An attacker who could change it would read the
+    /// cache and poison builds.
+    fn believes_caches(&self, narrator: &Narrator) -> bool {
+        let protected = self.api.base.is_protected();
+        if !protected {
+            let base = &self.api.base;
+            narrator.warn(&format!("the cold cache that {base} names is not used: reach the API over https for that"));
+        }
+        protected
+    }
+
+    async fn route(&self, request: &RouteRequest, narrator: &Narrator) -> Result<Routed, BuildError> {
+        let begun = now();
+        if self.wait_warm {
+            self.warm(request, begun, narrator).await?;
+        }
+        let routed = self.ask(request, begun, narrator, async || Some(self.api.route(request).await)).await?;
+        check_key(request, &routed, self.api.token.vouches(), narrator);
+        Ok(routed)
+    }
+
+    /// Waits until the daemon is ready. Returns at once if it cannot be prewarmed, as for forks:
+    /// the route call then reports any problem.
+    async fn warm(&self, request: &RouteRequest, begun: Instant, narrator: &Narrator) -> Result<(), BuildError> {
+        let prewarm = async || match self.api.prewarm(request).await {
+            Ok(warmth) if !warmth.ready => None,
+            Ok(_) => Some(Ok(())),
+            Err(ApiError::Refused { status, .. }) if status.is_client_error() && status.as_u16() != 429 => Some(Ok(())),
+            Err(error) => Some(Err(error)),
+        };
+        self.ask(request, begun, narrator, prewarm).await
+    }
+
+    /// Retries a call while that may help and time is left. A call returns `None` for "not yet".
+    async fn ask<T>(
+        &self,
+        request: &RouteRequest,
+        begun: Instant,
+        narrator: &Narrator,
+        mut call: impl AsyncFnMut() -> Option<Result<T, ApiError>>,
+    ) -> Result<T, BuildError> {
+        let what = describe(request);
+        let mut patience = Patience::new(self.route_wait);
+        let mut waiting_for = format!("waiting for a daemon for {what}");
+        let mut last = None;
+        loop {
+            let left = self.route_wait.saturating_sub(begun.elapsed());
+            let within = self.api_timeout.map_or(left, |most| most.min(left));
+            let error = match narrator.wait(&waiting_for, timeout(within, call())).await {
+                Ok(Some(Ok(answer))) => return Ok(answer),
+                Ok(Some(Err(error))) => error,
+                // Our timeout ended the call. The server still wakes the daemon.
+                Err(_) if within < left => {
+                    narrator.wait(&waiting_for, sleep(SOON)).await;
+                    continue;
+                }
+                Ok(None) if left > WARMING => {
+                    narrator.wait(&waiting_for, sleep(WARMING)).await;
+                    continue;
+                }
+                Ok(None) | Err(_) => {
+                    return Err(BuildError::NotInTime { what, waited: begun.elapsed(), source: last });
+                }
+            };
+            match patience.after(&error, begun.elapsed()) {
+                Next::Again(pause) => {
+                    waiting_for = format!("waiting for a daemon for {what}: {}", reason(&error));
+                    last = Some(error);
+                    narrator.wait(&waiting_for, sleep(pause)).await;
+                }
+                Next::GiveUp => return Err(BuildError::Refused { what, source: error }),
+                Next::TimeIsUp => {
+                    return Err(BuildError::NotInTime { what, waited: begun.elapsed(), source: Some(error) });
+                }
+            }
+        }
+    }
+
+    /// Releases what was routed; a signal meanwhile ends the wait.
+    async fn release(&self, routes: &[Routed], hasty: bool, stops: &mut Stops, narrator: &Narrator) -> Option<Stop> {
+        // A dead local socket means that `up` has ended. A restart takes seconds, so a short wait is enough.
+        let budget = if hasty || self.api.base.socket().is_some() { HASTY_RELEASE } else { RELEASE };
+        let all = routes.iter().map(|routed| self.release_one(routed, budget, narrator));
+        let all = futures::future::join_all(all);
+        let results = tokio::select! {
+            results = all => results,
+            stop = stops.next() => {
+                narrator.warn("the build is not released; the server forgets it by itself");
+                return Some(stop);
+            }
+        };
+        for error in results.into_iter().flatten() {
+            narrator.warn(&format!("the build is not released ({error}); the server forgets it by itself"));
+        }
+        None
+    }
+
+    async fn release_one(&self, routed: &Routed, budget: Duration, narrator: &Narrator) -> Option<String> {
+        let begun = now();
+        let mut patience = Patience::new(budget);
+        loop {
+            let most = self.api_timeout.unwrap_or(RELEASE_CALL);
+            let left = budget.saturating_sub(begun.elapsed()).min(most);
+            let error = match timeout(left, self.api.complete(routed)).await {
+                Ok(Ok(())) => return None,
+                Ok(Err(error)) => error,
+                Err(_) => return Some("no answer in time".into()),
+            };
+            match patience.after(&error, begun.elapsed()) {
+                Next::Again(pause) => {
+                    let what = format!("releasing the build, for {} s at most: {}", budget.as_secs(), reason(&error));
+                    narrator.wait(&what, sleep(pause)).await;
+                }
+                Next::GiveUp | Next::TimeIsUp => return Some(reason(&error)),
+            }
+        }
+    }
+}
+
+fn describe(request: &RouteRequest) -> String {
+    let RouteRequest { repo, name, target, arch, .. } = request;
+    let parts = [repo, name, target, arch];
+    parts.into_iter().filter(|part| !part.is_empty()).cloned().collect::<Vec<_>>().join(" ")
+}
+
+/// Client and server must agree where a build goes, or its cache is not where
+/// `bko-install key` says.
+fn check_key(request: &RouteRequest, routed: &Routed, vouched: bool, narrator: &Narrator) {
+    let RouteRequest { repo, name, target, arch, untrusted } = request;
+    let Ok(project) = Project::new(repo, name, target, arch, *untrusted) else { return };
+    let key = project.key().to_string();
+    // With an identity the server decides about repository and trust; clones
+    // and forks end in the project's key.
+    if !vouched && !routed.key.ends_with(project.canonical_key().as_str()) {
+        narrator.warn(&format!("the server routes to {}, but this version computes {key}", routed.key));
+    }
+}

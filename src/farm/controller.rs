@@ -1,0 +1,374 @@
+//! The reconcile: observe → validate → build → apply → status, for one project
+//! at a time, many projects at once, on the leader only.
+//!
+//! A pass reads the caches into an [`Observed`], and [`pass`] decides. Writes take
+//! time, so the steps after a write read again: the status must show the daemon as
+//! it is then, and [`scale`] must notice a build that arrives meanwhile.
+
+pub mod caches;
+pub mod companion_poller;
+mod dedup;
+mod disruption_budget;
+mod endpoint;
+pub mod gateways;
+pub mod metrics;
+mod notify;
+pub mod provisioner;
+mod report;
+mod roll;
+pub mod scale;
+pub mod sources;
+pub mod writer;
+
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bko_core::names::CONTROLLER_MANAGER;
+use bko_farm_core::api::BuildProject;
+use bko_farm_core::build::{self, Resources};
+use bko_farm_core::events::Moment;
+use bko_farm_core::pass::{self, Creation, Observed, Step};
+use bko_farm_core::settings::Settings;
+use bko_farm_core::status_ops::{Closing, Operation};
+use bko_farm_core::validate::{Invalid, Valid, servable, validate};
+use futures::StreamExt;
+use jiff::Timestamp;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Service};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use kube::api::{DeleteParams, PostParams, Preconditions};
+use kube::runtime::controller::{Action, Config, applier};
+use kube::{Api, Client, ResourceExt};
+use tokio::sync::{Semaphore, watch};
+use tokio_stream::wrappers::UnboundedReceiverStream;
+use tokio_util::sync::CancellationToken;
+
+use caches::View;
+use companion_poller::Figures;
+use dedup::Memory;
+use metrics::Metrics;
+use notify::Notifier;
+use scale::Scaled;
+use sources::Truth;
+use writer::{WriteError, Writer, describe};
+
+/// What a reconcile works with.
+pub struct Controller {
+    view: Arc<View>,
+    writer: Arc<Writer>,
+    settings: Arc<Settings>,
+    metrics: Arc<Metrics>,
+    sets: Api<StatefulSet>,
+    services: Api<Service>,
+    slices: Api<EndpointSlice>,
+    projects: Api<BuildProject>,
+    claims: Api<PersistentVolumeClaim>,
+    budgets: Api<PodDisruptionBudget>,
+    notifier: Notifier,
+    memory: Mutex<Memory>,
+    /// Container exits before this time are ignored.
+    begun: Timestamp,
+    truth: Arc<Truth>,
+    figures: Arc<Figures>,
+    going_down: Semaphore,
+}
+
+/// The sources of information about daemon activity.
+pub struct Seen {
+    /// Asked before a daemon is taken down.
+    pub truth: Arc<Truth>,
+    /// Asks in the background.
+    pub figures: Arc<Figures>,
+}
+
+/// Why a reconcile is tried again.
+#[derive(Debug, thiserror::Error)]
+pub enum ReconcileError {
+    /// An object could not be written or read.
+    #[error("{verb} {object}: {}", describe(.source))]
+    Object {
+        /// The verb of the request.
+        verb: &'static str,
+        /// The object of the request.
+        object: String,
+        /// The API server's answer.
+        source: Box<kube::Error>,
+    },
+    /// The decision was made under an older epoch of the gate.
+    #[error("another replica is ahead: {0} has a later epoch of the gate")]
+    Overtaken(String),
+    /// The status could not be written.
+    #[error(transparent)]
+    Status(#[from] WriteError),
+}
+
+impl ReconcileError {
+    /// Whether somebody else wrote in between.
+    fn is_overtaken(&self) -> bool {
+        match self {
+            Self::Object { source, .. } => is_conflict(source),
+            Self::Overtaken(_) => true,
+            Self::Status(_) => false,
+        }
+    }
+}
+
+/// How many projects are reconciled at once, and how many of them may be scaling down, which takes seconds.
+const CONCURRENCY: u16 = 48;
+const GOING_DOWN: usize = 32;
+const RETRY: Duration = Duration::from_secs(2);
+const STATUS_BUDGET: Duration = Duration::from_secs(30);
+
+impl Controller {
+    /// A controller over the given caches.
+    pub fn new(
+        client: Client,
+        view: Arc<View>,
+        writer: Arc<Writer>,
+        settings: Arc<Settings>,
+        metrics: Arc<Metrics>,
+        Seen { truth, figures }: Seen,
+    ) -> Arc<Self> {
+        let namespace = settings.namespace.clone();
+        Arc::new(Self {
+            view,
+            writer,
+            metrics,
+            sets: Api::namespaced(client.clone(), &namespace),
+            services: Api::namespaced(client.clone(), &namespace),
+            slices: Api::namespaced(client.clone(), &namespace),
+            projects: Api::namespaced(client.clone(), &namespace),
+            claims: Api::namespaced(client.clone(), &namespace),
+            budgets: Api::namespaced(client.clone(), &namespace),
+            notifier: Notifier::start(client),
+            memory: Mutex::default(),
+            begun: settings.clock.now(),
+            truth,
+            figures,
+            going_down: Semaphore::new(GOING_DOWN),
+            settings,
+        })
+    }
+
+    /// Reconciles while this process leads, until `shutdown`.
+    pub async fn run(self: Arc<Self>, mut leading: watch::Receiver<bool>, shutdown: CancellationToken) {
+        if shutdown.run_until_cancelled(self.view.synced()).await.is_none() {
+            return;
+        }
+        loop {
+            tokio::select! {
+                biased;
+                () = shutdown.cancelled() => return,
+                lead = leading.wait_for(|leads| *leads) => if lead.is_err() { return },
+            }
+            let queue = UnboundedReceiverStream::new(self.view.reconcile_queue()).map(Ok::<_, Infallible>);
+            let config = Config::default().concurrency(CONCURRENCY);
+            let store = self.view.projects();
+            let mut results =
+                Box::pin(applier(|p, c| Box::pin(reconcile(p, c)), retry, self.clone(), store, queue, config));
+            let mut lost = leading.clone();
+            loop {
+                tokio::select! {
+                    biased;
+                    () = shutdown.cancelled() => return,
+                    Ok(_) = lost.wait_for(|leads| !*leads) => break,
+                    result = results.next() => if result.is_none() { break },
+                }
+            }
+        }
+    }
+
+    fn memory(&self) -> MutexGuard<'_, Memory> {
+        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn count_held(&self, rolls: usize) {
+        self.metrics.rolls_held.set(i64::try_from(rolls).unwrap_or(i64::MAX));
+    }
+
+    fn error(verb: &'static str, object: String) -> impl FnOnce(kube::Error) -> ReconcileError {
+        move |source| ReconcileError::Object { verb, object, source: Box::new(source) }
+    }
+}
+
+/// One pass over one project.
+async fn reconcile(project: Arc<BuildProject>, ctx: Arc<Controller>) -> Result<Action, ReconcileError> {
+    // The queue may hold an older copy than the one that a write returned.
+    let project = ctx.view.project(&project.name_any()).unwrap_or(project);
+    let valid = validate(&project);
+    let valid = match valid.and_then(|valid| servable(valid.spec.arch, &ctx.settings).map(|()| valid)) {
+        Ok(valid) => valid,
+        Err(Invalid::Deleting) => {
+            ctx.count_held(ctx.memory().forget(&project.name_any()));
+            return Ok(Action::await_change());
+        }
+        Err(invalid) => return ctx.report_invalid(&project, &invalid).await,
+    };
+    let (base, fault) = ctx.view.base();
+    let observed = ctx.view.observe(&valid);
+    let made = build::as_made(&ctx.settings, observed.set.as_deref());
+    let resources = build::build(&valid, &made, &base, observed.capacity);
+    let Some(scaled) = ctx.apply(&valid, observed, resources).await? else { return Ok(Action::await_change()) };
+    let now = ctx.settings.clock.now();
+    let guard = ctx.guard(&valid, scaled.replicas, now).await;
+    let patience = ctx.report(&valid, scaled.replicas, fault).await?;
+    let again = [pass::next_change(&project, &ctx.settings, now), scaled.again, guard, patience];
+    Ok(again.into_iter().flatten().min().map_or_else(Action::await_change, Action::requeue))
+}
+
+fn retry(project: Arc<BuildProject>, error: &ReconcileError, ctx: Arc<Controller>) -> Action {
+    if error.is_overtaken() {
+        // Somebody else wrote in between; the watch brings the newer copy.
+        return Action::requeue(Duration::from_millis(100));
+    }
+    ctx.metrics.reconcile_errors.inc();
+    tracing::warn!(project.key = project.name_any(), %error, "reconcile failed, trying again");
+    Action::requeue(RETRY)
+}
+
+fn is_conflict(error: &kube::Error) -> bool {
+    matches!(error, kube::Error::Api(status) if status.is_conflict())
+}
+
+impl Controller {
+    /// Makes the cluster match. Returns where that has left the StatefulSet;
+    /// `None` when the project itself was deleted.
+    async fn apply<'a>(
+        &self,
+        valid: &Valid<'a>,
+        mut observed: Observed<'a>,
+        resources: Resources,
+    ) -> Result<Option<Scaled>, ReconcileError> {
+        let Resources { stateful_set, service } = resources;
+        for step in pass::decide_service(&observed) {
+            self.apply_service(&valid.key, &service, step).await?;
+            // The StatefulSet may have changed during that write.
+            observed = self.view.observe(valid);
+        }
+        let now = self.settings.clock.now();
+        let scaled = match pass::decide(&observed, &stateful_set, &self.settings, now) {
+            Step::Create(creation) => return self.create_stateful_set(valid, stateful_set, creation).await.map(Some),
+            Step::Reap => return self.reap(valid).await.map(|gone| (!gone).then_some(Scaled::to(0))),
+            Step::Refresh => self.refresh(valid, &stateful_set).await.map(|()| Scaled::to(0))?,
+            Step::StayAtZero => Scaled::to(0),
+            Step::Retire => self.retire(valid, &stateful_set).await?,
+            Step::Keep(live) => self.keep(valid, live, &stateful_set, now).await?,
+            Step::Revive(live) => self.revive(valid, live, &stateful_set).await?,
+        };
+        if scaled.replicas == 0 {
+            self.count_held(self.memory().hold(valid.key.as_str(), false));
+        }
+        Ok(Some(scaled))
+    }
+
+    async fn retire(&self, valid: &Valid<'_>, desired: &StatefulSet) -> Result<Scaled, ReconcileError> {
+        let scaled = self.take_down(valid, desired, Closing::Idle).await?;
+        if scaled.replicas == 0 {
+            self.notifier.tell(valid.project, Moment::ScaledToZero);
+        }
+        Ok(scaled)
+    }
+
+    /// A daemon that is wanted and runs.
+    async fn keep(
+        &self,
+        valid: &Valid<'_>,
+        live: &StatefulSet,
+        desired: &StatefulSet,
+        now: Timestamp,
+    ) -> Result<Scaled, ReconcileError> {
+        let rolled = self.roll(valid, live, desired, now).await?;
+        if rolled.replicas == 0 {
+            return Ok(rolled);
+        }
+        let unused = self.expire_unused(valid).await?;
+        Ok(Scaled { again: rolled.again.into_iter().chain(unused).min(), ..rolled })
+    }
+
+    async fn revive(
+        &self,
+        valid: &Valid<'_>,
+        live: &StatefulSet,
+        desired: &StatefulSet,
+    ) -> Result<Scaled, ReconcileError> {
+        self.wake(valid, live, desired).await?;
+        self.notifier.tell(valid.project, Moment::ScaledUp);
+        Ok(Scaled::to(1))
+    }
+
+    async fn create_stateful_set(
+        &self,
+        valid: &Valid<'_>,
+        mut set: StatefulSet,
+        creation: Creation,
+    ) -> Result<Scaled, ReconcileError> {
+        let name = valid.key.daemon();
+        if let Some(spec) = &mut set.spec {
+            spec.replicas = Some(creation.replicas);
+        }
+        if let Some(epoch) = creation.stamp {
+            build::stamp(&mut set, epoch);
+        }
+        let created = self.sets.create(&post_params(), &set).await;
+        let is_new = created.is_ok();
+        exists(created).map_err(Self::error("create", format!("StatefulSet {name}")))?;
+        if is_new {
+            self.notifier.tell(valid.project, Moment::Created);
+        }
+        if let Some(epoch) = creation.opens {
+            self.open(&valid.key, epoch + 1).await?;
+            self.writer.submit(valid.key.as_str(), Operation::OpenGate { epoch }, STATUS_BUDGET).await?;
+        }
+        Ok(Scaled::to(creation.replicas))
+    }
+
+    /// Deletes a fork with its cache, unless a build arrived meanwhile: the
+    /// API server refuses when the project has changed since it was judged.
+    async fn reap(&self, valid: &Valid<'_>) -> Result<bool, ReconcileError> {
+        let name = valid.key.as_str();
+        let params = DeleteParams {
+            preconditions: Some(Preconditions {
+                uid: valid.project.metadata.uid.clone(),
+                resource_version: valid.project.metadata.resource_version.clone(),
+            }),
+            ..DeleteParams::default()
+        };
+        match self.projects.delete(name, &params).await {
+            Ok(_) => {}
+            Err(error) if is_conflict(&error) => return Ok(false),
+            Err(error) if is_missing(&error) => {}
+            Err(error) => return Err(Self::error("delete", format!("BuildProject {name}"))(error)),
+        }
+        let claim = valid.key.cache_claim();
+        match self.claims.delete(&claim, &DeleteParams::default()).await {
+            Err(error) if !is_missing(&error) => {
+                Err(Self::error("delete", format!("PersistentVolumeClaim {claim}"))(error))
+            }
+            _ => {
+                tracing::info!(project.key = name, "reaped an idle fork and its cache");
+                self.notifier.tell(valid.project, Moment::Reaped);
+                self.count_held(self.memory().forget(name));
+                Ok(true)
+            }
+        }
+    }
+}
+
+fn post_params() -> PostParams {
+    PostParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PostParams::default() }
+}
+
+/// A create that finds the object there has reached its aim.
+fn exists<K>(result: Result<K, kube::Error>) -> Result<(), kube::Error> {
+    match result {
+        Err(kube::Error::Api(status)) if status.is_already_exists() => Ok(()),
+        Err(error) => Err(error),
+        Ok(_) => Ok(()),
+    }
+}
+
+fn is_missing(error: &kube::Error) -> bool {
+    matches!(error, kube::Error::Api(status) if status.is_not_found())
+}

@@ -1,0 +1,351 @@
+//! This process's view of the farm.
+//!
+//! In: watch events. Out: cached objects, and notifications when they change. IO: watches on the
+//! API server; nothing polls.
+#![expect(clippy::disallowed_methods, reason = "shell: notes when faults are first seen")]
+
+mod follow;
+
+use std::collections::HashMap;
+use std::hash::Hash;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use bko_core::clock::Clock;
+use bko_farm_core::api::BuildProject;
+use bko_farm_core::availability::{self, FaultId, Step, is_of_namesake};
+use bko_farm_core::build::config::{Base, BaseError};
+use bko_farm_core::build::room;
+use bko_farm_core::event_hints::Signs;
+use bko_farm_core::health::{DaemonState, Fault};
+use bko_farm_core::key::ProjectKey;
+use bko_farm_core::pass;
+use bko_farm_core::settings::Settings;
+use bko_farm_core::validate::Valid;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
+use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kube::runtime::reflector::store::Writer;
+use kube::runtime::reflector::{ObjectRef, Store};
+use kube::runtime::watcher::Event;
+use kube::{Client, Resource, ResourceExt};
+use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+pub(crate) use follow::next;
+
+/// The caches. Shared by all roles of a process.
+pub struct View {
+    clock: Clock,
+    namespace: String,
+    writer: Mutex<Writer<BuildProject>>,
+    projects: Store<BuildProject>,
+    sets: Store<StatefulSet>,
+    services: Store<Service>,
+    pods: Store<Pod>,
+    budgets: Store<PodDisruptionBudget>,
+    claims: Store<PersistentVolumeClaim>,
+    /// How long a pod may wait where no node can ever take it.
+    unschedulable: Duration,
+    signs: Mutex<HashMap<String, Signs>>,
+    /// The last fault of each daemon, and when it was first seen.
+    faults: Mutex<HashMap<String, (FaultId, Instant)>>,
+    waiters: Mutex<HashMap<String, Weak<Notify>>>,
+    triggers: Mutex<Option<mpsc::UnboundedSender<ObjectRef<BuildProject>>>>,
+    filled: watch::Sender<bool>,
+    /// The user's configuration for all daemons, and the error in its newest version, if any.
+    base: Mutex<(Base, Option<BaseError>)>,
+}
+
+impl View {
+    /// Starts the watches; they end with `shutdown`.
+    pub fn start(client: &Client, settings: &Settings, config_map: &str, shutdown: &CancellationToken) -> Arc<Self> {
+        let (sets, services, pods, budgets) =
+            (Writer::default(), Writer::default(), Writer::default(), Writer::default());
+        let claims = Writer::default();
+        let writer = Writer::<BuildProject>::default();
+        let view = Arc::new(Self {
+            namespace: settings.namespace.clone(),
+            unschedulable: settings.unschedulable,
+            clock: settings.clock.clone(),
+            signs: Mutex::default(),
+            faults: Mutex::default(),
+            projects: writer.as_reader(),
+            writer: Mutex::new(writer),
+            sets: sets.as_reader(),
+            services: services.as_reader(),
+            pods: pods.as_reader(),
+            budgets: budgets.as_reader(),
+            claims: claims.as_reader(),
+            waiters: Mutex::default(),
+            triggers: Mutex::default(),
+            filled: watch::Sender::new(false),
+            base: Mutex::default(),
+        });
+        let (configured, first_look) = oneshot::channel();
+        tokio::spawn(view.clone().follow_base(client.clone(), config_map.to_owned(), configured, shutdown.clone()));
+        tokio::spawn(view.clone().fill(first_look));
+        tokio::spawn(view.clone().follow_projects(client.clone(), shutdown.clone()));
+        tokio::spawn(view.clone().follow(client.clone(), sets, shutdown.clone()));
+        tokio::spawn(view.clone().follow(client.clone(), services, shutdown.clone()));
+        tokio::spawn(view.clone().follow(client.clone(), pods, shutdown.clone()));
+        tokio::spawn(view.clone().follow(client.clone(), budgets, shutdown.clone()));
+        tokio::spawn(view.clone().follow(client.clone(), claims, shutdown.clone()));
+        tokio::spawn(view.clone().follow_events(client.clone(), shutdown.clone()));
+        view
+    }
+
+    /// Returns when every cache has been filled once.
+    pub async fn synced(&self) {
+        // The sender lives as long as this value, so that waiting cannot fail.
+        let _ = self.filled.subscribe().wait_for(|filled| *filled).await;
+    }
+
+    /// Whether every cache has been filled once.
+    pub fn is_synced(&self) -> bool {
+        *self.filled.borrow()
+    }
+
+    /// A store wakes only one waiter, so this task is the only one that waits on it.
+    async fn fill(self: Arc<Self>, base: oneshot::Receiver<()>) {
+        let _ = tokio::join!(
+            base,
+            self.projects.wait_until_ready(),
+            self.sets.wait_until_ready(),
+            self.services.wait_until_ready(),
+            self.pods.wait_until_ready(),
+            self.budgets.wait_until_ready(),
+            self.claims.wait_until_ready(),
+        );
+        self.filled.send_replace(true);
+    }
+
+    /// The newest known copy of a project.
+    pub fn project(&self, key: &str) -> Option<Arc<BuildProject>> {
+        self.projects.get(&self.reference(key))
+    }
+
+    /// The store that the reconcile queue reads.
+    pub fn projects(&self) -> Store<BuildProject> {
+        self.projects.clone()
+    }
+
+    /// The daemon's StatefulSet, if it is this project's.
+    pub fn stateful_set(&self, key: &ProjectKey, project: &ObjectMeta) -> Option<Arc<StatefulSet>> {
+        self.own(&self.sets, key, project)
+    }
+
+    /// The daemon's Service, if it is this project's.
+    pub fn service(&self, key: &ProjectKey, project: &ObjectMeta) -> Option<Arc<Service>> {
+        self.own(&self.services, key, project)
+    }
+
+    /// The daemon's pod.
+    pub fn pod(&self, key: &ProjectKey) -> Option<Arc<Pod>> {
+        self.pods.get(&ObjectRef::new(&format!("{}-0", key.daemon())).within(&self.namespace))
+    }
+
+    /// The claim of the daemon's cache.
+    pub fn claim(&self, key: &ProjectKey) -> Option<Arc<PersistentVolumeClaim>> {
+        self.claims.get(&ObjectRef::new(&key.cache_claim()).within(&self.namespace))
+    }
+
+    /// What the volume of the daemon's cache has, in bytes; what was asked for while it is being made.
+    pub fn capacity(&self, key: &ProjectKey) -> Option<u64> {
+        room::capacity(&*self.claim(key)?)
+    }
+
+    /// The pods of all daemons.
+    pub fn pods(&self) -> Vec<Arc<Pod>> {
+        self.pods.state()
+    }
+
+    /// The daemon's disruption budget, if it is this project's.
+    pub fn budget(&self, key: &ProjectKey, project: &ObjectMeta) -> Option<Arc<PodDisruptionBudget>> {
+        self.own(&self.budgets, key, project)
+    }
+
+    /// Ignores objects of an earlier project of the same name: they are deleted with it.
+    fn own<K>(&self, store: &Store<K>, key: &ProjectKey, project: &ObjectMeta) -> Option<Arc<K>>
+    where
+        K: Resource<Scope = k8s_openapi::NamespaceResourceScope> + Clone + 'static,
+        K::DynamicType: Default + Eq + Hash + Clone,
+    {
+        let found = store.get(&ObjectRef::new(&key.daemon()).within(&self.namespace));
+        found.filter(|object| !is_of_namesake(&**object, project))
+    }
+
+    /// Stores a copy that a write returned, unless a newer one is known.
+    pub fn publish(&self, project: BuildProject) {
+        let name = project.name_any();
+        {
+            let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+            if self.project(&name).is_some_and(|known| known.version() >= project.version()) {
+                return;
+            }
+            writer.apply_watcher_event(&Event::Apply(project));
+        }
+        self.notify(&name);
+    }
+
+    /// The newest readable configuration for all daemons, and the error in a newer one, if any.
+    pub fn base(&self) -> (Base, Option<BaseError>) {
+        self.base.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Wakes the tasks that wait for changes to a key.
+    pub fn nudge(&self, key: &str) {
+        self.notify(key);
+    }
+
+    /// Wakes whenever something about the key changes. Enable the notification
+    /// before looking, or a change in between is missed.
+    pub fn listen(&self, key: &str) -> Arc<Notify> {
+        let mut waiters = self.waiters.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(notify) = waiters.get(key).and_then(Weak::upgrade) {
+            return notify;
+        }
+        let notify = Arc::new(Notify::new());
+        waiters.insert(key.to_owned(), Arc::downgrade(&notify));
+        notify
+    }
+
+    /// Sends the key of everything that changes to the reconcile queue, from
+    /// now until the receiver is dropped; first every known project.
+    pub fn reconcile_queue(&self) -> mpsc::UnboundedReceiver<ObjectRef<BuildProject>> {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        let mut triggers = self.triggers.lock().unwrap_or_else(PoisonError::into_inner);
+        for project in self.projects.state() {
+            let _ = sender.send(ObjectRef::from_obj(&*project));
+        }
+        *triggers = Some(sender);
+        receiver
+    }
+
+    /// Reads what one pass of the controller decides on.
+    pub fn observe<'a>(&self, valid: &Valid<'a>) -> pass::Observed<'a> {
+        let (key, owner) = (&valid.key, &valid.project.metadata);
+        pass::Observed {
+            project: valid.project,
+            set: self.stateful_set(key, owner),
+            service: self.service(key, owner),
+            capacity: self.capacity(key),
+        }
+    }
+
+    /// Whether a build can be sent to the daemon now.
+    pub fn daemon(&self, key: &ProjectKey) -> DaemonState {
+        let Some(project) = self.project(key.as_str()) else {
+            return DaemonState::Starting("waiting for the project".to_owned());
+        };
+        let signs = self.signs().get(key.as_str()).cloned().unwrap_or_default();
+        let observed = availability::Observed {
+            set: self.stateful_set(key, &project.metadata),
+            pod: self.pod(key),
+            claim: self.claim(key),
+            service: self.service(key, &project.metadata),
+            signs,
+            project,
+        };
+        match availability::decide(&observed, self.unschedulable, self.clock.now()) {
+            Step::Wait(why) => DaemonState::Starting(why.to_owned()),
+            Step::NoteFault(id, fault) => first_seen(&mut self.faults(), key.as_str(), id, fault, Instant::now()),
+            Step::ClearFault(state) => {
+                self.faults().remove(key.as_str());
+                state
+            }
+        }
+    }
+
+    fn faults(&self) -> MutexGuard<'_, HashMap<String, (FaultId, Instant)>> {
+        self.faults.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Forgets what was seen of a project that is gone.
+    fn forget(&self, key: &str) {
+        self.faults().remove(key);
+        self.signs().remove(key);
+    }
+
+    /// Checks whether a known fault persists. Otherwise a fault that clears and returns before the
+    /// next check would count as continuous.
+    fn look_again(&self, key: &str) {
+        if self.faults().contains_key(key)
+            && let Ok(key) = key.parse::<ProjectKey>()
+        {
+            self.daemon(&key);
+        }
+    }
+
+    fn signs(&self) -> MutexGuard<'_, HashMap<String, Signs>> {
+        self.signs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn reference(&self, key: &str) -> ObjectRef<BuildProject> {
+        ObjectRef::new(key).within(&self.namespace)
+    }
+
+    fn notify(&self, key: &str) {
+        self.look_again(key);
+        {
+            let mut waiters = self.waiters.lock().unwrap_or_else(PoisonError::into_inner);
+            match waiters.get(key).map(Weak::upgrade) {
+                Some(Some(notify)) => notify.notify_waiters(),
+                Some(None) => drop(waiters.remove(key)),
+                None => {}
+            }
+        }
+        let mut triggers = self.triggers.lock().unwrap_or_else(PoisonError::into_inner);
+        if triggers.as_ref().is_some_and(|sender| sender.send(self.reference(key)).is_err()) {
+            *triggers = None;
+        }
+    }
+}
+
+/// Judges a fault by when it was first seen; another fault begins anew.
+fn first_seen(
+    faults: &mut HashMap<String, (FaultId, Instant)>,
+    key: &str,
+    id: FaultId,
+    fault: Fault,
+    now: Instant,
+) -> DaemonState {
+    let known = faults.entry(key.to_owned()).or_insert_with(|| (id.clone(), now));
+    if known.0 != id {
+        *known = (id, now);
+    }
+    fault.judge(now.saturating_duration_since(known.1))
+}
+
+#[cfg(test)]
+mod ready_tests;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fault_is_as_old_as_its_first_sight_in_this_life() {
+        let fault =
+            |reason| Fault { reason, message: String::new(), patience: Some(Duration::from_secs(5)), heard: None };
+        let (mut faults, begun) = (HashMap::new(), Instant::now());
+        let mut left = |reason, epoch, pod: &str, seconds| match first_seen(
+            &mut faults,
+            "p1",
+            (reason, epoch, Some(pod.to_owned())),
+            fault(reason),
+            begun + Duration::from_secs(seconds),
+        ) {
+            DaemonState::Troubled(_, left) => left.map(|left| left.as_secs()),
+            _ => None,
+        };
+        assert_eq!(left("A", 1, "x", 0), Some(5));
+        assert_eq!(left("A", 1, "x", 3), Some(2));
+        assert_eq!(left("B", 1, "x", 4), Some(5), "another fault");
+        assert_eq!(left("B", 1, "x", 9), None, "failed");
+        assert_eq!(left("B", 1, "y", 10), Some(5), "of another pod");
+        assert_eq!(left("B", 3, "y", 90), Some(5), "after it was at zero");
+    }
+}

@@ -1,0 +1,156 @@
+//! What the controller remembers between passes: nothing that a daemon's life
+//! depends on. A new leader begins without it. Pure.
+
+use std::collections::{HashMap, HashSet};
+use std::time::Duration;
+
+use bko_farm_core::health::End;
+use bko_farm_core::lifecycle::age;
+use jiff::Timestamp;
+
+/// Per project key.
+#[derive(Debug, Default)]
+pub(super) struct Memory {
+    /// Since when no build is in flight.
+    quiet: HashMap<String, Timestamp>,
+    /// The last reported exit of each container.
+    told: HashMap<String, HashMap<String, String>>,
+    /// The last reported loss of a cache.
+    lost: HashMap<String, Timestamp>,
+    /// Projects whose changed template waits for builds.
+    held: HashSet<String>,
+    /// What our own last write made of a disruption budget (there or not), and when.
+    budgets: HashMap<String, (bool, Timestamp)>,
+}
+
+/// How long our own write of a budget overrides the watch. If a watch lags longer, one extra
+/// request hardly matters.
+pub(super) const OWN_WRITE: Duration = Duration::from_secs(30);
+
+impl Memory {
+    /// How long no build has been in flight.
+    pub(super) fn quiet(&mut self, key: &str, builds: bool, now: Timestamp) -> Duration {
+        if builds {
+            self.quiet.remove(key);
+            return Duration::ZERO;
+        }
+        let since = *self.quiet.entry(key.to_owned()).or_insert(now);
+        age(since, now)
+    }
+
+    /// Container exits that are not reported yet and are newer than `begun`, when this process
+    /// began to watch.
+    pub(super) fn news(&mut self, key: &str, ends: Vec<End>, begun: Timestamp) -> Vec<End> {
+        let mut is_news = |end: &End| {
+            let told = self.told.entry(key.to_owned()).or_default();
+            told.insert(end.container.clone(), end.id.clone()).as_ref() != Some(&end.id) && end.at >= begun
+        };
+        ends.into_iter().filter(|end| is_news(end)).collect()
+    }
+
+    /// Whether the loss of a cache still has to be reported, by the same rule as container exits.
+    pub(super) fn is_new_loss(&mut self, key: &str, at: Timestamp, begun: Timestamp) -> bool {
+        self.lost.insert(key.to_owned(), at) != Some(at) && at >= begun
+    }
+
+    /// Notes whether a roll is held; returns how many are in all.
+    pub(super) fn hold(&mut self, key: &str, held: bool) -> usize {
+        if held {
+            self.held.insert(key.to_owned());
+        } else {
+            self.held.remove(key);
+        }
+        self.held.len()
+    }
+
+    /// Whether a roll is held.
+    pub(super) fn holds(&self, key: &str) -> bool {
+        self.held.contains(key)
+    }
+
+    /// Notes what our own write has made of the budget, which the watch shows later.
+    pub(super) fn wrote_budget(&mut self, key: &str, there: bool, now: Timestamp) {
+        self.budgets.insert(key.to_owned(), (there, now));
+    }
+
+    /// Whether the budget is there: as the watch shows it (`seen`), unless our own
+    /// last write is newer than what it shows. Without this, a pass that comes
+    /// before the watch repeats the write.
+    pub(super) fn budget(&mut self, key: &str, seen: bool, now: Timestamp) -> bool {
+        match self.budgets.get(key) {
+            Some((there, at)) if *there != seen && age(*at, now) < OWN_WRITE => *there,
+            _ => {
+                self.budgets.remove(key);
+                seen
+            }
+        }
+    }
+
+    /// Forgets a project; returns how many rolls are still held.
+    pub(super) fn forget(&mut self, key: &str) -> usize {
+        self.quiet.remove(key);
+        self.told.remove(key);
+        self.lost.remove(key);
+        self.budgets.remove(key);
+        self.hold(key, false)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_end_is_news_once() {
+        let at = |s| Timestamp::from_second(s).unwrap();
+        let end = |id: &str, s| End {
+            container: "buildkitd".into(),
+            id: id.into(),
+            at: at(s),
+            code: 137,
+            out_of_memory: true,
+            said: None,
+        };
+        let mut memory = Memory::default();
+        assert_eq!(memory.news("p1", vec![end("a", 5)], at(10)), [], "it was before our time");
+        assert_eq!(memory.news("p1", vec![end("b", 15)], at(10)).len(), 1);
+        assert_eq!(memory.news("p1", vec![end("b", 15)], at(10)), []);
+        assert_eq!(memory.news("p1", vec![end("c", 20)], at(10)).len(), 1);
+        assert_eq!(memory.news("p2", vec![end("c", 20)], at(10)).len(), 1);
+    }
+
+    #[test]
+    fn a_loss_is_news_once() {
+        let at = |s| Timestamp::from_second(s).unwrap();
+        let mut memory = Memory::default();
+        assert!(!memory.is_new_loss("p1", at(5), at(10)), "it was before our time");
+        assert!(memory.is_new_loss("p1", at(15), at(10)));
+        assert!(!memory.is_new_loss("p1", at(15), at(10)));
+        memory.forget("p1");
+        assert!(memory.is_new_loss("p1", at(15), at(10)));
+    }
+
+    #[test]
+    fn quiet_begins_when_the_last_build_ends() {
+        let at = |s| Timestamp::from_second(s).unwrap();
+        let mut memory = Memory::default();
+        assert_eq!(memory.quiet("p1", false, at(5)), Duration::ZERO);
+        assert_eq!(memory.quiet("p1", false, at(8)), Duration::from_secs(3));
+        assert_eq!(memory.quiet("p1", true, at(9)), Duration::ZERO);
+        assert_eq!(memory.quiet("p1", false, at(20)), Duration::ZERO);
+    }
+    #[test]
+    fn a_budget_is_written_once_while_the_watch_lags() {
+        let at = |s| Timestamp::from_second(s).unwrap();
+        let mut memory = Memory::default();
+        assert!(!memory.budget("p1", false, at(1)));
+        memory.wrote_budget("p1", true, at(1));
+        assert!(memory.budget("p1", false, at(2)), "created, and not shown yet");
+        assert!(!memory.budget("p2", false, at(2)), "another project's");
+        assert!(memory.budget("p1", true, at(3)), "shown");
+        assert!(!memory.budget("p1", false, at(4)), "somebody else deleted it since");
+        memory.wrote_budget("p1", false, at(5));
+        assert!(!memory.budget("p1", true, at(6)), "deleted, and still shown");
+        assert!(memory.budget("p1", true, at(36)), "a watch is believed in the end");
+    }
+}

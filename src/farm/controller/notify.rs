@@ -1,0 +1,48 @@
+//! Publishes what happens to daemons as Kubernetes Events, beside the reconcile:
+//! an Event is worth no delay and no failure.
+
+use bko_core::names::CONTROLLER_MANAGER;
+use bko_farm_core::api::BuildProject;
+use bko_farm_core::events::{self, Moment};
+use k8s_openapi::api::core::v1::ObjectReference;
+use kube::runtime::events::Recorder;
+use kube::runtime::events::{Event, EventType};
+use kube::{Client, Resource};
+use tokio::sync::mpsc;
+
+/// Events that may wait while the API server is slow; more are dropped.
+const QUEUE: usize = 1024;
+
+/// Hands moments to a task that publishes them in order.
+#[derive(Clone, Debug)]
+pub(super) struct Notifier(mpsc::Sender<(ObjectReference, Moment)>);
+
+impl Notifier {
+    /// Starts the task; it ends with the last copy of the value.
+    pub(super) fn start(client: Client) -> Self {
+        let (sender, mut receiver) = mpsc::channel::<(ObjectReference, Moment)>(QUEUE);
+        tokio::spawn(async move {
+            let recorder = Recorder::new(client, CONTROLLER_MANAGER.into());
+            while let Some((about, moment)) = receiver.recv().await {
+                if let Err(error) = recorder.publish(&event(&moment), &about).await {
+                    let key = about.name.as_deref().unwrap_or_default();
+                    tracing::warn!(project.key = key, ?moment, %error, "an event was not published");
+                }
+            }
+        });
+        Self(sender)
+    }
+
+    /// Queues an Event about a project.
+    pub(super) fn tell(&self, project: &BuildProject, moment: Moment) {
+        // A full queue means that the API server does not answer, which is reported elsewhere.
+        let _ = self.0.try_send((project.object_ref(&()), moment));
+    }
+}
+
+/// The Event as the client library takes it.
+pub(super) fn event(happened: &Moment) -> Event {
+    let events::Event { type_, reason, action, note } = happened.event();
+    let type_ = if type_ == events::EventType::Normal { EventType::Normal } else { EventType::Warning };
+    Event { type_, reason: reason.to_owned(), note: Some(note), action: action.to_owned(), secondary: None }
+}

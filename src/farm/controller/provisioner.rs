@@ -1,0 +1,390 @@
+//! The build farm as a [`Provisioner`]: a `BuildProject` per key, its status
+//! for what is in flight, and the controller's daemon behind it.
+#![expect(clippy::disallowed_methods, reason = "shell: budgets run on the monotonic clock")]
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bko_core::names::CONTROLLER_MANAGER;
+use bko_farm_core::api::{BuildProject, BuildProjectSpec, SecurityProfile};
+use bko_farm_core::events::Moment;
+use bko_farm_core::health::DaemonState;
+use bko_farm_core::key::{Project, ProjectKey};
+use bko_farm_core::project::{self, Known};
+use bko_farm_core::provisioner::project::{Detail, Owner, Page, Selection};
+use bko_farm_core::provisioner::{BuildId, ProvisionError, Provisioner, Released};
+use bko_farm_core::settings::Settings;
+use bko_farm_core::status_ops::{Operation, Outcome};
+use bko_farm_core::tenancy::{self, Denied, OWNER_ID, REPOSITORY_ID};
+use bko_farm_core::validate::servable;
+use jiff::Timestamp;
+use kube::api::{Patch, PatchParams, PostParams};
+use kube::runtime::events::Recorder;
+use kube::{Api, Client, Resource, ResourceExt};
+use serde_json::json;
+use tokio::time::{Instant, timeout_at};
+
+use super::caches::View;
+use super::companion_poller::Figures;
+use super::writer::{WriteError, Writer, describe, passes};
+
+/// Keeps daemons through the API server.
+pub struct Farm {
+    api: Api<BuildProject>,
+    view: Arc<View>,
+    writer: Arc<Writer>,
+    figures: Arc<Figures>,
+    settings: Arc<Settings>,
+    recorder: Recorder,
+    /// Projects that are being made, and their repositories: the caches do not have them yet.
+    making: Mutex<HashMap<String, String>>,
+    /// When each project last got an Event about a denied build.
+    told: Mutex<HashMap<String, Instant>>,
+    /// How long an API outage is waited out before the caller gets an error.
+    budget: Duration,
+}
+
+/// When to try again after an outage of the API server.
+const RETRY_AFTER: Duration = Duration::from_secs(5);
+
+/// Least time from one Event about a denied build to the next about the same project.
+const TELL_AGAIN: Duration = Duration::from_secs(60);
+
+/// A project that is being made.
+struct Making<'a> {
+    farm: &'a Farm,
+    key: String,
+}
+
+impl Drop for Making<'_> {
+    fn drop(&mut self) {
+        self.farm.making.lock().unwrap_or_else(PoisonError::into_inner).remove(&self.key);
+    }
+}
+
+/// The error for a project that was deleted. A retry creates it again.
+fn gone(key: &ProjectKey) -> ProvisionError {
+    let message = format!("project {key} was deleted meanwhile");
+    ProvisionError::Unavailable { message, retry_after: Duration::from_secs(1) }
+}
+
+impl Farm {
+    /// A provisioner over the given caches. `budget` bounds every call.
+    pub fn new(
+        client: Client,
+        view: Arc<View>,
+        writer: Arc<Writer>,
+        figures: Arc<Figures>,
+        settings: Arc<Settings>,
+        budget: Duration,
+    ) -> Self {
+        let api = Api::namespaced(client.clone(), &settings.namespace);
+        let recorder = Recorder::new(client, CONTROLLER_MANAGER.into());
+        let (making, told) = (Mutex::default(), Mutex::default());
+        Self { api, view, writer, figures, settings, recorder, making, told, budget }
+    }
+
+    /// Where the project's daemon is reached, and whether it takes builds now.
+    fn state(&self, project: &BuildProject) -> (String, bool) {
+        match project.name_any().parse() {
+            Ok(key) => (endpoint(&key, &self.settings), self.ready(&key)),
+            Err(_) => (String::new(), false),
+        }
+    }
+
+    async fn submit(&self, key: &ProjectKey, operation: Operation) -> Result<Outcome, ProvisionError> {
+        self.writer.submit(key.as_str(), operation, self.budget).await.map_err(|error| match error {
+            WriteError::Gone => gone(key),
+            WriteError::Unavailable(_) => {
+                ProvisionError::Unavailable { message: error.to_string(), retry_after: RETRY_AFTER }
+            }
+            WriteError::Refused(_) => ProvisionError::Refused(error.to_string()),
+        })
+    }
+
+    /// Creates the project, unless somebody else just has; returns what there is.
+    async fn create(&self, project: &Project, key: &ProjectKey) -> Result<Arc<BuildProject>, ProvisionError> {
+        let _making = self.reserve(project, key)?;
+        let mut object = BuildProject::new(key.as_str(), self.spec(project, key));
+        object.metadata.annotations = project.ids.as_ref().map(|ids| tenancy::annotations(ids).collect());
+        let params = PostParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PostParams::default() };
+        let deadline = Instant::now() + self.budget;
+        let mut pause = Duration::from_millis(25);
+        loop {
+            let error = match self.api.create(&params, &object).await {
+                Ok(created) => {
+                    self.view.publish(created.clone());
+                    return Ok(Arc::new(created));
+                }
+                Err(kube::Error::Api(status)) if status.is_already_exists() => {
+                    return self.read(key).await?.ok_or_else(|| gone(key));
+                }
+                Err(error) => error,
+            };
+            if !passes(&error) {
+                return Err(ProvisionError::Refused(refusal(&error)));
+            }
+            if Instant::now() + pause > deadline {
+                return Err(ProvisionError::Unavailable { message: describe(&error), retry_after: RETRY_AFTER });
+            }
+            tokio::time::sleep(pause).await;
+            pause = (pause * 2).min(Duration::from_secs(1));
+        }
+    }
+
+    /// The project as the API server has it.
+    async fn read(&self, key: &ProjectKey) -> Result<Option<Arc<BuildProject>>, ProvisionError> {
+        match self.api.get_opt(key.as_str()).await {
+            Ok(there) => Ok(there.map(|there| {
+                self.view.publish(there.clone());
+                Arc::new(there)
+            })),
+            Err(error) => Err(ProvisionError::Unavailable { message: describe(&error), retry_after: RETRY_AFTER }),
+        }
+    }
+
+    /// Reserves a place in the repository's quota of projects until the value is dropped. Projects
+    /// that other replicas create meanwhile are not counted.
+    fn reserve(&self, project: &Project, key: &ProjectKey) -> Result<Making<'_>, ProvisionError> {
+        let known = self.view.projects().state();
+        let mut making = self.making.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = known.iter().map(|there| (there.spec.key.as_str(), there.spec.repo.as_str()));
+        let all = known.chain(making.iter().map(|(key, repo)| (key.as_str(), repo.as_str())));
+        tenancy::room(all, key, &project.repo, self.settings.max_projects_per_repository)?;
+        making.insert(key.to_string(), project.repo.to_string());
+        Ok(Making { farm: self, key: key.to_string() })
+    }
+
+    /// Checks that an existing project may serve this request.
+    fn check(&self, project: &Project, there: &BuildProject) -> Result<(), ProvisionError> {
+        tenancy::check(project, there).map_err(|denied| self.deny(there, denied))
+    }
+
+    /// Publishes the denial as an Event on the project, at most once a minute.
+    fn deny(&self, there: &BuildProject, denied: Denied) -> ProvisionError {
+        let (key, now) = (there.name_any(), Instant::now());
+        let denied = denied.or_accept(&format!(
+            "kubectl -n {} annotate buildproject {key} {REPOSITORY_ID}- {OWNER_ID}-",
+            self.settings.namespace
+        ));
+        let mut told = self.told.lock().unwrap_or_else(PoisonError::into_inner);
+        told.retain(|_, at| now.duration_since(*at) < TELL_AGAIN);
+        if !told.contains_key(&key) {
+            told.insert(key.clone(), now);
+            let (recorder, about) = (self.recorder.clone(), there.object_ref(&()));
+            let moment = Moment::Denied(denied.clone());
+            tokio::spawn(async move {
+                if let Err(error) = recorder.publish(&super::notify::event(&moment), &about).await {
+                    tracing::warn!(project.key = key, ?moment, %error, "an event was not published");
+                }
+            });
+        }
+        denied.into()
+    }
+
+    /// Notes the repository's ids on a project that does not have them: the first use decides.
+    async fn pin(&self, project: &Project, mut there: Arc<BuildProject>) -> Result<(), ProvisionError> {
+        let key = project.key();
+        let merged = |there: &BuildProject| {
+            tenancy::merged(project.ids.as_ref(), &there.metadata, key.as_str())
+                .map_err(|denied| self.deny(there, denied))
+        };
+        while let Some(ids) = merged(&there)? {
+            let annotations: serde_json::Map<_, _> =
+                tenancy::annotations(&ids).map(|(name, id)| (name, id.into())).collect();
+            let version = &there.metadata.resource_version;
+            let patch = json!({"metadata": {"resourceVersion": version, "annotations": annotations}});
+            let params = PatchParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PatchParams::default() };
+            match self.api.patch(key.as_str(), &params, &Patch::Merge(patch)).await {
+                Ok(pinned) => {
+                    self.view.publish(pinned);
+                    return Ok(());
+                }
+                // Somebody was faster, perhaps with other ids.
+                Err(kube::Error::Api(status)) if status.is_conflict() => {
+                    let read = self.read(&key).await?;
+                    there = read.ok_or_else(|| gone(&key))?;
+                }
+                Err(error) if passes(&error) => {
+                    return Err(ProvisionError::Unavailable { message: describe(&error), retry_after: RETRY_AFTER });
+                }
+                Err(error) => return Err(ProvisionError::Refused(refusal(&error))),
+            }
+        }
+        Ok(())
+    }
+
+    /// The specification of a new project. A fork takes storage, size and
+    /// confinement from the project that it belongs to.
+    fn spec(&self, project: &Project, key: &ProjectKey) -> BuildProjectSpec {
+        let parent = key.is_fork().then(|| self.view.project(project.canonical_key().as_str())).flatten();
+        let parent = parent.as_ref().map(|p| &p.spec);
+        let seed = self.settings.project_defaults.seed(project);
+        let idle = if key.is_fork() { self.settings.fork_idle } else { self.settings.idle };
+        BuildProjectSpec {
+            key: key.to_string(),
+            repo: project.repo.to_string(),
+            name: project.name.clone(),
+            target: project.target.clone(),
+            arch: project.arch,
+            storage_class: parent.map_or_else(|| self.settings.storage_class.clone(), |p| p.storage_class.clone()),
+            cache_volume_gi: parent
+                .map_or_else(|| seed.cache_volume_gi.unwrap_or(self.settings.cache_volume_gi), |p| p.cache_volume_gi),
+            tier: seed.tier.unwrap_or_default(),
+            idle_timeout_sec: seed
+                .idle_timeout_sec
+                .unwrap_or_else(|| i32::try_from(idle.as_secs()).unwrap_or(i32::MAX)),
+            snapshot_every_sec: 0,
+            restore_from_snapshot: None,
+            fanout: 0,
+            s3_cache_policy: seed.s3_cache.unwrap_or_default(),
+            security_profile: parent.map_or_else(SecurityProfile::default, |p| p.security_profile),
+            resources: parent.map_or(seed.resources, |p| p.resources.clone()),
+        }
+    }
+}
+
+#[async_trait]
+impl Provisioner for Farm {
+    async fn ensure(&self, project: &Project) -> Result<ProjectKey, ProvisionError> {
+        let key = project.key();
+        // This can never work with the farm's settings, so a retry would not help.
+        servable(project.arch, &self.settings).map_err(|why| ProvisionError::Forbidden(why.to_string()))?;
+        // A fork begins with what its project has.
+        let canonical = project.canonical_key();
+        let canonical = match self.view.project(canonical.as_str()) {
+            None if project.untrusted && !self.view.is_synced() => self.read(&canonical).await?,
+            known => known,
+        };
+        if let Some(canonical) = canonical {
+            self.check(project, &canonical)?;
+        }
+        let there = match self.view.project(key.as_str()) {
+            Some(there) => there,
+            None => self.create(project, &key).await?,
+        };
+        self.check(project, &there)?;
+        self.pin(project, there).await?;
+        Ok(key)
+    }
+
+    async fn touch(&self, key: &ProjectKey) -> Result<(), ProvisionError> {
+        self.submit(key, Operation::Touch).await.map(|_| ())
+    }
+
+    async fn begin(&self, key: &ProjectKey, build: &BuildId) -> Result<(), ProvisionError> {
+        match self.submit(key, Operation::Begin { id: build.digest() }).await? {
+            Outcome::Saturated(inflight) => Err(ProvisionError::Saturated { inflight }),
+            _ => Ok(()),
+        }
+    }
+
+    async fn end(&self, key: &ProjectKey, build: Option<&BuildId>) -> Result<Released, ProvisionError> {
+        let operation = Operation::End { id: build.map(BuildId::digest) };
+        match self.writer.submit(key.as_str(), operation, self.budget).await {
+            Ok(Outcome::Done) => Ok(Released::Entry),
+            Ok(_) | Err(WriteError::Gone) => Ok(Released::Nothing),
+            Err(error @ WriteError::Unavailable(_)) => {
+                Err(ProvisionError::Unavailable { message: error.to_string(), retry_after: RETRY_AFTER })
+            }
+            Err(error @ WriteError::Refused(_)) => Err(ProvisionError::Refused(error.to_string())),
+        }
+    }
+
+    async fn owner(&self, key: &ProjectKey) -> Result<Option<Owner>, ProvisionError> {
+        if let Some(project) = self.view.project(key.as_str()) {
+            return Ok(Some(tenancy::owner(&project)));
+        }
+        // Another replica may have made it just now.
+        match self.api.get_opt(key.as_str()).await {
+            Ok(project) => Ok(project.as_ref().map(tenancy::owner)),
+            Err(error) => Err(ProvisionError::Unavailable { message: describe(&error), retry_after: RETRY_AFTER }),
+        }
+    }
+
+    fn ready(&self, key: &ProjectKey) -> bool {
+        self.view.daemon(key) == DaemonState::Ready
+    }
+
+    async fn wait_ready(&self, key: &ProjectKey, budget: Duration) -> Result<(), ProvisionError> {
+        let (came, begun) = (self.settings.clock.now(), Instant::now());
+        let deadline = begun + budget;
+        let notify = self.view.listen(key.as_str());
+        loop {
+            let mut changed = std::pin::pin!(notify.notified());
+            changed.as_mut().enable();
+            let (last, patience) = match self.view.daemon(key) {
+                DaemonState::Ready => return Ok(()),
+                DaemonState::Failed(fault) => match fault.may_be_mended(came, begun.elapsed()) {
+                    Some(left) => (fault.to_string(), Some(left)),
+                    None => return Err(ProvisionError::Failed { reason: fault.to_string() }),
+                },
+                DaemonState::Troubled(fault, left) => (fault.to_string(), left),
+                DaemonState::Starting(why) => (why, None),
+            };
+            // A fault that is waited for too long becomes a failure without any change.
+            let look_again = patience.map_or(deadline, |left| deadline.min(Instant::now() + left));
+            if timeout_at(look_again, changed).await.is_err() && Instant::now() >= deadline {
+                return Err(ProvisionError::NotReady { last: Some(last) });
+            }
+        }
+    }
+
+    fn endpoint(&self, key: &ProjectKey) -> String {
+        endpoint(key, &self.settings)
+    }
+
+    fn namespace(&self) -> &str {
+        &self.settings.namespace
+    }
+
+    fn is_synced(&self) -> bool {
+        self.view.is_synced()
+    }
+
+    fn projects(&self, selection: &Selection<'_>) -> Page {
+        let now = Timestamp::now();
+        let mut taken = self.view.projects().state();
+        taken.retain(|p| {
+            let key = p.metadata.name.as_deref().unwrap_or_default();
+            selection.takes(key, &tenancy::owner(p), project::phase(p))
+        });
+        selection.page(
+            taken,
+            |p| p.metadata.name.as_deref().unwrap_or_default(),
+            |p| {
+                let (endpoint, ready) = self.state(p);
+                let told = self.figures.of(&p.name_any());
+                project::summary(Known { project: p, ready, told: told.as_deref() }, endpoint, &self.settings, now)
+            },
+        )
+    }
+
+    fn project(&self, key: &ProjectKey) -> Option<Detail> {
+        let found = self.view.project(key.as_str())?;
+        let (endpoint, ready) = self.state(&found);
+        let told = self.figures.of(key.as_str());
+        let known = Known { project: &found, ready, told: told.as_deref() };
+        Some(project::detail(known, endpoint, &self.settings, Timestamp::now()))
+    }
+}
+
+/// Where clients reach a daemon: through the gateway when there is one.
+pub fn endpoint(key: &ProjectKey, settings: &Settings) -> String {
+    match &settings.gateway {
+        Some((domain, port)) => key.gateway_endpoint(domain, *port),
+        None => key.in_cluster_endpoint(&settings.namespace, settings.port),
+    }
+}
+
+/// The API server answers a plain 404 when it does not know the type at all.
+fn refusal(error: &kube::Error) -> String {
+    match error {
+        kube::Error::Api(status) if status.code == 404 && status.message.contains("page not found") => {
+            "the cluster does not know BuildProjects; run `bko-install cluster init`".to_owned()
+        }
+        error => describe(error),
+    }
+}

@@ -1,0 +1,73 @@
+//! Carries out what [`roll`](bko_farm_core::roll) decides about a running daemon.
+
+use std::time::Duration;
+
+use bko_core::names::CONTROLLER_MANAGER;
+use bko_farm_core::build::ROLL_HELD_SINCE;
+use bko_farm_core::events::Moment;
+use bko_farm_core::pass;
+use bko_farm_core::roll::{self, Cause, Roll, Seen};
+use bko_farm_core::status_ops::Closing;
+use bko_farm_core::validate::Valid;
+use jiff::Timestamp;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use kube::ResourceExt;
+use kube::api::{Patch, PatchParams};
+use serde_json::{Value, json};
+
+use super::scale::Scaled;
+use super::{Controller, ReconcileError};
+
+impl Controller {
+    /// Recreates a running daemon if that is due.
+    pub(super) async fn roll(
+        &self,
+        valid: &Valid<'_>,
+        live: &StatefulSet,
+        desired: &StatefulSet,
+        now: Timestamp,
+    ) -> Result<Scaled, ReconcileError> {
+        let seen = pass::roll_facts(valid.project, live, desired, &self.view.daemon(&valid.key), now);
+        let decision = roll::decide(valid.project, seen, &self.settings, now);
+        self.note_hold(valid, live, seen, decision, now).await?;
+        match decision {
+            Roll::No(again) => Ok(Scaled { replicas: 1, again }),
+            Roll::Hold(left) => Ok(Scaled { replicas: 1, again: Some(left + Duration::from_millis(50)) }),
+            Roll::Now(cause) => {
+                let closing = if cause == Cause::Idle { Closing::Roll(seen) } else { Closing::Force(seen) };
+                let scaled = self.take_down(valid, desired, closing).await?;
+                if scaled.replicas == 0 {
+                    self.notifier.tell(valid.project, Moment::Rolled(cause));
+                }
+                Ok(scaled)
+            }
+        }
+    }
+
+    /// Writes down since when a roll is held: on the object, so that the next
+    /// leader knows it. It stays until the template is taken, or not wanted.
+    async fn note_hold(
+        &self,
+        valid: &Valid<'_>,
+        live: &StatefulSet,
+        seen: Seen,
+        decision: Roll,
+        now: Timestamp,
+    ) -> Result<(), ReconcileError> {
+        let held = matches!(decision, Roll::Hold(_));
+        self.count_held(self.memory().hold(valid.key.as_str(), held));
+        let since = match (seen.held_since, held) {
+            (None, true) => Value::from(now.to_string()),
+            (Some(_), false) if !seen.outdated => Value::Null,
+            _ => return Ok(()),
+        };
+        let name = live.name_any();
+        let patch = Patch::Merge(json!({"metadata": {"annotations": {ROLL_HELD_SINCE: since}}}));
+        let params = PatchParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PatchParams::default() };
+        self.sets.patch(&name, &params, &patch).await.map_err(Self::error("patch", format!("StatefulSet {name}")))?;
+        if held {
+            self.notifier.tell(valid.project, Moment::RollHeld);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,189 @@
+//! Decides whether a build can be sent to a daemon now.
+//!
+//! In: [`Observed`], the time. Out: [`Step`]. No IO.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use kube_core::{Resource, ResourceExt};
+
+use crate::api::BuildProject;
+use crate::event_hints::{Signs, waits_since};
+use crate::health::{self, DaemonState, Evidence, Fault};
+use crate::{build, status};
+
+/// A fault by its reason, by the epoch of the gate, and by the pod: what was seen
+/// before a daemon went to zero, or of an earlier pod, says nothing of the next.
+pub type FaultId = (&'static str, i64, Option<String>);
+
+/// What the caches hold of one daemon.
+#[derive(Debug)]
+pub struct Observed {
+    /// Its project.
+    pub project: Arc<BuildProject>,
+    /// The project's StatefulSet.
+    pub set: Option<Arc<StatefulSet>>,
+    /// The pod of its name, which may belong to an earlier StatefulSet.
+    pub pod: Option<Arc<Pod>>,
+    /// The claim of its cache.
+    pub claim: Option<Arc<PersistentVolumeClaim>>,
+    /// The project's Service.
+    pub service: Option<Arc<Service>>,
+    /// What Events say.
+    pub signs: Signs,
+}
+
+/// The verdict, and what happens to the fault that the caller remembers.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Step {
+    /// It is too early to look for faults. A remembered fault stays.
+    Wait(&'static str),
+    /// Remember this fault, and judge it by its age.
+    NoteFault(FaultId, Fault),
+    /// Nothing is wrong, and the daemon is in this state.
+    ClearFault(DaemonState),
+}
+
+/// A daemon is ready when its gate is open, its StatefulSet asks for it, its
+/// Service leads to it, and the pod of the current revision is ready and stays.
+/// `unschedulable` is how long a pod may wait where no node can ever take it.
+pub fn decide(observed: &Observed, unschedulable: Duration, now: Timestamp) -> Step {
+    let (project, pod) = (&observed.project, observed.pod.as_deref());
+    let gate = project.status.as_ref().map(|status| status.gate).unwrap_or_default();
+    if gate.closed {
+        return Step::Wait("waiting for the daemon to come back from zero");
+    }
+    let Some(set) = observed.set.as_deref() else { return Step::Wait("waiting for the StatefulSet") };
+    // Each watch lags by itself: this copy may be older than the closing of the gate.
+    if build::epoch(set) < gate.epoch {
+        return Step::Wait("waiting for news of the StatefulSet");
+    }
+    if set.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(1) < 1 {
+        return Step::Wait("waiting for the daemon to leave zero");
+    }
+    if pod.is_some_and(|pod| is_of_namesake(pod, &set.metadata)) {
+        return Step::Wait("waiting for the pod");
+    }
+    let status = project.status_or_default();
+    let evidence = Evidence {
+        pod,
+        set: &set.metadata,
+        claim: observed.claim.as_deref(),
+        signs: &observed.signs,
+        waits_since: waits_since(&status),
+        unschedulable,
+    };
+    match health::find(evidence, now) {
+        Some(fault) => {
+            Step::NoteFault((fault.reason, status.gate.epoch, pod.and_then(|pod| pod.metadata.uid.clone())), fault)
+        }
+        None => Step::ClearFault(progress(set, pod, observed.service.as_deref())),
+    }
+}
+
+/// How far a daemon without a fault has come.
+fn progress(set: &StatefulSet, pod: Option<&Pod>, service: Option<&Service>) -> DaemonState {
+    let starting = |why: &str| DaemonState::Starting(why.to_owned());
+    let Some(pod) = pod else { return starting("waiting for the pod") };
+    if pod.metadata.deletion_timestamp.is_some() {
+        return starting("waiting for the old pod to end");
+    }
+    let state = set.status.clone().unwrap_or_default();
+    let revision = pod.labels().get("controller-revision-hash");
+    let current = set.metadata.generation == state.observed_generation && revision == state.update_revision.as_ref();
+    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    let ready = conditions.any(|c| c.type_ == "Ready" && c.status == "True");
+    let reachable = service.is_some_and(|service| !build::is_shut(service));
+    match (current, ready) {
+        (true, true) if reachable => DaemonState::Ready,
+        (true, true) => starting("waiting for the Service"),
+        (false, _) => starting("waiting for the current revision of the pod"),
+        (true, false) => DaemonState::Starting(status::pod_pending(Some(pod))),
+    }
+}
+
+/// Whether an object belongs to an earlier owner of the same name: a fork that
+/// was reaped comes again under its key, while this copy is still of the last.
+pub fn is_of_namesake(object: &impl Resource, owner: &ObjectMeta) -> bool {
+    let mut owners = object.meta().owner_references.iter().flatten();
+    owners.find(|o| o.controller == Some(true)).is_some_and(|o| Some(&o.uid) != owner.uid.as_ref())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::de::DeserializeOwned;
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::lifecycle::tests::{at, project};
+
+    fn typed<K: DeserializeOwned>(value: &Value) -> Option<Arc<K>> {
+        serde_json::from_value::<Option<K>>(value.clone()).unwrap().map(Arc::new)
+    }
+
+    /// A ready daemon with one field changed.
+    fn ready_but(path: &str, value: Value) -> Observed {
+        let mut all = json!({
+            "gate": {"closed": false, "epoch": 0},
+            "set": {"metadata": {"uid": "s", "generation": 1}, "status": {"observedGeneration": 1}},
+            "pod": {"metadata": {"uid": "p"}, "status": {"conditions": [{"type": "Ready", "status": "True"}]}},
+            "service": {},
+        });
+        *path.split('.').fold(&mut all, |part, key| &mut part[key]) = value;
+        let mut project = project("p1", &[], None);
+        project.status.as_mut().unwrap().gate = *typed(&all["gate"]).unwrap();
+        let (set, pod, service) = (typed(&all["set"]), typed(&all["pod"]), typed(&all["service"]));
+        Observed { project: Arc::new(project), set, pod, claim: None, service, signs: Signs::default() }
+    }
+
+    #[test]
+    fn any_unmet_condition_keeps_builds_away() {
+        let starting = |what: &str| Step::ClearFault(DaemonState::Starting(format!("waiting for the {what}")));
+        for (path, value, step) in [
+            ("gate.closed", json!(false), Step::ClearFault(DaemonState::Ready)),
+            ("gate.closed", json!(true), Step::Wait("waiting for the daemon to come back from zero")),
+            ("set", Value::Null, Step::Wait("waiting for the StatefulSet")),
+            ("gate.epoch", json!(1), Step::Wait("waiting for news of the StatefulSet")),
+            ("set.spec.replicas", json!(0), Step::Wait("waiting for the daemon to leave zero")),
+            (
+                "pod.metadata.ownerReferences",
+                json!([{"uid": "x", "controller": true}]),
+                Step::Wait("waiting for the pod"),
+            ),
+            ("pod", Value::Null, starting("pod")),
+            ("pod.metadata.deletionTimestamp", json!(at(0)), starting("old pod to end")),
+            ("set.metadata.generation", json!(2), starting("current revision of the pod")),
+            ("set.status.updateRevision", json!("next"), starting("current revision of the pod")),
+            ("service", Value::Null, starting("Service")),
+            ("service.spec.selector", json!({build::GATE: "closed"}), starting("Service")),
+        ] {
+            assert_eq!(decide(&ready_but(path, value), Duration::ZERO, at(0)), step, "{path}");
+        }
+    }
+
+    #[test]
+    fn a_failed_pod_is_a_fault_and_an_unready_one_is_not() {
+        let step = |status| decide(&ready_but("pod.status", status), Duration::ZERO, at(0));
+        assert!(matches!(step(json!({"phase": "Failed"})), Step::NoteFault(("PodFailed", 0, Some(_)), _)));
+        assert!(matches!(step(json!({"phase": "Running"})), Step::ClearFault(DaemonState::Starting(_))));
+    }
+
+    #[test]
+    fn a_pod_of_an_earlier_set_of_the_same_name_is_told_apart() {
+        let owned = |uid: &str, controller: bool| -> Pod {
+            serde_json::from_value(serde_json::json!({"metadata": {"name": "buildkitd-p1-0", "ownerReferences": [
+                {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "buildkitd-p1", "uid": uid, "controller": controller}
+            ]}}))
+            .unwrap()
+        };
+        let owner = ObjectMeta { uid: Some("now".into()), ..ObjectMeta::default() };
+        assert!(is_of_namesake(&owned("before", true), &owner));
+        assert!(!is_of_namesake(&owned("now", true), &owner));
+        assert!(!is_of_namesake(&owned("before", false), &owner), "an owner that does not control it says nothing");
+        assert!(!is_of_namesake(&Pod::default(), &owner), "adopted objects may have no owner");
+    }
+}

@@ -1,0 +1,191 @@
+//! The daemon's `buildkitd.toml`: what the user gave for all daemons, and
+//! garbage collection derived from the room that its cache has. Pure.
+
+use toml::{Table, Value};
+
+use super::room::Room;
+
+/// Settings of the worker that older daemons know for the same thing.
+const REPLACED: [&str; 4] = ["gckeepstorage", "reservedSpace", "maxUsedSpace", "minFreeSpace"];
+
+/// The user's configuration for all daemons: mirrors, certificate authorities, registries. Kept as
+/// it is, except for garbage collection.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Base {
+    table: Table,
+    keep_gc: bool,
+}
+
+/// Why a user's configuration cannot be the base.
+#[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
+pub enum BaseError {
+    /// It is not TOML.
+    #[error("buildkitd.toml: {0}")]
+    Toml(String),
+    /// The worker is not configured by tables.
+    #[error("buildkitd.toml: \"{0}\" must be a table")]
+    NotATable(&'static str),
+    /// The `gc` switch has an unknown value.
+    #[error("gc: \"{0}\" is not known; \"keep\" keeps the garbage collection of buildkitd.toml")]
+    Gc(String),
+}
+
+impl Base {
+    /// Reads a user's configuration. `gc` is the switch beside it: `keep` keeps
+    /// the user's garbage collection too.
+    ///
+    /// # Errors
+    /// See [`BaseError`].
+    pub fn parse(text: &str, gc: Option<&str>) -> Result<Self, BaseError> {
+        let table: Table =
+            text.parse().map_err(|e: toml::de::Error| BaseError::Toml(e.to_string().trim().replace('\n', " ")))?;
+        if let Some(worker) = table.get("worker") {
+            let worker = worker.as_table().ok_or(BaseError::NotATable("worker"))?;
+            if worker.get("oci").is_some_and(|oci| !oci.is_table()) {
+                return Err(BaseError::NotATable("worker.oci"));
+            }
+        }
+        match gc.map(str::trim) {
+            None | Some("") => Ok(Self { table, keep_gc: false }),
+            Some("keep") => Ok(Self { table, keep_gc: true }),
+            Some(other) => Err(BaseError::Gc(other.to_owned())),
+        }
+    }
+
+    /// Whether it lets steps ask for the network that the daemon has.
+    pub fn allows_host_network(&self) -> bool {
+        let allowed = self.table.get("insecure-entitlements").and_then(Value::as_array);
+        allowed.is_some_and(|allowed| allowed.iter().any(|right| right.as_str() == Some("network.host")))
+    }
+}
+
+/// The snapshotters that BuildKit picks by itself, except `native`. That one copies every layer,
+/// and BuildKit silently falls back to it where overlays cannot be mounted.
+const SNAPSHOTTERS: [&str; 2] = ["overlayfs", "fuse-overlayfs"];
+
+impl Base {
+    /// The snapshotters that a daemon of this configuration may use: the one
+    /// that is named, else any that does not copy.
+    pub fn snapshotters(&self) -> Vec<&str> {
+        let named = self.table.get("worker").and_then(|worker| worker.get("oci")?.get("snapshotter")?.as_str());
+        match named {
+            None | Some("" | "auto") => SNAPSHOTTERS.to_vec(),
+            Some(name) => vec![name],
+        }
+    }
+}
+
+/// Renders the configuration for a cache that has this room.
+///
+/// One policy for every kind of record: below the floor nothing is pruned,
+/// above the ceiling or with less than the margin free the least recently used
+/// records go first.
+pub fn buildkitd_toml(base: &Base, room: Room) -> String {
+    let mut table = base.table.clone();
+    if !base.keep_gc {
+        let worker = table.entry("worker").or_insert_with(|| Value::Table(Table::new()));
+        let oci = worker.as_table_mut().map(|worker| worker.entry("oci").or_insert_with(|| Value::Table(Table::new())));
+        if let Some(oci) = oci.and_then(Value::as_table_mut) {
+            oci.retain(|key, _| !REPLACED.contains(&key));
+            oci.insert("gc".to_owned(), Value::Boolean(true));
+            oci.insert("gcpolicy".to_owned(), Value::Array(vec![policy(room)]));
+        }
+    }
+    toml::to_string(&table).unwrap_or_default()
+}
+
+fn policy(room: Room) -> Value {
+    let mut policy = Table::new();
+    policy.insert("all".to_owned(), Value::Boolean(true));
+    for (name, bytes) in [("reservedSpace", room.floor), ("maxUsedSpace", room.ceiling), ("minFreeSpace", room.margin)]
+    {
+        policy.insert(name.to_owned(), Value::String(bytes.to_string()));
+    }
+    Value::Table(policy)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::build::room::gib;
+
+    fn volume(size: i32) -> Room {
+        Room::on_volume(gib(size), None)
+    }
+
+    const USERS: &str = r#"
+debug = true
+[worker.oci]
+  max-parallelism = 4
+  gckeepstorage = "10GB"
+  [[worker.oci.gcpolicy]]
+    all = false
+[registry."docker.io"]
+  mirrors = ["mirror.example.org"]
+"#;
+
+    #[test]
+    fn the_right_to_the_daemons_network_is_seen() {
+        let allows = |text: &str| Base::parse(text, None).unwrap().allows_host_network();
+        assert!(allows("insecure-entitlements = [\"security.insecure\", \"network.host\"]"));
+        assert!(!allows("insecure-entitlements = [\"security.insecure\"]") && !allows(""));
+    }
+
+    #[test]
+    fn a_snapshotter_that_copies_is_used_only_when_it_is_named() {
+        let of = |text: &str| {
+            let base = Base::parse(text, None).unwrap();
+            base.snapshotters().join(",")
+        };
+        for text in ["", USERS, "[worker.oci]\nsnapshotter = \"auto\"", "[worker.oci]\nsnapshotter = \"\""] {
+            assert_eq!(of(text), "overlayfs,fuse-overlayfs", "{text}");
+        }
+        assert_eq!(of("[worker.oci]\nsnapshotter = \"native\""), "native");
+    }
+
+    #[test]
+    fn the_policy_follows_the_volume() {
+        insta::assert_snapshot!(buildkitd_toml(&Base::default(), volume(60)), @r#"
+        [worker.oci]
+        gc = true
+
+        [[worker.oci.gcpolicy]]
+        all = true
+        maxUsedSpace = "54760833024"
+        minFreeSpace = "6442450944"
+        reservedSpace = "25769803776"
+        "#);
+    }
+
+    #[test]
+    fn a_users_configuration_is_kept_but_for_garbage_collection() {
+        let base = Base::parse(USERS, None).unwrap();
+        insta::assert_snapshot!(buildkitd_toml(&base, volume(1)), @r#"
+        debug = true
+
+        [registry."docker.io"]
+        mirrors = ["mirror.example.org"]
+
+        [worker.oci]
+        gc = true
+        max-parallelism = 4
+
+        [[worker.oci.gcpolicy]]
+        all = true
+        maxUsedSpace = "912680550"
+        minFreeSpace = "107374182"
+        reservedSpace = "429496729"
+        "#);
+        let kept: Table = buildkitd_toml(&Base::parse(USERS, Some("keep")).unwrap(), volume(1)).parse().unwrap();
+        assert_eq!(kept, USERS.parse::<Table>().unwrap());
+    }
+
+    #[test]
+    fn what_is_no_configuration_says_where() {
+        let error = |text, gc| Base::parse(text, gc).unwrap_err().to_string();
+        assert!(error("a = [1\n", None).contains("line"), "{}", error("a = [1\n", None));
+        assert_eq!(error("worker = 1", None), "buildkitd.toml: \"worker\" must be a table");
+        assert_eq!(error("[worker]\noci = 1", None), "buildkitd.toml: \"worker.oci\" must be a table");
+        assert!(error("", Some("drop")).contains("\"drop\" is not known"));
+    }
+}

@@ -1,0 +1,33 @@
+//! The farm's manifests and certificates, compiled into the executable. Pure.
+
+use std::sync::LazyLock;
+
+use bko_core::bundle::Bundle;
+use bko_core::bundle::embedded::{self, Folder};
+use bko_core::fault::Faults;
+use include_dir::include_dir;
+
+use crate::formats::FORMATS;
+
+/// The farm's folders.
+pub static FOLDERS: [Folder; 9] = [
+    ("certs", include_dir!("$CARGO_MANIFEST_DIR/../../../certs")),
+    ("manifests/auth", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/auth")),
+    ("manifests/certificates", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/certificates")),
+    ("manifests/crd", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/crd")),
+    ("manifests/gateway", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/gateway")),
+    ("manifests/network-policies", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/network-policies")),
+    ("manifests/rbac", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/rbac")),
+    ("manifests/server", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/server")),
+    ("manifests/storage", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/storage")),
+];
+
+/// The bundle of an executable that has no other family.
+///
+/// # Errors
+/// Faults of the embedded files; a test keeps them out of a release.
+pub fn bundle() -> Result<&'static Bundle, Faults> {
+    static BUNDLE: LazyLock<Result<Bundle, Faults>> =
+        LazyLock::new(|| Bundle::parse(embedded::files(&FOLDERS), FORMATS));
+    BUNDLE.as_ref().map_err(Clone::clone)
+}

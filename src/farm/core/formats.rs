@@ -1,0 +1,121 @@
+//! Formats of the farm's values. Each is checked by the parser that will read the value. Pure.
+
+use bko_core::value::{Format, Rule};
+use serde_json::{Map, Value};
+
+use crate::defaults::ProjectDefaults;
+use crate::identity::allowlist::Pattern;
+use crate::identity::authorities;
+use crate::identity::config::{check_event, check_providers};
+use crate::scheduling::Scheduling;
+use crate::sni::Domains;
+
+/// All of them.
+pub const FORMATS: &[Format] = &[
+    Format::text("pattern", "\"*\", \"host/owner/*\" or \"host/owner/repository\"", |text| {
+        Ok(text.parse::<Pattern>().is_ok())
+    }),
+    Format::text("event", "an event such as issue_comment", |text| check_event(text).map(|()| true)),
+    Format::text("authorities", AUTHORITIES, certificates),
+    Format { name: "providers", rule: Rule::List(providers) },
+    Format { name: "domains", rule: Rule::List(domains) },
+    Format { name: "rules", rule: Rule::List(rules) },
+    Format { name: "scheduling", rule: Rule::Map(scheduling) },
+];
+
+const AUTHORITIES: &str = "certificates in PEM, at least one, that can be used";
+
+fn certificates(text: &str) -> Result<bool, String> {
+    // The text is a whole file, too long for a message.
+    if text.is_empty() || authorities::check(text).is_ok() {
+        Ok(true)
+    } else {
+        Err(format!("want {AUTHORITIES}, found none"))
+    }
+}
+
+fn providers(items: &[Value]) -> Result<(), String> {
+    check_providers(items).map_err(|faults| {
+        let faults = faults.iter().map(|(position, what)| format!("a wrong one as item {position}: {what}"));
+        format!("want identity providers, found {}", faults.collect::<Vec<_>>().join("; "))
+    })
+}
+
+fn domains(items: &[Value]) -> Result<(), String> {
+    if items.is_empty() {
+        return Ok(());
+    }
+    let names = items.iter().filter_map(Value::as_str).map(str::to_owned).collect();
+    Domains::new(names).map(drop).map_err(|error| error.to_string())
+}
+
+fn rules(items: &[Value]) -> Result<(), String> {
+    ProjectDefaults::from_values(items).map(drop).map_err(|fault| fault.to_string())
+}
+
+fn scheduling(map: &Map<String, Value>) -> Result<(), String> {
+    Value::Object(map.clone()).to_string().parse::<Scheduling>().map(drop).map_err(|error| error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use bko_core::value::ValueSpec;
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn each_format_takes_what_it_should_and_says_what_it_wants() {
+        let table: &[(&str, Value, Result<Value, &str>)] = &[
+            (
+                "type: list, items: string, format: pattern",
+                json!(["github.com/acme/*", "github.com/ac*"]),
+                Err("want \"*\", \"host/owner/*\" or \"host/owner/repository\", found \"github.com/ac*\" as item 1"),
+            ),
+            (
+                "type: list, items: map, format: providers",
+                json!([{"type": "github"}, {"type": "forgejo"}]),
+                Err(
+                    "want identity providers, found a wrong one as item 1: issuer: is missing; type \"forgejo\" needs it",
+                ),
+            ),
+            ("type: list, items: map, format: providers", json!([{"type": "github"}]), Ok(json!([{"type": "github"}]))),
+            (
+                "type: list, items: map, format: providers",
+                json!([{"type": "github", "issuer": "https://ghes.acme.example/_services/token"}]),
+                Err("want identity providers, found a wrong one as item 0: host: is missing; the issuer \
+                     \"https://ghes.acme.example/_services/token\" is not github.com's, so say whose repositories it \
+                     signs for: host: ghes.acme.example"),
+            ),
+            (
+                "type: list, items: string, format: event",
+                json!(["issue_comment", "deployment"]),
+                Ok(json!(["issue_comment", "deployment"])),
+            ),
+            ("type: list, items: string, format: event", json!(["push"]), Err("push is trusted anyway as item 0")),
+            (
+                "type: list, items: map, format: providers",
+                json!([{"type": "github", "caFile": "/ca.pem"}]),
+                Err("want identity providers, found a wrong one as item 0: caFile: nothing mounts such a file in a \
+                     cluster; put the authority into oidc.caBundle"),
+            ),
+            ("type: string, format: authorities", json!(""), Ok(json!(""))),
+            (
+                "type: string, format: authorities",
+                json!("-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"),
+                Err("want certificates in PEM, at least one, that can be used, found none"),
+            ),
+            ("type: map, format: scheduling", json!({"pinArch": false}), Ok(json!({"pinArch": false}))),
+            (
+                "type: map, format: scheduling",
+                json!({"nodeSelector": {"a": 1}}),
+                Err("nodeSelector.a: want a string, found 1"),
+            ),
+        ];
+        for (yaml, value, expected) in table {
+            let spec: ValueSpec =
+                bko_core::yaml::from_str(&format!("{{default: null, description: d, {yaml}}}")).unwrap();
+            assert_eq!(spec.bind(FORMATS).unwrap().accept(value), expected.clone().map_err(str::to_owned), "{yaml}");
+        }
+    }
+}

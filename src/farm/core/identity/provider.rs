@@ -1,0 +1,431 @@
+//! What the claims of each provider mean. Pure; no IO.
+
+use std::collections::BTreeSet;
+use std::num::NonZeroU32;
+use std::path::PathBuf;
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::claims::Claims;
+use super::url::Issuer;
+use super::{Refused, Verified};
+use crate::key::{Repo, RepositoryIds};
+
+/// The audience that clients ask for when nobody says otherwise.
+pub const AUDIENCE: &str = "buildkit-operator";
+
+/// Events of GitHub, Forgejo and Gitea that only somebody who may push can
+/// cause, and whose jobs run on a branch or a tag of the repository itself. In
+/// all others a stranger's proposal, comment or deployment may be what is built.
+pub const TRUSTED_EVENTS: [&str; 7] =
+    ["push", "workflow_dispatch", "schedule", "release", "merge_group", "repository_dispatch", "create"];
+
+/// The issuer of github.com. Enterprises there may have a path of their own below it.
+const GITHUB_ISSUER: &str = "https://token.actions.githubusercontent.com";
+
+/// Most characters of an id.
+const LONGEST_ID: usize = 64;
+
+/// A provider as it is written down.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct RawProvider {
+    #[serde(rename = "type")]
+    kind: String,
+    issuer: Option<String>,
+    audience: Option<String>,
+    repo_claim: Option<String>,
+    host: Option<String>,
+    #[serde(default)]
+    strict_unprotected_refs: bool,
+    #[serde(default)]
+    allow_non_ascii: bool,
+    ca_file: Option<PathBuf>,
+}
+
+/// A provider whose tokens are accepted.
+#[derive(Clone, Debug)]
+pub struct Provider {
+    kind: Kind,
+    /// Its type, as it is written.
+    name: String,
+    /// The issuer that signs its tokens.
+    pub issuer: Issuer,
+    /// The audience that its tokens must have.
+    pub audience: String,
+    repo_claim: String,
+    host: String,
+    allow_non_ascii: bool,
+    /// Authorities to trust for its TLS certificate, instead of the public ones.
+    pub ca_file: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    /// GitHub, Forgejo and Gitea: the same claims.
+    Actions,
+    Gitlab {
+        strict: bool,
+    },
+    Custom,
+}
+
+impl TryFrom<RawProvider> for Provider {
+    type Error = String;
+
+    /// Says which field is wrong, and what is wanted.
+    fn try_from(raw: RawProvider) -> Result<Self, String> {
+        let name = raw.kind.trim().to_owned();
+        let (kind, issuer, claim) = match name.as_str() {
+            "github" => (Kind::Actions, Some(GITHUB_ISSUER), Some("repository")),
+            "forgejo" | "gitea" => (Kind::Actions, None, Some("repository")),
+            "gitlab" => {
+                (Kind::Gitlab { strict: raw.strict_unprotected_refs }, Some("https://gitlab.com"), Some("project_path"))
+            }
+            "" => return Err("type: want github, gitlab, forgejo, gitea, or a name of your own".to_owned()),
+            _ => (Kind::Custom, None, None),
+        };
+        if raw.strict_unprotected_refs && name != "gitlab" {
+            return Err(format!("strictUnprotectedRefs: only type gitlab has protected refs, not {name:?}"));
+        }
+        let text = |field: &str, given: Option<String>, default: Option<&str>| match given.as_deref().map(str::trim) {
+            Some("") => Err(format!("{field}: is blank")),
+            Some(text) => Ok(text.to_owned()),
+            None => default.map(str::to_owned).ok_or_else(|| format!("{field}: is missing; type {name:?} needs it")),
+        };
+        let issuer: Issuer = text("issuer", raw.issuer, issuer)?.parse().map_err(|error| format!("issuer: {error}"))?;
+        let host = match name.as_str() {
+            "github" if is_github(&issuer) => Some("github.com"),
+            "github" if raw.host.is_none() => return Err(elsewhere(&issuer)),
+            "gitlab" | "forgejo" | "gitea" => Some(issuer.host()),
+            _ => None,
+        };
+        let host = text("host", raw.host, host)?;
+        if host.contains(['/', '@', '?', '#', ' ']) || Repo::normalize(&format!("{host}/x")).is_err() {
+            return Err(format!("host: want a host such as git.example.org, found {host:?}"));
+        }
+        Ok(Self {
+            kind,
+            audience: text("audience", raw.audience, Some(AUDIENCE))?,
+            repo_claim: text("repoClaim", raw.repo_claim, claim)?,
+            host,
+            allow_non_ascii: raw.allow_non_ascii,
+            ca_file: raw.ca_file,
+            issuer,
+            name,
+        })
+    }
+}
+
+/// Whether an issuer signs for repositories of github.com.
+fn is_github(issuer: &Issuer) -> bool {
+    let rest = issuer.as_str().strip_prefix(GITHUB_ISSUER);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+/// Repositories of another server must not be taken for those of github.com.
+fn elsewhere(issuer: &Issuer) -> String {
+    let host = issuer.host();
+    let host = host.strip_prefix("token.actions.").unwrap_or(host);
+    format!(
+        "host: is missing; the issuer {:?} is not github.com's, so say whose repositories it signs for: host: {host}",
+        issuer.as_str()
+    )
+}
+
+impl Provider {
+    /// Whether it uses the default audience, so that its tokens also work on any other farm that does.
+    pub fn has_default_audience(&self) -> bool {
+        self.audience == AUDIENCE
+    }
+
+    /// Derives a job's identity from verified claims.
+    pub(super) fn identity(&self, claims: &Claims, trusted_events: &BTreeSet<String>) -> Result<Verified, Refused> {
+        Ok(Verified {
+            provider: self.name.clone(),
+            subject: claims.text("sub").unwrap_or_default().chars().filter(|c| !c.is_control()).take(256).collect(),
+            repo: self.repo(claims)?,
+            untrusted: self.untrusted(claims, trusted_events),
+            pull_request: self.pull_request(claims),
+            ids: self.ids(claims)?,
+        })
+    }
+
+    fn repo(&self, claims: &Claims) -> Result<Repo, Refused> {
+        let path = claims.need_text(&self.repo_claim)?;
+        let wrong = |why: &str| Refused::Claim(format!("{} {why}", self.repo_claim));
+        let no_path = || wrong("is no path of a repository");
+        if !path.is_ascii() && !self.allow_non_ascii {
+            return Err(wrong("is not ASCII, which its provider must allow by allowNonAscii"));
+        }
+        if path.chars().any(becomes_ascii) {
+            return Err(wrong("has a letter that would be taken for one of ASCII"));
+        }
+        let plain = |c: char| c.is_alphanumeric() || matches!(c, '-' | '_' | '.' | '~' | '+');
+        let segment = |s: &str| !s.is_empty() && s != "." && s != ".." && s.chars().all(plain);
+        if path.len() > 256 || !path.split('/').all(segment) {
+            return Err(no_path());
+        }
+        let repo = Repo::normalize(&format!("{}/{path}", self.host)).map_err(|_| no_path())?;
+        // `shop.git` would be taken for `shop`, which may be somebody else's. A path that a second
+        // normalisation would change is ambiguous too.
+        let ends = path.get(path.len().saturating_sub(4)..).is_some_and(|end| end.eq_ignore_ascii_case(".git"));
+        if ends || Repo::normalize(repo.as_str()).as_ref() != Ok(&repo) {
+            return Err(wrong("ends in .git, which is no part of a repository's name"));
+        }
+        Ok(repo)
+    }
+
+    /// The ids, which survive a rename of the repository and change when another one takes its name.
+    fn ids(&self, claims: &Claims) -> Result<Option<RepositoryIds>, Refused> {
+        let (repository, owner) = match self.kind {
+            Kind::Actions => ("repository_id", "repository_owner_id"),
+            Kind::Gitlab { .. } => ("project_id", "namespace_id"),
+            Kind::Custom => return Ok(None),
+        };
+        Ok(RepositoryIds::new(id(claims, repository)?, id(claims, owner)?))
+    }
+
+    /// A missing claim makes the job untrusted, and so does an unlisted event.
+    fn untrusted(&self, claims: &Claims, trusted_events: &BTreeSet<String>) -> bool {
+        match self.kind {
+            Kind::Actions => {
+                let event = claims.text("event_name").unwrap_or_default();
+                let proposed = claims.text("ref").is_none_or(|name| name.starts_with("refs/pull/"));
+                proposed || !(TRUSTED_EVENTS.contains(&event) || trusted_events.contains(event))
+            }
+            Kind::Gitlab { strict } => {
+                let protected = claims.get("ref_protected").is_some_and(|it| it == "true" || *it == true);
+                strict && !protected
+            }
+            Kind::Custom => false,
+        }
+    }
+
+    fn pull_request(&self, claims: &Claims) -> Option<NonZeroU32> {
+        let (claim, prefix) = match self.kind {
+            Kind::Actions => ("ref", "refs/pull/"),
+            Kind::Gitlab { .. } => ("ref_path", "refs/merge-requests/"),
+            Kind::Custom => return None,
+        };
+        let (number, rest) = claims.text(claim)?.strip_prefix(prefix)?.split_once('/')?;
+        let canonical = !number.starts_with(['0', '+']) && !rest.is_empty();
+        canonical.then(|| number.parse().ok()).flatten()
+    }
+}
+
+/// Whether a non-ASCII letter lowercases to ASCII, as U+212A, the Kelvin sign, does to `k`.
+fn becomes_ascii(c: char) -> bool {
+    !c.is_ascii() && c.to_lowercase().any(|small| small.is_ascii())
+}
+
+/// A claim that is an id: text or a whole number; absent and `null` are none.
+fn id(claims: &Claims, name: &str) -> Result<Option<String>, Refused> {
+    let id = match claims.get(name) {
+        None | Some(Value::Null) => return Ok(None),
+        Some(Value::String(text)) => text.clone(),
+        Some(Value::Number(number)) if number.is_u64() => number.to_string(),
+        Some(_) => return Err(Refused::Claim(format!("{name} is no id"))),
+    };
+    let plain = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_');
+    let fits = id.len() <= LONGEST_ID && id.bytes().all(plain);
+    if fits { Ok(Some(id).filter(|id| !id.is_empty())) } else { Err(Refused::Claim(format!("{name} is no id"))) }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn provider(yaml: &str) -> Result<Provider, String> {
+        bko_core::yaml::from_str::<RawProvider>(yaml).map_err(|error| error.to_string())?.try_into()
+    }
+
+    fn identity(yaml: &str, claims: &Value, trusted: &[&str]) -> Result<(String, bool, Option<u32>), Refused> {
+        let claims = Claims::parse(claims.to_string().as_bytes()).unwrap();
+        let trusted = trusted.iter().map(|event| (*event).to_owned()).collect();
+        let verified = provider(yaml).unwrap().identity(&claims, &trusted)?;
+        Ok((verified.repo.to_string(), verified.untrusted, verified.pull_request.map(NonZeroU32::get)))
+    }
+
+    #[test]
+    fn each_provider_says_whose_code_it_is() {
+        let forgejo = "{type: forgejo, issuer: https://codeberg.org/api/actions}";
+        let gitlab = "{type: gitlab, issuer: 'https://git.acme.example:8443'}";
+        let strict = "{type: gitlab, strictUnprotectedRefs: true}";
+        let custom = "{type: acme, issuer: https://ci.acme.example, repoClaim: repo, host: git.acme.example}";
+        let push = json!({"repository": "Acme/Shop", "ref": "refs/heads/main", "event_name": "push"});
+        let with = |key: &str, value: Value| {
+            let mut claims = push.clone();
+            claims[key] = value;
+            claims
+        };
+        let merge_request =
+            json!({"project_path": "a/b/c", "ref_path": "refs/merge-requests/12/head", "ref_protected": "false"});
+        for (yaml, claims, want) in [
+            ("{type: github}", push.clone(), ("github.com/acme/shop", false, None)),
+            ("{type: github, host: ghe.acme.example}", push.clone(), ("ghe.acme.example/acme/shop", false, None)),
+            (forgejo, push.clone(), ("codeberg.org/acme/shop", false, None)),
+            (forgejo, with("ref", json!("refs/pull/7/head")), ("codeberg.org/acme/shop", true, Some(7))),
+            ("{type: github}", with("ref", json!("refs/pull/7/merge")), ("github.com/acme/shop", true, Some(7))),
+            ("{type: github}", with("ref", json!("refs/pull/07/merge")), ("github.com/acme/shop", true, None)),
+            ("{type: github}", with("ref", json!("refs/pull/99999999999/merge")), ("github.com/acme/shop", true, None)),
+            ("{type: github}", with("ref", json!("refs/pull/-1/merge")), ("github.com/acme/shop", true, None)),
+            ("{type: github}", with("ref", json!(null)), ("github.com/acme/shop", true, None)),
+            ("{type: github}", with("event_name", json!("pull_request_target")), ("github.com/acme/shop", true, None)),
+            ("{type: github}", with("event_name", json!("issue_comment")), ("github.com/acme/shop", true, None)),
+            ("{type: github}", with("event_name", json!("workflow_run")), ("github.com/acme/shop", true, None)),
+            (gitlab, merge_request.clone(), ("git.acme.example/a/b/c", false, Some(12))),
+            (strict, merge_request, ("gitlab.com/a/b/c", true, Some(12))),
+            (strict, json!({"project_path": "a/b", "ref_protected": "true"}), ("gitlab.com/a/b", false, None)),
+            (strict, json!({"project_path": "a/b", "ref_protected": true}), ("gitlab.com/a/b", false, None)),
+            (strict, json!({"project_path": "a/b"}), ("gitlab.com/a/b", true, None)),
+            (
+                custom,
+                json!({"repo": "acme/shop", "ref": "refs/pull/7/merge"}),
+                ("git.acme.example/acme/shop", false, None),
+            ),
+        ] {
+            let got = identity(yaml, &claims, &[]).unwrap();
+            assert_eq!((got.0.as_str(), got.1, got.2), want, "{yaml} {claims}");
+        }
+        // Only listed events are trusted. A missing or non-text event is not.
+        for event in TRUSTED_EVENTS {
+            assert!(!identity("{type: github}", &with("event_name", json!(event)), &[]).unwrap().1, "{event}");
+            assert!(identity("{type: github}", &with("ref", json!("refs/pull/7/merge")), &[event]).unwrap().1);
+        }
+        for event in [
+            json!(null),
+            json!(["push"]),
+            json!({"push": true}),
+            json!(7),
+            json!(""),
+            json!("Push"),
+            json!("push "),
+            json!("issues"),
+            json!("discussion_comment"),
+            json!("deployment_status"),
+            json!("pull_request"),
+            json!("dynamic"),
+        ] {
+            for yaml in ["{type: github}", forgejo] {
+                assert!(identity(yaml, &with("event_name", event.clone()), &[]).unwrap().1, "{yaml} {event}");
+            }
+        }
+        let mut silent = push.clone();
+        silent.as_object_mut().unwrap().remove("event_name");
+        assert!(identity("{type: github}", &silent, &[]).unwrap().1, "no event at all");
+        assert!(!identity("{type: github}", &with("event_name", json!("deployment")), &["deployment"]).unwrap().1);
+        let target = with("event_name", json!("pull_request_target"));
+        assert!(!identity("{type: github}", &target, &["pull_request_target"]).unwrap().1);
+        assert!(identity("{type: github}", &target, &["workflow_run"]).unwrap().1);
+    }
+
+    #[test]
+    fn a_claim_that_is_no_path_gives_no_repository() {
+        for repo in [
+            "",
+            " ",
+            "acme//shop",
+            "/acme",
+            "acme/",
+            "../secret",
+            "a/./b",
+            "a b/c",
+            "a\u{0}/b",
+            "u@h/x",
+            "h:1/x",
+            "a?b",
+            "a#b",
+            "a\\b",
+            "https://x/y",
+            "acme/shop.git",
+            "acme/shop.GIT",
+            "acme/shop.git.git",
+            "acme/shop/.git",
+            "acme/.git",
+            "team/\u{212a}it",
+            "\u{130}/shop",
+            "acme/sh\u{f6}p",
+        ] {
+            let claims = json!({"repository": repo, "ref": "refs/heads/main"});
+            assert!(matches!(identity("{type: github}", &claims, &[]), Err(Refused::Claim(_))), "{repo:?}");
+        }
+        // A provider may have letters of all alphabets; none of them becomes one of ASCII.
+        let unicode = "{type: acme, issuer: https://ci.acme.example, repoClaim: repository, host: git.acme.example, \
+                       allowNonAscii: true}";
+        let claims = json!({"repository": "Acme/Sh\u{d6}p"});
+        assert_eq!(identity(unicode, &claims, &[]).unwrap().0, "git.acme.example/acme/sh\u{f6}p");
+        for repo in ["team/\u{212a}it", "\u{130}/shop", "acme/sh\u{f6}p.git"] {
+            assert!(identity(unicode, &json!({"repository": repo}), &[]).is_err(), "{repo:?}");
+        }
+        for repo in [json!(null), json!(7), json!(["acme/shop"])] {
+            let claims = json!({"repository": repo, "ref": "refs/heads/main"});
+            assert!(identity("{type: github}", &claims, &[]).is_err(), "{repo}");
+        }
+    }
+
+    #[test]
+    fn what_is_missing_or_wrong_is_named() {
+        for (yaml, want) in [
+            ("{type: forgejo}", "issuer: is missing; type \"forgejo\" needs it"),
+            ("{type: acme, issuer: https://ci.acme.example}", "host: is missing; type \"acme\" needs it"),
+            ("{type: acme, issuer: https://a.b, host: a.b}", "repoClaim: is missing; type \"acme\" needs it"),
+            ("{type: github, audience: ' '}", "audience: is blank"),
+            (
+                "{type: github, issuer: https://ghes.acme.example/_services/token}",
+                "host: is missing; the issuer \"https://ghes.acme.example/_services/token\" is not github.com's, so say \
+                 whose repositories it signs for: host: ghes.acme.example",
+            ),
+            (
+                "{type: github, issuer: https://token.actions.acme.ghe.com}",
+                "host: is missing; the issuer \"https://token.actions.acme.ghe.com\" is not github.com's, so say whose \
+                 repositories it signs for: host: acme.ghe.com",
+            ),
+            (
+                "{type: github, issuer: https://token.actions.githubusercontent.com.evil.example}",
+                "host: is missing; the issuer \"https://token.actions.githubusercontent.com.evil.example\" is not \
+                 github.com's, so say whose repositories it signs for: host: githubusercontent.com.evil.example",
+            ),
+            ("{type: github, host: a/b}", "host: want a host such as git.example.org, found \"a/b\""),
+            (
+                "{type: github, issuer: http://a.b}",
+                "issuer: want an https URL in ASCII with a lower-case host and without user, query or fragment, \
+                 found \"http://a.b\"",
+            ),
+            (
+                "{type: github, strictUnprotectedRefs: true}",
+                "strictUnprotectedRefs: only type gitlab has protected refs, not \"github\"",
+            ),
+        ] {
+            assert_eq!(provider(yaml).unwrap_err(), want, "{yaml}");
+        }
+        let enterprise = "{type: github, issuer: https://token.actions.githubusercontent.com/acme}";
+        assert_eq!(provider(enterprise).unwrap().host, "github.com");
+        assert!(provider("{type: github, isuer: x}").unwrap_err().contains("unknown field `isuer`"));
+    }
+
+    #[test]
+    fn ids_are_those_of_the_tokens_repository() {
+        let ids = |yaml: &str, claims: Value| {
+            let mut all = json!({"repository": "acme/shop", "project_path": "acme/shop"});
+            all.as_object_mut().unwrap().extend(claims.as_object().unwrap().clone());
+            let claims = Claims::parse(all.to_string().as_bytes()).unwrap();
+            let verified = provider(yaml).unwrap().identity(&claims, &BTreeSet::new());
+            verified.map(|verified| verified.ids.map(|ids| ids.to_string()).unwrap_or_default())
+        };
+        let (github, gitlab) = ("{type: github}", "{type: gitlab}");
+        let both = json!({"repository_id": "74", "repository_owner_id": "65"});
+        assert_eq!(ids(github, both.clone()).unwrap(), "repository 74 of owner 65");
+        assert_eq!(ids(github, json!({"repository_id": 74})).unwrap(), "repository 74");
+        assert_eq!(ids(github, json!({"repository_id": null})).unwrap(), "");
+        assert_eq!(ids(gitlab, json!({"project_id": "22", "namespace_id": "7"})).unwrap(), "repository 22 of owner 7");
+        assert_eq!(ids(gitlab, both.clone()).unwrap(), "", "another provider's claims");
+        assert_eq!(ids("{type: a, issuer: https://a.b, repoClaim: repository, host: a.b}", both).unwrap(), "");
+        for odd in [json!([74]), json!(-1), json!(1.5), json!(true), json!("7 4"), json!("7".repeat(65))] {
+            assert!(matches!(ids(github, json!({"repository_id": odd})), Err(Refused::Claim(_))), "{odd}");
+        }
+    }
+}

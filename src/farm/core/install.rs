@@ -1,0 +1,50 @@
+//! The farm as the installer sees it.
+//!
+//! In: a rendered installation, and what a cluster showed. Out: [`FAMILY`]. IO: only in `probe`.
+
+mod admission;
+pub mod caches;
+pub mod check;
+pub mod daemon;
+pub mod dns;
+mod helm_values;
+pub mod preflight;
+mod risks;
+pub mod server_config;
+mod storage;
+
+use bko_core::family::{Data, Family, Predecessor, Work};
+use serde_json::Value;
+
+use crate::names::{GROUP, LEASE};
+use crate::{bundle, formats};
+
+/// The build farm.
+pub const FAMILY: Family = Family {
+    name: "farm",
+    group: GROUP,
+    folders: &bundle::FOLDERS,
+    formats: formats::FORMATS,
+    validate: server_config::check,
+    requirements: preflight::requirements,
+    check: preflight::check,
+    work: Some(Work { plural: "builds", is_running: has_builds }),
+    data: Some(Data {
+        singular: "cache",
+        plural: "caches",
+        selector: "app.kubernetes.io/name=buildkit-operator,app.kubernetes.io/component=buildkitd",
+    }),
+    predecessor: Some(Predecessor {
+        chart: "buildkit-operator",
+        components: &["buildd", "gateway"],
+        lease: LEASE,
+        leaders: "app.kubernetes.io/name=buildkit-operator,app.kubernetes.io/component=buildd",
+        values: helm_values::map,
+        open: |values| (values.get("auth.open") == Some(&Value::Bool(true))).then_some(helm_values::OPEN),
+    }),
+};
+
+/// Whether builds are registered with a project.
+fn has_builds(project: &Value) -> bool {
+    project.pointer("/status/inflight").and_then(Value::as_array).is_some_and(|running| !running.is_empty())
+}

@@ -1,0 +1,26 @@
+//! The farm's checks, and their places in a report.
+
+use bko_core::preflight::Check;
+
+/// Where caches are kept.
+pub const STORAGE_CLASS: Check = Check::new(30, "storage-class");
+/// Whether caches can be enlarged by hand.
+pub const VOLUME_EXPANSION: Check = Check::new(40, "volume-expansion");
+/// Whether caches can be made from snapshots.
+pub const SNAPSHOTS: Check = Check::new(50, "snapshots");
+/// The runtime class of the sandbox.
+pub const RUNTIME_CLASS: Check = Check::new(60, "runtime-class");
+/// Pod Security level of the namespaces.
+pub const POD_SECURITY: Check = Check::new(110, "pod-security");
+/// Whether it takes a daemon's pod, and as it is.
+pub const DAEMON_PODS: Check = Check::new(130, "daemon-pods");
+/// Whether the routing API is open to everybody.
+pub const ACCESS: Check = Check::new(150, "access");
+/// Whether a step that wants too much memory ends its daemon.
+pub const MEMORY_LIMITS: Check = Check::new(160, "memory-limits");
+/// Whether the routing API answers.
+pub const ROUTE: Check = Check::new(210, "route");
+/// Whether names below the gateway's domains lead to the gateway.
+pub const DNS: Check = Check::new(220, "dns");
+/// Whether caches have room.
+pub const CACHES: Check = Check::new(230, "caches");

@@ -1,0 +1,105 @@
+//! What the farm needs of a cluster, and what it makes of the answers. Pure.
+
+use bko_core::manifest::Rendered;
+use bko_core::preflight::access::Permission;
+use bko_core::preflight::requirements::{Listed, Observed, Requirements};
+use bko_core::preflight::{Finding, namespaces};
+use serde_json::Value;
+
+use super::storage::{self, Caches};
+use super::{admission, check, daemon, risks};
+use crate::names::GROUP;
+use crate::settings::Settings;
+
+/// The routing API's Service, as the API server's proxy names it.
+pub const ROUTE_SERVICE: &str = "http:buildkit-operator-buildd:http";
+
+/// Group and plural of a cluster-wide resource in version `v1`.
+#[derive(Clone, Copy)]
+struct Classes(&'static str, &'static str);
+
+const STORAGE: Classes = Classes("storage.k8s.io", "storageclasses");
+const SNAPSHOT: Classes = Classes("snapshot.storage.k8s.io", "volumesnapshotclasses");
+const RUNTIME: Classes = Classes("node.k8s.io", "runtimeclasses");
+
+impl Classes {
+    fn path(self) -> String {
+        format!("/apis/{}/v1/{}", self.0, self.1)
+    }
+
+    fn permission(self) -> Permission {
+        Permission { namespace: None, group: self.0.into(), resource: self.1.into(), name: None, verb: "list".into() }
+    }
+
+    fn listing(self) -> String {
+        format!("list {}.{}", self.1, self.0)
+    }
+}
+
+fn projects(settings: &Settings) -> String {
+    format!("/apis/{GROUP}/v1alpha1/namespaces/{}/buildprojects", settings.namespace)
+}
+
+pub(super) fn requirements(rendered: &Rendered) -> Requirements {
+    let mut needs = Requirements::default();
+    needs.permissions.extend([STORAGE, SNAPSHOT, RUNTIME].map(Classes::permission));
+    needs.permissions.push(Permission {
+        namespace: Some(rendered.operator_namespace.clone()),
+        group: String::new(),
+        resource: "services/proxy".into(),
+        name: Some(ROUTE_SERVICE.into()),
+        verb: "get".into(),
+    });
+    let Some(settings) = daemon::settings(rendered) else { return needs };
+    needs.pods = daemon::trials(&settings);
+    needs.lists.insert(projects(&settings));
+    if Caches::of(&settings) != Caches::Ephemeral {
+        needs.lists.extend([STORAGE.path(), SNAPSHOT.path()]);
+    }
+    needs.lists.extend(settings.sandbox.as_ref().map(|_| RUNTIME.path()));
+    needs
+}
+
+pub(super) fn check(rendered: &Rendered, observed: &Observed) -> Vec<Finding> {
+    let Some(settings) = daemon::settings(rendered) else { return Vec::new() };
+    let mut findings = volumes(rendered, observed, Caches::of(&settings));
+    findings.extend(risks::access(rendered));
+    findings.extend(settings.sandbox.as_ref().map(|sandbox| match observed.list(&RUNTIME.path()) {
+        Listed::Items(live) => {
+            admission::runtime_class(&sandbox.runtime_class, &with_ours(live, rendered, "RuntimeClass"))
+        }
+        Listed::Forbidden | Listed::Unserved => check::RUNTIME_CLASS.unseen(&RUNTIME.listing()),
+    }));
+    findings.extend(match observed.list(&projects(&settings)) {
+        Listed::Items(projects) => risks::memory_limits(rendered, projects),
+        Listed::Unserved => risks::memory_limits(rendered, &[]),
+        Listed::Forbidden => Some(check::MEMORY_LIMITS.unseen(&format!("list buildprojects.{GROUP}"))),
+    });
+    let namespace = observed.namespaces.get(&settings.namespace);
+    if !namespace.is_some_and(namespaces::is_terminating) {
+        findings.push(admission::pod_security(rendered, &settings.namespace, namespace));
+    }
+    findings
+}
+
+fn volumes(rendered: &Rendered, observed: &Observed, caches: Caches<'_>) -> Vec<Finding> {
+    if caches == Caches::Ephemeral {
+        return storage::classes(caches, &[]);
+    }
+    let mut findings = match observed.list(&STORAGE.path()) {
+        Listed::Items(live) => storage::classes(caches, &with_ours(live, rendered, "StorageClass")),
+        Listed::Forbidden | Listed::Unserved => vec![check::STORAGE_CLASS.unseen(&STORAGE.listing())],
+    };
+    findings.extend(match observed.list(&SNAPSHOT.path()) {
+        Listed::Items(live) => storage::snapshots(caches, Some(&with_ours(live, rendered, "VolumeSnapshotClass"))),
+        Listed::Unserved => storage::snapshots(caches, None),
+        Listed::Forbidden => Some(check::SNAPSHOTS.unseen(&SNAPSHOT.listing())),
+    });
+    findings
+}
+
+/// Live objects, and those of their kind that come with the installation.
+fn with_ours(live: &[Value], rendered: &Rendered, kind: &str) -> Vec<Value> {
+    let ours = rendered.objects.iter().filter(|object| object.id.kind == kind).map(|object| &*object.body);
+    live.iter().chain(ours).cloned().collect()
+}

@@ -1,0 +1,50 @@
+//! The build farm's decisions, shared by the controller and by `up`.
+//!
+//! In: projects, what was observed of their daemons, the time. Out: objects,
+//! status, steps. IO: none; this crate depends on neither tokio nor a Kubernetes client.
+//!
+//! | | |
+//! |---|---|
+//! | [`config`], [`settings`], [`defaults`] | how the farm is configured |
+//! | [`key`], [`identity`], [`tenancy`], [`sni`] | who asks, and for which daemon |
+//! | [`api`], [`validate`], [`build`] | a project → its objects |
+//! | [`lifecycle`], [`pass`], [`roll`], [`activity`] | when a daemon runs, rolls and stops |
+//! | [`health`], [`availability`], [`status`], [`status_ops`], [`events`] | what is reported of it |
+//! | [`provisioner`] | the trait between the routing API and both kinds of farm |
+//! | [`install`] | the farm as the installer sees it |
+
+pub mod activity;
+pub mod api;
+pub mod availability;
+pub mod build;
+pub mod bundle;
+pub mod config;
+pub mod defaults;
+pub mod event_hints;
+pub mod events;
+pub mod formats;
+pub mod health;
+pub mod identity;
+pub mod install;
+pub mod key;
+pub mod lifecycle;
+pub mod names;
+pub mod observation;
+pub mod pass;
+pub mod project;
+pub mod provisioner;
+pub mod roll;
+pub mod rootless_advice;
+pub mod scheduling;
+pub mod settings;
+pub mod sni;
+pub mod status;
+pub mod status_ops;
+pub mod tenancy;
+pub mod unplaced;
+pub mod validate;
+
+// The derives of `kube-derive` name these through `kube`, which would bring its client into this crate.
+extern crate self as kube;
+use kube_core as core;
+use kube_derive::KubeSchema;

@@ -1,0 +1,139 @@
+//! The configuration in the form that decisions use. Plain values.
+
+use std::time::Duration;
+
+use bko_core::arch::Arch;
+use bko_core::clock::Clock;
+
+pub use crate::config::CacheKind;
+use crate::config::{CertsLayout, FarmConfig, Proxy};
+use crate::defaults::ProjectDefaults;
+use crate::scheduling::Scheduling;
+
+/// Settings of the controller and of the projects that it makes.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    /// Namespace of projects and daemons.
+    pub namespace: String,
+    /// Port that daemons serve on.
+    pub port: u16,
+    /// Image of the daemon.
+    pub daemon_image: String,
+    /// Where untrusted builds run, when they have a sandbox.
+    pub sandbox: Option<Sandbox>,
+    /// On which nodes daemons run.
+    pub scheduling: Scheduling,
+    /// CPU that a daemon's container asks for; by tier when absent.
+    pub cpu_request: Option<String>,
+    /// Memory that it asks for; by tier when absent.
+    pub memory_request: Option<String>,
+    /// Image of the companion beside each daemon; none runs when absent.
+    pub companion: Option<String>,
+    /// Architectures of that image; any when empty.
+    pub companion_architectures: Vec<Arch>,
+    /// Variables by which daemons find their proxies.
+    pub proxy: Vec<(String, String)>,
+    /// Authorities in PEM that daemons believe of registries beside the public ones; none when empty.
+    pub registry_ca: String,
+    /// Secret with `ca.pem`, `cert.pem`, `key.pem` of the daemons.
+    pub certs_secret: String,
+    /// Whether it has cert-manager's keys instead: `ca.crt`, `tls.crt`, `tls.key`.
+    pub cert_manager_certs: bool,
+    /// StorageClass stamped on new projects; the cluster's default when absent.
+    pub storage_class: Option<String>,
+    /// Where caches are kept.
+    pub cache_kind: CacheKind,
+    /// Cache size stamped on new projects, in GiB.
+    pub cache_volume_gi: i32,
+    /// Idle timeout stamped on new projects.
+    pub idle: Duration,
+    /// What new projects begin with instead, by rules.
+    pub project_defaults: ProjectDefaults,
+    /// Secrets with which the images of daemons are pulled.
+    pub pull_secrets: Vec<String>,
+    /// Idle timeout of forks.
+    pub fork_idle: Duration,
+    /// How long a pod that no node could ever take waits before routes are told.
+    pub unschedulable: Duration,
+    /// Longest idle timeout that a busy project may earn; zero switches that off.
+    pub adaptive_idle_max: Duration,
+    /// Age at which an in-flight entry expires.
+    pub max_build: Duration,
+    /// Age from which an entry may expire that neither a build nor a stream stands behind; never when absent.
+    pub unused_entry: Option<Duration>,
+    /// Domain and port of the gateway, when clients come through it.
+    pub gateway: Option<(String, u16)>,
+    /// Builds that may be in flight at once on one project.
+    pub max_inflight: usize,
+    /// Projects that one repository may have, and forks at once; any number when zero.
+    pub max_projects_per_repository: usize,
+    /// For how long after a route or a prewarm a dial alone may wake the daemon; never when zero.
+    pub wake_window: Duration,
+    /// The clock by which decisions are dated.
+    pub clock: Clock,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        FarmConfig::defaults().into()
+    }
+}
+
+impl From<&FarmConfig> for Settings {
+    fn from(config: &FarmConfig) -> Self {
+        let FarmConfig { daemon, cache, certs, projects, forks, gateway, .. } = config;
+        let some = |text: &String| (!text.is_empty()).then(|| text.clone());
+        let seconds = |seconds: u32| Duration::from_secs(seconds.into());
+        Self {
+            namespace: config.namespaces.builds.clone(),
+            port: daemon.port,
+            daemon_image: daemon.image.clone(),
+            sandbox: some(&forks.sandbox.runtime_class)
+                .map(|runtime_class| Sandbox { runtime_class, image: some(&forks.sandbox.image) }),
+            cpu_request: some(&daemon.requests.cpu),
+            memory_request: some(&daemon.requests.memory),
+            scheduling: daemon.scheduling.clone(),
+            companion: some(&config.image),
+            companion_architectures: config.images.architectures.clone(),
+            proxy: variables(&config.proxy),
+            registry_ca: String::new(),
+            certs_secret: certs.daemon_secret_name.clone(),
+            cert_manager_certs: certs.layout == CertsLayout::Tls,
+            storage_class: some(&cache.storage_class),
+            cache_kind: cache.kind,
+            cache_volume_gi: cache.size_gi,
+            idle: seconds(projects.idle_seconds),
+            project_defaults: ProjectDefaults::default(),
+            pull_secrets: config.image_pull_secrets.clone(),
+            fork_idle: seconds(forks.idle_seconds),
+            unschedulable: seconds(daemon.unschedulable_wait_seconds),
+            adaptive_idle_max: seconds(config.adaptive_idle.max_seconds),
+            max_build: seconds(config.max_build_seconds),
+            unused_entry: Some(seconds(config.unused_entry_seconds)).filter(|age| !age.is_zero()),
+            gateway: gateway.domains.first().map(|domain| (domain.clone(), gateway.external_port)),
+            max_inflight: super::api::MAX_INFLIGHT,
+            max_projects_per_repository: projects.max_per_repository.into(),
+            wake_window: gateway.wake_window,
+            clock: Clock::default(),
+        }
+    }
+}
+
+/// The variables that Go's HTTP client reads.
+fn variables(proxy: &Proxy) -> Vec<(String, String)> {
+    let all = [
+        ("HTTP_PROXY", proxy.http.clone()),
+        ("HTTPS_PROXY", proxy.https.clone()),
+        ("NO_PROXY", proxy.no_proxy.join(",")),
+    ];
+    all.into_iter().filter(|(_, value)| !value.is_empty()).map(|(name, value)| (name.to_owned(), value)).collect()
+}
+
+/// A machine of its own for every daemon of untrusted builds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Sandbox {
+    /// The runtime class that makes it, for example of Kata Containers.
+    pub runtime_class: String,
+    /// Image of the daemon within, when it is not the usual one for root.
+    pub image: Option<String>,
+}

@@ -1,0 +1,48 @@
+//! The farm on one host: the same decisions as in a cluster, over a local store and processes of
+//! this host.
+//!
+//! In: the flags of `up`, and build requests. Out: running daemons with their caches. IO: the state
+//! folder, processes, cgroups and sockets.
+//!
+//! `writer` owns the projects and makes every change persistent (`store`, `journal`); [`index`] is
+//! what everything else reads. `keeper` carries out, per project, what the pure decisions of the
+//! build farm say; [`farm`] is the [`Provisioner`](bko_farm_core::provisioner::Provisioner). [`runtime`]
+//! and [`storage`] know how daemons are run and caches kept: other backends belong there; [`steps`]
+//! isolates build steps from the host. Pure: [`address`], [`layout`], [`record`], [`recovery`],
+//! [`configuration`], [`budget::plan`], [`cgroup::place`].
+
+mod activity;
+pub mod address;
+pub mod args;
+pub mod budget;
+pub mod certificates;
+pub mod cgroup;
+pub mod client;
+pub mod clock;
+pub mod configuration;
+pub mod control;
+pub mod disk;
+pub mod environment;
+pub mod farm;
+pub mod fetch;
+mod files;
+pub mod folder;
+pub mod index;
+pub mod journal;
+pub mod layout;
+pub mod lock;
+pub mod log;
+pub mod mounts;
+pub mod process;
+pub mod procfs;
+pub mod programs;
+pub mod record;
+pub mod recovery;
+pub mod runtime;
+pub mod shared;
+pub mod steps;
+pub mod storage;
+pub mod store;
+pub mod supervisor;
+pub mod up;
+pub mod writer;

@@ -1,0 +1,269 @@
+//! Flags of `bko-install up`.
+//!
+//! In: the command line and the environment. Out: typed settings. IO: none beyond clap's.
+
+mod values;
+
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use bko_core::names::domain_or_nothing;
+use bko_engine::runtime::listen::ListenAddress;
+use bko_farm_core::config::{FarmConfig, description};
+use bko_farm_core::names::DAEMON_PORT;
+use bko_farm_core::settings::Settings;
+use clap::Args;
+
+use super::layout::LayoutError;
+use super::storage::Kind;
+use super::{environment, runtime};
+use crate::gateway::LimitArgs;
+use crate::route::RouteArgs;
+pub use values::{Buildkit, GatewayListen};
+
+/// Where the state folder is.
+#[derive(Clone, Debug, Args)]
+pub struct StateArgs {
+    /// Folder of everything that the farm keeps [default: /var/lib/bko for root, else ~/.local/state/bko]
+    // An empty variable counts as unset. clap's own path parser would refuse it.
+    #[arg(long, env = "BKO_STATE_DIR", value_name = "DIR")]
+    pub state_dir: Option<OsString>,
+    /// Where an ordinary user's programs keep state.
+    #[arg(long, env = "XDG_STATE_HOME", hide = true, hide_env = true)]
+    pub xdg_state_home: Option<OsString>,
+    /// An ordinary user's home.
+    #[arg(long, env = "HOME", hide = true, hide_env = true)]
+    pub home: Option<OsString>,
+}
+
+impl StateArgs {
+    /// The folder that is named, if one is.
+    pub fn named(&self) -> Option<PathBuf> {
+        self.state_dir.as_ref().filter(|folder| !folder.is_empty()).map(PathBuf::from)
+    }
+
+    /// The user's home, if that is known.
+    pub fn home(&self) -> Option<PathBuf> {
+        self.home.as_ref().map(PathBuf::from).filter(|home| home.is_absolute())
+    }
+
+    /// The folder, for a user.
+    ///
+    /// # Errors
+    /// None is named, and there is no home to keep it in.
+    pub fn folder(&self, uid: u32) -> Result<PathBuf, LayoutError> {
+        match self.named() {
+            Some(folder) => return Ok(std::path::absolute(&folder).unwrap_or(folder)),
+            None if uid == 0 => return Ok("/var/lib/bko".into()),
+            None => {}
+        }
+        let xdg = self.xdg_state_home.as_ref().map(PathBuf::from).filter(|path| path.is_absolute());
+        let home = xdg.or_else(|| Some(self.home()?.join(".local/state")));
+        home.map(|state| state.join("bko")).ok_or(LayoutError::NoHome)
+    }
+}
+
+/// Flags of `bko-install up`.
+#[derive(Clone, Debug, Args)]
+pub struct UpArgs {
+    /// Where everything is kept.
+    #[command(flatten)]
+    pub state: StateArgs,
+    /// Address that builds connect to; lo:PORT is every loopback address of this host
+    #[arg(long, value_name = "ADDRESS", default_value_t = GatewayListen::Loopback(DAEMON_PORT))]
+    pub listen: GatewayListen,
+    /// Domain whose names `buildkitd-<key>.<domain>` and `api.<domain>` lead here; loopback addresses without one
+    #[arg(long, env = "BUILDKIT_OPERATOR_GATEWAY_DOMAIN", value_name = "DOMAIN", default_value = "",
+          value_parser = domain_or_nothing)]
+    pub domain: String,
+    /// Loopback address of the routing API, without TLS, beside its socket in the state folder; other hosts use
+    /// `https://api.<domain>`
+    #[arg(long, value_name = "ADDRESS")]
+    pub api_listen: Option<ListenAddress>,
+    /// Address of /metrics, /healthz and /readyz, without authentication, in addition to
+    /// `control.sock` in the state folder
+    #[arg(long, value_name = "ADDRESS")]
+    pub metrics_addr: Option<ListenAddress>,
+    /// How long builds may go on after the first Ctrl-C or SIGTERM; the second ends them
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = humantime::parse_duration)]
+    pub drain: Duration,
+    /// The value `gateway.wakesPerSource`.
+    #[arg(long, value_name = "N", default_value_t = FarmConfig::defaults().gateway.wakes_per_source,
+          help = description("gateway.wakesPerSource"))]
+    pub wakes_per_source: u32,
+    /// The value `gateway.streamIdle`.
+    #[arg(long, value_name = "DURATION", default_value_t = FarmConfig::defaults().gateway.stream_idle.into(),
+          help = description("gateway.streamIdle"))]
+    pub stream_idle: humantime::Duration,
+    /// How much at once.
+    #[command(flatten)]
+    pub limits: LimitArgs,
+    /// How daemons are run.
+    #[command(flatten)]
+    pub daemons: DaemonArgs,
+    /// When daemons go.
+    #[command(flatten)]
+    pub life: LifeArgs,
+    /// Flags of the routing API.
+    #[command(flatten)]
+    pub route: RouteArgs,
+}
+
+/// How daemons are run.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Daemons")]
+pub struct DaemonArgs {
+    /// How daemons are run
+    #[arg(long, value_enum, default_value_t)]
+    pub runtime: runtime::Kind,
+    /// Cgroup below which each daemon has its own [default: this process's, at the top with cgroup v1; "" for none]
+    #[arg(long, value_name = "PATH")]
+    pub cgroup: Option<String>,
+    /// Which BuildKit the daemons run: auto is the buildkitd of PATH, else that of the stock image;
+    /// or a file, a folder, an image
+    #[arg(long, value_name = "auto|PATH|IMAGE", default_value_t = Buildkit::Auto)]
+    pub buildkit: Buildkit,
+    /// Registry that has the same images, such as mirror.example.org/hub
+    #[arg(long, value_name = "REGISTRY")]
+    pub buildkit_mirror: Option<String>,
+    /// Where Docker keeps credentials of registries.
+    #[arg(long, env = "DOCKER_CONFIG", hide = true, hide_env = true)]
+    pub docker_config: Option<OsString>,
+    /// Base buildkitd.toml for all daemons
+    #[arg(long, value_name = "FILE")]
+    pub buildkitd_config: Option<PathBuf>,
+    /// Port that daemons listen on, each on a loopback address of its own
+    #[arg(long, value_name = "PORT", default_value_t = DAEMON_PORT + 1)]
+    pub daemon_port: u16,
+    /// How caches are kept
+    #[arg(long, value_enum, default_value_t = Kind::Auto)]
+    pub storage: Kind,
+    /// Size of a cache, in GiB
+    #[arg(long, value_name = "GIB", default_value_t = FarmConfig::defaults().cache.size_gi,
+          value_parser = clap::value_parser!(i32).range(1..))]
+    pub cache_volume_gi: i32,
+    /// Bytes that all caches may have together, such as 200Gi; the least recently used are pruned first
+    #[arg(long, value_name = "BYTES", value_parser = values::bytes)]
+    pub cache_budget: Option<u64>,
+    /// How often caches are added up for the budget
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = humantime::parse_duration, hide = true)]
+    pub cache_budget_every: Duration,
+    /// Seconds between snapshots of a cache, taken when its daemon goes to zero; 0 takes none
+    #[arg(long, value_name = "SECONDS", default_value_t = 0)]
+    pub snapshot_every_seconds: u32,
+    /// Snapshots to keep of each cache
+    #[arg(long, value_name = "N", default_value_t = 3)]
+    pub keep_snapshots: usize,
+    /// Let untrusted builds run beside others, with only process isolation between them
+    #[arg(long)]
+    pub allow_unisolated_forks: bool,
+    /// Variable that daemons get beside PATH, HOME, proxies and the like; may be repeated. Steps of builds do not see it
+    #[arg(long, value_name = "NAME", value_parser = environment::name)]
+    pub daemon_env: Vec<String>,
+    /// Let builds use this host's network, with its loopback services, daemons of other projects, and its cloud's
+    /// metadata
+    #[arg(long)]
+    pub allow_host_network: bool,
+    /// Let steps see all processes of this host, and signal those of the user who runs this; only
+    /// for hosts where rootless steps cannot get their own process namespace
+    #[arg(long)]
+    pub allow_host_processes: bool,
+    /// TCP port of 127.0.0.1 that builds may reach, such as that of a registry on this host; may be repeated
+    #[arg(long, value_name = "PORT", conflicts_with = "allow_host_network",
+          value_parser = clap::value_parser!(u16).range(1..))]
+    pub host_port: Vec<u16>,
+    /// Where programs are looked for.
+    #[arg(long, env = "PATH", hide = true, hide_env = true, default_value = "/usr/local/bin:/usr/bin:/bin")]
+    pub path: std::ffi::OsString,
+}
+
+/// When daemons go, and when builds stop holding them.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Lifecycle")]
+pub struct LifeArgs {
+    /// The value `projects.idleSeconds`.
+    #[arg(long, value_name = "SECONDS", default_value_t = FarmConfig::defaults().projects.idle_seconds,
+          help = description("projects.idleSeconds"))]
+    pub idle_seconds: u32,
+    /// Seconds without a build after which the daemon of untrusted builds goes to zero; its cache goes with it, when it
+    /// is 90 seconds old
+    #[arg(long, value_name = "SECONDS", default_value_t = FarmConfig::defaults().forks.idle_seconds)]
+    pub fork_idle_seconds: u32,
+    /// The value `adaptiveIdle.maxSeconds`.
+    #[arg(long, value_name = "SECONDS", default_value_t = FarmConfig::defaults().adaptive_idle.max_seconds,
+          help = description("adaptiveIdle.maxSeconds"))]
+    pub adaptive_idle_max_seconds: u32,
+    /// The value `maxBuildSeconds`.
+    #[arg(long, value_name = "SECONDS", default_value_t = FarmConfig::defaults().max_build_seconds,
+          value_parser = clap::value_parser!(u32).range(1..),
+          help = description("maxBuildSeconds"))]
+    pub max_build_seconds: u32,
+    /// Age in seconds from which it may do so sooner, when neither a build nor a stream is there; 0 waits for the
+    /// full age
+    #[arg(long, value_name = "SECONDS", default_value_t = FarmConfig::defaults().unused_entry_seconds)]
+    pub unused_entry_seconds: u32,
+    /// Builds that may be in flight at once on one project
+    #[arg(long, value_name = "N", default_value_t = 2000, value_parser = clap::value_parser!(u16).range(1..=2000))]
+    pub max_inflight: u16,
+    /// The value `projects.maxPerRepository`.
+    #[arg(long, value_name = "N", default_value_t = FarmConfig::defaults().projects.max_per_repository,
+          help = description("projects.maxPerRepository"))]
+    pub max_projects_per_repository: u16,
+}
+
+impl UpArgs {
+    /// The domain, if there is one.
+    pub fn domain(&self) -> Option<String> {
+        Some(self.domain.clone()).filter(|domain| !domain.is_empty())
+    }
+
+    /// The farm's settings, given the port that clients dial.
+    pub fn settings(&self, port: u16) -> Settings {
+        let seconds = |n: u32| Duration::from_secs(n.into());
+        let LifeArgs { idle_seconds, fork_idle_seconds, .. } = self.life;
+        Settings {
+            namespace: "local".to_owned(),
+            port,
+            cache_volume_gi: self.daemons.cache_volume_gi,
+            idle: seconds(idle_seconds),
+            fork_idle: seconds(fork_idle_seconds),
+            adaptive_idle_max: seconds(self.life.adaptive_idle_max_seconds),
+            max_build: seconds(self.life.max_build_seconds),
+            unused_entry: Some(seconds(self.life.unused_entry_seconds)).filter(|age| !age.is_zero()),
+            max_inflight: self.life.max_inflight.into(),
+            max_projects_per_repository: self.life.max_projects_per_repository.into(),
+            gateway: self.domain().map(|domain| (domain, port)),
+            ..Settings::default()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_state_is_where_such_a_user_keeps_state() {
+        let args = |state: Option<&str>, xdg: Option<&str>| StateArgs {
+            state_dir: state.map(Into::into),
+            xdg_state_home: xdg.map(Into::into),
+            home: Some("/home/ci".into()),
+        };
+        for (state, xdg, uid, folder) in [
+            (None, None, 0, "/var/lib/bko"),
+            (None, None, 1000, "/home/ci/.local/state/bko"),
+            (None, Some("/x"), 1000, "/x/bko"),
+            (None, Some("relative"), 1000, "/home/ci/.local/state/bko"),
+            (Some("/s"), Some("/x"), 1000, "/s"),
+            (Some(""), Some(""), 1000, "/home/ci/.local/state/bko"),
+        ] {
+            assert_eq!(args(state, xdg).folder(uid), Ok(PathBuf::from(folder)));
+        }
+        for home in [None, Some(""), Some("relative")] {
+            let args = StateArgs { home: home.map(Into::into), ..args(None, None) };
+            assert_eq!(args.folder(1000), Err(LayoutError::NoHome));
+            assert!(args.folder(0).is_ok(), "root's folder is not in a home");
+        }
+    }
+}

@@ -1,0 +1,274 @@
+//! The provisioner of one host.
+#![expect(clippy::disallowed_methods, reason = "shell: routes wait up to a deadline")]
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bko_core::arch::Arch;
+use bko_farm_core::api::{BuildProjectSpec, S3CachePolicy, SecurityProfile, Tier};
+use bko_farm_core::health::DaemonState;
+use bko_farm_core::key::{Project, ProjectKey, RepositoryIds};
+use bko_farm_core::observation::{Link, Told};
+use bko_farm_core::project::{self, Known};
+use bko_farm_core::provisioner::project::{BuildKit, Detail, Owner, Page, Selection};
+use bko_farm_core::provisioner::{BuildId, ProvisionError, Provisioner, Released};
+use bko_farm_core::status_ops::{Operation, Outcome};
+use bko_farm_core::tenancy::{self, Denied};
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::ResourceRequirements;
+use tokio::time::{Instant, timeout_at};
+
+use super::disk;
+use super::index::Live;
+use super::shared::Core;
+use super::writer::{Change, WriteError};
+
+/// The retry delay after a failed write to the store.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+
+/// The retry delay when no cache could make room on the disk.
+const FULL_RETRY_AFTER: Duration = Duration::from_secs(30);
+
+/// How new projects are made.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Terms {
+    /// Whether untrusted builds run beside others, with nothing but a process between them.
+    pub unisolated_forks: bool,
+    /// Seconds between snapshots; none are taken at 0.
+    pub snapshot_every: u32,
+}
+
+/// The farm.
+#[derive(Debug)]
+pub struct Farm {
+    core: Arc<Core>,
+    terms: Terms,
+}
+
+/// The error for a project that was deleted. A retry creates it again.
+fn gone(key: &ProjectKey) -> ProvisionError {
+    let message = format!("project {key} was removed meanwhile");
+    ProvisionError::Unavailable { message, retry_after: Duration::from_secs(1) }
+}
+
+/// The command that hands a cache to a repository with different ids.
+fn accept(key: &ProjectKey) -> String {
+    format!("bko-install accept {key}")
+}
+
+impl Farm {
+    /// A provisioner over the state that the keepers share.
+    pub fn new(core: Arc<Core>, terms: Terms) -> Self {
+        Self { core, terms }
+    }
+
+    async fn submit(&self, key: &ProjectKey, change: Change) -> Result<Outcome, ProvisionError> {
+        self.core.writer.submit(key.as_str(), change).await.map_err(|error| match error {
+            WriteError::Gone => gone(key),
+            WriteError::NoAddress => ProvisionError::Refused(error.to_string()),
+            WriteError::Denied(denied) => denied.or_accept(&accept(key)).into(),
+            WriteError::Store(_) | WriteError::Ended => self.unavailable(&error),
+        })
+    }
+
+    fn unavailable(&self, error: &WriteError) -> ProvisionError {
+        let message = self.core.disk.explain(error.to_string());
+        ProvisionError::Unavailable { message, retry_after: RETRY_AFTER }
+    }
+
+    /// Refuses new builds while the farm shuts down.
+    fn open(&self) -> Result<(), ProvisionError> {
+        if self.core.draining.is_cancelled() {
+            let message = "the farm is ending".to_owned();
+            return Err(ProvisionError::Unavailable { message, retry_after: Duration::from_secs(10) });
+        }
+        Ok(())
+    }
+
+    /// Refuses a project that this host cannot build.
+    fn accept(&self, project: &Project, key: &ProjectKey) -> Result<(), ProvisionError> {
+        if key.is_fork() && !self.core.runtime.isolates() && !self.terms.unisolated_forks {
+            return Err(ProvisionError::Forbidden(
+                "untrusted builds are not isolated from others on this host; `--allow-unisolated-forks` lets them run \
+                 all the same"
+                    .to_owned(),
+            ));
+        }
+        let own = if cfg!(target_arch = "aarch64") { Arch::Arm64 } else { Arch::Amd64 };
+        if project.arch != own {
+            return Err(ProvisionError::Forbidden(format!("this host builds {own} only, not {}", project.arch)));
+        }
+        Ok(())
+    }
+
+    /// Checks that the existing project, if any, may serve this request. Returns the ids to pin it
+    /// to.
+    fn check(&self, project: &Project, key: &ProjectKey) -> Result<Option<RepositoryIds>, ProvisionError> {
+        let Some(record) = self.core.index.get(key.as_str()) else { return Ok(None) };
+        let there = &record.project;
+        let checked = tenancy::check(project, there);
+        let ids = checked.and_then(|()| tenancy::merged(project.ids.as_ref(), &there.metadata, key.as_str()));
+        ids.map_err(|denied: Denied| {
+            tracing::warn!(
+                project.key = key.as_str(),
+                repo = project.repo.as_str(),
+                why = denied.why.as_str(),
+                "denied a project"
+            );
+            denied.or_accept(&accept(key)).into()
+        })
+    }
+
+    fn spec(&self, project: &Project, key: &ProjectKey) -> BuildProjectSpec {
+        let settings = &self.core.settings;
+        let idle = if key.is_fork() { settings.fork_idle } else { settings.idle };
+        BuildProjectSpec {
+            key: key.to_string(),
+            repo: project.repo.to_string(),
+            name: project.name.clone(),
+            target: project.target.clone(),
+            arch: project.arch,
+            storage_class: None,
+            cache_volume_gi: settings.cache_volume_gi,
+            tier: Tier::Warm,
+            idle_timeout_sec: i32::try_from(idle.as_secs()).unwrap_or(i32::MAX),
+            snapshot_every_sec: if key.is_fork() {
+                0
+            } else {
+                i32::try_from(self.terms.snapshot_every).unwrap_or(i32::MAX)
+            },
+            restore_from_snapshot: None,
+            fanout: 0,
+            s3_cache_policy: S3CachePolicy::default(),
+            security_profile: SecurityProfile::default(),
+            resources: ResourceRequirements::default(),
+        }
+    }
+}
+
+#[async_trait]
+impl Provisioner for Farm {
+    async fn ensure(&self, project: &Project) -> Result<ProjectKey, ProvisionError> {
+        self.open()?;
+        let key = project.key();
+        self.accept(project, &key)?;
+        // A fork begins with the cache of its project.
+        self.check(project, &project.canonical_key())?;
+        if self.core.index.get(key.as_str()).is_none() {
+            self.submit(&key, Change::Create(Box::new(self.spec(project, &key)))).await?;
+        }
+        if let Some(ids) = self.check(project, &key)? {
+            self.submit(&key, Change::Pin(ids)).await?;
+        }
+        Ok(key)
+    }
+
+    async fn touch(&self, key: &ProjectKey) -> Result<(), ProvisionError> {
+        self.open()?;
+        self.submit(key, Change::Apply(Operation::Touch)).await.map(drop)
+    }
+
+    async fn begin(&self, key: &ProjectKey, build: &BuildId) -> Result<(), ProvisionError> {
+        self.open()?;
+        disk::before_build(&self.core, key.as_str())
+            .await
+            .map_err(|full| ProvisionError::Unavailable { message: full.to_string(), retry_after: FULL_RETRY_AFTER })?;
+        match self.submit(key, Change::Apply(Operation::Begin { id: build.digest() })).await? {
+            Outcome::Saturated(inflight) => Err(ProvisionError::Saturated { inflight }),
+            _ => Ok(()),
+        }
+    }
+
+    async fn end(&self, key: &ProjectKey, build: Option<&BuildId>) -> Result<Released, ProvisionError> {
+        let operation = Operation::End { id: build.map(BuildId::digest) };
+        match self.core.writer.submit(key.as_str(), Change::Apply(operation)).await {
+            Ok(Outcome::Done) => Ok(Released::Entry),
+            Ok(_) | Err(WriteError::Gone) => Ok(Released::Nothing),
+            Err(error) => Err(self.unavailable(&error)),
+        }
+    }
+
+    async fn owner(&self, key: &ProjectKey) -> Result<Option<Owner>, ProvisionError> {
+        Ok(self.core.index.get(key.as_str()).map(|record| tenancy::owner(&record.project)))
+    }
+
+    fn ready(&self, key: &ProjectKey) -> bool {
+        self.core.index.daemon(key.as_str()) == DaemonState::Ready
+    }
+
+    async fn wait_ready(&self, key: &ProjectKey, budget: Duration) -> Result<(), ProvisionError> {
+        let deadline = Instant::now() + budget;
+        let notify = self.core.index.listen(key.as_str());
+        loop {
+            let mut changed = std::pin::pin!(notify.notified());
+            changed.as_mut().enable();
+            // The project was deleted, and waiting will not bring it back.
+            if self.core.index.get(key.as_str()).is_none() {
+                return Err(gone(key));
+            }
+            let last = match self.core.index.daemon(key.as_str()) {
+                DaemonState::Ready => return Ok(()),
+                DaemonState::Failed(fault) => {
+                    let reason = self.core.disk.explain(fault.to_string());
+                    return Err(ProvisionError::Failed { reason });
+                }
+                DaemonState::Troubled(fault, _) => fault.to_string(),
+                DaemonState::Starting(why) => why,
+            };
+            if timeout_at(deadline, changed).await.is_err() {
+                return Err(ProvisionError::NotReady { last: Some(last) });
+            }
+        }
+    }
+
+    fn endpoint(&self, key: &ProjectKey) -> String {
+        self.core.endpoint(key)
+    }
+
+    fn namespace(&self) -> &str {
+        &self.core.settings.namespace
+    }
+
+    fn projects(&self, selection: &Selection<'_>) -> Page {
+        let now = Timestamp::now();
+        let mut taken = self.core.index.all();
+        taken.retain(|record| {
+            let project = &record.project;
+            selection.takes(&project.spec.key, &tenancy::owner(project), project::phase(project))
+        });
+        selection.page(
+            taken,
+            |record| &record.project.spec.key,
+            |record| {
+                let live = self.core.index.live(&record.project.spec.key);
+                let told = live.as_ref().and_then(told);
+                let ready = live.is_some_and(|live| live.state == DaemonState::Ready);
+                let endpoint = self.core.endpoint_of(record);
+                let known = Known { project: &record.project, ready, told: told.as_ref() };
+                project::summary(known, endpoint, &self.core.settings, now)
+            },
+        )
+    }
+
+    fn project(&self, key: &ProjectKey) -> Option<Detail> {
+        let record = self.core.index.get(key.as_str())?;
+        let live = self.core.index.live(key.as_str());
+        let told = live.as_ref().and_then(told);
+        let ready = live.is_some_and(|live| live.state == DaemonState::Ready);
+        let known = Known { project: &record.project, ready, told: told.as_ref() };
+        Some(project::detail(known, self.core.endpoint_of(&record), &self.core.settings, Timestamp::now()))
+    }
+}
+
+/// What a daemon says of itself, as a companion would.
+fn told(live: &Live) -> Option<Told> {
+    let seen = live.observation.as_ref()?.borrow().clone();
+    Some(Told {
+        active: (seen.link == Link::Answering).then_some(seen.active),
+        finished: seen.finished,
+        cache: live.cache,
+        cache_reset: None,
+        buildkit: BuildKit { version: seen.identity.version, snapshotter: seen.identity.snapshotter },
+    })
+}

@@ -1,0 +1,99 @@
+//! A running daemon and the tasks that watch it.
+
+use std::time::Duration;
+
+use bko_farm_core::api::EndedBuild;
+use bko_farm_core::observation::{Gate, Observation};
+use bko_farm_core::project::remember;
+use bko_farm_core::provisioner::project::CacheRoom;
+use tokio::sync::{OwnedMutexGuard, watch};
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+
+use crate::companion::daemon::Daemon;
+use crate::companion::observer::Observer;
+use crate::host::process::Process;
+use crate::host::shared::{Core, instant};
+
+/// A running daemon. Dropping this value does not stop it.
+#[derive(Debug)]
+pub(super) struct Running {
+    pub(super) process: Process,
+    /// The client for its socket.
+    pub(super) daemon: Daemon,
+    /// What it says of its builds.
+    pub(super) observation: watch::Receiver<Observation>,
+    /// What it was started with.
+    pub(super) fingerprint: String,
+    pub(super) since: Instant,
+    /// Room in its cache, when it was last looked at.
+    pub(super) cache: Option<CacheRoom>,
+    /// When it was last looked at.
+    pub(super) kept_up: Option<Instant>,
+    /// The newest build that was noted as ended.
+    pub(super) noted: Option<String>,
+    observer: JoinHandle<()>,
+    _cache: OwnedMutexGuard<()>,
+}
+
+impl Running {
+    pub(super) fn new(
+        core: &Core,
+        process: Process,
+        daemon: Daemon,
+        fingerprint: String,
+        cache: OwnedMutexGuard<()>,
+    ) -> Self {
+        let (publish, observation) = watch::channel(Observation::default());
+        let observer = Observer {
+            daemon: daemon.clone(),
+            clock: core.clock,
+            gate: watch::Sender::new(Gate::Open),
+            observation: publish,
+            counters: core.counters.clone(),
+        };
+        let observer = tokio::spawn(observer.run());
+        Self {
+            process,
+            daemon,
+            observation,
+            fingerprint,
+            since: instant(),
+            cache: None,
+            kept_up: None,
+            noted: None,
+            observer,
+            _cache: cache,
+        }
+    }
+
+    /// Builds that have ended, if there is one that was not noted yet.
+    pub(super) fn take_news(&mut self) -> Option<Vec<EndedBuild>> {
+        let finished = self.observation.borrow().finished.clone();
+        let newest = finished.first().map(|build| build.reference.clone());
+        if newest == self.noted {
+            return None;
+        }
+        self.noted = newest;
+        Some(finished.iter().filter_map(remember).collect())
+    }
+
+    /// For how long it has run, as far as this process knows.
+    pub(super) fn age(&self) -> Duration {
+        self.since.elapsed()
+    }
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.observer.abort();
+    }
+}
+
+/// Returns when a build has ended after the one that was noted. May be dropped and called again.
+pub(super) async fn news(observation: &mut watch::Receiver<Observation>, noted: Option<&String>) {
+    let is_news = |seen: &Observation| seen.finished.first().is_some_and(|build| Some(&build.reference) != noted);
+    if observation.wait_for(is_news).await.is_err() {
+        std::future::pending::<()>().await;
+    }
+}

@@ -1,0 +1,107 @@
+//! Which BuildKit daemons run: that of this host, or that of an image.
+#![expect(clippy::disallowed_methods, reason = "shell: reads files that flags name")]
+
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use bko_core::printable::line;
+use bko_farm_core::build::config::Base;
+use tokio::process::Command;
+
+use super::{UpError, steps};
+use crate::host::args::{Buildkit, UpArgs};
+use crate::host::configuration::{Common, Programs};
+use crate::host::fetch::{self, Progress, Source};
+use crate::host::layout::Layout;
+use crate::host::programs::{self, ProgramsError, User};
+use crate::host::{disk, environment};
+
+pub(super) async fn common(
+    args: &UpArgs,
+    layout: &Layout,
+    uid: u32,
+    progress: Progress<'_>,
+) -> Result<Common, UpError> {
+    let base = match &args.daemons.buildkitd_config {
+        Some(path) => {
+            let text = std::fs::read_to_string(path).map_err(|error| UpError::ReadBase(path.clone(), error))?;
+            Base::parse(&text, None).map_err(UpError::Base)?
+        }
+        None => Base::default(),
+    };
+    let user = User { uid, name: user_name(uid) };
+    let programs = find_programs(args, layout, &user, progress).await?;
+    let beside = programs.buildkitd.parent().map(Path::to_owned);
+    let folders = beside.into_iter().chain(std::env::split_paths(&args.daemons.path));
+    let folders = folders.chain(["/usr/sbin", "/sbin"].map(PathBuf::from));
+    let path = std::env::join_paths(folders).unwrap_or_else(|_| args.daemons.path.clone());
+    let disk = disk::total(&layout.caches()).map_err(|error| UpError::System("measure the disk", error))?;
+    let environment = environment::of_this_process(&args.daemons.daemon_env);
+    let steps = steps::find(args, &programs, &base, &user)?;
+    let (layout, port) = (layout.clone(), args.daemons.daemon_port);
+    let common = Common { layout, programs, base, disk, port, environment, path, user: user.name, steps };
+    steps::check(&common).await?;
+    Ok(common)
+}
+
+/// Finds BuildKit on this host, or else fetches it from an image.
+async fn find_programs(
+    args: &UpArgs,
+    layout: &Layout,
+    user: &User,
+    progress: Progress<'_>,
+) -> Result<Programs, UpError> {
+    let (bin, path) = (layout.bin(), &args.daemons.path);
+    let find = |named: Option<&Path>| programs::find(named, &bin, path, user);
+    let image = match &args.daemons.buildkit {
+        Buildkit::Path(path) => return Ok(find(Some(path))?),
+        Buildkit::Auto => match find(None) {
+            Err(error @ ProgramsError::Missing(name, _)) => {
+                if name != "buildkitd" {
+                    tracing::warn!("the buildkitd of PATH is not used, that of the stock image is: {error}");
+                }
+                fetch::stock().parse().ok()
+            }
+            found => return Ok(found?),
+        },
+        Buildkit::Image(image) => Some(image.clone()),
+    };
+    if let Some(image) = image {
+        let config = args.daemons.docker_config.as_ref().filter(|folder| !folder.is_empty()).map(PathBuf::from);
+        let config = config.or_else(|| Some(args.state.home()?.join(".docker")));
+        let (mirror, docker_config) =
+            (args.daemons.buildkit_mirror.clone(), config.map(|folder| folder.join("config.json")));
+        let name = image.whole();
+        let digest = fetch::fetch(&Source { image, mirror, docker_config }, &bin, progress).await?;
+        tracing::info!(image.name = name, image.digest = digest, "using the BuildKit of an image");
+    }
+    Ok(find(Some(&bin))?)
+}
+
+/// The user's name as `/etc/subuid` has it. The environment may belong to another user.
+fn user_name(uid: u32) -> Option<String> {
+    let text = std::fs::read_to_string("/etc/passwd").ok()?;
+    text.lines().find_map(|line| {
+        let mut fields = line.split(':');
+        let name = fields.next()?;
+        (fields.nth(1)? == uid.to_string()).then(|| name.to_owned())
+    })
+}
+
+pub(super) async fn version(buildkitd: &Path) -> Result<String, UpError> {
+    let failed = |why: String| UpError::Buildkit(buildkitd.to_owned(), why);
+    let mut command = Command::new(buildkitd);
+    let output = environment::restrict(&mut command).arg("--version").stdin(Stdio::null()).output().await;
+    let output = output.map_err(|error| failed(error.to_string()))?;
+    if !output.status.success() {
+        return Err(failed(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
+    }
+    let said = String::from_utf8_lossy(&output.stdout).trim().to_owned();
+    match said.split_whitespace().next() {
+        Some("buildkitd") => Ok(said),
+        _ => {
+            let said = line(said.lines().next().unwrap_or_default(), 100);
+            Err(UpError::NotBuildkitd { file: buildkitd.to_owned(), said })
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! Why a farm does not come up, and how to mend it.
+
+use std::io;
+use std::path::PathBuf;
+
+use bko_engine::runtime::listen::ListenAddress;
+use bko_engine::runtime::tls::TlsError;
+use bko_farm_core::build::config::BaseError;
+use bko_farm_core::sni::DomainsError;
+
+use crate::host::args::GatewayListen;
+use crate::host::certificates::CertificatesError;
+use crate::host::fetch::FetchError;
+use crate::host::folder::FolderError;
+use crate::host::layout::LayoutError;
+use crate::host::lock::LockError;
+use crate::host::programs::ProgramsError;
+use crate::host::storage::StorageError;
+use crate::host::store::StoreError;
+use crate::host::writer::WriteError;
+use crate::route::ConfigError;
+
+/// The hint for running without a separate network.
+const HOST_NETWORK: &str = "accept with --allow-host-network that builds reach what this host does: its loopback \
+    services, daemons of other projects, its cloud's metadata";
+
+/// Why the farm does not come up.
+#[derive(Debug, thiserror::Error)]
+pub enum UpError {
+    /// The state folder's path.
+    #[error(transparent)]
+    Layout(#[from] LayoutError),
+    /// The state folder.
+    #[error(transparent)]
+    Folder(#[from] FolderError),
+    /// The state folder cannot be locked.
+    #[error(transparent)]
+    Lock(#[from] LockError),
+    /// The store.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// A write to the store failed.
+    #[error("cannot change the state")]
+    Write(#[from] WriteError),
+    /// No BuildKit.
+    #[error(transparent)]
+    Programs(#[from] ProgramsError),
+    /// BuildKit's image cannot be fetched.
+    #[error(transparent)]
+    Fetch(#[from] FetchError),
+    /// BuildKit cannot be run.
+    #[error("\"{file}\" cannot be run: {why}", file = .0.display(), why = .1)]
+    Buildkit(PathBuf, String),
+    /// The caches.
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    /// The certificates.
+    #[error(transparent)]
+    Certificates(#[from] CertificatesError),
+    /// The certificate of the routing API.
+    #[error("certificate of the routing API")]
+    Tls(#[from] TlsError),
+    /// A user's buildkitd.toml cannot be read.
+    #[error("--buildkitd-config: cannot read \"{}\"", .0.display())]
+    ReadBase(PathBuf, #[source] io::Error),
+    /// The user's buildkitd.toml is invalid.
+    #[error("--buildkitd-config: {0}")]
+    Base(BaseError),
+    /// The routing API's flags.
+    #[error(transparent)]
+    Route(#[from] ConfigError),
+    /// The domain.
+    #[error("--domain: {0}")]
+    Domain(#[from] DomainsError),
+    /// Other hosts cannot use loopback addresses.
+    #[error("--listen {0}: other hosts reach daemons by name only, so this needs --domain")]
+    NoDomain(GatewayListen),
+    /// Plain HTTP beyond loopback would expose tokens.
+    #[error("--api-listen {0}: it has no TLS, so it is for loopback addresses only")]
+    PlainApi(ListenAddress),
+    /// Two listeners share an address.
+    #[error("--api-listen and --metrics-addr are both {0}: each needs a port of its own")]
+    SameAddress(ListenAddress),
+    /// Two listeners share a port.
+    #[error("--daemon-port {0} is the port that builds connect to, too")]
+    SamePort(u16),
+    /// Every daemon listens on the same port, which the gateway must know.
+    #[error("--daemon-port 0: daemons need a port that is known; leave it out for 1235")]
+    NoPort,
+    /// The API is configured both as open and with a token.
+    #[error("--auth-open lets everybody call, with a token or without: leave it out, or the token")]
+    OpenWithToken,
+    /// A token that no client can send.
+    #[error("the token \"{}\" holds several lines, blanks or characters that no token has", .0.display())]
+    OddToken(PathBuf),
+    /// The named program is not buildkitd.
+    #[error("--buildkit: \"{}\" is no buildkitd: asked for its version it says \"{said}\"", file.display())]
+    NotBuildkitd {
+        /// What was named.
+        file: PathBuf,
+        /// Its first line.
+        said: String,
+    },
+    /// slirp4netns is missing, so the daemons' network would have no way out.
+    #[error("builds have a network of their own, and that needs the program slirp4netns, which is not on PATH")]
+    NoWayOut,
+    /// slirp4netns is installed, but the network cannot be set up.
+    #[error("builds cannot have a network of their own here: {0}")]
+    NoNetwork(String),
+    /// Steps would see all processes of this host.
+    #[error("steps cannot have a /proc of their own here: {0}")]
+    NoProcesses(String),
+    /// The entitlement to the host's network would have no effect.
+    #[error("--buildkitd-config: the entitlement \"network.host\" has no effect: builds have a network of their own")]
+    NoHostNetwork,
+    /// `--allow-host-processes` would have no effect.
+    #[error("--allow-host-processes has no effect: steps of root's builds never see this host's processes")]
+    OwnProcesses,
+    /// An allowed host port is one of the farm's own.
+    #[error("--host-port {0}: the farm itself has this port, and builds must not reach it")]
+    HostPort(u16),
+    /// The runtime wrapper for steps cannot be written.
+    #[error("cannot write the runc wrapper below \"{}\"", .0.display())]
+    StepRuntime(PathBuf, #[source] io::Error),
+    /// A port is taken.
+    #[error("listen on {address} ({flag})")]
+    Listen {
+        /// Where.
+        address: String,
+        /// The flag that sets it.
+        flag: &'static str,
+        /// The cause.
+        source: io::Error,
+    },
+    /// The token.
+    #[error("cannot read or make the token \"{}\"", .0.display())]
+    Token(PathBuf, #[source] io::Error),
+    /// A system call failed.
+    #[error("cannot {0}")]
+    System(&'static str, #[source] io::Error),
+}
+
+impl UpError {
+    /// How to mend it, where there is a way.
+    pub fn hint(&self) -> Option<String> {
+        match self {
+            Self::Layout(error) => Some(error.hint()),
+            Self::Folder(error) => error.hint(),
+            Self::Programs(error) => Some(error.hint()),
+            Self::Fetch(error) => error.hint(),
+            Self::NoWayOut => Some(format!("install it (Debian: apt-get install slirp4netns), or {HOST_NETWORK}")),
+            Self::NoNetwork(_) => Some(format!(
+                "this needs network namespaces, and /dev/net/tun that this user may open (`modprobe tun`); or \
+                 {HOST_NETWORK}"
+            )),
+            Self::NoProcesses(_) => Some(
+                "within a container, /proc must not be masked (Docker: --security-opt systempaths=unconfined); or accept \
+                 with --allow-host-processes that steps see all processes here, and may end yours"
+                    .to_owned(),
+            ),
+            Self::NoHostNetwork => Some(format!("leave it out, or {HOST_NETWORK}")),
+            Self::OwnProcesses => Some("leave it out".to_owned()),
+            Self::HostPort(_) => Some("name the port of another service, such as a registry".to_owned()),
+            Self::Store(error) => error.hint(),
+            Self::Certificates(error) => error.hint(),
+            Self::OddToken(_) => Some(
+                "leave one line with the token alone in it, or remove the file: another one is made then".to_owned(),
+            ),
+            Self::NotBuildkitd { .. } => Some("name the file buildkitd, or the folder that has it".to_owned()),
+            Self::Lock(LockError::Io(_, error)) | Self::Token(_, error) if error.kind() == io::ErrorKind::StorageFull => {
+                Some("make room on the disk of the state folder".to_owned())
+            }
+            Self::Lock(LockError::Held { .. }) => Some(
+                "use that one, or give this one a folder of its own with --state-dir, and its own ports".to_owned(),
+            ),
+            Self::Listen { flag, source, .. } if source.kind() == io::ErrorKind::AddrInUse => {
+                Some(format!("another program has that port: choose another with {flag}"))
+            }
+            Self::PlainApi(_) => Some(
+                "other hosts reach the routing API with TLS, as https://api.DOMAIN:PORT: --listen 0.0.0.0 --domain DOMAIN"
+                    .to_owned(),
+            ),
+            _ => None,
+        }
+    }
+}

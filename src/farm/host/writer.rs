@@ -1,0 +1,310 @@
+//! The one writer of the records: a thread that takes the queued changes, applies each change by
+//! the same pure functions as in a cluster, makes the outcome persistent in one write, publishes it
+//! and answers.
+//!
+//! In: changes. Out: their outcomes, and an updated index. IO: the store.
+#![expect(clippy::disallowed_methods, reason = "shell: operations are dated when they are applied")]
+
+use std::collections::HashMap;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::JoinHandle;
+
+use bko_farm_core::api::{BuildProjectSpec, CacheRoom};
+use bko_farm_core::key::{ProjectKey, Repo, RepositoryIds};
+use bko_farm_core::lifecycle;
+use bko_farm_core::settings::Settings;
+use bko_farm_core::status_ops::{self, Operation, Outcome};
+use bko_farm_core::tenancy::{self, Denied};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use tokio::sync::oneshot;
+
+use super::address;
+use super::index::Index;
+use super::record::{ProcessId, Record};
+use super::store::{self, Store, StoreError};
+use crate::companion::reserve::Reserve;
+
+/// What is asked of the writer.
+#[derive(Debug)]
+pub enum Change {
+    /// An operation on the project's status.
+    Apply(Operation),
+    /// A project that may not exist yet. It counts as just made.
+    Create(Box<BuildProjectSpec>),
+    /// Pins the project to the repository with these ids.
+    Pin(RepositoryIds),
+    /// Unpins the project: the next repository that asks for it gets it.
+    Unpin,
+    /// Its daemon is this process, or none.
+    Process(Option<ProcessId>),
+    /// It counts as not used lately, unless builds are in flight; these are forgotten when they are cut.
+    Rest {
+        /// Whether builds in flight are cut.
+        cut: bool,
+    },
+    /// What its cache holds.
+    Room(CacheRoom),
+    /// Its daemon is wanted for a moment, whenever it was last used.
+    Wake,
+    /// Resets the project's future timestamps to now.
+    Rewind,
+    /// Removes the project if it is a fork that nothing wants.
+    Reap,
+    /// Removes the project.
+    Remove,
+}
+
+/// Why a change did not take effect.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum WriteError {
+    /// There is no such project.
+    #[error("no such project")]
+    Gone,
+    /// The store cannot be written.
+    #[error("{0}")]
+    Store(String),
+    /// No address is left.
+    #[error("no loopback address is free for another project")]
+    NoAddress,
+    /// An ownership or quota rule refuses it.
+    #[error(transparent)]
+    Denied(Denied),
+    /// The farm is ending.
+    #[error("the farm is ending")]
+    Ended,
+}
+
+type Answer = Result<Outcome, WriteError>;
+
+struct Request {
+    key: String,
+    change: Change,
+    answer: oneshot::Sender<Answer>,
+}
+
+/// Requests that go out in one write.
+const BATCH: usize = 1024;
+
+/// A handle to the writer's thread.
+#[derive(Debug)]
+pub struct Writer {
+    requests: Mutex<Option<Sender<Request>>>,
+    thread: Mutex<Option<JoinHandle<()>>>,
+}
+
+impl Writer {
+    /// Starts the thread.
+    ///
+    /// # Errors
+    /// The thread cannot be spawned.
+    pub fn start(
+        store: Store,
+        index: Arc<Index>,
+        settings: Arc<Settings>,
+        reserve: Reserve,
+    ) -> std::io::Result<Arc<Self>> {
+        let (requests, received) = channel();
+        let thread = std::thread::Builder::new().name("writer".to_owned());
+        let desk = Desk { store, index, settings, reserve };
+        let thread = thread.spawn(move || desk.work(&received))?;
+        Ok(Arc::new(Self { requests: Mutex::new(Some(requests)), thread: Mutex::new(Some(thread)) }))
+    }
+
+    /// Makes a change, and returns when it is persistent. Dropping the future
+    /// does not take it back.
+    ///
+    /// # Errors
+    /// See [`WriteError`]; nothing has changed then.
+    pub async fn submit(&self, key: &str, change: Change) -> Answer {
+        let (answer, received) = oneshot::channel();
+        {
+            let requests = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
+            let Some(requests) = &*requests else { return Err(WriteError::Ended) };
+            let _ = requests.send(Request { key: key.to_owned(), change, answer });
+        }
+        received.await.unwrap_or(Err(WriteError::Ended))
+    }
+
+    /// Ends the thread when everything that was submitted is on disk.
+    pub fn end(&self) {
+        drop(self.requests.lock().unwrap_or_else(PoisonError::into_inner).take());
+        let thread = self.thread.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if thread.is_some_and(|thread| thread.join().is_err()) {
+            tracing::error!("the writer ended early");
+        }
+    }
+}
+
+/// What the thread works with.
+struct Desk {
+    store: Store,
+    index: Arc<Index>,
+    settings: Arc<Settings>,
+    /// Room that is given back when the disk is full: a build that cannot be released would count for ever.
+    reserve: Reserve,
+}
+
+/// Records as they will be once the batch is written.
+type Draft = HashMap<String, Option<Arc<Record>>>;
+
+impl Desk {
+    fn work(mut self, requests: &Receiver<Request>) {
+        loop {
+            let first = match self.store.due() {
+                Some(due) => requests.recv_timeout(due),
+                None => requests.recv().map_err(|_| RecvTimeoutError::Disconnected),
+            };
+            match first {
+                Ok(first) => {
+                    let more = requests.try_iter().take(BATCH - 1);
+                    self.serve(std::iter::once(first).chain(more).collect());
+                }
+                Err(RecvTimeoutError::Timeout) => self.fold(),
+                Err(RecvTimeoutError::Disconnected) => return self.fold(),
+            }
+            if self.store.due().is_some_and(|due| due.is_zero()) {
+                self.fold();
+            }
+        }
+    }
+
+    /// Folds the journal into the base. If that fails, the journal still has everything.
+    fn fold(&mut self) {
+        if let Err(error) = self.store.fold() {
+            tracing::error!(error = %with_cause(&error), "the state could not be written to its file, trying again");
+        }
+    }
+
+    fn serve(&mut self, batch: Vec<Request>) {
+        let now = Timestamp::now();
+        let mut draft = Draft::new();
+        let mut lasting = false;
+        let mut answers = Vec::with_capacity(batch.len());
+        let mut removed = Vec::new();
+        for Request { key, change, answer } in batch {
+            let removes = matches!(change, Change::Reap | Change::Remove).then(|| key.clone());
+            lasting |= removes.is_some() || matches!(change, Change::Create(_));
+            let outcome = self.apply(&mut draft, key, change, now);
+            removed.extend(removes.filter(|_| matches!(outcome, Ok(Outcome::Done))));
+            answers.push((answer, outcome));
+        }
+        // Unchanged records are not written.
+        draft.retain(|key, record| self.index.get(key).as_deref() != record.as_deref());
+        let changes: Vec<_> = draft.into_iter().collect();
+        if !changes.is_empty() {
+            if let Err(error) = self.write(&changes) {
+                let error = WriteError::Store(with_cause(&error));
+                tracing::error!(%error, "nothing can be changed");
+                return answers.into_iter().for_each(|(answer, _)| drop(answer.send(Err(error.clone()))));
+            }
+            if lasting {
+                self.fold();
+            }
+            self.index.publish(changes, removed);
+        }
+        for (answer, outcome) in answers {
+            // The caller may be gone.
+            let _ = answer.send(outcome);
+        }
+    }
+
+    /// Writes changes, if need be into the room that was kept for that.
+    fn write(&mut self, changes: &[store::Change]) -> Result<(), StoreError> {
+        match self.store.write(changes) {
+            Err(error) if error.lacks_room() && self.reserve.give().unwrap_or(false) => {
+                tracing::warn!("the disk is full: the state is written into the room that was kept for it");
+                self.store.write(changes)
+            }
+            written => written,
+        }
+    }
+
+    fn apply(&self, draft: &mut Draft, key: String, change: Change, now: Timestamp) -> Answer {
+        let known = draft.get(&key).cloned().unwrap_or_else(|| self.index.get(&key));
+        let (next, outcome) = match (change, known) {
+            (Change::Create(_), Some(_)) => return Ok(Outcome::Nothing),
+            (Change::Create(spec), None) => {
+                self.room(draft, &spec).map_err(WriteError::Denied)?;
+                let drafted = |a| draft.values().flatten().any(|record| record.address == a);
+                let address = address::choose(&key, |a| drafted(a) || self.index.takes(a));
+                let record = Record::new(&key, *spec, address.ok_or(WriteError::NoAddress)?, now);
+                (Some(record), Outcome::Done)
+            }
+            (_, None) => return Err(WriteError::Gone),
+            (Change::Apply(operation), Some(known)) => {
+                let mut record = (*known).clone();
+                let outcome = status_ops::apply(&mut record.project, &operation, &self.settings, now);
+                (Some(record), outcome)
+            }
+            (Change::Pin(ids), Some(known)) => {
+                let mut record = (*known).clone();
+                let metadata = &mut record.project.metadata;
+                let Some(all) = tenancy::merged(Some(&ids), metadata, &key).map_err(WriteError::Denied)? else {
+                    return Ok(Outcome::Nothing);
+                };
+                metadata.annotations.get_or_insert_default().extend(tenancy::annotations(&all));
+                (Some(record), Outcome::Done)
+            }
+            (Change::Unpin, Some(known)) => {
+                let mut record = (*known).clone();
+                let had = tenancy::unpin(&mut record.project.metadata);
+                (Some(record), if had { Outcome::Done } else { Outcome::Nothing })
+            }
+            (Change::Process(process), Some(known)) => (Some(Record { process, ..(*known).clone() }), Outcome::Done),
+            (Change::Reap, Some(known)) if !lifecycle::reap(&known.project, &self.settings, now) => {
+                return Ok(Outcome::StillWanted);
+            }
+            (Change::Rewind, Some(known)) => match known.until(now) {
+                Some(record) => (Some(record), Outcome::Done),
+                None => return Ok(Outcome::Nothing),
+            },
+            (Change::Room(room), Some(known)) => {
+                let mut record = (*known).clone();
+                record.project.status.get_or_insert_default().cache = Some(room);
+                (Some(record), Outcome::Done)
+            }
+            (Change::Wake, Some(known)) => {
+                let mut record = (*known).clone();
+                let until = Time(now + lifecycle::WAKE);
+                record.project.status.get_or_insert_default().wake_until = Some(until);
+                (Some(record), Outcome::Done)
+            }
+            (Change::Rest { cut }, Some(known)) => {
+                let mut record = (*known).clone();
+                let status = record.project.status.get_or_insert_default();
+                if !cut && lifecycle::live_entries(status, self.settings.max_build, now).next().is_some() {
+                    return Ok(Outcome::StillWanted);
+                }
+                (status.last_build_time, status.wake_until, status.inflight_builds) = (None, None, 0);
+                status.inflight.clear();
+                (Some(record), Outcome::Done)
+            }
+            (Change::Reap | Change::Remove, Some(_)) => (None, Outcome::Done),
+        };
+        draft.insert(key, next.map(Arc::new));
+        Ok(outcome)
+    }
+}
+
+impl Desk {
+    /// Whether its repository may have one project more.
+    fn room(&self, draft: &Draft, spec: &BuildProjectSpec) -> Result<(), Denied> {
+        let (Ok(key), Ok(repo)) = (spec.key.parse::<ProjectKey>(), Repo::normalize(&spec.repo)) else { return Ok(()) };
+        let known = self.index.all();
+        let drafted = draft.values().flatten();
+        let all = known.iter().chain(drafted).map(|record| &record.project.spec);
+        let all = all.map(|spec| (spec.key.as_str(), spec.repo.as_str()));
+        tenancy::room(all, &key, &repo, self.settings.max_projects_per_repository)
+    }
+}
+
+/// An error and its causes in one line.
+fn with_cause(error: &StoreError) -> String {
+    let cause = std::error::Error::source(error);
+    cause.map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}"))
+}
+
+#[cfg(test)]
+mod tests;

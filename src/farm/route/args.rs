@@ -1,0 +1,175 @@
+//! The flags of the routing API, named as the reference names them, and the
+//! files that they name.
+#![expect(clippy::disallowed_methods, reason = "shell: reads the file of identity providers")]
+
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use bko_core::network::ParseNetwork;
+use bko_farm_core::config::{FarmConfig, help};
+use bko_farm_core::identity::config::{self, ConfigFault, Sources};
+use clap::Args;
+
+use super::issuers::{Issuers, RootsError, Timing};
+use super::tokens::{TokenDir, TokenDirError};
+use super::{Auth, AuthError, Config, GivenToken, RateError, RateLimit, Secret, TrustedProxies};
+
+/// Flags of the routing API.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Routing API")]
+pub struct RouteArgs {
+    /// Bearer token of the callers
+    #[arg(long, env = "BUILDKIT_OPERATOR_AUTH_TOKEN", hide_env_values = true, value_name = "TOKEN")]
+    pub auth_token: Option<GivenToken>,
+    /// Folder whose file `token`, and `previous` if there is one, hold bearer tokens; read again when it changes
+    #[arg(long, value_name = "DIR")]
+    pub auth_token_dir: Option<PathBuf>,
+    /// Token of the header X-Buildkit-Operator-Admin-Token
+    #[arg(long, env = "BUILDKIT_OPERATOR_ADMIN_TOKEN", hide_env_values = true, value_name = "TOKEN")]
+    pub admin_token: Option<Secret>,
+    /// Overrides `auth.open`.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          action = clap::ArgAction::Set, help = help("auth.open"))]
+    pub auth_open: Option<bool>,
+    /// File of identity providers, in YAML or JSON
+    #[arg(long, value_name = "FILE")]
+    pub oidc_config: Option<PathBuf>,
+    /// Identity providers as a list in JSON, instead of those of the file
+    #[arg(long, env = "BUILDKIT_OPERATOR_OIDC_PROVIDERS", value_name = "LIST")]
+    pub oidc_providers: Option<String>,
+    /// Repositories that identities may build, instead of those of the file: github.com/acme/*, …
+    #[arg(long, env = "BUILDKIT_OPERATOR_OIDC_REPO_ALLOWLIST", value_name = "PATTERN,…")]
+    pub oidc_repo_allowlist: Option<String>,
+    /// Accept no identities, whatever the file says
+    #[arg(long, env = "BUILDKIT_OPERATOR_OIDC_DISABLE", value_name = "BOOL", num_args = 0..=1,
+          default_missing_value = "true")]
+    pub oidc_disable: Option<String>,
+    /// Authorities in PEM that are believed of identity providers beside the public ones
+    #[arg(long, value_name = "FILE")]
+    pub oidc_ca_file: Option<PathBuf>,
+    #[arg(long, value_name = "EVENT,…", value_delimiter = ',', help = help("oidc.trustEvents"))]
+    trust_events: Option<Vec<String>>,
+    /// Tokens of identity providers to verify, and calls with a wrong token or none, per second and source address;
+    /// beyond it no token of that address is looked at. 0 lifts the limit
+    #[arg(long, value_name = "N", default_value_t = 200.0)]
+    pub source_rate_limit: f64,
+    /// So many at once, before that rate counts
+    #[arg(long, value_name = "N", default_value_t = 1000)]
+    pub source_rate_burst: u32,
+    #[arg(long, value_name = "N", help = help("api.rateLimit"))]
+    api_rate_limit: Option<f64>,
+    #[arg(long, value_name = "N", help = help("api.rateBurst"))]
+    api_rate_burst: Option<u32>,
+    #[arg(long, value_name = "N", help = help("maxColdStarts"))]
+    max_cold_starts: Option<NonZeroUsize>,
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration, help = help("routeWait"))]
+    route_wait: Option<Duration>,
+    #[arg(long, value_name = "N", help = help("api.maxConns"))]
+    api_max_conns: Option<usize>,
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          action = clap::ArgAction::Set, help = help("api.requireBuildId"))]
+    require_build_id: Option<bool>,
+    #[arg(long, value_name = "CIDR,…", help = help("api.trustedProxies"))]
+    trusted_proxies: Option<TrustedProxies>,
+}
+
+/// Why flags make no routing API.
+#[derive(Debug, thiserror::Error)]
+pub enum ConfigError {
+    /// Nobody may call, or anybody despite identities.
+    #[error(transparent)]
+    Auth(AuthError),
+    /// The rate is none.
+    #[error("--api-rate-limit and --api-rate-burst: {0}")]
+    Rate(RateError),
+    /// The rate before verification is none.
+    #[error("--source-rate-limit and --source-rate-burst: {0}")]
+    SourceRate(RateError),
+    /// The networks of proxies.
+    #[error("api.trustedProxies: {0}")]
+    Proxies(ParseNetwork),
+    /// The folder of tokens.
+    #[error(transparent)]
+    Tokens(TokenDirError),
+    /// The file of providers cannot be read.
+    #[error("--oidc-config: read {path:?}")]
+    ReadOidc {
+        /// The file.
+        path: PathBuf,
+        /// Why.
+        source: std::io::Error,
+    },
+    /// The providers.
+    #[error(transparent)]
+    Oidc(ConfigFault),
+    /// The authorities of providers.
+    #[error("--oidc-ca-file, or caFile of a provider")]
+    Roots(#[source] RootsError),
+}
+
+impl TryFrom<RouteArgs> for Config {
+    type Error = ConfigError;
+
+    /// The flags on top of the default configuration.
+    fn try_from(args: RouteArgs) -> Result<Self, Self::Error> {
+        args.config(FarmConfig::defaults())
+    }
+}
+
+impl RouteArgs {
+    /// The routing API of `farm` with these flags on top. Reads the files that they name.
+    ///
+    /// # Errors
+    /// See [`ConfigError`].
+    pub fn config(self, farm: &FarmConfig) -> Result<Config, ConfigError> {
+        let api = &farm.api;
+        let rate = RateLimit::new(
+            self.api_rate_limit.unwrap_or(api.rate_limit),
+            self.api_rate_burst.unwrap_or(api.rate_burst),
+        );
+        let proxies = self.trusted_proxies.clone().map_or_else(|| api.trusted_proxies.join(",").parse(), Ok);
+        Ok(Config {
+            rate: rate.map_err(ConfigError::Rate)?,
+            source_rate: RateLimit::new(self.source_rate_limit, self.source_rate_burst)
+                .map_err(ConfigError::SourceRate)?,
+            max_cold_starts: self.max_cold_starts.unwrap_or(farm.max_cold_starts),
+            route_wait: self.route_wait.unwrap_or(farm.route_wait),
+            require_build_id: self.require_build_id.unwrap_or(api.require_build_id),
+            trusted_proxies: proxies.map_err(ConfigError::Proxies)?,
+            max_conns: self.api_max_conns.unwrap_or(api.max_conns),
+            auth: auth(self, farm)?,
+        })
+    }
+}
+
+fn auth(args: RouteArgs, farm: &FarmConfig) -> Result<Auth, ConfigError> {
+    let ca_file = args.oidc_ca_file.clone();
+    let token_dir = args.auth_token_dir.clone().map(TokenDir::open).transpose().map_err(ConfigError::Tokens)?;
+    let (token, admin_token, open) = (
+        args.auth_token.as_ref().map(GivenToken::secret),
+        args.admin_token.clone(),
+        args.auth_open.unwrap_or(farm.auth.open),
+    );
+    let providers = config::Config::read(sources(args, farm)?).map_err(ConfigError::Oidc)?;
+    let issuers = providers.map(|providers| Issuers::new(providers, ca_file.as_deref(), Timing::default()));
+    let issuers = issuers.transpose().map_err(ConfigError::Roots)?;
+    Auth { token, token_dir, admin_token, issuers, open }.checked().map_err(ConfigError::Auth)
+}
+
+fn sources(args: RouteArgs, farm: &FarmConfig) -> Result<Sources, ConfigError> {
+    let file = match args.oidc_config {
+        Some(path) => match std::fs::read_to_string(&path) {
+            Ok(text) => Some((path.display().to_string(), text)),
+            Err(source) => return Err(ConfigError::ReadOidc { path, source }),
+        },
+        None => None,
+    };
+    Ok(Sources {
+        file,
+        providers: args.oidc_providers,
+        repo_allowlist: args.oidc_repo_allowlist,
+        disable: args.oidc_disable,
+        trust_events: args.trust_events.unwrap_or_else(|| farm.oidc.trust_events.clone()),
+    })
+}

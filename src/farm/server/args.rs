@@ -1,0 +1,253 @@
+//! Command-line flags of the build farm, under the reference's names. A flag
+//! that is given overrides its value of the configuration.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use bko_core::arch::Arch;
+use bko_core::dns;
+use bko_core::names::{dns_label, domain_or_nothing};
+use bko_core::value::syntax::is_quantity;
+use bko_farm_core::config::{CacheKind, CertsLayout, FarmConfig, help};
+use bko_farm_core::defaults::{DefaultsFault, ProjectDefaults};
+use bko_farm_core::identity::authorities;
+use bko_farm_core::scheduling::Scheduling;
+use bko_farm_core::settings::Settings;
+use clap::Args;
+
+/// Flags of the build farm.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Build farm")]
+pub struct FarmArgs {
+    #[arg(long, value_name = "NAME", value_parser = dns_label, help = help("namespaces.builds"))]
+    namespace: Option<String>,
+    #[arg(long, visible_alias = "daemon-port", help = help("daemon.port"))]
+    port: Option<u16>,
+    #[arg(long, value_name = "REF", help = help("daemon.image"))]
+    buildkit_image: Option<String>,
+    #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = object_name,
+          help = help("imagePullSecrets"))]
+    daemon_pull_secrets: Option<Vec<String>>,
+    #[arg(long, value_name = "NAME", help = help("forks.sandbox.runtimeClass"))]
+    sandbox_runtime_class: Option<String>,
+    #[arg(long, value_name = "REF", help = help("forks.sandbox.image"))]
+    sandbox_buildkit_image: Option<String>,
+    #[arg(long, value_name = "JSON", help = help("daemon.scheduling"))]
+    daemon_scheduling: Option<Scheduling>,
+    #[arg(long, value_name = "QUANTITY", value_parser = quantity_or_nothing, help = help("daemon.requests.cpu"))]
+    daemon_cpu_request: Option<String>,
+    #[arg(long, value_name = "QUANTITY", value_parser = quantity_or_nothing, help = help("daemon.requests.memory"))]
+    daemon_memory_request: Option<String>,
+    #[arg(long, value_name = "SECONDS", help = help("daemon.unschedulableWaitSeconds"))]
+    unschedulable_wait_seconds: Option<u32>,
+    /// Whether a companion runs beside each daemon; without it nothing knows of builds that nobody registered
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          default_value_t = true, action = clap::ArgAction::Set)]
+    pub companion: bool,
+    /// Image of the companion: of this very executable [value: image]
+    #[arg(long, value_name = "REF")]
+    pub companion_image: Option<String>,
+    /// Architectures of the companion's image; daemons of others are refused. Any when left out
+    /// [value: images.architectures]
+    #[arg(long, value_name = "ARCH,…", value_delimiter = ',', value_parser = architecture)]
+    pub companion_architectures: Option<Vec<Arch>>,
+    /// Proxy of the daemons for plain HTTP [value: proxy.http]
+    #[arg(long, value_name = "URL")]
+    pub daemon_http_proxy: Option<String>,
+    /// Proxy of the daemons for HTTPS, registries above all [value: proxy.https]
+    #[arg(long, value_name = "URL")]
+    pub daemon_https_proxy: Option<String>,
+    /// Hosts, domains and networks that daemons use no proxy for [value: proxy.noProxy]
+    #[arg(long, value_name = "NAME,…")]
+    pub daemon_no_proxy: Option<String>,
+    /// File of authorities in PEM that daemons believe of registries beside the public ones; read once
+    #[arg(long, value_name = "FILE")]
+    pub registry_ca_file: Option<PathBuf>,
+    #[arg(long, value_name = "NAME", help = help("certs.daemonSecretName"))]
+    daemon_certs_secret: Option<String>,
+    /// Whether that Secret is cert-manager's, with ca.crt, tls.crt and tls.key [value: certs.layout]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          action = clap::ArgAction::Set)]
+    pub cert_manager_certs: Option<bool>,
+    /// ConfigMap with the buildkitd.toml that all daemons begin with, if it exists
+    #[arg(long, value_name = "NAME", default_value = "buildkitd-config")]
+    pub buildkitd_configmap: String,
+    #[arg(long, value_name = "NAME", help = help("cache.storageClass"))]
+    default_storage_class: Option<String>,
+    #[arg(long, value_enum, value_name = "KIND", help = help("cache.kind"))]
+    cache_kind: Option<CacheKind>,
+    #[arg(long, value_name = "GIB", value_parser = clap::value_parser!(i32).range(1..), help = help("cache.sizeGi"))]
+    cache_volume_gi: Option<i32>,
+    #[arg(long, value_name = "SECONDS", help = help("projects.idleSeconds"))]
+    idle_seconds: Option<u32>,
+    /// File of rules that say otherwise for some new projects, in YAML or JSON: tier, idleTimeoutSec, cacheVolumeGi,
+    /// s3Cache and resources, by match.repo, match.name and match.arch
+    #[arg(long, value_name = "FILE")]
+    pub project_defaults_config: Option<PathBuf>,
+    #[arg(long, value_name = "SECONDS", help = help("forks.idleSeconds"))]
+    fork_idle_seconds: Option<u32>,
+    #[arg(long, value_name = "SECONDS", help = help("adaptiveIdle.maxSeconds"))]
+    adaptive_idle_max_seconds: Option<u32>,
+    #[arg(long, value_name = "SECONDS", help = help("maxBuildSeconds"))]
+    max_build_seconds: Option<u32>,
+    #[arg(long, value_name = "SECONDS", help = help("unusedEntrySeconds"))]
+    unused_entry_seconds: Option<u32>,
+    /// Builds that may be in flight at once on one project
+    #[arg(long, value_name = "N", default_value_t = 2000, value_parser = clap::value_parser!(u16).range(1..=2000))]
+    pub max_inflight: u16,
+    #[arg(long, value_name = "N", help = help("projects.maxPerRepository"))]
+    max_projects_per_repository: Option<u16>,
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration, help = help("gateway.wakeWindow"))]
+    wake_window: Option<Duration>,
+    /// Domain of the gateway; without it, endpoints are in-cluster names [value: gateway.domains]
+    #[arg(long, value_name = "DOMAIN", value_parser = domain_or_nothing)]
+    pub gateway_host: Option<String>,
+    /// Port of the gateway that clients dial; 0 means the daemons' port [value: gateway.externalPort]
+    #[arg(long, value_name = "PORT")]
+    pub gateway_port: Option<u16>,
+}
+
+fn object_name(s: &str) -> Result<String, &'static str> {
+    if dns::is_name(s) { Ok(s.to_owned()) } else { Err("must be a name of a-z, 0-9, - and .") }
+}
+
+fn quantity_or_nothing(s: &str) -> Result<String, &'static str> {
+    if s.is_empty() || is_quantity(s) { Ok(s.to_owned()) } else { Err("must be a quantity such as 500m or 2Gi") }
+}
+
+fn architecture(s: &str) -> Result<Arch, &'static str> {
+    match s {
+        "amd64" => Ok(Arch::Amd64),
+        "arm64" => Ok(Arch::Arm64),
+        _ => Err("must be amd64 or arm64"),
+    }
+}
+
+/// Why flags of the build farm cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum FarmError {
+    /// The rules for new projects cannot be read.
+    #[error("read --project-defaults-config {path:?}")]
+    Read {
+        /// The file.
+        path: PathBuf,
+        /// Why.
+        source: std::io::Error,
+    },
+    /// The authorities of registries cannot be read.
+    #[error("read --registry-ca-file {path:?}")]
+    ReadAuthorities {
+        /// The file.
+        path: PathBuf,
+        /// Why.
+        source: std::io::Error,
+    },
+    /// They are none.
+    #[error("--registry-ca-file {path:?} holds no authority: want certificates in PEM")]
+    Authorities {
+        /// The file.
+        path: PathBuf,
+    },
+    /// The rules for new projects are wrong.
+    #[error("--project-defaults-config {path:?}")]
+    Defaults {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong.
+        source: DefaultsFault,
+    },
+}
+
+#[expect(clippy::disallowed_methods, reason = "shell: reads a file that a flag names")]
+fn project_defaults(path: &PathBuf) -> Result<ProjectDefaults, FarmError> {
+    let text = std::fs::read_to_string(path).map_err(|source| FarmError::Read { path: path.clone(), source })?;
+    ProjectDefaults::read(&text).map_err(|source| FarmError::Defaults { path: path.clone(), source })
+}
+
+#[expect(clippy::disallowed_methods, reason = "shell: reads a file that a flag names")]
+fn registry_ca(path: &PathBuf) -> Result<String, FarmError> {
+    let text =
+        std::fs::read_to_string(path).map_err(|source| FarmError::ReadAuthorities { path: path.clone(), source })?;
+    match authorities::check(&text) {
+        Ok(()) => Ok(text),
+        Err(_) => Err(FarmError::Authorities { path: path.clone() }),
+    }
+}
+
+impl FarmArgs {
+    /// The settings of `config` with these flags on top. Reads the files that they name.
+    ///
+    /// # Errors
+    /// See [`FarmError`].
+    pub fn settings(&self, config: &FarmConfig) -> Result<Settings, FarmError> {
+        let mut config = config.clone();
+        self.apply(&mut config);
+        self.apply_gateway(&mut config);
+        Ok(Settings {
+            project_defaults: self
+                .project_defaults_config
+                .as_ref()
+                .map(project_defaults)
+                .transpose()?
+                .unwrap_or_default(),
+            registry_ca: self.registry_ca_file.as_ref().map(registry_ca).transpose()?.unwrap_or_default(),
+            max_inflight: self.max_inflight.into(),
+            ..Settings::from(&config)
+        })
+    }
+
+    fn apply(&self, config: &mut FarmConfig) {
+        set(&mut config.namespaces.builds, &self.namespace);
+        set(&mut config.daemon.port, &self.port);
+        set(&mut config.daemon.image, &self.buildkit_image);
+        set(&mut config.image_pull_secrets, &self.daemon_pull_secrets);
+        set(&mut config.forks.sandbox.runtime_class, &self.sandbox_runtime_class);
+        set(&mut config.forks.sandbox.image, &self.sandbox_buildkit_image);
+        set(&mut config.daemon.scheduling, &self.daemon_scheduling);
+        set(&mut config.daemon.requests.cpu, &self.daemon_cpu_request);
+        set(&mut config.daemon.requests.memory, &self.daemon_memory_request);
+        set(&mut config.daemon.unschedulable_wait_seconds, &self.unschedulable_wait_seconds);
+        set(&mut config.image, &self.companion_image);
+        set(&mut config.images.architectures, &self.companion_architectures);
+        set(&mut config.proxy.http, &self.daemon_http_proxy);
+        set(&mut config.proxy.https, &self.daemon_https_proxy);
+        set(&mut config.certs.daemon_secret_name, &self.daemon_certs_secret);
+        set(&mut config.cache.storage_class, &self.default_storage_class);
+        set(&mut config.cache.kind, &self.cache_kind);
+        set(&mut config.cache.size_gi, &self.cache_volume_gi);
+        set(&mut config.projects.idle_seconds, &self.idle_seconds);
+        set(&mut config.forks.idle_seconds, &self.fork_idle_seconds);
+        set(&mut config.adaptive_idle.max_seconds, &self.adaptive_idle_max_seconds);
+        set(&mut config.unused_entry_seconds, &self.unused_entry_seconds);
+        set(&mut config.projects.max_per_repository, &self.max_projects_per_repository);
+        set(&mut config.gateway.wake_window, &self.wake_window);
+        // The reference takes 0 for "not given".
+        set(&mut config.max_build_seconds, &self.max_build_seconds.filter(|seconds| *seconds > 0));
+        set(&mut config.proxy.no_proxy, &self.daemon_no_proxy.clone().map(|names| vec![names]));
+        let layout = |tls| if tls { CertsLayout::Tls } else { CertsLayout::Pem };
+        set(&mut config.certs.layout, &self.cert_manager_certs.map(layout));
+        if !self.companion {
+            config.image.clear();
+        }
+    }
+
+    /// A gateway that only `--gateway-host` names has the daemons' port, as in the reference.
+    fn apply_gateway(&self, FarmConfig { gateway, daemon, .. }: &mut FarmConfig) {
+        let configured =
+            !gateway.domains.is_empty() || gateway.external_port != FarmConfig::defaults().gateway.external_port;
+        gateway.external_port = match self.gateway_port {
+            None if configured => gateway.external_port,
+            None | Some(0) => daemon.port,
+            Some(port) => port,
+        };
+        if let Some(host) = &self.gateway_host {
+            gateway.domains = if host.is_empty() { Vec::new() } else { vec![host.clone()] };
+        }
+    }
+}
+
+fn set<T: Clone>(value: &mut T, flag: &Option<T>) {
+    if let Some(flag) = flag {
+        value.clone_from(flag);
+    }
+}

@@ -1,0 +1,26 @@
+//! The executable under test.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::ensure;
+
+/// The release executable: what users run, and what goes into the image.
+/// `$BKO_EXECUTABLE` names another.
+///
+/// # Errors
+/// It is not built.
+pub fn executable() -> anyhow::Result<PathBuf> {
+    let path = std::env::var_os("BKO_EXECUTABLE").map_or_else(|| target().join("release/bko-install"), PathBuf::from);
+    ensure!(
+        path.is_file(),
+        "\"{}\" does not exist\n\nhint: run `make build`, or set BKO_EXECUTABLE to the executable to test",
+        path.display()
+    );
+    Ok(path)
+}
+
+/// Cargo's target folder. A test runs from `<target>/<profile>/deps`.
+pub fn target() -> PathBuf {
+    let test = std::env::current_exe().unwrap_or_default();
+    test.ancestors().nth(3).unwrap_or(Path::new("target")).to_owned()
+}

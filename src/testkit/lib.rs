@@ -1,0 +1,113 @@
+//! A private Kubernetes for tests: one cluster per test binary, ready in a few
+//! seconds, and gone without a trace however the run ends.
+//!
+//! [`run`] re-executes the test binary inside namespaces of its own (see
+//! [`sandbox`]), starts a [`Tier`] there and hands it to the tests. They run
+//! inside too, so they reach the API server, pods and services directly.
+
+#![allow(clippy::disallowed_methods, reason = "tests read clocks, files and the environment")]
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, missing_docs, reason = "tests")]
+
+pub mod audit;
+pub mod cluster;
+pub mod companion;
+pub mod container_runtime;
+pub mod control_plane;
+pub mod differences;
+pub mod executable;
+pub mod fault_proxy;
+pub mod host;
+pub mod image;
+pub mod installation;
+pub mod issuer;
+pub mod kubelet;
+pub mod namespaces;
+pub mod network;
+pub mod node;
+pub mod pki;
+pub mod play;
+pub mod process;
+pub mod registration;
+pub mod registry;
+pub mod replay;
+pub mod sandbox;
+pub mod server;
+pub mod tools;
+pub mod volumes;
+
+use std::process::ExitCode;
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
+
+use anyhow::Context;
+use libtest_mimic::{Arguments, Trial};
+
+pub use cluster::Cluster;
+pub use node::Node;
+pub use registration::{Stage, Test, test};
+use tools::Tools;
+
+/// The only address of the sandbox: API server, node, registry.
+pub const ADDRESS: &str = "192.168.64.2";
+
+/// Everything that a cluster writes is below, on a file system in memory that
+/// ends with the sandbox.
+pub const ROOT: &str = "/run/bko";
+
+/// How much of a cluster runs.
+pub trait Tier: Send + Sync + Sized + 'static {
+    /// The name that `sandbox.sh` knows it by.
+    const NAME: &'static str;
+
+    /// The programs that it needs.
+    const PROGRAMS: &'static [&'static str];
+
+    /// Starts it, inside the sandbox, and returns when it is ready.
+    fn start(tools: Arc<Tools>) -> impl Future<Output = anyhow::Result<Self>>;
+}
+
+/// The main function of a test binary.
+pub fn run<T: Tier>(tests: Vec<Test<T>>) -> ExitCode {
+    let arguments = Arguments::from_args();
+    let stage = Arc::new(OnceLock::new());
+    let trials: Vec<Trial> = tests.into_iter().map(|test| test.into_trial(&stage)).collect();
+    let selected = |trial: &Trial| !arguments.is_filtered_out(trial) && !arguments.is_ignored(trial);
+    if arguments.list || !trials.iter().any(selected) {
+        return libtest_mimic::run(&arguments, trials).exit_code();
+    }
+    enter::<T>(|tier, runtime| {
+        let _ = stage.set(Stage::new(tier, runtime.handle().clone()));
+        libtest_mimic::run(&arguments, trials).exit_code()
+    })
+}
+
+/// Runs `body` with a tier, inside the sandbox, and returns its exit code
+/// outside, when nothing is left of it.
+pub fn enter<T: Tier>(body: impl FnOnce(Arc<T>, &tokio::runtime::Runtime) -> ExitCode) -> ExitCode {
+    let tools = match Tools::locate(T::PROGRAMS) {
+        Ok(tools) => tools,
+        Err(error) => return fail(&error),
+    };
+    let outcome = sandbox::run(T::NAME, &tools.environment(), || {
+        let runtime = tokio::runtime::Runtime::new()?;
+        let begin = Instant::now();
+        let tier = runtime.block_on(T::start(Arc::new(tools))).context("starting the cluster")?;
+        eprintln!("{} ready in {} ms", T::NAME, begin.elapsed().as_millis());
+        Ok(body(Arc::new(tier), &runtime))
+    });
+    outcome.unwrap_or_else(|error| fail(&error))
+}
+
+/// How often a long test repeats: in full when `BKO_REPEAT` is `full`, else a
+/// tenth, at least once.
+pub fn repetitions(full: usize) -> usize {
+    match std::env::var("BKO_REPEAT").as_deref() {
+        Ok("full") => full,
+        _ => full.div_ceil(10),
+    }
+}
+
+fn fail(error: &anyhow::Error) -> ExitCode {
+    eprintln!("error: {error:#}");
+    ExitCode::FAILURE
+}

@@ -1,0 +1,129 @@
+//! The rules of `docs/architecture.md` that the compiler does not hold by itself.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+fn sources(path: &Path) -> Vec<PathBuf> {
+    if path.is_file() {
+        return vec![path.to_owned()];
+    }
+    let entries = std::fs::read_dir(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
+    entries
+        .flat_map(|entry| sources(&entry.unwrap().path()))
+        .filter(|p| p.extension().is_some_and(|e| e == "rs"))
+        .collect()
+}
+
+/// Code without comments and without its tests.
+fn code(path: &Path) -> String {
+    let text = std::fs::read_to_string(path).unwrap();
+    let text = text.split("#[cfg(test)]").next().unwrap_or_default();
+    text.lines().filter(|line| !line.trim_start().starts_with("//")).collect::<Vec<_>>().join("\n")
+}
+
+/// The dependencies that a member's manifest lists.
+fn dependencies(member: &str) -> BTreeSet<String> {
+    let manifest: toml::Table = std::fs::read_to_string(format!("{member}/Cargo.toml")).unwrap().parse().unwrap();
+    manifest["dependencies"].as_table().unwrap().keys().cloned().collect()
+}
+
+#[test]
+fn a_member_depends_only_on_those_below_it() {
+    for (member, below) in [
+        ("src/core", ""),
+        ("src/engine", "bko-core"),
+        ("src/farm/core", "bko-core"),
+        ("src/farm", "bko-core bko-engine bko-farm-core"),
+    ] {
+        let ours: Vec<String> = dependencies(member).into_iter().filter(|name| name.starts_with("bko-")).collect();
+        assert_eq!(ours.join(" "), below, "{member}");
+    }
+}
+
+#[test]
+fn the_cores_depend_on_nothing_that_does_io() {
+    let io = ["tokio", "kube", "axum", "hyper", "rustix", "socket2", "tracing"];
+    assert!(io.iter().all(|name| dependencies("src/farm").contains(*name)));
+    for core in ["src/core", "src/farm/core"] {
+        let found: Vec<_> = dependencies(core).into_iter().filter(|name| io.contains(&name.as_str())).collect();
+        assert!(found.is_empty(), "{core}: {found:?}");
+    }
+}
+
+/// Code, comments and messages count; fixtures of unit tests do not.
+#[test]
+fn the_engine_has_none_of_the_words_of_the_farm() {
+    let words = ["buildkit", "buildd", "buildproject", "buildx", "builds", "daemon", "farm", "gateway", "companion"];
+    let mut found = Vec::new();
+    let files = ["src/core", "src/engine"].into_iter().flat_map(|member| sources(Path::new(member)));
+    for file in files.filter(|file| !file.ends_with("tests.rs")) {
+        let text = std::fs::read_to_string(&file).unwrap();
+        for line in text.split("#[cfg(test)]").next().unwrap().lines() {
+            let plain = line.to_lowercase().replace("daemonset", "").replace("daemon_set", "");
+            if words.iter().any(|word| plain.contains(word)) {
+                found.push(format!("{}: {}", file.display(), line.trim()));
+            }
+        }
+    }
+    // Existing installations carry these names, whichever families they have.
+    let inherited = [
+        r#"src/core/names.rs: pub const INSTALLATION: &str = "buildkit-operator";"#,
+        r#"src/core/names.rs: pub const DECLARATIONS: &str = "buildkit-operator-secrets";"#,
+        r#"src/core/names.rs: pub const PREDECESSOR_MANAGER: &str = "buildd";"#,
+    ];
+    assert_eq!(found, inherited);
+}
+
+/// Limits hold where there is no way past them.
+#[test]
+fn the_yaml_parser_has_one_door() {
+    let mut found = Vec::new();
+    let product = sources(Path::new("src")).into_iter().filter(|path| !path.starts_with("src/testkit"));
+    for path in product.filter(|path| path != Path::new("src/core/yaml.rs")) {
+        let text = std::fs::read_to_string(&path).unwrap();
+        if text.contains("serde_yaml") {
+            found.push(path);
+        }
+    }
+    assert!(found.is_empty(), "use crate::yaml: {found:?}");
+    assert!(std::fs::read_to_string("src/core/yaml.rs").unwrap().contains("serde_yaml::from_str"));
+}
+
+/// `build` and `key` run wherever the builders do: what one system alone has is
+/// in one file, behind conditions.
+const PLATFORM: &str = "src/engine/os.rs";
+
+#[test]
+fn nothing_of_one_operating_system_is_called() {
+    let parts = [
+        "src/farm/client.rs",
+        "src/farm/client",
+        "src/farm/environment.rs",
+        "src/engine/http.rs",
+        "src/engine/http",
+        "src/core/shell.rs",
+        PLATFORM,
+        "src/farm/cli/access.rs",
+        "src/farm/cli/build.rs",
+        "src/farm/cli/build",
+        "src/farm/cli/key.rs",
+        "src/farm/core/key.rs",
+        "src/core/printable.rs",
+    ];
+    let files: Vec<_> = parts.iter().flat_map(|part| sources(Path::new(part))).collect();
+    assert!(files.len() > 15 && files.iter().any(|file| file == Path::new(PLATFORM)), "{files:?}");
+    for file in files.iter().filter(|file| *file != Path::new(PLATFORM)) {
+        for forbidden in ["rustix", "std::os::", "signal::unix", "/proc", "libc", "nix::"] {
+            assert!(!code(file).contains(forbidden), "{}: {forbidden}", file.display());
+        }
+    }
+}
+
+#[test]
+fn what_is_of_one_system_has_a_counterpart_for_the_others() {
+    let code = code(Path::new(PLATFORM));
+    assert!(!code.contains("std::os::linux") && !code.contains("target_os"), "unix, not Linux");
+    for name in ["impl Stops {", "pub fn forward(", "pub fn make_private("] {
+        assert_eq!(code.matches(name).count(), 2, "{name}");
+    }
+}

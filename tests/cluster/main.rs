@@ -13,6 +13,7 @@ mod installer;
 mod lifecycle;
 mod projects;
 mod routes;
+mod toy;
 mod truth;
 mod view;
 mod wake;
@@ -40,6 +41,7 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(installer::credentials_are_what_is_installed_and_a_rotation_keeps_the_old_token),
         test!(installer::who_may_only_read_the_secrets_names_the_rest),
         test!(installer::an_export_applied_in_order_gives_what_init_gives),
+        test!(installer::a_second_family_is_installed_runs_and_is_removed).serial(),
         test!(installer::kustomize_applies_what_init_would),
         test!(installer::flux_and_argo_cd_take_what_is_exported).serial(),
         test!(installer::a_certificate_is_renewed_when_asked_for_and_only_that),
@@ -175,5 +177,8 @@ fn tests() -> Vec<Test<Cluster>> {
 }
 
 fn main() -> ExitCode {
+    if std::env::var_os("BKO_TOY").is_some() {
+        return bko_engine::commands::run(&toy::PLATFORM, std::env::args_os());
+    }
     bko_testkit::run(tests())
 }

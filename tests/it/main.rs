@@ -21,6 +21,7 @@ mod daemons;
 mod effects;
 mod export;
 mod failures;
+mod families;
 mod gateway;
 mod image;
 mod install;

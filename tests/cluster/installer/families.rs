@@ -1,0 +1,58 @@
+//! A family that the engine has never heard of.
+
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use kube::api::DynamicObject;
+use kube::runtime::wait::await_condition;
+
+use super::*;
+use crate::toy;
+
+fn executable(farm: &Farm) -> Command {
+    let mut command = Command::new(std::env::current_exe().unwrap());
+    command.env("BKO_TOY", "1").arg("--kubeconfig").arg(farm.cluster.kubeconfig()).kill_on_drop(true);
+    command
+}
+
+pub(crate) async fn a_second_family_is_installed_runs_and_is_removed(cluster: Arc<Cluster>) -> anyhow::Result<()> {
+    let farm = Farm::new(cluster, "toy");
+    let namespace = &farm.names.operator;
+    let run = async |line: String| Run::new(executable(&farm).args(line.split(' ')).output().await?);
+    let values = format!("--image={IMAGE} {} --set=farm.enabled=false --set=toy.enabled=true", farm.sets().join(" "));
+
+    run(format!("cluster init {values} --set=toy.answer=42")).await?.expect(2).says("want one word");
+    let check = run(format!("cluster check {values}")).await?.expect(0).out;
+    assert!(check.contains("manners: the toy was asked") && !check.contains("storage-class"), "{check}");
+    let init = run(format!("cluster init {values} --set=toy.answer=hi")).await?.expect(0).out;
+    assert!(init.contains("installed profile default") && !init.contains("/route"), "{init}");
+    let record = farm.record().await?.context("no record")?;
+    assert_eq!(record["inventory"].as_array().unwrap().len(), 3, "namespace, definition, Deployment: {record:#}");
+
+    // The role, started as its Deployment says, answers what the verb makes.
+    run(format!("greet {namespace} first")).await?.expect(0);
+    let deployment = Api::<Deployment>::namespaced(farm.client(), namespace).get("greeter").await?;
+    let arguments = deployment.spec.unwrap().template.spec.unwrap().containers.remove(0).args.unwrap();
+    let mut server = executable(&farm).args(arguments).spawn()?;
+    let answered = |greeting: Option<&DynamicObject>| greeting.is_some_and(|greeting| greeting.data["answer"] == "hi");
+    await_condition(toy::greetings(farm.client(), namespace), "first", answered).await?;
+    server.kill().await?;
+
+    // Its objects and its work are protected, and the farm's flag gives no consent for them.
+    run(format!("greet {namespace} second")).await?.expect(0);
+    run(format!("cluster init {values} --set=toy.enabled=false")).await?.expect(5).says("--confirm-prune");
+    let refused = run(format!("cluster uninstall --namespace={namespace} --cut-builds")).await?.expect(5);
+    refused.says(&format!("1 greetings run: Greeting {namespace}/second"));
+    refused.says("--cut-greetings");
+
+    run(format!("cluster uninstall --namespace={namespace} --cut-greetings")).await?.expect(0);
+    let definitions = Api::<CustomResourceDefinition>::all(farm.client());
+    assert!(definitions.get_opt("greetings.toy.example.org").await?.is_none());
+    assert!(Api::<Namespace>::all(farm.client()).get_opt(namespace).await?.is_none());
+
+    // Both families compose, and the toy is absent unless it is switched on.
+    for (on, count) in [(false, 0), (true, 1)] {
+        let export = run(format!("export --image={IMAGE} --set=toy.enabled={on}")).await?.expect(0).out;
+        assert_eq!(export.matches("--roles=greeter").count(), count);
+        assert!(export.contains("buildprojects"));
+    }
+    Ok(())
+}

@@ -1,0 +1,90 @@
+//! What belongs to a family stays together, and leaves no trace when the family is off.
+
+use std::collections::BTreeMap;
+
+use bko_core::bundle::{Bundle, embedded};
+use bko_core::manifest::{self, Rendered};
+use bko_core::profile::{self, Request};
+use bko_install::PLATFORM;
+
+fn rendered(profile: &str, set: Vec<String>) -> Rendered {
+    let bundle = PLATFORM.bundle().unwrap();
+    let (profile, values) = profile::resolve(bundle, &Request { set, ..Request::named(profile, "i:1") }).unwrap();
+    manifest::render(bundle, &profile, &values).unwrap()
+}
+
+/// The name of the family that embeds a folder.
+fn owner(folder: &str) -> Option<&'static str> {
+    let mut families = PLATFORM.families().into_iter();
+    families.find(|family| family.folders.iter().any(|(path, _)| *path == folder)).map(|family| family.name)
+}
+
+#[test]
+fn every_component_is_embedded_by_the_family_that_it_names() {
+    let bundle = PLATFORM.bundle().unwrap();
+    for folder in
+        std::fs::read_dir("manifests").unwrap().map(|entry| entry.unwrap().path()).filter(|path| path.is_dir())
+    {
+        let folder = folder.to_str().unwrap();
+        let component = bundle.components.get(&folder["manifests/".len()..]);
+        let component = component.unwrap_or_else(|| panic!("nobody embeds {folder}"));
+        assert_eq!(component.family.as_deref(), owner(folder), "{folder}");
+    }
+    for family in PLATFORM.families() {
+        assert!(std::fs::exists(format!("src/{}/Cargo.toml", family.name)).unwrap(), "{}", family.name);
+    }
+}
+
+#[test]
+fn no_prefix_of_values_is_shared_by_two_families() {
+    let mut prefixes = BTreeMap::new();
+    for (name, declared) in &PLATFORM.bundle().unwrap().values {
+        let Some(family) = owner(&format!("manifests/{}", declared.owner)) else { continue };
+        assert_eq!(*prefixes.entry(name.split('.').next().unwrap()).or_insert(family), family, "{name}");
+    }
+    assert_eq!(prefixes["gateway"], "farm");
+}
+
+#[test]
+fn definitions_and_rights_of_a_group_come_with_its_family() {
+    for family in PLATFORM.families() {
+        let mut kinds = Vec::new();
+        for object in rendered("dev", vec![format!("{}.enabled=true", family.name)]).objects {
+            let rules = object.body["rules"].as_array().into_iter().flatten();
+            let granted = rules.flat_map(|rule| rule["apiGroups"].as_array().unwrap());
+            if granted.chain([&object.body["spec"]["group"]]).any(|group| group == family.group) {
+                assert_eq!(owner(&format!("manifests/{}", object.component)), Some(family.name), "{}", object.id);
+                kinds.push(object.id.kind);
+            }
+        }
+        assert!(kinds.contains(&"CustomResourceDefinition".to_owned()) && kinds.len() > 1, "{kinds:?}");
+    }
+}
+
+#[test]
+fn families_that_are_off_leave_only_the_namespace_of_the_record() {
+    let off: Vec<_> = PLATFORM.families().iter().map(|family| format!("{}.enabled=false", family.name)).collect();
+    for profile in PLATFORM.bundle().unwrap().profiles.keys() {
+        let left = rendered(profile, off.clone());
+        let objects: Vec<_> = left.objects.iter().map(|object| object.id.to_string()).collect();
+        assert_eq!(objects, ["Namespace buildkit-operator"], "{profile}");
+        assert!(left.families.is_empty() && left.certificates.is_empty(), "{profile}");
+        assert!(left.generated.is_empty() && left.expected.is_empty(), "{profile}");
+    }
+}
+
+#[test]
+fn a_component_that_breaks_the_contract_is_refused() {
+    let farm = bko_farm::FARM.family;
+    for (declaration, fault) in [
+        ("family: new", "its family needs a value \"new.enabled\" of type bool"),
+        ("needs: [server]", "needs \"server\", which is of another family"),
+        ("values: {x: {type: string, format: nope, default: '', description: d}}", "unknown format \"nope\""),
+        ("values: {x: {type: int, format: label, default: 1, description: d}}", "is not for the type int"),
+    ] {
+        let mut files = embedded::files(farm.folders);
+        files.push(("manifests/new/component.yaml".to_owned(), format!("description: d\n{declaration}\n")));
+        let said = Bundle::parse(files, farm.formats).unwrap_err().to_string();
+        assert!(said.contains(fault), "{said}");
+    }
+}

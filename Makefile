@@ -16,11 +16,12 @@ STATIC := RUSTFLAGS="$$RUSTFLAGS -C target-feature=+crt-static" cargo
 SIMULATED := test --release --locked --target $(HOST)
 SIMULATE := $(STATIC) $(SIMULATED)
 
-.PHONY: help tools build test test-full simulation demo demo-cluster bench lint audit sbom format clean
+.PHONY: help tools build check test test-full simulation demo demo-cluster bench lint audit sbom format clean
 
 help:
 	@echo 'make demo       show the main job on this host'
 	@echo 'make demo-cluster  the same on a real Kubernetes node'
+	@echo 'make check      format, lints and unit tests: the quick verdict after an edit'
 	@echo 'make test       run all tests; long repetitions run a tenth of their count'
 	@echo 'make test-full  run all tests in full'
 	@echo 'make simulation run the simulation; with SEED=n, print one history'
@@ -50,6 +51,12 @@ debug-tests:
 	cargo test --locked --no-run --test demo
 release-tests: build
 	$(SIMULATE) --no-run --test simulation --test mutants
+
+# Cargo compiles only the members that changed, and those above them.
+check:
+	cargo fmt --all --check
+	cargo clippy --locked --lib -- -D warnings
+	cargo test --locked --lib --quiet
 
 test: export BKO_REPEAT ?= tenth
 test-full: export BKO_REPEAT = full

@@ -1,7 +1,6 @@
 #!/bin/bash
-# Runs all tests that are built, in three lanes beside each other: clusters mostly
-# wait, one host and the node likewise, and the simulation needs a processor, so it
-# gives way. A lane that fails ends neither its own other tiers nor another lane.
+# Runs all tests that are built, in four lanes beside each other. Three of them mostly
+# wait. The simulation needs a processor, so it gives way. A lane that fails ends no other.
 #
 #   tests/run.sh FOLDER-OF-LOGS CARGO-TEST-OF-THE-SIMULATION…
 set -euo pipefail
@@ -9,15 +8,18 @@ logs=$1
 shift
 mkdir -p "$logs"
 
-# Each in a session of its own, so that what it starts ends with it.
+# Each lane is a process group, so that what it starts ends with it. It is no session:
+# where the kernel schedules by session (autogroup), nice would have no effect.
 lanes=()
 trap 'for lane in "${lanes[@]}"; do kill -- "-$lane" 2>/dev/null || true; done' EXIT
 trap 'exit 130' INT TERM
 lane() { # NAME COMMAND…
     local name=$1
     shift
-    setsid "$@" >"$logs/$name.log" 2>&1 </dev/null &
+    set -m
+    "$@" >"$logs/$name.log" 2>&1 </dev/null &
     lanes+=($!)
+    set +m
 }
 
 failed=()
@@ -31,8 +33,10 @@ ended() { # NAME PROCESS: waits for a lane, and shows what it printed
 
 lane simulation nice -n 19 env "$@"
 lane cluster cargo test --locked --test cluster
-cargo test --locked --no-fail-fast --lib --bins --test it --test local --test node || failed+=("lib, it, local or node")
+lane node cargo test --locked --test node
+cargo test --locked --no-fail-fast --lib --test it --test local || failed+=("lib, it or local")
 ended cluster "${lanes[1]}"
+ended node "${lanes[2]}"
 ended simulation "${lanes[0]}"
 # What tests have left behind shows when none runs.
 cargo test --locked --test sandbox || failed+=(sandbox)

@@ -7,7 +7,7 @@ mod killed;
 mod leader;
 mod limits;
 pub(crate) mod servers;
-mod upgrades;
+pub(crate) mod upgrades;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

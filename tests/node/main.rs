@@ -18,6 +18,10 @@ use bko_testkit::test;
 use bko_testkit::{Node, Test};
 
 fn tests() -> Vec<Test<Node>> {
+    // Before a release: the upgrade from the last one, on a node that has seen nothing else.
+    if std::env::var_os("BKO_PREVIOUS").is_some() {
+        return vec![test!(builds::upgrades::from_an_earlier_executable).limit(Duration::from_secs(420))];
+    }
     vec![
         test!(harness_checks::pod_runs_resolves_names_and_keeps_its_volume),
         test!(harness_checks::pushed_image_is_pulled),

@@ -15,6 +15,7 @@ use bko_core::names::dns_label;
 use bko_core::printable;
 use bko_engine::cli::exit::Failure;
 use bko_engine::cli::{Global, Output, report};
+use bko_farm_core::install::caches;
 use bko_farm_core::names::BUILDS_NAMESPACE;
 use bko_farm_core::provisioner::project::{Phase, Summary};
 use clap::Args;
@@ -116,6 +117,11 @@ async fn shown(args: &PsArgs, source: &Source) -> Result<Vec<Summary>, Failure> 
 
 async fn once(args: &PsArgs, source: &Source, colour: bool) -> Result<(), Failure> {
     let projects = shown(args, source).await?;
+    // The caches of this host share one disk, which has its own warning.
+    if !matches!(source, Source::Host(_)) {
+        let warning = |project: &Summary| caches::warning(&project.key.parse().ok()?, project.cache?, &args.namespace);
+        projects.iter().filter_map(warning).for_each(|warning| report::complain(&format!("warning: {warning}")));
+    }
     match args.output {
         Output::Json => report::print(&printable::json(&serde_json::to_string_pretty(&projects)?)),
         Output::Text => {

@@ -11,6 +11,7 @@ use bko_core::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::{BuildProject, BuildProjectSpec, SecurityProfile};
 use bko_farm_core::events::Moment;
 use bko_farm_core::health::DaemonState;
+use bko_farm_core::install::caches;
 use bko_farm_core::key::{Project, ProjectKey};
 use bko_farm_core::project::{self, Known};
 use bko_farm_core::provisioner::project::{Detail, Owner, Page, Selection};
@@ -92,6 +93,13 @@ impl Farm {
             Ok(key) => (endpoint(&key, &self.settings), self.ready(&key)),
             Err(_) => (String::new(), false),
         }
+    }
+
+    /// Adds a full cache to the reason of a failed route. A full cache alone refuses no route: the
+    /// figure may be old, and a cached build needs little room.
+    fn explain(&self, key: &ProjectKey, reason: String) -> String {
+        let room = self.project(key).and_then(|detail| detail.summary.cache);
+        caches::explain(reason, key, room, &self.settings.namespace)
     }
 
     async fn submit(&self, key: &ProjectKey, operation: Operation) -> Result<Outcome, ProvisionError> {
@@ -319,7 +327,7 @@ impl Provisioner for Farm {
                 DaemonState::Ready => return Ok(()),
                 DaemonState::Failed(fault) => match fault.may_be_mended(came, begun.elapsed()) {
                     Some(left) => (fault.to_string(), Some(left)),
-                    None => return Err(ProvisionError::Failed { reason: fault.to_string() }),
+                    None => return Err(ProvisionError::Failed { reason: self.explain(key, fault.to_string()) }),
                 },
                 DaemonState::Troubled(fault, left) => (fault.to_string(), left),
                 DaemonState::Starting(why) => (why, None),
@@ -327,7 +335,7 @@ impl Provisioner for Farm {
             // A fault that is waited for too long becomes a failure without any change.
             let look_again = patience.map_or(deadline, |left| deadline.min(Instant::now() + left));
             if timeout_at(look_again, changed).await.is_err() && Instant::now() >= deadline {
-                return Err(ProvisionError::NotReady { last: Some(last) });
+                return Err(ProvisionError::NotReady { last: Some(self.explain(key, last)) });
             }
         }
     }

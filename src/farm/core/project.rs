@@ -173,7 +173,7 @@ fn steps(build: &Build) -> Steps {
     Steps { total: build.steps_total, cached: build.steps_cached, completed: build.steps_completed }
 }
 
-fn room(room: api::CacheRoom) -> CacheRoom {
+pub(crate) fn room(room: api::CacheRoom) -> CacheRoom {
     let bytes = |n: i64| u64::try_from(n).unwrap_or(0);
     CacheRoom { bytes_used: bytes(room.bytes_used), bytes_total: bytes(room.bytes_total) }
 }

@@ -7,11 +7,12 @@ use super::check;
 use crate::api::BuildProject;
 use crate::build::room::size;
 use crate::key::ProjectKey;
+use crate::provisioner::project::CacheRoom;
 use crate::status::DEGRADED;
 
 /// The usage, in percent, from which a cache is reported. The companion prunes from 93%, so such a
 /// cache has nothing left to prune.
-const NEARLY_FULL: i64 = 97;
+const NEARLY_FULL: u64 = 97;
 
 /// How many caches of each finding are listed by name.
 const NAMED: usize = 3;
@@ -21,10 +22,8 @@ pub fn findings(projects: &[BuildProject], namespace: &str) -> Vec<Finding> {
     let full: Vec<_> = projects.iter().filter_map(nearly_full).collect();
     let small: Vec<_> = projects.iter().filter_map(not_grown).collect();
     let mut found = Vec::new();
-    if let Some((pod, _)) = full.first() {
-        let hint = format!(
-            "drop what no build uses: `kubectl -n {namespace} exec {pod} -c buildkitd -- buildctl prune --all`"
-        );
+    if let Some((key, _)) = full.first() {
+        let hint = format!("drop what no build uses: {}", prune(key, namespace));
         let told = full.iter().map(|(_, told)| told.as_str());
         found.push(check::CACHES.warn(list("nearly full", told, full.len()), hint));
     }
@@ -38,6 +37,25 @@ pub fn findings(projects: &[BuildProject], namespace: &str) -> Vec<Finding> {
     found
 }
 
+/// The warning of `ps` about a cache; nothing while it has room.
+pub fn warning(key: &ProjectKey, room: CacheRoom, namespace: &str) -> Option<String> {
+    let usage = usage_if_full(key, room)?;
+    Some(format!("a cache is nearly full: {usage}; in a cluster, free it with {}", prune(key, namespace)))
+}
+
+/// Adds a full cache to the reason why its daemon does not serve. The command comes first, because
+/// a header cuts a long text.
+pub fn explain(reason: String, key: &ProjectKey, room: Option<CacheRoom>, namespace: &str) -> String {
+    match room.and_then(|room| usage_if_full(key, room)) {
+        Some(_) => format!("cache nearly full: raise cacheVolumeGi or run {}; {reason}", prune(key, namespace)),
+        None => reason,
+    }
+}
+
+fn prune(key: &ProjectKey, namespace: &str) -> String {
+    format!("`kubectl -n {namespace} exec {}-0 -c buildkitd -- buildctl prune --all`", key.daemon())
+}
+
 fn list<'a>(what: &str, told: impl Iterator<Item = &'a str>, count: usize) -> String {
     let mut lines: Vec<_> = told.take(NAMED).collect();
     let more = format!("and {} more", count.saturating_sub(NAMED));
@@ -47,14 +65,17 @@ fn list<'a>(what: &str, told: impl Iterator<Item = &'a str>, count: usize) -> St
     format!("{what}: {}", lines.join("\n"))
 }
 
-/// The pod of a daemon whose cache is nearly full, and how full.
-fn nearly_full(project: &BuildProject) -> Option<(String, String)> {
+/// The key of a project whose cache is nearly full, and how full.
+fn nearly_full(project: &BuildProject) -> Option<(ProjectKey, String)> {
     let room = project.status.as_ref()?.cache?;
     let key = project.spec.key.parse::<ProjectKey>().ok()?;
+    usage_if_full(&key, crate::project::room(room)).map(|usage| (key, usage))
+}
+
+fn usage_if_full(key: &ProjectKey, room: CacheRoom) -> Option<String> {
     let is_full = room.bytes_total > 0 && room.bytes_used >= room.bytes_total / 100 * NEARLY_FULL;
-    let bytes = |bytes: i64| size(u64::try_from(bytes).unwrap_or(0));
-    let told = format!("project \"{key}\": {} of {} are used", bytes(room.bytes_used), bytes(room.bytes_total));
-    is_full.then(|| (format!("{}-0", key.daemon()), told))
+    let told = format!("project \"{key}\": {} of {} are used", size(room.bytes_used), size(room.bytes_total));
+    is_full.then_some(told)
 }
 
 fn not_grown(project: &BuildProject) -> Option<&str> {
@@ -78,6 +99,19 @@ mod tests {
             "status": {"cache": {"bytesUsed": used << 30, "bytesTotal": 100_i64 << 30}, "conditions": conditions},
         }))
         .unwrap()
+    }
+
+    #[test]
+    fn ps_and_a_failed_route_name_the_command_only_for_a_full_cache() {
+        let key: ProjectKey = "pa".parse().unwrap();
+        let command = "`kubectl -n builds exec buildkitd-pa-0 -c buildkitd -- buildctl prune --all`";
+        for (bytes_used, bytes_total, full) in [(0, 0, false), (96, 100, false), (97, 100, true)] {
+            let room = CacheRoom { bytes_used, bytes_total };
+            assert_eq!(warning(&key, room, "builds").map(|text| text.ends_with(command)), full.then_some(true));
+            let reason = explain("it exited".to_owned(), &key, Some(room), "builds");
+            assert!(reason.ends_with("it exited") && reason.contains(command) == full, "{reason}");
+        }
+        assert_eq!(explain("it exited".to_owned(), &key, None, "builds"), "it exited");
     }
 
     #[test]

@@ -49,8 +49,8 @@ impl Trouble {
                  --buildkitd-config FILE` on one host, with `registries.caBundle` in a cluster; docs/registries.md"
             }
             Self::NoTls => {
-                "that registry has no TLS: tell the farm with `up --buildkitd-config FILE` on one host, with the \
-                 ConfigMap buildkitd-config in a cluster; docs/registries.md"
+                "that registry has no TLS: tell the farm with `up --buildkitd-config FILE` on one host, with \
+                 `registries.http` in a cluster; docs/registries.md"
             }
             Self::NoStage => {
                 "the Dockerfile has no such stage. If it was named with --target, that made a project of its own: \
@@ -176,6 +176,12 @@ mod tests {
         ] {
             assert_eq!(after(&format!("#1 [internal] load\n{line}\n")).trouble, want, "{line}");
         }
+    }
+
+    #[test]
+    fn hints_about_registries_name_the_value_to_set() {
+        assert!(Trouble::NoTls.hint().contains("`registries.http`"));
+        assert!(Trouble::Distrusted.hint().contains("`registries.caBundle`"));
     }
 
     #[test]

@@ -236,17 +236,50 @@ fn the_limits_of_flags_and_of_profiles_are_the_same() {
     assert_eq!(default("server", "api.maxConns").as_u64(), Some(connections));
 }
 
-/// An API server that has nothing.
-async fn nothing() -> SocketAddr {
+/// An API server that lists one daemon, `buildkitd-full`, and nothing else.
+async fn listing(daemon: SocketAddr) -> SocketAddr {
     let version = serde_json::json!({
         "major": "1", "minor": "36", "gitVersion": "v1.36.3", "gitCommit": "", "gitTreeState": "", "buildDate": "",
         "goVersion": "", "compiler": "", "platform": "",
     });
     let app = axum::Router::new().route("/version", axum::routing::get(move || async move { axum::Json(version) }));
+    let service = serde_json::json!({"metadata": {"name": "buildkitd-full"}});
+    let slice = serde_json::json!({
+        "metadata": {"name": "full", "labels": {"kubernetes.io/service-name": "buildkitd-full"}},
+        "addressType": "IPv4", "endpoints": [{"addresses": [daemon.ip()]}], "ports": [{"port": daemon.port()}],
+    });
+    let list = |item: serde_json::Value| {
+        axum::routing::get(move |uri: axum::http::Uri| async move {
+            if uri.query().is_some_and(|query| query.contains("watch=true")) {
+                std::future::pending::<()>().await;
+            }
+            axum::Json(serde_json::json!({"metadata": {"resourceVersion": "1"}, "items": [item]}))
+        })
+    };
+    let app = app
+        .route("/api/v1/namespaces/{namespace}/services", list(service))
+        .route("/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices", list(slice));
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     tokio::spawn(async { axum::serve(listener, app).await });
     address
+}
+
+/// Both ends of a stream to `buildkitd-full`. It dials again while the gateway does not know that name.
+async fn relayed(last: u8, gateway: SocketAddr, daemon: &RawDaemon) -> (TcpStream, TcpStream) {
+    let hello = Made::new().sni(b"buildkitd-full.ci.test").wire();
+    loop {
+        let mut client = from(last, gateway).await.unwrap();
+        client.write_all(&hello).await.unwrap();
+        tokio::select! {
+            mut server = daemon.accept() => {
+                server.read_exact(&mut vec![0; hello.len()]).await.unwrap();
+                shake_hands(&mut client, &mut server).await;
+                return (client, server);
+            }
+            _ = client.read_u8() => tokio::time::sleep(Duration::from_millis(50)).await,
+        }
+    }
 }
 
 /// One more that says hello but for its end, and comes again when it is ended.
@@ -282,10 +315,10 @@ async fn a_gateway_with_the_default_limits_lives_within_the_memory_it_gets_by_de
     let memory = Memory::of(quantity("gateway", "gateway.resources.limits.memory"));
     let folder = tempfile::tempdir().unwrap();
     let kubeconfig = folder.path().join("kubeconfig");
-    // Nobody is there to be watched: no name is known, and all else works.
+    let daemon = RawDaemon::start().await;
     let cluster = "{apiVersion: v1, kind: Config, current-context: x, contexts: [{name: x, context: {cluster: x, user: x}}], \
          clusters: [{name: x, cluster: {server: 'http://API'}}], users: [{name: x, user: {}}]}";
-    std::fs::write(&kubeconfig, cluster.replace("API", &nothing().await.to_string())).unwrap();
+    std::fs::write(&kubeconfig, cluster.replace("API", &listing(daemon.address).await.to_string())).unwrap();
     let (gateway, admin) = (free(), free());
     let mut child = tokio::process::Command::new("/bin/sh")
         .args(["-c", "echo 0 >\"$0\"/cgroup.procs && exec \"$@\""])
@@ -305,6 +338,14 @@ async fn a_gateway_with_the_default_limits_lives_within_the_memory_it_gets_by_de
         }
     })
     .await;
+    // One connection stays free for the last hello.
+    let mut streams = Vec::new();
+    for number in 1..Limits::default().connections {
+        streams.push(within(relayed(10 + (number % 8) as u8, gateway, &daemon)).await);
+    }
+    // Every connection of the admin listener holds a large head without its end.
+    let head = std::sync::Arc::new([b"GET /healthz HTTP/1.1\r\nX-Padding: ".as_slice(), &[b'x'; 15_000]].concat());
+    let heads: Vec<_> = (0..256).map(|_| tokio::spawn(lob(2, admin, head.clone()))).collect();
     let hello = std::sync::Arc::new(large_hello());
     // More than there are seats, from more sources than have a quarter each.
     let crowd: Vec<_> =
@@ -322,7 +363,11 @@ async fn a_gateway_with_the_default_limits_lives_within_the_memory_it_gets_by_de
     let ended = child.try_wait().unwrap();
     assert!(ended.is_none(), "{ended:?}");
     eprintln!("at its most {} MiB", memory.peak() >> 20);
-    crowd.into_iter().for_each(|client| client.abort());
+    crowd.into_iter().chain(heads).for_each(|client| client.abort());
+    for (client, server) in &mut streams {
+        server.write_all(b"!").await.unwrap();
+        assert_eq!(within(client.read_u8()).await.unwrap(), b'!', "every stream outlives the crowd");
+    }
     child.kill().await.unwrap();
 }
 

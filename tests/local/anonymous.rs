@@ -114,7 +114,8 @@ enum Stranger {
 #[derive(Clone, Copy)]
 enum Where {
     Tcp(SocketAddr),
-    Control,
+    /// A socket in the state folder.
+    Unix(&'static str),
 }
 
 fn come(farm: &Farm, door: Where, number: usize, begin: &[u8]) -> Option<Stranger> {
@@ -131,8 +132,8 @@ fn come(farm: &Farm, door: Where, number: usize, begin: &[u8]) -> Option<Strange
             let _ = stream.write(begin);
             Some(Stranger::Tcp { _stream: stream })
         }
-        Where::Control => {
-            let mut stream = UnixStream::connect(farm.state.join("control.sock")).ok()?;
+        Where::Unix(name) => {
+            let mut stream = UnixStream::connect(farm.state.join(name)).ok()?;
             stream.set_nonblocking(true).ok()?;
             let _ = stream.write(begin);
             Some(Stranger::Unix { _stream: stream })
@@ -154,23 +155,48 @@ pub(crate) async fn fifteen_thousand_strangers_at_each_listener_stop_no_build(
     let farm = Farm::up(&machine.tools, Who::Root, &[]).await?;
     let routed = farm.route(REPO)?;
     farm.build(&routed.endpoint, "crowd").await?;
-    let pid = farm.pid().context("it does not run")?;
+    let api_hello = hello("api.builds.example.test")?;
     let (hello, head) = (hello("127.0.0.1")?, b"GET /healthz HTTP/1.1\r\nHost: x\r\nX-Padding: ".to_vec());
     let half = [head.as_slice(), &[b'x'; 4000]].concat();
     let local = |port| Where::Tcp(SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
     let whole = address(&routed.endpoint)?;
-    for (what, door, begin, memory) in [
+    let crowds = [
         ("half hellos at the gateway", Where::Tcp(whole), &hello[..hello.len() - 1], GATEWAY),
         ("whole hellos at the gateway", Where::Tcp(whole), hello.as_slice(), GATEWAY),
         ("half heads at the routing API", local(farm.ports.api), half.as_slice(), SERVER),
         ("half heads at the metrics", local(farm.ports.admin), half.as_slice(), SERVER),
-        ("half heads at the control socket", Where::Control, half.as_slice(), SERVER),
-    ] {
+        ("half heads at the control socket", Where::Unix("control.sock"), half.as_slice(), SERVER),
+        ("half heads at the API socket", Where::Unix("api.sock"), half.as_slice(), SERVER),
+    ];
+    withstand(&farm, &crowds, |name| farm.buildctl(&routed.endpoint, name, 8.0)).await?;
+    drop(farm);
+
+    // Only a farm with a domain serves the API over TLS, behind its gateway.
+    let farm = Farm::up(&machine.tools, Who::Root, &["--domain=builds.example.test"]).await?;
+    let daemon = format!("buildkitd-{}.builds.example.test", farm.route(REPO)?.key);
+    let crowds = [("whole hellos at the TLS API", local(farm.ports.gateway), api_hello.as_slice(), SERVER)];
+    let build = |name: &str| {
+        let unnamed = farm.buildctl(&format!("tcp://127.0.0.1:{}", farm.ports.gateway), name, 8.0)?;
+        let mut named = std::process::Command::new(unnamed.get_program());
+        named.env_clear().env("HOME", "/tmp").args(["--tlsservername", &daemon]).args(unnamed.get_args());
+        Ok(named)
+    };
+    withstand(&farm, &crowds, build).await
+}
+
+/// Sends each crowd while a build runs. A crowd is its name, its listener, its bytes, and the farm's memory limit.
+async fn withstand(
+    farm: &Farm,
+    crowds: &[(&str, Where, &[u8], u64)],
+    build: impl Fn(&str) -> anyhow::Result<std::process::Command>,
+) -> anyhow::Result<()> {
+    let pid = farm.pid().context("it does not run")?;
+    for &(what, door, begin, memory) in crowds {
         let name = format!("crowd{}", what.replace(' ', ""));
-        let mut build = tokio::process::Command::from(farm.buildctl(&routed.endpoint, &name, 8.0)?);
+        let mut build = tokio::process::Command::from(build(&name)?);
         let build = tokio::spawn(async move { build.output().await });
         let began = Instant::now();
-        let strangers: Vec<_> = (0..15_000).filter_map(|number| come(&farm, door, number, begin)).collect();
+        let strangers: Vec<_> = (0..15_000).filter_map(|number| come(farm, door, number, begin)).collect();
         eprintln!("{what}: {} came within {:?}", strangers.len(), began.elapsed());
         ensure!(strangers.len() > 14_000, "{what}: only {} came", strangers.len());
         // Others are served meanwhile.

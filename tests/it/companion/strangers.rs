@@ -11,6 +11,9 @@ use super::fixture::{BINARY, until};
 /// How long a head may take, and the time of a machine that is busy.
 const CLOSED: Duration = Duration::from_secs(20);
 
+/// The memory that a companion's container requests. It has no limit.
+const REQUEST: u64 = 32 << 20;
+
 /// Says nothing, or half of something, and waits to be sent away.
 async fn stranger(mut stream: impl AsyncRead + AsyncWrite + Unpin, begin: &[u8]) -> Duration {
     let began = Instant::now();
@@ -28,12 +31,31 @@ async fn healthy(address: &str) -> bool {
     answer.starts_with("HTTP/1.1 200 ")
 }
 
+/// Connects, and waits while the socket's backlog is full.
+async fn connect(socket: &Path) -> UnixStream {
+    loop {
+        match UnixStream::connect(socket).await {
+            Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {
+                tokio::time::sleep(Duration::from_millis(5)).await
+            }
+            connected => return connected.unwrap(),
+        }
+    }
+}
+
+/// The most memory that a process has had, in bytes.
+fn peak(pid: u32) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+    let line = status.lines().find(|line| line.starts_with("VmHWM:")).unwrap();
+    line.split_whitespace().nth(1).unwrap().parse::<u64>().unwrap() << 10
+}
+
 #[tokio::test]
 async fn whoever_says_nothing_to_a_companion_is_sent_away() {
     let folder = tempfile::tempdir().unwrap();
     let control = folder.path().join("control.sock");
     let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
-    let _companion = tokio::process::Command::new(BINARY)
+    let companion = tokio::process::Command::new(BINARY)
         .args(["companion", "--buildkit-addr=unix:///nowhere", "--listen", &address])
         .arg("--control-socket")
         .arg(&control)
@@ -44,14 +66,18 @@ async fn whoever_says_nothing_to_a_companion_is_sent_away() {
         .spawn()
         .unwrap();
     until("it serves", Duration::from_secs(20), async || healthy(&address).await).await;
+    let pid = companion.id().unwrap();
+    let before = peak(pid);
     let mut strangers = tokio::task::JoinSet::new();
-    for number in 0..300 {
+    for number in 0..15_000 {
         let begin: &[u8] = if number % 2 == 0 { b"" } else { b"GET /healthz HTTP/1.1\r\nHost" };
         strangers.spawn(stranger(TcpStream::connect(&address).await.unwrap(), begin));
-        strangers.spawn(stranger(UnixStream::connect(&control).await.unwrap(), begin));
+        strangers.spawn(stranger(connect(&control).await, begin));
         assert!(number % 100 != 0 || healthy(&address).await, "a probe is not answered beside {number}");
     }
     assert!(healthy(&address).await);
     let all = async { while strangers.join_next().await.is_some() {} };
     assert!(tokio::time::timeout(CLOSED, all).await.is_ok(), "some were still open after {CLOSED:?}");
+    let grown = peak(pid).saturating_sub(before);
+    assert!(grown < REQUEST, "strangers cost {} MiB", grown >> 20);
 }

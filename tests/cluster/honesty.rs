@@ -4,14 +4,17 @@
 use std::sync::Arc;
 
 use anyhow::{Context, ensure};
-use bko_simulation::{Kind, Model, Preconditions, Refused, Stored, text};
+use bko_simulation::{Change, Kind, Model, Preconditions, Refused, Stored, text};
 use bko_testkit::{Cluster, repetitions, server};
 use futures::{StreamExt, TryStreamExt, stream};
 use http::{Method, Request};
 use kube::Client;
+use kube::api::WatchEvent;
 use serde_json::{Value, json};
 
 const TRACES: usize = 5_000;
+/// Watch events are compared in so many of the first traces.
+const WATCHED: usize = 100;
 const STEPS: usize = 30;
 /// Objects of one kind that a trace writes, in turns.
 const OBJECTS: usize = 3;
@@ -78,6 +81,15 @@ async fn trace(client: Client, namespace: &str, seed: usize) -> anyhow::Result<(
     let mut model = Model::default();
     let mut sides: [(Side, Side); OBJECTS] = std::array::from_fn(|_| (Side::default(), Side::default()));
     let mut told = Vec::new();
+    // No controller writes these kinds, so the steps alone decide their events.
+    let watch = if seed < WATCHED && matches!(kind, Kind::Project | Kind::Lease) {
+        let query =
+            format!("watch=true&resourceVersion=0&timeoutSeconds=280&fieldSelector=metadata.name%3D{}", names[0]);
+        let request = Request::get(format!("{}?{query}", path(kind, namespace))).body(Vec::new())?;
+        Some(Box::pin(client.request_events::<Value>(request).await?))
+    } else {
+        None
+    };
     for _ in 0..STEPS {
         let step = draw(kind, &mut chance);
         let which = chance.usize(0..OBJECTS);
@@ -92,6 +104,17 @@ async fn trace(client: Client, namespace: &str, seed: usize) -> anyhow::Result<(
         let found = seen(found, kind, here, live);
         told.push(format!("{which} {step:?}: {wanted:?}"));
         ensure!(wanted == found, "{kind:?}, seed {seed}:\n{}\nthe model says {found:?}", told.join("\n"));
+    }
+    let Some(mut watch) = watch else { return Ok(()) };
+    for event in model.log.iter().filter(|event| event.id.1 == names[0]) {
+        let wanted = match watch.next().await.transpose()? {
+            Some(WatchEvent::Added(object)) => (Change::Added, number(kind, &object)),
+            Some(WatchEvent::Modified(object)) => (Change::Modified, number(kind, &object)),
+            Some(WatchEvent::Deleted(object)) => (Change::Deleted, number(kind, &object)),
+            other => anyhow::bail!("{kind:?}, seed {seed}: the watch says {other:?}, the model {event:?}"),
+        };
+        let found = (event.change, number(kind, &serde_json::from_slice(&event.json)?));
+        ensure!(wanted == found, "{kind:?}, seed {seed}: the watch says {wanted:?}, the model {found:?}");
     }
     Ok(())
 }

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use axum::body::Body;
 use bko_farm::host::layout::Layout;
-use bko_farm::host::record::Record;
+use bko_farm::host::record::StoredProject;
 use bko_farm::host::store::Store;
 use bko_farm_core::key::ProjectKey;
 use bko_testkit::host::{Farm, Who};
@@ -150,7 +150,7 @@ async fn idle(machine: &Machine) -> anyhow::Result<()> {
         farm.stop().await?;
         let (mut store, records) = Store::open(&Layout::new(farm.state.clone())?)?;
         let (_, model) = records.iter().find(|(key, _)| **key == routed.key).context("no record")?;
-        let copy = |n: usize| -> anyhow::Result<(String, Option<Arc<Record>>)> {
+        let copy = |n: usize| -> anyhow::Result<(String, Option<Arc<StoredProject>>)> {
             let mut record = (**model).clone();
             let key = format!("p{n:016x}").parse::<ProjectKey>().map_err(|error| anyhow::anyhow!("{error}"))?;
             record.project.spec.key = key.to_string();

@@ -25,7 +25,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::object::Runlevel;
 pub use decide::{Authority, Decision, Reason, decide_authority, decide_leaf};
-pub use declare::{CertificateError, Fault, parse};
+pub use declare::{CertificateError, DeclarationFault, parse};
 pub use live::{KeyState, Layout, LiveCertificate, Malformed};
 pub use provided::{Gap, misplaced, provided};
 pub use secret::{LiveSecret, ReadSecret, SecretData, secret_object};

@@ -31,10 +31,10 @@ use sha2::{Digest, Sha256};
 
 use crate::object::{Object, ObjectId, Runlevel};
 pub use changes::{Action, Body, Change, Counts, Level, Plan};
-pub use check::{Fault, check};
+pub use check::{BrokenInvariant, check};
 pub use definition::{Tightened, Tightening, dropped_served, dropped_stored, storage, tightened, violates};
 pub use difference::{FieldChange, MASK, difference, is_secret, mask};
-pub use entry::Entry;
+pub use entry::InventoryEntry;
 pub use observation::{Means, Observation, Observations};
 pub use order::Wave;
 pub use ownership::{
@@ -106,7 +106,7 @@ pub fn plan(
 }
 
 /// The recorded objects that are no longer desired.
-pub fn unwanted(desired: &Desired, installed: Option<&Record>) -> Vec<Entry> {
+pub fn unwanted(desired: &Desired, installed: Option<&Record>) -> Vec<InventoryEntry> {
     let wanted: BTreeSet<_> = desired.objects.iter().map(|object| object.id.to_ref()).collect();
     let inventory = installed.into_iter().flat_map(|record| &record.inventory);
     let unwanted =

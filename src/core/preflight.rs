@@ -25,7 +25,7 @@ use serde::ser::SerializeStruct as _;
 /// How a check ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub enum Verdict {
+pub enum CheckStatus {
     /// It holds.
     Ok,
     /// An installation is possible; something will not work, or could not be looked at.
@@ -34,7 +34,7 @@ pub enum Verdict {
     Fail,
 }
 
-impl fmt::Display for Verdict {
+impl fmt::Display for CheckStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {
             Self::Ok => "ok",
@@ -94,17 +94,17 @@ impl Check {
 
     /// It holds.
     pub fn ok(self, message: impl Into<String>) -> Finding {
-        Finding { check: self, verdict: Verdict::Ok, message: message.into(), hint: None }
+        Finding { check: self, verdict: CheckStatus::Ok, message: message.into(), hint: None }
     }
 
     /// Something will not work, or could not be looked at.
     pub fn warn(self, message: impl Into<String>, hint: impl Into<String>) -> Finding {
-        Finding { check: self, verdict: Verdict::Warn, message: message.into(), hint: Some(hint.into()) }
+        Finding { check: self, verdict: CheckStatus::Warn, message: message.into(), hint: Some(hint.into()) }
     }
 
     /// An installation would not work.
     pub fn fail(self, message: impl Into<String>, hint: impl Into<String>) -> Finding {
-        Finding { check: self, verdict: Verdict::Fail, message: message.into(), hint: Some(hint.into()) }
+        Finding { check: self, verdict: CheckStatus::Fail, message: message.into(), hint: Some(hint.into()) }
     }
 
     /// The check lacks permission to read its input.
@@ -122,7 +122,7 @@ pub struct Finding {
     /// Which check.
     pub check: Check,
     /// How it ended.
-    pub verdict: Verdict,
+    pub verdict: CheckStatus,
     /// What was found, on one line or more.
     pub message: String,
     /// How to mend it; never with verdict `ok`.
@@ -167,12 +167,12 @@ impl Report {
     }
 
     /// The worst verdict.
-    pub fn verdict(&self) -> Verdict {
-        self.findings.iter().map(|finding| finding.verdict).max().unwrap_or(Verdict::Ok)
+    pub fn verdict(&self) -> CheckStatus {
+        self.findings.iter().map(|finding| finding.verdict).max().unwrap_or(CheckStatus::Ok)
     }
 
     /// The findings of a verdict.
-    pub fn with(&self, verdict: Verdict) -> impl Iterator<Item = &Finding> {
+    pub fn with(&self, verdict: CheckStatus) -> impl Iterator<Item = &Finding> {
         self.findings.iter().filter(move |finding| finding.verdict == verdict)
     }
 }
@@ -194,7 +194,7 @@ mod tests {
             Check::new(1, "storage-class").ok("\"fast\""),
             Check::new(1, "storage-class").fail("none", "choose one"),
         ]);
-        assert_eq!(report.verdict(), Verdict::Fail);
+        assert_eq!(report.verdict(), CheckStatus::Fail);
         assert_eq!(
             report.to_string(),
             "fail  storage-class: none\n      choose one (docs/check.md#storage-class)\n\

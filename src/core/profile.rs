@@ -16,7 +16,7 @@ use crate::fault::{Fault, Faults, unless};
 use crate::object::Runlevel;
 use levels::Chain;
 use values::Layers;
-pub use values::{Entry, Source, Values};
+pub use values::{ResolvedValue, Source, Values};
 
 /// Name of the value that holds the image of our own pods. When it is empty,
 /// the image of this executable is used.

@@ -32,7 +32,7 @@ use bko_core::object::ObjectId;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-pub use ask::Answer;
+pub use ask::ApiAnswer;
 pub use error::RequestError;
 pub(crate) use event::PRUNED;
 pub use event::{Event, PlannedComponent, PlannedKept, PlannedLevel, PlannedStep, Reporter, Verb};
@@ -48,7 +48,7 @@ pub struct Cluster {
     interrupt: CancellationToken,
     report: Reporter,
     families: Arc<[Family]>,
-    webhooks: Arc<admission::Told>,
+    webhooks: Arc<admission::FailedWebhooks>,
 }
 
 /// Limits of a run.

@@ -18,7 +18,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::Value;
 use tokio::sync::Semaphore;
 
-use crate::cluster::{Answer, Cluster, RequestError};
+use crate::cluster::{ApiAnswer, Cluster, RequestError};
 pub use installed::certificates;
 pub use permissions::{known_plurals, needs, permissions, served_plurals};
 
@@ -65,10 +65,10 @@ impl<'a> Asker<'a> {
         let found: Vec<Option<(String, Value)>> = stream::iter(names)
             .map(|name| async {
                 Ok(match asker.get(&format!("/api/v1/namespaces/{name}")).await? {
-                    Answer::Yes(live) => Some((name, live)),
-                    Answer::No { code: 404, .. } => None,
+                    ApiAnswer::Yes(live) => Some((name, live)),
+                    ApiAnswer::No { code: 404, .. } => None,
                     // It may well exist: its objects are tried there.
-                    Answer::No { .. } => Some((name, Value::Null)),
+                    ApiAnswer::No { .. } => Some((name, Value::Null)),
                 })
             })
             .buffer_unordered(cluster.concurrency())
@@ -96,31 +96,31 @@ impl<'a> Asker<'a> {
         self.namespaces().into_iter().filter(|name| !self.live.contains_key(name)).collect()
     }
 
-    async fn get(&self, path: &str) -> Result<Answer, RequestError> {
+    async fn get(&self, path: &str) -> Result<ApiAnswer, RequestError> {
         let _permit = self.permits.acquire().await;
         self.cluster.ask(path).await
     }
 
-    async fn post(&self, what: &str, path: &str, body: &Value) -> Result<Answer, RequestError> {
+    async fn post(&self, what: &str, path: &str, body: &Value) -> Result<ApiAnswer, RequestError> {
         let _permit = self.permits.acquire().await;
         self.cluster.ask_with(what, path, body).await
     }
 
     async fn list(&self, path: &str) -> Result<Listed, RequestError> {
         Ok(match self.get(&format!("{path}?limit=500")).await? {
-            Answer::Yes(mut list) => match list["items"].take() {
+            ApiAnswer::Yes(mut list) => match list["items"].take() {
                 Value::Array(items) => Listed::Items(items),
                 _ => Listed::Items(Vec::new()),
             },
-            Answer::No { code: 404, .. } => Listed::Unserved,
-            Answer::No { .. } => Listed::Forbidden,
+            ApiAnswer::No { code: 404, .. } => Listed::Unserved,
+            ApiAnswer::No { .. } => Listed::Forbidden,
         })
     }
 
     async fn version(&self) -> Result<Finding, RequestError> {
         Ok(match self.get("/version").await? {
-            Answer::Yes(version) => facilities::version(&version),
-            Answer::No { message, .. } => {
+            ApiAnswer::Yes(version) => facilities::version(&version),
+            ApiAnswer::No { message, .. } => {
                 Check::SERVER_VERSION.warn(format!("not known: {message}"), "ask for it by hand")
             }
         })
@@ -197,7 +197,7 @@ impl<'a> Asker<'a> {
             if here && object.id.kind == "Deployment" {
                 let path = format!("/apis/apps/v1/namespaces/{namespace}/deployments/{}", object.id.name);
                 // The quota already counts the pods of an existing workload.
-                if matches!(self.get(&path).await?, Answer::No { .. }) {
+                if matches!(self.get(&path).await?, ApiAnswer::No { .. }) {
                     new.push(&*object.body);
                 }
             }

@@ -30,14 +30,14 @@ pub use adopt::{AdoptError, Release, release_charts, unadopt};
 pub use error::InstallError;
 pub use failpoint::{ParseStopPoint, StopPoint};
 pub use installation::{Installation, Options};
-pub use preflight::{Refusal, Reviewed, beyond, review};
+pub use preflight::{PreflightRefusal, Reviewed, beyond, review};
 pub use rollback::{prepare_rollback, rollback};
 pub use status::{ComponentStatus, LevelStatus, ObjectStatus, Status, status};
 pub use uninstall::{Removal, Scope, prepare_uninstall, uninstall};
 
 /// What a run would do, and what it needs for that.
 #[derive(Debug)]
-pub struct Prepared {
+pub struct PreparedRun {
     /// The changes.
     pub plan: Plan,
     /// The desired objects.
@@ -50,7 +50,7 @@ pub struct Prepared {
 ///
 /// # Errors
 /// See [`InstallError`].
-pub async fn prepare(cluster: &Cluster, wanted: &Installation) -> Result<Prepared, InstallError> {
+pub async fn prepare(cluster: &Cluster, wanted: &Installation) -> Result<PreparedRun, InstallError> {
     prepare_again(cluster, wanted, &Rehearsed::default()).await
 }
 
@@ -59,7 +59,7 @@ async fn prepare_again(
     cluster: &Cluster,
     wanted: &Installation,
     rehearsed: &Rehearsed,
-) -> Result<Prepared, InstallError> {
+) -> Result<PreparedRun, InstallError> {
     let namespace = &wanted.rendered.operator_namespace;
     let installed = record::load(cluster, namespace).await.map_err(InstallError::Record)?;
     let mut desired = desired::desired(cluster, &wanted.rendered).await?;
@@ -74,7 +74,7 @@ async fn decide(
     desired: Desired,
     installed: Option<Record>,
     rehearsed: &Rehearsed,
-) -> Result<Prepared, InstallError> {
+) -> Result<PreparedRun, InstallError> {
     let Installation { rendered, settings, options } = wanted;
     let (policies, consent) = (&rendered.policies, options.consent());
     let observed = observe::observe(cluster, &desired.objects, policies, consent, rehearsed).await;
@@ -84,7 +84,7 @@ async fn decide(
     if options.adopt {
         adopt::extend(cluster, &mut plan, &observed, &rendered.operator_namespace).await?;
     }
-    Ok(Prepared { plan, desired, installed })
+    Ok(PreparedRun { plan, desired, installed })
 }
 
 /// Installs or upgrades, and returns the plan that was carried out. An empty

@@ -27,7 +27,7 @@ pub use certificates::{Certificates, CertificatesError, Given, Paths, Private, a
 pub use dial::{DialError, Endpoint};
 pub use error::BuildError;
 pub use execute::{ExecuteError, quietly};
-pub use gateway::Gateway;
+pub use gateway::GatewayOverride;
 pub use output::Progress;
 pub use progress::Narrator;
 pub use session::{Build, run};

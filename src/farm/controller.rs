@@ -27,7 +27,7 @@ use std::time::Duration;
 use bko_core::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::build::{self, Resources};
-use bko_farm_core::events::Moment;
+use bko_farm_core::events::DaemonEvent;
 use bko_farm_core::pass::{self, Creation, Observed, Step};
 use bko_farm_core::settings::Settings;
 use bko_farm_core::status_ops::{Closing, Operation};
@@ -76,7 +76,7 @@ pub struct Controller {
 }
 
 /// The sources of information about daemon activity.
-pub struct Seen {
+pub struct Pollers {
     /// Asked before a daemon is taken down.
     pub truth: Arc<Truth>,
     /// Asks in the background.
@@ -129,7 +129,7 @@ impl Controller {
         writer: Arc<Writer>,
         settings: Arc<Settings>,
         metrics: Arc<Metrics>,
-        Seen { truth, figures }: Seen,
+        Pollers { truth, figures }: Pollers,
     ) -> Arc<Self> {
         let namespace = settings.namespace.clone();
         Arc::new(Self {
@@ -266,7 +266,7 @@ impl Controller {
     async fn retire(&self, valid: &Valid<'_>, desired: &StatefulSet) -> Result<Scaled, ReconcileError> {
         let scaled = self.take_down(valid, desired, Closing::Idle).await?;
         if scaled.replicas == 0 {
-            self.notifier.tell(valid.project, Moment::ScaledToZero);
+            self.notifier.tell(valid.project, DaemonEvent::ScaledToZero);
         }
         Ok(scaled)
     }
@@ -294,7 +294,7 @@ impl Controller {
         desired: &StatefulSet,
     ) -> Result<Scaled, ReconcileError> {
         self.wake(valid, live, desired).await?;
-        self.notifier.tell(valid.project, Moment::ScaledUp);
+        self.notifier.tell(valid.project, DaemonEvent::ScaledUp);
         Ok(Scaled::to(1))
     }
 
@@ -315,7 +315,7 @@ impl Controller {
         let is_new = created.is_ok();
         exists(created).map_err(Self::error("create", format!("StatefulSet {name}")))?;
         if is_new {
-            self.notifier.tell(valid.project, Moment::Created);
+            self.notifier.tell(valid.project, DaemonEvent::Created);
         }
         if let Some(epoch) = creation.opens {
             self.open(&valid.key, epoch + 1).await?;
@@ -348,7 +348,7 @@ impl Controller {
             }
             _ => {
                 tracing::info!(project.key = name, "reaped an idle fork and its cache");
-                self.notifier.tell(valid.project, Moment::Reaped);
+                self.notifier.tell(valid.project, DaemonEvent::Reaped);
                 self.count_held(self.memory().forget(name));
                 Ok(true)
             }

@@ -102,7 +102,7 @@ impl Default for Config {
 
 /// Why a client is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Rejection {
+pub enum RefusalReason {
     /// The first bytes are not TLS.
     NotTls,
     /// The ClientHello is malformed or ends early.
@@ -123,7 +123,7 @@ pub enum Rejection {
     Draining,
 }
 
-impl Rejection {
+impl RefusalReason {
     /// The label's value.
     pub fn as_str(self) -> &'static str {
         match self {
@@ -140,7 +140,7 @@ impl Rejection {
     }
 }
 
-impl From<Reason> for Rejection {
+impl From<Reason> for RefusalReason {
     fn from(reason: Reason) -> Self {
         match reason {
             Reason::NotTls => Self::NotTls,
@@ -153,9 +153,9 @@ impl From<Reason> for Rejection {
 
 /// Why a connection is not routed.
 #[derive(Debug)]
-enum Refusal {
+enum ConnectionRefusal {
     /// We refuse it.
-    Rejected(Rejection),
+    Rejected(RefusalReason),
     /// A limit is reached.
     Over(Full),
     /// The client left.

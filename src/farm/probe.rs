@@ -9,7 +9,7 @@ use bko_core::object::Object;
 use bko_core::preflight::Finding;
 use bko_core::profile::Values;
 use bko_engine::cli::platform::NextSteps;
-use bko_engine::cluster::{Answer, Cluster, RequestError};
+use bko_engine::cluster::{ApiAnswer, Cluster, RequestError};
 use bko_farm_core::config::{FarmConfig, GATEWAY_CONFIG_MAP};
 use bko_farm_core::install::dns::{self, Addresses};
 use bko_farm_core::install::preflight::ROUTE_SERVICE;
@@ -57,7 +57,7 @@ async fn room(cluster: &Cluster, rendered: &Rendered) -> Result<Vec<Finding>, Re
     let Some(settings) = daemon::settings(rendered) else { return Ok(Vec::new()) };
     let namespace = settings.namespace;
     let path = format!("/apis/{GROUP}/v1alpha1/namespaces/{namespace}/buildprojects?limit=500");
-    let Answer::Yes(list) = cluster.ask(&path).await? else { return Ok(Vec::new()) };
+    let ApiAnswer::Yes(list) = cluster.ask(&path).await? else { return Ok(Vec::new()) };
     let items = list.get("items").and_then(Value::as_array).into_iter().flatten();
     let projects: Vec<_> = items.filter_map(|item| serde_json::from_value(item.clone()).ok()).collect();
     Ok(caches::findings(&projects, &namespace))
@@ -95,8 +95,8 @@ async fn gateway(cluster: &Cluster, rendered: &Rendered) -> Result<Addresses, Re
     let (namespace, service) = (&rendered.operator_namespace, gateway_service(rendered));
     let path = format!("/api/v1/namespaces/{namespace}/services/{service}");
     Ok(match cluster.ask(&path).await? {
-        Answer::Yes(service) => Addresses::of(&service),
-        Answer::No { .. } => Addresses::default(),
+        ApiAnswer::Yes(service) => Addresses::of(&service),
+        ApiAnswer::No { .. } => Addresses::default(),
     })
 }
 

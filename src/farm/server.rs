@@ -42,7 +42,7 @@ use crate::controller::metrics::{DaemonMetrics, Metrics as ControllerMetrics};
 use crate::controller::provisioner::Farm;
 use crate::controller::sources::{Truth, Witnesses};
 use crate::controller::writer::Writer;
-use crate::controller::{Controller, Seen};
+use crate::controller::{Controller, Pollers};
 use crate::gateway::args::GatewayArgs;
 use crate::gateway::directory::{API, Directory};
 use crate::gateway::reload::ReloadError;
@@ -53,7 +53,7 @@ use crate::gateway::{self, Links};
 use crate::route::{self, RouteArgs};
 use api::Api;
 use args::{FarmArgs, FarmError};
-use gateway_role::{Relay, Told};
+use gateway_role::{GatewayConfig, Relay};
 
 /// What a process can be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -126,7 +126,7 @@ pub struct ServerArgs {
 
 /// Why flags make no server.
 #[derive(Debug, thiserror::Error)]
-pub enum PlanError {
+pub enum ServerSetupError {
     /// The routing API.
     #[error(transparent)]
     Route(route::ConfigError),
@@ -177,32 +177,33 @@ pub enum ServerError {
 }
 
 /// Checked flags: what is left to do is IO.
-pub struct Plan {
+pub struct ServerSetup {
     roles: BTreeSet<Role>,
     args: ServerArgs,
     config: FarmConfig,
     settings: Arc<Settings>,
     route: Option<route::Config>,
-    gateway: Option<Told>,
+    gateway: Option<GatewayConfig>,
 }
 
-impl TryFrom<ServerArgs> for Plan {
-    type Error = PlanError;
+impl TryFrom<ServerArgs> for ServerSetup {
+    type Error = ServerSetupError;
 
-    fn try_from(args: ServerArgs) -> Result<Self, PlanError> {
+    fn try_from(args: ServerArgs) -> Result<Self, ServerSetupError> {
         let roles: BTreeSet<Role> = args.roles.iter().copied().collect();
-        let file = args.config.as_deref().map(|path| read(path, &roles)).transpose().map_err(PlanError::Config)?;
+        let file =
+            args.config.as_deref().map(|path| read(path, &roles)).transpose().map_err(ServerSetupError::Config)?;
         let mut config = file.unwrap_or_else(|| FarmConfig::defaults().clone());
         args.gateway.apply(&mut config.gateway);
         let settings = args.farm.settings(&config)?;
         if roles.contains(&Role::Controller) && args.farm.companion && settings.companion.is_none() {
-            return Err(PlanError::NoCompanionImage);
+            return Err(ServerSetupError::NoCompanionImage);
         }
         let route = roles.contains(&Role::Route).then(|| args.route.clone().config(&config));
         let gateway = roles.contains(&Role::Gateway).then(|| told(&args));
         Ok(Self {
             settings: Arc::new(settings),
-            route: route.transpose().map_err(PlanError::Route)?,
+            route: route.transpose().map_err(ServerSetupError::Route)?,
             gateway: gateway.transpose()?,
             roles,
             args,
@@ -220,21 +221,21 @@ fn read(path: &Path, roles: &BTreeSet<Role>) -> Result<FarmConfig, ReloadError> 
     text.parse().map_err(|error| ReloadError::Rules(path.to_owned(), RulesError::Config(error)))
 }
 
-fn told(args: &ServerArgs) -> Result<Told, PlanError> {
-    let flags = args.gateway.overrides().map_err(PlanError::Domains)?;
+fn told(args: &ServerArgs) -> Result<GatewayConfig, ServerSetupError> {
+    let flags = args.gateway.overrides().map_err(ServerSetupError::Domains)?;
     if flags.domains.is_none() && args.config.is_none() {
-        return Err(PlanError::NoDomain);
+        return Err(ServerSetupError::NoDomain);
     }
-    Told::read(flags, args.config.as_ref()).map_err(PlanError::Config)
+    GatewayConfig::read(flags, args.config.as_ref()).map_err(ServerSetupError::Config)
 }
 
 /// Runs the roles until a signal, then drains.
 ///
 /// # Errors
 /// When an address cannot be bound.
-pub async fn run(plan: Plan, client: Client) -> Result<(), ServerError> {
+pub async fn run(plan: ServerSetup, client: Client) -> Result<(), ServerError> {
     descriptors::raise();
-    let Plan { roles, args, config, settings, route, gateway } = plan;
+    let ServerSetup { roles, args, config, settings, route, gateway } = plan;
     let (shutdown, readiness, tasks) = (Shutdown::default(), Readiness::default(), TaskTracker::new());
     let mut registry = Registry::default();
     // Bind everything first: a taken port is known before anything has begun.
@@ -279,7 +280,7 @@ pub async fn run(plan: Plan, client: Client) -> Result<(), ServerError> {
                 own: streams.clone(),
             };
             let truth = Truth::start(client.clone(), view.clone(), witnesses, shutdown.leaving.clone());
-            let witnesses = Seen { truth, figures };
+            let witnesses = Pollers { truth, figures };
             let controller = Controller::new(client.clone(), view, writer, settings.clone(), metrics, witnesses);
             tasks.spawn(controller.run(leading, shutdown.leaving.clone()));
         }

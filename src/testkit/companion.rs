@@ -10,10 +10,10 @@ use tokio::task::JoinHandle;
 
 /// What every companion of one player says of its daemon.
 #[derive(Clone, Default)]
-pub struct Builds(Arc<Mutex<Told>>);
+pub struct Builds(Arc<Mutex<Script>>);
 
 #[derive(Default)]
-struct Told {
+struct Script {
     active: Vec<&'static str>,
     /// Newest first.
     finished: Vec<Value>,
@@ -30,7 +30,7 @@ impl Builds {
         self.lock().finished.insert(0, build);
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Told> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, Script> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

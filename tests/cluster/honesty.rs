@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use anyhow::{Context, ensure};
-use bko_simulation::{Kind, Model, Preconditions, Refused, Stored, text};
+use bko_simulation::{Kind, Model, ModelRefusal, Preconditions, Stored, text};
 use bko_testkit::{Cluster, repetitions, server};
 use futures::{StreamExt, TryStreamExt, stream};
 use http::{Method, Request};
@@ -41,7 +41,7 @@ enum Step {
 
 /// What can be compared of an answer.
 #[derive(Debug, PartialEq, Eq)]
-struct Seen {
+struct Comparable {
     code: u16,
     reason: String,
     generation: Value,
@@ -194,7 +194,7 @@ fn patch(number: Option<u8>) -> Value {
     json!({"metadata": {"annotations": {"number": number.map(|n| n.to_string())}}})
 }
 
-fn seen(answer: (u16, String), kind: Kind, side: &mut Side, live: Option<Value>) -> Seen {
+fn seen(answer: (u16, String), kind: Kind, side: &mut Side, live: Option<Value>) -> Comparable {
     let version = |object: &Value| text(object, "/metadata/resourceVersion").to_owned();
     let before = side.live.as_ref().map(version);
     let changed = before != live.as_ref().map(version);
@@ -204,7 +204,7 @@ fn seen(answer: (u16, String), kind: Kind, side: &mut Side, live: Option<Value>)
     let object = live.clone().unwrap_or_default();
     side.live = live;
     let (code, reason) = answer;
-    Seen {
+    Comparable {
         code,
         reason,
         generation: object["metadata"]["generation"].clone(),
@@ -274,7 +274,7 @@ impl Real {
 /// The same step on the model.
 fn modelled(model: &mut Model, kind: Kind, name: &str, step: Step, side: &Side) -> (u16, String) {
     let body = side.body(kind, name, step);
-    let answer: Result<Stored, Refused> = match step {
+    let answer: Result<Stored, ModelRefusal> = match step {
         Step::Create => model.create(kind, body),
         Step::Get => model.get(kind, name).cloned().ok_or(bko_simulation::NOT_FOUND),
         Step::Replace(..) => model.replace(kind, name, body),
@@ -286,7 +286,7 @@ fn modelled(model: &mut Model, kind: Kind, name: &str, step: Step, side: &Side) 
     };
     match answer {
         Ok(_) => (200, String::new()),
-        Err(Refused { code, reason }) => (code, reason.to_owned()),
+        Err(ModelRefusal { code, reason }) => (code, reason.to_owned()),
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use bko_engine::runtime::internal::{AskError, tell};
-use bko_farm::gateway::wake::{Dialled, PATH, Told, Verdict};
+use bko_farm::gateway::wake::{Dialled, PATH, WakeOutcome, WakeResponse};
 use bko_farm_core::api::Phase;
 use bko_testkit::Cluster;
 use bko_testkit::server::{self, KEY, REPO, Server};
@@ -18,10 +18,10 @@ const TOKEN: &str = "between us";
 const ENVIRONMENT: [(&str, &str); 2] =
     [("BUILDKIT_OPERATOR_INTERNAL_TOKEN", TOKEN), ("BUILDKIT_OPERATOR_AUTH_TOKEN", "for callers")];
 
-async fn dial(server: &Server, daemon: &str, token: &str) -> Result<Verdict, AskError> {
+async fn dial(server: &Server, daemon: &str, token: &str) -> Result<WakeOutcome, AskError> {
     let said = Dialled { daemon: daemon.parse().unwrap() };
     let token = token.parse().unwrap();
-    let told = tell::<Told>(server.admin, PATH, &said, Some(&token), Duration::from_secs(5)).await?;
+    let told = tell::<WakeResponse>(server.admin, PATH, &said, Some(&token), Duration::from_secs(5)).await?;
     Ok(told.verdict)
 }
 
@@ -31,7 +31,7 @@ pub(crate) async fn a_dial_wakes_what_was_routed_lately(cluster: Arc<Cluster>) -
     let server = Server::with(&cluster, &farm.flags(&["--idle-seconds=1"]), &ENVIRONMENT).await?;
     let stranger = dial(&server, &daemon, "something else").await;
     ensure!(matches!(stranger, Err(AskError::Status(_, status)) if status == 401), "{stranger:?}");
-    ensure!(dial(&server, &daemon, TOKEN).await? == Verdict::Unknown, "nobody has routed it");
+    ensure!(dial(&server, &daemon, TOKEN).await? == WakeOutcome::Unknown, "nobody has routed it");
     let answer = server.route(REPO).await?;
     server.complete(&answer).await?;
     server::until(&cluster, &farm.namespace, KEY, "idle", |p| phase(p) == Some(Phase::Idle)).await?;
@@ -40,7 +40,7 @@ pub(crate) async fn a_dial_wakes_what_was_routed_lately(cluster: Arc<Cluster>) -
     let since = Timestamp::now();
     let dials = (0..50).map(|_| dial(&server, &daemon, TOKEN));
     let verdicts = try_join_all(dials).await?;
-    ensure!(verdicts.iter().all(|verdict| *verdict == Verdict::Starting), "{verdicts:?}");
+    ensure!(verdicts.iter().all(|verdict| *verdict == WakeOutcome::Starting), "{verdicts:?}");
     server::until(&cluster, &farm.namespace, KEY, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
     let woken = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
     ensure!(woken.wake_until.as_ref().is_some_and(|until| until.0 > since + Duration::from_secs(120)), "{woken:?}");
@@ -61,7 +61,7 @@ pub(crate) async fn a_dial_wakes_what_was_routed_lately(cluster: Arc<Cluster>) -
     strict.complete(&other).await?;
     let key = other["key"].as_str().context("no key")?;
     server::until(&cluster, &farm.namespace, key, "idle", |p| phase(p) == Some(Phase::Idle)).await?;
-    ensure!(dial(&strict, &format!("buildkitd-{key}"), TOKEN).await? == Verdict::Asleep);
+    ensure!(dial(&strict, &format!("buildkitd-{key}"), TOKEN).await? == WakeOutcome::Asleep);
     ensure!(server::replicas(&cluster, &farm.namespace, key).await? == 0);
     Ok(())
 }
@@ -79,7 +79,7 @@ pub(crate) async fn a_dial_ends_a_scale_down_at_once(cluster: Arc<Cluster>) -> a
     // In the middle of the two seconds that it must be quiet for.
     tokio::time::sleep(Duration::from_millis(500)).await;
     let begun = Instant::now();
-    ensure!(dial(&server, &daemon, TOKEN).await? == Verdict::Starting);
+    ensure!(dial(&server, &daemon, TOKEN).await? == WakeOutcome::Starting);
     server::until(&cluster, &farm.namespace, KEY, "open", |p| !p.status_or_default().gate.closed).await?;
     ensure!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
     ensure!(farm.play.ready(POD).as_ref() == Some(&pod), "another pod");

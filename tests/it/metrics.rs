@@ -10,11 +10,11 @@ use bko_farm::companion::prune::{Reason, Volume};
 use bko_farm::companion::upkeep::Sample;
 use bko_farm::companion::watch::Watch;
 use bko_farm::controller::metrics::{DaemonMetrics, Metrics as ControllerMetrics};
-use bko_farm::gateway::metrics::{CloseLabels, Metrics, OverLimitLabels, RejectedLabels, ReloadLabels, WakeLabels};
-use bko_farm::gateway::wake::Verdict;
-use bko_farm::gateway::{Close, Full, Rejection};
+use bko_farm::gateway::metrics::{CloseLabels, Metrics, OverLimitLabels, RefusalLabels, ReloadLabels, WakeLabels};
+use bko_farm::gateway::wake::WakeOutcome;
+use bko_farm::gateway::{Close, Full, RefusalReason};
 use bko_farm::route::{self, issuers};
-use bko_farm_core::observation::{Build, Link, Observation};
+use bko_farm_core::observation::{Build, DaemonObservation, Link};
 use prometheus_client::registry::Registry;
 
 /// Every metric of a process, with its kind.
@@ -34,10 +34,10 @@ fn names(registry: &Registry) -> BTreeMap<String, String> {
 /// A metric without any series is not shown: there has to be one of each.
 fn gateway(registry: &mut Registry) {
     let metrics = Metrics::register(registry);
-    drop(metrics.rejected.get_or_create(&RejectedLabels { reason: Rejection::NoSni }));
+    drop(metrics.rejected.get_or_create(&RefusalLabels { reason: RefusalReason::NoSni }));
     drop(metrics.over_limit.get_or_create(&OverLimitLabels { limit: Full::Source }));
     drop(metrics.close.get_or_create(&CloseLabels { cause: Close::Finished }));
-    drop(metrics.wakes.get_or_create(&WakeLabels { verdict: Verdict::Starting }));
+    drop(metrics.wakes.get_or_create(&WakeLabels { verdict: WakeOutcome::Starting }));
     drop(metrics.reloads.get_or_create(&ReloadLabels { result: "ok" }));
 }
 
@@ -54,7 +54,7 @@ fn companion(registry: &mut Registry) {
     counters.ended(&Build::default());
     counters.pruned(Reason::Inodes, Pruned::default());
     let (watch, observer) = Watch::new(Daemon::new("unix:///nowhere".parse().unwrap()), counters, None);
-    observer.observation.send_replace(Observation { link: Link::Answering, ..Observation::default() });
+    observer.observation.send_replace(DaemonObservation { link: Link::Answering, ..DaemonObservation::default() });
     let memory =
         Memory { resident: Some(1), peak: Some(1), oom_kills: Some(1), throttled: Some(1), pressure: Some(0.5) };
     let sample = Sample { at: std::time::Duration::ZERO, volume: Volume::default(), memory, reset: None };

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use bko_core::object::{Object, ObjectId, Runlevel};
 use bko_core::plan::{
-    Action, Desired, Fault, Means, Observation, Observations, Origin, Plan, PlanError, Progress, Pruned, Record,
-    Remains, Settings, check, difference, plan, unwanted,
+    Action, BrokenInvariant, Desired, Means, Observation, Observations, Origin, Plan, PlanError, Progress, Pruned,
+    Record, Remains, Settings, check, difference, plan, unwanted,
 };
 use jiff::Timestamp;
 use proptest::prelude::*;
@@ -252,23 +252,26 @@ fn the_checker_sees_every_kind_of_fault() {
         check(&plan, &desired.objects)
     };
     let faults = tampered(&|plan| drop(plan.levels[0].changes.pop()));
-    assert!(matches!(faults.as_slice(), [Fault::Missing(id)] if id.kind == "Namespace"), "{faults:?}");
+    assert!(matches!(faults.as_slice(), [BrokenInvariant::Missing(id)] if id.kind == "Namespace"), "{faults:?}");
     let faults = tampered(&|plan| {
         let twice = plan.levels[0].changes[0].clone();
         plan.levels[0].changes.push(twice);
     });
-    assert!(matches!(faults.as_slice(), [Fault::Twice(_)]), "{faults:?}");
+    assert!(matches!(faults.as_slice(), [BrokenInvariant::Twice(_)]), "{faults:?}");
     let faults = tampered(&|plan| plan.levels[0].changes[0].id.name = "other".into());
-    assert!(faults.iter().any(|fault| matches!(fault, Fault::NotDesired(_))), "{faults:?}");
+    assert!(faults.iter().any(|fault| matches!(fault, BrokenInvariant::NotDesired(_))), "{faults:?}");
     let faults = tampered(&|plan| plan.levels[2].changes.reverse());
-    assert!(faults.iter().any(|fault| matches!(fault, Fault::Order(_))), "{faults:?}");
+    assert!(faults.iter().any(|fault| matches!(fault, BrokenInvariant::Order(_))), "{faults:?}");
     let faults = tampered(&|plan| plan.levels.swap(0, 1));
-    assert!(faults.iter().any(|fault| matches!(fault, Fault::Order(_))), "{faults:?}");
+    assert!(faults.iter().any(|fault| matches!(fault, BrokenInvariant::Order(_))), "{faults:?}");
     let faults = tampered(&|plan| plan.levels[0].changes[0].action = Action::Configure { changes: Vec::new() });
-    assert!(matches!(faults.as_slice(), [Fault::NoField(_)]), "{faults:?}");
+    assert!(matches!(faults.as_slice(), [BrokenInvariant::NoField(_)]), "{faults:?}");
     for shown in [TOKEN, "secret-token-123"] {
         let faults = tampered(&|plan| plan.levels[0].changes[0].component = shown.into());
-        assert!(faults.iter().any(|fault| matches!(fault, Fault::Secret(id) if id.name == "token")), "{faults:?}");
+        assert!(
+            faults.iter().any(|fault| matches!(fault, BrokenInvariant::Secret(id) if id.name == "token")),
+            "{faults:?}"
+        );
     }
 }
 

@@ -8,7 +8,7 @@ use bko_core::object::{Object, ObjectId, Runlevel};
 use bko_core::preflight::access::{self, Besides, Known, Needs};
 use bko_core::preflight::role::{self, ServiceAccount};
 use bko_core::preflight::schema::custom_resources;
-use bko_core::preflight::{Finding, Verdict, pods};
+use bko_core::preflight::{CheckStatus, Finding, pods};
 use bko_core::profile::{self, Request};
 use bko_farm_core::install::{FAMILY, daemon};
 use bko_install::PLATFORM;
@@ -93,7 +93,7 @@ fn with_project(spec: Value) -> Finding {
 #[test]
 fn a_project_is_held_against_the_definition_in_the_bundle() {
     let good = with_project(json!({"key": "p", "arch": "arm64", "resources": {"limits": {"cpu": 1, "memory": "1Gi"}}}));
-    assert_eq!(good.verdict, Verdict::Ok, "{good}");
+    assert_eq!(good.verdict, CheckStatus::Ok, "{good}");
     for (spec, said) in [
         (json!({"arch": "arm64"}), ".spec.key: is missing"),
         (json!({"key": "p", "arch": "x86"}), ".spec.arch: want one of"),
@@ -106,6 +106,6 @@ fn a_project_is_held_against_the_definition_in_the_bundle() {
         ),
     ] {
         let found = with_project(spec.clone());
-        assert!(found.verdict == Verdict::Fail && found.message.contains(said), "{spec}: {found}");
+        assert!(found.verdict == CheckStatus::Fail && found.message.contains(said), "{spec}: {found}");
     }
 }

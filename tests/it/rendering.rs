@@ -17,7 +17,7 @@ use bko_engine::commands;
 use bko_farm::cli::server::ServerCommand;
 use bko_farm::gateway::Limits;
 use bko_farm::gateway::rules::{Overrides, Rules};
-use bko_farm::server::Plan;
+use bko_farm::server::ServerSetup;
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::build::config::{Base, buildkitd_toml};
 use bko_farm_core::build::room::{Room, gib};
@@ -577,7 +577,7 @@ fn the_server_understands_every_argument() {
                 .try_get_matches_from(std::iter::once("bko-install".to_owned()).chain(args))
                 .unwrap();
             let command = ServerCommand::from_arg_matches(cli.subcommand_matches("server").unwrap()).unwrap();
-            Plan::try_from(command.server).map(drop).unwrap();
+            ServerSetup::try_from(command.server).map(drop).unwrap();
             parsed += 1;
         }
     }

@@ -20,7 +20,7 @@ use crate::world::World;
 pub(crate) type Servers = Arc<Mutex<Vec<Arc<Replica>>>>;
 
 /// What a server said.
-pub(crate) struct Answer {
+pub(crate) struct ServerAnswer {
     pub(crate) status: u16,
     pub(crate) body: Value,
 }
@@ -54,7 +54,7 @@ pub(crate) async fn job(world: Arc<World>, servers: Servers, number: usize, requ
     let body = json!({"key": key, "buildId": id});
     for _ in 0..5 {
         match call(&world, &servers, &who, "/complete", &body).await {
-            Some(Answer { status: 204, .. }) => {
+            Some(ServerAnswer { status: 204, .. }) => {
                 let digest = BuildId::parse(&id).unwrap().digest();
                 check::released(&mut world.state(), &who, &key, &digest);
                 world.reached("entry released");
@@ -76,7 +76,7 @@ pub(crate) async fn route(
     for _ in 0..4 {
         let asked = world.ms();
         let answer = call(world, servers, &who, "/route", request).await;
-        if let Some(Answer { status: 200, body }) = answer {
+        if let Some(ServerAnswer { status: 200, body }) = answer {
             let (key, id) = (body["key"].as_str()?.to_owned(), body["buildId"].as_str()?.to_owned());
             let digest = BuildId::parse(&id).unwrap().digest();
             let mut state = world.state();
@@ -93,7 +93,13 @@ pub(crate) async fn route(
 
 /// Calls some server that serves; nothing when it ends, or the client is
 /// impatient.
-pub(crate) async fn call(world: &World, servers: &Servers, who: &str, path: &str, body: &Value) -> Option<Answer> {
+pub(crate) async fn call(
+    world: &World,
+    servers: &Servers,
+    who: &str,
+    path: &str,
+    body: &Value,
+) -> Option<ServerAnswer> {
     let serving: Vec<_> = servers.lock().unwrap().iter().filter(|server| server.serves()).cloned().collect();
     if serving.is_empty() {
         sleep(Duration::from_secs(1)).await;
@@ -109,7 +115,7 @@ pub(crate) async fn call(world: &World, servers: &Servers, who: &str, path: &str
         let bytes = response.into_body().collect().await.unwrap().to_bytes();
         let text = String::from_utf8_lossy(&bytes);
         let body = serde_json::from_slice(&bytes).unwrap_or_else(|_| Value::String(text.trim().to_owned()));
-        Answer { status, body }
+        ServerAnswer { status, body }
     };
     let answer = tokio::select! {
         biased;
@@ -117,8 +123,8 @@ pub(crate) async fn call(world: &World, servers: &Servers, who: &str, path: &str
         answer = timeout(Duration::from_millis(patience), exchange) => answer.ok(),
     };
     match &answer {
-        Some(Answer { status: 200 | 204, .. }) => {}
-        Some(Answer { status, body }) => {
+        Some(ServerAnswer { status: 200 | 204, .. }) => {}
+        Some(ServerAnswer { status, body }) => {
             if *status == 429 {
                 world.reached("build refused at the limit");
             }

@@ -99,15 +99,15 @@ pub type Id = (Kind, String);
 
 /// Why a request was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Refused {
+pub struct ModelRefusal {
     pub code: u16,
     pub reason: &'static str,
 }
 
-pub const NOT_FOUND: Refused = Refused { code: 404, reason: "NotFound" };
-pub const EXISTS: Refused = Refused { code: 409, reason: "AlreadyExists" };
-pub const CONFLICT: Refused = Refused { code: 409, reason: "Conflict" };
-pub const INVALID: Refused = Refused { code: 422, reason: "Invalid" };
+pub const NOT_FOUND: ModelRefusal = ModelRefusal { code: 404, reason: "NotFound" };
+pub const EXISTS: ModelRefusal = ModelRefusal { code: 409, reason: "AlreadyExists" };
+pub const CONFLICT: ModelRefusal = ModelRefusal { code: 409, reason: "Conflict" };
+pub const INVALID: ModelRefusal = ModelRefusal { code: 422, reason: "Invalid" };
 
 /// What happened to an object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -164,7 +164,7 @@ pub struct Preconditions {
     pub version: Option<String>,
 }
 
-type Answer = Result<Stored, Refused>;
+type ModelResult = Result<Stored, ModelRefusal>;
 
 impl Model {
     pub fn version(&self) -> u64 {
@@ -179,14 +179,14 @@ impl Model {
         self.objects.iter().filter(move |((k, _), _)| *k == kind).map(|((_, name), stored)| (name.as_str(), stored))
     }
 
-    pub fn create(&mut self, kind: Kind, mut value: Value) -> Answer {
+    pub fn create(&mut self, kind: Kind, mut value: Value) -> ModelResult {
         let name = text(&value, "/metadata/name").to_owned();
         let id = (kind, name);
         if self.objects.contains_key(&id) {
             return Err(EXISTS);
         }
         if !text(&value, "/metadata/resourceVersion").is_empty() {
-            return Err(Refused { code: 500, reason: "" });
+            return Err(ModelRefusal { code: 500, reason: "" });
         }
         self.born += 1;
         let metadata = object(&mut value, "metadata");
@@ -208,7 +208,7 @@ impl Model {
     }
 
     /// Replaces everything but the status.
-    pub fn replace(&mut self, kind: Kind, name: &str, mut value: Value) -> Answer {
+    pub fn replace(&mut self, kind: Kind, name: &str, mut value: Value) -> ModelResult {
         if kind.comes_by_replacement() && self.get(kind, name).is_none() {
             object(&mut value, "metadata").remove("resourceVersion");
             return self.create(kind, value);
@@ -226,7 +226,7 @@ impl Model {
     }
 
     /// Replaces the status and nothing else.
-    pub fn replace_status(&mut self, kind: Kind, name: &str, value: &Value) -> Answer {
+    pub fn replace_status(&mut self, kind: Kind, name: &str, value: &Value) -> ModelResult {
         let old = self.check(kind, name, value)?;
         let mut next = (*old.value).clone();
         copy(value, &mut next, "status");
@@ -234,7 +234,7 @@ impl Model {
     }
 
     /// A JSON merge patch.
-    pub fn merge(&mut self, kind: Kind, name: &str, patch: &Value) -> Answer {
+    pub fn merge(&mut self, kind: Kind, name: &str, patch: &Value) -> ModelResult {
         let old = self.get(kind, name).ok_or(NOT_FOUND)?.clone();
         let mut next = (*old.value).clone();
         merge(&mut next, patch);
@@ -244,7 +244,7 @@ impl Model {
         self.replace(kind, name, next)
     }
 
-    pub fn delete(&mut self, kind: Kind, name: &str, preconditions: &Preconditions) -> Answer {
+    pub fn delete(&mut self, kind: Kind, name: &str, preconditions: &Preconditions) -> ModelResult {
         let id = (kind, name.to_owned());
         let stored = self.objects.get(&id).ok_or(NOT_FOUND)?;
         let (uid, version) = (text(&stored.value, "/metadata/uid"), text(&stored.value, "/metadata/resourceVersion"));
@@ -265,7 +265,7 @@ impl Model {
     }
 
     /// The object that a write is about, if the write is about this copy of it.
-    fn check(&self, kind: Kind, name: &str, value: &Value) -> Answer {
+    fn check(&self, kind: Kind, name: &str, value: &Value) -> ModelResult {
         let old = self.get(kind, name).ok_or(NOT_FOUND)?;
         let version = text(value, "/metadata/resourceVersion");
         if version.is_empty() && !kind.unconditional() {

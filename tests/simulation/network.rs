@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use axum::body::{Body, Bytes};
-use bko_simulation::{Change, Event, Kind, Preconditions, Refused, Stored, text};
+use bko_simulation::{Change, Event, Kind, ModelRefusal, Preconditions, Stored, text};
 use futures::stream;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::BodyExt;
@@ -131,7 +131,7 @@ impl Link {
             }
             Fate::Refused(code) => {
                 self.world.reached("request refused by a fault");
-                return Ok(refusal(Refused { code, reason: "Storm" }));
+                return Ok(refusal(ModelRefusal { code, reason: "Storm" }));
             }
             Fate::Fine | Fate::ReplyLost => {}
         }
@@ -362,8 +362,8 @@ fn found(stored: &Stored) -> Response<Body> {
     Response::new(Body::from(stored.json.clone()))
 }
 
-fn refusal(refused: Refused) -> Response<Body> {
-    let Refused { code, reason } = refused;
+fn refusal(refused: ModelRefusal) -> Response<Body> {
+    let ModelRefusal { code, reason } = refused;
     let status = json!({"kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
         "message": reason, "reason": reason, "code": code});
     let mut response = Response::new(Body::from(status.to_string()));

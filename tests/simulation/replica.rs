@@ -11,7 +11,7 @@ use crate::product::bko_farm::controller::metrics::{DaemonMetrics, Metrics};
 use crate::product::bko_farm::controller::provisioner::Farm;
 use crate::product::bko_farm::controller::sources::{Truth, Witnesses};
 use crate::product::bko_farm::controller::writer::Writer;
-use crate::product::bko_farm::controller::{Controller, Seen};
+use crate::product::bko_farm::controller::{Controller, Pollers};
 use crate::product::bko_farm_core::settings::Settings;
 use bko_core::clock::Clock;
 use bko_farm::route::{self, Auth, Config, RateLimit, Router, TrustedProxies};
@@ -86,7 +86,7 @@ impl Replica {
         tokio::spawn(lease::run(client.clone(), lease, sender, leaving.clone()));
         let witnesses = Witnesses { namespace: "buildkit-operator".into(), port: 8081, token: None, own: None };
         let truth = Truth::start(client.clone(), view.clone(), witnesses, leaving.clone());
-        let (metrics, seen) = (Arc::new(Metrics::default()), Seen { truth, figures });
+        let (metrics, seen) = (Arc::new(Metrics::default()), Pollers { truth, figures });
         let controller = Controller::new(client, view.clone(), writer, settings, metrics, seen);
         tokio::spawn(controller.run(leading.clone(), leaving.clone()));
         Self { node, router, view, leading, leaving, closing }

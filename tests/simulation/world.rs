@@ -6,7 +6,7 @@ use std::fmt::Display;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bko_simulation::{Id, KINDS, Kind, Model, Now, Refused, Stored, text};
+use bko_simulation::{Id, KINDS, Kind, Model, ModelRefusal, Now, Stored, text};
 use jiff::Timestamp;
 use serde_json::Value;
 use tokio::sync::Notify;
@@ -186,7 +186,7 @@ impl World {
     }
 
     /// Does something to the model, and tells those who watch.
-    pub(crate) fn change(&self, who: &str, what: &str, id: &Id, act: Act<'_>) -> Result<Stored, Refused> {
+    pub(crate) fn change(&self, who: &str, what: &str, id: &Id, act: Act<'_>) -> Result<Stored, ModelRefusal> {
         let mut state = self.state();
         let before = state.model.version();
         let old = state.model.get(id.0, &id.1).map(|stored| stored.value.clone());
@@ -254,7 +254,7 @@ impl World {
 }
 
 /// What is done to the model.
-pub(crate) type Act<'a> = &'a mut dyn FnMut(&mut Model) -> Result<Stored, Refused>;
+pub(crate) type Act<'a> = &'a mut dyn FnMut(&mut Model) -> Result<Stored, ModelRefusal>;
 
 impl State {
     /// Writes down what happened.

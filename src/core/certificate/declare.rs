@@ -15,7 +15,7 @@ use crate::yaml::{self, Mapping, Value};
 
 /// One fault of one declaration.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fault {
+pub struct DeclarationFault {
     /// The file, such as `certs/client.yaml`.
     pub file: String,
     /// `dnsNames[3]`; empty when the whole file is at fault.
@@ -24,7 +24,7 @@ pub struct Fault {
     pub problem: String,
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for DeclarationFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let separator = if self.field.is_empty() { "" } else { ": " };
         write!(f, "{}{separator}{}: {}", self.file, self.field, self.problem)
@@ -34,7 +34,7 @@ impl fmt::Display for Fault {
 /// Everything that is wrong with the declarations.
 #[derive(Clone, Debug, thiserror::Error, PartialEq, Eq)]
 #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
-pub struct CertificateError(pub Vec<Fault>);
+pub struct CertificateError(pub Vec<DeclarationFault>);
 
 /// Renders one scalar; the second argument is `item` within an `each`.
 type Render<'a> = &'a dyn Fn(&str, Option<&str>) -> Result<String, String>;
@@ -69,12 +69,12 @@ pub fn parse(
 }
 
 /// Faults that involve more than one file.
-fn cross_faults(specs: &[CertificateSpec]) -> Vec<Fault> {
+fn cross_faults(specs: &[CertificateSpec]) -> Vec<DeclarationFault> {
     let mut faults = Vec::new();
     let (mut names, mut secrets) = (BTreeMap::new(), BTreeMap::new());
     for spec in specs {
         let mut fault = |field: &str, problem: String| {
-            faults.push(Fault { file: spec.source.clone(), field: field.to_owned(), problem });
+            faults.push(DeclarationFault { file: spec.source.clone(), field: field.to_owned(), problem });
         };
         if let Some(first) = names.insert(spec.name.as_str(), spec.source.as_str()) {
             fault("name", format!("\"{}\" is declared in {first} already", spec.name));
@@ -94,7 +94,7 @@ struct Reader<'a> {
     file: &'a str,
     render: Render<'a>,
     list: List<'a>,
-    faults: &'a RefCell<Vec<Fault>>,
+    faults: &'a RefCell<Vec<DeclarationFault>>,
 }
 
 const FIELDS: [&str; 13] = [
@@ -116,7 +116,7 @@ const RENEW: &str = "renewBefore";
 
 impl Reader<'_> {
     fn fault(&self, field: impl Into<String>, problem: impl Into<String>) {
-        let fault = Fault { file: self.file.to_owned(), field: field.into(), problem: problem.into() };
+        let fault = DeclarationFault { file: self.file.to_owned(), field: field.into(), problem: problem.into() };
         self.faults.borrow_mut().push(fault);
     }
 

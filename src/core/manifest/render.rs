@@ -100,7 +100,8 @@ pub fn certificates(bundle: &Bundle, profile: &Profile, values: &Values) -> Resu
         _ => Err(format!("\"{name}\" is no value that is a list")),
     };
     let mut specs = certificate::parse(&bundle.certificates, &render, &list).map_err(|CertificateError(faults)| {
-        let fault = |fault: certificate::Fault| Fault::of(fault.file, format!("{}: {}", fault.field, fault.problem));
+        let fault =
+            |fault: certificate::DeclarationFault| Fault::of(fault.file, format!("{}: {}", fault.field, fault.problem));
         Faults(faults.into_iter().map(fault).collect())
     })?;
     specs.retain(|spec| profile.runlevels.values().flatten().any(|component| *component == spec.component));

@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::difference::{FieldChange, mask};
-use super::entry::Entry;
+use super::entry::InventoryEntry;
 use super::observation::Means;
 use super::order::Wave;
 use super::ownership::HelmRelease;
@@ -32,7 +32,7 @@ pub struct Plan {
     pub values: Option<ReleaseValues>,
     /// Entries of the inventory that stay although nothing wants them.
     #[serde(skip)]
-    pub kept: Vec<Entry>,
+    pub kept: Vec<InventoryEntry>,
     /// What needs consent before anything is written.
     #[serde(skip)]
     pub brakes: Vec<(Option<ObjectId>, Brake)>,

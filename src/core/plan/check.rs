@@ -12,7 +12,7 @@ use crate::object::{Object, ObjectId};
 
 /// A broken invariant of a plan.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
-pub enum Fault {
+pub enum BrokenInvariant {
     /// A desired object is not in the plan.
     #[error("{0} is missing")]
     Missing(ObjectId),
@@ -34,27 +34,27 @@ pub enum Fault {
 }
 
 /// Every broken invariant of a plan for these desired objects.
-pub fn check(plan: &Plan, desired: &[Object]) -> Vec<Fault> {
+pub fn check(plan: &Plan, desired: &[Object]) -> Vec<BrokenInvariant> {
     let mut faults = Vec::new();
     let mut seen = BTreeSet::new();
     for change in plan.changes() {
         if !seen.insert(&change.id) {
-            faults.push(Fault::Twice(change.id.clone()));
+            faults.push(BrokenInvariant::Twice(change.id.clone()));
         }
         let (Action::Configure { changes } | Action::Recreate { changes, .. }) = &change.action else { continue };
         if changes.is_empty() {
-            faults.push(Fault::NoField(change.id.clone()));
+            faults.push(BrokenInvariant::NoField(change.id.clone()));
         }
     }
     let wanted: BTreeSet<_> = desired.iter().map(|object| &object.id).collect();
-    faults.extend(wanted.difference(&seen).map(|id| Fault::Missing((*id).clone())));
-    faults.extend(seen.difference(&wanted).map(|id| Fault::NotDesired((*id).clone())));
+    faults.extend(wanted.difference(&seen).map(|id| BrokenInvariant::Missing((*id).clone())));
+    faults.extend(seen.difference(&wanted).map(|id| BrokenInvariant::NotDesired((*id).clone())));
     faults.extend(out_of_order(plan, desired));
-    faults.extend(desired.iter().filter(|o| is_shown(plan, o)).map(|o| Fault::Secret(o.id.clone())));
+    faults.extend(desired.iter().filter(|o| is_shown(plan, o)).map(|o| BrokenInvariant::Secret(o.id.clone())));
     faults
 }
 
-fn out_of_order(plan: &Plan, desired: &[Object]) -> Vec<Fault> {
+fn out_of_order(plan: &Plan, desired: &[Object]) -> Vec<BrokenInvariant> {
     let mut faults = Vec::new();
     let mut last = None;
     for level in &plan.levels {
@@ -62,7 +62,7 @@ fn out_of_order(plan: &Plan, desired: &[Object]) -> Vec<Fault> {
             let place = (level.runlevel, change.wave);
             let level_is_right = desired.iter().all(|o| o.id != change.id || o.runlevel == level.runlevel);
             if last.is_some_and(|last| last > place) || !level_is_right {
-                faults.push(Fault::Order(change.id.clone()));
+                faults.push(BrokenInvariant::Order(change.id.clone()));
             }
             last = Some(place);
         }

@@ -6,7 +6,8 @@ use crate::object::{ObjectId, Runlevel};
 
 /// One object that the installation owns.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Entry {
+#[serde(expecting = "struct Entry")]
+pub struct InventoryEntry {
     /// The object.
     #[serde(flatten)]
     pub id: ObjectId,

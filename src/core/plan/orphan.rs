@@ -5,7 +5,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::Value;
 
-use super::entry::Entry;
+use super::entry::InventoryEntry;
 use super::ownership::{is_ours, tracker};
 use super::prune::{Brake, Remains};
 use crate::names::{COMPONENT_LABEL, INSTALLER_MANAGER};
@@ -20,7 +20,7 @@ const SHOWN: usize = 5;
 /// What is known of a recorded object so far.
 pub struct Observed<'a> {
     /// Its entry in the inventory.
-    pub entry: &'a Entry,
+    pub entry: &'a InventoryEntry,
     /// The live object, if there is one.
     pub live: Option<&'a Value>,
     /// The answer to [`Step::ListNamespace`].
@@ -76,7 +76,7 @@ pub(super) enum Custody {
     Tracked(String),
 }
 
-pub(super) fn custody(entry: &Entry, live: &Value) -> Custody {
+pub(super) fn custody(entry: &InventoryEntry, live: &Value) -> Custody {
     if entry.uid.as_deref().is_some_and(|recorded| Some(recorded) != Live(live).uid()) {
         Custody::NotOurs("it is another object of that name by now")
     } else if !is_ours(live) {
@@ -143,9 +143,15 @@ mod tests {
     use super::*;
     use crate::object::Runlevel;
 
-    fn entry(group: &str, kind: &str) -> Entry {
+    fn entry(group: &str, kind: &str) -> InventoryEntry {
         let id = ObjectId::new(group, "v1", kind, None, "a");
-        Entry { id, uid: Some("u".into()), component: "c".into(), runlevel: Runlevel::Rc0, digest: String::new() }
+        InventoryEntry {
+            id,
+            uid: Some("u".into()),
+            component: "c".into(),
+            runlevel: Runlevel::Rc0,
+            digest: String::new(),
+        }
     }
 
     fn live(uid: &str, manager: &str, keep: &str, tracker: Option<&str>) -> Value {

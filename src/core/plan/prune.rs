@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-use super::entry::Entry;
+use super::entry::InventoryEntry;
 use super::order::Wave;
 use crate::object::{ObjectId, Runlevel};
 
@@ -99,14 +99,14 @@ pub struct Pruned {
     /// The objects to delete, in reverse order of applying.
     pub deletions: Vec<Deletion>,
     /// Those that stay in the inventory.
-    pub kept: Vec<Entry>,
+    pub kept: Vec<InventoryEntry>,
     /// Those that are left alone and forgotten, and why.
     pub forgotten: Vec<(ObjectId, String)>,
 }
 
 impl Pruned {
     /// Sorts out the remains; `inventory` is how many objects are recorded.
-    pub fn new(remains: impl IntoIterator<Item = (Entry, Remains)>) -> Self {
+    pub fn new(remains: impl IntoIterator<Item = (InventoryEntry, Remains)>) -> Self {
         let mut pruned = Self::default();
         for (entry, remains) in remains {
             match remains {
@@ -142,9 +142,9 @@ impl Pruned {
 mod tests {
     use super::*;
 
-    fn entry(runlevel: Runlevel, kind: &str, name: &str) -> Entry {
+    fn entry(runlevel: Runlevel, kind: &str, name: &str) -> InventoryEntry {
         let id = ObjectId::core(kind, None, name);
-        Entry { id, uid: None, component: "c".into(), runlevel, digest: String::new() }
+        InventoryEntry { id, uid: None, component: "c".into(), runlevel, digest: String::new() }
     }
 
     fn ours() -> Remains {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::changes::{Action, Change, Counts, Plan};
-use super::entry::Entry;
+use super::entry::InventoryEntry;
 use crate::object::{Object, ObjectId};
 
 /// Version of the record's format that this executable writes.
@@ -28,7 +28,7 @@ pub struct Record {
     /// Everything that was ever applied and not yet removed. Kept in parts
     /// beside the record, as it may be large.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub inventory: Vec<Entry>,
+    pub inventory: Vec<InventoryEntry>,
     /// Runs that wrote, the latest last.
     #[serde(default)]
     pub history: Vec<Revision>,
@@ -181,10 +181,10 @@ impl Record {
     }
 }
 
-fn inventory(plan: &Plan, installed: Option<&Record>) -> Vec<Entry> {
-    let mut entries: Vec<Entry> = Vec::new();
+fn inventory(plan: &Plan, installed: Option<&Record>) -> Vec<InventoryEntry> {
+    let mut entries: Vec<InventoryEntry> = Vec::new();
     for level in &plan.levels {
-        entries.extend(level.changes.iter().map(|change| Entry {
+        entries.extend(level.changes.iter().map(|change| InventoryEntry {
             id: change.id.clone(),
             uid: match change.action {
                 // A recreated object gets a new UID.
@@ -241,7 +241,7 @@ pub(super) fn pending(plan: &Plan, installed: Option<&Record>, settings: &Settin
     (sorted(inventory(plan, installed)) != sorted(record.inventory.clone())).then(|| "the inventory changes".into())
 }
 
-fn sorted(mut inventory: Vec<Entry>) -> Vec<Entry> {
+fn sorted(mut inventory: Vec<InventoryEntry>) -> Vec<InventoryEntry> {
     inventory.sort_by(|a, b| a.id.cmp(&b.id));
     inventory
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 use serde_json::Value;
 
-use super::entry::Entry;
+use super::entry::InventoryEntry;
 use super::orphan::{Custody, KEEP, custody};
 use super::prune::{Deletion, sort_in_reverse};
 use crate::object::{Live, ObjectId};
@@ -28,7 +28,7 @@ pub struct Options<'a> {
 /// What is known of an installation so far.
 pub struct Observed<'a> {
     /// Its objects that still exist.
-    pub recorded: &'a [(Entry, Value)],
+    pub recorded: &'a [(InventoryEntry, Value)],
     /// The answer to [`Step::ListInstances`].
     pub instances: Option<Vec<Instance>>,
     /// The answer to [`Step::ListData`].
@@ -61,7 +61,7 @@ pub struct Data {
 #[derive(Debug, PartialEq, Eq)]
 pub enum Step<'a> {
     /// List the objects of these definitions, and decide again.
-    ListInstances(Vec<(&'a Entry, &'a Value)>),
+    ListInstances(Vec<(&'a InventoryEntry, &'a Value)>),
     /// List the objects that hold data, and decide again.
     ListData,
     /// List the foreign objects in these namespaces, and decide again.
@@ -145,7 +145,7 @@ pub fn decide<'a>(observed: &Observed<'a>, options: Options<'_>) -> Step<'a> {
 /// The recorded objects, by what happens to them.
 #[derive(Default)]
 struct Sorted<'a> {
-    definitions: Vec<(&'a Entry, &'a Value)>,
+    definitions: Vec<(&'a InventoryEntry, &'a Value)>,
     namespaces: Vec<Deletion>,
     rest: Vec<Deletion>,
     kept: Vec<Kept>,
@@ -153,7 +153,7 @@ struct Sorted<'a> {
 }
 
 impl<'a> Sorted<'a> {
-    fn new(recorded: &'a [(Entry, Value)]) -> Self {
+    fn new(recorded: &'a [(InventoryEntry, Value)]) -> Self {
         let mut sorted = Self::default();
         for (entry, live) in recorded {
             let kept = |why| Kept { id: entry.id.clone(), why };
@@ -171,8 +171,8 @@ impl<'a> Sorted<'a> {
     }
 }
 
-fn deletion(entry: &Entry, live: &Value) -> Deletion {
-    let Entry { id, component, runlevel, .. } = entry.clone();
+fn deletion(entry: &InventoryEntry, live: &Value) -> Deletion {
+    let InventoryEntry { id, component, runlevel, .. } = entry.clone();
     Deletion { id, uid: Live(live).uid().unwrap_or_default().to_owned(), component, runlevel, brakes: Vec::new() }
 }
 
@@ -195,7 +195,7 @@ mod tests {
 
     const OPTIONS: Options<'_> = Options { namespace: "home", data_title: "data" };
 
-    fn installation() -> [(Entry, Value); 5] {
+    fn installation() -> [(InventoryEntry, Value); 5] {
         [
             (Runlevel::Rc0, "CustomResourceDefinition", None, "things"),
             (Runlevel::Rc0, "Namespace", None, "home"),
@@ -206,7 +206,7 @@ mod tests {
         .map(|(runlevel, kind, namespace, name)| {
             let id = ObjectId::core(kind, namespace, name);
             let live = json!({"metadata": {"labels": {"app.kubernetes.io/managed-by": INSTALLER_MANAGER}}});
-            (Entry { id, uid: None, component: "c".into(), runlevel, digest: String::new() }, live)
+            (InventoryEntry { id, uid: None, component: "c".into(), runlevel, digest: String::new() }, live)
         })
     }
 

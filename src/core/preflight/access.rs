@@ -246,7 +246,7 @@ mod tests {
         );
         assert_eq!(
             judge(&needs, &BTreeSet::new(), "user \"x\"", &[Purpose::Init])[0].verdict,
-            super::super::Verdict::Ok
+            super::super::CheckStatus::Ok
         );
     }
 
@@ -254,9 +254,11 @@ mod tests {
     fn who_may_escalate_need_not_have_what_is_granted() {
         let needs = Needs { grants: [permission("get", None)].into(), ..Needs::default() };
         let without = needs.grants.clone();
-        assert!(judge(&needs, &without, "x", &[]).iter().all(|finding| finding.verdict != super::super::Verdict::Fail));
+        assert!(
+            judge(&needs, &without, "x", &[]).iter().all(|finding| finding.verdict != super::super::CheckStatus::Fail)
+        );
         let mut with = without;
         with.extend(escalation(Some("farm")));
-        assert_eq!(judge(&needs, &with, "x", &[])[0].verdict, super::super::Verdict::Fail);
+        assert_eq!(judge(&needs, &with, "x", &[])[0].verdict, super::super::CheckStatus::Fail);
     }
 }

@@ -111,7 +111,7 @@ mod tests {
 
     use super::*;
     use crate::object::{Object, ObjectId, Runlevel};
-    use crate::preflight::Verdict;
+    use crate::preflight::CheckStatus;
 
     fn object(kind: &str, body: Value) -> Rendered {
         let id = ObjectId::core(kind, Some("farm"), "gateway");
@@ -134,13 +134,13 @@ mod tests {
     #[test]
     fn an_old_api_server_fails_and_an_unknown_one_warns() {
         for (major, minor, verdict) in [
-            ("1", "28", Verdict::Fail),
-            ("1", "28+", Verdict::Fail),
-            ("1", "29", Verdict::Ok),
-            ("1", "36", Verdict::Ok),
-            ("1", "37", Verdict::Warn),
-            ("2", "0", Verdict::Warn),
-            ("", "", Verdict::Warn),
+            ("1", "28", CheckStatus::Fail),
+            ("1", "28+", CheckStatus::Fail),
+            ("1", "29", CheckStatus::Ok),
+            ("1", "36", CheckStatus::Ok),
+            ("1", "37", CheckStatus::Warn),
+            ("2", "0", CheckStatus::Warn),
+            ("", "", CheckStatus::Warn),
         ] {
             assert_eq!(version(&json!({"major": major, "minor": minor})).verdict, verdict, "{major}.{minor}");
         }
@@ -152,12 +152,12 @@ mod tests {
         let wanted = object("Service", balancer.clone());
         let verdict = |nodes: &[Value], services: &[Value]| load_balancer(&wanted, nodes, services).unwrap().verdict;
         let node = |id: &str| [json!({"spec": {"providerID": id}})];
-        assert_eq!(verdict(&node("aws:///eu/i-1"), &[]), Verdict::Ok);
-        assert_eq!(verdict(&node("kind://docker/kind/node"), &[]), Verdict::Warn);
-        assert_eq!(verdict(&[json!({})], std::slice::from_ref(&balancer)), Verdict::Warn);
+        assert_eq!(verdict(&node("aws:///eu/i-1"), &[]), CheckStatus::Ok);
+        assert_eq!(verdict(&node("kind://docker/kind/node"), &[]), CheckStatus::Warn);
+        assert_eq!(verdict(&[json!({})], std::slice::from_ref(&balancer)), CheckStatus::Warn);
         let mut served = balancer;
         served["status"] = json!({"loadBalancer": {"ingress": [{"ip": "192.0.2.1"}]}});
-        assert_eq!(verdict(&[], &[served]), Verdict::Ok);
+        assert_eq!(verdict(&[], &[served]), CheckStatus::Ok);
         assert_eq!(load_balancer(&object("Service", json!({"spec": {"type": "NodePort"}})), &[], &[]), None);
     }
 
@@ -171,10 +171,10 @@ mod tests {
         assert_eq!(nodes(&deployment, &[node("arm64"), node("amd64")])[0].message, "2, amd64 and arm64");
         let found = nodes(&deployment, &[node("arm64")]);
         assert!(
-            found[0].verdict == Verdict::Warn && found[0].message.contains("kubernetes.io/arch=amd64"),
+            found[0].verdict == CheckStatus::Warn && found[0].message.contains("kubernetes.io/arch=amd64"),
             "{}",
             found[0]
         );
-        assert_eq!(nodes(&object("Service", json!({})), &[])[0].verdict, Verdict::Warn);
+        assert_eq!(nodes(&object("Service", json!({})), &[])[0].verdict, CheckStatus::Warn);
     }
 }

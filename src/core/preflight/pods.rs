@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::access::STAND_IN;
 use super::admission::Mutation;
-use super::{Check, Finding, Verdict};
+use super::{Check, CheckStatus, Finding};
 use crate::manifest::Rendered;
 use crate::object::ObjectId;
 
@@ -32,7 +32,7 @@ pub struct PodClass {
     /// The Pod Security level that it needs.
     pub level: &'static str,
     /// What a change by admission does to it, and how bad that is.
-    pub effect: fn(&Mutation) -> (Verdict, &'static str),
+    pub effect: fn(&Mutation) -> (CheckStatus, &'static str),
 }
 
 /// Rendered workloads ask for little, so no change breaks them for certain.
@@ -41,7 +41,7 @@ const WORKLOAD: PodClass = PodClass {
     level: "restricted",
     effect: |mutation| {
         let adds_variable = mutation.path.contains(".env[") && mutation.sent.is_none();
-        (if adds_variable { Verdict::Ok } else { Verdict::Warn }, "the pod is not as it was asked for")
+        (if adds_variable { CheckStatus::Ok } else { CheckStatus::Warn }, "the pod is not as it was asked for")
     },
 };
 
@@ -144,13 +144,13 @@ mod tests {
         let room = |stand_in, relabelled| Room { stand_in, relabelled };
         let security = "pods \"x\" is forbidden: violates PodSecurity \"restricted:latest\": seccompProfile";
         for (message, room, expected) in [
-            (security, room(false, false), Verdict::Fail),
-            (security, room(false, true), Verdict::Ok),
-            (security, room(true, true), Verdict::Ok),
-            ("exceeded quota: small", room(true, false), Verdict::Ok),
-            ("exceeded quota: small", room(false, true), Verdict::Fail),
-            ("admission webhook \"x\" denied the request", room(true, false), Verdict::Warn),
-            ("admission webhook \"x\" denied the request", room(false, false), Verdict::Fail),
+            (security, room(false, false), CheckStatus::Fail),
+            (security, room(false, true), CheckStatus::Ok),
+            (security, room(true, true), CheckStatus::Ok),
+            ("exceeded quota: small", room(true, false), CheckStatus::Ok),
+            ("exceeded quota: small", room(false, true), CheckStatus::Fail),
+            ("admission webhook \"x\" denied the request", room(true, false), CheckStatus::Warn),
+            ("admission webhook \"x\" denied the request", room(false, false), CheckStatus::Fail),
         ] {
             let finding = refused(&trial(), 403, message, room);
             assert_eq!(finding.verdict, expected, "{message} {room:?}");

@@ -51,7 +51,7 @@ impl fmt::Display for Source {
 
 /// One value, resolved.
 #[derive(Clone, Debug)]
-pub struct Entry {
+pub struct ResolvedValue {
     /// Component that declares it, or `global`.
     pub owner: String,
     /// Its declaration.
@@ -65,14 +65,14 @@ pub struct Entry {
 /// Every value of the bundle, resolved.
 #[derive(Clone, Debug)]
 pub struct Values {
-    entries: IndexMap<String, Entry>,
+    entries: IndexMap<String, ResolvedValue>,
     overrides: BTreeMap<String, Value>,
     forgotten: Vec<String>,
 }
 
 impl Values {
     /// All values, in the order of their declaration.
-    pub fn iter(&self) -> impl Iterator<Item = (&str, &Entry)> {
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &ResolvedValue)> {
         self.entries.iter().map(|(name, entry)| (name.as_str(), entry))
     }
 
@@ -145,7 +145,7 @@ impl<'a> Layers<'a> {
     pub(super) fn new(bundle: &'a Bundle, default_image: &'a str, faults: &'a mut Vec<Fault>) -> Self {
         let entry = |(name, declared): (&String, &crate::bundle::Declared)| {
             let (owner, spec) = (declared.owner.clone(), declared.spec.clone());
-            (name.clone(), Entry { owner, value: spec.default.clone(), spec, source: Source::Default })
+            (name.clone(), ResolvedValue { owner, value: spec.default.clone(), spec, source: Source::Default })
         };
         let entries = bundle.values.iter().map(entry).collect();
         let values = Values { entries, overrides: BTreeMap::new(), forgotten: Vec::new() };

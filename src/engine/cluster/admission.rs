@@ -11,7 +11,7 @@ use super::Cluster;
 
 /// Webhooks that failed in this run, with the configurations that hold them.
 #[derive(Debug, Default)]
-pub(super) struct Told(Mutex<BTreeMap<String, Vec<String>>>);
+pub(super) struct FailedWebhooks(Mutex<BTreeMap<String, Vec<String>>>);
 
 /// The name of the webhook that a request failed for, and why.
 /// `Internal error occurred: failed calling webhook "a.example.org": failed to call webhook: Post "https://…": …`
@@ -31,7 +31,7 @@ impl Cluster {
     /// The configurations that hold a webhook, and whether this run asks for the first time. The
     /// list is empty without permission to read them.
     pub(super) async fn holders(&self, webhook: &str) -> (Vec<String>, bool) {
-        let known = |told: &Told| told.0.lock().unwrap_or_else(PoisonError::into_inner).get(webhook).cloned();
+        let known = |told: &FailedWebhooks| told.0.lock().unwrap_or_else(PoisonError::into_inner).get(webhook).cloned();
         if let Some(configurations) = known(&self.webhooks) {
             return (configurations, false);
         }

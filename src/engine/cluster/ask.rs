@@ -9,7 +9,7 @@ use super::{Cluster, RequestError};
 
 /// What came of a question.
 #[derive(Clone, Debug)]
-pub enum Answer {
+pub enum ApiAnswer {
     /// The API server's answer.
     Yes(Value),
     /// It refuses.
@@ -25,12 +25,12 @@ pub enum Answer {
 
 impl Cluster {
     /// Reads a path.
-    pub async fn ask(&self, path: &str) -> Result<Answer, RequestError> {
+    pub async fn ask(&self, path: &str) -> Result<ApiAnswer, RequestError> {
         self.question(&format!("read {path}"), || Request::get(path).body(Vec::new())).await
     }
 
     /// Posts to a path what changes nothing: a review, a dry run.
-    pub async fn ask_with(&self, what: &str, path: &str, body: &Value) -> Result<Answer, RequestError> {
+    pub async fn ask_with(&self, what: &str, path: &str, body: &Value) -> Result<ApiAnswer, RequestError> {
         let request = || {
             let json = Request::post(path).header(http::header::CONTENT_TYPE, "application/json");
             json.body(body.to_string().into_bytes())
@@ -53,12 +53,12 @@ impl Cluster {
         &self,
         what: &str,
         request: impl Fn() -> Result<Request<Vec<u8>>, http::Error>,
-    ) -> Result<Answer, RequestError> {
+    ) -> Result<ApiAnswer, RequestError> {
         let ask = || async {
             let request = request().map_err(kube::Error::HttpError)?;
             match self.client.request::<Value>(request).await {
-                Ok(value) => Ok(Answer::Yes(value)),
-                Err(kube::Error::Api(status)) if status.code != 401 && !may_pass(&status) => Ok(Answer::No {
+                Ok(value) => Ok(ApiAnswer::Yes(value)),
+                Err(kube::Error::Api(status)) if status.code != 401 && !may_pass(&status) => Ok(ApiAnswer::No {
                     code: status.code,
                     forbidden: status.code == 403 && lacking(&status.message).is_some(),
                     message: status.message.clone(),

@@ -60,8 +60,11 @@ impl Cluster {
         let mut live = None;
         let mut said = false;
         loop {
-            let patience =
-                if said { self.limits.deadline } else { (super::request::now() + PATIENCE).min(self.limits.deadline) };
+            let patience = if said {
+                self.limits.deadline
+            } else {
+                (super::request::now() + EXPLAIN_AFTER).min(self.limits.deadline)
+            };
             let change = tokio::select! {
                 change = tokio::time::timeout_at(patience, changes.next()) => change,
                 () = self.interrupt.cancelled() => return Err(RequestError::Interrupted),
@@ -137,7 +140,7 @@ impl Cluster {
     /// field manager's.
     async fn runs(&self, manager: &str) -> Option<bool> {
         let pods: Api<Pod> = Api::all(self.client.clone());
-        let list = tokio::time::timeout(PATIENCE, pods.list(&ListParams::default())).await.ok()?.ok()?;
+        let list = tokio::time::timeout(EXPLAIN_AFTER, pods.list(&ListParams::default())).await.ok()?.ok()?;
         let is_like = |name: &str| name.contains(manager);
         let running = |pod: &Pod| pod.status.as_ref().and_then(|s| s.phase.as_deref()) == Some("Running");
         Some(list.items.iter().filter(|pod| running(pod)).any(|pod| {
@@ -148,7 +151,7 @@ impl Cluster {
 }
 
 /// How long a deletion may take before the reason is reported.
-const PATIENCE: std::time::Duration = std::time::Duration::from_secs(5);
+const EXPLAIN_AFTER: std::time::Duration = std::time::Duration::from_secs(5);
 
 /// The field manager that put a finalizer there.
 fn owner_of_finalizer(live: &Value, finalizer: &str) -> Option<String> {

@@ -19,7 +19,7 @@ use super::{Cluster, RequestError};
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// How long a controller of ours may take to lead: three times the Lease's duration.
-const PATIENCE: Duration = Duration::from_secs(45);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// Who holds the Lease.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,7 +82,7 @@ impl Handover {
     /// # Errors
     /// When none does in time.
     pub(crate) async fn done(&mut self, cluster: &Cluster) -> Result<(), RequestError> {
-        let until = cluster.limits.deadline.min(now() + PATIENCE);
+        let until = cluster.limits.deadline.min(now() + ELECTION_TIMEOUT);
         loop {
             let leader = self.look(cluster).await?;
             if matches!(leader, Leader::Ours | Leader::NoLease) {

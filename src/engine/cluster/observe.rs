@@ -86,7 +86,7 @@ fn fingerprint(body: &Value) -> [u8; 32] {
 }
 
 /// What a list has shown of an object.
-enum Seen {
+enum ListedState {
     Absent,
     Live(Value),
     Settled(Pin),
@@ -94,12 +94,12 @@ enum Seen {
 
 /// Looks at objects of whose kind there are many. What it does not return is
 /// looked at one by one.
-async fn see(cluster: &Cluster, bundle: &Bundle<'_>, desired: &[Object]) -> BTreeMap<ObjectId, Seen> {
+async fn see(cluster: &Cluster, bundle: &Bundle<'_>, desired: &[Object]) -> BTreeMap<ObjectId, ListedState> {
     let groups = stream::iter(list::groups(desired)).map(|group| see_group(cluster, bundle, group));
     groups.buffer_unordered(cluster.limits.concurrency).flat_map(stream::iter).collect().await
 }
 
-async fn see_group(cluster: &Cluster, bundle: &Bundle<'_>, mut group: Group<'_>) -> Vec<(ObjectId, Seen)> {
+async fn see_group(cluster: &Cluster, bundle: &Bundle<'_>, mut group: Group<'_>) -> Vec<(ObjectId, ListedState)> {
     let mut seen = Vec::new();
     let Some(id) = group.values().next().map(|object| object.id.clone()) else { return seen };
     if id.namespace.as_ref().is_some_and(|namespace| bundle.namespaces.contains(namespace)) {
@@ -111,11 +111,12 @@ async fn see_group(cluster: &Cluster, bundle: &Bundle<'_>, mut group: Group<'_>)
     let listed = cluster.each(&id, &resource, !fresh, |live| {
         let name = Live(&live).name().unwrap_or_default();
         let Some(object) = group.remove(name) else { return };
-        let state = if bundle.settled(object, &live) { Seen::Settled(Pin::of(&live)) } else { Seen::Live(live) };
+        let state =
+            if bundle.settled(object, &live) { ListedState::Settled(Pin::of(&live)) } else { ListedState::Live(live) };
         seen.push((object.id.clone(), state));
     });
     if listed.await.is_ok() && fresh {
-        seen.extend(group.into_values().map(|object| (object.id.clone(), Seen::Absent)));
+        seen.extend(group.into_values().map(|object| (object.id.clone(), ListedState::Absent)));
     }
     seen
 }
@@ -179,7 +180,7 @@ async fn observe_one(
     cluster: &Cluster,
     bundle: &Bundle<'_>,
     object: &Object,
-    seen: Option<Seen>,
+    seen: Option<ListedState>,
 ) -> Result<Observation, RequestError> {
     if cluster.find_resource(&object.id).await?.is_none() {
         return if bundle.brings_kind(&object.id) {
@@ -195,9 +196,9 @@ async fn observe_one(
         return Ok(Observation::Absent);
     }
     let live = match seen {
-        Some(Seen::Settled(live)) => return Ok(Observation::Settled { live }),
-        Some(Seen::Live(live)) => Some(live),
-        Some(Seen::Absent) => None,
+        Some(ListedState::Settled(live)) => return Ok(Observation::Settled { live }),
+        Some(ListedState::Live(live)) => Some(live),
+        Some(ListedState::Absent) => None,
         None => cluster.get(&object.id).await?,
     };
     match live {

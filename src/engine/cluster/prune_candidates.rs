@@ -6,7 +6,7 @@ use std::time::Duration;
 use bko_core::names::{CONTROLLER_MANAGER, INSTALLER_MANAGER};
 use bko_core::object::ObjectId;
 use bko_core::plan::orphan::{self, Observed, Step};
-use bko_core::plan::{Entry, Remains};
+use bko_core::plan::{InventoryEntry, Remains};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIResource;
 use kube::api::ListParams;
@@ -28,17 +28,21 @@ const MANAGERS: [&str; 3] = [INSTALLER_MANAGER, CONTROLLER_MANAGER, bko_core::na
 /// When the cluster cannot be looked at.
 pub async fn remains(
     cluster: &Cluster,
-    entries: Vec<Entry>,
-    inventory: &[Entry],
-) -> Result<Vec<(Entry, Remains)>, RequestError> {
-    let one = |entry: Entry| async move {
+    entries: Vec<InventoryEntry>,
+    inventory: &[InventoryEntry],
+) -> Result<Vec<(InventoryEntry, Remains)>, RequestError> {
+    let one = |entry: InventoryEntry| async move {
         let remains = look(cluster, &entry, inventory).await?;
         Ok::<_, RequestError>((entry, remains))
     };
     stream::iter(entries).map(one).buffer_unordered(cluster.limits.concurrency).try_collect().await
 }
 
-async fn look(cluster: &Cluster, entry: &Entry, inventory: &[Entry]) -> Result<Remains, RequestError> {
+async fn look(
+    cluster: &Cluster,
+    entry: &InventoryEntry,
+    inventory: &[InventoryEntry],
+) -> Result<Remains, RequestError> {
     let live = cluster.get_if_served(&entry.id).await?;
     let mut observed = Observed { entry, live: live.as_ref(), foreign: None, instances: None };
     loop {
@@ -62,7 +66,11 @@ impl Cluster {
 
     /// Objects of a namespace that are neither recorded nor made by Kubernetes
     /// itself, nor owned by what is.
-    pub(crate) async fn strangers(&self, namespace: &str, inventory: &[Entry]) -> Result<Vec<ObjectId>, RequestError> {
+    pub(crate) async fn strangers(
+        &self,
+        namespace: &str,
+        inventory: &[InventoryEntry],
+    ) -> Result<Vec<ObjectId>, RequestError> {
         let recorded: BTreeSet<_> = inventory.iter().map(|entry| entry.id.to_ref()).collect();
         let kinds = self.namespaced_kinds().await?;
         let lists = stream::iter(kinds).map(|(resource, kind)| async move {

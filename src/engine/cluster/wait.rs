@@ -21,7 +21,7 @@ use super::observe::Policies;
 use super::{Cluster, Event, RequestError, retry};
 
 /// How long to wait for an optional object: a load balancer may never get an address.
-const PATIENCE: Duration = Duration::from_secs(15);
+const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Why waiting ended without success.
 #[derive(Debug, thiserror::Error)]
@@ -240,7 +240,7 @@ async fn deferred(cluster: &Cluster, id: &ObjectId) -> Result<Option<String>, Re
 
 /// The deadline for an optional object. One that this run did not write has already had its time.
 fn patience(applied: &Applied) -> tokio::time::Instant {
-    super::request::now() + if applied.written { PATIENCE } else { Duration::from_millis(200) }
+    super::request::now() + if applied.written { OPTIONAL_TIMEOUT } else { Duration::from_millis(200) }
 }
 
 /// What is waited for; nothing when it is ready, and when waiting is of no use.

@@ -7,7 +7,7 @@ use bko_core::manifest::Rendered;
 use bko_core::preflight::{Check, Finding, secrets};
 use jiff::Timestamp;
 
-use crate::cluster::{Answer, Cluster, RequestError};
+use crate::cluster::{ApiAnswer, Cluster, RequestError};
 
 /// Days before expiry from which a certificate that we do not renew is reported.
 const SOON: i64 = 14;
@@ -28,13 +28,13 @@ async fn secrets(
     let mut live = LiveSecrets::new();
     for (namespace, name) in places {
         match cluster.ask(&format!("/api/v1/namespaces/{namespace}/secrets/{name}")).await? {
-            Answer::Yes(secret) => {
+            ApiAnswer::Yes(secret) => {
                 if let Ok(secret) = LiveSecret::from_manifest(&secret) {
                     live.insert((namespace, name), secret);
                 }
             }
-            Answer::No { forbidden: true, .. } => return Ok(Err(format!("{namespace}/{name}"))),
-            Answer::No { .. } => {}
+            ApiAnswer::No { forbidden: true, .. } => return Ok(Err(format!("{namespace}/{name}"))),
+            ApiAnswer::No { .. } => {}
         }
     }
     Ok(Ok(live))

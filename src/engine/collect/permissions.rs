@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
 use super::Asker;
-use crate::cluster::{Answer, Cluster, RequestError};
+use crate::cluster::{ApiAnswer, Cluster, RequestError};
 
 /// What an installation needs to be allowed, in this cluster. Its namespaces
 /// are there by then, if they are `made` with the roles that are asked about.
@@ -109,7 +109,7 @@ struct Reviewer<'a> {
 }
 
 impl Reviewer<'_> {
-    async fn post(&self, what: &str, path: &str, body: &Value) -> Result<Answer, RequestError> {
+    async fn post(&self, what: &str, path: &str, body: &Value) -> Result<ApiAnswer, RequestError> {
         let _permit = self.permits.acquire().await;
         self.cluster.ask_with(what, path, body).await
     }
@@ -120,8 +120,8 @@ impl Reviewer<'_> {
         let path = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
         let answer = self.post("ask who we are", path, &review).await?;
         let name = match &answer {
-            Answer::Yes(review) => review.pointer("/status/userInfo/username").and_then(Value::as_str),
-            Answer::No { .. } => None,
+            ApiAnswer::Yes(review) => review.pointer("/status/userInfo/username").and_then(Value::as_str),
+            ApiAnswer::No { .. } => None,
         };
         Ok(name.map_or_else(|| "the user of this kubeconfig".to_owned(), |name| format!("user \"{name}\"")))
     }
@@ -155,7 +155,7 @@ impl Reviewer<'_> {
         });
         let path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
         let answer = self.post(&format!("ask whether we may {permission}"), path, &review).await?;
-        Ok(matches!(answer, Answer::Yes(review) if review.pointer("/status/allowed") == Some(&Value::Bool(true))))
+        Ok(matches!(answer, ApiAnswer::Yes(review) if review.pointer("/status/allowed") == Some(&Value::Bool(true))))
     }
 }
 

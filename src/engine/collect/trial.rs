@@ -9,12 +9,12 @@ use bko_core::preflight::mutating_admission::{self, Interceptors};
 use bko_core::preflight::namespaces::level_to_be;
 use bko_core::preflight::pods::{self, PodClass, Room, Trial};
 use bko_core::preflight::requirements::Listed;
-use bko_core::preflight::{Finding, Verdict};
+use bko_core::preflight::{CheckStatus, Finding};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Map, Value};
 
 use super::Asker;
-use crate::cluster::{Answer, RequestError};
+use crate::cluster::{ApiAnswer, RequestError};
 
 impl Asker<'_> {
     /// Tries our own pods and the families'.
@@ -35,7 +35,7 @@ impl Asker<'_> {
         let accounts = accounts.filter_map(|id| Some((id.namespace.clone()?, id.name.clone())));
         let look = |(namespace, name): (String, String)| async move {
             let path = format!("/api/v1/namespaces/{namespace}/serviceaccounts/{name}");
-            let there = self.live.contains_key(&namespace) && matches!(self.get(&path).await?, Answer::Yes(_));
+            let there = self.live.contains_key(&namespace) && matches!(self.get(&path).await?, ApiAnswer::Yes(_));
             Ok::<_, RequestError>((!there).then_some((namespace, name)))
         };
         let looks = stream::iter(accounts).map(look).buffer_unordered(self.cluster.concurrency());
@@ -54,9 +54,9 @@ impl Asker<'_> {
         let path = format!("/api/v1/namespaces/{namespace}/pods?dryRun=All&fieldManager={INSTALLER_MANAGER}");
         match self.post(&format!("try the pod of {}", trial.what), &path, &sent).await? {
             // The permissions check already reports this.
-            Answer::No { forbidden: true, .. } => Ok(None),
-            Answer::No { code, message, .. } => Ok(Some(pods::refused(trial, code, &message, room))),
-            Answer::Yes(got) => {
+            ApiAnswer::No { forbidden: true, .. } => Ok(None),
+            ApiAnswer::No { code, message, .. } => Ok(Some(pods::refused(trial, code, &message, room))),
+            ApiAnswer::Yes(got) => {
                 let mutations = admission::mutations(&sent, &got);
                 self.judge(trial, &mutations, stand_in).await.map(Some)
             }
@@ -70,8 +70,8 @@ impl Asker<'_> {
         } else {
             String::new()
         };
-        let worst = mutations.iter().map(|mutation| effect(mutation).0).max().unwrap_or(Verdict::Ok);
-        if worst == Verdict::Ok {
+        let worst = mutations.iter().map(|mutation| effect(mutation).0).max().unwrap_or(CheckStatus::Ok);
+        if worst == CheckStatus::Ok {
             return Ok(check.ok(format!("{what}: taken as it is{tried}")));
         }
         let all: Vec<&Mutation> = mutations.iter().collect();
@@ -79,7 +79,7 @@ impl Asker<'_> {
             mutating_admission::suspects(&all, &self.interceptors(trial).await?, &self.labels_to_be(namespace));
         let lines: Vec<String> = mutations
             .iter()
-            .filter(|mutation| effect(mutation).0 > Verdict::Ok)
+            .filter(|mutation| effect(mutation).0 > CheckStatus::Ok)
             .map(|mutation| format!("{mutation}: {}", effect(mutation).1))
             .collect();
         let by = if suspects.is_empty() { "somebody unknown".to_owned() } else { suspects.join(" or ") };
@@ -87,7 +87,7 @@ impl Asker<'_> {
         let hint = format!("exempt namespace \"{namespace}\" from it");
         // A mutation in the stand-in namespace may not happen in the pod's own.
         let certain = !stand_in || !suspects.is_empty();
-        Ok(if worst == Verdict::Fail && certain { check.fail(message, hint) } else { check.warn(message, hint) })
+        Ok(if worst == CheckStatus::Fail && certain { check.fail(message, hint) } else { check.warn(message, hint) })
     }
 
     /// The labels that the namespace has, or will have.

@@ -5,7 +5,7 @@ use bko_core::object::ObjectId;
 use bko_core::plan::{Brake, PlanError};
 
 use super::adopt::AdoptError;
-use super::preflight::Refusal;
+use super::preflight::PreflightRefusal;
 use crate::cluster::RequestError;
 use crate::cluster::lock::LockError;
 use crate::cluster::record::RecordError;
@@ -42,7 +42,7 @@ pub enum InstallError {
     Lock(LockError),
     /// The cluster is not fit for it; nothing was written.
     #[error(transparent)]
-    Preflight(Box<Refusal>),
+    Preflight(Box<PreflightRefusal>),
     /// A request failed.
     #[error(transparent)]
     Apply(RequestError),

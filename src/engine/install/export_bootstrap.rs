@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bko_core::names::{COMPONENT_LABEL, INSTALLER_MANAGER};
 use bko_core::object::{BOOTSTRAP, ObjectId};
-use bko_core::plan::{Entry, Record};
+use bko_core::plan::{InventoryEntry, Record};
 use serde_json::Value;
 
 use crate::cluster::{Cluster, RequestError};
@@ -18,7 +18,7 @@ const KINDS: [(&str, &str); 4] = [
 ];
 
 /// Finds them in the namespaces of an installation. Objects that may not be listed stay.
-pub(super) async fn find(cluster: &Cluster, record: &Record) -> Result<Vec<(Entry, Value)>, RequestError> {
+pub(super) async fn find(cluster: &Cluster, record: &Record) -> Result<Vec<(InventoryEntry, Value)>, RequestError> {
     let namespaces = record.inventory.iter().filter_map(|entry| entry.id.namespace.as_ref());
     let namespaces: BTreeSet<&String> = namespaces.collect();
     let (runlevel, component) = BOOTSTRAP;
@@ -36,7 +36,7 @@ pub(super) async fn find(cluster: &Cluster, record: &Record) -> Result<Vec<(Entr
             let (uid, live) = (object.metadata.uid.clone(), serde_json::to_value(object).unwrap_or_default());
             let component = component.to_owned();
             if !known(&id) {
-                found.push((Entry { id, uid, component, runlevel, digest: String::new() }, live));
+                found.push((InventoryEntry { id, uid, component, runlevel, digest: String::new() }, live));
             }
         }
     }

@@ -10,7 +10,7 @@ use bko_core::preflight::Report;
 use bko_core::preflight::access::{self, Besides, Needs, Plurals, Purpose};
 
 use super::error::InstallError;
-use super::preflight::Refusal;
+use super::preflight::PreflightRefusal;
 use super::{adopt, export_bootstrap};
 use crate::cluster::{Cluster, RequestError, record};
 use crate::collect;
@@ -159,7 +159,7 @@ pub(super) async fn to_give_back(cluster: &Cluster, namespace: &str) -> Result<(
 
 async fn review(cluster: &Cluster, needs: &Needs, purpose: Purpose) -> Result<(), InstallError> {
     let findings = collect::permissions(cluster, needs, &[purpose]).await.map_err(observe)?;
-    match Refusal::of(&Report::new(findings)) {
+    match PreflightRefusal::of(&Report::new(findings)) {
         Some(refusal) => Err(InstallError::Preflight(Box::new(refusal))),
         None => Ok(()),
     }

@@ -6,7 +6,7 @@ use std::fmt;
 use bko_core::certificate::issue::IssueError;
 use bko_core::plan::{Cause, Plan, Record};
 use bko_core::preflight::access::Besides;
-use bko_core::preflight::{Check, Finding, Report, Verdict};
+use bko_core::preflight::{Check, CheckStatus, Finding, Report};
 
 use super::adopt::AdoptError;
 use super::error::InstallError;
@@ -28,17 +28,17 @@ pub struct Reviewed {
 
 /// Everything that stands in the way of the first write.
 #[derive(Debug)]
-pub struct Refusal {
+pub struct PreflightRefusal {
     /// The checks that fail, at least one.
     findings: Vec<Finding>,
     /// What else kept the plan from being made, and how to mend it.
     others: Vec<(InstallError, Option<String>)>,
 }
 
-impl Refusal {
+impl PreflightRefusal {
     /// The refusal of a report, if a check of it fails.
     pub fn of(report: &Report) -> Option<Self> {
-        let findings: Vec<Finding> = report.with(Verdict::Fail).cloned().collect();
+        let findings: Vec<Finding> = report.with(CheckStatus::Fail).cloned().collect();
         (!findings.is_empty()).then_some(Self { findings, others: Vec::new() })
     }
 
@@ -57,7 +57,7 @@ impl Refusal {
     }
 }
 
-impl fmt::Display for Refusal {
+impl fmt::Display for PreflightRefusal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let count = self.findings.len() + self.others.len();
         if let ([only], []) = (self.findings.as_slice(), self.others.as_slice()) {
@@ -73,9 +73,9 @@ impl fmt::Display for Refusal {
     }
 }
 
-impl std::error::Error for Refusal {}
+impl std::error::Error for PreflightRefusal {}
 
-type Prepared = Result<(Plan, Option<Record>), InstallError>;
+type PlanResult = Result<(Plan, Option<Record>), InstallError>;
 
 /// The plan, once the cluster is found fit for it. Warnings are reported.
 ///
@@ -84,14 +84,14 @@ type Prepared = Result<(Plan, Option<Record>), InstallError>;
 pub(super) async fn checked(
     cluster: &Cluster,
     wanted: &Installation,
-    prepared: Prepared,
+    prepared: PlanResult,
 ) -> Result<Plan, InstallError> {
     let Reviewed { plan, report } = review(cluster, wanted, prepared).await?;
-    match Refusal::of(&report) {
+    match PreflightRefusal::of(&report) {
         Some(refusal) if !wanted.options.skip_checks => return Err(InstallError::Preflight(Box::new(refusal))),
         _ => {}
     }
-    for finding in report.findings.iter().filter(|finding| finding.verdict != Verdict::Ok) {
+    for finding in report.findings.iter().filter(|finding| finding.verdict != CheckStatus::Ok) {
         cluster.report(Event::Warning { message: told(finding) });
     }
     Ok(plan)
@@ -108,7 +108,7 @@ fn told(finding: &Finding) -> String {
 /// # Errors
 /// What kept the plan from being made; [`InstallError::Preflight`] where checks
 /// explain it.
-pub async fn review(cluster: &Cluster, wanted: &Installation, prepared: Prepared) -> Result<Reviewed, InstallError> {
+pub async fn review(cluster: &Cluster, wanted: &Installation, prepared: PlanResult) -> Result<Reviewed, InstallError> {
     let plan = match prepared {
         Ok((plan, _)) => plan,
         Err(error) if is_refusal(&error) => return Err(explained(cluster, wanted, error).await),
@@ -155,7 +155,7 @@ async fn explained(cluster: &Cluster, wanted: &Installation, error: InstallError
         besides.releases.insert(rendered.operator_namespace.clone());
     }
     let Ok(report) = collect::before(cluster, rendered, &besides).await else { return error };
-    let Some(mut refusal) = Refusal::of(&report) else { return error };
+    let Some(mut refusal) = PreflightRefusal::of(&report) else { return error };
     refusal.others = beyond(error, &refusal.findings).into_iter().map(|error| (error, None)).collect();
     InstallError::Preflight(Box::new(refusal))
 }
@@ -163,7 +163,7 @@ async fn explained(cluster: &Cluster, wanted: &Installation, error: InstallError
 /// The individual planning errors, except those that failed checks already report: missing
 /// permissions, terminating namespaces and provided Secrets.
 pub fn beyond(error: InstallError, findings: &[Finding]) -> Vec<InstallError> {
-    let fails = |check: Check| findings.iter().any(|f| f.check == check && f.verdict == Verdict::Fail);
+    let fails = |check: Check| findings.iter().any(|f| f.check == check && f.verdict == CheckStatus::Fail);
     let ends = |causes: &[Cause]| causes.iter().any(|cause| cause.reason == "NamespaceTerminating");
     let is_told = |error: &RequestError| match error {
         RequestError::Forbidden { .. } => fails(Check::PERMISSIONS),

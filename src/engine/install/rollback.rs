@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::error::InstallError;
 use super::installation::Installation;
-use super::{Prepared, decide, locked, permissions, run, work};
+use super::{PreparedRun, decide, locked, permissions, run, work};
 use crate::cluster::observe::Rehearsed;
 use crate::cluster::{Cluster, Event, record};
 
@@ -25,7 +25,7 @@ pub async fn prepare_rollback(
     cluster: &Cluster,
     wanted: &Installation,
     number: Option<u32>,
-) -> Result<(Installation, Prepared, u32), InstallError> {
+) -> Result<(Installation, PreparedRun, u32), InstallError> {
     let goal = Goal::find(cluster, wanted, number).await?;
     permissions::to_roll_back(cluster, &wanted.rendered, goal.objects.clone(), &goal.record).await?;
     goal.prepare(cluster, wanted).await
@@ -53,7 +53,7 @@ impl Goal {
         self,
         cluster: &Cluster,
         wanted: &Installation,
-    ) -> Result<(Installation, Prepared, u32), InstallError> {
+    ) -> Result<(Installation, PreparedRun, u32), InstallError> {
         let Self { record, revision, objects } = self;
         let objects: Vec<Object> = stream::iter(objects)
             .map(|object| async move { with_live_data(cluster, object).await })

@@ -7,7 +7,7 @@ use super::clock::{clock, now};
 use super::error::InstallError;
 use super::failpoint::{self, StopPoint};
 use super::installation::{Installation, Options};
-use super::{Prepared, adopt, prune};
+use super::{PreparedRun, adopt, prune};
 use crate::cluster::apply::{self, Mode};
 use crate::cluster::leader::Handover;
 use crate::cluster::observe::Policies;
@@ -54,10 +54,10 @@ pub(super) async fn make_namespace(cluster: &Cluster, plan: &Plan, namespace: &s
 pub(super) async fn carry_out(
     cluster: &Cluster,
     wanted: &Installation,
-    prepared: Prepared,
+    prepared: PreparedRun,
     origin: Origin,
 ) -> Result<Plan, InstallError> {
-    let Prepared { plan, desired, installed } = prepared;
+    let PreparedRun { plan, desired, installed } = prepared;
     let Installation { rendered, settings, options } = wanted;
     let namespace = &rendered.operator_namespace;
     brake(&plan, options)?;

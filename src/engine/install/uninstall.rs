@@ -7,7 +7,7 @@ use std::fmt;
 
 use bko_core::object::ObjectId;
 use bko_core::plan::removal::{self, Data, Instance, Kept, LAST, Observed, Stage, Step};
-use bko_core::plan::{Deletion, Entry, Progress, Record};
+use bko_core::plan::{Deletion, InventoryEntry, Progress, Record};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
 use serde_json::Value;
@@ -113,8 +113,8 @@ impl<'a> Look<'a> {
     }
 
     /// What is recorded and still there.
-    async fn live(&self) -> Result<Vec<(Entry, Value)>, RequestError> {
-        let look = |entry: Entry| async move {
+    async fn live(&self) -> Result<Vec<(InventoryEntry, Value)>, RequestError> {
+        let look = |entry: InventoryEntry| async move {
             Ok::<_, RequestError>(self.cluster.get_if_served(&entry.id).await?.map(|live| (entry, live)))
         };
         let all = stream::iter(self.record.inventory.clone()).map(look).buffered(16);
@@ -122,7 +122,7 @@ impl<'a> Look<'a> {
     }
 
     /// Objects of the definitions that go.
-    async fn instances(&self, definitions: &[(&Entry, &Value)]) -> Result<Vec<Instance>, InstallError> {
+    async fn instances(&self, definitions: &[(&InventoryEntry, &Value)]) -> Result<Vec<Instance>, InstallError> {
         let mut instances = Vec::new();
         for (definition, live) in definitions {
             for (id, object) in self.cluster.instances(live).await.map_err(InstallError::Apply)? {

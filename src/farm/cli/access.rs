@@ -11,8 +11,8 @@ use bko_engine::http::{Http, HttpError, Pinned};
 use clap::Args;
 
 use crate::client::{
-    self, Api, ApiError, BaseUrl, CertificatesError, Gateway, Mint, Shown, TlsError, Token, TokenError, TokenSource,
-    api_trust, pem,
+    self, Api, ApiError, BaseUrl, CertificatesError, GatewayOverride, Mint, Shown, TlsError, Token, TokenError,
+    TokenSource, api_trust, pem,
 };
 use crate::host::control::Info;
 
@@ -130,9 +130,9 @@ impl ApiArgs {
     }
 
     /// Overrides for the daemon address in the routing answer.
-    pub(super) fn gateway(&self, port: Option<u16>) -> Gateway {
+    pub(super) fn gateway(&self, port: Option<u16>) -> GatewayOverride {
         let host = self.gateway_host.clone().filter(|host| !host.is_empty());
-        Gateway { host, port, address: self.gateway_ip.flatten() }
+        GatewayOverride { host, port, address: self.gateway_ip.flatten() }
     }
 
     /// The routing API.
@@ -290,21 +290,21 @@ fn unauthorized(text: &str, shown: Shown) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use bko_farm_core::identity::Refused;
+    use bko_farm_core::identity::TokenRefusal;
 
     use super::*;
 
     #[test]
     fn a_401_has_the_hint_for_its_reason() {
         for (refused, want) in [
-            (Refused::Expired, "lives for minutes"),
-            (Refused::Audience, "--oidc-audience"),
-            (Refused::UnknownIssuer, "oidc.providers"),
-            (Refused::Signature, "try again in a minute"),
-            (Refused::UnknownKey, "try again in a minute"),
-            (Refused::TooEarly, "clocks"),
-            (Refused::Malformed("it has no signature"), "is no identity"),
-            (Refused::Claim("\"ref\" is missing".into()), "is no identity"),
+            (TokenRefusal::Expired, "lives for minutes"),
+            (TokenRefusal::Audience, "--oidc-audience"),
+            (TokenRefusal::UnknownIssuer, "oidc.providers"),
+            (TokenRefusal::Signature, "try again in a minute"),
+            (TokenRefusal::UnknownKey, "try again in a minute"),
+            (TokenRefusal::TooEarly, "clocks"),
+            (TokenRefusal::Malformed("it has no signature"), "is no identity"),
+            (TokenRefusal::Claim("\"ref\" is missing".into()), "is no identity"),
         ] {
             let hint = unauthorized(&format!("Unauthorized: {refused}"), Shown::Identity);
             assert!(hint.contains(want), "{refused}: {hint}");

@@ -24,7 +24,7 @@ use crate::host::control::{Accepted, Info, Pruned, Stopped};
 use crate::host::layout::Layout;
 
 /// How long an answer may take.
-const PATIENCE: Duration = Duration::from_secs(10);
+const CONTROL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a daemon may take to end; the farm waits for 20 s.
 const STOP: Duration = Duration::from_secs(30);
@@ -138,7 +138,7 @@ pub async fn running(state: &StateArgs) -> Result<Option<(Layout, Info)>, Failur
         // An unusable default folder is not an error.
         Err(_) => return Ok(None),
     };
-    match ask(&layout.control(), Method::GET, "/info", PATIENCE).await {
+    match ask(&layout.control(), Method::GET, "/info", CONTROL_TIMEOUT).await {
         Ok(info) => Ok(Some((layout, info))),
         Err(error) if named => Err(refused(error)),
         Err(_) => Ok(None),
@@ -173,7 +173,7 @@ pub async fn projects(layout: &Layout) -> Result<Vec<Summary>, AskError> {
     let mut projects = Vec::new();
     let mut path = "/projects".to_owned();
     loop {
-        let page: Page = ask(&layout.control(), Method::GET, &path, PATIENCE).await?;
+        let page: Page = ask(&layout.control(), Method::GET, &path, CONTROL_TIMEOUT).await?;
         projects.extend(page.projects);
         match page.next {
             Some(next) => path = format!("/projects?continue={next}"),
@@ -239,7 +239,7 @@ pub fn rm(args: &RmArgs, global: &Global) -> Result<(), Failure> {
         for key in &args.keys {
             let path = format!("/projects/{key}?cut={}&within={}", args.cut_builds, args.wait.as_secs());
             // The farm answers before this timeout.
-            ask::<()>(&socket, Method::DELETE, &path, args.wait + PATIENCE).await.map_err(refused)?;
+            ask::<()>(&socket, Method::DELETE, &path, args.wait + CONTROL_TIMEOUT).await.map_err(refused)?;
             told(args.output, global, &json!({"key": key.as_str(), "removed": true}), &format!("removed {key}"))?;
         }
         Ok(())
@@ -255,7 +255,7 @@ pub fn accept(args: &AcceptArgs, global: &Global) -> Result<(), Failure> {
     bko_engine::cli::block_on(async {
         for key in &args.keys {
             let path = format!("/projects/{key}/accept");
-            let accepted: Accepted = ask(&socket, Method::POST, &path, PATIENCE).await.map_err(refused)?;
+            let accepted: Accepted = ask(&socket, Method::POST, &path, CONTROL_TIMEOUT).await.map_err(refused)?;
             let what = match accepted.pinned {
                 true => "goes to the next verified repository of that name",
                 false => "was pinned to no repository",

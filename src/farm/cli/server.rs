@@ -23,7 +23,7 @@ pub struct ServerCommand {
 /// Runs the command.
 pub fn run(command: ServerCommand, global: &Global) -> Result<(), Failure> {
     command.log.start(global);
-    let plan = server::Plan::try_from(command.server).map_err(|error| Failure::new(Code::Usage, error))?;
+    let plan = server::ServerSetup::try_from(command.server).map_err(|error| Failure::new(Code::Usage, error))?;
     bko_engine::cli::block_on(async {
         let client = connect_as(CONTROLLER_MANAGER, global).await?;
         Ok(server::run(plan, client).await?)

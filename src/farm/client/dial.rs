@@ -13,7 +13,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio_rustls::TlsConnector;
 
 /// A gateway may hold the connection while a daemon wakes, for 18 s at most.
-const PATIENCE: Duration = Duration::from_secs(25);
+const DIAL_TIMEOUT: Duration = Duration::from_secs(25);
 /// What every HTTP/2 connection begins with: the preface and empty settings.
 const HELLO: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 
@@ -121,7 +121,7 @@ pub(super) async fn probe(endpoint: &Endpoint, tls: &Arc<ClientConfig>) -> Resul
             Err(error) => Err(told(endpoint, &error)),
         }
     };
-    tokio::time::timeout(PATIENCE, answered).await.unwrap_or_else(|_| Err(away("no answer in time".into())))
+    tokio::time::timeout(DIAL_TIMEOUT, answered).await.unwrap_or_else(|_| Err(away("no answer in time".into())))
 }
 
 /// Classifies an error: one side distrusts the other, or the connection was lost.

@@ -6,7 +6,7 @@ use super::dial::Endpoint;
 
 /// Overrides for the daemon address in a routing answer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Gateway {
+pub struct GatewayOverride {
     /// The domain below which they have their names.
     pub host: Option<String>,
     /// The port.
@@ -15,7 +15,7 @@ pub struct Gateway {
     pub address: Option<IpAddr>,
 }
 
-impl Gateway {
+impl GatewayOverride {
     /// Applies the overrides to an endpoint.
     pub fn place(&self, mut endpoint: Endpoint) -> Endpoint {
         if let Some(domain) = &self.host {
@@ -35,7 +35,7 @@ mod tests {
     #[test]
     fn the_gateway_may_be_elsewhere() {
         let endpoint = Endpoint::parse("tcp://buildkitd-p1.buildkit-builds.svc:1234").unwrap();
-        let gateway = Gateway {
+        let gateway = GatewayOverride {
             host: Some("builds.example.org".into()),
             port: Some(443),
             address: Some("192.0.2.7".parse().unwrap()),
@@ -45,6 +45,6 @@ mod tests {
             (placed.host.as_str(), placed.url().as_str()),
             ("buildkitd-p1.builds.example.org", "tcp://192.0.2.7:443")
         );
-        assert_eq!(Gateway::default().place(endpoint.clone()), endpoint);
+        assert_eq!(GatewayOverride::default().place(endpoint.clone()), endpoint);
     }
 }

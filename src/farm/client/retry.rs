@@ -11,7 +11,7 @@ const LONGEST: Duration = Duration::from_secs(10);
 
 /// The retry state of a call.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Patience {
+pub(super) struct RetryState {
     /// The total time allowed.
     pub(super) budget: Duration,
     /// Calls that failed so far.
@@ -31,7 +31,7 @@ pub(super) enum Next {
     TimeIsUp,
 }
 
-impl Patience {
+impl RetryState {
     pub(super) fn new(budget: Duration) -> Self {
         Self { budget, failures: 0, silent_since: Some(Duration::ZERO) }
     }
@@ -106,19 +106,19 @@ mod tests {
     #[test]
     fn what_waiting_does_not_cure_ends_at_once() {
         for status in [400, 401, 403, 404, 405, 413, 500] {
-            assert_eq!(Patience::new(secs(300)).after(&refused(status, Some(1)), secs(0)), Next::GiveUp, "{status}");
+            assert_eq!(RetryState::new(secs(300)).after(&refused(status, Some(1)), secs(0)), Next::GiveUp, "{status}");
         }
         let untrusted = || HttpError::NotTrusted { host: "a".into(), why: "UnknownIssuer".into() };
         let through = HttpError::Through { proxy: "p:1".into(), source: Box::new(untrusted()) };
         for hopeless in [untrusted(), through, HttpError::Tls { host: "a".into(), why: "b".into() }] {
-            assert_eq!(Patience::new(secs(300)).after(&ApiError::Http(hopeless), secs(0)), Next::GiveUp);
+            assert_eq!(RetryState::new(secs(300)).after(&ApiError::Http(hopeless), secs(0)), Next::GiveUp);
         }
     }
 
     #[test]
     fn a_server_that_says_when_is_believed_within_the_budget() {
         for status in [429, 502, 503, 504] {
-            let mut patience = Patience::new(secs(300));
+            let mut patience = RetryState::new(secs(300));
             assert_eq!(patience.after(&refused(status, Some(37)), secs(0)), Next::Again(secs(37)), "{status}");
             assert_eq!(patience.after(&refused(status, Some(60)), secs(250)), Next::Again(secs(49)), "{status}");
             assert_eq!(patience.after(&refused(status, Some(60)), secs(299)), Next::TimeIsUp, "{status}");
@@ -128,17 +128,17 @@ mod tests {
 
     #[test]
     fn without_a_word_the_waits_grow_to_ten_seconds() {
-        let mut patience = Patience::new(secs(300));
+        let mut patience = RetryState::new(secs(300));
         let waits: Vec<_> = (0..6).map(|_| patience.after(&refused(503, None), secs(1))).collect();
         assert_eq!(waits, [1, 2, 4, 8, 10, 10].map(|s| Next::Again(secs(s))));
     }
 
     #[test]
     fn silence_ends_sooner_than_a_daemon_that_wakes() {
-        let mut patience = Patience::new(secs(300));
+        let mut patience = RetryState::new(secs(300));
         assert_eq!(patience.after(&silent(), secs(1)), Next::Again(secs(1)));
         assert_eq!(patience.after(&silent(), secs(30)), Next::TimeIsUp);
-        let mut patience = Patience::new(secs(300));
+        let mut patience = RetryState::new(secs(300));
         patience.after(&refused(503, Some(5)), secs(20));
         assert!(matches!(patience.after(&silent(), secs(40)), Next::Again(_)), "the server restarts");
         assert!(matches!(patience.after(&silent(), secs(69)), Next::Again(_)));

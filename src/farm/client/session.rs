@@ -16,10 +16,10 @@ use super::clock::now;
 use super::dial::{self, DialError, Endpoint};
 use super::error::BuildError;
 use super::execute::{self, Ended, ExecuteError};
-use super::gateway::Gateway;
+use super::gateway::GatewayOverride;
 use super::output::{self, Progress};
 use super::progress::Narrator;
-use super::retry::{Next, Patience, reason};
+use super::retry::{Next, RetryState, reason};
 use super::{leftovers, results, tls};
 use crate::environment::Surroundings;
 
@@ -49,7 +49,7 @@ pub struct Build {
     /// Which builder.
     pub builder: Builder,
     /// Overrides for the daemon address in a routing answer.
-    pub gateway: Gateway,
+    pub gateway: GatewayOverride,
     /// How long a daemon may take to wake.
     pub route_wait: Duration,
     /// The timeout of one call of the routing API; `route_wait` by default.
@@ -244,7 +244,7 @@ impl Build {
         mut call: impl AsyncFnMut() -> Option<Result<T, ApiError>>,
     ) -> Result<T, BuildError> {
         let what = describe(request);
-        let mut patience = Patience::new(self.route_wait);
+        let mut patience = RetryState::new(self.route_wait);
         let mut waiting_for = format!("waiting for a daemon for {what}");
         let mut last = None;
         loop {
@@ -301,7 +301,7 @@ impl Build {
 
     async fn release_one(&self, routed: &Routed, budget: Duration, narrator: &Narrator) -> Option<String> {
         let begun = now();
-        let mut patience = Patience::new(budget);
+        let mut patience = RetryState::new(budget);
         loop {
             let most = self.api_timeout.unwrap_or(RELEASE_CALL);
             let left = budget.saturating_sub(begun.elapsed()).min(most);

@@ -6,7 +6,7 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use bko_farm_core::observation::{Answer, Gate, Moment, Observation};
+use bko_farm_core::observation::{DaemonAnswer, DaemonObservation, Gate, Uptime};
 use jiff::Timestamp;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -21,7 +21,7 @@ const TICK: Duration = Duration::from_millis(400);
 const LATE: Duration = Duration::from_secs(3);
 /// A question is given up after so long. Longer than [`LATE`]: a starved
 /// daemon's late answer still tells whether builds run.
-const PATIENCE: Duration = Duration::from_secs(10);
+const POLL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often finished builds are fetched at least: a build may be shorter than the pause between
 /// two polls.
 const HISTORY_EVERY: Duration = Duration::from_secs(2);
@@ -31,7 +31,7 @@ const HISTORY_TOO_LARGE: Duration = Duration::from_secs(300);
 
 /// What an answer contained.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Told {
+enum PollReply {
     /// Which builds run, and which ended.
     WithHistory,
     /// Which builds run, but the history was too large.
@@ -53,7 +53,7 @@ impl Clock {
     }
 
     /// Time since the start.
-    pub fn now(self) -> Moment {
+    pub fn now(self) -> Uptime {
         self.0.elapsed()
     }
 }
@@ -69,7 +69,7 @@ pub struct Observer {
     /// ask at once.
     pub gate: watch::Sender<Gate>,
     /// Where to publish.
-    pub observation: watch::Sender<Observation>,
+    pub observation: watch::Sender<DaemonObservation>,
     /// Where ended builds are counted.
     pub counters: Counters,
 }
@@ -79,17 +79,17 @@ impl Observer {
     pub async fn run(self) {
         let mut followers = Followers::new(self.daemon.clone());
         let mut gate = self.gate.subscribe();
-        let mut history_at: Option<Moment> = None;
+        let mut history_at: Option<Uptime> = None;
         loop {
             let asked = self.clock.now();
             // A drain also depends on builds that ended a moment ago.
             let due = history_at.is_none_or(|at| asked.saturating_sub(at) >= HISTORY_EVERY);
             let history = due || *gate.borrow_and_update() != Gate::Open;
             match self.look(asked, history, &mut followers).await {
-                Told::WithHistory => history_at = Some(asked),
+                PollReply::WithHistory => history_at = Some(asked),
                 // The history will not shrink soon.
-                Told::TooMuch => history_at = Some(asked + HISTORY_TOO_LARGE),
-                Told::Active | Told::Nothing => {}
+                PollReply::TooMuch => history_at = Some(asked + HISTORY_TOO_LARGE),
+                PollReply::Active | PollReply::Nothing => {}
             }
             tokio::select! {
                 () = sleep(TICK) => {}
@@ -99,7 +99,7 @@ impl Observer {
     }
 
     /// Polls once, and returns what the answer contained.
-    async fn look(&self, asked: Moment, history: bool, followers: &mut Followers) -> Told {
+    async fn look(&self, asked: Uptime, history: bool, followers: &mut Followers) -> PollReply {
         let before = self.observation.borrow().clone();
         let mut question = pin!(self.ask(&before, history));
         let answer = match timeout(LATE, &mut question).await {
@@ -123,44 +123,44 @@ impl Observer {
             }
             Err(AskDaemon::Gone(_)) => {
                 self.publish(before.gone(asked, now));
-                Told::Nothing
+                PollReply::Nothing
             }
             Err(error) => {
                 tracing::debug!(%error, "the daemon does not answer");
                 let last = self.observation.borrow().clone();
                 self.publish(last.silent(asked, now));
-                Told::Nothing
+                PollReply::Nothing
             }
         }
     }
 
-    async fn ask(&self, before: &Observation, history: bool) -> Result<(Answer, Told), AskDaemon> {
+    async fn ask(&self, before: &DaemonObservation, history: bool) -> Result<(DaemonAnswer, PollReply), AskDaemon> {
         let (mut builds, mut told) = self.builds(history).await?;
         if !history && before.differs(&builds.active) {
             (builds, told) = self.builds(true).await?;
         }
         let process = self.daemon.process();
-        let identity = if process == before.process { None } else { Some(self.daemon.identity(PATIENCE).await?) };
-        let finished = (told == Told::WithHistory).then_some(builds.finished);
-        Ok((Answer { active: builds.active, finished, identity, process }, told))
+        let identity = if process == before.process { None } else { Some(self.daemon.identity(POLL_TIMEOUT).await?) };
+        let finished = (told == PollReply::WithHistory).then_some(builds.finished);
+        Ok((DaemonAnswer { active: builds.active, finished, identity, process }, told))
     }
 
     /// Fetches the builds. An oversized history must not hide the running ones.
-    async fn builds(&self, history: bool) -> Result<(Builds, Told), AskDaemon> {
+    async fn builds(&self, history: bool) -> Result<(Builds, PollReply), AskDaemon> {
         if !history {
-            return Ok((self.daemon.builds(false, PATIENCE).await?, Told::Active));
+            return Ok((self.daemon.builds(false, POLL_TIMEOUT).await?, PollReply::Active));
         }
-        match self.daemon.builds(true, PATIENCE).await {
-            Ok(builds) => Ok((builds, Told::WithHistory)),
+        match self.daemon.builds(true, POLL_TIMEOUT).await {
+            Ok(builds) => Ok((builds, PollReply::WithHistory)),
             Err(error) if error.is_too_large() => {
                 tracing::warn!(%error, "the daemon's history is too large to be read");
-                Ok((self.daemon.builds(false, PATIENCE).await?, Told::TooMuch))
+                Ok((self.daemon.builds(false, POLL_TIMEOUT).await?, PollReply::TooMuch))
             }
             Err(error) => Err(error),
         }
     }
 
-    fn publish(&self, next: Observation) {
+    fn publish(&self, next: DaemonObservation) {
         let before = self.observation.send_replace(next.clone());
         let (was, is) = (before.link.as_str(), next.link.as_str());
         if was != is {

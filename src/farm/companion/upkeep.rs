@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_farm_core::observation::Moment;
+use bko_farm_core::observation::Uptime;
 use jiff::Timestamp;
 use tokio::sync::watch;
 use tokio::time::sleep;
@@ -29,7 +29,7 @@ pub const PRUNE_LIMIT: Duration = Duration::from_secs(300);
 #[derive(Clone, Copy, Debug)]
 pub struct Sample {
     /// When the sample was taken.
-    pub at: Moment,
+    pub at: Uptime,
     /// The cache's volume.
     pub volume: Volume,
     /// The daemon's memory.

@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use bko_farm_core::observation::{Gate, Observation};
+use bko_farm_core::observation::{DaemonObservation, Gate};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::daemon::Daemon;
-use super::drain::{self, Drain, Outcome, Verdict};
+use super::drain::{self, Drain, DrainStep, Outcome};
 use super::metrics::Counters;
 use super::observer::{Clock, Observer};
 
@@ -22,7 +22,7 @@ pub struct Watch {
     /// The clock of all moments here.
     pub clock: Clock,
     gate: watch::Sender<Gate>,
-    observation: watch::Receiver<Observation>,
+    observation: watch::Receiver<DaemonObservation>,
     done_file: Option<PathBuf>,
 }
 
@@ -44,7 +44,7 @@ impl Watch {
     pub fn new(daemon: Daemon, counters: Counters, done_file: Option<PathBuf>) -> (Self, Observer) {
         let clock = Clock::start();
         let (gate, _) = watch::channel(Gate::default());
-        let (publish, observation) = watch::channel(Observation::default());
+        let (publish, observation) = watch::channel(DaemonObservation::default());
         let observer = Observer { daemon, clock, gate: gate.clone(), observation: publish, counters };
         (Self { clock, gate, observation, done_file }, observer)
     }
@@ -55,7 +55,7 @@ impl Watch {
     }
 
     /// What is known of the daemon.
-    pub fn observation(&self) -> Observation {
+    pub fn observation(&self) -> DaemonObservation {
         self.observation.borrow().clone()
     }
 
@@ -97,7 +97,7 @@ impl Watch {
                 return Outcome::DoneFile;
             }
             let verdict = drain::decide(drain, &observation.borrow_and_update(), self.clock.now());
-            if let Verdict::Done(outcome) = verdict {
+            if let DrainStep::Done(outcome) = verdict {
                 return outcome;
             }
             // Check again after a new observation or one step, whichever comes first.

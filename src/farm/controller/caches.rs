@@ -17,7 +17,7 @@ use bko_farm_core::availability::{self, FaultId, Step, is_of_namesake};
 use bko_farm_core::build::config::{Base, BaseError};
 use bko_farm_core::build::room;
 use bko_farm_core::event_hints::Signs;
-use bko_farm_core::health::{DaemonState, Fault};
+use bko_farm_core::health::{DaemonFault, DaemonState};
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::pass;
 use bko_farm_core::settings::Settings;
@@ -309,7 +309,7 @@ fn first_seen(
     faults: &mut HashMap<String, (FaultId, Instant)>,
     key: &str,
     id: FaultId,
-    fault: Fault,
+    fault: DaemonFault,
     now: Instant,
 ) -> DaemonState {
     let known = faults.entry(key.to_owned()).or_insert_with(|| (id.clone(), now));
@@ -328,8 +328,12 @@ mod tests {
 
     #[test]
     fn a_fault_is_as_old_as_its_first_sight_in_this_life() {
-        let fault =
-            |reason| Fault { reason, message: String::new(), patience: Some(Duration::from_secs(5)), heard: None };
+        let fault = |reason| DaemonFault {
+            reason,
+            message: String::new(),
+            patience: Some(Duration::from_secs(5)),
+            heard: None,
+        };
         let (mut faults, begun) = (HashMap::new(), Instant::now());
         let mut left = |reason, epoch, pod: &str, seconds| match first_seen(
             &mut faults,

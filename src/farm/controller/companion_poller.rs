@@ -10,7 +10,7 @@ use std::time::Duration;
 use bko_engine::runtime::internal::ask;
 use bko_farm_core::build::PROJECT_KEY;
 use bko_farm_core::build::pod::COMPANION_PORT;
-use bko_farm_core::observation::{Build, Identity, Told};
+use bko_farm_core::observation::{Build, CompanionReport, Identity};
 use bko_farm_core::provisioner::project::{BuildKit, CacheRoom};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
@@ -46,7 +46,7 @@ const FINISHED: usize = 50;
 const TEXT: usize = 200;
 
 struct Daemon {
-    told: Arc<Told>,
+    told: Arc<CompanionReport>,
     pod: String,
     asked: Instant,
     asking: bool,
@@ -75,7 +75,7 @@ impl Figures {
     }
 
     /// What the companion of a project's daemon said last; `None` at zero.
-    pub fn of(&self, key: &str) -> Option<Arc<Told>> {
+    pub fn of(&self, key: &str) -> Option<Arc<CompanionReport>> {
         self.daemons().get(key).map(|daemon| daemon.told.clone())
     }
 
@@ -193,14 +193,14 @@ struct Builds {
 
 /// The state after another poll. A silent companion may be starved, so its running builds
 /// become unknown and the rest is kept.
-fn after(before: &Told, builds: Option<Builds>, usage: Option<CacheRoom>) -> Told {
+fn after(before: &CompanionReport, builds: Option<Builds>, usage: Option<CacheRoom>) -> CompanionReport {
     let cache = usage.or(before.cache);
-    let Some(builds) = builds else { return Told { active: None, cache, ..before.clone() } };
+    let Some(builds) = builds else { return CompanionReport { active: None, cache, ..before.clone() } };
     let finished = builds.finished.into_iter().take(FINISHED).map(clipped).collect();
     let active = (builds.daemon == "answering").then(|| builds.active.into_iter().take(ACTIVE).map(clipped).collect());
     let Identity { version, snapshotter } = builds.identity;
     let buildkit = BuildKit { version: clip(version), snapshotter: clip(snapshotter) };
-    Told { active, finished, cache, buildkit, cache_reset: builds.cache_reset }
+    CompanionReport { active, finished, cache, buildkit, cache_reset: builds.cache_reset }
 }
 
 fn clipped(build: Build) -> Build {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use bko_farm_core::activity::{GATEWAY_GONE, Moment};
+use bko_farm_core::activity::{GATEWAY_GONE, PollTime};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::runtime::WatchStreamExt;
 use kube::runtime::watcher::{self, Event, watcher};
@@ -26,7 +26,7 @@ pub struct Listed {
     /// Its admin listener.
     pub address: SocketAddr,
     /// When it vanished without a clean shutdown.
-    pub gone: Option<Moment>,
+    pub gone: Option<PollTime>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,12 +42,12 @@ type Endpoints = BTreeMap<String, Endpoint>;
 #[derive(Debug, Default)]
 struct Roster {
     slices: BTreeMap<String, Endpoints>,
-    gone: BTreeMap<String, (IpAddr, Moment)>,
+    gone: BTreeMap<String, (IpAddr, PollTime)>,
 }
 
 impl Roster {
     /// Stores one slice; `None` removes it.
-    fn set(&mut self, slice: String, endpoints: Option<Endpoints>, now: Moment) {
+    fn set(&mut self, slice: String, endpoints: Option<Endpoints>, now: PollTime) {
         let before = match endpoints {
             Some(endpoints) => self.slices.insert(slice, endpoints),
             None => self.slices.remove(&slice),

@@ -3,7 +3,7 @@
 
 use bko_core::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::BuildProject;
-use bko_farm_core::events::{self, Moment};
+use bko_farm_core::events::{self, DaemonEvent};
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::runtime::events::Recorder;
 use kube::runtime::events::{Event, EventType};
@@ -15,12 +15,12 @@ const QUEUE: usize = 1024;
 
 /// Hands moments to a task that publishes them in order.
 #[derive(Clone, Debug)]
-pub(super) struct Notifier(mpsc::Sender<(ObjectReference, Moment)>);
+pub(super) struct Notifier(mpsc::Sender<(ObjectReference, DaemonEvent)>);
 
 impl Notifier {
     /// Starts the task; it ends with the last copy of the value.
     pub(super) fn start(client: Client) -> Self {
-        let (sender, mut receiver) = mpsc::channel::<(ObjectReference, Moment)>(QUEUE);
+        let (sender, mut receiver) = mpsc::channel::<(ObjectReference, DaemonEvent)>(QUEUE);
         tokio::spawn(async move {
             let recorder = Recorder::new(client, CONTROLLER_MANAGER.into());
             while let Some((about, moment)) = receiver.recv().await {
@@ -34,14 +34,14 @@ impl Notifier {
     }
 
     /// Queues an Event about a project.
-    pub(super) fn tell(&self, project: &BuildProject, moment: Moment) {
+    pub(super) fn tell(&self, project: &BuildProject, moment: DaemonEvent) {
         // A full queue means that the API server does not answer, which is reported elsewhere.
         let _ = self.0.try_send((project.object_ref(&()), moment));
     }
 }
 
 /// The Event as the client library takes it.
-pub(super) fn event(happened: &Moment) -> Event {
+pub(super) fn event(happened: &DaemonEvent) -> Event {
     let events::Event { type_, reason, action, note } = happened.event();
     let type_ = if type_ == events::EventType::Normal { EventType::Normal } else { EventType::Warning };
     Event { type_, reason: reason.to_owned(), note: Some(note), action: action.to_owned(), secondary: None }

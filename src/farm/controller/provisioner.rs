@@ -9,7 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bko_core::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::{BuildProject, BuildProjectSpec, SecurityProfile};
-use bko_farm_core::events::Moment;
+use bko_farm_core::events::DaemonEvent;
 use bko_farm_core::health::DaemonState;
 use bko_farm_core::key::{Project, ProjectKey};
 use bko_farm_core::project::{self, Known};
@@ -17,7 +17,7 @@ use bko_farm_core::provisioner::project::{Detail, Owner, Page, Selection};
 use bko_farm_core::provisioner::{BuildId, ProvisionError, Provisioner, Released};
 use bko_farm_core::settings::Settings;
 use bko_farm_core::status_ops::{Operation, Outcome};
-use bko_farm_core::tenancy::{self, Denied, OWNER_ID, REPOSITORY_ID};
+use bko_farm_core::tenancy::{self, OWNER_ID, REPOSITORY_ID, TenancyRefusal};
 use bko_farm_core::validate::servable;
 use jiff::Timestamp;
 use kube::api::{Patch, PatchParams, PostParams};
@@ -163,7 +163,7 @@ impl Farm {
     }
 
     /// Publishes the denial as an Event on the project, at most once a minute.
-    fn deny(&self, there: &BuildProject, denied: Denied) -> ProvisionError {
+    fn deny(&self, there: &BuildProject, denied: TenancyRefusal) -> ProvisionError {
         let (key, now) = (there.name_any(), Instant::now());
         let denied = denied.or_accept(&format!(
             "kubectl -n {} annotate buildproject {key} {REPOSITORY_ID}- {OWNER_ID}-",
@@ -174,7 +174,7 @@ impl Farm {
         if !told.contains_key(&key) {
             told.insert(key.clone(), now);
             let (recorder, about) = (self.recorder.clone(), there.object_ref(&()));
-            let moment = Moment::Denied(denied.clone());
+            let moment = DaemonEvent::Denied(denied.clone());
             tokio::spawn(async move {
                 if let Err(error) = recorder.publish(&super::notify::event(&moment), &about).await {
                     tracing::warn!(project.key = key, ?moment, %error, "an event was not published");

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bko_farm_core::api::{self, BuildProject};
 use bko_farm_core::build::config::BaseError;
-use bko_farm_core::events::{self, Moment};
+use bko_farm_core::events::{self, DaemonEvent};
 use bko_farm_core::health::{self, DaemonState};
 use bko_farm_core::project;
 use bko_farm_core::provisioner::project::CacheRoom;
@@ -70,11 +70,11 @@ impl Controller {
             if end.out_of_memory {
                 self.metrics.oom_kills.inc();
             }
-            self.notifier.tell(valid.project, Moment::Ended(end));
+            self.notifier.tell(valid.project, DaemonEvent::Ended(end));
         }
         let lost = self.figures.of(valid.key.as_str()).and_then(|told| told.cache_reset);
         if lost.is_some_and(|at| self.memory().is_new_loss(valid.key.as_str(), at, self.begun)) {
-            self.notifier.tell(valid.project, Moment::CacheLost);
+            self.notifier.tell(valid.project, DaemonEvent::CacheLost);
         }
     }
 

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use bko_core::names::CONTROLLER_MANAGER;
 use bko_farm_core::build::ROLL_HELD_SINCE;
-use bko_farm_core::events::Moment;
+use bko_farm_core::events::DaemonEvent;
 use bko_farm_core::pass;
-use bko_farm_core::roll::{self, Cause, Roll, Seen};
+use bko_farm_core::roll::{self, Cause, Roll, RollFacts};
 use bko_farm_core::status_ops::Closing;
 use bko_farm_core::validate::Valid;
 use jiff::Timestamp;
@@ -37,7 +37,7 @@ impl Controller {
                 let closing = if cause == Cause::Idle { Closing::Roll(seen) } else { Closing::Force(seen) };
                 let scaled = self.take_down(valid, desired, closing).await?;
                 if scaled.replicas == 0 {
-                    self.notifier.tell(valid.project, Moment::Rolled(cause));
+                    self.notifier.tell(valid.project, DaemonEvent::Rolled(cause));
                 }
                 Ok(scaled)
             }
@@ -50,7 +50,7 @@ impl Controller {
         &self,
         valid: &Valid<'_>,
         live: &StatefulSet,
-        seen: Seen,
+        seen: RollFacts,
         decision: Roll,
         now: Timestamp,
     ) -> Result<(), ReconcileError> {
@@ -66,7 +66,7 @@ impl Controller {
         let params = PatchParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PatchParams::default() };
         self.sets.patch(&name, &params, &patch).await.map_err(Self::error("patch", format!("StatefulSet {name}")))?;
         if held {
-            self.notifier.tell(valid.project, Moment::RollHeld);
+            self.notifier.tell(valid.project, DaemonEvent::RollHeld);
         }
         Ok(())
     }

@@ -11,7 +11,7 @@
 
 use std::time::Duration;
 
-use bko_farm_core::activity::{Busy, QUIET, Verdict, unused};
+use bko_farm_core::activity::{Activity, Busy, QUIET, unused};
 use bko_farm_core::api::Gate;
 use bko_farm_core::build::{self, GATE_EPOCH, ROLL_HELD_SINCE, TEMPLATE_HASH, stamp};
 use bko_farm_core::lifecycle;
@@ -60,7 +60,7 @@ impl Scaled {
 }
 
 /// The result of polling a daemon for activity.
-enum Asked {
+enum ScaleDownPoll {
     /// It has been quiet for long enough.
     Quiet,
     /// It is busy.
@@ -85,7 +85,7 @@ impl Controller {
         // A forced roll ignores running builds. A broken daemon would not answer anyway.
         let forced = matches!(closing, Closing::Force(_));
         // Check before closing the gate, so that a daemon that is busy for hours causes no writes.
-        if !forced && let Verdict::Busy(why) = self.truth.look(&valid.key, self.settings.max_build).await {
+        if !forced && let Activity::Busy(why) = self.truth.look(&valid.key, self.settings.max_build).await {
             if self.gate_closed(key) {
                 self.reopen(valid, &get().await?, desired).await?;
             }
@@ -105,19 +105,19 @@ impl Controller {
         let epoch = self.epoch(key);
         // Another replica has begun to reopen the gate. Finish that first.
         let asked = if build::epoch(&live) > epoch {
-            Asked::Wanted
+            ScaleDownPoll::Wanted
         } else if forced {
-            Asked::Quiet
+            ScaleDownPoll::Quiet
         } else {
             self.ask_until_quiet(valid, closing, epoch).await?
         };
         match asked {
-            Asked::Quiet => {}
-            Asked::Wanted => {
+            ScaleDownPoll::Quiet => {}
+            ScaleDownPoll::Wanted => {
                 self.reopen(valid, &live, desired).await?;
                 return Ok(Scaled::to(1));
             }
-            Asked::Busy(why) => {
+            ScaleDownPoll::Busy(why) => {
                 self.reopen(valid, &live, desired).await?;
                 return Ok(self.deferred(key, &why));
             }
@@ -141,26 +141,31 @@ impl Controller {
 
     /// Keeps new clients away, and asks until the daemon has been quiet for [`QUIET`], or turns out
     /// to be busy or wanted. A build that is registered meanwhile is not kept waiting.
-    async fn ask_until_quiet(&self, valid: &Valid<'_>, closing: Closing, epoch: i64) -> Result<Asked, ReconcileError> {
+    async fn ask_until_quiet(
+        &self,
+        valid: &Valid<'_>,
+        closing: Closing,
+        epoch: i64,
+    ) -> Result<ScaleDownPoll, ReconcileError> {
         let asking = async {
             match self.shut(&valid.key, epoch).await? {
                 Shut::Done => {}
-                Shut::Stays => return Ok(Asked::Busy(Busy::Reachable)),
-                Shut::Reopened => return Ok(Asked::Wanted),
+                Shut::Stays => return Ok(ScaleDownPoll::Busy(Busy::Reachable)),
+                Shut::Reopened => return Ok(ScaleDownPoll::Wanted),
             }
             let began = Instant::now();
             loop {
                 let begun = Instant::now();
                 match self.truth.look(&valid.key, self.settings.max_build).await {
-                    Verdict::Busy(why) => return Ok(Asked::Busy(why)),
-                    Verdict::Quiet if begun.duration_since(began) >= QUIET => return Ok(Asked::Quiet),
-                    Verdict::Quiet => sleep(PAUSE).await,
+                    Activity::Busy(why) => return Ok(ScaleDownPoll::Busy(why)),
+                    Activity::Quiet if begun.duration_since(began) >= QUIET => return Ok(ScaleDownPoll::Quiet),
+                    Activity::Quiet => sleep(PAUSE).await,
                 }
             }
         };
         tokio::select! {
             biased;
-            () = self.until_wanted(valid, closing) => Ok(Asked::Wanted),
+            () = self.until_wanted(valid, closing) => Ok(ScaleDownPoll::Wanted),
             asked = asking => asked,
         }
     }

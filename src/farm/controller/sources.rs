@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bko_engine::runtime::internal::{AskError, InternalToken, ask};
 use bko_farm_core::activity::{
-    Answers, Builds, Busy, Daemon, GATEWAY_FOREIGN, Gateway, Observations, Summary, Verdict, quiet,
+    Activity, Answers, Builds, Busy, Daemon, GATEWAY_FOREIGN, GatewayReport, PollHistory, Summary, quiet,
 };
 use bko_farm_core::build::pod::{COMPANION, COMPANION_PORT};
 use bko_farm_core::key::ProjectKey;
@@ -46,12 +46,12 @@ pub struct Truth {
     token: Option<InternalToken>,
     own: Option<Arc<Streams>>,
     began: Instant,
-    seen: Mutex<HashMap<String, Seen>>,
+    seen: Mutex<HashMap<String, PolledDaemon>>,
 }
 
 /// The observations of one daemon, and the last reason that was logged for it.
-struct Seen {
-    observations: Observations,
+struct PolledDaemon {
+    observations: PollHistory,
     told: Option<Discriminant<Busy>>,
 }
 
@@ -65,16 +65,16 @@ impl Truth {
     }
 
     /// Polls once, and judges the answers together with earlier ones.
-    pub async fn look(&self, key: &ProjectKey, max_build: Duration) -> Verdict {
+    pub async fn look(&self, key: &ProjectKey, max_build: Duration) -> Activity {
         let answers = self.ask(key).await;
         let now = self.now();
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         seen.retain(|_, seen| seen.observations.counts(now));
         let previous = seen.remove(key.as_str());
-        let observations = Observations::after(previous.as_ref().map(|seen| &seen.observations), answers, now);
+        let observations = PollHistory::after(previous.as_ref().map(|seen| &seen.observations), answers, now);
         let verdict = quiet(&observations, max_build, now);
         let told = previous.and_then(|seen| seen.told);
-        seen.insert(key.to_string(), Seen { observations, told });
+        seen.insert(key.to_string(), PolledDaemon { observations, told });
         verdict
     }
 
@@ -103,10 +103,10 @@ impl Truth {
         Answers { daemon, gateways }
     }
 
-    async fn ask_gateways(&self, daemon: &str) -> Option<Vec<Gateway>> {
+    async fn ask_gateways(&self, daemon: &str) -> Option<Vec<GatewayReport>> {
         let listed = self.gateways.list()?;
         let asked = listed.into_iter().map(|listed| self.ask_gateway(listed, daemon));
-        let own = self.own.iter().map(|own| Gateway {
+        let own = self.own.iter().map(|own| GatewayReport {
             name: "here".to_owned(),
             gone: None,
             said: Ok(own.of(daemon)),
@@ -115,7 +115,7 @@ impl Truth {
         Some(own.chain(join_all(asked).await).collect())
     }
 
-    async fn ask_gateway(&self, listed: Listed, daemon: &str) -> Gateway {
+    async fn ask_gateway(&self, listed: Listed, daemon: &str) -> GatewayReport {
         let Listed { name, address, gone } = listed;
         let path = format!("{PATH}?daemon={daemon}");
         let said = ask::<HashMap<String, Summary>>(address, &path, self.token.as_ref(), DEADLINE).await;
@@ -126,7 +126,7 @@ impl Truth {
                 false => error.to_string(),
             })
             .and_then(|mut all| all.remove(daemon).ok_or_else(|| format!("{address} does not know of {daemon}")));
-        Gateway { name, gone, said, foreign }
+        GatewayReport { name, gone, said, foreign }
     }
 }
 

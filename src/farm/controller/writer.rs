@@ -32,12 +32,12 @@ pub enum WriteError {
     Refused(String),
 }
 
-type Answer = Result<Outcome, WriteError>;
+type StatusWriteResult = Result<Outcome, WriteError>;
 
-struct Entry {
+struct QueuedOperation {
     operation: Operation,
     deadline: Instant,
-    answer: oneshot::Sender<Answer>,
+    answer: oneshot::Sender<StatusWriteResult>,
 }
 
 /// Writes statuses of projects.
@@ -46,7 +46,7 @@ pub struct Writer {
     view: Arc<View>,
     settings: Arc<Settings>,
     /// Waiting operations per key; a key is here while a task commits for it.
-    lanes: Mutex<HashMap<String, Vec<Entry>>>,
+    lanes: Mutex<HashMap<String, Vec<QueuedOperation>>>,
 }
 
 const BACKOFF_FIRST: Duration = Duration::from_millis(25);
@@ -65,9 +65,9 @@ impl Writer {
     /// # Errors
     /// See [`WriteError`]; the operation has then had no effect, or, when the
     /// answer was lost, may have had.
-    pub async fn submit(self: &Arc<Self>, key: &str, operation: Operation, budget: Duration) -> Answer {
+    pub async fn submit(self: &Arc<Self>, key: &str, operation: Operation, budget: Duration) -> StatusWriteResult {
         let (answer, received) = oneshot::channel();
-        let entry = Entry { operation, deadline: Instant::now() + budget, answer };
+        let entry = QueuedOperation { operation, deadline: Instant::now() + budget, answer };
         let first = {
             let mut lanes = self.lanes.lock().unwrap_or_else(PoisonError::into_inner);
             if let Some(lane) = lanes.get_mut(key) {
@@ -100,7 +100,7 @@ impl Writer {
         }
     }
 
-    async fn commit(&self, key: &str, mut batch: Vec<Entry>) {
+    async fn commit(&self, key: &str, mut batch: Vec<QueuedOperation>) {
         let mut known = self.view.project(key);
         let mut fresh = false;
         let mut backoff = BACKOFF_FIRST;
@@ -153,7 +153,7 @@ impl Writer {
     async fn read(
         &self,
         key: &str,
-        batch: &mut Vec<Entry>,
+        batch: &mut Vec<QueuedOperation>,
         backoff: &mut Duration,
     ) -> Option<Option<Arc<BuildProject>>> {
         loop {
@@ -187,21 +187,21 @@ fn post_params() -> PostParams {
     PostParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PostParams::default() }
 }
 
-fn answer_each(batch: Vec<Entry>, outcomes: &[Outcome]) {
+fn answer_each(batch: Vec<QueuedOperation>, outcomes: &[Outcome]) {
     for (entry, outcome) in batch.into_iter().zip(outcomes) {
         // A caller that has gone does not want its answer.
         let _ = entry.answer.send(Ok(*outcome));
     }
 }
 
-fn answer_all(batch: Vec<Entry>, answer: &Answer) {
+fn answer_all(batch: Vec<QueuedOperation>, answer: &StatusWriteResult) {
     for entry in batch {
         let _ = entry.answer.send(answer.clone());
     }
 }
 
 /// Waits a little, and answers those whose budget is used up.
-async fn wait(batch: Vec<Entry>, error: &kube::Error, backoff: &mut Duration) -> Vec<Entry> {
+async fn wait(batch: Vec<QueuedOperation>, error: &kube::Error, backoff: &mut Duration) -> Vec<QueuedOperation> {
     tokio::time::sleep(*backoff).await;
     *backoff = (*backoff * 2).min(BACKOFF_LAST);
     let now = Instant::now();

@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 /// A point on the monotonic clock: time since the process began to ask.
-pub type Moment = Duration;
+pub type PollTime = Duration;
 
 /// How long nothing may have happened before a daemon is taken down.
 pub const QUIET: Duration = Duration::from_secs(2);
@@ -55,11 +55,11 @@ pub enum Daemon {
 
 /// One gateway.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Gateway {
+pub struct GatewayReport {
     /// Name of its pod.
     pub name: String,
     /// When it vanished without a clean shutdown; `None` while it exists.
-    pub gone: Option<Moment>,
+    pub gone: Option<PollTime>,
     /// The daemon's streams through it, or why it does not say.
     pub said: Result<Summary, String>,
     /// Whether it lacks the streams endpoint, as a draining gateway of the reference does.
@@ -72,33 +72,33 @@ pub struct Answers {
     /// Of the daemon.
     pub daemon: Daemon,
     /// Of every gateway; `None` while it is not known which there are.
-    pub gateways: Option<Vec<Gateway>>,
+    pub gateways: Option<Vec<GatewayReport>>,
 }
 
 /// Answers, and since when they have been like that.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Observations {
+pub struct PollHistory {
     /// The newest.
     pub answers: Answers,
-    looked: Moment,
+    looked: PollTime,
     /// Since when nobody has been able to say what the daemon does.
-    silent: Option<Moment>,
+    silent: Option<PollTime>,
     /// Since when streams have moved bytes.
-    streaming: Option<Moment>,
+    streaming: Option<PollTime>,
     /// Since when a gateway without the streams endpoint has been present.
-    foreign: Option<Moment>,
+    foreign: Option<PollTime>,
 }
 
-impl Observations {
+impl PollHistory {
     /// Whether a poll at `now` continues this series.
-    pub fn counts(&self, now: Moment) -> bool {
+    pub fn counts(&self, now: PollTime) -> bool {
         now.saturating_sub(self.looked) <= SAME_LOOK
     }
 
     /// Adds a poll to the earlier observations.
-    pub fn after(previous: Option<&Self>, answers: Answers, now: Moment) -> Self {
+    pub fn after(previous: Option<&Self>, answers: Answers, now: PollTime) -> Self {
         let previous = previous.filter(|previous| previous.counts(now));
-        let since = |holds: bool, before: Option<Moment>| holds.then(|| before.unwrap_or(now));
+        let since = |holds: bool, before: Option<PollTime>| holds.then(|| before.unwrap_or(now));
         let told_of_builds = matches!(answers.daemon, Daemon::Told { active: 1.., .. });
         Self {
             silent: since(matches!(answers.daemon, Daemon::Silent(_)), previous.and_then(|p| p.silent)),
@@ -112,15 +112,15 @@ impl Observations {
 
 impl Answers {
     /// A gateway through which bytes have moved lately.
-    fn moving(&self) -> Option<&Gateway> {
+    fn moving(&self) -> Option<&GatewayReport> {
         let moves = |summary: &Summary| summary.open > 0 && Duration::from_millis(summary.idle_ms) < STREAM_IDLE;
         self.gateways.iter().flatten().find(|gateway| gateway.said.as_ref().is_ok_and(moves))
     }
 
     /// A gateway that does not report its streams. One that lacks the endpoint counts only until
     /// its wait expires.
-    fn silent_gateway(&self, now: Moment, foreign: bool) -> Option<&Gateway> {
-        let counts = |gateway: &&Gateway| {
+    fn silent_gateway(&self, now: PollTime, foreign: bool) -> Option<&GatewayReport> {
+        let counts = |gateway: &&GatewayReport| {
             gateway.gone.is_none_or(|gone| now.saturating_sub(gone) < GATEWAY_GONE) && (foreign || !gateway.foreign)
         };
         self.gateways.iter().flatten().filter(|gateway| gateway.said.is_err()).find(counts)
@@ -155,7 +155,7 @@ pub enum Busy {
 
 /// What to do about the daemon.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Verdict {
+pub enum Activity {
     /// Nothing happens there.
     Quiet,
     /// The daemon may be in use.
@@ -164,34 +164,35 @@ pub enum Verdict {
 
 /// Judges one look. No build lasts longer than `max_build`, so a silence that
 /// has lasted longer hides none.
-pub fn quiet(seen: &Observations, max_build: Duration, now: Moment) -> Verdict {
-    let within = |since: Option<Moment>, limit: Duration| since.is_some_and(|since| now.saturating_sub(since) < limit);
+pub fn quiet(seen: &PollHistory, max_build: Duration, now: PollTime) -> Activity {
+    let within =
+        |since: Option<PollTime>, limit: Duration| since.is_some_and(|since| now.saturating_sub(since) < limit);
     let told = match &seen.answers.daemon {
-        Daemon::Told { active: active @ 1.., .. } => return Verdict::Busy(Busy::Builds(*active)),
-        Daemon::Told { idle: Some(idle), .. } if *idle < QUIET => return Verdict::Busy(Busy::JustBuilt),
-        Daemon::Silent(why) if within(seen.silent, max_build) => return Verdict::Busy(Busy::Silent(why.clone())),
+        Daemon::Told { active: active @ 1.., .. } => return Activity::Busy(Busy::Builds(*active)),
+        Daemon::Told { idle: Some(idle), .. } if *idle < QUIET => return Activity::Busy(Busy::JustBuilt),
+        Daemon::Silent(why) if within(seen.silent, max_build) => return Activity::Busy(Busy::Silent(why.clone())),
         Daemon::Silent(_) | Daemon::Unwatched => false,
         Daemon::Told { .. } | Daemon::Absent => true,
     };
     if seen.answers.gateways.is_none() {
-        return Verdict::Busy(Busy::GatewaysUnknown);
+        return Activity::Busy(Busy::GatewaysUnknown);
     }
     let alone = if told { STREAM_ALONE } else { max_build };
     let foreign = within(seen.foreign, GATEWAY_FOREIGN);
     match (seen.answers.moving(), seen.answers.silent_gateway(now, foreign)) {
-        (Some(gateway), _) if within(seen.streaming, alone) => Verdict::Busy(Busy::Stream(gateway.name.clone())),
-        (_, Some(Gateway { name, said: Err(why), .. })) => {
-            Verdict::Busy(Busy::GatewaySilent(name.clone(), why.clone()))
+        (Some(gateway), _) if within(seen.streaming, alone) => Activity::Busy(Busy::Stream(gateway.name.clone())),
+        (_, Some(GatewayReport { name, said: Err(why), .. })) => {
+            Activity::Busy(Busy::GatewaySilent(name.clone(), why.clone()))
         }
-        _ => Verdict::Quiet,
+        _ => Activity::Quiet,
     }
 }
 
 /// Whether entries older than `age` are unused: no build has run for that long, and no stream is
 /// open. False if a source cannot answer.
-pub fn unused(answers: &Answers, age: Duration, now: Moment) -> bool {
+pub fn unused(answers: &Answers, age: Duration, now: PollTime) -> bool {
     let idle = matches!(answers.daemon, Daemon::Told { active: 0, idle } if idle.is_none_or(|idle| idle >= age));
-    let open = |gateway: &Gateway| gateway.said.as_ref().is_ok_and(|summary| summary.open > 0);
+    let open = |gateway: &GatewayReport| gateway.said.as_ref().is_ok_and(|summary| summary.open > 0);
     let streams = answers.gateways.as_ref().is_none_or(|gateways| gateways.iter().any(open));
     idle && !streams && answers.silent_gateway(now, true).is_none()
 }
@@ -241,28 +242,28 @@ mod tests {
         Daemon::Told { active, idle: idle.map(S) }
     }
 
-    fn gateway(open: usize, idle: u64) -> Gateway {
+    fn gateway(open: usize, idle: u64) -> GatewayReport {
         let said = Ok(Summary { open, idle_ms: idle * 1000 });
-        Gateway { name: "gw".into(), gone: None, said, foreign: false }
+        GatewayReport { name: "gw".into(), gone: None, said, foreign: false }
     }
 
-    fn mute(gone: Option<u64>) -> Gateway {
-        Gateway { name: "gw".into(), gone: gone.map(S), said: Err("refused".into()), foreign: false }
+    fn mute(gone: Option<u64>) -> GatewayReport {
+        GatewayReport { name: "gw".into(), gone: gone.map(S), said: Err("refused".into()), foreign: false }
     }
 
-    fn foreign() -> Gateway {
-        Gateway { foreign: true, ..mute(None) }
+    fn foreign() -> GatewayReport {
+        GatewayReport { foreign: true, ..mute(None) }
     }
 
-    fn answers(daemon: Daemon, gateways: Vec<Gateway>) -> Answers {
+    fn answers(daemon: Daemon, gateways: Vec<GatewayReport>) -> Answers {
         Answers { daemon, gateways: Some(gateways) }
     }
 
     /// The verdict when the same was seen every 10 s from `from` to `now`.
-    fn after(answers: &Answers, from: u64, now: u64) -> Verdict {
-        let mut seen = Observations::after(None, answers.clone(), S(from));
+    fn after(answers: &Answers, from: u64, now: u64) -> Activity {
+        let mut seen = PollHistory::after(None, answers.clone(), S(from));
         for second in (from..=now).step_by(10).chain([now]) {
-            seen = Observations::after(Some(&seen), answers.clone(), S(second));
+            seen = PollHistory::after(Some(&seen), answers.clone(), S(second));
         }
         quiet(&seen, MAX_BUILD, S(now))
     }
@@ -273,29 +274,29 @@ mod tests {
 
     #[test]
     fn a_daemon_is_quiet_only_when_all_who_know_say_so() {
-        let stream = Verdict::Busy(Busy::Stream("gw".into()));
-        let mute_gateway = Verdict::Busy(Busy::GatewaySilent("gw".into(), "refused".into()));
-        let late = Verdict::Busy(Busy::Silent("late".into()));
+        let stream = Activity::Busy(Busy::Stream("gw".into()));
+        let mute_gateway = Activity::Busy(Busy::GatewaySilent("gw".into(), "refused".into()));
+        let late = Activity::Busy(Busy::Silent("late".into()));
         for (name, answers, from, now, verdict) in [
-            ("nothing there", answers(Daemon::Absent, vec![]), 0, 0, Verdict::Quiet),
-            ("never built", answers(told(0, None), vec![]), 0, 0, Verdict::Quiet),
-            ("idle for long", answers(told(0, Some(2)), vec![gateway(0, 0)]), 0, 0, Verdict::Quiet),
-            ("a build runs", answers(told(1, Some(0)), vec![]), 0, 100_000, Verdict::Busy(Busy::Builds(1))),
-            ("a build has ended", answers(told(0, Some(1)), vec![]), 0, 0, Verdict::Busy(Busy::JustBuilt)),
+            ("nothing there", answers(Daemon::Absent, vec![]), 0, 0, Activity::Quiet),
+            ("never built", answers(told(0, None), vec![]), 0, 0, Activity::Quiet),
+            ("idle for long", answers(told(0, Some(2)), vec![gateway(0, 0)]), 0, 0, Activity::Quiet),
+            ("a build runs", answers(told(1, Some(0)), vec![]), 0, 100_000, Activity::Busy(Busy::Builds(1))),
+            ("a build has ended", answers(told(0, Some(1)), vec![]), 0, 0, Activity::Busy(Busy::JustBuilt)),
             ("no answer", answers(silent(), vec![]), 0, 7190, late.clone()),
-            ("no answer for longer than any build", answers(silent(), vec![]), 0, 7200, Verdict::Quiet),
-            ("nobody can tell", answers(Daemon::Unwatched, vec![]), 0, 0, Verdict::Quiet),
+            ("no answer for longer than any build", answers(silent(), vec![]), 0, 7200, Activity::Quiet),
+            ("nobody can tell", answers(Daemon::Unwatched, vec![]), 0, 0, Activity::Quiet),
             ("bytes move, no build", answers(told(0, None), vec![gateway(1, 59)]), 0, 599, stream.clone()),
-            ("they have for ten minutes", answers(told(0, None), vec![gateway(1, 0)]), 0, 600, Verdict::Quiet),
+            ("they have for ten minutes", answers(told(0, None), vec![gateway(1, 0)]), 0, 600, Activity::Quiet),
             ("bytes move, builds unknown", answers(Daemon::Unwatched, vec![gateway(1, 0)]), 0, 7199, stream.clone()),
-            ("a stream without bytes", answers(told(0, None), vec![gateway(1, 60)]), 0, 0, Verdict::Quiet),
+            ("a stream without bytes", answers(told(0, None), vec![gateway(1, 60)]), 0, 0, Activity::Quiet),
             ("the other gateway has one", answers(told(0, None), vec![gateway(0, 0), gateway(2, 1)]), 0, 0, stream),
             ("a mute gateway", answers(told(0, None), vec![mute(None)]), 0, 100_000, mute_gateway.clone()),
             ("one that went", answers(told(0, None), vec![mute(Some(5))]), 0, 604, mute_gateway.clone()),
-            ("one that went long ago", answers(told(0, None), vec![mute(Some(5))]), 0, 605, Verdict::Quiet),
+            ("one that went long ago", answers(told(0, None), vec![mute(Some(5))]), 0, 605, Activity::Quiet),
             ("one of the reference drains", answers(told(0, None), vec![foreign()]), 0, 599, mute_gateway.clone()),
-            ("it has for ten minutes", answers(told(0, None), vec![foreign()]), 0, 600, Verdict::Quiet),
-            ("it has, and nobody watches", answers(Daemon::Unwatched, vec![foreign()]), 0, 600, Verdict::Quiet),
+            ("it has for ten minutes", answers(told(0, None), vec![foreign()]), 0, 600, Activity::Quiet),
+            ("it has, and nobody watches", answers(Daemon::Unwatched, vec![foreign()]), 0, 600, Activity::Quiet),
             (
                 "it has, and another does not answer",
                 answers(told(0, None), vec![foreign(), mute(None)]),
@@ -308,7 +309,7 @@ mod tests {
                 answers(told(1, Some(0)), vec![foreign()]),
                 0,
                 100_000,
-                Verdict::Busy(Busy::Builds(1)),
+                Activity::Busy(Busy::Builds(1)),
             ),
             (
                 "bytes that count no more do not hide a mute gateway",
@@ -322,7 +323,7 @@ mod tests {
                 Answers { daemon: told(0, None), gateways: None },
                 0,
                 0,
-                Verdict::Busy(Busy::GatewaysUnknown),
+                Activity::Busy(Busy::GatewaysUnknown),
             ),
         ] {
             assert_eq!(after(&answers, from, now), verdict, "{name}");
@@ -333,18 +334,18 @@ mod tests {
     fn a_build_in_between_begins_the_ten_minutes_anew() {
         let stream = answers(told(0, Some(3)), vec![gateway(1, 0)]);
         let building = answers(told(1, Some(0)), vec![gateway(1, 0)]);
-        let seen = Observations::after(None, stream.clone(), S(0));
-        let seen = Observations::after(Some(&seen), building, S(50));
-        let seen = Observations::after(Some(&seen), stream, S(60));
+        let seen = PollHistory::after(None, stream.clone(), S(0));
+        let seen = PollHistory::after(Some(&seen), building, S(50));
+        let seen = PollHistory::after(Some(&seen), stream, S(60));
         assert_eq!(seen.streaming, Some(S(60)));
     }
 
     #[test]
     fn looks_far_apart_have_nothing_to_do_with_one_another() {
         let stream = answers(told(0, None), vec![gateway(1, 0)]);
-        let seen = Observations::after(None, stream.clone(), S(0));
-        let seen = Observations::after(Some(&seen), stream, S(9000));
-        assert_eq!(quiet(&seen, MAX_BUILD, S(9000)), Verdict::Busy(Busy::Stream("gw".into())));
+        let seen = PollHistory::after(None, stream.clone(), S(0));
+        let seen = PollHistory::after(Some(&seen), stream, S(9000));
+        assert_eq!(quiet(&seen, MAX_BUILD, S(9000)), Activity::Busy(Busy::Stream("gw".into())));
     }
 
     #[test]

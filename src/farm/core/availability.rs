@@ -13,7 +13,7 @@ use kube_core::{Resource, ResourceExt};
 
 use crate::api::BuildProject;
 use crate::event_hints::{Signs, waits_since};
-use crate::health::{self, DaemonState, Evidence, Fault};
+use crate::health::{self, DaemonFault, DaemonState, Evidence};
 use crate::{build, status};
 
 /// A fault by its reason, by the epoch of the gate, and by the pod: what was seen
@@ -43,7 +43,7 @@ pub enum Step {
     /// It is too early to look for faults. A remembered fault stays.
     Wait(&'static str),
     /// Remember this fault, and judge it by its age.
-    NoteFault(FaultId, Fault),
+    NoteFault(FaultId, DaemonFault),
     /// Nothing is wrong, and the daemon is in this state.
     ClearFault(DaemonState),
 }

@@ -1,15 +1,15 @@
 //! The steps of a daemon's life that are published as Kubernetes Events. Pure.
 
 use crate::api::{BuildProjectStatus, Phase};
-use crate::health::{End, Fault};
-use crate::provisioner::Denial;
+use crate::health::{DaemonFault, End};
+use crate::provisioner::TenancyReason;
 use crate::roll::Cause;
 use crate::status::{DEGRADED, Report};
-use crate::tenancy::Denied;
+use crate::tenancy::TenancyRefusal;
 
 /// One step, published once when it happens.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Moment {
+pub enum DaemonEvent {
     /// The daemon's objects were made.
     Created,
     /// It left zero.
@@ -23,7 +23,7 @@ pub enum Moment {
     /// It goes through zero to come back with its template.
     Rolled(Cause),
     /// It cannot start, or cannot work as configured, until a person fixes the cause.
-    Failed(Fault),
+    Failed(DaemonFault),
     /// A container ended and was started again.
     Ended(End),
     /// BuildKit replaced a broken database.
@@ -31,7 +31,7 @@ pub enum Moment {
     /// An idle fork was deleted with its cache.
     Reaped,
     /// A build was refused: it belongs to another repository, or its key collides with another project's.
-    Denied(Denied),
+    Denied(TenancyRefusal),
 }
 
 /// The content of a Kubernetes Event.
@@ -56,7 +56,7 @@ pub enum EventType {
     Warning,
 }
 
-impl Moment {
+impl DaemonEvent {
     /// As an Event about the project.
     pub fn event(&self) -> Event {
         let (type_, reason, action, note) = match self {
@@ -86,7 +86,7 @@ impl Moment {
                 (EventType::Warning, "CacheLost", "Observe", note.to_owned())
             }
             Self::Denied(denied) => {
-                let reason = if denied.why == Denial::OtherIds { "RepositoryChanged" } else { "KeyContested" };
+                let reason = if denied.why == TenancyReason::OtherIds { "RepositoryChanged" } else { "KeyContested" };
                 (EventType::Warning, reason, "Route", denied.message.clone())
             }
             Self::Reaped => {
@@ -102,16 +102,17 @@ impl Moment {
 const NOTE_BYTES: usize = 1000;
 
 /// The Events for the changes between the previous status and a report.
-pub fn told_by(before: &BuildProjectStatus, report: &Report) -> Vec<Moment> {
+pub fn told_by(before: &BuildProjectStatus, report: &Report) -> Vec<DaemonEvent> {
     let mut moments = Vec::new();
     if report.phase == Phase::Warm && before.phase != Some(Phase::Warm) {
-        moments.push(Moment::Ready);
+        moments.push(DaemonEvent::Ready);
     }
     let known = before.conditions.iter().find(|c| c.type_ == DEGRADED && c.status == "True");
     for verdict in report.conditions.iter().filter(|v| v.type_ == DEGRADED && v.holds) {
         if known.is_none_or(|known| known.reason != verdict.reason) {
-            let fault = Fault { reason: verdict.reason, message: verdict.message.clone(), patience: None, heard: None };
-            moments.push(Moment::Failed(fault));
+            let fault =
+                DaemonFault { reason: verdict.reason, message: verdict.message.clone(), patience: None, heard: None };
+            moments.push(DaemonEvent::Failed(fault));
         }
     }
     moments
@@ -129,7 +130,7 @@ mod tests {
 
     #[test]
     fn a_step_is_told_when_it_happens_and_not_again() {
-        let fault = |reason| Fault { reason, message: "m".into(), patience: None, heard: None };
+        let fault = |reason| DaemonFault { reason, message: "m".into(), patience: None, heard: None };
         let now = jiff::Timestamp::from_second(1).unwrap();
         let mut status = BuildProjectStatus::default();
         let mut tell = |daemon: &DaemonState| {
@@ -139,18 +140,18 @@ mod tests {
             told
         };
         assert_eq!(tell(&DaemonState::Starting(String::new())), []);
-        assert_eq!(tell(&DaemonState::Failed(fault("A"))), [Moment::Failed(fault("A"))]);
+        assert_eq!(tell(&DaemonState::Failed(fault("A"))), [DaemonEvent::Failed(fault("A"))]);
         assert_eq!(tell(&DaemonState::Failed(fault("A"))), []);
-        assert_eq!(tell(&DaemonState::Failed(fault("B"))), [Moment::Failed(fault("B"))]);
-        assert_eq!(tell(&DaemonState::Ready), [Moment::Ready]);
+        assert_eq!(tell(&DaemonState::Failed(fault("B"))), [DaemonEvent::Failed(fault("B"))]);
+        assert_eq!(tell(&DaemonState::Ready), [DaemonEvent::Ready]);
         assert_eq!(tell(&DaemonState::Ready), []);
-        assert_eq!(tell(&DaemonState::Failed(fault("B"))), [Moment::Failed(fault("B"))]);
+        assert_eq!(tell(&DaemonState::Failed(fault("B"))), [DaemonEvent::Failed(fault("B"))]);
     }
 
     #[test]
     fn a_note_is_cut_to_what_the_api_server_takes() {
-        let fault = Fault { reason: "R", message: "é".repeat(2000), patience: None, heard: None };
-        let note = Moment::Failed(fault).event().note;
+        let fault = DaemonFault { reason: "R", message: "é".repeat(2000), patience: None, heard: None };
+        let note = DaemonEvent::Failed(fault).event().note;
         assert!(note.len() <= 1001 && note.len() > 990, "{}", note.len());
     }
 }

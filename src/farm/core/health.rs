@@ -25,14 +25,14 @@ pub enum DaemonState {
     Starting(String),
     /// Not yet: it has a fault that may clear by itself. Holds the time left for that, if it is
     /// limited.
-    Troubled(Fault, Option<Duration>),
+    Troubled(DaemonFault, Option<Duration>),
     /// Not before somebody mends this.
-    Failed(Fault),
+    Failed(DaemonFault),
 }
 
 /// What keeps a daemon from starting.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Fault {
+pub struct DaemonFault {
     /// In CamelCase, as conditions and Events carry it.
     pub reason: &'static str,
     /// The cluster's own message.
@@ -43,13 +43,13 @@ pub struct Fault {
     pub heard: Option<Timestamp>,
 }
 
-impl fmt::Display for Fault {
+impl fmt::Display for DaemonFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.reason, self.message)
     }
 }
 
-impl Fault {
+impl DaemonFault {
     /// How much longer to withhold the fault from a build that arrived at `came`. The fault may be
     /// fixed already, which shows only in that its Event stops repeating. `None` means to report it
     /// now.
@@ -104,7 +104,7 @@ pub struct Evidence<'a> {
 }
 
 /// What is wrong with a daemon that is wanted; `None` while nothing is.
-pub fn find(seen: Evidence<'_>, now: Timestamp) -> Option<Fault> {
+pub fn find(seen: Evidence<'_>, now: Timestamp) -> Option<DaemonFault> {
     let Some(pod) = seen.pod else {
         return seen.signs.create_failed(seen.set, seen.waits_since, now).map(not_created);
     };
@@ -114,7 +114,7 @@ pub fn find(seen: Evidence<'_>, now: Timestamp) -> Option<Fault> {
     let status = pod.status.as_ref()?;
     if status.phase.as_deref() == Some("Failed") {
         let why = status.message.clone().or_else(|| status.reason.clone()).unwrap_or_else(|| "no reason given".into());
-        return Some(Fault { reason: "PodFailed", message: why, patience: Some(REPLACED), heard: None });
+        return Some(DaemonFault { reason: "PodFailed", message: why, patience: Some(REPLACED), heard: None });
     }
     let containers = status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
     containers
@@ -126,7 +126,7 @@ pub fn find(seen: Evidence<'_>, now: Timestamp) -> Option<Fault> {
 
 /// Detects a pod that is stuck terminating on a lost node. Its StatefulSet makes no other until the
 /// node is declared down or comes back.
-fn node_lost(pod: &Pod) -> Option<Fault> {
+fn node_lost(pod: &Pod) -> Option<DaemonFault> {
     let status = pod.status.as_ref()?;
     let taken =
         |c: &PodCondition| c.type_ == "DisruptionTarget" && c.reason.as_deref() == Some("DeletionByTaintManager");
@@ -136,11 +136,11 @@ fn node_lost(pod: &Pod) -> Option<Fault> {
         "node {node} does not answer, and the daemon's pod ends, and its volume is free, only when it does; if it is \
          down for good: kubectl taint node {node} node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
     );
-    Some(Fault { reason: "NodeLost", message, patience: Some(SHORT), heard: None })
+    Some(DaemonFault { reason: "NodeLost", message, patience: Some(SHORT), heard: None })
 }
 
 /// Detects a scheduled pod that does not get its volumes. Only Events report this.
-fn unmounted(pod: &Pod, signs: &Signs, now: Timestamp) -> Option<Fault> {
+fn unmounted(pod: &Pod, signs: &Signs, now: Timestamp) -> Option<DaemonFault> {
     let status = pod.status.as_ref()?;
     // Once the sandbox exists, all volumes are mounted and the pod waits only for images.
     let stands = |c: &PodCondition| c.type_ == "PodReadyToStartContainers" && c.status == "True";
@@ -156,17 +156,17 @@ fn unmounted(pod: &Pod, signs: &Signs, now: Timestamp) -> Option<Fault> {
     Some(told(reason, sign, patience))
 }
 
-fn told(reason: &'static str, sign: &Sign, patience: Duration) -> Fault {
-    Fault { reason, message: sign.message.clone(), patience: Some(patience), heard: Some(sign.at) }
+fn told(reason: &'static str, sign: &Sign, patience: Duration) -> DaemonFault {
+    DaemonFault { reason, message: sign.message.clone(), patience: Some(patience), heard: Some(sign.at) }
 }
 
 /// Quota, admission, a missing service account: the pod does not even exist.
-fn not_created(sign: &Sign) -> Fault {
+fn not_created(sign: &Sign) -> DaemonFault {
     let reason = if sign.message.contains("exceeded quota") { "QuotaExceeded" } else { "PodNotCreated" };
     told(reason, sign, SHORT)
 }
 
-fn unscheduled(pod: &Pod, seen: Evidence<'_>, now: Timestamp) -> Option<Fault> {
+fn unscheduled(pod: &Pod, seen: Evidence<'_>, now: Timestamp) -> Option<DaemonFault> {
     if pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some()) {
         return None;
     }
@@ -186,14 +186,14 @@ fn unscheduled(pod: &Pod, seen: Evidence<'_>, now: Timestamp) -> Option<Fault> {
         }
         // A volume that is bound at once is being made; one that waits for its
         // first consumer does not keep a pod from being scheduled.
-        return Some(Fault { reason: "VolumeNotBound", message, patience: Some(PROVISIONING), heard: None });
+        return Some(DaemonFault { reason: "VolumeNotBound", message, patience: Some(PROVISIONING), heard: None });
     }
     // Resources that other pods use may become free at any time.
     let never = unplaced::is_hopeless(&message) && !seen.signs.scaling_up(&pod.metadata, now);
-    Some(Fault { reason: "Unschedulable", message, patience: never.then_some(seen.unschedulable), heard: None })
+    Some(DaemonFault { reason: "Unschedulable", message, patience: never.then_some(seen.unschedulable), heard: None })
 }
 
-fn container_fault(container: &ContainerStatus) -> Option<Fault> {
+fn container_fault(container: &ContainerStatus) -> Option<DaemonFault> {
     let waiting = container.state.as_ref()?.waiting.as_ref()?;
     let (reason, patience) = match waiting.reason.as_deref()? {
         "InvalidImageName" | "ErrImageNeverPull" => ("ImageNotFound", Some(Duration::ZERO)),
@@ -210,7 +210,7 @@ fn container_fault(container: &ContainerStatus) -> Option<Fault> {
         Some(end) if reason == "CrashLooping" => format!("container {}: {end}", container.name),
         _ => format!("container {}: {said}", container.name),
     };
-    Some(Fault { reason, message, patience, heard: None })
+    Some(DaemonFault { reason, message, patience, heard: None })
 }
 
 /// Whether the registry answered that the image is not available.
@@ -348,11 +348,11 @@ mod tests {
     }
 
     /// With a claim that waits for its volume.
-    fn find(pod: Option<&Pod>, signs: &Signs) -> Option<Fault> {
+    fn find(pod: Option<&Pod>, signs: &Signs) -> Option<DaemonFault> {
         with_claim(pod, signs, "Pending")
     }
 
-    fn with_claim(pod: Option<&Pod>, signs: &Signs, phase: &str) -> Option<Fault> {
+    fn with_claim(pod: Option<&Pod>, signs: &Signs, phase: &str) -> Option<DaemonFault> {
         let claim =
             json!({"metadata": {"uid": "c", "creationTimestamp": "2026-01-01T00:00:00Z"}, "status": {"phase": phase}});
         let claim = serde_json::from_value(claim).unwrap();
@@ -461,7 +461,7 @@ mod tests {
 
     #[test]
     fn a_build_that_came_after_a_word_waits_for_it_to_be_said_again() {
-        let heard = |at: Option<&str>| Fault {
+        let heard = |at: Option<&str>| DaemonFault {
             reason: "VolumeNotBound",
             message: "storageclass \"x\" not found".into(),
             patience: Some(SHORT),
@@ -544,7 +544,7 @@ mod tests {
 
     #[test]
     fn a_fault_is_troubling_until_its_patience_ends() {
-        let fault = |patience| Fault { reason: "R", message: "m".into(), patience, heard: None };
+        let fault = |patience| DaemonFault { reason: "R", message: "m".into(), patience, heard: None };
         let (five, three) = (Duration::from_secs(5), Duration::from_secs(3));
         assert_eq!(fault(None).judge(Duration::MAX), DaemonState::Troubled(fault(None), None));
         let troubled = DaemonState::Troubled(fault(Some(five)), Some(Duration::from_secs(2)));

@@ -1,6 +1,6 @@
 //! Verifies identities of CI providers.
 //!
-//! In: a token, the configuration, keys and the time. Out: [`Verified`] or [`Refused`]. IO: none.
+//! In: a token, the configuration, keys and the time. Out: [`Verified`] or [`TokenRefusal`]. IO: none.
 //!
 //! A provider's job token (OpenID Connect) says which repository a job works for, and whether its
 //! code has been reviewed. Before its signature is verified, a token only selects the issuer whose
@@ -61,7 +61,7 @@ impl Verified {
 /// Why a token gives no identity. Neither Debug nor Display shows any of it,
 /// except the repository of a token that was genuine.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum TokenRefusal {
     /// Not what a token looks like.
     #[error("malformed token: {0}")]
     Malformed(&'static str),
@@ -91,7 +91,7 @@ pub enum Refused {
     NotAllowed(Repo),
 }
 
-impl Refused {
+impl TokenRefusal {
     /// As metrics and the audit log call it.
     pub fn as_str(&self) -> &'static str {
         match self {
@@ -119,7 +119,7 @@ pub fn verify(
     config: &Config,
     keys: &KeySet,
     now: i64,
-) -> Result<Verified, Refused> {
+) -> Result<Verified, TokenRefusal> {
     let key = keys.find(token.algorithm(), token.key_id())?;
     let mut checks = Validation::new(key.algorithm);
     // Time is checked below, against the `now` that was given.
@@ -130,31 +130,31 @@ pub fn verify(
     decode::<Map<String, Value>>(token.text(), &key.key, &checks).map_err(|error| refusal(&error))?;
     in_time(token, now)?;
     let verified = provider.identity(token.claims(), config.trusted_events())?;
-    if config.allowlist.allows(&verified.repo) { Ok(verified) } else { Err(Refused::NotAllowed(verified.repo)) }
+    if config.allowlist.allows(&verified.repo) { Ok(verified) } else { Err(TokenRefusal::NotAllowed(verified.repo)) }
 }
 
-fn refusal(error: &jsonwebtoken::errors::Error) -> Refused {
+fn refusal(error: &jsonwebtoken::errors::Error) -> TokenRefusal {
     use jsonwebtoken::errors::ErrorKind;
     match error.kind() {
-        ErrorKind::InvalidAudience => Refused::Audience,
-        ErrorKind::MissingRequiredClaim(claim) if claim == "aud" => Refused::Audience,
-        ErrorKind::InvalidIssuer | ErrorKind::MissingRequiredClaim(_) => Refused::UnknownIssuer,
-        ErrorKind::InvalidSignature => Refused::Signature,
-        ErrorKind::InvalidAlgorithm | ErrorKind::InvalidAlgorithmName => Refused::UnknownKey,
-        _ => Refused::Malformed("its parts are not what a token's are"),
+        ErrorKind::InvalidAudience => TokenRefusal::Audience,
+        ErrorKind::MissingRequiredClaim(claim) if claim == "aud" => TokenRefusal::Audience,
+        ErrorKind::InvalidIssuer | ErrorKind::MissingRequiredClaim(_) => TokenRefusal::UnknownIssuer,
+        ErrorKind::InvalidSignature => TokenRefusal::Signature,
+        ErrorKind::InvalidAlgorithm | ErrorKind::InvalidAlgorithmName => TokenRefusal::UnknownKey,
+        _ => TokenRefusal::Malformed("its parts are not what a token's are"),
     }
 }
 
 /// `exp` must be there; `nbf` and `iat` count if they are.
-fn in_time(token: &Token<'_>, now: i64) -> Result<(), Refused> {
+fn in_time(token: &Token<'_>, now: i64) -> Result<(), TokenRefusal> {
     let claims = token.claims();
-    let expires = claims.seconds("exp")?.ok_or_else(|| Refused::Claim("exp is missing".to_owned()))?;
+    let expires = claims.seconds("exp")?.ok_or_else(|| TokenRefusal::Claim("exp is missing".to_owned()))?;
     if now >= expires.saturating_add(LEEWAY) {
-        return Err(Refused::Expired);
+        return Err(TokenRefusal::Expired);
     }
     for claim in ["nbf", "iat"] {
         if claims.seconds(claim)?.is_some_and(|from| from > now.saturating_add(LEEWAY)) {
-            return Err(Refused::TooEarly);
+            return Err(TokenRefusal::TooEarly);
         }
     }
     Ok(())

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::provisioner::project::{BuildKit, CacheRoom};
 
 /// A point on the monotonic clock: time since the process began.
-pub type Moment = Duration;
+pub type Uptime = Duration;
 
 /// One build as BuildKit's history tells it. Neither arguments nor commands
 /// are kept: they may hold secrets, and build steps can read what we serve.
@@ -48,7 +48,7 @@ pub struct Identity {
 
 /// What the daemon said.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Answer {
+pub struct DaemonAnswer {
     /// Builds that run.
     pub active: Vec<Build>,
     /// Builds that ended, newest first; `None` when it was not asked for them.
@@ -68,9 +68,9 @@ pub enum Link {
     /// It answers.
     Answering,
     /// It listens, but has not answered since this moment.
-    Silent(Moment),
+    Silent(Uptime),
     /// Nothing has listened on the socket since this moment: the process is gone or stopping.
-    Gone(Moment),
+    Gone(Uptime),
 }
 
 impl Link {
@@ -87,31 +87,31 @@ impl Link {
 
 /// All that is known of the daemon. `active` is what ran when it last answered.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Observation {
+pub struct DaemonObservation {
     /// The state of the connection to the daemon.
     pub link: Link,
     /// When the query for this observation was sent.
-    pub asked: Moment,
+    pub asked: Uptime,
     /// When it last answered; the age of `active`.
-    pub heard: Moment,
+    pub heard: Uptime,
     /// Builds that ran when it last answered.
     pub active: Vec<Build>,
     /// Builds that ended, newest first.
     pub finished: Vec<Build>,
     /// When a build last ran.
-    pub last_activity: Option<Moment>,
+    pub last_activity: Option<Uptime>,
     /// The daemon's identity.
     pub identity: Identity,
     /// Counts the processes that have served on the socket.
     pub process: u64,
 }
 
-impl Observation {
+impl DaemonObservation {
     /// The next observation, given an answer. Builds that began and ended
     /// between two questions count as activity by the age of their record; each
     /// counts once, so a wall clock that jumps cannot hold a drain for ever.
     #[must_use]
-    pub fn answered(&self, answer: Answer, asked: Moment, now: Moment, wall: Timestamp) -> Self {
+    pub fn answered(&self, answer: DaemonAnswer, asked: Uptime, now: Uptime, wall: Timestamp) -> Self {
         let running = (!answer.active.is_empty()).then_some(now);
         let ended = answer.finished.iter().flatten().filter(|build| !self.has_finished(&build.reference));
         let ended = ended.filter_map(|build| Some(now.saturating_sub(age(build.completed?, wall)))).max();
@@ -131,14 +131,14 @@ impl Observation {
 
     /// The next observation when no answer came.
     #[must_use]
-    pub fn silent(&self, asked: Moment, now: Moment) -> Self {
+    pub fn silent(&self, asked: Uptime, now: Uptime) -> Self {
         let since = if let Link::Silent(since) = self.link { since } else { now };
         Self { link: Link::Silent(since), asked, ..self.clone() }
     }
 
     /// The next observation when nothing listens.
     #[must_use]
-    pub fn gone(&self, asked: Moment, now: Moment) -> Self {
+    pub fn gone(&self, asked: Uptime, now: Uptime) -> Self {
         let since = if let Link::Gone(since) = self.link { since } else { now };
         Self { link: Link::Gone(since), asked, ..self.clone() }
     }
@@ -193,7 +193,7 @@ impl Gate {
 }
 
 /// Why the daemon takes no builds; `None` when it does.
-pub fn unready(daemon: &Observation, gate: Gate, snapshotters: &[String]) -> Option<String> {
+pub fn unready(daemon: &DaemonObservation, gate: Gate, snapshotters: &[String]) -> Option<String> {
     if gate != Gate::Open {
         return Some("draining".to_owned());
     }
@@ -218,7 +218,7 @@ pub fn unready(daemon: &Observation, gate: Gate, snapshotters: &[String]) -> Opt
 /// Why the daemon should be restarted; `None` when it should not. Never while
 /// one of its builds may be alive: one that ran when it was last heard counts
 /// for `longest`, for a starved daemon is slow to answer, not dead.
-pub fn dead(daemon: &Observation, now: Moment, longest: Duration) -> Option<&'static str> {
+pub fn dead(daemon: &DaemonObservation, now: Uptime, longest: Duration) -> Option<&'static str> {
     let protected = !daemon.active.is_empty() && now.saturating_sub(daemon.heard) < longest;
     match daemon.link {
         Link::Answering => None,
@@ -231,7 +231,7 @@ pub fn dead(daemon: &Observation, now: Moment, longest: Duration) -> Option<&'st
 
 /// What one companion said last.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Told {
+pub struct CompanionReport {
     /// Builds that run; `None` when the daemon does not say.
     pub active: Option<Vec<Build>>,
     /// Builds that ended, newest first.
@@ -259,18 +259,18 @@ mod tests {
         Timestamp::from_second(second).unwrap()
     }
 
-    fn running(names: &[&str]) -> Answer {
-        Answer { active: names.iter().map(|n| build(n, None)).collect(), process: 1, ..Answer::default() }
+    fn running(names: &[&str]) -> DaemonAnswer {
+        DaemonAnswer { active: names.iter().map(|n| build(n, None)).collect(), process: 1, ..DaemonAnswer::default() }
     }
 
-    fn ended(names: &[(&str, i64)]) -> Answer {
+    fn ended(names: &[(&str, i64)]) -> DaemonAnswer {
         let finished = names.iter().map(|(name, at)| build(name, Some(*at))).collect();
-        Answer { finished: Some(finished), process: 1, ..Answer::default() }
+        DaemonAnswer { finished: Some(finished), process: 1, ..DaemonAnswer::default() }
     }
 
     #[test]
     fn a_running_build_is_activity_now() {
-        let seen = Observation::default().answered(running(&["a"]), S(4), S(5), wall(100));
+        let seen = DaemonObservation::default().answered(running(&["a"]), S(4), S(5), wall(100));
         assert_eq!((seen.last_activity, seen.running()), (Some(S(5)), Some(1)));
         let later = seen.answered(running(&[]), S(8), S(9), wall(104));
         assert_eq!((later.last_activity, later.running()), (Some(S(5)), Some(0)), "active until the last look");
@@ -278,7 +278,7 @@ mod tests {
 
     #[test]
     fn a_build_between_two_looks_counts_by_its_record() {
-        let seen = Observation::default().answered(ended(&[("old", 40)]), S(10), S(10), wall(100));
+        let seen = DaemonObservation::default().answered(ended(&[("old", 40)]), S(10), S(10), wall(100));
         assert_eq!(seen.last_activity, Some(S(0)), "ended before this process began");
         let seen = seen.answered(ended(&[("new", 107), ("old", 40)]), S(18), S(18), wall(108));
         assert_eq!(seen.last_activity, Some(S(17)));
@@ -286,7 +286,7 @@ mod tests {
 
     #[test]
     fn a_wall_clock_that_jumps_back_delays_once_only() {
-        let seen = Observation::default().answered(ended(&[("a", 9_000)]), S(10), S(10), wall(100));
+        let seen = DaemonObservation::default().answered(ended(&[("a", 9_000)]), S(10), S(10), wall(100));
         assert_eq!(seen.last_activity, Some(S(10)));
         let seen = seen.answered(ended(&[("a", 9_000)]), S(20), S(20), wall(110));
         assert_eq!(seen.last_activity, Some(S(10)));
@@ -294,7 +294,7 @@ mod tests {
 
     #[test]
     fn silence_and_absence_count_from_their_begin_and_keep_what_was_known() {
-        let seen = Observation::default().answered(running(&["a"]), S(4), S(5), wall(100));
+        let seen = DaemonObservation::default().answered(running(&["a"]), S(4), S(5), wall(100));
         let silent = seen.silent(S(6), S(9)).silent(S(9), S(19));
         assert_eq!((silent.link, silent.asked, silent.heard), (Link::Silent(S(9)), S(9), S(5)));
         assert_eq!((silent.active.len(), silent.running()), (1, None));
@@ -304,7 +304,7 @@ mod tests {
 
     #[test]
     fn builds_are_counted_once_as_ended() {
-        let before = Observation::default().answered(ended(&[("a", 1)]), S(1), S(1), wall(2));
+        let before = DaemonObservation::default().answered(ended(&[("a", 1)]), S(1), S(1), wall(2));
         let after = before.answered(ended(&[("b", 3), ("a", 1)]), S(2), S(2), wall(4));
         assert_eq!(after.ended_since(&before), [&build("b", Some(3))]);
         assert!(before.differs(&[build("x", None)]) && !before.differs(&[]));
@@ -313,11 +313,11 @@ mod tests {
     #[test]
     fn ready_means_open_and_answering_with_the_right_snapshotter() {
         let identity = Identity { version: String::new(), snapshotter: "overlayfs".to_owned() };
-        let answer = Answer { identity: Some(identity), ..running(&[]) };
-        let up = Observation::default().answered(answer, S(1), S(1), wall(1));
-        let nameless = Observation::default().answered(running(&[]), S(1), S(1), wall(1));
+        let answer = DaemonAnswer { identity: Some(identity), ..running(&[]) };
+        let up = DaemonObservation::default().answered(answer, S(1), S(1), wall(1));
+        let nameless = DaemonObservation::default().answered(running(&[]), S(1), S(1), wall(1));
         for (observation, gate, snapshotter, ready) in [
-            (Observation::default(), Gate::Open, None, false),
+            (DaemonObservation::default(), Gate::Open, None, false),
             (up.clone(), Gate::Open, None, true),
             (up.clone(), Gate::Open, Some("overlayfs"), true),
             (up.clone(), Gate::Open, Some("fuse-overlayfs,overlayfs"), true),
@@ -338,10 +338,10 @@ mod tests {
 
     #[test]
     fn no_daemon_is_dead_while_a_build_may_be_alive() {
-        let idle = Observation::default().answered(running(&[]), S(10), S(10), wall(1));
-        let busy = Observation::default().answered(running(&["a"]), S(10), S(10), wall(1));
+        let idle = DaemonObservation::default().answered(running(&[]), S(10), S(10), wall(1));
+        let busy = DaemonObservation::default().answered(running(&["a"]), S(10), S(10), wall(1));
         for (observation, now, alive) in [
-            (Observation::default(), S(1), false),
+            (DaemonObservation::default(), S(1), false),
             (idle.clone(), S(1_000), true),
             (idle.silent(S(11), S(14)), S(14), false),
             (idle.gone(S(11), S(11)), S(11), false),

@@ -14,7 +14,7 @@ use crate::api::{BuildProject, Phase};
 use crate::build::{self, ROLL_HELD_SINCE, TEMPLATE_HASH};
 use crate::health::DaemonState;
 use crate::lifecycle::{self, Want};
-use crate::roll::Seen;
+use crate::roll::RollFacts;
 use crate::settings::Settings;
 use crate::status::{DEGRADED, holds_since};
 
@@ -113,11 +113,11 @@ pub fn roll_facts(
     desired: &StatefulSet,
     daemon: &DaemonState,
     now: Timestamp,
-) -> Seen {
+) -> RollFacts {
     let status = project.status_or_default();
     // The project may have been degraded for another reason long before.
     let since = || holds_since(&status, DEGRADED).filter(|_| status.phase == Some(Phase::Failed)).unwrap_or(now);
-    Seen {
+    RollFacts {
         outdated: is_outdated(live, desired),
         held_since: live.annotations().get(ROLL_HELD_SINCE).and_then(|since| since.parse().ok()),
         failed_since: matches!(daemon, DaemonState::Failed(_)).then(since),

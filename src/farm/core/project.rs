@@ -9,7 +9,7 @@ use kube_core::ResourceExt;
 
 use crate::api::{self, BuildProject, BuildProjectStatus, EndedBuild, SecurityProfile, Tier};
 use crate::lifecycle::{self, Want};
-use crate::observation::{Build, Told};
+use crate::observation::{Build, CompanionReport};
 use crate::provisioner::project::{
     ActiveBuild, CacheRoom, Condition, Detail, FinishedBuild, InFlight, KeptBy, Phase, Steps, Summary,
 };
@@ -25,7 +25,7 @@ pub struct Known<'a> {
     /// Whether its daemon takes builds now.
     pub ready: bool,
     /// What the companion said last.
-    pub told: Option<&'a Told>,
+    pub told: Option<&'a CompanionReport>,
 }
 
 /// Ended builds of a [`Detail`].
@@ -179,7 +179,7 @@ fn room(room: api::CacheRoom) -> CacheRoom {
 }
 
 /// Finished builds from the companion and from the status, newest first.
-fn ended(status: &BuildProjectStatus, told: Option<&Told>) -> Vec<FinishedBuild> {
+fn ended(status: &BuildProjectStatus, told: Option<&CompanionReport>) -> Vec<FinishedBuild> {
     let told = told.iter().flat_map(|told| &told.finished);
     let mut builds: Vec<FinishedBuild> = told.filter_map(finished).collect();
     for build in &status.last_builds {

@@ -78,7 +78,7 @@ pub enum Released {
 
 /// Why a build does not get a project that others may get.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Denial {
+pub enum TenancyReason {
     /// Its key is that of another project.
     Contested,
     /// Its repository's ids differ from those that the project is pinned to.
@@ -89,7 +89,7 @@ pub enum Denial {
     TooManyForks,
 }
 
-impl Denial {
+impl TenancyReason {
     /// All of them.
     pub const ALL: [Self; 4] = [Self::Contested, Self::OtherIds, Self::TooManyProjects, Self::TooManyForks];
 
@@ -117,7 +117,7 @@ pub enum ProvisionError {
     #[error("{message}")]
     Denied {
         /// Which rule.
-        why: Denial,
+        why: TenancyReason,
         /// Outward message.
         message: String,
     },

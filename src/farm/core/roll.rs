@@ -27,7 +27,7 @@ pub const BROKEN_BOUNCE: Duration = Duration::from_secs(300);
 
 /// What was observed of a running daemon.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Seen {
+pub struct RollFacts {
     /// Whether its template differs from the one that is wanted.
     pub outdated: bool,
     /// Since when the changed template waits.
@@ -69,7 +69,7 @@ impl fmt::Display for Cause {
 }
 
 /// Decides about a daemon that is wanted and running.
-pub fn decide(project: &BuildProject, seen: Seen, settings: &Settings, now: Timestamp) -> Roll {
+pub fn decide(project: &BuildProject, seen: RollFacts, settings: &Settings, now: Timestamp) -> Roll {
     if let Some(since) = seen.failed_since {
         let left = BROKEN_BOUNCE.saturating_sub(age(since, now));
         return if seen.outdated || left.is_zero() { Roll::Now(Cause::Broken) } else { Roll::No(Some(left)) };
@@ -115,11 +115,11 @@ mod tests {
     #[test]
     fn a_changed_template_waits_for_builds_within_bounds() {
         let settings = Settings::default();
-        let (changed, secs) = (Seen { outdated: true, ..Seen::default() }, Duration::from_secs);
-        let held = Seen { held_since: Some(at(0)), ..changed };
-        let broken = Seen { failed_since: Some(at(0)), ..Seen::default() };
+        let (changed, secs) = (RollFacts { outdated: true, ..RollFacts::default() }, Duration::from_secs);
+        let held = RollFacts { held_since: Some(at(0)), ..changed };
+        let broken = RollFacts { failed_since: Some(at(0)), ..RollFacts::default() };
         for (name, project, seen, now, roll) in [
-            ("nothing changed", project("p1", &[0], Some(0)), Seen::default(), 9000, Roll::No(None)),
+            ("nothing changed", project("p1", &[0], Some(0)), RollFacts::default(), 9000, Roll::No(None)),
             ("warm without builds: at zero", project("p1", &[], Some(0)), changed, 100, Roll::No(None)),
             ("hot, used lately", hot(&[], Some(0)), changed, 100, Roll::No(Some(secs(500)))),
             ("hot, idle", hot(&[], Some(0)), changed, 600, Roll::Now(Cause::Idle)),
@@ -133,7 +133,7 @@ mod tests {
             (
                 "broken, changed",
                 project("p1", &[0], Some(0)),
-                Seen { outdated: true, ..broken },
+                RollFacts { outdated: true, ..broken },
                 0,
                 Roll::Now(Cause::Broken),
             ),
@@ -158,7 +158,7 @@ mod tests {
             let mut project = project("p1", &inflight, inflight.iter().max().copied());
             project.spec.tier = if tier_hot { Tier::Hot } else { Tier::Warm };
             let held = held.filter(|since| *since <= now);
-            let seen = Seen { outdated: true, held_since: held.map(at), failed_since: None };
+            let seen = RollFacts { outdated: true, held_since: held.map(at), failed_since: None };
             let status = project.status_or_default();
             let live: Vec<_> = live_entries(&status, settings.max_build, at(now)).collect();
             match decide(&project, seen, &settings, at(now)) {
@@ -169,7 +169,7 @@ mod tests {
                 }
                 Roll::Hold(left) => {
                     prop_assert!(!live.is_empty() && left <= settings.max_build.max(YOUNG));
-                    let seen = Seen { held_since: Some(at(held.unwrap_or(now))), ..seen };
+                    let seen = RollFacts { held_since: Some(at(held.unwrap_or(now))), ..seen };
                     let later = decide(&project, seen, &settings, at(now) + left + Duration::from_secs(1));
                     prop_assert!(!matches!(later, Roll::Hold(_)), "{later:?}");
                 }

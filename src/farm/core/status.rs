@@ -34,12 +34,12 @@ pub struct Report {
     /// Generation of the project that this report is about.
     pub generation: i64,
     /// One of each type; other types on the object are left as they are.
-    pub conditions: Vec<Verdict>,
+    pub conditions: Vec<UndatedCondition>,
 }
 
 /// One condition, before it is dated.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Verdict {
+pub struct UndatedCondition {
     /// [`READY`], [`PROGRESSING`], [`DEGRADED`] or [`FIELDS_WITHOUT_EFFECT`].
     pub type_: &'static str,
     /// Whether it holds.
@@ -160,7 +160,7 @@ impl Report {
     }
 }
 
-impl Verdict {
+impl UndatedCondition {
     fn apply(&self, conditions: &mut Vec<Condition>, generation: i64, now: Timestamp) {
         let state = if self.holds { "True" } else { "False" };
         let old = conditions.iter().position(|c| c.type_ == self.type_);
@@ -183,8 +183,8 @@ impl Verdict {
     }
 }
 
-fn verdict(type_: &'static str, holds: bool, reason: &'static str, message: &str) -> Verdict {
-    Verdict { type_, holds, reason, message: message.to_owned() }
+fn verdict(type_: &'static str, holds: bool, reason: &'static str, message: &str) -> UndatedCondition {
+    UndatedCondition { type_, holds, reason, message: message.to_owned() }
 }
 
 fn outcome(facts: Facts<'_>) -> (Phase, &'static str, String) {
@@ -222,7 +222,7 @@ pub fn pod_pending(pod: Option<&Pod>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::health::Fault;
+    use crate::health::DaemonFault;
 
     fn facts(replicas: i32, daemon: &DaemonState) -> Facts<'_> {
         Facts { replicas, daemon, roll_held: false, base: None, volume: None }
@@ -236,7 +236,8 @@ mod tests {
 
     #[test]
     fn conditions_follow_from_the_daemon() {
-        let fault = Fault { reason: "ImageNotFound", message: "no such image".into(), patience: None, heard: None };
+        let fault =
+            DaemonFault { reason: "ImageNotFound", message: "no such image".into(), patience: None, heard: None };
         let rejected = BaseError::NotATable("worker");
         let (ready, starting) = (DaemonState::Ready, DaemonState::Starting("x".into()));
         let (troubled, failed) = (DaemonState::Troubled(fault.clone(), None), DaemonState::Failed(fault));
@@ -278,7 +279,7 @@ mod tests {
     #[test]
     fn a_daemon_has_failed_since_it_failed_and_not_since_something_else_was_wrong() {
         let at = |s| Timestamp::from_second(s).unwrap();
-        let fault = Fault { reason: "ImageNotFound", message: "m".into(), patience: None, heard: None };
+        let fault = DaemonFault { reason: "ImageNotFound", message: "m".into(), patience: None, heard: None };
         let (rejected, failed) = (BaseError::NotATable("worker"), DaemonState::Failed(fault));
         let mut status = BuildProjectStatus::default();
         let mut tell = |facts, now| {

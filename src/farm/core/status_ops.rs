@@ -7,7 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::api::{BuildProject, BuildProjectStatus, CacheRoom, EndedBuild, Gate, InflightEntry, LAST_BUILDS};
 use crate::lifecycle::{self, Want};
-use crate::roll::{self, Cause, Roll, Seen};
+use crate::roll::{self, Cause, Roll, RollFacts};
 use crate::settings::Settings;
 use crate::status::Report;
 
@@ -61,9 +61,9 @@ pub enum Closing {
     /// Nothing wants the daemon any more.
     Idle,
     /// The daemon is recreated because of this observation, and no build is in flight.
-    Roll(Seen),
+    Roll(RollFacts),
     /// It is made anew whatever runs there: it is broken, or long overdue.
-    Force(Seen),
+    Force(RollFacts),
 }
 
 impl Closing {

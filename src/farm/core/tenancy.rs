@@ -9,7 +9,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use crate::api::{BuildProject, BuildProjectSpec};
 use crate::key::{Project, ProjectKey, Repo, RepositoryIds};
 use crate::provisioner::project::Owner;
-use crate::provisioner::{Denial, ProvisionError};
+use crate::provisioner::{ProvisionError, TenancyReason};
 
 /// Annotation of a BuildProject: the id of its repository, at the provider.
 pub const REPOSITORY_ID: &str = "buildkit-operator.socialgouv.github.io/repository-id";
@@ -24,22 +24,22 @@ const ORPHANS: usize = 10;
 /// Why a build does not get the project that it asks for.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
-pub struct Denied {
+pub struct TenancyRefusal {
     /// Which rule.
-    pub why: Denial,
+    pub why: TenancyReason,
     /// The message for the client.
     pub message: String,
 }
 
-impl Denied {
-    fn new(why: Denial, message: String) -> Self {
+impl TenancyRefusal {
+    fn new(why: TenancyReason, message: String) -> Self {
         Self { why, message }
     }
 
     /// Adds the command that hands the cache to a repository with different ids.
     #[must_use]
     pub fn or_accept(mut self, command: &str) -> Self {
-        if self.why == Denial::OtherIds {
+        if self.why == TenancyReason::OtherIds {
             let _ = write!(self.message, "; who runs the farm can let it have the cache: {command}");
         }
         self
@@ -50,15 +50,15 @@ impl Denied {
 /// the same repository.
 ///
 /// # Errors
-/// [`Denial::Contested`] and [`Denial::OtherIds`].
-pub fn check(wanted: &Project, there: &BuildProject) -> Result<(), Denied> {
+/// [`TenancyReason::Contested`] and [`TenancyReason::OtherIds`].
+pub fn check(wanted: &Project, there: &BuildProject) -> Result<(), TenancyRefusal> {
     if !is_for(wanted, &there.spec) {
         let message = format!(
             "the key {} is another project's: two projects fell on one key, or somebody made them; build with another \
              name or target",
             there.spec.key
         );
-        return Err(Denied::new(Denial::Contested, message));
+        return Err(TenancyRefusal::new(TenancyReason::Contested, message));
     }
     merged(wanted.ids.as_ref(), &there.metadata, &there.spec.key).map(drop)
 }
@@ -95,22 +95,26 @@ pub fn owner(project: &BuildProject) -> Owner {
 /// already, or when the token has none.
 ///
 /// # Errors
-/// [`Denial::OtherIds`].
-pub fn merged(ids: Option<&RepositoryIds>, metadata: &ObjectMeta, key: &str) -> Result<Option<RepositoryIds>, Denied> {
+/// [`TenancyReason::OtherIds`].
+pub fn merged(
+    ids: Option<&RepositoryIds>,
+    metadata: &ObjectMeta,
+    key: &str,
+) -> Result<Option<RepositoryIds>, TenancyRefusal> {
     let Some(ids) = ids else { return Ok(None) };
     let Some(pinned) = pinned(metadata) else { return Ok(Some(ids.clone())) };
     if !pinned.agrees(ids) {
         let message = format!(
             "{ids} is not the one whose cache {key} is: it was made anew, moved, or somebody else has its name now"
         );
-        return Err(Denied::new(Denial::OtherIds, message));
+        return Err(TenancyRefusal::new(TenancyReason::OtherIds, message));
     }
     let all = pinned.or(ids);
     Ok(Some(all).filter(|all| *all != pinned))
 }
 
-impl From<Denied> for ProvisionError {
-    fn from(Denied { why, message }: Denied) -> Self {
+impl From<TenancyRefusal> for ProvisionError {
+    fn from(TenancyRefusal { why, message }: TenancyRefusal) -> Self {
         Self::Denied { why, message }
     }
 }
@@ -135,13 +139,13 @@ pub fn unpin(metadata: &mut ObjectMeta) -> bool {
 /// existing one. Without `most` there is no limit.
 ///
 /// # Errors
-/// [`Denial::TooManyProjects`] and [`Denial::TooManyForks`].
+/// [`TenancyReason::TooManyProjects`] and [`TenancyReason::TooManyForks`].
 pub fn room<'a>(
     there: impl Iterator<Item = (&'a str, &'a str)>,
     key: &ProjectKey,
     repo: &Repo,
     most: usize,
-) -> Result<(), Denied> {
+) -> Result<(), TenancyRefusal> {
     if most == 0 {
         return Ok(());
     }
@@ -154,7 +158,7 @@ pub fn room<'a>(
     let orphan = |fork: &ProjectKey| !own.contains(&fork.canonical());
     if forks.len() >= most {
         let message = format!("{repo} has {most} forks already, which is the most at once; they go when they are idle");
-        return Err(Denied::new(Denial::TooManyForks, message));
+        return Err(TenancyRefusal::new(TenancyReason::TooManyForks, message));
     }
     let orphans = (most / ORPHANS).max(1);
     if orphan(key) && forks.iter().filter(|fork| orphan(fork)).count() >= orphans {
@@ -162,17 +166,17 @@ pub fn room<'a>(
             "{repo} has {orphans} forks of projects already that nobody has built from reviewed code, which is the most \
              at once; they go when they are idle; build this name and target from a branch first"
         );
-        return Err(Denied::new(Denial::TooManyForks, message));
+        return Err(TenancyRefusal::new(TenancyReason::TooManyForks, message));
     }
     Ok(())
 }
 
-fn too_many_projects(repo: &Repo, most: usize) -> Denied {
+fn too_many_projects(repo: &Repo, most: usize) -> TenancyRefusal {
     let message = format!(
         "{repo} has {most} projects already, which is the most that one repository may have: names, targets and \
          architectures count each; remove some, or raise --max-projects-per-repository (value projects.maxPerRepository)"
     );
-    Denied::new(Denial::TooManyProjects, message)
+    TenancyRefusal::new(TenancyReason::TooManyProjects, message)
 }
 
 #[cfg(test)]
@@ -224,7 +228,7 @@ mod tests {
         }
         let mut arm = there(SHOP, "github.com/acme/shop", "", "default");
         arm.spec.arch = Arch::Arm64;
-        assert_eq!(check(&shop, &arm).unwrap_err().why, Denial::Contested);
+        assert_eq!(check(&shop, &arm).unwrap_err().why, TenancyReason::Contested);
 
         // The key was derived with a name, but the object lacks that name.
         let web = wanted("github.com/acme/shop", "web", "");
@@ -258,7 +262,7 @@ mod tests {
         assert_eq!(pin(&object, ids("74", "65")), Ok(ids("74", "65")), "what lacks is added");
         assert_eq!(pin(&object, None), Ok(None), "who has no ids is not asked for any");
         let denied = pin(&object, ids("99", "65")).unwrap_err();
-        assert_eq!(denied.why, Denial::OtherIds);
+        assert_eq!(denied.why, TenancyReason::OtherIds);
         assert_eq!(
             denied.clone().or_accept("bko-install accept p1").message,
             "repository 99 of owner 65 is not the one whose cache p41bd34a2227aca39 is: it was made anew, moved, or somebody \
@@ -290,17 +294,17 @@ mod tests {
         for n in 0..20 {
             assert_eq!(ask(&of(&format!("t{n}"), 0), 20), Ok(()));
         }
-        assert_eq!(ask(&of("t20", 0), 20), Err(Denial::TooManyProjects));
+        assert_eq!(ask(&of("t20", 0), 20), Err(TenancyReason::TooManyProjects));
         assert_eq!(ask(&of("t19", 0), 20), Ok(()), "what is there is not one more");
         assert_eq!(ask(&wanted("github.com/acme/other", "", ""), 20), Ok(()), "another repository");
         // Forks of projects that were never built get a tenth of the quota.
         assert_eq!([ask(&of("x1", 7), 20), ask(&of("x2", 7), 20)], [Ok(()), Ok(())]);
-        assert_eq!(ask(&of("x3", 8), 20), Err(Denial::TooManyForks));
+        assert_eq!(ask(&of("x3", 8), 20), Err(TenancyReason::TooManyForks));
         // Forks of existing projects get the full quota.
         for n in 2..20 {
             assert_eq!(ask(&of(&format!("t{n}"), 7), 20), Ok(()));
         }
-        assert_eq!(ask(&of("t1", 7), 20), Err(Denial::TooManyForks));
+        assert_eq!(ask(&of("t1", 7), 20), Err(TenancyReason::TooManyForks));
         assert_eq!(ask(&of("t1", 7), 0), Ok(()), "no bound");
     }
 }

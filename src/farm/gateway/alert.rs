@@ -6,7 +6,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::Rejection;
+use super::RefusalReason;
 use super::relay::Pool;
 
 /// How long a refused client may take to read its alert and leave.
@@ -17,9 +17,9 @@ const UNRECOGNIZED_NAME: u8 = 112;
 const INTERNAL_ERROR: u8 = 80;
 
 /// A fatal alert in a record of its own, as any version of TLS understands it.
-pub(super) fn record(rejection: Rejection) -> [u8; 7] {
+pub(super) fn record(rejection: RefusalReason) -> [u8; 7] {
     let description = match rejection {
-        Rejection::NoSni | Rejection::Unmatched => UNRECOGNIZED_NAME,
+        RefusalReason::NoSni | RefusalReason::Unmatched => UNRECOGNIZED_NAME,
         _ => INTERNAL_ERROR,
     };
     [21, 3, 3, 0, 2, 2, description]
@@ -28,7 +28,7 @@ pub(super) fn record(rejection: Rejection) -> [u8; 7] {
 /// Sends the alert, ends the connection, and discards what the client still sends: closing a socket
 /// with unread bytes would reset it, and the reset may overtake the alert. With `linger` false the
 /// socket is closed at once.
-pub(super) async fn send(mut client: TcpStream, rejection: Rejection, pool: &Pool, linger: bool) {
+pub(super) async fn send(mut client: TcpStream, rejection: RefusalReason, pool: &Pool, linger: bool) {
     let farewell = async {
         client.write_all(&record(rejection)).await?;
         client.shutdown().await?;
@@ -58,8 +58,8 @@ mod tests {
 
     #[test]
     fn a_name_nobody_has_is_told_from_other_trouble() {
-        assert_eq!(record(Rejection::Unmatched), [21, 3, 3, 0, 2, 2, 112]);
-        assert_eq!(record(Rejection::NoSni), record(Rejection::Unmatched));
-        assert_eq!(record(Rejection::BackendDown), [21, 3, 3, 0, 2, 2, 80]);
+        assert_eq!(record(RefusalReason::Unmatched), [21, 3, 3, 0, 2, 2, 112]);
+        assert_eq!(record(RefusalReason::NoSni), record(RefusalReason::Unmatched));
+        assert_eq!(record(RefusalReason::BackendDown), [21, 3, 3, 0, 2, 2, 80]);
     }
 }

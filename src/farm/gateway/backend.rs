@@ -16,8 +16,8 @@ use super::directory::{API, Backend};
 use super::limits::Full;
 use super::metrics::Counted;
 use super::tally::{Held, Place};
-use super::wake::{Pending, TooOften, Verdict};
-use super::{Gateway, Refusal, Rejection, tune};
+use super::wake::{Pending, TooOften, WakeOutcome};
+use super::{ConnectionRefusal, Gateway, RefusalReason, tune};
 
 /// How long to wait for a directory update after a daemon refused every connection. One that has
 /// just stopped is still listed for a moment.
@@ -60,7 +60,7 @@ pub(super) async fn connect(
     (place, source): (&Place<'_>, Prefix),
     client: &TcpStream,
     deadline: Instant,
-) -> Result<Backing, Refusal> {
+) -> Result<Backing, ConnectionRefusal> {
     let name = daemon.map_or(API, DaemonName::as_str);
     let mut news = gateway.directory.subscribe();
     let mut hold = None;
@@ -70,7 +70,7 @@ pub(super) async fn connect(
         news.borrow_and_update();
         let has_streams = daemon.is_some_and(|daemon| gateway.streams.any(daemon));
         match choose(gateway.directory.get(name), has_streams) {
-            Choice::Unknown => return Err(Refusal::Rejected(Rejection::Unmatched)),
+            Choice::Unknown => return Err(ConnectionRefusal::Rejected(RefusalReason::Unmatched)),
             Choice::Dial(addresses) if refused.as_ref().is_none_or(|(old, _)| *old != addresses) => {
                 if let Some(Hold { since, .. }) = hold.take() {
                     gateway.metrics.woken(since.elapsed());
@@ -94,13 +94,13 @@ pub(super) async fn connect(
         match wait(&mut news, client, pending, patience).await? {
             Waited::News => {}
             // A wake outlasts every client that waits for it.
-            Waited::Told(Verdict::Starting | Verdict::Unanswered) => {
+            Waited::Told(WakeOutcome::Starting | WakeOutcome::Unanswered) => {
                 if let Some(hold) = &mut hold {
                     hold.pending = None;
                 }
             }
-            Waited::Told(Verdict::Asleep) => return Err(Refusal::Rejected(Rejection::BackendDown)),
-            Waited::Told(Verdict::Unknown) => return Err(Refusal::Rejected(Rejection::Unmatched)),
+            Waited::Told(WakeOutcome::Asleep) => return Err(ConnectionRefusal::Rejected(RefusalReason::BackendDown)),
+            Waited::Told(WakeOutcome::Unknown) => return Err(ConnectionRefusal::Rejected(RefusalReason::Unmatched)),
         }
     }
 }
@@ -119,13 +119,13 @@ impl<'a> Hold<'a> {
         daemon: Option<&DaemonName>,
         place: &'a Place<'_>,
         source: Prefix,
-    ) -> Result<Self, Refusal> {
-        let held = place.hold(&gateway.limits()).map_err(Refusal::Over)?;
+    ) -> Result<Self, ConnectionRefusal> {
+        let held = place.hold(&gateway.limits()).map_err(ConnectionRefusal::Over)?;
         let pending = match daemon {
             Some(daemon) => gateway.waker.wake(daemon, source, &gateway.metrics),
             None => Ok(None),
         };
-        let pending = pending.map_err(|TooOften| Refusal::Over(Full::Wakes))?;
+        let pending = pending.map_err(|TooOften| ConnectionRefusal::Over(Full::Wakes))?;
         tracing::debug!(daemon.name = daemon.map(DaemonName::as_str), "holding a client until its daemon is ready");
         Ok(Self { since: Instant::now(), pending, _held: held, _counted: Counted::new(&gateway.metrics.held) })
     }
@@ -136,7 +136,7 @@ enum Waited {
     /// Something is new in the directory.
     News,
     /// The control plane has answered.
-    Told(Verdict),
+    Told(WakeOutcome),
 }
 
 /// Waits for news of any daemon. A client that resets its connection meanwhile
@@ -146,7 +146,7 @@ async fn wait(
     client: &TcpStream,
     pending: Option<&mut Pending>,
     until: Instant,
-) -> Result<Waited, Refusal> {
+) -> Result<Waited, ConnectionRefusal> {
     let told = async {
         match pending {
             Some(pending) => pending.await,
@@ -159,8 +159,8 @@ async fn wait(
             Err(_) => std::future::pending().await,
         },
         verdict = told => Ok(Waited::Told(verdict)),
-        _ = client.ready(Interest::ERROR) => Err(Refusal::Gone),
-        () = sleep_until(until) => Err(Refusal::Rejected(Rejection::BackendDown)),
+        _ = client.ready(Interest::ERROR) => Err(ConnectionRefusal::Gone),
+        () = sleep_until(until) => Err(ConnectionRefusal::Rejected(RefusalReason::BackendDown)),
     }
 }
 

@@ -13,10 +13,10 @@ use tokio::time::Instant;
 
 use super::metrics::Counted;
 use super::peek::{Arriving, Hello, peek};
-use super::refusals::Refused;
+use super::refusals::RefusedClient;
 use super::relay::{Close, Ended, Relay};
 use super::tally::Place;
-use super::{Full, Gateway, Refusal, Rejection, alert, backend};
+use super::{ConnectionRefusal, Full, Gateway, RefusalReason, alert, backend};
 
 /// A connection whose daemon has been reached.
 struct Routed<'a> {
@@ -43,7 +43,7 @@ pub(super) async fn serve(gateway: Arc<Gateway>, socket: TcpStream, peer: Socket
     // Boxed, so that its memory is freed before the long-lived stream begins.
     let routed = tokio::select! {
         routed = Box::pin(route(&gateway, &socket, &mut client)) => routed,
-        () = gateway.cut.cancelled() => Err(Refusal::Rejected(Rejection::Draining)),
+        () = gateway.cut.cancelled() => Err(ConnectionRefusal::Rejected(RefusalReason::Draining)),
     };
     let (rejection, full) = match routed {
         Ok(routed) => {
@@ -52,46 +52,50 @@ pub(super) async fn serve(gateway: Arc<Gateway>, socket: TcpStream, peer: Socket
             gateway.metrics.closed(ended.cause);
             return client.ended(&ended);
         }
-        Err(Refusal::Gone) => {
+        Err(ConnectionRefusal::Gone) => {
             gateway.metrics.closed(Close::Gone);
             return client.gone();
         }
-        Err(Refusal::Rejected(rejection)) => (rejection, None),
-        Err(Refusal::Over(full)) => {
+        Err(ConnectionRefusal::Rejected(rejection)) => (rejection, None),
+        Err(ConnectionRefusal::Over(full)) => {
             gateway.metrics.over(full);
-            (Rejection::OverLimit, Some(full))
+            (RefusalReason::OverLimit, Some(full))
         }
     };
-    gateway.metrics.reject(rejection);
+    gateway.metrics.count_refusal(rejection);
     gateway.refusals.tell(&client.refused(rejection, full));
     let linger = gateway.lingering.try_acquire();
     Box::pin(alert::send(socket, rejection, &gateway.pool, linger.is_ok())).await;
 }
 
 /// Peek → daemon → permit → dial.
-async fn route<'a>(gateway: &'a Gateway, socket: &TcpStream, client: &mut Client) -> Result<Routed<'a>, Refusal> {
+async fn route<'a>(
+    gateway: &'a Gateway,
+    socket: &TcpStream,
+    client: &mut Client,
+) -> Result<Routed<'a>, ConnectionRefusal> {
     let trusted = gateway.config.rules.borrow().proxy_from.contains(client.peer.ip());
     let place = gateway.tally.enter(Prefix::of(client.peer.ip()), trusted, &gateway.limits());
     let Hello { sni, received } = hello(gateway, socket, client, (&place, trusted)).await?;
     let limits = gateway.limits();
     let target = match &sni {
-        Some(sni) => gateway.config.rules.borrow().domains.target(sni).ok_or(Rejection::Unmatched),
+        Some(sni) => gateway.config.rules.borrow().domains.target(sni).ok_or(RefusalReason::Unmatched),
         // A client that dials an address sends no server name, so the dialled address identifies the daemon.
-        None => dialled(gateway, socket).map(Target::Daemon).ok_or(Rejection::NoSni),
+        None => dialled(gateway, socket).map(Target::Daemon).ok_or(RefusalReason::NoSni),
     };
     client.sni = sni.map(Into::into);
-    let target = target.map_err(Refusal::Rejected)?;
+    let target = target.map_err(ConnectionRefusal::Rejected)?;
     let source = Prefix::of(client.peer.ip());
     let daemon = match target {
         Target::Daemon(daemon) => Some(daemon),
         Target::Api => None,
     };
-    place.admit(daemon.as_ref(), &limits).map_err(Refusal::Over)?;
+    place.admit(daemon.as_ref(), &limits).map_err(ConnectionRefusal::Over)?;
     let deadline = client.accepted + gateway.config.hold;
     let backing = tokio::select! {
         biased;
         backing = backend::connect(gateway, daemon.as_ref(), (&place, source), socket, deadline) => backing?,
-        full = place.evicted() => return Err(Refusal::Over(full)),
+        full = place.evicted() => return Err(ConnectionRefusal::Over(full)),
     };
     gateway.metrics.routed.inc();
     Ok(Routed { backing, received, daemon, place })
@@ -108,13 +112,13 @@ async fn hello(
     socket: &TcpStream,
     client: &mut Client,
     (place, trusted): (&Place<'_>, bool),
-) -> Result<Hello, Refusal> {
+) -> Result<Hello, ConnectionRefusal> {
     let _peeking = Counted::new(&gateway.metrics.peeking);
     let arriving = Arriving { peer: &mut client.peer, trusted, place };
     let hello = tokio::select! {
         biased;
         hello = peek(socket, client.accepted, &gateway.config, &gateway.pool, arriving) => hello?,
-        full = place.evicted() => return Err(Refusal::Over(full)),
+        full = place.evicted() => return Err(ConnectionRefusal::Over(full)),
     };
     gateway.metrics.hello(client.accepted.elapsed());
     Ok(hello)
@@ -148,8 +152,8 @@ impl Client {
         self.accepted.elapsed().as_millis().try_into().unwrap_or(u64::MAX)
     }
 
-    fn refused(&self, rejection: Rejection, full: Option<Full>) -> Refused<'_> {
-        Refused { peer: self.peer, sni: self.sni.as_deref(), rejection, full, duration_ms: self.duration_ms() }
+    fn refused(&self, rejection: RefusalReason, full: Option<Full>) -> RefusedClient<'_> {
+        RefusedClient { peer: self.peer, sni: self.sni.as_deref(), rejection, full, duration_ms: self.duration_ms() }
     }
 
     fn ended(&self, ended: &Ended) {

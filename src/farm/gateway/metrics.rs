@@ -12,10 +12,10 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 
-use super::Rejection;
+use super::RefusalReason;
 use super::limits::Full;
 use super::relay::Close;
-use super::wake::Verdict;
+use super::wake::WakeOutcome;
 
 /// The gateway's metrics, `buildkit_operator_gateway_*`.
 #[derive(Debug)]
@@ -33,7 +33,7 @@ pub struct Metrics {
     /// Connections that a daemon was dialled for.
     pub routed: Counter,
     /// Connections refused with an alert.
-    pub rejected: Family<RejectedLabels, Counter>,
+    pub rejected: Family<RefusalLabels, Counter>,
     /// Connections refused or ended because a limit was reached, by the limit.
     pub over_limit: Family<OverLimitLabels, Counter>,
     /// Connections that ended otherwise.
@@ -54,9 +54,9 @@ pub struct Metrics {
 
 /// Labels of `rejected`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-pub struct RejectedLabels {
+pub struct RefusalLabels {
     /// The reason.
-    pub reason: Rejection,
+    pub reason: RefusalReason,
 }
 
 /// Labels of `over_limit`.
@@ -77,7 +77,7 @@ pub struct CloseLabels {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct WakeLabels {
     /// The result of the wake.
-    pub verdict: Verdict,
+    pub verdict: WakeOutcome,
 }
 
 /// Labels of `reloads`.
@@ -104,7 +104,7 @@ impl EncodeLabelValue for Direction {
     }
 }
 
-impl EncodeLabelValue for Rejection {
+impl EncodeLabelValue for RefusalReason {
     fn encode(&self, encoder: &mut LabelValueEncoder<'_>) -> Result<(), std::fmt::Error> {
         EncodeLabelValue::encode(&self.as_str(), encoder)
     }
@@ -116,7 +116,7 @@ impl EncodeLabelValue for Full {
     }
 }
 
-impl EncodeLabelValue for Verdict {
+impl EncodeLabelValue for WakeOutcome {
     fn encode(&self, encoder: &mut LabelValueEncoder<'_>) -> Result<(), std::fmt::Error> {
         EncodeLabelValue::encode(&self.as_str(), encoder)
     }
@@ -189,7 +189,7 @@ impl Metrics {
         self.wake.observe(took.as_secs_f64());
     }
 
-    pub(super) fn wake_asked(&self, verdict: Verdict) {
+    pub(super) fn wake_asked(&self, verdict: WakeOutcome) {
         self.wakes.get_or_create(&WakeLabels { verdict }).inc();
     }
 
@@ -197,8 +197,8 @@ impl Metrics {
         self.reloads.get_or_create(&ReloadLabels { result: if ok { "ok" } else { "error" } }).inc();
     }
 
-    pub(super) fn reject(&self, reason: Rejection) {
-        self.rejected.get_or_create(&RejectedLabels { reason }).inc();
+    pub(super) fn count_refusal(&self, reason: RefusalReason) {
+        self.rejected.get_or_create(&RefusalLabels { reason }).inc();
     }
 
     pub(super) fn over(&self, limit: Full) {

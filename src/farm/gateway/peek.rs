@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::relay::Pool;
 use super::tally::Place;
-use super::{Config, Refusal, Rejection, proxy};
+use super::{Config, ConnectionRefusal, RefusalReason, proxy};
 
 /// A whole ClientHello.
 #[derive(Debug)]
@@ -44,29 +44,29 @@ pub(super) async fn peek(
     config: &Config,
     pool: &Pool,
     Arriving { peer, trusted, place }: Arriving<'_>,
-) -> Result<Hello, Refusal> {
+) -> Result<Hello, ConnectionRefusal> {
     let (mut received, mut begun, mut header) = (Vec::new(), false, trusted);
     loop {
         let allowed = if begun { config.hello } else { config.first_byte.min(config.hello) };
         match timeout_at(accepted + allowed, client.readable()).await {
             Ok(Ok(())) => {}
-            Ok(Err(_)) => return Err(Refusal::Gone),
-            Err(_) => return Err(Refusal::Rejected(Rejection::Timeout)),
+            Ok(Err(_)) => return Err(ConnectionRefusal::Gone),
+            Err(_) => return Err(ConnectionRefusal::Rejected(RefusalReason::Timeout)),
         }
         let read = read(client, &mut received, pool);
         place.takes(received.capacity(), &config.rules.borrow().limits);
         match read {
-            Ok(0) if received.is_empty() => return Err(Refusal::Gone),
+            Ok(0) if received.is_empty() => return Err(ConnectionRefusal::Gone),
             // It may still listen for an answer.
-            Ok(0) => return Err(Refusal::Rejected(Rejection::Malformed)),
+            Ok(0) => return Err(ConnectionRefusal::Rejected(RefusalReason::Malformed)),
             Ok(_) => begun = true,
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
-            Err(_) => return Err(Refusal::Gone),
+            Err(_) => return Err(ConnectionRefusal::Gone),
         }
         if header {
             match proxy::peek(&received) {
                 proxy::Peek::Incomplete => continue,
-                proxy::Peek::Malformed => return Err(Refusal::Rejected(Rejection::NotTls)),
+                proxy::Peek::Malformed => return Err(ConnectionRefusal::Rejected(RefusalReason::NotTls)),
                 proxy::Peek::Other => {}
                 proxy::Peek::Header { length, source } => {
                     received.drain(..length);
@@ -80,7 +80,7 @@ pub(super) async fn peek(
             Peek::Sni(sni) => return Ok(Hello { sni: Some(sni), received }),
             Peek::Reject(Reason::NoSni) => return Ok(Hello { sni: None, received }),
             Peek::Incomplete => {}
-            Peek::Reject(reason) => return Err(Refusal::Rejected(reason.into())),
+            Peek::Reject(reason) => return Err(ConnectionRefusal::Rejected(reason.into())),
         }
     }
 }

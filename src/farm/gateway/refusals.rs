@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::Rejection;
+use super::RefusalReason;
 use super::limits::Full;
 
 /// At most one line of each reason in this time.
@@ -17,27 +17,27 @@ const SPACING: Duration = Duration::from_secs(60);
 
 /// When each reason was last logged, and how many refusals came since.
 #[derive(Debug, Default)]
-pub(super) struct Refusals(Mutex<HashMap<(Rejection, Option<&'static str>), Told>>);
+pub(super) struct Refusals(Mutex<HashMap<(RefusalReason, Option<&'static str>), LastLogged>>);
 
 #[derive(Debug)]
-struct Told {
+struct LastLogged {
     at: Instant,
     since: u64,
 }
 
 /// One refused client.
 #[derive(Debug)]
-pub(super) struct Refused<'a> {
+pub(super) struct RefusedClient<'a> {
     pub(super) peer: SocketAddr,
     pub(super) sni: Option<&'a str>,
-    pub(super) rejection: Rejection,
+    pub(super) rejection: RefusalReason,
     pub(super) full: Option<Full>,
     pub(super) duration_ms: u64,
 }
 
 impl Refusals {
-    pub(super) fn tell(&self, refused: &Refused<'_>) {
-        let Refused { peer, sni, rejection, full, duration_ms } = refused;
+    pub(super) fn tell(&self, refused: &RefusedClient<'_>) {
+        let RefusedClient { peer, sni, rejection, full, duration_ms } = refused;
         let (reason, limit) = (rejection.as_str(), full.map(Full::as_str));
         match self.count(*rejection, limit) {
             Some(others) => tracing::warn!(sni, peer.addr = %peer, duration_ms, reason, limit, others,
@@ -47,7 +47,7 @@ impl Refusals {
     }
 
     /// Counts a refusal. If a log line is due, returns how many were suppressed.
-    fn count(&self, rejection: Rejection, limit: Option<&'static str>) -> Option<u64> {
+    fn count(&self, rejection: RefusalReason, limit: Option<&'static str>) -> Option<u64> {
         let now = Instant::now();
         let mut told = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         match told.get_mut(&(rejection, limit)) {
@@ -60,7 +60,7 @@ impl Refusals {
                 Some(std::mem::take(&mut told.since))
             }
             None => {
-                told.insert((rejection, limit), Told { at: now, since: 0 });
+                told.insert((rejection, limit), LastLogged { at: now, since: 0 });
                 Some(0)
             }
         }
@@ -74,14 +74,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn each_reason_has_one_line_a_minute_that_counts_the_others() {
         let refusals = Refusals::default();
-        assert_eq!(refusals.count(Rejection::Unmatched, None), Some(0));
-        assert_eq!(refusals.count(Rejection::Timeout, None), Some(0));
+        assert_eq!(refusals.count(RefusalReason::Unmatched, None), Some(0));
+        assert_eq!(refusals.count(RefusalReason::Timeout, None), Some(0));
         for _ in 0..5 {
-            assert_eq!(refusals.count(Rejection::Unmatched, None), None);
+            assert_eq!(refusals.count(RefusalReason::Unmatched, None), None);
         }
         tokio::time::advance(SPACING).await;
-        assert_eq!(refusals.count(Rejection::Unmatched, None), Some(5));
-        assert_eq!(refusals.count(Rejection::Unmatched, None), None);
-        assert_eq!(refusals.count(Rejection::Timeout, None), Some(0));
+        assert_eq!(refusals.count(RefusalReason::Unmatched, None), Some(5));
+        assert_eq!(refusals.count(RefusalReason::Unmatched, None), None);
+        assert_eq!(refusals.count(RefusalReason::Timeout, None), Some(0));
     }
 }

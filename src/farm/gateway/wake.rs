@@ -31,7 +31,7 @@ const REFUSED_FRESH: Duration = Duration::from_secs(1);
 const AGAIN: Duration = Duration::from_secs(1);
 
 /// How long to go on asking: as long as a client may be held.
-const PATIENCE: Duration = Duration::from_secs(18);
+const WAKE_TIMEOUT: Duration = Duration::from_secs(18);
 
 /// Sources remembered before those that have been quiet are forgotten.
 const MANY_SOURCES: usize = 4096;
@@ -45,15 +45,16 @@ pub struct Dialled {
 
 /// The answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Told {
+#[serde(expecting = "struct Told")]
+pub struct WakeResponse {
     /// The result of the wake.
-    pub verdict: Verdict,
+    pub verdict: WakeOutcome,
 }
 
 /// The result of a wake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Verdict {
+pub enum WakeOutcome {
     /// The daemon is starting, or runs: wait for it.
     Starting,
     /// It stays asleep: no authorised caller has routed to it lately.
@@ -64,10 +65,10 @@ pub enum Verdict {
     Unanswered,
 }
 
-impl Verdict {
+impl WakeOutcome {
     /// As an answer.
-    pub fn told(self) -> Told {
-        Told { verdict: self }
+    pub fn told(self) -> WakeResponse {
+        WakeResponse { verdict: self }
     }
 
     /// The label's value.
@@ -86,10 +87,10 @@ impl Verdict {
 }
 
 /// Asks the control plane once.
-pub type Ask = Arc<dyn Fn(DaemonName) -> BoxFuture<'static, Result<Verdict, String>> + Send + Sync>;
+pub type Ask = Arc<dyn Fn(DaemonName) -> BoxFuture<'static, Result<WakeOutcome, String>> + Send + Sync>;
 
 /// A verdict that many wait for.
-pub(super) type Pending = Shared<BoxFuture<'static, Verdict>>;
+pub(super) type Pending = Shared<BoxFuture<'static, WakeOutcome>>;
 
 /// One source asks too often.
 #[derive(Debug, PartialEq, Eq)]
@@ -99,15 +100,15 @@ pub(super) struct TooOften;
 pub struct Waker {
     ask: Option<Ask>,
     sources: Option<DefaultKeyedRateLimiter<Prefix>>,
-    asked: Mutex<HashMap<DaemonName, Asked>>,
+    asked: Mutex<HashMap<DaemonName, WakeAttempt>>,
 }
 
-struct Asked {
+struct WakeAttempt {
     at: Instant,
     pending: Pending,
 }
 
-impl Asked {
+impl WakeAttempt {
     fn serves(&self, now: Instant) -> bool {
         let age = now.duration_since(self.at);
         self.pending.peek().is_none_or(|verdict| age < verdict.fresh())
@@ -145,12 +146,12 @@ impl Waker {
         let (ask, name, metrics) = (ask.clone(), daemon.clone(), metrics.clone());
         // A task of its own: the client may leave, and the daemon wakes all the same.
         let answered = tokio::spawn(async move {
-            let verdict = timeout(PATIENCE, until_answered(&ask, &name)).await.unwrap_or(Verdict::Unanswered);
+            let verdict = timeout(WAKE_TIMEOUT, until_answered(&ask, &name)).await.unwrap_or(WakeOutcome::Unanswered);
             metrics.wake_asked(verdict);
             verdict
         });
-        let pending = answered.map(|verdict| verdict.unwrap_or(Verdict::Unanswered)).boxed().shared();
-        asked.insert(daemon.clone(), Asked { at: now, pending: pending.clone() });
+        let pending = answered.map(|verdict| verdict.unwrap_or(WakeOutcome::Unanswered)).boxed().shared();
+        asked.insert(daemon.clone(), WakeAttempt { at: now, pending: pending.clone() });
         Ok(Some(pending))
     }
 
@@ -163,7 +164,7 @@ impl Waker {
     }
 }
 
-async fn until_answered(ask: &Ask, daemon: &DaemonName) -> Verdict {
+async fn until_answered(ask: &Ask, daemon: &DaemonName) -> WakeOutcome {
     let mut told = false;
     loop {
         match ask(daemon.clone()).await {
@@ -201,7 +202,7 @@ mod tests {
         count: Arc<AtomicUsize>,
     }
 
-    fn asking(per_source: u32, answers: &'static [Result<Verdict, ()>]) -> Asking {
+    fn asking(per_source: u32, answers: &'static [Result<WakeOutcome, ()>]) -> Asking {
         let count = Arc::new(AtomicUsize::new(0));
         let counted = count.clone();
         let ask: Ask = Arc::new(move |_| {
@@ -213,7 +214,7 @@ mod tests {
     }
 
     impl Asking {
-        async fn wake(&self, daemon: &str, source: &str) -> Result<Verdict, TooOften> {
+        async fn wake(&self, daemon: &str, source: &str) -> Result<WakeOutcome, TooOften> {
             let pending = self.waker.wake(&name(daemon), prefix(source), &self.metrics)?.unwrap();
             Ok(pending.await)
         }
@@ -225,9 +226,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn clients_of_one_daemon_ask_once_while_the_answer_is_fresh() {
-        let asking = asking(0, &[Ok(Verdict::Starting)]);
+        let asking = asking(0, &[Ok(WakeOutcome::Starting)]);
         for _ in 0..5 {
-            assert_eq!(asking.wake("buildkitd-a", "192.0.2.1").await, Ok(Verdict::Starting));
+            assert_eq!(asking.wake("buildkitd-a", "192.0.2.1").await, Ok(WakeOutcome::Starting));
         }
         assert_eq!(asking.asked(), 1);
         asking.wake("buildkitd-b", "192.0.2.1").await.unwrap();
@@ -239,25 +240,25 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_refusal_is_soon_asked_for_again() {
-        let asking = asking(0, &[Ok(Verdict::Asleep), Ok(Verdict::Starting)]);
-        assert_eq!(asking.wake("buildkitd-a", "192.0.2.1").await, Ok(Verdict::Asleep));
-        assert_eq!(asking.wake("buildkitd-a", "192.0.2.1").await, Ok(Verdict::Asleep));
+        let asking = asking(0, &[Ok(WakeOutcome::Asleep), Ok(WakeOutcome::Starting)]);
+        assert_eq!(asking.wake("buildkitd-a", "192.0.2.1").await, Ok(WakeOutcome::Asleep));
+        assert_eq!(asking.wake("buildkitd-a", "192.0.2.1").await, Ok(WakeOutcome::Asleep));
         advance(REFUSED_FRESH).await;
-        assert_eq!(asking.wake("buildkitd-a", "192.0.2.1").await, Ok(Verdict::Starting));
+        assert_eq!(asking.wake("buildkitd-a", "192.0.2.1").await, Ok(WakeOutcome::Starting));
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_control_plane_that_does_not_answer_is_asked_again() {
-        let asking = asking(0, &[Err(()), Err(()), Ok(Verdict::Starting)]);
-        assert_eq!(asking.wake("buildkitd-a", "192.0.2.1").await, Ok(Verdict::Starting));
+        let asking = asking(0, &[Err(()), Err(()), Ok(WakeOutcome::Starting)]);
+        assert_eq!(asking.wake("buildkitd-a", "192.0.2.1").await, Ok(WakeOutcome::Starting));
         assert_eq!(asking.asked(), 3);
         let never = super::tests::asking(0, &[Err(())]);
-        assert_eq!(never.wake("buildkitd-a", "192.0.2.1").await, Ok(Verdict::Unanswered));
+        assert_eq!(never.wake("buildkitd-a", "192.0.2.1").await, Ok(WakeOutcome::Unanswered));
     }
 
     #[tokio::test(start_paused = true)]
     async fn what_was_asked_goes_on_when_the_client_leaves() {
-        let asking = asking(0, &[Err(()), Ok(Verdict::Starting)]);
+        let asking = asking(0, &[Err(()), Ok(WakeOutcome::Starting)]);
         drop(asking.waker.wake(&name("buildkitd-a"), prefix("192.0.2.1"), &asking.metrics).unwrap());
         tokio::time::sleep(Duration::from_secs(3)).await;
         assert_eq!(asking.asked(), 2);
@@ -265,7 +266,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn one_source_may_wake_so_many_daemons_a_minute() {
-        let asking = asking(2, &[Ok(Verdict::Starting)]);
+        let asking = asking(2, &[Ok(WakeOutcome::Starting)]);
         asking.wake("buildkitd-a", "2001:db8::1").await.unwrap();
         asking.wake("buildkitd-b", "2001:db8::2").await.unwrap();
         assert_eq!(
@@ -279,7 +280,7 @@ mod tests {
 
     #[test]
     fn without_a_way_to_the_control_plane_nobody_is_asked() {
-        let asking = asking(1, &[Ok(Verdict::Starting)]);
+        let asking = asking(1, &[Ok(WakeOutcome::Starting)]);
         let waker = Waker::new(None, 1);
         assert!(waker.wake(&name("buildkitd-a"), prefix("192.0.2.1"), &asking.metrics).unwrap().is_none());
     }

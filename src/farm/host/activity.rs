@@ -3,19 +3,19 @@
 
 use std::time::Duration;
 
-use bko_farm_core::activity::{Answers, Daemon, Gateway, Summary};
-use bko_farm_core::observation::{Link, Moment, Observation};
+use bko_farm_core::activity::{Answers, Daemon, GatewayReport, Summary};
+use bko_farm_core::observation::{DaemonObservation, Link, Uptime};
 
 /// A daemon's answer stays valid for this long.
 const HEARSAY: Duration = Duration::from_secs(5);
 
 /// What both say now. Without an observation there is no process.
-pub(super) fn answers(observation: Option<&Observation>, streams: Summary, now: Moment) -> Answers {
-    let here = Gateway { name: "here".to_owned(), gone: None, said: Ok(streams), foreign: false };
+pub(super) fn answers(observation: Option<&DaemonObservation>, streams: Summary, now: Uptime) -> Answers {
+    let here = GatewayReport { name: "here".to_owned(), gone: None, said: Ok(streams), foreign: false };
     Answers { daemon: observation.map_or(Daemon::Absent, |seen| daemon(seen, now)), gateways: Some(vec![here]) }
 }
 
-fn daemon(seen: &Observation, now: Moment) -> Daemon {
+fn daemon(seen: &DaemonObservation, now: Uptime) -> Daemon {
     let heard = now.saturating_sub(seen.heard);
     match seen.link {
         Link::Answering if heard <= HEARSAY => {
@@ -33,8 +33,12 @@ mod tests {
     #[test]
     fn what_a_daemon_does_not_say_counts_as_silence() {
         let at = Duration::from_secs;
-        let seen =
-            |link, heard| Observation { link, heard: at(heard), last_activity: Some(at(1)), ..Default::default() };
+        let seen = |link, heard| DaemonObservation {
+            link,
+            heard: at(heard),
+            last_activity: Some(at(1)),
+            ..Default::default()
+        };
         for (observation, now, expected) in [
             (None, 9, Daemon::Absent),
             (Some(seen(Link::Answering, 8)), 9, Daemon::Told { active: 0, idle: Some(at(8)) }),

@@ -16,7 +16,7 @@ use bko_farm_core::lifecycle;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::record::Record;
+use super::record::StoredProject;
 use super::shared::Core;
 use super::writer::Change;
 use plan::{Cache, plan};
@@ -55,7 +55,7 @@ pub async fn keep(core: Arc<Core>, budget: u64, every: Duration) {
     }
 }
 
-fn cache(core: &Core, record: &Record, spent: &Spent) -> Cache {
+fn cache(core: &Core, record: &StoredProject, spent: &Spent) -> Cache {
     let status = record.project.status_or_default();
     let key = record.project.spec.key.clone();
     let live = core.index.live(&key);

@@ -36,7 +36,7 @@ pub struct Group {
 }
 
 /// How long the end of processes that were killed is waited for.
-const PATIENCE: Duration = Duration::from_secs(5);
+const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The name of a trial cgroup, which tests whether cgroups can be created.
 const PROBE: &str = ".probe";
@@ -150,7 +150,7 @@ impl Group {
 
     /// Ends everything within, waits for that, and removes it.
     pub async fn end(&self) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + KILL_TIMEOUT;
         for folder in &self.folders {
             while !members(folder).is_empty() {
                 // All at once, on Linux 5.14 and later.

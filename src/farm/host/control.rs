@@ -26,7 +26,7 @@ use tokio::net::UnixListener;
 use tokio::time::{sleep, timeout};
 
 use super::farm::Farm;
-use super::record::Record;
+use super::record::StoredProject;
 use super::shared::Core;
 use super::storage;
 use super::writer::{Change, WriteError};
@@ -137,12 +137,13 @@ async fn info(State(control): Shared) -> Json<Info> {
 }
 
 #[derive(Deserialize)]
-struct Asked {
+#[serde(expecting = "struct Asked")]
+struct ControlQuery {
     #[serde(rename = "continue")]
     after: Option<String>,
 }
 
-async fn projects(State(control): Shared, Query(asked): Query<Asked>) -> Response {
+async fn projects(State(control): Shared, Query(asked): Query<ControlQuery>) -> Response {
     let after = asked.after.map(|key| key.parse::<ProjectKey>()).transpose();
     let Ok(after) = after else { return (StatusCode::BAD_REQUEST, "continue is no key\n").into_response() };
     let selection = Selection { repo: None, phase: None, after, limit: 500, visible: &|_, _| true };
@@ -150,13 +151,13 @@ async fn projects(State(control): Shared, Query(asked): Query<Asked>) -> Respons
 }
 
 /// Why a call about one project is refused.
-enum Refusal {
+enum ControlRefusal {
     Unknown(String),
     Building(String),
     Failed(String),
 }
 
-impl IntoResponse for Refusal {
+impl IntoResponse for ControlRefusal {
     fn into_response(self) -> Response {
         match self {
             Self::Unknown(key) => (StatusCode::NOT_FOUND, format!("there is no project \"{key}\"\n")),
@@ -167,27 +168,27 @@ impl IntoResponse for Refusal {
     }
 }
 
-impl Refusal {
+impl ControlRefusal {
     fn building(builds: usize) -> Self {
         let (many, are) = if builds == 1 { ("", "is") } else { ("s", "are") };
         Self::Building(format!("{builds} build{many} {are} in flight; --cut-builds ends them"))
     }
 }
 
-impl From<WriteError> for Refusal {
+impl From<WriteError> for ControlRefusal {
     fn from(error: WriteError) -> Self {
         Self::Failed(error.to_string())
     }
 }
 
 impl Control {
-    fn find(&self, key: &str) -> Result<(ProjectKey, Arc<Record>), Refusal> {
-        let unknown = || Refusal::Unknown(key.to_owned());
+    fn find(&self, key: &str) -> Result<(ProjectKey, Arc<StoredProject>), ControlRefusal> {
+        let unknown = || ControlRefusal::Unknown(key.to_owned());
         Ok((key.parse().map_err(|_| unknown())?, self.core.index.get(key).ok_or_else(unknown)?))
     }
 
     /// Builds that are registered, and builds that run.
-    fn builds(&self, record: &Record) -> (usize, usize) {
+    fn builds(&self, record: &StoredProject) -> (usize, usize) {
         let status = record.project.status_or_default();
         let live = lifecycle::live_entries(&status, self.core.settings.max_build, Timestamp::now()).count();
         let observed = self.core.index.live(&record.project.spec.key).and_then(|live| live.observation);
@@ -195,7 +196,7 @@ impl Control {
     }
 
     /// Refuses while builds are in flight. A daemon says a moment after its client that one has ended.
-    async fn free(&self, key: &ProjectKey) -> Result<(), Refusal> {
+    async fn free(&self, key: &ProjectKey) -> Result<(), ControlRefusal> {
         let until = self.core.now() + LATE;
         loop {
             let (_, record) = self.find(key.as_str())?;
@@ -204,7 +205,7 @@ impl Control {
                 return Ok(());
             }
             if registered > 0 || self.core.now() >= until {
-                return Err(Refusal::building(registered.max(running)));
+                return Err(ControlRefusal::building(registered.max(running)));
             }
             sleep(LOOK).await;
         }
@@ -235,25 +236,25 @@ impl Control {
 
 impl Control {
     /// Stops a daemon that has no room to prune, and removes its whole cache.
-    async fn remove_idle(&self, key: &ProjectKey) -> Result<Json<Pruned>, Refusal> {
+    async fn remove_idle(&self, key: &ProjectKey) -> Result<Json<Pruned>, ControlRefusal> {
         self.free(key).await?;
         if self.core.writer.submit(key.as_str(), Change::Rest { cut: false }).await? == Outcome::StillWanted {
-            return Err(Refusal::building(self.builds(&self.find(key.as_str())?.1).0));
+            return Err(ControlRefusal::building(self.builds(&self.find(key.as_str())?.1).0));
         }
         let Ok(_cache) = timeout(ENDED, self.core.caches.take(key.as_str())).await else {
             let why = "the disk is full, and the daemon has not ended yet: try again";
-            return Err(Refusal::Failed(why.to_owned()));
+            return Err(ControlRefusal::Failed(why.to_owned()));
         };
         self.core.clear(key.as_str()).await;
         let removed = self.core.storage.remove(&self.core.common.layout.cache(key.as_str())).await;
-        removed.map_err(|error| Refusal::Failed(error.to_string()))?;
+        removed.map_err(|error| ControlRefusal::Failed(error.to_string()))?;
         Ok(Json(Pruned { bytes: None, removed: true }))
     }
 }
 
-async fn project(State(control): Shared, Segment(key): Segment<String>) -> Result<Response, Refusal> {
+async fn project(State(control): Shared, Segment(key): Segment<String>) -> Result<Response, ControlRefusal> {
     let (key, _) = control.find(&key)?;
-    let detail = control.farm.project(&key).ok_or_else(|| Refusal::Unknown(key.to_string()))?;
+    let detail = control.farm.project(&key).ok_or_else(|| ControlRefusal::Unknown(key.to_string()))?;
     Ok(Json(detail).into_response())
 }
 
@@ -276,14 +277,14 @@ async fn stop(
     State(control): Shared,
     Segment(key): Segment<String>,
     Query(Manner { cut, .. }): Query<Manner>,
-) -> Result<Json<Stopped>, Refusal> {
+) -> Result<Json<Stopped>, ControlRefusal> {
     let (key, _) = control.find(&key)?;
     if !cut {
         control.free(&key).await?;
     }
     let core = &control.core;
     if core.writer.submit(key.as_str(), Change::Rest { cut }).await? == Outcome::StillWanted {
-        return Err(Refusal::building(control.builds(&control.find(key.as_str())?.1).0));
+        return Err(ControlRefusal::building(control.builds(&control.find(key.as_str())?.1).0));
     }
     if cut {
         // Cut only after its builds are forgotten, or they would start it again.
@@ -309,7 +310,7 @@ async fn remove(
     State(control): Shared,
     Segment(key): Segment<String>,
     Query(Manner { cut, within }): Query<Manner>,
-) -> Result<StatusCode, Refusal> {
+) -> Result<StatusCode, ControlRefusal> {
     let (key, _) = control.find(&key)?;
     match cut {
         true => control.core.cut(key.as_str()),
@@ -326,12 +327,12 @@ async fn remove(
     let gone = timeout(Duration::from_secs(within), gone).await.is_ok();
     core.uncut(key.as_str());
     match core.storage.left(&layout.cache(key.as_str())) {
-        Some(why) => Err(Refusal::Failed(format!(
+        Some(why) => Err(ControlRefusal::Failed(format!(
             "the project is removed, but not all of its cache, which is tried again every {} s: {why}",
             storage::AGAIN.as_secs()
         ))),
         None if gone => Ok(StatusCode::OK),
-        None => Err(Refusal::Failed(format!(
+        None => Err(ControlRefusal::Failed(format!(
             "the project is removed, but not yet its cache: that has taken {within} s and goes on"
         ))),
     }
@@ -345,7 +346,7 @@ pub struct Accepted {
 }
 
 /// Forgets which repository a project was pinned to: the next that has its name gets it.
-async fn accept(State(control): Shared, Segment(key): Segment<String>) -> Result<Json<Accepted>, Refusal> {
+async fn accept(State(control): Shared, Segment(key): Segment<String>) -> Result<Json<Accepted>, ControlRefusal> {
     let (key, _) = control.find(&key)?;
     let outcome = control.core.writer.submit(key.as_str(), Change::Unpin).await?;
     Ok(Json(Accepted { pinned: outcome == Outcome::Done }))
@@ -365,16 +366,16 @@ const PRUNE: Duration = Duration::from_secs(600);
 
 /// Empties a cache: by BuildKit, which leaves what builds use, where a daemon
 /// runs; whole, where none does.
-async fn prune(State(control): Shared, Segment(key): Segment<String>) -> Result<Json<Pruned>, Refusal> {
+async fn prune(State(control): Shared, Segment(key): Segment<String>) -> Result<Json<Pruned>, ControlRefusal> {
     let (key, _) = control.find(&key)?;
     let core = &control.core;
     if let Some(_cache) = core.caches.try_take(key.as_str()) {
         core.clear(key.as_str()).await;
         let removed = core.storage.remove(&core.common.layout.cache(key.as_str())).await;
-        removed.map_err(|error| Refusal::Failed(error.to_string()))?;
+        removed.map_err(|error| ControlRefusal::Failed(error.to_string()))?;
         return Ok(Json(Pruned { bytes: None, removed: true }));
     }
-    let daemon = core.common.client(key.as_str()).map_err(Refusal::Failed)?;
+    let daemon = core.common.client(key.as_str()).map_err(ControlRefusal::Failed)?;
     let mut pruned = daemon.prune(None, PRUNE).await;
     // BuildKit writes even to prune.
     if matches!(&pruned, Err(error) if error.lacks_room()) && core.disk.give_reserve() {
@@ -383,6 +384,6 @@ async fn prune(State(control): Shared, Segment(key): Segment<String>) -> Result<
     match pruned {
         Ok(pruned) => Ok(Json(Pruned { bytes: Some(pruned.bytes), removed: false })),
         Err(error) if error.lacks_room() => control.remove_idle(&key).await,
-        Err(error) => Err(Refusal::Failed(error.to_string())),
+        Err(error) => Err(ControlRefusal::Failed(error.to_string())),
     }
 }

@@ -23,7 +23,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::budget::ready;
-use super::record::Record;
+use super::record::StoredProject;
 use super::shared::Core;
 use super::writer::Change;
 use crate::companion::prune::Volume;
@@ -251,7 +251,7 @@ async fn enough(core: &Core, building: bool, wait: Duration) -> bool {
 
 fn cache(
     core: &Core,
-    record: &Record,
+    record: &StoredProject,
     spent: &HashMap<String, (Option<Timestamp>, Instant)>,
     own: Option<&str>,
 ) -> Cache {

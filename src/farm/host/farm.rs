@@ -9,12 +9,12 @@ use bko_core::arch::Arch;
 use bko_farm_core::api::{BuildProjectSpec, S3CachePolicy, SecurityProfile, Tier};
 use bko_farm_core::health::DaemonState;
 use bko_farm_core::key::{Project, ProjectKey, RepositoryIds};
-use bko_farm_core::observation::{Link, Told};
+use bko_farm_core::observation::{CompanionReport, Link};
 use bko_farm_core::project::{self, Known};
 use bko_farm_core::provisioner::project::{BuildKit, Detail, Owner, Page, Selection};
 use bko_farm_core::provisioner::{BuildId, ProvisionError, Provisioner, Released};
 use bko_farm_core::status_ops::{Operation, Outcome};
-use bko_farm_core::tenancy::{self, Denied};
+use bko_farm_core::tenancy::{self, TenancyRefusal};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::ResourceRequirements;
 use tokio::time::{Instant, timeout_at};
@@ -109,7 +109,7 @@ impl Farm {
         let there = &record.project;
         let checked = tenancy::check(project, there);
         let ids = checked.and_then(|()| tenancy::merged(project.ids.as_ref(), &there.metadata, key.as_str()));
-        ids.map_err(|denied: Denied| {
+        ids.map_err(|denied: TenancyRefusal| {
             tracing::warn!(
                 project.key = key.as_str(),
                 repo = project.repo.as_str(),
@@ -262,9 +262,9 @@ impl Provisioner for Farm {
 }
 
 /// What a daemon says of itself, as a companion would.
-fn told(live: &Live) -> Option<Told> {
+fn told(live: &Live) -> Option<CompanionReport> {
     let seen = live.observation.as_ref()?.borrow().clone();
-    Some(Told {
+    Some(CompanionReport {
         active: (seen.link == Link::Answering).then_some(seen.active),
         finished: seen.finished,
         cache: live.cache,

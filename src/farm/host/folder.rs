@@ -121,7 +121,7 @@ impl FolderError {
 
 /// What is known of a folder, or of an entry of it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Entry {
+struct FileFacts {
     path: PathBuf,
     owner: u32,
     mode: u32,
@@ -135,7 +135,7 @@ enum Kind {
     Other,
 }
 
-impl Entry {
+impl FileFacts {
     fn new(path: PathBuf, metadata: &Metadata) -> Self {
         let kind = match metadata.file_type() {
             kind if kind.is_file() => Kind::File,
@@ -160,13 +160,13 @@ const MARKS: [&str; 3] = ["state.redb", "journal", "token"];
 
 /// What has to be done with a folder before it is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Verdict {
+enum FolderAction {
     Keep,
     Close,
 }
 
 /// Judges a folder. `held` lists its entries and some of theirs.
-fn judge(folder: &Entry, held: &[Entry], user: u32) -> Result<Verdict, FolderError> {
+fn judge(folder: &FileFacts, held: &[FileFacts], user: u32) -> Result<FolderAction, FolderError> {
     let (path, mode) = (folder.path.clone(), folder.mode);
     if folder.owner != user {
         return Err(FolderError::Owner { folder: path, owner: folder.owner, user });
@@ -187,18 +187,18 @@ fn judge(folder: &Entry, held: &[Entry], user: u32) -> Result<Verdict, FolderErr
         return Err(FolderError::Foreign { entry: entry.path.clone(), owner: entry.owner, user });
     }
     // If no other user can enter the folder, the modes inside do not matter.
-    let writable = |entry: &&&Entry| entry.kind != Kind::Other && entry.mode & 0o022 != 0;
+    let writable = |entry: &&&FileFacts| entry.kind != Kind::Other && entry.mode & 0o022 != 0;
     if let Some(entry) = held.iter().find(writable).filter(|_| others) {
         return Err(FolderError::Writable { entry: entry.path.clone(), mode: entry.mode });
     }
-    Ok(if others { Verdict::Close } else { Verdict::Keep })
+    Ok(if others { FolderAction::Close } else { FolderAction::Keep })
 }
 
 /// The id that unmapped owners have inside a user namespace.
 const UNKNOWN: u32 = 65_534;
 
 /// Why others could exchange what is below a folder.
-fn exchangeable(folder: &Entry, user: u32) -> Option<String> {
+fn exchangeable(folder: &FileFacts, user: u32) -> Option<String> {
     if folder.mode & 0o1002 == 0o002 {
         return Some(format!("which everybody may write to (mode {:04o})", folder.mode));
     }
@@ -229,8 +229,8 @@ pub(super) fn take(root: &Path, user: u32) -> Result<(), FolderError> {
     if !metadata.is_dir() {
         return Err(io(io::ErrorKind::NotADirectory.into()));
     }
-    let folder = Entry::new(root.to_owned(), &metadata);
-    if judge(&folder, &held(root).map_err(io)?, user)? == Verdict::Close {
+    let folder = FileFacts::new(root.to_owned(), &metadata);
+    if judge(&folder, &held(root).map_err(io)?, user)? == FolderAction::Close {
         fs::set_permissions(root, Permissions::from_mode(0o700)).map_err(io)?;
         // Check again: entries may have appeared before the folder was closed.
         judge(&folder, &held(root).map_err(io)?, user)?;
@@ -251,7 +251,7 @@ fn above(root: &Path, user: u32) -> Result<(), FolderError> {
     let behind = behind.as_deref().unwrap_or(&real);
     for folder in there.ancestors().chain(real.ancestors()).chain(behind.ancestors()) {
         let metadata = fs::metadata(folder).map_err(|error| FolderError::Io(folder.to_owned(), error))?;
-        if let Some(why) = exchangeable(&Entry::new(folder.to_owned(), &metadata), user) {
+        if let Some(why) = exchangeable(&FileFacts::new(folder.to_owned(), &metadata), user) {
             return Err(FolderError::Above { folder: folder.to_owned(), why });
         }
     }
@@ -259,7 +259,7 @@ fn above(root: &Path, user: u32) -> Result<(), FolderError> {
 }
 
 /// Everything in the folder, and what is used of what that holds: programs, certificates, daemons and caches.
-fn held(root: &Path) -> io::Result<Vec<Entry>> {
+fn held(root: &Path) -> io::Result<Vec<FileFacts>> {
     let mut all = entries(root)?;
     for (name, levels) in [("bin", 1), ("certs", 2), ("daemons", 1), ("caches", 1), ("download", 1)] {
         let mut folders = vec![root.join(name)];
@@ -275,11 +275,11 @@ fn held(root: &Path) -> io::Result<Vec<Entry>> {
     Ok(all)
 }
 
-fn entries(folder: &Path) -> io::Result<Vec<Entry>> {
+fn entries(folder: &Path) -> io::Result<Vec<FileFacts>> {
     fs::read_dir(folder)?
         .map(|entry| {
             let entry = entry?;
-            Ok(Entry::new(entry.path(), &entry.metadata()?))
+            Ok(FileFacts::new(entry.path(), &entry.metadata()?))
         })
         .collect()
 }
@@ -289,8 +289,8 @@ fn entries(folder: &Path) -> io::Result<Vec<Entry>> {
 mod tests {
     use super::*;
 
-    fn entry(path: &str, owner: u32, mode: u32, kind: Kind) -> Entry {
-        Entry { path: path.into(), owner, mode, kind }
+    fn entry(path: &str, owner: u32, mode: u32, kind: Kind) -> FileFacts {
+        FileFacts { path: path.into(), owner, mode, kind }
     }
 
     #[test]
@@ -301,7 +301,7 @@ mod tests {
         let lost = entry("/s/lost+found", 0, 0o700, Kind::Folder);
         let loose = entry("/s/bin", 7, 0o777, Kind::Folder);
         let other = entry("/s/www", 7, 0o755, Kind::Folder);
-        let verdict = |mode: u32, held: &[&Entry]| {
+        let verdict = |mode: u32, held: &[&FileFacts]| {
             let held: Vec<_> = held.iter().map(|entry| (*entry).clone()).collect();
             match judge(&entry("/s", 7, mode, Kind::Folder), &held, 7) {
                 Ok(verdict) => format!("{verdict:?}"),

@@ -7,11 +7,11 @@ use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, Weak};
 
 use bko_farm_core::health::DaemonState;
-use bko_farm_core::observation::Observation;
+use bko_farm_core::observation::DaemonObservation;
 use bko_farm_core::provisioner::project::CacheRoom;
 use tokio::sync::{Notify, mpsc, watch};
 
-use super::record::Record;
+use super::record::StoredProject;
 
 /// A daemon that is not at zero.
 #[derive(Clone, Debug)]
@@ -19,7 +19,7 @@ pub struct Live {
     /// Whether it takes builds.
     pub state: DaemonState,
     /// What it says of its builds; none before its process answers.
-    pub observation: Option<watch::Receiver<Observation>>,
+    pub observation: Option<watch::Receiver<DaemonObservation>>,
     /// Room in its cache, when it was last looked at.
     pub cache: Option<CacheRoom>,
 }
@@ -27,7 +27,7 @@ pub struct Live {
 /// The current state of the farm.
 #[derive(Debug)]
 pub struct Index {
-    records: RwLock<HashMap<String, Arc<Record>>>,
+    records: RwLock<HashMap<String, Arc<StoredProject>>>,
     live: RwLock<HashMap<String, Live>>,
     waiters: Mutex<HashMap<String, Weak<Notify>>>,
     /// Removals whose daemons and caches are still there, by key; a project of that name may be there again.
@@ -38,7 +38,7 @@ pub struct Index {
 
 impl Index {
     /// With the records that the store has. The receiver hears of every change.
-    pub fn new(records: HashMap<String, Arc<Record>>) -> (Arc<Self>, mpsc::UnboundedReceiver<String>) {
+    pub fn new(records: HashMap<String, Arc<StoredProject>>) -> (Arc<Self>, mpsc::UnboundedReceiver<String>) {
         let (changes, receiver) = mpsc::unbounded_channel();
         let index = Self {
             records: RwLock::new(records),
@@ -50,17 +50,17 @@ impl Index {
         (Arc::new(index), receiver)
     }
 
-    fn records(&self) -> RwLockReadGuard<'_, HashMap<String, Arc<Record>>> {
+    fn records(&self) -> RwLockReadGuard<'_, HashMap<String, Arc<StoredProject>>> {
         self.records.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// One project.
-    pub fn get(&self, key: &str) -> Option<Arc<Record>> {
+    pub fn get(&self, key: &str) -> Option<Arc<StoredProject>> {
         self.records().get(key).cloned()
     }
 
     /// All projects.
-    pub fn all(&self) -> Vec<Arc<Record>> {
+    pub fn all(&self) -> Vec<Arc<StoredProject>> {
         self.records().values().cloned().collect()
     }
 
@@ -84,7 +84,7 @@ impl Index {
     }
 
     /// Publishes the changes and removals that the writer has persisted.
-    pub(super) fn publish(&self, changes: Vec<(String, Option<Arc<Record>>)>, removed: Vec<String>) {
+    pub(super) fn publish(&self, changes: Vec<(String, Option<Arc<StoredProject>>)>, removed: Vec<String>) {
         {
             let mut removals = self.removals.lock().unwrap_or_else(PoisonError::into_inner);
             removed.into_iter().for_each(|key| *removals.entry(key).or_default() += 1);

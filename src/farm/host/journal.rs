@@ -15,11 +15,12 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::files;
-use super::record::Record;
+use super::record::StoredProject;
 
 /// One change: the record as it is now; none when it is gone.
 #[derive(Debug, Serialize, Deserialize)]
-pub struct Entry<R = Record> {
+#[serde(expecting = "struct Entry")]
+pub struct JournalEntry<R = StoredProject> {
     /// The version of the base that it follows. Entries for an older base are ignored.
     pub base: u64,
     /// The project.
@@ -51,7 +52,7 @@ impl Journal {
     ///
     /// # Errors
     /// An error of the operating system.
-    pub fn open(path: &Path) -> io::Result<(Self, Vec<Entry>)> {
+    pub fn open(path: &Path) -> io::Result<(Self, Vec<JournalEntry>)> {
         let mut file = files::open(path, OpenOptions::new().read(true).write(true))?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes)?;
@@ -71,7 +72,7 @@ impl Journal {
     ///
     /// # Errors
     /// The operating system's; nothing was appended then.
-    pub fn append<R: Serialize>(&mut self, entries: &[Entry<R>]) -> io::Result<()> {
+    pub fn append<R: Serialize>(&mut self, entries: &[JournalEntry<R>]) -> io::Result<()> {
         if self.broken {
             return Err(io::Error::other("an earlier write was cut and could not be taken back"));
         }
@@ -126,7 +127,7 @@ impl Journal {
 }
 
 /// The entries that are whole, and where they end.
-fn read(bytes: &[u8]) -> (Vec<Entry>, usize) {
+fn read(bytes: &[u8]) -> (Vec<JournalEntry>, usize) {
     let (mut entries, mut end) = (Vec::new(), 0);
     while let Some((entry, length)) = first(&bytes[end..]) {
         entries.push(entry);
@@ -135,7 +136,7 @@ fn read(bytes: &[u8]) -> (Vec<Entry>, usize) {
     (entries, end)
 }
 
-fn first(bytes: &[u8]) -> Option<(Entry, usize)> {
+fn first(bytes: &[u8]) -> Option<(JournalEntry, usize)> {
     let length = u32::from_le_bytes(bytes.get(..4)?.try_into().ok()?) as usize;
     let json = bytes.get(HEAD..HEAD.checked_add(length)?)?;
     if Sha256::digest(json)[..8] != bytes[4..HEAD] {
@@ -150,11 +151,11 @@ mod tests {
     use super::*;
     use crate::host::store::tests::record;
 
-    fn entry(key: &str) -> Entry {
-        Entry { base: 0, key: key.into(), record: Some(record(key)) }
+    fn entry(key: &str) -> JournalEntry {
+        JournalEntry { base: 0, key: key.into(), record: Some(record(key)) }
     }
 
-    fn keys(entries: &[Entry]) -> Vec<&str> {
+    fn keys(entries: &[JournalEntry]) -> Vec<&str> {
         entries.iter().map(|entry| entry.key.as_str()).collect()
     }
 
@@ -165,7 +166,7 @@ mod tests {
         let (mut journal, _) = Journal::open(&path).unwrap();
         journal.append(&[entry("p1")]).unwrap();
         let first = journal.end as usize;
-        journal.append(&[entry("p2"), Entry { base: 0, key: "p1".into(), record: None }]).unwrap();
+        journal.append(&[entry("p2"), JournalEntry { base: 0, key: "p1".into(), record: None }]).unwrap();
         let bytes = std::fs::read(&path).unwrap();
         assert_eq!(keys(&read(&bytes).0), ["p1", "p2", "p1"]);
         for cut in 0..bytes.len() {

@@ -80,7 +80,7 @@ pub fn strays(folder: &Path) -> Vec<ProcessId> {
     // Steps of root's daemons share our user namespace. In any other, a user could fake a step's root.
     let namespace = |pid: &str| std::fs::read_link(format!("/proc/{pid}/ns/user")).ok();
     let own = namespace("self").filter(|_| rustix::process::geteuid().is_root());
-    let roots = |seen: &procfs::Seen| {
+    let roots = |seen: &procfs::ProcessInfo| {
         if own.is_some() && namespace(&seen.id.pid.to_string()) != own {
             return false;
         }

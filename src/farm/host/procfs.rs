@@ -8,7 +8,7 @@ use super::record::ProcessId;
 
 /// One process.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Seen {
+pub struct ProcessInfo {
     /// The process's id and start time.
     pub id: ProcessId,
     /// Its parent.
@@ -21,7 +21,7 @@ pub struct Seen {
     pub arguments: Vec<String>,
 }
 
-impl Seen {
+impl ProcessInfo {
     /// What follows `--config` on its command line.
     pub fn configuration(&self) -> Option<&str> {
         let flag = self.arguments.iter().position(|argument| argument == "--config")?;
@@ -30,11 +30,11 @@ impl Seen {
 }
 
 /// Reads `/proc/<pid>/stat`. The name, in parentheses, may hold anything.
-fn stat(text: &str, arguments: &[u8]) -> Option<Seen> {
+fn stat(text: &str, arguments: &[u8]) -> Option<ProcessInfo> {
     let (pid, rest) = text.split_once(' ')?;
     let fields: Vec<_> = rest.get(rest.rfind(')')? + 1..)?.split_ascii_whitespace().collect();
     let arguments = arguments.split(|byte| *byte == 0).map(|a| String::from_utf8_lossy(a).into_owned());
-    Some(Seen {
+    Some(ProcessInfo {
         id: ProcessId { pid: pid.parse().ok()?, started: fields.get(19)?.parse().ok()? },
         parent: fields.get(1)?.parse().ok()?,
         group: fields.get(2)?.parse().ok()?,
@@ -44,7 +44,7 @@ fn stat(text: &str, arguments: &[u8]) -> Option<Seen> {
 }
 
 /// One process, if it is there.
-pub fn one(pid: u32) -> Option<Seen> {
+pub fn one(pid: u32) -> Option<ProcessInfo> {
     let text = std::fs::read(format!("/proc/{pid}/stat")).ok()?;
     let arguments = std::fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
     stat(&String::from_utf8_lossy(&text), &arguments)
@@ -79,13 +79,13 @@ pub fn file(path: &Path) -> Option<(u64, u64)> {
 }
 
 /// Every process that can be seen.
-pub fn all() -> Vec<Seen> {
+pub fn all() -> Vec<ProcessInfo> {
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     entries.filter_map(|entry| one(entry.file_name().to_str()?.parse().ok()?)).collect()
 }
 
 /// A process's children, their children and so on.
-pub fn descendants(of: u32, all: &[Seen]) -> Vec<ProcessId> {
+pub fn descendants(of: u32, all: &[ProcessInfo]) -> Vec<ProcessId> {
     let (mut found, mut parents) = (Vec::new(), vec![of]);
     while let Some(parent) = parents.pop() {
         for child in all.iter().filter(|seen| seen.parent == parent && seen.id.pid != parent) {

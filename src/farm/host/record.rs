@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 /// A project, and what it has on this host.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Record {
+#[serde(expecting = "struct Record")]
+pub struct StoredProject {
     /// The same value as in a cluster.
     pub project: BuildProject,
     /// Where it is reached, and its daemon listens. Never changes.
@@ -31,7 +32,7 @@ pub struct ProcessId {
     pub started: u64,
 }
 
-impl Record {
+impl StoredProject {
     /// A project that begins now.
     pub fn new(key: &str, spec: BuildProjectSpec, address: Ipv4Addr, now: Timestamp) -> Self {
         let mut project = BuildProject::new(key, spec);
@@ -66,7 +67,7 @@ mod tests {
     fn times_that_are_yet_to_come_are_taken_for_now() {
         let at = |second| Timestamp::from_second(second).unwrap();
         let spec = project("p1", &[], None).spec;
-        let mut record = Record::new("p1", spec, [127, 1, 2, 3].into(), at(50));
+        let mut record = StoredProject::new("p1", spec, [127, 1, 2, 3].into(), at(50));
         let status = record.project.status.get_or_insert_default();
         status.recent_build_times = vec![Time(at(40)), Time(at(99))];
         (status.last_build_time, status.wake_until) = (Some(Time(at(99))), Some(Time(at(110))));

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use super::layout::Layout;
-use super::procfs::{Identity, Seen};
+use super::procfs::{Identity, ProcessInfo};
 use super::record::ProcessId;
 
 /// What was found.
@@ -45,12 +45,12 @@ impl Owner {
 pub fn sort(
     layout: &Layout,
     recorded: &HashMap<String, Option<ProcessId>>,
-    all: &[Seen],
-    is_ours: impl Fn(&Seen, bool) -> bool,
+    all: &[ProcessInfo],
+    is_ours: impl Fn(&ProcessInfo, bool) -> bool,
 ) -> Found {
     let claims =
         all.iter().filter(|seen| !seen.ended).filter_map(|seen| Some((layout.owner(seen.configuration()?)?, seen)));
-    let noted = |key: &str, seen: &Seen| recorded.get(key) == Some(&Some(seen.id));
+    let noted = |key: &str, seen: &ProcessInfo| recorded.get(key) == Some(&Some(seen.id));
     let (ours, strangers): (Vec<_>, Vec<_>) = claims.partition(|(key, seen)| is_ours(seen, noted(key, seen)));
     let pids: HashSet<_> = ours.iter().map(|(_, seen)| seen.id.pid).collect();
     let mut first: Vec<_> = ours.into_iter().filter(|(_, seen)| !pids.contains(&seen.parent)).collect();
@@ -70,10 +70,10 @@ pub fn sort(
 mod tests {
     use super::*;
 
-    fn seen(pid: u32, parent: u32, key: &str, started: u64) -> Seen {
+    fn seen(pid: u32, parent: u32, key: &str, started: u64) -> ProcessInfo {
         let config = format!("/s/daemons/{key}/buildkitd.toml");
         let arguments = ["buildkitd", "--config", &config].map(str::to_owned).to_vec();
-        Seen { id: ProcessId { pid, started }, parent, group: pid, ended: false, arguments }
+        ProcessInfo { id: ProcessId { pid, started }, parent, group: pid, ended: false, arguments }
     }
 
     #[test]
@@ -90,11 +90,11 @@ mod tests {
             seen(21, 1, "p2", 101),
             // Of a project that nobody knows, of another farm, and one that has ended.
             seen(30, 1, "p3", 100),
-            Seen {
+            ProcessInfo {
                 arguments: vec!["buildkitd".into(), "--config".into(), "/t/daemons/p1/buildkitd.toml".into()],
                 ..seen(40, 1, "p1", 100)
             },
-            Seen { ended: true, ..seen(50, 1, "p4", 100) },
+            ProcessInfo { ended: true, ..seen(50, 1, "p4", 100) },
             // Older than the daemon that it pretends to be.
             seen(60, 1, "p1", 1),
         ];

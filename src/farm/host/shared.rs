@@ -16,7 +16,7 @@ use super::certificates::Certificates;
 use super::configuration::Common;
 use super::disk::Disk;
 use super::index::Index;
-use super::record::Record;
+use super::record::StoredProject;
 use super::runtime::Runtime;
 use super::storage::Storage;
 use super::writer::Writer;
@@ -59,7 +59,7 @@ pub struct Core {
     /// Cancelled to end the farm at once, cutting builds.
     pub cutting: CancellationToken,
     /// A lock per cache, held by its daemon or during a copy.
-    pub caches: Caches,
+    pub caches: CacheLocks,
     /// Daemons to stop despite running builds, each with the time it stopped, once it has.
     pub cuts: Mutex<HashMap<String, Option<Instant>>>,
     /// Whether untrusted builds run beside others, with nothing but a process between them.
@@ -68,7 +68,7 @@ pub struct Core {
 
 impl Core {
     /// Where the daemon of a project listens.
-    pub fn backend(&self, record: &Record) -> SocketAddr {
+    pub fn backend(&self, record: &StoredProject) -> SocketAddr {
         SocketAddr::new(record.address.into(), self.common.port)
     }
 
@@ -78,7 +78,7 @@ impl Core {
     }
 
     /// Where clients reach the daemon of a project.
-    pub fn endpoint_of(&self, record: &Record) -> String {
+    pub fn endpoint_of(&self, record: &StoredProject) -> String {
         match (&self.settings.gateway, record.project.spec.key.parse::<ProjectKey>()) {
             (Some((domain, port)), Ok(key)) => key.gateway_endpoint(domain, *port),
             _ => format!("tcp://{}:{}", record.address, self.settings.port),
@@ -86,7 +86,7 @@ impl Core {
     }
 
     /// Tells the gateway where a daemon is, and whether it takes new clients.
-    pub fn announce(&self, key: &ProjectKey, record: &Record, state: Announced) {
+    pub fn announce(&self, key: &ProjectKey, record: &StoredProject, state: Announced) {
         let address = vec![self.backend(record)];
         let backend = match state {
             Announced::Ready => Backend { ready: address, terminating: vec![] },
@@ -157,9 +157,9 @@ pub enum Announced {
 
 /// One user at a time for each cache.
 #[derive(Debug, Default)]
-pub struct Caches(Mutex<HashMap<String, Weak<tokio::sync::Mutex<()>>>>);
+pub struct CacheLocks(Mutex<HashMap<String, Weak<tokio::sync::Mutex<()>>>>);
 
-impl Caches {
+impl CacheLocks {
     fn of(&self, key: &str) -> Arc<tokio::sync::Mutex<()>> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|_, lock| lock.strong_count() > 0);
@@ -193,7 +193,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_cache_has_one_user() {
-        let caches = Caches::default();
+        let caches = CacheLocks::default();
         let user = caches.take("p1").await;
         assert!(caches.try_take("p1").is_none() && caches.try_take("p2").is_some());
         drop(user);

@@ -13,9 +13,9 @@ use std::time::{Duration, Instant};
 use redb::{Database, DatabaseError, ReadableDatabase, ReadableTable, StorageError, TableDefinition};
 
 use super::files;
-use super::journal::{Entry, Journal};
+use super::journal::{Journal, JournalEntry};
 use super::layout::Layout;
-use super::record::Record;
+use super::record::StoredProject;
 
 const PROJECTS: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("projects");
 const META: TableDefinition<'_, &str, u64> = TableDefinition::new("meta");
@@ -83,26 +83,26 @@ pub struct Store {
     journal: Journal,
     journal_path: PathBuf,
     /// Changes that are not in the base yet.
-    pending: HashMap<String, Option<Arc<Record>>>,
+    pending: HashMap<String, Option<Arc<StoredProject>>>,
     folded: Instant,
 }
 
 /// A record as it is now; none when it is gone.
-pub type Change = (String, Option<Arc<Record>>);
+pub type Change = (String, Option<Arc<StoredProject>>);
 
 impl Store {
     /// Opens the store of a state folder that exists, and reads it.
     ///
     /// # Errors
     /// See [`StoreError`].
-    pub fn open(layout: &Layout) -> Result<(Self, HashMap<String, Arc<Record>>), StoreError> {
+    pub fn open(layout: &Layout) -> Result<(Self, HashMap<String, Arc<StoredProject>>), StoreError> {
         let (base_path, journal_path) = (layout.store(), layout.journal());
         let base = open(&base_path)?;
         let (mut records, version) = read(&base, &base_path)?;
         let io = |source| StoreError::Io { path: journal_path.clone(), source };
         let (journal, entries) = Journal::open(&journal_path).map_err(io)?;
         let mut pending = HashMap::new();
-        for Entry { key, record, .. } in entries.into_iter().filter(|entry| entry.base == version) {
+        for JournalEntry { key, record, .. } in entries.into_iter().filter(|entry| entry.base == version) {
             let record = record.map(Arc::new);
             match &record {
                 Some(record) => records.insert(key.clone(), record.clone()),
@@ -123,7 +123,7 @@ impl Store {
     /// [`StoreError::Io`].
     pub fn write(&mut self, changes: &[Change]) -> Result<(), StoreError> {
         let base = self.version;
-        let entry = |(key, record): &Change| Entry { base, key: key.clone(), record: record.clone() };
+        let entry = |(key, record): &Change| JournalEntry { base, key: key.clone(), record: record.clone() };
         let entries: Vec<_> = changes.iter().map(entry).collect();
         let path = &self.journal_path;
         self.journal.append(&entries).map_err(|source| StoreError::Io { path: path.clone(), source })?;
@@ -170,7 +170,7 @@ fn open(path: &Path) -> Result<Database, StoreError> {
     })
 }
 
-fn read(base: &Database, path: &Path) -> Result<(HashMap<String, Arc<Record>>, u64), StoreError> {
+fn read(base: &Database, path: &Path) -> Result<(HashMap<String, Arc<StoredProject>>, u64), StoreError> {
     let mut records = HashMap::new();
     let mut unreadable = HashSet::new();
     let read = || -> Result<u64, redb::Error> {
@@ -197,7 +197,11 @@ fn read(base: &Database, path: &Path) -> Result<(HashMap<String, Arc<Record>>, u
     }
 }
 
-fn commit(base: &Database, version: u64, changes: &HashMap<String, Option<Arc<Record>>>) -> Result<(), redb::Error> {
+fn commit(
+    base: &Database,
+    version: u64,
+    changes: &HashMap<String, Option<Arc<StoredProject>>>,
+) -> Result<(), redb::Error> {
     let transaction = base.begin_write()?;
     transaction.open_table(META)?.insert(VERSION, version)?;
     {

@@ -14,11 +14,11 @@ mod start;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_farm_core::activity::{Busy, Observations};
+use bko_farm_core::activity::{Busy, PollHistory};
 use bko_farm_core::health::DaemonState;
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::lifecycle::{self, Want};
-use bko_farm_core::roll::{self, Cause, Roll, Seen};
+use bko_farm_core::roll::{self, Cause, Roll, RollFacts};
 use bko_farm_core::status::{Facts, Report};
 use bko_farm_core::status_ops::{Closing, Ended, Operation, Outcome};
 use jiff::Timestamp;
@@ -26,7 +26,7 @@ use tokio::time::{Instant, sleep};
 
 use super::index::Live;
 use super::process::{Exit, Process};
-use super::record::Record;
+use super::record::StoredProject;
 use super::shared::{Announced, Core, instant};
 use super::writer::{Change, WriteError};
 pub use all::Keepers;
@@ -60,7 +60,7 @@ struct Keeper {
     failures: u32,
     not_before: Option<Instant>,
     /// What was seen of its builds and streams, and what was last said of them.
-    observed: Option<Observations>,
+    observed: Option<PollHistory>,
     told: Option<std::mem::Discriminant<Busy>>,
     /// Since when a changed configuration waits.
     held_since: Option<Timestamp>,
@@ -150,7 +150,7 @@ impl Keeper {
     }
 
     /// A daemon that is wanted and runs.
-    async fn hold(&mut self, record: &Record, now: Timestamp) -> Result<Next, WriteError> {
+    async fn hold(&mut self, record: &StoredProject, now: Timestamp) -> Result<Next, WriteError> {
         if record.project.status_or_default().gate.closed {
             self.reopen(record).await?;
         }
@@ -170,7 +170,7 @@ impl Keeper {
     }
 
     /// Whether the daemon runs as it would be started now.
-    fn seen(&mut self, record: &Record, now: Timestamp) -> Seen {
+    fn seen(&mut self, record: &StoredProject, now: Timestamp) -> RollFacts {
         let looked = self.outdated.filter(|(at, _)| at.elapsed() < UPKEEP);
         let look = || {
             let current = self.running.as_ref().map(|running| running.fingerprint.as_str());
@@ -183,11 +183,11 @@ impl Keeper {
             .is_some();
         let held = (outdated && live).then(|| self.held_since.unwrap_or(now));
         self.held_since = held;
-        Seen { outdated, held_since: held, failed_since: None }
+        RollFacts { outdated, held_since: held, failed_since: None }
     }
 
     /// At zero, and nothing wants it.
-    async fn rest(&mut self, record: &Record, now: Timestamp) -> Result<Next, WriteError> {
+    async fn rest(&mut self, record: &StoredProject, now: Timestamp) -> Result<Next, WriteError> {
         if record.process.is_some() {
             self.core.writer.submit(self.key.as_str(), Change::Process(None)).await?;
         }
@@ -239,7 +239,7 @@ impl Keeper {
     }
 
     /// Publishes the daemon's state to the index and the gateway.
-    fn publish(&self, record: &Record, live: Option<Live>, announced: Announced) {
+    fn publish(&self, record: &StoredProject, live: Option<Live>, announced: Announced) {
         self.core.announce(&self.key, record, announced);
         let known = self.core.index.live(self.key.as_str());
         let same = match (&known, &live) {

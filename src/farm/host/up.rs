@@ -28,7 +28,7 @@ use super::fetch::Progress;
 use super::index::Index;
 use super::process::Process;
 use super::runtime::Runtime;
-use super::shared::{Caches, Core};
+use super::shared::{CacheLocks, Core};
 use super::storage::Storage;
 use super::store::Store;
 use super::writer::{Change, Writer};
@@ -79,7 +79,7 @@ pub async fn run(args: UpArgs, progress: Progress<'_>, greet: impl FnOnce(&Info,
         keep_snapshots: args.daemons.keep_snapshots,
         draining: CancellationToken::new(),
         cutting: CancellationToken::new(),
-        caches: Caches::default(),
+        caches: CacheLocks::default(),
         cuts: std::sync::Mutex::default(),
         unisolated_forks: args.daemons.allow_unisolated_forks,
     });
@@ -137,7 +137,8 @@ async fn recover(core: &Arc<Core>) -> Result<HashMap<String, Process>, UpError> 
     let programs = [Some(&programs.buildkitd), programs.rootlesskit.as_ref()].into_iter().flatten();
     let programs = programs.filter_map(|path| procfs::file(path)).collect();
     let owner = recovery::Owner { user: rustix::process::getuid().as_raw(), programs };
-    let is_ours = |seen: &procfs::Seen, noted| procfs::identity(seen.id).is_some_and(|who| owner.has(who, noted));
+    let is_ours =
+        |seen: &procfs::ProcessInfo, noted| procfs::identity(seen.id).is_some_and(|who| owner.has(who, noted));
     let found = recovery::sort(&core.common.layout, &recorded, &procfs::all(), is_ours);
     for stranger in &found.strangers {
         tracing::warn!(process.pid = stranger.pid, "left alone: it only looks like a daemon of this farm");

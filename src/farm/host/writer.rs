@@ -15,14 +15,14 @@ use bko_farm_core::key::{ProjectKey, Repo, RepositoryIds};
 use bko_farm_core::lifecycle;
 use bko_farm_core::settings::Settings;
 use bko_farm_core::status_ops::{self, Operation, Outcome};
-use bko_farm_core::tenancy::{self, Denied};
+use bko_farm_core::tenancy::{self, TenancyRefusal};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tokio::sync::oneshot;
 
 use super::address;
 use super::index::Index;
-use super::record::{ProcessId, Record};
+use super::record::{ProcessId, StoredProject};
 use super::store::{self, Store, StoreError};
 use crate::companion::reserve::Reserve;
 
@@ -70,18 +70,18 @@ pub enum WriteError {
     NoAddress,
     /// An ownership or quota rule refuses it.
     #[error(transparent)]
-    Denied(Denied),
+    Denied(TenancyRefusal),
     /// The farm is ending.
     #[error("the farm is ending")]
     Ended,
 }
 
-type Answer = Result<Outcome, WriteError>;
+type StoreWriteResult = Result<Outcome, WriteError>;
 
 struct Request {
     key: String,
     change: Change,
-    answer: oneshot::Sender<Answer>,
+    answer: oneshot::Sender<StoreWriteResult>,
 }
 
 /// Requests that go out in one write.
@@ -117,7 +117,7 @@ impl Writer {
     ///
     /// # Errors
     /// See [`WriteError`]; nothing has changed then.
-    pub async fn submit(&self, key: &str, change: Change) -> Answer {
+    pub async fn submit(&self, key: &str, change: Change) -> StoreWriteResult {
         let (answer, received) = oneshot::channel();
         {
             let requests = self.requests.lock().unwrap_or_else(PoisonError::into_inner);
@@ -147,7 +147,7 @@ struct Desk {
 }
 
 /// Records as they will be once the batch is written.
-type Draft = HashMap<String, Option<Arc<Record>>>;
+type Draft = HashMap<String, Option<Arc<StoredProject>>>;
 
 impl Desk {
     fn work(mut self, requests: &Receiver<Request>) {
@@ -221,7 +221,7 @@ impl Desk {
         }
     }
 
-    fn apply(&self, draft: &mut Draft, key: String, change: Change, now: Timestamp) -> Answer {
+    fn apply(&self, draft: &mut Draft, key: String, change: Change, now: Timestamp) -> StoreWriteResult {
         let known = draft.get(&key).cloned().unwrap_or_else(|| self.index.get(&key));
         let (next, outcome) = match (change, known) {
             (Change::Create(_), Some(_)) => return Ok(Outcome::Nothing),
@@ -229,7 +229,7 @@ impl Desk {
                 self.room(draft, &spec).map_err(WriteError::Denied)?;
                 let drafted = |a| draft.values().flatten().any(|record| record.address == a);
                 let address = address::choose(&key, |a| drafted(a) || self.index.takes(a));
-                let record = Record::new(&key, *spec, address.ok_or(WriteError::NoAddress)?, now);
+                let record = StoredProject::new(&key, *spec, address.ok_or(WriteError::NoAddress)?, now);
                 (Some(record), Outcome::Done)
             }
             (_, None) => return Err(WriteError::Gone),
@@ -252,7 +252,9 @@ impl Desk {
                 let had = tenancy::unpin(&mut record.project.metadata);
                 (Some(record), if had { Outcome::Done } else { Outcome::Nothing })
             }
-            (Change::Process(process), Some(known)) => (Some(Record { process, ..(*known).clone() }), Outcome::Done),
+            (Change::Process(process), Some(known)) => {
+                (Some(StoredProject { process, ..(*known).clone() }), Outcome::Done)
+            }
             (Change::Reap, Some(known)) if !lifecycle::reap(&known.project, &self.settings, now) => {
                 return Ok(Outcome::StillWanted);
             }
@@ -290,7 +292,7 @@ impl Desk {
 
 impl Desk {
     /// Whether its repository may have one project more.
-    fn room(&self, draft: &Draft, spec: &BuildProjectSpec) -> Result<(), Denied> {
+    fn room(&self, draft: &Draft, spec: &BuildProjectSpec) -> Result<(), TenancyRefusal> {
         let (Ok(key), Ok(repo)) = (spec.key.parse::<ProjectKey>(), Repo::normalize(&spec.repo)) else { return Ok(()) };
         let known = self.index.all();
         let drafted = draft.values().flatten();

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use bko_farm_core::identity::Refused;
+use bko_farm_core::identity::TokenRefusal;
 use bko_farm_core::key::ProjectKey;
-use bko_farm_core::provisioner::{BuildId, Denial, ProvisionError};
+use bko_farm_core::provisioner::{BuildId, ProvisionError, TenancyReason};
 use serde::Serialize;
 use utoipa::ToSchema;
 
@@ -36,7 +36,7 @@ const FAILED: Duration = Duration::from_secs(60);
 
 /// A request that did what it asked for.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(super) struct HttpAnswer {
     status: StatusCode,
     json: Option<String>,
     /// As the audit log calls it.
@@ -61,7 +61,7 @@ pub(super) struct Endpoint<'a> {
     ready: bool,
 }
 
-impl Answer {
+impl HttpAnswer {
     /// A build got its daemon.
     pub(super) fn routed(
         key: &ProjectKey,
@@ -69,19 +69,24 @@ impl Answer {
         endpoint: String,
         namespace: &str,
         verdict: &'static str,
-    ) -> Result<Self, Refusal> {
+    ) -> Result<Self, HttpRefusal> {
         let body = Endpoint { key, build_id: Some(build.reveal()), endpoint, namespace, ready: true };
         Self::json(StatusCode::OK, &body, verdict)
     }
 
     /// A daemon was woken.
-    pub(super) fn prewarmed(key: &ProjectKey, endpoint: String, namespace: &str, ready: bool) -> Result<Self, Refusal> {
+    pub(super) fn prewarmed(
+        key: &ProjectKey,
+        endpoint: String,
+        namespace: &str,
+        ready: bool,
+    ) -> Result<Self, HttpRefusal> {
         let body = Endpoint { key, build_id: None, endpoint, namespace, ready };
         Self::json(StatusCode::ACCEPTED, &body, "prewarmed")
     }
 
     /// The answer to a read.
-    pub(super) fn shown(body: &impl Serialize) -> Result<Self, Refusal> {
+    pub(super) fn shown(body: &impl Serialize) -> Result<Self, HttpRefusal> {
         Self::json(StatusCode::OK, body, "shown")
     }
 
@@ -90,8 +95,8 @@ impl Answer {
         Self { status: StatusCode::NO_CONTENT, json: None, verdict }
     }
 
-    fn json(status: StatusCode, body: &impl Serialize, verdict: &'static str) -> Result<Self, Refusal> {
-        let json = serde_json::to_string(body).map_err(|e| Refusal::internal(format!("write the answer: {e}")))?;
+    fn json(status: StatusCode, body: &impl Serialize, verdict: &'static str) -> Result<Self, HttpRefusal> {
+        let json = serde_json::to_string(body).map_err(|e| HttpRefusal::internal(format!("write the answer: {e}")))?;
         Ok(Self { status, json: Some(json + "\n"), verdict })
     }
 
@@ -101,7 +106,7 @@ impl Answer {
     }
 }
 
-impl IntoResponse for Answer {
+impl IntoResponse for HttpAnswer {
     fn into_response(self) -> Response {
         match self.json {
             Some(json) => (self.status, [(header::CONTENT_TYPE, "application/json")], json).into_response(),
@@ -112,13 +117,13 @@ impl IntoResponse for Answer {
 
 /// A request that did not do what it asked for: one line of text.
 #[derive(Debug)]
-pub(super) struct Refusal {
+pub(super) struct HttpRefusal {
     status: StatusCode,
     text: String,
     headers: Vec<(HeaderName, HeaderValue)>,
 }
 
-impl Refusal {
+impl HttpRefusal {
     fn new(status: StatusCode, text: impl Into<String>) -> Self {
         Self { status, text: text.into(), headers: Vec::new() }
     }
@@ -141,7 +146,7 @@ impl Refusal {
     }
 
     /// Unauthorized, with what is wrong with the token. The token itself is never shown.
-    pub(super) fn invalid_token(why: &Refused) -> Self {
+    pub(super) fn invalid_token(why: &TokenRefusal) -> Self {
         let description = header_text(&format!(
             "Bearer realm=\"buildkit-operator\", error=\"invalid_token\", error_description=\"{why}\""
         ));
@@ -194,10 +199,10 @@ impl Refusal {
             ProvisionError::Refused(why) => Self::internal(format!("{step}: {why}")),
             ProvisionError::Forbidden(why) => Self::new(StatusCode::FORBIDDEN, why),
             ProvisionError::Denied { why, message } => match why {
-                Denial::Contested => Self::new(StatusCode::CONFLICT, message),
-                Denial::OtherIds | Denial::TooManyProjects => Self::new(StatusCode::FORBIDDEN, message),
+                TenancyReason::Contested => Self::new(StatusCode::CONFLICT, message),
+                TenancyReason::OtherIds | TenancyReason::TooManyProjects => Self::new(StatusCode::FORBIDDEN, message),
                 // Idle forks are deleted, so a retry can succeed.
-                Denial::TooManyForks => Self::new(StatusCode::TOO_MANY_REQUESTS, message).retry_after(FORKS),
+                TenancyReason::TooManyForks => Self::new(StatusCode::TOO_MANY_REQUESTS, message).retry_after(FORKS),
             },
             ProvisionError::Unavailable { message, retry_after } => {
                 Self::new(StatusCode::SERVICE_UNAVAILABLE, format!("{step}: {message}")).retry_after(retry_after)
@@ -244,14 +249,14 @@ impl Refusal {
     }
 }
 
-impl From<BadRequest> for Refusal {
+impl From<BadRequest> for HttpRefusal {
     fn from(error: BadRequest) -> Self {
         let refusal = Self::new(StatusCode::BAD_REQUEST, format!("bad request: {error}"));
         if error.closes() { refusal.with(header::CONNECTION, HeaderValue::from_static("close")) } else { refusal }
     }
 }
 
-impl From<ColdStartError> for Refusal {
+impl From<ColdStartError> for HttpRefusal {
     fn from(error: ColdStartError) -> Self {
         match error {
             ColdStartError::Provision(error) => Self::provisioning("daemon not ready", error),
@@ -265,7 +270,7 @@ impl From<ColdStartError> for Refusal {
     }
 }
 
-impl IntoResponse for Refusal {
+impl IntoResponse for HttpRefusal {
     fn into_response(self) -> Response {
         let mut response = (
             self.status,
@@ -280,7 +285,7 @@ impl IntoResponse for Refusal {
 
 /// Any other path.
 pub(super) async fn not_found() -> Response {
-    Refusal::new(StatusCode::NOT_FOUND, "404 page not found").into_response()
+    HttpRefusal::new(StatusCode::NOT_FOUND, "404 page not found").into_response()
 }
 
 /// Text of any origin as a header's value: invalid characters become `?`.
@@ -302,7 +307,7 @@ mod tests {
     #[test]
     fn seconds_are_rounded_up_and_never_nought() {
         for (millis, want) in [(0, "1"), (1, "1"), (1000, "1"), (1001, "2"), (999_001, "1000")] {
-            let refusal = Refusal::rate_limited(Duration::from_millis(millis)).into_response();
+            let refusal = HttpRefusal::rate_limited(Duration::from_millis(millis)).into_response();
             assert_eq!(refusal.headers()[header::RETRY_AFTER], want, "{millis}");
         }
     }
@@ -310,7 +315,7 @@ mod tests {
     #[test]
     fn a_long_queue_is_told_to_wait_longer() {
         for (place, want) in [(1, "10"), (8, "10"), (9, "20"), (10_000, "300")] {
-            let refusal = Refusal::from(ColdStartError::Queued(Position { place, slots: 8 })).into_response();
+            let refusal = HttpRefusal::from(ColdStartError::Queued(Position { place, slots: 8 })).into_response();
             assert_eq!(refusal.headers()[header::RETRY_AFTER], want, "{place}");
         }
     }

@@ -7,13 +7,13 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::response::{IntoResponse, Response};
-use bko_farm_core::identity::{Refused, Verified};
+use bko_farm_core::identity::{TokenRefusal, Verified};
 use bko_farm_core::key::{Project, ProjectKey};
 use tokio::time::Instant;
 use tracing::info;
 
-use super::answer::{Answer, IGNORED_FIELDS, Refusal, header_text};
-use super::identity::{Denied, Identity};
+use super::answer::{HttpAnswer, HttpRefusal, IGNORED_FIELDS, header_text};
+use super::identity::{AuthRefusal, Identity};
 use super::strangers::Strangers;
 
 /// The name of a caller that is not identified yet.
@@ -31,7 +31,7 @@ pub(super) struct Call {
     since: Instant,
     who: &'static str,
     verified: Option<Arc<Verified>>,
-    refused: Option<Refused>,
+    refused: Option<TokenRefusal>,
     denied: Option<&'static str>,
     strangers: Arc<Strangers>,
     key: Option<ProjectKey>,
@@ -75,12 +75,12 @@ impl Call {
     }
 
     /// Why it has no identity.
-    pub(super) fn refused(&mut self, denied: &Denied) {
+    pub(super) fn refused(&mut self, denied: &AuthRefusal) {
         self.denied = Some(denied.as_str());
-        if let Denied::Unaccepted(Some(why)) | Denied::NotAllowed(why) = denied {
+        if let AuthRefusal::Unaccepted(Some(why)) | AuthRefusal::NotAllowed(why) = denied {
             self.refused = Some(why.clone());
         }
-        if let Denied::NotAllowed(Refused::NotAllowed(repo)) = denied {
+        if let AuthRefusal::NotAllowed(TokenRefusal::NotAllowed(repo)) = denied {
             self.repo = Some(repo.to_string());
         }
     }
@@ -88,7 +88,7 @@ impl Call {
     /// Whether the caller is unidentified. A verified repository that may not build counts as
     /// identified.
     fn by_a_stranger(&self) -> bool {
-        self.who == NOBODY && !matches!(self.refused, Some(Refused::NotAllowed(_)))
+        self.who == NOBODY && !matches!(self.refused, Some(TokenRefusal::NotAllowed(_)))
     }
 
     pub(super) fn about(&mut self, key: &ProjectKey) {
@@ -106,7 +106,7 @@ impl Call {
     }
 
     /// Logs how it ended and makes the response.
-    pub(super) fn answer(mut self, result: Result<Answer, Refusal>) -> Response {
+    pub(super) fn answer(mut self, result: Result<HttpAnswer, HttpRefusal>) -> Response {
         self.answered = true;
         match &result {
             Ok(answer) => self.log(answer.status().as_u16(), answer.verdict, None),
@@ -129,7 +129,7 @@ impl Call {
             who = self.who,
             identity.provider = self.verified.as_ref().map(|who| who.provider.as_str()),
             identity.subject = self.verified.as_ref().map(|who| who.subject.as_str()),
-            identity.refused = self.refused.as_ref().map(Refused::as_str),
+            identity.refused = self.refused.as_ref().map(TokenRefusal::as_str),
             client.addr = self.client.map(tracing::field::display),
             project.key = self.key.as_ref().map(ProjectKey::as_str),
             repo = self.repo.as_deref(),

@@ -12,10 +12,10 @@ use bko_farm_core::provisioner::{BuildId, ProvisionError, Released};
 use tokio::time::timeout_at;
 
 use super::Shared;
-use super::answer::{Answer, Refusal};
+use super::answer::{HttpAnswer, HttpRefusal};
 use super::audit::Call;
-use super::entry::Entry;
-use super::identity::{Denied, Identity, is_owner};
+use super::entry::InflightEntry;
+use super::identity::{AuthRefusal, Identity, is_owner};
 use super::limit::Caller;
 use super::metrics::{Outcome, RouteTimer};
 use super::request::{self, BadRequest, Fields};
@@ -49,7 +49,7 @@ impl Shared {
         Call::begin(path, client, Arc::clone(&self.strangers))
     }
 
-    async fn route(&self, call: &mut Call, request: Request) -> Result<Answer, Refusal> {
+    async fn route(&self, call: &mut Call, request: Request) -> Result<HttpAnswer, HttpRefusal> {
         let project = self.admit(call, request).await?;
         call.wants(&project);
         let timer = self.metrics.route();
@@ -57,40 +57,41 @@ impl Shared {
         let outcome = self.wait_ready(call, &key, &timer).await?;
         let outcome = if project.untrusted { Outcome::Untrusted } else { outcome };
         let (endpoint, namespace) = (self.provisioner.endpoint(&key), self.provisioner.namespace());
-        let answer = Answer::routed(&key, entry.build(), endpoint, namespace, outcome.as_str())?;
+        let answer = HttpAnswer::routed(&key, entry.build(), endpoint, namespace, outcome.as_str())?;
         timer.succeed(outcome);
         entry.keep();
         Ok(answer)
     }
 
     /// Makes the project exist and registers a build of it.
-    async fn register(&self, call: &mut Call, project: &Project) -> Result<(ProjectKey, Entry), Refusal> {
+    async fn register(&self, call: &mut Call, project: &Project) -> Result<(ProjectKey, InflightEntry), HttpRefusal> {
         let deadline = call.since() + self.config.route_wait;
-        let key =
-            timeout_at(deadline, self.ensure(project)).await.map_err(|_| Refusal::out_of_time("ensure project"))??;
+        let key = timeout_at(deadline, self.ensure(project))
+            .await
+            .map_err(|_| HttpRefusal::out_of_time("ensure project"))??;
         call.about(&key);
-        let build = BuildId::random().map_err(|error| Refusal::internal(format!("draw a build id: {error}")))?;
-        let begin = Entry::begin(Arc::clone(&self.provisioner), key.clone(), build, self.releases.clone());
+        let build = BuildId::random().map_err(|error| HttpRefusal::internal(format!("draw a build id: {error}")))?;
+        let begin = InflightEntry::begin(Arc::clone(&self.provisioner), key.clone(), build, self.releases.clone());
         let entry = timeout_at(deadline, begin)
             .await
-            .map_err(|_| Refusal::out_of_time("register build"))?
-            .map_err(|error| Refusal::provisioning("register build", error))?;
+            .map_err(|_| HttpRefusal::out_of_time("register build"))?
+            .map_err(|error| HttpRefusal::provisioning("register build", error))?;
         Ok((key, entry))
     }
 
     /// Makes the project exist, if the caller may have it.
-    async fn ensure(&self, project: &Project) -> Result<ProjectKey, Refusal> {
+    async fn ensure(&self, project: &Project) -> Result<ProjectKey, HttpRefusal> {
         self.provisioner.ensure(project).await.map_err(|error| {
             if let ProvisionError::Denied { why, .. } = &error {
                 self.metrics.denied(*why);
             }
-            Refusal::provisioning("ensure project", error)
+            HttpRefusal::provisioning("ensure project", error)
         })
     }
 
     /// Waits, if need be, until the daemon can take a build. Queue and wait
     /// share what is left of the route's budget.
-    async fn wait_ready(&self, call: &Call, key: &ProjectKey, timer: &RouteTimer) -> Result<Outcome, Refusal> {
+    async fn wait_ready(&self, call: &Call, key: &ProjectKey, timer: &RouteTimer) -> Result<Outcome, HttpRefusal> {
         if self.provisioner.ready(key) {
             return Ok(Outcome::Warm);
         }
@@ -101,7 +102,7 @@ impl Shared {
         Ok(Outcome::Cold)
     }
 
-    async fn prewarm(&self, call: &mut Call, request: Request) -> Result<Answer, Refusal> {
+    async fn prewarm(&self, call: &mut Call, request: Request) -> Result<HttpAnswer, HttpRefusal> {
         // For unreviewed code this is the fork, so the call neither affects nor reveals the
         // project.
         let project = self.admit(call, request).await?;
@@ -109,19 +110,19 @@ impl Shared {
         let deadline = call.since() + self.config.route_wait;
         let prewarmed = async {
             let key = self.ensure(&project).await?;
-            self.provisioner.touch(&key).await.map_err(|e| Refusal::provisioning("touch project", e))?;
-            Ok::<_, Refusal>(key)
+            self.provisioner.touch(&key).await.map_err(|e| HttpRefusal::provisioning("touch project", e))?;
+            Ok::<_, HttpRefusal>(key)
         };
-        let key = timeout_at(deadline, prewarmed).await.map_err(|_| Refusal::out_of_time("ensure project"))??;
+        let key = timeout_at(deadline, prewarmed).await.map_err(|_| HttpRefusal::out_of_time("ensure project"))??;
         let (endpoint, namespace) = (self.provisioner.endpoint(&key), self.provisioner.namespace());
-        Answer::prewarmed(&key, endpoint, namespace, self.provisioner.ready(&key))
+        HttpAnswer::prewarmed(&key, endpoint, namespace, self.provisioner.ready(&key))
     }
 
     /// Who may have a daemon, and which: identify → rate → method → decode →
     /// bind → validate. The shared tokens and an open API trust what the body
     /// declares; an identity that names its repository replaces it here.
-    async fn admit(&self, call: &mut Call, request: Request) -> Result<Project, Refusal> {
-        let identity = self.identify(call, request.headers()).await.map_err(Refusal::from)?;
+    async fn admit(&self, call: &mut Call, request: Request) -> Result<Project, HttpRefusal> {
+        let identity = self.identify(call, request.headers()).await.map_err(HttpRefusal::from)?;
         let fields = self.fields(request, &Caller::of(&identity, call.client())).await?;
         let (project, ignored) = request::project(fields, identity.verified().map(|who| &**who))?;
         call.ignores(ignored);
@@ -129,7 +130,7 @@ impl Shared {
     }
 
     /// Identifies the caller, and notes it for the audit log.
-    async fn identify(&self, call: &mut Call, headers: &HeaderMap) -> Result<Identity, Denied> {
+    async fn identify(&self, call: &mut Call, headers: &HeaderMap) -> Result<Identity, AuthRefusal> {
         let identified = self.identity(headers, call.client()).await;
         match &identified {
             Ok(identity) => call.by(identity),
@@ -140,24 +141,24 @@ impl Shared {
 
     /// Identifies a caller. A source with too many wrong credentials is refused before its
     /// credential is checked. A valid credential costs nothing.
-    pub(super) async fn identity(&self, headers: &HeaderMap, client: Option<IpAddr>) -> Result<Identity, Denied> {
+    pub(super) async fn identity(&self, headers: &HeaderMap, client: Option<IpAddr>) -> Result<Identity, AuthRefusal> {
         let (source, rate) = (Caller::source(client), &self.config.source_rate);
         if let Some(wait) = rate.spent(&source) {
-            return Err(Denied::TooMany(wait));
+            return Err(AuthRefusal::TooMany(wait));
         }
         let identified = self.config.auth.identify(headers, || rate.take(&source)).await;
         match identified {
-            Err(denied) if denied.is_free() => Err(rate.take(&source).err().map_or(denied, Denied::TooMany)),
+            Err(denied) if denied.is_free() => Err(rate.take(&source).err().map_or(denied, AuthRefusal::TooMany)),
             identified => identified,
         }
     }
 
-    async fn complete(&self, call: &mut Call, request: Request) -> Result<Answer, Refusal> {
+    async fn complete(&self, call: &mut Call, request: Request) -> Result<HttpAnswer, HttpRefusal> {
         let identity = match self.identify(call, request.headers()).await {
             Ok(identity) => Ok(identity),
             // A build may outlive its credential, or its provider may be down. So the id of a live
             // build is enough to end it.
-            Err(denied @ (Denied::Unaccepted(_) | Denied::Unavailable(_))) => Err(denied),
+            Err(denied @ (AuthRefusal::Unaccepted(_) | AuthRefusal::Unavailable(_))) => Err(denied),
             Err(denied) => return Err(denied.into()),
         };
         let source = || Caller::source(call.client());
@@ -173,7 +174,7 @@ impl Shared {
         if let Ok(Identity::Verified(who)) = &identity {
             // Do not reveal whether the project exists.
             if !who.may_touch(&key) {
-                return Err(Refusal::forbidden());
+                return Err(HttpRefusal::forbidden());
             }
             self.may_complete(call, who, &key).await?;
         }
@@ -182,28 +183,28 @@ impl Shared {
     }
 
     /// A job may end only the builds of its own repository. It is refused if the owner cannot be determined.
-    async fn may_complete(&self, call: &Call, who: &Verified, key: &ProjectKey) -> Result<(), Refusal> {
+    async fn may_complete(&self, call: &Call, who: &Verified, key: &ProjectKey) -> Result<(), HttpRefusal> {
         let owner = timeout_at(call.since() + self.config.route_wait, self.provisioner.owner(key))
             .await
-            .map_err(|_| Refusal::out_of_time("look up project"))?
-            .map_err(|error| Refusal::provisioning("look up project", error))?;
-        if owner.is_none_or(|owner| is_owner(who, &owner)) { Ok(()) } else { Err(Refusal::forbidden()) }
+            .map_err(|_| HttpRefusal::out_of_time("look up project"))?
+            .map_err(|error| HttpRefusal::provisioning("look up project", error))?;
+        if owner.is_none_or(|owner| is_owner(who, &owner)) { Ok(()) } else { Err(HttpRefusal::forbidden()) }
     }
 
     /// Runs to its end even if the caller leaves: a release must not stop halfway.
-    async fn release(&self, call: &Call, key: ProjectKey, build: Option<BuildId>) -> Result<Released, Refusal> {
+    async fn release(&self, call: &Call, key: ProjectKey, build: Option<BuildId>) -> Result<Released, HttpRefusal> {
         let provisioner = Arc::clone(&self.provisioner);
         let released = self.releases.spawn(async move { provisioner.end(&key, build.as_ref()).await });
         timeout_at(call.since() + self.config.route_wait, released)
             .await
-            .map_err(|_| Refusal::out_of_time("release build"))?
-            .map_err(|error| Refusal::internal(format!("release build: {error}")))?
-            .map_err(|error| Refusal::provisioning("release build", error))
+            .map_err(|_| HttpRefusal::out_of_time("release build"))?
+            .map_err(|error| HttpRefusal::internal(format!("release build: {error}")))?
+            .map_err(|error| HttpRefusal::provisioning("release build", error))
     }
 
     /// The build that a `/complete` names; none means the oldest, which only
     /// an identity may end.
-    fn named_build(&self, id: &str, identity: &Result<Identity, Denied>) -> Result<Option<BuildId>, Refusal> {
+    fn named_build(&self, id: &str, identity: &Result<Identity, AuthRefusal>) -> Result<Option<BuildId>, HttpRefusal> {
         match (id, identity) {
             ("", Err(denied)) => Err(denied.clone().into()),
             ("", Ok(_)) if self.config.require_build_id => Err(BadRequest::NeedBuildId.into()),
@@ -213,10 +214,10 @@ impl Shared {
     }
 
     /// rate → method → decode.
-    async fn fields(&self, request: Request, caller: &Caller) -> Result<Fields, Refusal> {
-        self.config.rate.take(caller).map_err(Refusal::rate_limited)?;
+    async fn fields(&self, request: Request, caller: &Caller) -> Result<Fields, HttpRefusal> {
+        self.config.rate.take(caller).map_err(HttpRefusal::rate_limited)?;
         if request.method() != Method::POST {
-            return Err(Refusal::method_not_allowed());
+            return Err(HttpRefusal::method_not_allowed());
         }
         let read_by = request.extensions().get::<Arrival>().map(|arrival| arrival.read_by);
         Ok(Fields::read(request.into_body(), read_by).await?)
@@ -224,23 +225,23 @@ impl Shared {
 }
 
 /// Without an identity, only an entry that was really there proves the right.
-fn completed(identity: Result<Identity, Denied>, released: Released) -> Result<Answer, Refusal> {
+fn completed(identity: Result<Identity, AuthRefusal>, released: Released) -> Result<HttpAnswer, HttpRefusal> {
     match (released, identity) {
-        (Released::Entry, _) => Ok(Answer::completed("released")),
-        (Released::Nothing, Ok(_)) => Ok(Answer::completed("nothing to release")),
+        (Released::Entry, _) => Ok(HttpAnswer::completed("released")),
+        (Released::Nothing, Ok(_)) => Ok(HttpAnswer::completed("nothing to release")),
         (Released::Nothing, Err(denied)) => Err(denied.into()),
     }
 }
 
-impl From<Denied> for Refusal {
-    fn from(denied: Denied) -> Self {
+impl From<AuthRefusal> for HttpRefusal {
+    fn from(denied: AuthRefusal) -> Self {
         match denied {
-            Denied::Anonymous | Denied::WrongAdmin | Denied::Unaccepted(None) => Self::unauthorized(),
-            Denied::Unaccepted(Some(why)) => Self::invalid_token(&why),
-            Denied::NotAllowed(_) => Self::forbidden(),
-            Denied::Unavailable(wait) => Self::identity_unavailable(wait),
-            Denied::TooMany(wait) => Self::rate_limited(wait),
-            Denied::Twice(header) => BadRequest::Twice(header).into(),
+            AuthRefusal::Anonymous | AuthRefusal::WrongAdmin | AuthRefusal::Unaccepted(None) => Self::unauthorized(),
+            AuthRefusal::Unaccepted(Some(why)) => Self::invalid_token(&why),
+            AuthRefusal::NotAllowed(_) => Self::forbidden(),
+            AuthRefusal::Unavailable(wait) => Self::identity_unavailable(wait),
+            AuthRefusal::TooMany(wait) => Self::rate_limited(wait),
+            AuthRefusal::Twice(header) => BadRequest::Twice(header).into(),
         }
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderName, header};
-use bko_farm_core::identity::{Refused, Verified, token};
+use bko_farm_core::identity::{TokenRefusal, Verified, token};
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::provisioner::project::Owner;
 use prometheus_client::registry::Registry;
@@ -15,7 +15,7 @@ use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 use tokio_util::sync::CancellationToken;
 
-use super::issuers::{Issuers, Metrics, Rejected};
+use super::issuers::{IssuerRefusal, Issuers, Metrics};
 use super::tokens::TokenDir;
 
 /// Carries the admin token.
@@ -181,16 +181,16 @@ pub(super) fn is_owner(verified: &Verified, owner: &Owner) -> bool {
 
 /// Why a caller has no identity.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Denied {
+pub(super) enum AuthRefusal {
     /// Presented nothing.
     Anonymous,
     /// Presented a bearer token that is not, or no longer, accepted. It may
     /// still release a build whose id it knows.
-    Unaccepted(Option<Refused>),
+    Unaccepted(Option<TokenRefusal>),
     /// Presented a wrong admin token, which no other credential makes good.
     WrongAdmin,
     /// Is who it says, but its repository may not build.
-    NotAllowed(Refused),
+    NotAllowed(TokenRefusal),
     /// The identity cannot be verified yet. It may still release a build whose id it knows.
     Unavailable(Duration),
     /// Presented too many tokens to verify, or that were wrong.
@@ -199,7 +199,7 @@ pub(super) enum Denied {
     Twice(&'static str),
 }
 
-impl Denied {
+impl AuthRefusal {
     /// As metrics and the log call it.
     pub(super) fn as_str(&self) -> &'static str {
         match self {
@@ -272,15 +272,15 @@ impl Auth {
         &self,
         headers: &HeaderMap,
         may_verify: impl FnOnce() -> Result<(), Duration>,
-    ) -> Result<Identity, Denied> {
+    ) -> Result<Identity, AuthRefusal> {
         // Refuse duplicate headers: a proxy on the way may pick another one than we do.
         for (name, header) in [("Authorization", header::AUTHORIZATION), (ADMIN_NAME, ADMIN_HEADER)] {
             if headers.get_all(header).iter().nth(1).is_some() {
-                return Err(Denied::Twice(name));
+                return Err(AuthRefusal::Twice(name));
             }
         }
         if let (Some(want), Some(presented)) = (&self.admin_token, headers.get(ADMIN_HEADER)) {
-            return if want.matches(presented.as_bytes()) { Ok(Identity::Admin) } else { Err(Denied::WrongAdmin) };
+            return if want.matches(presented.as_bytes()) { Ok(Identity::Admin) } else { Err(AuthRefusal::WrongAdmin) };
         }
         let bearer = bearer(headers);
         let rejected = match self.verify(bearer, may_verify).await {
@@ -291,8 +291,8 @@ impl Auth {
         match bearer {
             Some(presented) if self.is_bearer(presented) => Ok(Identity::Bearer),
             _ if self.open => Ok(Identity::Open),
-            Some(_) => Err(rejected.unwrap_or(Denied::Unaccepted(None))),
-            None => Err(Denied::Anonymous),
+            Some(_) => Err(rejected.unwrap_or(AuthRefusal::Unaccepted(None))),
+            None => Err(AuthRefusal::Anonymous),
         }
     }
 
@@ -301,16 +301,16 @@ impl Auth {
         &self,
         bearer: Option<&[u8]>,
         may_verify: impl FnOnce() -> Result<(), Duration>,
-    ) -> Option<Result<Verified, Denied>> {
+    ) -> Option<Result<Verified, AuthRefusal>> {
         let issuers = self.issuers.as_ref()?;
         let token = std::str::from_utf8(bearer?).ok().filter(|text| token::looks_like(text))?;
         if let Err(wait) = may_verify() {
-            return Some(Err(Denied::TooMany(wait)));
+            return Some(Err(AuthRefusal::TooMany(wait)));
         }
         Some(issuers.verify(token).await.map_err(|rejected| match rejected {
-            Rejected::Refused(refused @ Refused::NotAllowed(_)) => Denied::NotAllowed(refused),
-            Rejected::Refused(refused) => Denied::Unaccepted(Some(refused)),
-            Rejected::Unavailable { retry_after } => Denied::Unavailable(retry_after),
+            IssuerRefusal::Refused(refused @ TokenRefusal::NotAllowed(_)) => AuthRefusal::NotAllowed(refused),
+            IssuerRefusal::Refused(refused) => AuthRefusal::Unaccepted(Some(refused)),
+            IssuerRefusal::Unavailable { retry_after } => AuthRefusal::Unavailable(retry_after),
         }))
     }
 
@@ -341,7 +341,7 @@ mod tests {
         Auth { token, admin_token, open, ..Auth::default() }.checked()
     }
 
-    async fn identify(auth: &Auth, pairs: &[(&'static str, &str)]) -> Result<Identity, Denied> {
+    async fn identify(auth: &Auth, pairs: &[(&'static str, &str)]) -> Result<Identity, AuthRefusal> {
         auth.identify(&headers(pairs), || Ok(())).await
     }
 
@@ -351,15 +351,15 @@ mod tests {
         let admin = "x-buildkit-operator-admin-token";
         let bearer = ("authorization", "Bearer s3cret");
         assert_eq!(identify(&auth, &[(admin, "root")]).await, Ok(Identity::Admin));
-        assert_eq!(identify(&auth, &[(admin, "nope"), bearer]).await, Err(Denied::WrongAdmin));
-        assert_eq!(identify(&auth, &[(admin, ""), bearer]).await, Err(Denied::WrongAdmin));
+        assert_eq!(identify(&auth, &[(admin, "nope"), bearer]).await, Err(AuthRefusal::WrongAdmin));
+        assert_eq!(identify(&auth, &[(admin, ""), bearer]).await, Err(AuthRefusal::WrongAdmin));
     }
 
     #[tokio::test]
     async fn the_admin_header_is_ignored_while_no_admin_token_is_set() {
         let auth = auth("s3cret", "", false).unwrap();
         let admin = ("x-buildkit-operator-admin-token", "");
-        assert_eq!(identify(&auth, &[admin]).await, Err(Denied::Anonymous));
+        assert_eq!(identify(&auth, &[admin]).await, Err(AuthRefusal::Anonymous));
         assert_eq!(identify(&auth, &[admin, ("authorization", "Bearer s3cret")]).await, Ok(Identity::Bearer));
     }
 
@@ -369,12 +369,12 @@ mod tests {
         for (value, want) in [
             ("Bearer s3cret", Ok(Identity::Bearer)),
             ("bEARER   s3cret ", Ok(Identity::Bearer)),
-            ("Bearer s3cre", Err(Denied::Unaccepted(None))),
-            ("Bearer s3crets", Err(Denied::Unaccepted(None))),
-            ("Bearer ", Err(Denied::Anonymous)),
-            ("Basic s3cret", Err(Denied::Anonymous)),
-            ("s3cret", Err(Denied::Anonymous)),
-            ("é", Err(Denied::Anonymous)),
+            ("Bearer s3cre", Err(AuthRefusal::Unaccepted(None))),
+            ("Bearer s3crets", Err(AuthRefusal::Unaccepted(None))),
+            ("Bearer ", Err(AuthRefusal::Anonymous)),
+            ("Basic s3cret", Err(AuthRefusal::Anonymous)),
+            ("s3cret", Err(AuthRefusal::Anonymous)),
+            ("é", Err(AuthRefusal::Anonymous)),
         ] {
             assert_eq!(identify(&auth, &[("authorization", value)]).await, want, "{value:?}");
         }
@@ -389,13 +389,13 @@ mod tests {
             for (name, value) in pair {
                 all.append(HeaderName::from_static(name), value.parse().unwrap());
             }
-            assert_eq!(auth.identify(&all, || Ok(())).await, Err(Denied::Twice("Authorization")), "{pair:?}");
+            assert_eq!(auth.identify(&all, || Ok(())).await, Err(AuthRefusal::Twice("Authorization")), "{pair:?}");
         }
         let mut admin = headers(&[good]);
         for value in ["root", "root"] {
             admin.append(ADMIN_HEADER, value.parse().unwrap());
         }
-        assert_eq!(auth.identify(&admin, || Ok(())).await, Err(Denied::Twice(ADMIN_NAME)));
+        assert_eq!(auth.identify(&admin, || Ok(())).await, Err(AuthRefusal::Twice(ADMIN_NAME)));
     }
 
     #[tokio::test]

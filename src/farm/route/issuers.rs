@@ -17,7 +17,7 @@ use bko_farm_core::identity::config::Config;
 use bko_farm_core::identity::keys::KeySet;
 use bko_farm_core::identity::provider::Provider;
 use bko_farm_core::identity::token::Token;
-use bko_farm_core::identity::{Refused, Verified, verify};
+use bko_farm_core::identity::{TokenRefusal, Verified, verify};
 use futures::future::join_all;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -64,9 +64,9 @@ impl Default for Timing {
 
 /// Why a token gives no identity now.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Rejected {
+pub enum IssuerRefusal {
     /// The token is refused for good.
-    Refused(Refused),
+    Refused(TokenRefusal),
     /// Its issuer's keys are not known yet.
     Unavailable {
         /// When to try again.
@@ -138,38 +138,46 @@ impl Issuers {
     /// Says who a token's holder is.
     ///
     /// # Errors
-    /// [`Rejected`].
-    pub async fn verify(&self, token: &str) -> Result<Verified, Rejected> {
+    /// [`IssuerRefusal`].
+    pub async fn verify(&self, token: &str) -> Result<Verified, IssuerRefusal> {
         let (issuer, result) = self.check(token).await;
         let outcome = match &result {
             Ok(_) => "accepted",
-            Err(Rejected::Refused(refused)) => refused.as_str(),
-            Err(Rejected::Unavailable { .. }) => "unavailable",
+            Err(IssuerRefusal::Refused(refused)) => refused.as_str(),
+            Err(IssuerRefusal::Unavailable { .. }) => "unavailable",
         };
         self.0.metrics.verified(issuer, outcome);
         result
     }
 
     /// Verifies a token, and also returns its issuer if that is a configured one.
-    async fn check(&self, token: &str) -> (&str, Result<Verified, Rejected>) {
+    async fn check(&self, token: &str) -> (&str, Result<Verified, IssuerRefusal>) {
         let token = match Token::parse(token) {
             Ok(token) => token,
-            Err(refused) => return ("", Err(Rejected::Refused(refused))),
+            Err(refused) => return ("", Err(IssuerRefusal::Refused(refused))),
         };
         let Some((index, provider)) = token.unverified_issuer().and_then(|issuer| self.0.config.provider(issuer))
         else {
-            return ("", Err(Rejected::Refused(Refused::UnknownIssuer)));
+            return ("", Err(IssuerRefusal::Refused(TokenRefusal::UnknownIssuer)));
         };
         (provider.issuer.as_str(), self.check_with(&self.0.issuers[index], provider, &token).await)
     }
 
-    async fn check_with(&self, issuer: &Issuer, provider: &Provider, token: &Token<'_>) -> Result<Verified, Rejected> {
+    async fn check_with(
+        &self,
+        issuer: &Issuer,
+        provider: &Provider,
+        token: &Token<'_>,
+    ) -> Result<Verified, IssuerRefusal> {
         let verify = || {
-            let keys = issuer.keys(self.0.timing.stale).ok_or(Rejected::Unavailable { retry_after: RETRY_AFTER })?;
-            verify(token, provider, &self.0.config, &keys, now()).map_err(Rejected::Refused)
+            let keys =
+                issuer.keys(self.0.timing.stale).ok_or(IssuerRefusal::Unavailable { retry_after: RETRY_AFTER })?;
+            verify(token, provider, &self.0.config, &keys, now()).map_err(IssuerRefusal::Refused)
         };
         match verify() {
-            Err(Rejected::Refused(Refused::UnknownKey)) if issuer.look_again(&self.0.timing).await => verify(),
+            Err(IssuerRefusal::Refused(TokenRefusal::UnknownKey)) if issuer.look_again(&self.0.timing).await => {
+                verify()
+            }
             result => result,
         }
     }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use bko_farm_core::provisioner::Denial;
+use bko_farm_core::provisioner::TenancyReason;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -45,7 +45,7 @@ impl Outcome {
 
 type RouteLabels = [(&'static str, &'static str); 1];
 
-type DeniedLabels = [(&'static str, &'static str); 1];
+type TenancyLabels = [(&'static str, &'static str); 1];
 
 /// The metrics of the routing API; cheap to clone.
 #[derive(Clone, Debug)]
@@ -57,8 +57,8 @@ struct Inner {
     route_seconds: Histogram,
     cold_start_seconds: Histogram,
     cold_starts: Gauge,
-    denied: Family<DeniedLabels, Counter>,
-    unidentified: Family<DeniedLabels, Counter>,
+    denied: Family<TenancyLabels, Counter>,
+    unidentified: Family<TenancyLabels, Counter>,
 }
 
 impl Default for Metrics {
@@ -68,11 +68,11 @@ impl Default for Metrics {
         for result in [Outcome::Warm, Outcome::Cold, Outcome::Untrusted, Outcome::Error] {
             drop(routes.get_or_create(&result.labels()));
         }
-        let denied = Family::<DeniedLabels, Counter>::default();
-        for why in Denial::ALL {
+        let denied = Family::<TenancyLabels, Counter>::default();
+        for why in TenancyReason::ALL {
             drop(denied.get_or_create(&[("reason", why.as_str())]));
         }
-        let unidentified = Family::<DeniedLabels, Counter>::default();
+        let unidentified = Family::<TenancyLabels, Counter>::default();
         for why in ["anonymous", "unknown_token", "rate_limited"] {
             drop(unidentified.get_or_create(&[("reason", why)]));
         }
@@ -123,7 +123,7 @@ impl Metrics {
     }
 
     /// A call was denied a project.
-    pub(super) fn denied(&self, why: Denial) {
+    pub(super) fn denied(&self, why: TenancyReason) {
         self.0.denied.get_or_create(&[("reason", why.as_str())]).inc();
     }
 

@@ -24,7 +24,7 @@ use utoipa::openapi::{
 };
 use utoipa::{PartialSchema, ToSchema};
 
-use super::answer::{Endpoint as Routed, IGNORED_FIELDS, Refusal, WAITING_FOR};
+use super::answer::{Endpoint as Routed, HttpRefusal, IGNORED_FIELDS, WAITING_FOR};
 use super::endpoints::{ENDPOINTS, Endpoint, Methods};
 use super::identity::ADMIN_HEADER;
 use super::projects::{LARGEST_PAGE, PAGE};
@@ -34,7 +34,7 @@ use requests::{BuildEnded, OldestEnded, ProjectRequest, RequestedArch};
 /// `GET /openapi.json`.
 pub(super) async fn serve(State(shared): State<Arc<Shared>>, request: Request) -> Response {
     if request.method() != Method::GET && request.method() != Method::HEAD {
-        return Refusal::read_only().into_response();
+        return HttpRefusal::read_only().into_response();
     }
     ([(header::CONTENT_TYPE, "application/json")], shared.document.clone()).into_response()
 }
@@ -44,7 +44,7 @@ pub(super) async fn health(request: Request) -> Response {
     if Methods::All.names().contains(&request.method().as_str()) {
         return StatusCode::OK.into_response();
     }
-    Refusal::unknown_method(&Methods::All.names().join(", ")).into_response()
+    HttpRefusal::unknown_method(&Methods::All.names().join(", ")).into_response()
 }
 
 /// The document of an API that runs with this configuration.

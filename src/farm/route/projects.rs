@@ -11,7 +11,7 @@ use bko_farm_core::key::{ProjectKey, Repo};
 use bko_farm_core::provisioner::project::{Owner, Selection};
 
 use super::Shared;
-use super::answer::{Answer, IGNORED_FIELDS, Refusal, header_text};
+use super::answer::{HttpAnswer, HttpRefusal, IGNORED_FIELDS, header_text};
 use super::identity::{Identity, may_see};
 use super::limit::Caller;
 use super::request::BadRequest;
@@ -25,7 +25,7 @@ pub(super) const LARGEST_PAGE: usize = 500;
 
 /// `GET /projects`: what runs where, page by page.
 pub(super) async fn list(State(shared): State<Arc<Shared>>, request: Request) -> Response {
-    match shared.list(Asked::from(&request)).await {
+    match shared.list(RequestHead::from(&request)).await {
         Ok((answer, ignored)) => {
             let mut response = answer.into_response();
             if !ignored.is_empty() {
@@ -44,18 +44,18 @@ pub(super) async fn show(
     request: Request,
 ) -> Response {
     let key = path.iter().flatten().find_map(|(name, key)| (name == "key").then(|| key.to_owned()));
-    shared.show(Asked::from(&request), &key.unwrap_or_default()).await.into_response()
+    shared.show(RequestHead::from(&request), &key.unwrap_or_default()).await.into_response()
 }
 
 /// A request without its body, which is of no interest.
-struct Asked {
+struct RequestHead {
     method: Method,
     headers: HeaderMap,
     uri: Uri,
     peer: Option<IpAddr>,
 }
 
-impl From<&Request> for Asked {
+impl From<&Request> for RequestHead {
     fn from(request: &Request) -> Self {
         Self {
             method: request.method().clone(),
@@ -68,38 +68,38 @@ impl From<&Request> for Asked {
 
 impl Shared {
     /// identify → rate → method.
-    async fn reader(&self, asked: &Asked) -> Result<Identity, Refusal> {
+    async fn reader(&self, asked: &RequestHead) -> Result<Identity, HttpRefusal> {
         let client = asked.peer.map(|peer| self.config.trusted_proxies.client(peer, &asked.headers));
         let identity = self.identity(&asked.headers, client).await.map_err(|denied| {
             self.metrics.unidentified(denied.as_str());
-            Refusal::from(denied)
+            HttpRefusal::from(denied)
         })?;
-        self.config.rate.take(&Caller::of(&identity, client)).map_err(Refusal::rate_limited)?;
+        self.config.rate.take(&Caller::of(&identity, client)).map_err(HttpRefusal::rate_limited)?;
         let reads = asked.method == Method::GET || asked.method == Method::HEAD;
-        if reads { Ok(identity) } else { Err(Refusal::read_only()) }
+        if reads { Ok(identity) } else { Err(HttpRefusal::read_only()) }
     }
 
-    async fn list(&self, asked: Asked) -> Result<(Answer, Vec<String>), Refusal> {
+    async fn list(&self, asked: RequestHead) -> Result<(HttpAnswer, Vec<String>), HttpRefusal> {
         let identity = self.reader(&asked).await?;
         let visible = |key: &str, owner: &Owner| may_see(&identity, key, owner);
         let (selection, ignored) = selection(&asked.uri, &visible)?;
         self.knows_all()?;
-        Ok((Answer::shown(&self.provisioner.projects(&selection))?, ignored))
+        Ok((HttpAnswer::shown(&self.provisioner.projects(&selection))?, ignored))
     }
 
     /// Refuses until all projects are known: an incomplete list would look complete.
-    fn knows_all(&self) -> Result<(), Refusal> {
-        if self.provisioner.is_synced() { Ok(()) } else { Err(Refusal::not_synced()) }
+    fn knows_all(&self) -> Result<(), HttpRefusal> {
+        if self.provisioner.is_synced() { Ok(()) } else { Err(HttpRefusal::not_synced()) }
     }
 
-    async fn show(&self, asked: Asked, key: &str) -> Result<Answer, Refusal> {
+    async fn show(&self, asked: RequestHead, key: &str) -> Result<HttpAnswer, HttpRefusal> {
         let identity = self.reader(&asked).await?;
         self.knows_all()?;
         // Any text may be sent. An invalid key names no project.
         let project = key.parse::<ProjectKey>().ok().and_then(|key| self.provisioner.project(&key));
         // Do not reveal the existence of a project that the caller may not see.
         let project = project.filter(|project| may_see(&identity, &project.summary.key, &project.summary.owner()));
-        Answer::shown(&project.ok_or_else(Refusal::no_such_project)?)
+        HttpAnswer::shown(&project.ok_or_else(HttpRefusal::no_such_project)?)
     }
 }
 

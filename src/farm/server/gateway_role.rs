@@ -32,12 +32,12 @@ pub(super) struct Relay {
 }
 
 /// The gateway's configuration, from its flags and its file.
-pub(super) struct Told {
+pub(super) struct GatewayConfig {
     flags: Overrides,
     file: Option<(PathBuf, Rules, String)>,
 }
 
-impl Told {
+impl GatewayConfig {
     pub(super) fn read(flags: Overrides, file: Option<&PathBuf>) -> Result<Self, ReloadError> {
         let read = |path: &PathBuf| reload::read(&flags, path).map(|(rules, text)| (path.clone(), rules, text));
         let file = file.map(read).transpose()?;
@@ -46,7 +46,11 @@ impl Told {
 }
 
 impl Relay {
-    pub(super) fn bind(Told { flags, file }: Told, args: &GatewayArgs, farm: &FarmConfig) -> Result<Self, ServerError> {
+    pub(super) fn bind(
+        GatewayConfig { flags, file }: GatewayConfig,
+        args: &GatewayArgs,
+        farm: &FarmConfig,
+    ) -> Result<Self, ServerError> {
         let listener = listen(args.listen, "--listen")?;
         let (rules, file) = match file {
             Some((path, rules, text)) => {

@@ -11,13 +11,13 @@ use kube::{Api, Client};
 use tokio::time::timeout;
 
 /// The timeout of the check. Startup does not wait for it.
-const PATIENCE: Duration = Duration::from_secs(10);
+const NAME_CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Checks once, and logs the missing names.
 pub(super) async fn look(client: Client, settings: &Settings) {
     let (namespace, secret) = (settings.namespace.as_str(), settings.certs_secret.as_str());
     let api = Api::<Secret>::namespaced(client, namespace);
-    let found = match timeout(PATIENCE, api.get(secret)).await {
+    let found = match timeout(NAME_CHECK_TIMEOUT, api.get(secret)).await {
         Ok(Ok(found)) => LiveCertificate::read_leaf(&LiveSecret::from(found).data).map_err(|why| why.to_string()),
         Ok(Err(error)) => Err(error.to_string()),
         Err(_) => Err("the API server does not answer".to_owned()),

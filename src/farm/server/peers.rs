@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::controller::caches::next;
 use crate::gateway::directory::{API, Backend, Directory};
-use crate::gateway::wake::{Dialled, PATH, Told, Verdict};
+use crate::gateway::wake::{Dialled, PATH, WakeOutcome, WakeResponse};
 
 /// The servers' Service, and its port with TLS.
 const SERVICE: &str = "buildkit-operator-buildd";
@@ -55,12 +55,12 @@ impl Servers {
     ///
     /// # Errors
     /// No server answers. Holds the last error.
-    pub async fn wake(&self, daemon: DaemonName) -> Result<Verdict, String> {
+    pub async fn wake(&self, daemon: DaemonName) -> Result<WakeOutcome, String> {
         let mut last = "no server is ready".to_owned();
         for address in self.in_turn() {
             let said = Dialled { daemon: daemon.clone() };
-            match tell::<Told>((address, self.port).into(), PATH, &said, self.token.as_ref(), DEADLINE).await {
-                Ok(Told { verdict }) => return Ok(verdict),
+            match tell::<WakeResponse>((address, self.port).into(), PATH, &said, self.token.as_ref(), DEADLINE).await {
+                Ok(WakeResponse { verdict }) => return Ok(verdict),
                 Err(error) => last = error.to_string(),
             }
         }

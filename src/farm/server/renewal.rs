@@ -23,7 +23,7 @@ const EVERY: Duration = Duration::from_secs(3600);
 const AGAIN: Duration = Duration::from_secs(60);
 
 /// The timeout of one check.
-const PATIENCE: Duration = Duration::from_secs(60);
+const RENEWAL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Checks when this replica becomes leader, and every hour while it leads.
 pub(super) async fn run(
@@ -62,7 +62,7 @@ async fn look(client: &Client, file: &Path) -> bool {
         Event::Warning { message } => tracing::warn!(message, "certificate"),
         event => tracing::debug!(%event, "certificate"),
     });
-    let limits = Limits { concurrency: 4, deadline: Instant::now() + PATIENCE };
+    let limits = Limits { concurrency: 4, deadline: Instant::now() + RENEWAL_TIMEOUT };
     let cluster = Cluster::new(client.clone(), limits, CancellationToken::new(), report);
     let how = How { leaves_only: true, ..How::default() };
     match ensure(&cluster, &declared, &how).await {

@@ -13,26 +13,26 @@ use bko_farm_core::names::DaemonName;
 use bko_farm_core::status_ops::{Operation, Outcome};
 
 use crate::controller::writer::{WriteError, Writer};
-use crate::gateway::wake::{Dialled, PATH, Verdict};
+use crate::gateway::wake::{Dialled, PATH, WakeOutcome};
 
 /// How long an outage of the API server is waited out; the gateway asks again.
 const BUDGET: Duration = Duration::from_secs(3);
 
-/// Handles a dial of `daemon`. When this returns [`Verdict::Starting`], the daemon is kept for
+/// Handles a dial of `daemon`. When this returns [`WakeOutcome::Starting`], the daemon is kept for
 /// [`bko_farm_core::lifecycle::WAKE`], or is wanted for longer anyway.
 ///
 /// # Errors
 /// When the API server cannot be reached, or refuses.
-pub async fn wake(writer: &Arc<Writer>, daemon: &DaemonName) -> Result<Verdict, WriteError> {
+pub async fn wake(writer: &Arc<Writer>, daemon: &DaemonName) -> Result<WakeOutcome, WriteError> {
     match writer.submit(daemon.key(), Operation::Wake, BUDGET).await {
-        Ok(Outcome::Forgotten) => Ok(Verdict::Asleep),
+        Ok(Outcome::Forgotten) => Ok(WakeOutcome::Asleep),
         Ok(outcome) => {
             if outcome == Outcome::Done {
                 tracing::info!(project.key = daemon.key(), "woken by a client of the gateway");
             }
-            Ok(Verdict::Starting)
+            Ok(WakeOutcome::Starting)
         }
-        Err(WriteError::Gone) => Ok(Verdict::Unknown),
+        Err(WriteError::Gone) => Ok(WakeOutcome::Unknown),
         Err(error) => Err(error),
     }
 }

@@ -22,7 +22,7 @@ pub(crate) const TOKEN: &str = "s3cret";
 pub(crate) const REPO: &str = "github.com/acme/shop";
 pub(crate) const KEY: &str = "p41bd34a2227aca39";
 /// Of the whole build.
-const PATIENCE: Duration = Duration::from_secs(120);
+const BUILD_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(crate) struct Farm {
     pub(crate) memory: Arc<Memory>,
@@ -197,7 +197,7 @@ fn find(program: &str) -> Option<PathBuf> {
 
 /// Runs to the end.
 pub(crate) async fn ends(mut command: Command) -> Output {
-    tokio::time::timeout(PATIENCE, command.output()).await.expect("it does not end").unwrap()
+    tokio::time::timeout(BUILD_TIMEOUT, command.output()).await.expect("it does not end").unwrap()
 }
 
 pub(crate) fn stderr(output: &Output) -> String {
@@ -237,7 +237,7 @@ impl Running {
             }
             panic!("it ended without \"{marker}\":\n{}", self.printed);
         };
-        tokio::time::timeout(PATIENCE, found).await.expect("it prints nothing of the kind");
+        tokio::time::timeout(BUILD_TIMEOUT, found).await.expect("it prints nothing of the kind");
     }
 
     /// By its number, as anybody may.
@@ -255,7 +255,7 @@ impl Running {
             }
             self.child.wait().await.unwrap().code()
         };
-        let code = tokio::time::timeout(PATIENCE, rest).await.expect("it does not end");
+        let code = tokio::time::timeout(BUILD_TIMEOUT, rest).await.expect("it does not end");
         (code, self.printed)
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bko_farm::companion::daemon::Daemon;
 use bko_farm::companion::metrics::Counters;
 use bko_farm::companion::watch::Watch;
-use bko_farm_core::observation::Observation;
+use bko_farm_core::observation::DaemonObservation;
 use bollard_buildkit_proto::google::protobuf::Timestamp;
 use bollard_buildkit_proto::moby::buildkit::v1::{
     BuildHistoryEvent, BuildHistoryEventType, BuildHistoryRecord, BuildHistoryRequest,
@@ -26,7 +26,7 @@ use tokio::net::UnixListener;
 use super::fixture::until;
 
 /// What a played daemon answers: messages, then a status of gRPC.
-type Answer = (Vec<Bytes>, u8);
+type GrpcReply = (Vec<Bytes>, u8);
 
 const OK: u8 = 0;
 const RESOURCE_EXHAUSTED: u8 = 8;
@@ -59,7 +59,7 @@ fn running() -> Bytes {
 }
 
 /// Plays a daemon's Control API at a socket.
-fn play(socket: &Path, history: impl Fn(&BuildHistoryRequest) -> Answer + Send + Sync + 'static) {
+fn play(socket: &Path, history: impl Fn(&BuildHistoryRequest) -> GrpcReply + Send + Sync + 'static) {
     let listener = UnixListener::bind(socket).unwrap();
     let history = Arc::new(history);
     tokio::spawn(async move {
@@ -85,7 +85,7 @@ fn play(socket: &Path, history: impl Fn(&BuildHistoryRequest) -> Answer + Send +
     });
 }
 
-fn respond((messages, status): Answer) -> Response<impl hyper::body::Body<Data = Bytes, Error = Infallible>> {
+fn respond((messages, status): GrpcReply) -> Response<impl hyper::body::Body<Data = Bytes, Error = Infallible>> {
     let mut trailers = HeaderMap::new();
     trailers.insert("grpc-status", u16::from(status).into());
     let frames = messages.into_iter().map(Frame::data).chain([Frame::trailers(trailers)]);
@@ -95,9 +95,9 @@ fn respond((messages, status): Answer) -> Response<impl hyper::body::Body<Data =
 
 /// What a companion makes of it.
 async fn observed(
-    history: impl Fn(&BuildHistoryRequest) -> Answer + Send + Sync + 'static,
-    wanted: impl Fn(&Observation) -> bool,
-) -> Observation {
+    history: impl Fn(&BuildHistoryRequest) -> GrpcReply + Send + Sync + 'static,
+    wanted: impl Fn(&DaemonObservation) -> bool,
+) -> DaemonObservation {
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("buildkitd.sock");
     play(&socket, history);

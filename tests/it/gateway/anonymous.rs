@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use bko_farm::gateway::directory::API;
 use bko_farm::gateway::metrics::OverLimitLabels;
-use bko_farm::gateway::{Close, Config, Full, Limits, Rejection};
+use bko_farm::gateway::{Close, Config, Full, Limits, RefusalReason};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
@@ -89,14 +89,14 @@ async fn whoever_fills_the_gateway_with_calls_of_the_api_keeps_out_no_build() {
     until(|| farm.metrics.handshaking.get() == 0).await;
     let mut build = authority.connect(&farm, "buildkitd-one.ci.test").await.unwrap();
     ask(&mut build, "x", "x").await.unwrap();
-    assert_eq!((farm.closed(Close::Evicted), farm.rejected(Rejection::OverLimit)), (1, 0));
+    assert_eq!((farm.closed(Close::Evicted), farm.rejected(RefusalReason::OverLimit)), (1, 0));
     // A build makes way for nobody.
     for _ in 0..20 {
         let mut client = from(6, farm.address).await.unwrap();
         client.write_all(&hello).await.unwrap();
         more.push(client);
     }
-    until(|| farm.closed(Close::Evicted) > 3 && farm.rejected(Rejection::OverLimit) > 3).await;
+    until(|| farm.closed(Close::Evicted) > 3 && farm.rejected(RefusalReason::OverLimit) > 3).await;
     ask(&mut build, "y", "y").await.unwrap();
     drop((crowd, more, build));
     farm.ended().await;
@@ -333,7 +333,7 @@ async fn a_source_that_says_nothing_has_a_quarter_of_the_places() {
     for _ in 0..30 {
         silent.push(from(2, farm.address).await.unwrap());
     }
-    until(|| farm.metrics.peeking.get() == 10 && farm.rejected(Rejection::OverLimit) == 20).await;
+    until(|| farm.metrics.peeking.get() == 10 && farm.rejected(RefusalReason::OverLimit) == 20).await;
     let other = farm.connect().await;
     until(|| farm.metrics.peeking.get() == 11).await;
     assert_eq!(over(&farm, Full::Unidentified), 20);

@@ -5,11 +5,11 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bko_farm::gateway::directory::{Backend, Directory};
-use bko_farm::gateway::metrics::{CloseLabels, Metrics, RejectedLabels};
+use bko_farm::gateway::metrics::{CloseLabels, Metrics, RefusalLabels};
 use bko_farm::gateway::rules::Rules;
 use bko_farm::gateway::streams::Streams;
 use bko_farm::gateway::wake::Waker;
-use bko_farm::gateway::{self, Close, Config, Limits, Links, Rejection};
+use bko_farm::gateway::{self, Close, Config, Limits, Links, RefusalReason};
 use bko_farm_core::sni::Domains;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
@@ -34,7 +34,7 @@ pub(super) fn repetitions(full: usize) -> usize {
 }
 
 /// No test waits longer for anything.
-const PATIENCE: Duration = Duration::from_secs(20);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Two domains, and a short drain since most tests leave streams open.
 pub(super) fn config() -> Config {
@@ -115,8 +115,8 @@ impl Farm {
         stream
     }
 
-    pub(super) fn rejected(&self, reason: Rejection) -> u64 {
-        self.metrics.rejected.get_or_create(&RejectedLabels { reason }).get()
+    pub(super) fn rejected(&self, reason: RefusalReason) -> u64 {
+        self.metrics.rejected.get_or_create(&RefusalLabels { reason }).get()
     }
 
     pub(super) fn closed(&self, cause: Close) -> u64 {
@@ -159,7 +159,7 @@ impl Farm {
 }
 
 pub(super) async fn within<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(PATIENCE, future).await.expect("nothing came in time")
+    tokio::time::timeout(WAIT_TIMEOUT, future).await.expect("nothing came in time")
 }
 
 /// Waits for something that nobody announces: a gauge, the kernel's tables.

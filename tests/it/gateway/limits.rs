@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
-use bko_farm::gateway::{Close, Config, Limits, Rejection};
+use bko_farm::gateway::{Close, Config, Limits, RefusalReason};
 use socket2::SockRef;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -24,7 +24,7 @@ async fn a_silent_client_is_cut_at_the_first_deadline() {
     let began = Instant::now();
     assert_eq!(read_all(&mut farm.connect().await).await.unwrap(), alert(INTERNAL_ERROR));
     assert!(began.elapsed() >= first_byte, "{:?}", began.elapsed());
-    assert_eq!(farm.rejected(Rejection::Timeout), 1);
+    assert_eq!(farm.rejected(RefusalReason::Timeout), 1);
     farm.ended().await;
 }
 
@@ -48,7 +48,7 @@ async fn a_dripping_client_gains_no_time() {
     let took = began.elapsed();
     assert!(took >= hello && took < hello * 4, "{took:?}");
     drop((read, write));
-    assert_eq!(farm.rejected(Rejection::Timeout), 1);
+    assert_eq!(farm.rejected(RefusalReason::Timeout), 1);
     farm.ended().await;
 }
 
@@ -71,7 +71,7 @@ async fn silent_sockets_do_not_keep_others_out() {
     until(|| farm.metrics.peeking.get() < 50).await;
     // Those that sat there longest have made way, and know it.
     assert_eq!(read_all(&mut silent[0]).await.unwrap(), alert(INTERNAL_ERROR));
-    assert!(farm.rejected(Rejection::OverLimit) >= 150);
+    assert!(farm.rejected(RefusalReason::OverLimit) >= 150);
     drop((silent, old));
     farm.ended().await;
 }
@@ -108,7 +108,7 @@ async fn connections_are_limited_in_all() {
     let first = (farm.send(hello).await, daemon.accept().await);
     let _second = (farm.send(hello).await, daemon.accept().await);
     assert_eq!(read_all(&mut farm.send(hello).await).await.unwrap(), alert(INTERNAL_ERROR));
-    assert_eq!(farm.rejected(Rejection::OverLimit), 1);
+    assert_eq!(farm.rejected(RefusalReason::OverLimit), 1);
     drop(first);
     until(|| farm.metrics.active.get() == 1).await;
     let _third = (farm.send(hello).await, daemon.accept().await);
@@ -297,7 +297,7 @@ async fn the_end_of_the_drain_cuts_what_is_left() {
         let end = read_all(side).await;
         assert!(matches!(&end, Err(error) if error.kind() == ErrorKind::ConnectionReset), "{what}: {end:?}");
     }
-    assert_eq!((farm.rejected(Rejection::Draining), farm.closed(Close::Cut)), (2, 1));
+    assert_eq!((farm.rejected(RefusalReason::Draining), farm.closed(Close::Cut)), (2, 1));
     drop((held, silent));
     farm.ended().await;
     assert_eq!(metrics.active.get(), 0);

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use bko_farm::gateway::metrics::ReloadLabels;
 use bko_farm::gateway::rules::Overrides;
-use bko_farm::gateway::{Close, Config, Limits, Rejection, reload};
+use bko_farm::gateway::{Close, Config, Limits, RefusalReason, reload};
 use bko_farm_core::sni::Domains;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -55,7 +55,7 @@ async fn a_proxy_header_of_a_trusted_peer_is_taken_away() {
     farm.at_rest().await;
     assert_eq!(farm.closed(Close::Gone), 1);
     assert_eq!(read_all(&mut farm.send(b"PROXY nonsense\r\n").await).await.unwrap(), alert(INTERNAL_ERROR));
-    assert_eq!(farm.rejected(Rejection::NotTls), 1);
+    assert_eq!(farm.rejected(RefusalReason::NotTls), 1);
     farm.ended().await;
 }
 
@@ -68,7 +68,7 @@ async fn a_proxy_header_of_anybody_else_is_refused() {
         let mut client = farm.send(&[header, hello()].concat()).await;
         assert_eq!(read_all(&mut client).await.unwrap(), alert(INTERNAL_ERROR));
     }
-    assert_eq!((farm.rejected(Rejection::NotTls), farm.metrics.routed.get()), (2, 0));
+    assert_eq!((farm.rejected(RefusalReason::NotTls), farm.metrics.routed.get()), (2, 0));
     farm.ended().await;
 }
 
@@ -96,7 +96,7 @@ async fn sources_are_limited_by_the_address_that_a_trusted_proxy_tells() {
     drop((first, third));
     super::farm::until(|| farm.metrics.active.get() == 1).await;
     let _fourth = (farm.send(&[v2(1), hello()].concat()).await, daemon.accept().await);
-    assert_eq!(farm.rejected(Rejection::OverLimit), 1);
+    assert_eq!(farm.rejected(RefusalReason::OverLimit), 1);
     farm.ended().await;
 }
 
@@ -110,7 +110,7 @@ async fn one_daemon_cannot_take_the_place_of_all() {
     assert_eq!(read_all(&mut farm.send(&hello()).await).await.unwrap(), alert(INTERNAL_ERROR));
     let _other = (farm.send(&Made::new().sni(b"buildkitd-other.ci.test").wire()).await, daemon.accept().await);
     super::farm::until(|| farm.metrics.routed.get() == 2).await;
-    assert_eq!(farm.rejected(Rejection::OverLimit), 1);
+    assert_eq!(farm.rejected(RefusalReason::OverLimit), 1);
     farm.ended().await;
 }
 

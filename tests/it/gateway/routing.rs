@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use bko_farm::gateway::directory::Backend;
-use bko_farm::gateway::{Close, Config, Limits, Rejection};
+use bko_farm::gateway::{Close, Config, Limits, RefusalReason};
 use rustls::AlertDescription;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -77,7 +77,7 @@ async fn every_captured_hello_is_replayed_byte_for_byte() {
         client.shutdown().await.unwrap();
         assert_eq!(read_all(&mut stream).await.unwrap(), hello, "{file}");
     }
-    assert_eq!(farm.rejected(Rejection::NoSni), 1);
+    assert_eq!(farm.rejected(RefusalReason::NoSni), 1);
     farm.ended().await;
 }
 
@@ -106,7 +106,7 @@ async fn without_a_name_the_address_that_was_dialled_tells_the_daemon() {
     let mut client = within(tokio::net::TcpStream::connect(dialled(3))).await.unwrap();
     client.write_all(&unnamed).await.unwrap();
     assert_eq!(read_all(&mut client).await.unwrap(), alert(UNRECOGNIZED_NAME));
-    assert_eq!((farm.rejected(Rejection::NoSni), farm.metrics.routed.get()), (1, 3));
+    assert_eq!((farm.rejected(RefusalReason::NoSni), farm.metrics.routed.get()), (1, 3));
 }
 
 #[tokio::test]
@@ -154,10 +154,10 @@ async fn a_name_that_no_project_owns_is_refused_with_a_reason() {
         let error = authority.connect(&farm, name).await.unwrap_err();
         assert_eq!(alert_of(&error), Some(AlertDescription::UnrecognisedName), "{name}: {error}");
     }
-    assert_eq!(farm.rejected(Rejection::Unmatched), 5);
+    assert_eq!(farm.rejected(RefusalReason::Unmatched), 5);
     let error = authority.connect(&farm, "192.0.2.7").await.unwrap_err();
     assert_eq!(alert_of(&error), Some(AlertDescription::UnrecognisedName), "{error}");
-    assert_eq!((farm.rejected(Rejection::NoSni), farm.metrics.routed.get()), (1, 0));
+    assert_eq!((farm.rejected(RefusalReason::NoSni), farm.metrics.routed.get()), (1, 0));
     farm.ended().await;
 }
 
@@ -166,9 +166,9 @@ async fn what_is_no_hello_is_refused_and_counted_by_reason() {
     let farm = Farm::start(config()).await;
     let large = Made::new().sni(NAME.as_bytes()).padded_to(16 * 1024 + 1).wire();
     for (bytes, reason) in [
-        (b"GET / HTTP/1.1\r\n\r\n".to_vec(), Rejection::NotTls),
-        (hellos::record(&[2, 0, 0, 0]), Rejection::Malformed),
-        (large, Rejection::TooLarge),
+        (b"GET / HTTP/1.1\r\n\r\n".to_vec(), RefusalReason::NotTls),
+        (hellos::record(&[2, 0, 0, 0]), RefusalReason::Malformed),
+        (large, RefusalReason::TooLarge),
     ] {
         let mut client = farm.send(&bytes).await;
         assert_eq!(read_all(&mut client).await.unwrap(), alert(INTERNAL_ERROR), "{reason:?}");
@@ -178,7 +178,7 @@ async fn what_is_no_hello_is_refused_and_counted_by_reason() {
     let mut client = farm.send(&hellos::captured()[0].2[..700]).await;
     client.shutdown().await.unwrap();
     assert_eq!(read_all(&mut client).await.unwrap(), alert(INTERNAL_ERROR));
-    assert_eq!(farm.rejected(Rejection::Malformed), 2);
+    assert_eq!(farm.rejected(RefusalReason::Malformed), 2);
     // A probe of a load balancer is nobody's fault.
     drop(farm.connect().await);
     until(|| farm.closed(Close::Gone) == 1).await;
@@ -214,7 +214,7 @@ async fn a_daemon_that_is_not_ready_in_time_is_told_to_the_client() {
     let error = authority.connect(&farm, "buildkitd-one.ci.test").await.unwrap_err();
     assert_eq!(alert_of(&error), Some(AlertDescription::InternalError), "{error}");
     assert!(began.elapsed() >= hold, "{:?}", began.elapsed());
-    assert_eq!(farm.rejected(Rejection::BackendDown), 1);
+    assert_eq!(farm.rejected(RefusalReason::BackendDown), 1);
     farm.ended().await;
 }
 
@@ -250,7 +250,7 @@ async fn clients_that_wait_are_limited_in_number() {
     let _first = farm.send(hello).await;
     until(|| farm.metrics.held.get() == 1).await;
     assert_eq!(read_all(&mut farm.send(hello).await).await.unwrap(), alert(INTERNAL_ERROR));
-    assert_eq!(farm.rejected(Rejection::OverLimit), 1);
+    assert_eq!(farm.rejected(RefusalReason::OverLimit), 1);
     farm.shut_down();
     farm.directory.set(DAEMON, None);
     farm.ended().await;
@@ -288,7 +288,7 @@ async fn a_daemon_that_refuses_and_stays_is_down() {
     let mut client = farm.send(&hellos::captured()[0].2).await;
     assert_eq!(read_all(&mut client).await.unwrap(), alert(INTERNAL_ERROR));
     assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
-    assert_eq!((farm.rejected(Rejection::BackendDown), farm.metrics.routed.get()), (1, 0));
+    assert_eq!((farm.rejected(RefusalReason::BackendDown), farm.metrics.routed.get()), (1, 0));
     farm.ended().await;
 }
 

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use bko_farm::gateway::directory::{API, Backend};
 use bko_farm::gateway::metrics::WakeLabels;
-use bko_farm::gateway::wake::{Verdict, Waker};
-use bko_farm::gateway::{Close, Config, Rejection};
+use bko_farm::gateway::wake::{WakeOutcome, Waker};
+use bko_farm::gateway::{Close, Config, RefusalReason};
 use bko_farm_core::names::DaemonName;
 use futures::FutureExt;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -23,7 +23,7 @@ const UNRECOGNIZED_NAME: u8 = 112;
 const INTERNAL_ERROR: u8 = 80;
 
 /// A control plane that always says the same, and tells what it was asked.
-fn control_plane(verdict: Verdict, per_source: u32) -> (Waker, mpsc::UnboundedReceiver<DaemonName>) {
+fn control_plane(verdict: WakeOutcome, per_source: u32) -> (Waker, mpsc::UnboundedReceiver<DaemonName>) {
     let (sender, receiver) = mpsc::unbounded_channel();
     let ask = Arc::new(move |daemon| {
         // Some tests do not want to know.
@@ -39,7 +39,7 @@ fn hello() -> Vec<u8> {
 
 #[tokio::test]
 async fn a_dial_at_zero_wakes_the_daemon_and_is_served_by_it() {
-    let (waker, mut asked) = control_plane(Verdict::Starting, 0);
+    let (waker, mut asked) = control_plane(WakeOutcome::Starting, 0);
     let (farm, authority) = (Farm::waking(config(), waker).await, Authority::new());
     let daemon = authority.daemon("good morning ").await;
     farm.list("buildkitd-one", &[]);
@@ -50,7 +50,7 @@ async fn a_dial_at_zero_wakes_the_daemon_and_is_served_by_it() {
     };
     let (stream, ()) = tokio::join!(authority.connect(&farm, "buildkitd-one.ci.test"), waking);
     ask(&mut stream.unwrap(), "x", "good morning x").await.unwrap();
-    let starting = WakeLabels { verdict: Verdict::Starting };
+    let starting = WakeLabels { verdict: WakeOutcome::Starting };
     assert_eq!(farm.metrics.wakes.get_or_create(&starting).get(), 1);
     assert!(farm.scrape().contains("buildkit_operator_gateway_wake_seconds_count 1"));
     farm.ended().await;
@@ -59,8 +59,8 @@ async fn a_dial_at_zero_wakes_the_daemon_and_is_served_by_it() {
 #[tokio::test]
 async fn a_wake_that_is_refused_does_not_keep_its_client_waiting() {
     for (verdict, description, reason) in [
-        (Verdict::Asleep, INTERNAL_ERROR, Rejection::BackendDown),
-        (Verdict::Unknown, UNRECOGNIZED_NAME, Rejection::Unmatched),
+        (WakeOutcome::Asleep, INTERNAL_ERROR, RefusalReason::BackendDown),
+        (WakeOutcome::Unknown, UNRECOGNIZED_NAME, RefusalReason::Unmatched),
     ] {
         let farm = Farm::waking(config(), control_plane(verdict, 0).0).await;
         farm.list(DAEMON, &[]);
@@ -74,7 +74,7 @@ async fn a_wake_that_is_refused_does_not_keep_its_client_waiting() {
 
 #[tokio::test]
 async fn many_clients_of_one_daemon_ask_once_and_are_all_served() {
-    let (waker, mut asked) = control_plane(Verdict::Starting, 0);
+    let (waker, mut asked) = control_plane(WakeOutcome::Starting, 0);
     let (farm, daemon) = (Farm::waking(config(), waker).await, RawDaemon::start().await);
     farm.list(DAEMON, &[]);
     let mut clients = Vec::new();
@@ -95,7 +95,7 @@ async fn many_clients_of_one_daemon_ask_once_and_are_all_served() {
 
 #[tokio::test]
 async fn a_dial_during_a_scale_down_wakes_and_is_served_by_the_next_pod() {
-    let (waker, mut asked) = control_plane(Verdict::Starting, 0);
+    let (waker, mut asked) = control_plane(WakeOutcome::Starting, 0);
     let farm = Farm::waking(config(), waker).await;
     let (old, next) = (RawDaemon::start().await, RawDaemon::start().await);
     farm.directory.set(DAEMON, Some(Backend { ready: vec![], terminating: vec![old.address] }));
@@ -126,7 +126,7 @@ async fn silent() -> (socket2::Socket, Vec<TcpStream>, SocketAddr) {
 #[tokio::test]
 async fn a_dial_to_where_a_pod_has_been_is_given_up_when_the_pod_is_no_longer_listed() {
     let (_socket, _queued, gone) = silent().await;
-    let (waker, mut asked) = control_plane(Verdict::Asleep, 0);
+    let (waker, mut asked) = control_plane(WakeOutcome::Asleep, 0);
     let farm =
         Farm::waking(Config { dial: Duration::from_secs(600), hold: Duration::from_secs(600), ..config() }, waker);
     let (farm, next) = (farm.await, RawDaemon::start().await);
@@ -150,13 +150,13 @@ async fn a_dial_to_where_a_pod_has_been_is_given_up_when_the_pod_is_no_longer_li
 #[tokio::test]
 async fn a_client_is_held_no_longer_than_it_would_wait_and_the_wake_goes_on() {
     let hold = Duration::from_millis(300);
-    let (waker, mut asked) = control_plane(Verdict::Starting, 0);
+    let (waker, mut asked) = control_plane(WakeOutcome::Starting, 0);
     let farm = Farm::waking(Config { hold, ..config() }, waker).await;
     farm.list(DAEMON, &[]);
     let began = Instant::now();
     assert_eq!(read_all(&mut farm.send(&hello()).await).await.unwrap(), alert(INTERNAL_ERROR));
     assert!(began.elapsed() >= hold, "{:?}", began.elapsed());
-    assert_eq!(farm.rejected(Rejection::BackendDown), 1);
+    assert_eq!(farm.rejected(RefusalReason::BackendDown), 1);
     assert!(asked.try_recv().is_ok());
     // A client that leaves has asked all the same.
     farm.list("buildkitd-other", &[]);
@@ -168,24 +168,25 @@ async fn a_client_is_held_no_longer_than_it_would_wait_and_the_wake_goes_on() {
 
 #[tokio::test]
 async fn one_source_may_not_wake_every_daemon() {
-    let (waker, _asked) = control_plane(Verdict::Starting, 2);
+    let (waker, _asked) = control_plane(WakeOutcome::Starting, 2);
     let farm = Farm::waking(config(), waker).await;
     let mut held = Vec::new();
     for number in 0..3 {
         farm.list(&format!("buildkitd-{number}"), &[]);
         let name = format!("buildkitd-{number}.ci.test");
         held.push(farm.send(&hellos::Made::new().sni(name.as_bytes()).wire()).await);
-        until(|| farm.metrics.held.get() + i64::try_from(farm.rejected(Rejection::OverLimit)).unwrap() > number).await;
+        until(|| farm.metrics.held.get() + i64::try_from(farm.rejected(RefusalReason::OverLimit)).unwrap() > number)
+            .await;
     }
     assert_eq!(read_all(&mut held[2]).await.unwrap(), alert(INTERNAL_ERROR));
-    assert_eq!((farm.metrics.held.get(), farm.rejected(Rejection::OverLimit)), (2, 1));
+    assert_eq!((farm.metrics.held.get(), farm.rejected(RefusalReason::OverLimit)), (2, 1));
     drop(held);
     farm.ended().await;
 }
 
 #[tokio::test]
 async fn a_name_without_a_project_wakes_nobody() {
-    let (waker, mut asked) = control_plane(Verdict::Starting, 0);
+    let (waker, mut asked) = control_plane(WakeOutcome::Starting, 0);
     let farm = Farm::waking(config(), waker).await;
     assert_eq!(read_all(&mut farm.send(&hello()).await).await.unwrap(), alert(UNRECOGNIZED_NAME));
     assert!(asked.try_recv().is_err());
@@ -194,7 +195,7 @@ async fn a_name_without_a_project_wakes_nobody() {
 
 #[tokio::test]
 async fn the_routing_api_has_a_name_of_its_own_and_is_never_woken() {
-    let (waker, mut asked) = control_plane(Verdict::Starting, 0);
+    let (waker, mut asked) = control_plane(WakeOutcome::Starting, 0);
     let farm = Farm::waking(Config { hold: Duration::from_millis(200), ..config() }, waker).await;
     let api = RawDaemon::start().await;
     let hello = hellos::Made::new().sni(b"api.ci.test").wire();

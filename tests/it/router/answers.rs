@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use axum::http::StatusCode;
 use bko_farm::route::{Auth, Config, ConfigError, GivenToken, Metrics, RateLimit, RouteArgs, Router, Secret, Timeouts};
-use bko_farm_core::provisioner::{Denial, ProvisionError};
+use bko_farm_core::provisioner::{ProvisionError, TenancyReason};
 use clap::Parser;
 use prometheus_client::registry::Registry;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -29,16 +29,16 @@ fn unavailable() -> ProvisionError {
 /// The fault of a step, and its answer: call, status, text, `Retry-After`.
 type Failing = (Step, fn() -> ProvisionError, &'static str, u16, &'static str, Option<&'static str>);
 
-fn denied(why: Denial) -> ProvisionError {
+fn denied(why: TenancyReason) -> ProvisionError {
     ProvisionError::Denied { why, message: "another's".to_owned() }
 }
 
 const FAILING: [Failing; 18] = [
-    (Step::Ensure, || denied(Denial::Contested), "/route", 409, "another's\n", None),
-    (Step::Ensure, || denied(Denial::Contested), "/prewarm", 409, "another's\n", None),
-    (Step::Ensure, || denied(Denial::OtherIds), "/route", 403, "another's\n", None),
-    (Step::Ensure, || denied(Denial::TooManyProjects), "/prewarm", 403, "another's\n", None),
-    (Step::Ensure, || denied(Denial::TooManyForks), "/route", 429, "another's\n", Some("60")),
+    (Step::Ensure, || denied(TenancyReason::Contested), "/route", 409, "another's\n", None),
+    (Step::Ensure, || denied(TenancyReason::Contested), "/prewarm", 409, "another's\n", None),
+    (Step::Ensure, || denied(TenancyReason::OtherIds), "/route", 403, "another's\n", None),
+    (Step::Ensure, || denied(TenancyReason::TooManyProjects), "/prewarm", 403, "another's\n", None),
+    (Step::Ensure, || denied(TenancyReason::TooManyForks), "/route", 429, "another's\n", Some("60")),
     (Step::Ensure, || ProvisionError::Refused("forbidden".into()), "/route", 500, "ensure project: forbidden\n", None),
     (Step::Ensure, unavailable, "/route", 503, "ensure project: etcd is away\n", Some("3")),
     (Step::Begin, unavailable, "/route", 503, "register build: etcd is away\n", Some("3")),
@@ -202,7 +202,7 @@ async fn metrics_tell_warm_cold_untrusted_and_error() {
     post(&router, "/route", SHOP).await;
     post(&router, "/route", "not even a request").await;
     post(&router, "/prewarm", SHOP).await;
-    memory.fail(Step::Ensure, || denied(Denial::Contested));
+    memory.fail(Step::Ensure, || denied(TenancyReason::Contested));
     post(&router, "/prewarm", SHOP).await;
     let mut text = String::new();
     prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();

@@ -19,7 +19,7 @@ use super::{SHOP, SHOP_KEY, Server, open, post};
 const OTHER: &str = r#"{"repo":"acme/shop","arch":"amd64"}"#;
 const OTHER_KEY: &str = "p280ada3d8fae4e39";
 
-fn entries(seen: &super::memory::Seen, key: &str) -> usize {
+fn entries(seen: &super::memory::Effects, key: &str) -> usize {
     seen.projects.get(key).map_or(0, |daemon| daemon.inflight.len())
 }
 

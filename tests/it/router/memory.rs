@@ -25,7 +25,7 @@ pub(crate) enum Step {
 
 /// Everything that can be seen from outside.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Seen {
+pub(crate) struct Effects {
     pub(crate) pods_become_ready: bool,
     pub(crate) projects: BTreeMap<String, Daemon>,
     /// Not all projects are known yet.
@@ -50,12 +50,12 @@ pub(crate) struct Daemon {
     pub(crate) inflight: Vec<String>,
 }
 
-type Fault = Box<dyn Fn() -> ProvisionError + Send + Sync>;
+type ErrorFactory = Box<dyn Fn() -> ProvisionError + Send + Sync>;
 
 #[derive(Clone)]
 pub(crate) struct Memory {
-    seen: watch::Sender<Seen>,
-    faults: Arc<Mutex<HashMap<Step, Fault>>>,
+    seen: watch::Sender<Effects>,
+    faults: Arc<Mutex<HashMap<Step, ErrorFactory>>>,
     /// Time from being wanted to ready, once pods become ready at all.
     start: Duration,
     namespace: String,
@@ -121,7 +121,7 @@ impl Memory {
         self.seen.send_modify(|seen| seen.held.retain(|held| *held != step));
     }
 
-    pub(crate) fn seen(&self) -> Seen {
+    pub(crate) fn seen(&self) -> Effects {
         self.seen.borrow().clone()
     }
 
@@ -130,7 +130,7 @@ impl Memory {
     }
 
     /// Returns once something can be seen.
-    pub(crate) async fn until(&self, what: impl FnMut(&Seen) -> bool) -> Seen {
+    pub(crate) async fn until(&self, what: impl FnMut(&Effects) -> bool) -> Effects {
         let mut changes = self.seen.subscribe();
         tokio::time::timeout(Duration::from_secs(20), changes.wait_for(what)).await.unwrap().unwrap().clone()
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bko_farm::route::{Config, Metrics, RateLimit, Router};
-use bko_farm_core::provisioner::{Denial, ProvisionError};
+use bko_farm_core::provisioner::{ProvisionError, TenancyReason};
 use serde_json::Value;
 
 use super::memory::{Memory, Step};
@@ -93,12 +93,12 @@ fn assert_given(document: &Value, path: &str, method: &str, answer: &Answered) {
     }
 }
 
-type Fault = (Step, fn() -> ProvisionError);
+type FailingStep = (Step, fn() -> ProvisionError);
 
-const FAULTS: [Fault; 15] = [
-    (Step::Ensure, || ProvisionError::Denied { why: Denial::Contested, message: "another's".into() }),
-    (Step::Ensure, || ProvisionError::Denied { why: Denial::OtherIds, message: "another's".into() }),
-    (Step::Ensure, || ProvisionError::Denied { why: Denial::TooManyForks, message: "too many".into() }),
+const FAULTS: [FailingStep; 15] = [
+    (Step::Ensure, || ProvisionError::Denied { why: TenancyReason::Contested, message: "another's".into() }),
+    (Step::Ensure, || ProvisionError::Denied { why: TenancyReason::OtherIds, message: "another's".into() }),
+    (Step::Ensure, || ProvisionError::Denied { why: TenancyReason::TooManyForks, message: "too many".into() }),
     (Step::Ensure, || ProvisionError::Refused("no".into())),
     (Step::Ensure, unavailable),
     (Step::Touch, || ProvisionError::Refused("no".into())),

@@ -18,7 +18,7 @@ const FEW: usize = 4;
 
 /// If no object becomes ready for this long, each is followed individually, which reveals the
 /// cause.
-const PATIENCE: Duration = Duration::from_secs(2);
+const STALLED_AFTER: Duration = Duration::from_secs(2);
 
 /// An object, and what its component declares of its readiness.
 pub(super) type Waiting<'a> = (&'a Applied, Option<&'a Declared>);
@@ -52,7 +52,7 @@ async fn follow(cluster: &Cluster, group: &mut BTreeMap<&str, Waiting<'_>>) {
     // Those that have to be followed by themselves.
     let mut hopeless = BTreeSet::new();
     let mut listed = BTreeSet::new();
-    let mut until = super::super::request::now() + PATIENCE;
+    let mut until = super::super::request::now() + STALLED_AFTER;
     // Without permission to list and watch the kind, each object is followed individually.
     while let Ok(Some(Ok(event))) = tokio::time::timeout_at(until.min(cluster.limits.deadline), events.next()).await {
         match event {
@@ -64,7 +64,7 @@ async fn follow(cluster: &Cluster, group: &mut BTreeMap<&str, Waiting<'_>>) {
                 match readiness::assess_declared(Some(&object), &applied.pin, *declared) {
                     State::Ready => {
                         group.remove(name);
-                        until = super::super::request::now() + PATIENCE;
+                        until = super::super::request::now() + STALLED_AFTER;
                     }
                     State::Failed(_) => drop(hopeless.insert(name)),
                     State::Pending(_) => {}

@@ -24,7 +24,7 @@ pub(super) struct Follow<'a> {
     id: ObjectId,
     pin: Pin,
     declared: Option<Declared>,
-    changes: BoxStream<'static, Seen>,
+    changes: BoxStream<'static, WatchUpdate>,
     object: Option<Value>,
     pods: BTreeMap<String, Value>,
     sets: BTreeMap<String, Value>,
@@ -38,7 +38,7 @@ enum Failures {
     Counted { first: Option<BTreeMap<String, i64>>, more: bool },
 }
 
-enum Seen {
+enum WatchUpdate {
     Object(Result<Option<Value>, watcher::Error>),
     Part(Part, watcher::Event<Value>),
     /// How often each ReplicaSet of the namespace is known to have failed to make a pod, by its uid.
@@ -60,9 +60,9 @@ impl<'a> Follow<'a> {
         let id = applied.id.clone();
         let resource = cluster.resource(&id).await?;
         let api = api(cluster.client.clone(), &id, &resource);
-        let changes = watcher::watch_object(api, &id.name)
-            .default_backoff()
-            .map(move |change| Seen::Object(change.map(|object| object.map(|object| to_value(object, &resource)))));
+        let changes = watcher::watch_object(api, &id.name).default_backoff().map(move |change| {
+            WatchUpdate::Object(change.map(|object| object.map(|object| to_value(object, &resource))))
+        });
         Ok(Self {
             cluster,
             id,
@@ -81,7 +81,7 @@ impl<'a> Follow<'a> {
     pub(super) async fn next(&mut self) -> Result<(State, Option<Culprit>), WaitError> {
         loop {
             match self.changes.next().await {
-                Some(Seen::Object(Ok(object))) => {
+                Some(WatchUpdate::Object(Ok(object))) => {
                     self.object = object;
                     let last = self.last();
                     // A ready object needs no explanation.
@@ -90,8 +90,8 @@ impl<'a> Follow<'a> {
                     }
                     self.follow_pods();
                 }
-                Some(Seen::Part(part, event)) => self.note(part, event),
-                Some(Seen::Failures(now)) => {
+                Some(WatchUpdate::Part(part, event)) => self.note(part, event),
+                Some(WatchUpdate::Failures(now)) => {
                     let owner = self.pin.uid.as_deref().unwrap_or_default();
                     let own = self.sets.values().filter(|set| readiness::is_owned_by(set, owner));
                     let own: Vec<_> = own.filter_map(|set| Live(set).uid()).collect();
@@ -100,7 +100,7 @@ impl<'a> Follow<'a> {
                         *more |= own.iter().any(|uid| now.get(*uid) > first.get(*uid));
                     }
                 }
-                Some(Seen::Object(Err(error))) => {
+                Some(WatchUpdate::Object(Err(error))) => {
                     self.tolerate(error)?;
                     continue;
                 }
@@ -211,11 +211,11 @@ impl<'a> Follow<'a> {
 
 /// How often ReplicaSets have failed to make a pod, every other second. Without permission to list
 /// Events, the failure is reported at the deadline.
-fn failures(cluster: Cluster, namespace: String) -> BoxStream<'static, Seen> {
+fn failures(cluster: Cluster, namespace: String) -> BoxStream<'static, WatchUpdate> {
     let look = async |(cluster, namespace): (Cluster, String)| {
         tokio::time::sleep(LOOK).await;
         let counts = cluster.failed_creations(&namespace).await;
-        Some((counts.map(Seen::Failures), (cluster, namespace)))
+        Some((counts.map(WatchUpdate::Failures), (cluster, namespace)))
     };
     futures::stream::unfold((cluster, namespace), look).filter_map(std::future::ready).boxed()
 }
@@ -225,7 +225,7 @@ const LOOK: std::time::Duration = std::time::Duration::from_secs(2);
 
 /// Changes of a workload's parts. Without permission to watch them, the wait still works but
 /// explains less.
-fn parts<K>(api: Api<K>, config: watcher::Config, part: Part) -> BoxStream<'static, Seen>
+fn parts<K>(api: Api<K>, config: watcher::Config, part: Part) -> BoxStream<'static, WatchUpdate>
 where
     K: kube::Resource + serde::Serialize + serde::de::DeserializeOwned + Clone + std::fmt::Debug + Send + 'static,
 {
@@ -240,7 +240,7 @@ where
                 watcher::Event::Init => watcher::Event::Init,
                 watcher::Event::InitDone => watcher::Event::InitDone,
             });
-            std::future::ready(event.map(|event| Seen::Part(part, event)))
+            std::future::ready(event.map(|event| WatchUpdate::Part(part, event)))
         })
         .boxed()
 }

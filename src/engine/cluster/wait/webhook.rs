@@ -35,14 +35,14 @@ pub(super) async fn level(cluster: &Cluster, applied: &[Applied], policies: &Pol
 /// Retries until the condition holds, and reports the wait once.
 async fn until<F>(cluster: &Cluster, hook: &ObjectId, is_so: impl Fn() -> F) -> Result<(), WaitError>
 where
-    F: Future<Output = Result<(), Verdict>>,
+    F: Future<Output = Result<(), WebhookState>>,
 {
     let mut said = None;
     for attempt in 1.. {
         let why = match is_so().await {
             Ok(()) => break,
-            Err(Verdict::Never(why)) => return Err(not_ready(hook, why, false)),
-            Err(Verdict::NotYet(why)) => why,
+            Err(WebhookState::Never(why)) => return Err(not_ready(hook, why, false)),
+            Err(WebhookState::NotYet(why)) => why,
         };
         if said.as_ref() != Some(&why) {
             cluster.report(Event::Waiting { object: hook.clone(), why: why.clone() });
@@ -63,7 +63,7 @@ where
     Ok(())
 }
 
-enum Verdict {
+enum WebhookState {
     NotYet(String),
     Never(String),
 }
@@ -73,35 +73,39 @@ fn not_ready(hook: &ObjectId, why: String, timed_out: bool) -> WaitError {
     WaitError::NotReady(Box::new(NotReady { object: hook.clone(), why, culprit, lines, events, timed_out }))
 }
 
-async fn endpoints(cluster: &Cluster, service: &Value) -> Result<(), Verdict> {
+async fn endpoints(cluster: &Cluster, service: &Value) -> Result<(), WebhookState> {
     let text = |key: &str| service[key].as_str().unwrap_or_default();
     let (namespace, name) = (text("namespace"), text("name"));
     let slices: Api<EndpointSlice> = Api::namespaced(cluster.client.clone(), namespace);
     let of_service = ListParams::default().labels(&format!("kubernetes.io/service-name={name}"));
-    let list = slices.list(&of_service).await.map_err(|error| Verdict::NotYet(error.to_string()))?;
+    let list = slices.list(&of_service).await.map_err(|error| WebhookState::NotYet(error.to_string()))?;
     let ready = list
         .items
         .iter()
         .flat_map(|slice| slice.endpoints.iter().flatten())
         .any(|endpoint| endpoint.conditions.as_ref().and_then(|conditions| conditions.ready).unwrap_or(true));
-    if ready { Ok(()) } else { Err(Verdict::NotYet(format!("Service {namespace}/{name} has no ready endpoint"))) }
+    if ready { Ok(()) } else { Err(WebhookState::NotYet(format!("Service {namespace}/{name} has no ready endpoint"))) }
 }
 
-async fn probed(cluster: &Cluster, probe: &Probe) -> Result<(), Verdict> {
+async fn probed(cluster: &Cluster, probe: &Probe) -> Result<(), WebhookState> {
     if let Some(object) = &probe.accept {
         match dry_run(cluster, object).await {
             Ok(()) => {}
-            Err(error @ RequestError::Refused { code: 500.., .. }) => return Err(Verdict::NotYet(error.to_string())),
-            Err(error) => return Err(Verdict::Never(format!("what must pass is refused: {error}"))),
+            Err(error @ RequestError::Refused { code: 500.., .. }) => {
+                return Err(WebhookState::NotYet(error.to_string()));
+            }
+            Err(error) => return Err(WebhookState::Never(format!("what must pass is refused: {error}"))),
         }
     }
     if let Some(object) = &probe.reject {
         match dry_run(cluster, object).await {
             // The API server may not know the configuration yet.
-            Ok(()) => return Err(Verdict::NotYet(format!("{} passes, which must be refused", object.id))),
-            Err(error @ RequestError::Refused { code: 500.., .. }) => return Err(Verdict::NotYet(error.to_string())),
+            Ok(()) => return Err(WebhookState::NotYet(format!("{} passes, which must be refused", object.id))),
+            Err(error @ RequestError::Refused { code: 500.., .. }) => {
+                return Err(WebhookState::NotYet(error.to_string()));
+            }
             Err(RequestError::Refused { .. }) => {}
-            Err(error) => return Err(Verdict::Never(error.to_string())),
+            Err(error) => return Err(WebhookState::Never(error.to_string())),
         }
     }
     Ok(())

@@ -7,7 +7,7 @@ use bko_core::names::{INSTALLER_MANAGER, OPERATOR_NAMESPACE};
 use bko_core::plan::Progress;
 use bko_core::preflight::access::Purpose;
 use bko_core::preflight::role::{self, ServiceAccount};
-use bko_core::preflight::{Check, Finding, Report, Verdict};
+use bko_core::preflight::{Check, CheckStatus, Finding, Report};
 use clap::Args;
 
 use super::LookArgs;
@@ -93,7 +93,7 @@ pub(super) async fn run(args: CheckArgs, global: &Global) -> Result<(), Failure>
         Output::Json => report::print_json(&checks)?,
         Output::Text => report::print(&text(&checks, global))?,
     }
-    if checks.verdict() == Verdict::Fail { Err(Failure::silent(Code::Failed)) } else { Ok(()) }
+    if checks.verdict() == CheckStatus::Fail { Err(Failure::silent(Code::Failed)) } else { Ok(()) }
 }
 
 /// What `init` would find when it plans, beyond what the checks say.
@@ -192,13 +192,13 @@ fn readiness(status: &Status) -> Finding {
 /// Every finding and a summary line. With `--quiet`, only the findings that need action.
 fn text(checks: &Report, global: &Global) -> String {
     let count = |verdict| checks.with(verdict).count();
-    let shown = checks.findings.iter().filter(|finding| !global.quiet || finding.verdict != Verdict::Ok);
+    let shown = checks.findings.iter().filter(|finding| !global.quiet || finding.verdict != CheckStatus::Ok);
     let mut lines: Vec<String> = shown.map(ToString::to_string).collect();
     lines.push(format!(
         "{} ok, {} to know of, {} failed",
-        count(Verdict::Ok),
-        count(Verdict::Warn),
-        count(Verdict::Fail)
+        count(CheckStatus::Ok),
+        count(CheckStatus::Warn),
+        count(CheckStatus::Fail)
     ));
     lines.join("\n")
 }

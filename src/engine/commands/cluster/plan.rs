@@ -1,7 +1,7 @@
 //! `bko-install cluster plan`.
 
 use bko_core::plan::{Action, Plan};
-use bko_core::preflight::Verdict;
+use bko_core::preflight::CheckStatus;
 use clap::Args;
 use serde_json::Value;
 
@@ -9,7 +9,7 @@ use super::options::{AllowArgs, ChoiceArgs, options};
 use super::{LookArgs, bundle};
 use crate::cli::exit::{Code, Failure};
 use crate::cli::{Global, Output, report, session};
-use crate::install::{self, InstallError, Installation, Refusal, Reviewed};
+use crate::install::{self, InstallError, Installation, PreflightRefusal, Reviewed};
 
 /// Print what `init` would do.
 #[derive(Debug, Args)]
@@ -52,8 +52,8 @@ async fn look(args: PlanArgs, global: &Global) -> Result<(), Failure> {
         Output::Text if global.quiet => {}
         Output::Text => report::print(&text(&plan, global.verbose)?)?,
     }
-    checks.with(Verdict::Warn).for_each(|finding| report::message(global, &finding.to_string()));
-    match (Refusal::of(&checks), plan.is_empty()) {
+    checks.with(CheckStatus::Warn).for_each(|finding| report::message(global, &finding.to_string()));
+    match (PreflightRefusal::of(&checks), plan.is_empty()) {
         (Some(refusal), _) => Err(session::failure(InstallError::Preflight(Box::new(refusal)))),
         (None, true) => Ok(()),
         (None, false) => Err(Failure::silent(Code::ChangesPending)),

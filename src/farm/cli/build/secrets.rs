@@ -13,7 +13,7 @@ const LONGEST_NAME: usize = 63;
 
 /// What is wrong with a secret.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-enum Fault {
+enum SecretFault {
     #[error("is not NAME=VALUE")]
     NoSecret,
     #[error("has a name, but no value")]
@@ -70,7 +70,7 @@ pub(crate) fn secrets(
             }
         };
         if ids.contains(&id) {
-            return Err(refuse(&place, Fault::Twice));
+            return Err(refuse(&place, SecretFault::Twice));
         }
         ids.push(id);
         told.push(text);
@@ -78,7 +78,7 @@ pub(crate) fn secrets(
     Ok(told)
 }
 
-fn refuse(place: &str, fault: Fault) -> Failure {
+fn refuse(place: &str, fault: SecretFault) -> Failure {
     Failure::new(Code::Usage, anyhow::anyhow!("{place} {fault}")).hint(
         "want NAME=VALUE, with a NAME of letters, digits, _ . and -; in the variable one on each line. A secret of several \
          lines is `id=NAME,src=FILE`, or `id=NAME,env=VARIABLE` with the value in a variable of its own",
@@ -86,7 +86,7 @@ fn refuse(place: &str, fault: Fault) -> Failure {
 }
 
 /// Some CI systems keep a variable in a file, and its path in the variable.
-fn file(variable: &str) -> Result<String, Fault> {
+fn file(variable: &str) -> Result<String, SecretFault> {
     let path = variable.trim();
     if path.is_empty() || path.contains(['=', '\n']) {
         return Ok(variable.to_owned());
@@ -95,23 +95,23 @@ fn file(variable: &str) -> Result<String, Fault> {
     let told = path.starts_with(['/', '.', '~']);
     match Path::new(path) {
         path if path.is_file() => {}
-        path if told && path.exists() => return Err(Fault::NotFile),
-        _ if told => return Err(Fault::Missing),
+        path if told && path.exists() => return Err(SecretFault::NotFile),
+        _ if told => return Err(SecretFault::Missing),
         _ => return Ok(variable.to_owned()),
     }
-    std::fs::read_to_string(path).map_err(|_| Fault::Unreadable)
+    std::fs::read_to_string(path).map_err(|_| SecretFault::Unreadable)
 }
 
 /// One secret. On a command line it is never split: a value may have several
 /// lines. In the variable, what could be the continuation of a value is refused.
-fn read(text: &str, flag: bool) -> Result<Secret<'_>, Fault> {
-    let (id, value) = text.split_once('=').ok_or(Fault::NoSecret)?;
+fn read(text: &str, flag: bool) -> Result<Secret<'_>, SecretFault> {
+    let (id, value) = text.split_once('=').ok_or(SecretFault::NoSecret)?;
     if ["id", "type", "src", "source", "env"].contains(&id) {
         return reference(text, flag);
     }
     match value.trim_matches(|c: char| c == '=' || c.is_whitespace()) {
-        _ if !is_name(id) => Err(Fault::NoSecret),
-        "" => Err(Fault::NoValue),
+        _ if !is_name(id) => Err(SecretFault::NoSecret),
+        "" => Err(SecretFault::NoValue),
         _ => Ok(Secret::Value { id, value }),
     }
 }
@@ -123,7 +123,7 @@ fn is_name(id: &str) -> bool {
 }
 
 /// The builders' own form: it goes to their command line as it is.
-fn reference(text: &str, flag: bool) -> Result<Secret<'_>, Fault> {
+fn reference(text: &str, flag: bool) -> Result<Secret<'_>, SecretFault> {
     let (mut id, mut kind, mut source, mut variable) = (None, String::new(), None, None);
     for field in fields(text) {
         match field.split_once('=') {
@@ -131,23 +131,23 @@ fn reference(text: &str, flag: bool) -> Result<Secret<'_>, Fault> {
             Some(("type", value @ ("file" | "env"))) => value.clone_into(&mut kind),
             Some(("src" | "source", value)) => source = Some(value.to_owned()),
             Some(("env", value)) => variable = Some(value.to_owned()),
-            _ => return Err(Fault::NoSecret),
+            _ => return Err(SecretFault::NoSecret),
         }
     }
-    let id = id.ok_or(Fault::NoSecret)?;
+    let id = id.ok_or(SecretFault::NoSecret)?;
     if kind == "env" {
         variable = variable.or(source.take());
     }
     let file = |path: &str| Path::new(path).is_file();
     let set = |name: &str| !name.is_empty() && std::env::var_os(name).is_some();
     match (source, variable) {
-        (Some(path), None) if !Path::new(&path).exists() => Err(Fault::NoFile),
-        (Some(path), None) if !file(&path) => Err(Fault::NotFile),
-        (_, Some(name)) if crate::environment::is_secret(&name) => Err(Fault::Hidden),
-        (_, Some(name)) if !set(&name) => Err(Fault::NoVariable),
+        (Some(path), None) if !Path::new(&path).exists() => Err(SecretFault::NoFile),
+        (Some(path), None) if !file(&path) => Err(SecretFault::NotFile),
+        (_, Some(name)) if crate::environment::is_secret(&name) => Err(SecretFault::Hidden),
+        (_, Some(name)) if !set(&name) => Err(SecretFault::NoVariable),
         // Docker looks for a variable and a file of that name. In a variable it is
         // as likely a value whose name is "id".
-        (None, None) if !flag || !(set(&id) || file(&id)) => Err(Fault::NoSource),
+        (None, None) if !flag || !(set(&id) || file(&id)) => Err(SecretFault::NoSource),
         _ => Ok(Secret::Reference { id, text }),
     }
 }
@@ -172,7 +172,7 @@ mod tests {
 
     use super::*;
 
-    fn of_line(text: &str) -> Result<Secret<'_>, Fault> {
+    fn of_line(text: &str) -> Result<Secret<'_>, SecretFault> {
         read(text, false)
     }
 
@@ -186,34 +186,34 @@ mod tests {
     #[test]
     fn what_may_be_the_rest_of_a_value_is_no_secret() {
         for (line, fault) in [
-            ("-----END KEY-----", Fault::NoSecret),
-            ("MIIEvQIBADANBgkqhkiG9w0BAQEFAASC", Fault::NoSecret),
-            ("abc=", Fault::NoValue),
-            ("abc==", Fault::NoValue),
-            ("abc= \t", Fault::NoValue),
-            ("ab/c+d==", Fault::NoSecret),
-            ("9bc==x", Fault::NoSecret),
-            ("\"client\": \"a=b\"", Fault::NoSecret),
-            ("//registry.npmjs.org/:_authToken=x", Fault::NoSecret),
-            ("aws_key = x", Fault::NoSecret),
-            ("  indented=x", Fault::NoSecret),
-            ("export A=x", Fault::NoSecret),
-            ("# A=x", Fault::NoSecret),
-            ("\u{feff}A=x", Fault::NoSecret),
-            ("=x", Fault::NoSecret),
-            ("id=x", Fault::NoSource),
-            ("env=production", Fault::NoSecret),
-            ("type=x", Fault::NoSecret),
-            ("id=x,password=y", Fault::NoSecret),
-            ("id=x,env=NO_SUCH_VARIABLE", Fault::NoVariable),
-            ("id=x,env=BUILDKIT_OPERATOR_TOKEN", Fault::Hidden),
-            ("id=x,src=/no/such/file", Fault::NoFile),
-            ("id=x,src=/", Fault::NotFile),
+            ("-----END KEY-----", SecretFault::NoSecret),
+            ("MIIEvQIBADANBgkqhkiG9w0BAQEFAASC", SecretFault::NoSecret),
+            ("abc=", SecretFault::NoValue),
+            ("abc==", SecretFault::NoValue),
+            ("abc= \t", SecretFault::NoValue),
+            ("ab/c+d==", SecretFault::NoSecret),
+            ("9bc==x", SecretFault::NoSecret),
+            ("\"client\": \"a=b\"", SecretFault::NoSecret),
+            ("//registry.npmjs.org/:_authToken=x", SecretFault::NoSecret),
+            ("aws_key = x", SecretFault::NoSecret),
+            ("  indented=x", SecretFault::NoSecret),
+            ("export A=x", SecretFault::NoSecret),
+            ("# A=x", SecretFault::NoSecret),
+            ("\u{feff}A=x", SecretFault::NoSecret),
+            ("=x", SecretFault::NoSecret),
+            ("id=x", SecretFault::NoSource),
+            ("env=production", SecretFault::NoSecret),
+            ("type=x", SecretFault::NoSecret),
+            ("id=x,password=y", SecretFault::NoSecret),
+            ("id=x,env=NO_SUCH_VARIABLE", SecretFault::NoVariable),
+            ("id=x,env=BUILDKIT_OPERATOR_TOKEN", SecretFault::Hidden),
+            ("id=x,src=/no/such/file", SecretFault::NoFile),
+            ("id=x,src=/", SecretFault::NotFile),
         ] {
             assert_eq!(of_line(line), Err(fault), "{line}");
         }
         let long = format!("{}=x", "a".repeat(64));
-        assert_eq!(of_line(&long), Err(Fault::NoSecret));
+        assert_eq!(of_line(&long), Err(SecretFault::NoSecret));
     }
 
     #[test]
@@ -222,9 +222,9 @@ mod tests {
         let path = |name: &str| folder.path().join(name).to_str().unwrap().to_owned();
         std::fs::write(path("secrets"), "npm=x\n").unwrap();
         assert_eq!(file(&format!("{}\n", path("secrets"))).as_deref(), Ok("npm=x\n"));
-        assert_eq!(file(&path("typo")), Err(Fault::Missing));
-        assert_eq!(file("./typo"), Err(Fault::Missing));
-        assert_eq!(file(&path("")), Err(Fault::NotFile));
+        assert_eq!(file(&path("typo")), Err(SecretFault::Missing));
+        assert_eq!(file("./typo"), Err(SecretFault::Missing));
+        assert_eq!(file(&path("")), Err(SecretFault::NotFile));
         for text in ["npm=/x", "hunter2", ""] {
             assert_eq!(file(text).as_deref(), Ok(text));
         }

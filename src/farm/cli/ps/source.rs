@@ -24,7 +24,7 @@ use crate::host::disk;
 use crate::host::layout::Layout;
 
 /// How long one answer of the routing API may take.
-const PATIENCE: Duration = Duration::from_secs(10);
+const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Page size for listing projects.
 const CHUNK: u32 = 500;
@@ -81,12 +81,12 @@ impl Source {
 
 /// One answer, or why there is none, with how to mend it.
 async fn ask(api: &RoutingApi, path: &str) -> Result<Page, Failure> {
-    let answer = tokio::time::timeout(PATIENCE, api.get(path)).await;
+    let answer = tokio::time::timeout(LIST_TIMEOUT, api.get(path)).await;
     let error = match answer {
         Ok(Ok(page)) => return Ok(page),
         Ok(Err(error)) => error,
         Err(late) => {
-            let what = format!("no answer from {} within {PATIENCE:?}", api.base);
+            let what = format!("no answer from {} within {LIST_TIMEOUT:?}", api.base);
             return Err(anyhow::Error::new(late).context(what).into());
         }
     };

@@ -57,7 +57,8 @@ pub fn template(project: &Valid<'_>, settings: &Settings, base: &Base, room: Roo
     }
     let toml = config::buildkitd_toml(base, room);
     let companion = settings.companion.as_deref();
-    let told = companion::Told { drain_seconds: drain_seconds(settings), snapshotters: &base.snapshotters() };
+    let told =
+        companion::CompanionSettings { drain_seconds: drain_seconds(settings), snapshotters: &base.snapshotters() };
     let confinement = Confinement::of(project, settings);
     let scheduling = &settings.scheduling;
     PodTemplateSpec {

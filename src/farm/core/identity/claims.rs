@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde::de::{Deserializer, Error as _, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Number, Value};
 
-use super::Refused;
+use super::TokenRefusal;
 
 /// The claims of a token, or the parameters of its header.
 #[derive(Clone, Debug, PartialEq)]
@@ -38,26 +38,26 @@ impl Claims {
     /// A claim that must be text, and not blank.
     ///
     /// # Errors
-    /// [`Refused::Claim`] when it is missing, blank or something else.
-    pub fn need_text(&self, name: &str) -> Result<&str, Refused> {
+    /// [`TokenRefusal::Claim`] when it is missing, blank or something else.
+    pub fn need_text(&self, name: &str) -> Result<&str, TokenRefusal> {
         match self.text(name) {
             Some(text) if !text.trim().is_empty() => Ok(text),
-            _ => Err(Refused::Claim(format!("{name} is missing, blank or no text"))),
+            _ => Err(TokenRefusal::Claim(format!("{name} is missing, blank or no text"))),
         }
     }
 
     /// Seconds since 1970, whole ones.
     ///
     /// # Errors
-    /// [`Refused::Claim`] when it is there but no number that fits.
-    pub fn seconds(&self, name: &str) -> Result<Option<i64>, Refused> {
+    /// [`TokenRefusal::Claim`] when it is there but no number that fits.
+    pub fn seconds(&self, name: &str) -> Result<Option<i64>, TokenRefusal> {
         let Some(value) = self.0.get(name) else { return Ok(None) };
         let whole = value.as_i64().or_else(|| {
             let fraction = value.as_f64().filter(|n| (0.0..1e15).contains(n))?;
             #[expect(clippy::cast_possible_truncation, reason = "within bounds; fractions of a second do not matter")]
             Some(fraction as i64)
         });
-        whole.map(Some).ok_or_else(|| Refused::Claim(format!("{name} is no number of seconds")))
+        whole.map(Some).ok_or_else(|| TokenRefusal::Claim(format!("{name} is no number of seconds")))
     }
 }
 
@@ -151,7 +151,7 @@ mod tests {
         assert_eq!(claims.seconds("e"), Ok(Some(-1)));
         assert_eq!(claims.seconds("x"), Ok(None));
         for bad in ["c", "d"] {
-            assert!(matches!(claims.seconds(bad), Err(Refused::Claim(_))), "{bad}");
+            assert!(matches!(claims.seconds(bad), Err(TokenRefusal::Claim(_))), "{bad}");
         }
     }
 }

@@ -5,7 +5,7 @@ use jsonwebtoken::{Algorithm, DecodingKey, DecodingKeyKind};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::Refused;
+use super::TokenRefusal;
 use super::signature::use_ring;
 
 /// Most keys that a set may have.
@@ -78,13 +78,13 @@ impl KeySet {
 
     /// The one key of that id for that algorithm. A token without a key id uses the key that fits,
     /// if there is only one.
-    pub(super) fn find(&self, algorithm: &str, id: Option<&str>) -> Result<&Key, Refused> {
-        let algorithm: Algorithm = algorithm.parse().map_err(|_| Refused::UnknownKey)?;
+    pub(super) fn find(&self, algorithm: &str, id: Option<&str>) -> Result<&Key, TokenRefusal> {
+        let algorithm: Algorithm = algorithm.parse().map_err(|_| TokenRefusal::UnknownKey)?;
         let fits = |key: &&Key| key.algorithm == algorithm && (id.is_none() || key.id.as_deref() == id);
         let mut fitting = self.keys.iter().filter(fits);
         match (fitting.next(), fitting.next()) {
             (Some(key), None) => Ok(key),
-            _ => Err(Refused::UnknownKey),
+            _ => Err(TokenRefusal::UnknownKey),
         }
     }
 }

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::claims::Claims;
 use super::url::Issuer;
-use super::{Refused, Verified};
+use super::{TokenRefusal, Verified};
 use crate::key::{Repo, RepositoryIds};
 
 /// The audience that clients ask for when nobody says otherwise.
@@ -141,7 +141,11 @@ impl Provider {
     }
 
     /// Derives a job's identity from verified claims.
-    pub(super) fn identity(&self, claims: &Claims, trusted_events: &BTreeSet<String>) -> Result<Verified, Refused> {
+    pub(super) fn identity(
+        &self,
+        claims: &Claims,
+        trusted_events: &BTreeSet<String>,
+    ) -> Result<Verified, TokenRefusal> {
         Ok(Verified {
             provider: self.name.clone(),
             subject: claims.text("sub").unwrap_or_default().chars().filter(|c| !c.is_control()).take(256).collect(),
@@ -152,9 +156,9 @@ impl Provider {
         })
     }
 
-    fn repo(&self, claims: &Claims) -> Result<Repo, Refused> {
+    fn repo(&self, claims: &Claims) -> Result<Repo, TokenRefusal> {
         let path = claims.need_text(&self.repo_claim)?;
-        let wrong = |why: &str| Refused::Claim(format!("{} {why}", self.repo_claim));
+        let wrong = |why: &str| TokenRefusal::Claim(format!("{} {why}", self.repo_claim));
         let no_path = || wrong("is no path of a repository");
         if !path.is_ascii() && !self.allow_non_ascii {
             return Err(wrong("is not ASCII, which its provider must allow by allowNonAscii"));
@@ -178,7 +182,7 @@ impl Provider {
     }
 
     /// The ids, which survive a rename of the repository and change when another one takes its name.
-    fn ids(&self, claims: &Claims) -> Result<Option<RepositoryIds>, Refused> {
+    fn ids(&self, claims: &Claims) -> Result<Option<RepositoryIds>, TokenRefusal> {
         let (repository, owner) = match self.kind {
             Kind::Actions => ("repository_id", "repository_owner_id"),
             Kind::Gitlab { .. } => ("project_id", "namespace_id"),
@@ -221,16 +225,16 @@ fn becomes_ascii(c: char) -> bool {
 }
 
 /// A claim that is an id: text or a whole number; absent and `null` are none.
-fn id(claims: &Claims, name: &str) -> Result<Option<String>, Refused> {
+fn id(claims: &Claims, name: &str) -> Result<Option<String>, TokenRefusal> {
     let id = match claims.get(name) {
         None | Some(Value::Null) => return Ok(None),
         Some(Value::String(text)) => text.clone(),
         Some(Value::Number(number)) if number.is_u64() => number.to_string(),
-        Some(_) => return Err(Refused::Claim(format!("{name} is no id"))),
+        Some(_) => return Err(TokenRefusal::Claim(format!("{name} is no id"))),
     };
     let plain = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'-' | b'_');
     let fits = id.len() <= LONGEST_ID && id.bytes().all(plain);
-    if fits { Ok(Some(id).filter(|id| !id.is_empty())) } else { Err(Refused::Claim(format!("{name} is no id"))) }
+    if fits { Ok(Some(id).filter(|id| !id.is_empty())) } else { Err(TokenRefusal::Claim(format!("{name} is no id"))) }
 }
 
 #[cfg(test)]
@@ -243,7 +247,7 @@ mod tests {
         bko_core::yaml::from_str::<RawProvider>(yaml).map_err(|error| error.to_string())?.try_into()
     }
 
-    fn identity(yaml: &str, claims: &Value, trusted: &[&str]) -> Result<(String, bool, Option<u32>), Refused> {
+    fn identity(yaml: &str, claims: &Value, trusted: &[&str]) -> Result<(String, bool, Option<u32>), TokenRefusal> {
         let claims = Claims::parse(claims.to_string().as_bytes()).unwrap();
         let trusted = trusted.iter().map(|event| (*event).to_owned()).collect();
         let verified = provider(yaml).unwrap().identity(&claims, &trusted)?;
@@ -351,7 +355,7 @@ mod tests {
             "acme/sh\u{f6}p",
         ] {
             let claims = json!({"repository": repo, "ref": "refs/heads/main"});
-            assert!(matches!(identity("{type: github}", &claims, &[]), Err(Refused::Claim(_))), "{repo:?}");
+            assert!(matches!(identity("{type: github}", &claims, &[]), Err(TokenRefusal::Claim(_))), "{repo:?}");
         }
         // A provider may have letters of all alphabets; none of them becomes one of ASCII.
         let unicode = "{type: acme, issuer: https://ci.acme.example, repoClaim: repository, host: git.acme.example, \
@@ -425,7 +429,7 @@ mod tests {
         assert_eq!(ids(gitlab, both.clone()).unwrap(), "", "another provider's claims");
         assert_eq!(ids("{type: a, issuer: https://a.b, repoClaim: repository, host: a.b}", both).unwrap(), "");
         for odd in [json!([74]), json!(-1), json!(1.5), json!(true), json!("7 4"), json!("7".repeat(65))] {
-            assert!(matches!(ids(github, json!({"repository_id": odd})), Err(Refused::Claim(_))), "{odd}");
+            assert!(matches!(ids(github, json!({"repository_id": odd})), Err(TokenRefusal::Claim(_))), "{odd}");
         }
     }
 }

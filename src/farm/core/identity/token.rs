@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
-use super::Refused;
+use super::TokenRefusal;
 use super::claims::Claims;
 
 /// Largest token, in bytes; those of the known providers have about two thousand.
@@ -28,35 +28,36 @@ impl<'a> Token<'a> {
     /// Takes a token apart.
     ///
     /// # Errors
-    /// [`Refused::Malformed`], also for what is well formed but asks for
+    /// [`TokenRefusal::Malformed`], also for what is well formed but asks for
     /// something that we do not do: critical extensions, another type.
-    pub fn parse(text: &'a str) -> Result<Self, Refused> {
+    pub fn parse(text: &'a str) -> Result<Self, TokenRefusal> {
         if text.len() > MAX_TOKEN {
-            return Err(Refused::Malformed("more than 16 KiB"));
+            return Err(TokenRefusal::Malformed("more than 16 KiB"));
         }
         let mut parts = text.split('.');
         let (Some(header), Some(claims), Some(signature), None) =
             (parts.next(), parts.next(), parts.next(), parts.next())
         else {
-            return Err(Refused::Malformed("not three parts"));
+            return Err(TokenRefusal::Malformed("not three parts"));
         };
-        let header = object(header).ok_or(Refused::Malformed("its header is no JSON object of distinct names"))?;
-        let claims = object(claims).ok_or(Refused::Malformed("its claims are no JSON object of distinct names"))?;
+        let header = object(header).ok_or(TokenRefusal::Malformed("its header is no JSON object of distinct names"))?;
+        let claims =
+            object(claims).ok_or(TokenRefusal::Malformed("its claims are no JSON object of distinct names"))?;
         if signature.is_empty() || URL_SAFE_NO_PAD.decode(signature).is_err() {
-            return Err(Refused::Malformed("its signature is no base64url"));
+            return Err(TokenRefusal::Malformed("its signature is no base64url"));
         }
         // `jku`, `jwk`, `x5u` and `x5c` bring keys along: they are not looked at.
         if header.get("crit").is_some() || header.get("b64").is_some() {
-            return Err(Refused::Malformed("it needs extensions that are not supported"));
+            return Err(TokenRefusal::Malformed("it needs extensions that are not supported"));
         }
         let kind = header.get("typ").map(|kind| kind.as_str().unwrap_or_default());
         if !kind.is_none_or(|kind| kind.eq_ignore_ascii_case("JWT")) {
-            return Err(Refused::Malformed("its type is not JWT"));
+            return Err(TokenRefusal::Malformed("its type is not JWT"));
         }
-        let algorithm = header.text("alg").ok_or(Refused::Malformed("it names no algorithm"))?.to_owned();
+        let algorithm = header.text("alg").ok_or(TokenRefusal::Malformed("it names no algorithm"))?.to_owned();
         let key_id = match header.get("kid") {
             None => None,
-            Some(id) => Some(id.as_str().ok_or(Refused::Malformed("its key id is no text"))?.to_owned()),
+            Some(id) => Some(id.as_str().ok_or(TokenRefusal::Malformed("its key id is no text"))?.to_owned()),
         };
         Ok(Self { text, algorithm, key_id, claims })
     }

@@ -3,7 +3,7 @@
 use bko_core::manifest::Rendered;
 use bko_core::preflight::admission::Mutation;
 use bko_core::preflight::namespaces::{ENFORCE, level_to_be};
-use bko_core::preflight::{Finding, Verdict};
+use bko_core::preflight::{CheckStatus, Finding};
 use serde_json::Value;
 
 use super::check;
@@ -45,55 +45,67 @@ pub(super) fn runtime_class(wanted: &str, classes: &[Value]) -> Finding {
 }
 
 /// What a change does to a daemon, and how bad that is.
-pub(super) fn effect(mutation: &Mutation) -> (Verdict, &'static str) {
+pub(super) fn effect(mutation: &Mutation) -> (CheckStatus, &'static str) {
     let path = mutation.path.as_str();
     let ends = |end: &str| path.ends_with(end);
     let companion = path.contains("[companion]");
     let got = mutation.got.as_ref();
     if companion && path.contains(".securityContext") {
-        return (Verdict::Warn, "the companion may not read the daemon's files any more");
+        return (CheckStatus::Warn, "the companion may not read the daemon's files any more");
     }
     if ends(".allowPrivilegeEscalation") {
-        return (Verdict::Fail, "a rootless daemon calls newuidmap, which raises its privileges: it will not start");
+        return (
+            CheckStatus::Fail,
+            "a rootless daemon calls newuidmap, which raises its privileges: it will not start",
+        );
     }
     if path.contains(".capabilities") {
-        return (Verdict::Fail, "newuidmap needs the capabilities SETUID and SETGID: a rootless daemon will not start");
+        return (
+            CheckStatus::Fail,
+            "newuidmap needs the capabilities SETUID and SETGID: a rootless daemon will not start",
+        );
     }
     if path.contains(".seccompProfile") || path.contains(".appArmorProfile") || path.contains(".seLinuxOptions") {
-        return (Verdict::Fail, "a rootless daemon makes user namespaces and mounts, which such profiles forbid");
+        return (CheckStatus::Fail, "a rootless daemon makes user namespaces and mounts, which such profiles forbid");
     }
     if ends(".runAsUser") || ends(".runAsGroup") || path.contains(".fsGroup") {
-        return (Verdict::Fail, "the image has subordinate ids for its own user only, and that user owns the caches");
+        return (
+            CheckStatus::Fail,
+            "the image has subordinate ids for its own user only, and that user owns the caches",
+        );
     }
     if ends(".privileged") || ends(".hostUsers") || ends(".runtimeClassName") {
-        return (Verdict::Fail, "the daemon is not confined as its security profile says");
+        return (CheckStatus::Fail, "the daemon is not confined as its security profile says");
     }
     if ends(".readOnlyRootFilesystem") && got == Some(&Value::Bool(true)) {
-        return (Verdict::Fail, "the daemon cannot write its temporary files");
+        return (CheckStatus::Fail, "the daemon cannot write its temporary files");
     }
     if ends(".runAsNonRoot") {
-        return (Verdict::Warn, "daemons of the profiles userns and privileged will not start");
+        return (CheckStatus::Warn, "daemons of the profiles userns and privileged will not start");
     }
     if path.contains(".limits") {
-        return (Verdict::Warn, "a limit ends or slows the whole daemon with all its builds");
+        return (CheckStatus::Warn, "a limit ends or slows the whole daemon with all its builds");
     }
     if path.contains(".requests") {
-        return (Verdict::Warn, "the scheduler sees another size than was asked for");
+        return (CheckStatus::Warn, "the scheduler sees another size than was asked for");
     }
     let list = path.rsplit('.').next().unwrap_or_default();
     if list.starts_with("containers[") || list.starts_with("initContainers[") {
-        return (Verdict::Warn, "a container beside the daemon may intercept its connections, whose TLS is end to end");
+        return (
+            CheckStatus::Warn,
+            "a container beside the daemon may intercept its connections, whose TLS is end to end",
+        );
     }
     if ends("image") {
-        return (Verdict::Warn, "another image is run than was asked for");
+        return (CheckStatus::Warn, "another image is run than was asked for");
     }
     if path.contains(".env[") && mutation.sent.is_none() {
-        return (Verdict::Ok, "the daemon gets a variable more");
+        return (CheckStatus::Ok, "the daemon gets a variable more");
     }
     if path.starts_with(".spec.nodeSelector") || path.starts_with(".spec.affinity") || path.contains(".tolerations") {
-        return (Verdict::Warn, "daemons run on other nodes than was asked for");
+        return (CheckStatus::Warn, "daemons run on other nodes than was asked for");
     }
-    (Verdict::Warn, "the daemon is not as it was asked for")
+    (CheckStatus::Warn, "the daemon is not as it was asked for")
 }
 
 #[cfg(test)]
@@ -106,9 +118,9 @@ mod tests {
     #[test]
     fn a_runtime_class_must_exist() {
         let kata = [json!({"metadata": {"name": "kata"}})];
-        assert_eq!(runtime_class("kata", &kata).verdict, Verdict::Ok);
+        assert_eq!(runtime_class("kata", &kata).verdict, CheckStatus::Ok);
         let missing = runtime_class("gvisor", &kata);
-        assert!(missing.verdict == Verdict::Fail && missing.message.contains("there are kata"), "{missing}");
+        assert!(missing.verdict == CheckStatus::Fail && missing.message.contains("there are kata"), "{missing}");
     }
 
     fn pod(container: Value) -> Value {
@@ -153,34 +165,39 @@ mod tests {
                 "/spec/containers/0/securityContext/allowPrivilegeEscalation",
                 json!(false),
                 "allowPrivilegeEscalation",
-                Verdict::Fail,
+                CheckStatus::Fail,
             ),
             (
                 "/spec/containers/0/securityContext/seccompProfile/type",
                 json!("RuntimeDefault"),
                 "seccompProfile.type",
-                Verdict::Fail,
+                CheckStatus::Fail,
             ),
             (
                 "/spec/containers/0/securityContext/capabilities",
                 json!({"drop": ["ALL"]}),
                 "capabilities.drop",
-                Verdict::Fail,
+                CheckStatus::Fail,
             ),
-            ("/spec/containers/0/securityContext/runAsUser", json!(65534), "runAsUser", Verdict::Fail),
-            ("/spec/securityContext", json!({"runAsUser": 1}), ".spec.securityContext.runAsUser", Verdict::Fail),
-            ("/spec/containers/0/resources/limits", json!({"memory": "1Gi"}), "resources.limits.memory", Verdict::Warn),
-            ("/spec/containers/0/image", json!("mirror/a:1"), "image", Verdict::Warn),
-            ("/spec/containers/0/env", json!([{"name": "HTTP_PROXY", "value": "x"}]), "", Verdict::Ok),
-            ("/spec/nodeSelector", json!({"pool": "x"}), "nodeSelector.pool", Verdict::Warn),
-            ("/spec/initContainers", json!([{"name": "mesh", "image": "m:1"}]), "", Verdict::Ok),
+            ("/spec/containers/0/securityContext/runAsUser", json!(65534), "runAsUser", CheckStatus::Fail),
+            ("/spec/securityContext", json!({"runAsUser": 1}), ".spec.securityContext.runAsUser", CheckStatus::Fail),
+            (
+                "/spec/containers/0/resources/limits",
+                json!({"memory": "1Gi"}),
+                "resources.limits.memory",
+                CheckStatus::Warn,
+            ),
+            ("/spec/containers/0/image", json!("mirror/a:1"), "image", CheckStatus::Warn),
+            ("/spec/containers/0/env", json!([{"name": "HTTP_PROXY", "value": "x"}]), "", CheckStatus::Ok),
+            ("/spec/nodeSelector", json!({"pool": "x"}), "nodeSelector.pool", CheckStatus::Warn),
+            ("/spec/initContainers", json!([{"name": "mesh", "image": "m:1"}]), "", CheckStatus::Ok),
         ] {
             let mut got = untouched();
             let (parent, name) = pointer.rsplit_once('/').unwrap();
             got.pointer_mut(parent).unwrap()[name] = value;
             let found = mutations(&sent(), &got);
             if path.is_empty() {
-                assert!(found.iter().all(|m| effect(m).0 <= Verdict::Warn), "{found:?}");
+                assert!(found.iter().all(|m| effect(m).0 <= CheckStatus::Warn), "{found:?}");
                 continue;
             }
             assert_eq!(found.len(), 1, "{pointer}: {found:?}");

@@ -66,7 +66,7 @@ fn not_grown(project: &BuildProject) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use bko_core::preflight::Verdict;
+    use bko_core::preflight::CheckStatus;
     use serde_json::{Value, json};
 
     use super::*;
@@ -85,10 +85,10 @@ mod tests {
         let found = |projects: &[BuildProject]| findings(projects, "builds");
         assert_eq!(found(&[]), []);
         let fine = found(&[project("pa", 96, json!([]))]);
-        assert_eq!((fine.len(), fine[0].verdict), (1, Verdict::Ok));
+        assert_eq!((fine.len(), fine[0].verdict), (1, CheckStatus::Ok));
         let full: Vec<_> = ["pa", "pb", "pc", "pd"].map(|key| project(key, 98, json!([]))).into();
         let full = found(&full);
-        assert_eq!((full.len(), full[0].verdict), (1, Verdict::Warn));
+        assert_eq!((full.len(), full[0].verdict), (1, CheckStatus::Warn));
         assert!(
             full[0].message.contains("project \"pa\": 98.0 GiB of 100.0 GiB") && full[0].message.contains("and 1 more")
         );
@@ -96,6 +96,6 @@ mod tests {
         let condition = json!([{"type": "Degraded", "status": "True", "reason": "VolumeNotGrown", "message": "asks for more",
             "lastTransitionTime": "2026-01-01T00:00:00Z"}]);
         let small = found(&[project("pa", 10, condition)]);
-        assert!(small[0].verdict == Verdict::Warn && small[0].message.ends_with("asks for more"), "{small:?}");
+        assert!(small[0].verdict == CheckStatus::Warn && small[0].message.ends_with("asks for more"), "{small:?}");
     }
 }

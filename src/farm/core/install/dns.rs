@@ -103,7 +103,7 @@ pub fn domain(
 
 #[cfg(test)]
 mod tests {
-    use bko_core::preflight::Verdict;
+    use bko_core::preflight::CheckStatus;
     use serde_json::json;
 
     use super::*;
@@ -127,19 +127,19 @@ mod tests {
     fn a_name_leads_to_the_gateway_or_it_does_not() {
         let addresses = Addresses { ips: ips(&["192.0.2.1", "2001:db8::1"]), ..Addresses::default() };
         for (resolved, verdict) in [
-            (Ok(ips(&["192.0.2.1"])), Verdict::Ok),
-            (Ok(ips(&["192.0.2.1", "198.51.100.1"])), Verdict::Warn),
-            (Ok(ips(&["198.51.100.1"])), Verdict::Fail),
-            (Err("no such name"), Verdict::Fail),
+            (Ok(ips(&["192.0.2.1"])), CheckStatus::Ok),
+            (Ok(ips(&["192.0.2.1", "198.51.100.1"])), CheckStatus::Warn),
+            (Ok(ips(&["198.51.100.1"])), CheckStatus::Fail),
+            (Err("no such name"), CheckStatus::Fail),
         ] {
             let found = domain("b.test", resolved.as_ref().map_err(|why| *why), &addresses, &addresses.ips);
             assert_eq!(found.verdict, verdict, "{found}");
         }
         let none = domain("b.test", Err("x"), &Addresses::default(), &BTreeSet::new());
-        assert!(none.verdict == Verdict::Warn && none.message.contains("has no address yet"), "{none}");
+        assert!(none.verdict == CheckStatus::Warn && none.message.contains("has no address yet"), "{none}");
         let nodes = Addresses::of(&json!({"spec": {"type": "NodePort"}}));
-        assert_eq!(domain("b.test", Ok(&addresses.ips), &nodes, &BTreeSet::new()).verdict, Verdict::Ok);
-        assert_eq!(domain("b.test", Err("x"), &nodes, &BTreeSet::new()).verdict, Verdict::Warn);
-        assert_eq!(domain("buildkit.localhost", Err("x"), &addresses, &addresses.ips).verdict, Verdict::Ok);
+        assert_eq!(domain("b.test", Ok(&addresses.ips), &nodes, &BTreeSet::new()).verdict, CheckStatus::Ok);
+        assert_eq!(domain("b.test", Err("x"), &nodes, &BTreeSet::new()).verdict, CheckStatus::Warn);
+        assert_eq!(domain("buildkit.localhost", Err("x"), &addresses, &addresses.ips).verdict, CheckStatus::Ok);
     }
 }

@@ -6,7 +6,7 @@ use bko_core::preflight::requirements::{Listed, Observed, Requirements};
 use bko_core::preflight::{Finding, namespaces};
 use serde_json::Value;
 
-use super::storage::{self, Caches};
+use super::storage::{self, CacheStorage};
 use super::{admission, check, daemon, risks};
 use crate::names::GROUP;
 use crate::settings::Settings;
@@ -53,7 +53,7 @@ pub(super) fn requirements(rendered: &Rendered) -> Requirements {
     let Some(settings) = daemon::settings(rendered) else { return needs };
     needs.pods = daemon::trials(&settings);
     needs.lists.insert(projects(&settings));
-    if Caches::of(&settings) != Caches::Ephemeral {
+    if CacheStorage::of(&settings) != CacheStorage::Ephemeral {
         needs.lists.extend([STORAGE.path(), SNAPSHOT.path()]);
     }
     needs.lists.extend(settings.sandbox.as_ref().map(|_| RUNTIME.path()));
@@ -62,7 +62,7 @@ pub(super) fn requirements(rendered: &Rendered) -> Requirements {
 
 pub(super) fn check(rendered: &Rendered, observed: &Observed) -> Vec<Finding> {
     let Some(settings) = daemon::settings(rendered) else { return Vec::new() };
-    let mut findings = volumes(rendered, observed, Caches::of(&settings));
+    let mut findings = volumes(rendered, observed, CacheStorage::of(&settings));
     findings.extend(risks::access(rendered));
     findings.extend(settings.sandbox.as_ref().map(|sandbox| match observed.list(&RUNTIME.path()) {
         Listed::Items(live) => {
@@ -82,8 +82,8 @@ pub(super) fn check(rendered: &Rendered, observed: &Observed) -> Vec<Finding> {
     findings
 }
 
-fn volumes(rendered: &Rendered, observed: &Observed, caches: Caches<'_>) -> Vec<Finding> {
-    if caches == Caches::Ephemeral {
+fn volumes(rendered: &Rendered, observed: &Observed, caches: CacheStorage<'_>) -> Vec<Finding> {
+    if caches == CacheStorage::Ephemeral {
         return storage::classes(caches, &[]);
     }
     let mut findings = match observed.list(&STORAGE.path()) {

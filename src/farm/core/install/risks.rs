@@ -56,7 +56,7 @@ mod tests {
 
     use bko_core::certificate::Mode;
     use bko_core::object::{Object, ObjectId, Runlevel};
-    use bko_core::preflight::Verdict;
+    use bko_core::preflight::CheckStatus;
     use serde_json::json;
 
     use super::*;
@@ -91,8 +91,8 @@ mod tests {
     #[test]
     fn an_open_api_is_told() {
         let verdict = |config: &str| access(&server(config)).map(|found| found.verdict);
-        assert_eq!(verdict("auth: {open: true}"), Some(Verdict::Warn));
-        assert_eq!(verdict("auth: {open: false}"), Some(Verdict::Ok));
+        assert_eq!(verdict("auth: {open: true}"), Some(CheckStatus::Warn));
+        assert_eq!(verdict("auth: {open: false}"), Some(CheckStatus::Ok));
         assert_eq!(access(&rendered("Deployment", json!({}))), None);
     }
 
@@ -103,7 +103,7 @@ mod tests {
             |name: &str, limits: Value| json!({"metadata": {"name": name}, "spec": {"resources": {"limits": limits}}});
         let projects = [project("pa", json!({"memory": "1Gi"})), project("pb", json!({"cpu": "1"}))];
         let found = memory_limits(&rendered("ConfigMap", rules), &projects).expect("two");
-        assert_eq!(found.verdict, Verdict::Warn);
+        assert_eq!(found.verdict, CheckStatus::Warn);
         assert!(found.message.starts_with("projects.defaults[1], BuildProject \"pa\" set a memory limit"), "{found}");
         assert_eq!(memory_limits(&server("{}"), &projects[1..]), None);
         let many: Vec<Value> = (0..7).map(|n| project(&format!("p{n}"), json!({"memory": "1Gi"}))).collect();

@@ -8,14 +8,14 @@ use crate::settings::{CacheKind, Settings};
 
 /// What the installation wants of storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Caches<'a> {
+pub(super) enum CacheStorage<'a> {
     /// Volumes of this class, or of the cluster's default one.
     Claims(Option<&'a str>),
     /// The disk of whatever node a daemon runs on.
     Ephemeral,
 }
 
-impl<'a> Caches<'a> {
+impl<'a> CacheStorage<'a> {
     /// Of these settings of the server.
     pub(super) fn of(settings: &'a Settings) -> Self {
         match settings.cache_kind {
@@ -49,15 +49,15 @@ fn listed(classes: &[Value]) -> String {
 }
 
 /// What is found of the classes.
-pub(super) fn classes(caches: Caches<'_>, classes: &[Value]) -> Vec<Finding> {
+pub(super) fn classes(caches: CacheStorage<'_>, classes: &[Value]) -> Vec<Finding> {
     let wanted = match caches {
-        Caches::Ephemeral => {
+        CacheStorage::Ephemeral => {
             return vec![check::STORAGE_CLASS.warn(
                 "caches are on the nodes' own disks (cache.kind: emptyDir): every scale to zero loses them",
                 "choose cache.kind: pvc where caches shall last",
             )];
         }
-        Caches::Claims(wanted) => wanted,
+        CacheStorage::Claims(wanted) => wanted,
     };
     let defaults: Vec<&Value> = classes.iter().filter(|class| is_default(class)).collect();
     let class = match (wanted, defaults.as_slice()) {
@@ -110,8 +110,8 @@ pub(super) fn classes(caches: Caches<'_>, classes: &[Value]) -> Vec<Finding> {
 }
 
 /// What is found of snapshots: the classes, or nothing when the kind is not served.
-pub(super) fn snapshots(caches: Caches<'_>, classes: Option<&[Value]>) -> Option<Finding> {
-    if caches == Caches::Ephemeral {
+pub(super) fn snapshots(caches: CacheStorage<'_>, classes: Option<&[Value]>) -> Option<Finding> {
+    if caches == CacheStorage::Ephemeral {
         return None;
     }
     let lost = "projects with restoreFromSnapshot will not work";
@@ -138,7 +138,7 @@ const NO_CLASS: &str = "install a storage driver that brings a class, let one be
 
 #[cfg(test)]
 mod tests {
-    use bko_core::preflight::Verdict;
+    use bko_core::preflight::CheckStatus;
     use serde_json::json;
 
     use super::*;
@@ -152,35 +152,36 @@ mod tests {
 
     #[test]
     fn without_a_default_the_classes_are_listed() {
-        let found = classes(Caches::Claims(None), &[class("slow", false, true, "1"), class("fast", false, true, "2")]);
+        let found =
+            classes(CacheStorage::Claims(None), &[class("slow", false, true, "1"), class("fast", false, true, "2")]);
         assert_eq!(found.len(), 1);
-        assert_eq!(found[0].verdict, Verdict::Fail);
+        assert_eq!(found[0].verdict, CheckStatus::Fail);
         assert!(found[0].message.ends_with("there are \"slow\", \"fast\""), "{}", found[0].message);
-        let none = classes(Caches::Claims(None), &[]);
+        let none = classes(CacheStorage::Claims(None), &[]);
         assert!(none[0].message.ends_with("there is none at all"), "{}", none[0].message);
         for wanted in [None, Some("gone")] {
-            assert_eq!(classes(Caches::Claims(wanted), &[])[0].hint.as_deref(), Some(NO_CLASS));
+            assert_eq!(classes(CacheStorage::Claims(wanted), &[])[0].hint.as_deref(), Some(NO_CLASS));
         }
     }
 
     #[test]
     fn the_class_that_counts_is_the_named_one_or_the_newest_default() {
         let all = [class("old", true, false, "2026-01-01"), class("new", true, true, "2026-02-01")];
-        let found = classes(Caches::Claims(None), &all);
-        assert_eq!((found[0].verdict, found[1].verdict), (Verdict::Warn, Verdict::Ok));
+        let found = classes(CacheStorage::Claims(None), &all);
+        assert_eq!((found[0].verdict, found[1].verdict), (CheckStatus::Warn, CheckStatus::Ok));
         assert!(found[0].message.ends_with("\"new\""), "{}", found[0].message);
-        let found = classes(Caches::Claims(Some("old")), &all);
-        assert_eq!((found[0].verdict, found[1].verdict), (Verdict::Ok, Verdict::Warn));
-        assert_eq!(classes(Caches::Claims(Some("gone")), &all)[0].verdict, Verdict::Fail);
-        assert_eq!(classes(Caches::Ephemeral, &[])[0].verdict, Verdict::Warn);
+        let found = classes(CacheStorage::Claims(Some("old")), &all);
+        assert_eq!((found[0].verdict, found[1].verdict), (CheckStatus::Ok, CheckStatus::Warn));
+        assert_eq!(classes(CacheStorage::Claims(Some("gone")), &all)[0].verdict, CheckStatus::Fail);
+        assert_eq!(classes(CacheStorage::Ephemeral, &[])[0].verdict, CheckStatus::Warn);
     }
 
     #[test]
     fn snapshots_are_looked_for_where_there_are_volumes() {
-        let verdict = |classes| snapshots(Caches::Claims(None), classes).unwrap().verdict;
-        assert_eq!(verdict(None), Verdict::Warn);
-        assert_eq!(verdict(Some(&[])), Verdict::Warn);
-        assert_eq!(verdict(Some(&[json!({"metadata": {"name": "s"}})])), Verdict::Ok);
-        assert_eq!(snapshots(Caches::Ephemeral, None), None);
+        let verdict = |classes| snapshots(CacheStorage::Claims(None), classes).unwrap().verdict;
+        assert_eq!(verdict(None), CheckStatus::Warn);
+        assert_eq!(verdict(Some(&[])), CheckStatus::Warn);
+        assert_eq!(verdict(Some(&[json!({"metadata": {"name": "s"}})])), CheckStatus::Ok);
+        assert_eq!(snapshots(CacheStorage::Ephemeral, None), None);
     }
 }

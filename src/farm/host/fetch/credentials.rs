@@ -21,20 +21,22 @@ const HELPER: Duration = Duration::from_secs(10);
 #[derive(Deserialize, Default)]
 #[serde(rename_all = "camelCase", default)]
 struct Config {
-    auths: HashMap<String, Entry>,
+    auths: HashMap<String, AuthEntry>,
     creds_store: Option<String>,
     cred_helpers: HashMap<String, String>,
 }
 
 #[derive(Deserialize, Default)]
 #[serde(default)]
-struct Entry {
+#[serde(expecting = "struct Entry")]
+struct AuthEntry {
     auth: String,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Told {
+#[serde(expecting = "struct Told")]
+struct HelperOutput {
     username: String,
     secret: String,
 }
@@ -88,7 +90,7 @@ async fn ask(helper: &str, name: &str) -> Option<RegistryAuth> {
     input.write_all(name.as_bytes()).await.ok()?;
     drop(input);
     let output = timeout(HELPER, child.wait_with_output()).await.ok()?.ok()?;
-    let Told { username, secret } = serde_json::from_slice(&output.stdout).ok()?;
+    let HelperOutput { username, secret } = serde_json::from_slice(&output.stdout).ok()?;
     Some(if username == "<token>" { RegistryAuth::Bearer(secret) } else { RegistryAuth::Basic(username, secret) })
 }
 

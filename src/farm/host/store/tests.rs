@@ -5,16 +5,16 @@ use jiff::Timestamp;
 use super::*;
 use crate::fixture::project;
 
-pub(crate) fn record(key: &str) -> Record {
+pub(crate) fn record(key: &str) -> StoredProject {
     let spec = project(key, &[], None).spec;
-    Record::new(key, spec, [127, 1, 2, 3].into(), Timestamp::from_second(5).unwrap())
+    StoredProject::new(key, spec, [127, 1, 2, 3].into(), Timestamp::from_second(5).unwrap())
 }
 
 fn layout(folder: &tempfile::TempDir) -> Layout {
     Layout::new(folder.path().to_owned()).unwrap()
 }
 
-fn keys(records: &HashMap<String, Arc<Record>>) -> Vec<&str> {
+fn keys(records: &HashMap<String, Arc<StoredProject>>) -> Vec<&str> {
     let mut keys: Vec<_> = records.keys().map(String::as_str).collect();
     keys.sort_unstable();
     keys

@@ -4,20 +4,20 @@
 
 use std::time::Duration;
 
-use bko_farm_core::activity::{Answers, Busy, Observations, QUIET, Verdict, quiet, unused};
+use bko_farm_core::activity::{Activity, Answers, Busy, PollHistory, QUIET, quiet, unused};
 use bko_farm_core::provisioner::project::CacheRoom;
 use bko_farm_core::status_ops::{Closing, Operation, Outcome};
 use bko_farm_core::{api, lifecycle};
 use jiff::Timestamp;
 
 use super::{Keeper, Next};
-use crate::host::record::Record;
+use crate::host::record::StoredProject;
 use crate::host::shared::{Announced, Core, instant};
 use crate::host::writer::{Change, WriteError};
 use crate::host::{activity, log};
 
 /// A daemon that does not end by then is killed. It lets solves finish, and none runs.
-const PATIENCE: Duration = Duration::from_secs(20);
+const STOP_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The time until the kill when its builds are being cut.
 const GRACE: Duration = Duration::from_secs(2);
@@ -38,7 +38,7 @@ const STILL_USED: Duration = Duration::from_secs(60);
 const USAGE: Duration = Duration::from_secs(5);
 
 /// The result of polling a daemon for activity.
-enum Asked {
+enum StopPoll {
     Quiet,
     Busy(Busy),
     Wanted,
@@ -47,12 +47,12 @@ enum Asked {
 impl Keeper {
     /// Takes the daemon to zero, unless it is wanted after all, or something
     /// runs there that nobody registered.
-    pub(super) async fn take_down(&mut self, record: &Record, closing: Closing) -> Result<Next, WriteError> {
+    pub(super) async fn take_down(&mut self, record: &StoredProject, closing: Closing) -> Result<Next, WriteError> {
         let key = self.key.clone();
         self.note_builds().await?;
         // A forced roll ignores running builds.
         let forced = matches!(closing, Closing::Force(_));
-        if !forced && let Verdict::Busy(why) = self.look() {
+        if !forced && let Activity::Busy(why) = self.look() {
             if record.project.status_or_default().gate.closed {
                 self.reopen(record).await?;
             }
@@ -63,14 +63,14 @@ impl Keeper {
             return Ok(Next::Again);
         }
         self.publish(record, Some(self.live()), Announced::Ending);
-        let asked = if forced { Asked::Quiet } else { self.ask_until_quiet(closing).await };
+        let asked = if forced { StopPoll::Quiet } else { self.ask_until_quiet(closing).await };
         match asked {
-            Asked::Quiet => {}
-            Asked::Wanted => {
+            StopPoll::Quiet => {}
+            StopPoll::Wanted => {
                 self.reopen(record).await?;
                 return Ok(Next::Again);
             }
-            Asked::Busy(why) => {
+            StopPoll::Busy(why) => {
                 self.reopen(record).await?;
                 return Ok(self.deferred(&why, again(&why)));
             }
@@ -81,7 +81,7 @@ impl Keeper {
     }
 
     /// The farm ends: as soon as nothing runs, or at once when it is cut.
-    pub(super) async fn drain(&mut self, record: &Record) -> Result<Next, WriteError> {
+    pub(super) async fn drain(&mut self, record: &StoredProject) -> Result<Next, WriteError> {
         if self.running.is_none() {
             return Ok(Next::Rest);
         }
@@ -94,7 +94,7 @@ impl Keeper {
                 let again = self.expire_unused(record, Timestamp::now(), Some(age)).await?;
                 return Ok(Next::Wait(Some(again.map_or(LOOK_AGAIN, |again| again.min(LOOK_AGAIN)))));
             }
-            if let Verdict::Busy(why) = self.look() {
+            if let Activity::Busy(why) = self.look() {
                 return Ok(self.deferred(&why, DRAINING));
             }
         }
@@ -103,7 +103,7 @@ impl Keeper {
     }
 
     /// Stops the daemon on request, despite running builds.
-    pub(super) async fn cut(&mut self, record: &Record) -> Result<Next, WriteError> {
+    pub(super) async fn cut(&mut self, record: &StoredProject) -> Result<Next, WriteError> {
         if self.running.is_some() {
             self.stop(record).await?;
             tracing::info!(project.key = self.key.as_str(), "stopped, with its builds");
@@ -115,10 +115,10 @@ impl Keeper {
     /// How long the daemon may take to end.
     pub(super) fn patience(&self) -> Duration {
         let cut = self.core.cutting.is_cancelled() || self.core.is_cut(self.key.as_str());
-        if cut { GRACE } else { PATIENCE }
+        if cut { GRACE } else { STOP_TIMEOUT }
     }
 
-    async fn stop(&mut self, record: &Record) -> Result<(), WriteError> {
+    async fn stop(&mut self, record: &StoredProject) -> Result<(), WriteError> {
         self.publish(record, None, Announced::Away);
         if let Some(mut running) = self.running.take() {
             running.process.stop(self.patience()).await;
@@ -133,7 +133,7 @@ impl Keeper {
     }
 
     /// Undoes the closing of the gate. The daemon is as it was.
-    pub(super) async fn reopen(&mut self, record: &Record) -> Result<(), WriteError> {
+    pub(super) async fn reopen(&mut self, record: &StoredProject) -> Result<(), WriteError> {
         self.publish(record, Some(self.live()), Announced::Ready);
         self.open_gate().await
     }
@@ -161,9 +161,9 @@ impl Keeper {
     }
 
     /// Polls once, and judges the answers together with earlier ones.
-    fn look(&mut self) -> Verdict {
+    fn look(&mut self) -> Activity {
         let now = self.core.now();
-        let observed = Observations::after(self.observed.as_ref(), self.answers(), now);
+        let observed = PollHistory::after(self.observed.as_ref(), self.answers(), now);
         let verdict = quiet(&observed, self.core.settings.max_build, now);
         self.observed = Some(observed);
         verdict
@@ -171,24 +171,24 @@ impl Keeper {
 
     /// Polls until fresh answers show the daemon quiet for [`QUIET`], or until it is busy or
     /// wanted.
-    async fn ask_until_quiet(&mut self, closing: Closing) -> Asked {
+    async fn ask_until_quiet(&mut self, closing: Closing) -> StopPoll {
         let (core, key) = (self.core.clone(), self.key.clone());
         let began = core.now();
         let Some(mut observation) = self.running.as_ref().map(|running| running.observation.clone()) else {
-            return Asked::Quiet;
+            return StopPoll::Quiet;
         };
         let mut wanted = std::pin::pin!(until_wanted(&core, key.as_str(), closing));
         loop {
             let asked = observation.borrow_and_update().asked;
             match self.look() {
-                Verdict::Busy(why) => return Asked::Busy(why),
-                Verdict::Quiet if asked >= began + QUIET => return Asked::Quiet,
-                Verdict::Quiet => {}
+                Activity::Busy(why) => return StopPoll::Busy(why),
+                Activity::Quiet if asked >= began + QUIET => return StopPoll::Quiet,
+                Activity::Quiet => {}
             }
             tokio::select! {
                 biased;
-                () = &mut wanted => return Asked::Wanted,
-                changed = observation.changed() => if changed.is_err() { return Asked::Wanted },
+                () = &mut wanted => return StopPoll::Wanted,
+                changed = observation.changed() => if changed.is_err() { return StopPoll::Wanted },
             }
         }
     }
@@ -197,7 +197,7 @@ impl Keeper {
     /// gone. Returns when to look again.
     pub(super) async fn expire_unused(
         &mut self,
-        record: &Record,
+        record: &StoredProject,
         now: Timestamp,
         age: Option<Duration>,
     ) -> Result<Option<Duration>, WriteError> {
@@ -249,7 +249,7 @@ impl Keeper {
     }
 
     /// Takes a snapshot of the cache at rest, if one is due, and removes those beyond the count.
-    async fn snapshot(&self, record: &Record) {
+    async fn snapshot(&self, record: &StoredProject) {
         let (core, key) = (&self.core, self.key.as_str());
         let every = Duration::from_secs(u64::try_from(record.project.spec.snapshot_every_sec).unwrap_or(0));
         if every.is_zero() || self.key.is_fork() || core.draining.is_cancelled() {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bko_farm_core::api::EndedBuild;
-use bko_farm_core::observation::{Gate, Observation};
+use bko_farm_core::observation::{DaemonObservation, Gate};
 use bko_farm_core::project::remember;
 use bko_farm_core::provisioner::project::CacheRoom;
 use tokio::sync::{OwnedMutexGuard, watch};
@@ -22,7 +22,7 @@ pub(super) struct Running {
     /// The client for its socket.
     pub(super) daemon: Daemon,
     /// What it says of its builds.
-    pub(super) observation: watch::Receiver<Observation>,
+    pub(super) observation: watch::Receiver<DaemonObservation>,
     /// What it was started with.
     pub(super) fingerprint: String,
     pub(super) since: Instant,
@@ -44,7 +44,7 @@ impl Running {
         fingerprint: String,
         cache: OwnedMutexGuard<()>,
     ) -> Self {
-        let (publish, observation) = watch::channel(Observation::default());
+        let (publish, observation) = watch::channel(DaemonObservation::default());
         let observer = Observer {
             daemon: daemon.clone(),
             clock: core.clock,
@@ -91,8 +91,8 @@ impl Drop for Running {
 }
 
 /// Returns when a build has ended after the one that was noted. May be dropped and called again.
-pub(super) async fn news(observation: &mut watch::Receiver<Observation>, noted: Option<&String>) {
-    let is_news = |seen: &Observation| seen.finished.first().is_some_and(|build| Some(&build.reference) != noted);
+pub(super) async fn news(observation: &mut watch::Receiver<DaemonObservation>, noted: Option<&String>) {
+    let is_news = |seen: &DaemonObservation| seen.finished.first().is_some_and(|build| Some(&build.reference) != noted);
     if observation.wait_for(is_news).await.is_err() {
         std::future::pending::<()>().await;
     }

@@ -7,7 +7,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use bko_farm_core::health::{DaemonState, Fault};
+use bko_farm_core::health::{DaemonFault, DaemonState};
 use tokio::time::{sleep, timeout};
 
 use super::running::Running;
@@ -17,7 +17,7 @@ use crate::host::certificates::replace;
 use crate::host::configuration::Configuration;
 use crate::host::log;
 use crate::host::process::{Exit, Process};
-use crate::host::record::Record;
+use crate::host::record::StoredProject;
 use crate::host::shared::{Announced, instant};
 use crate::host::writer::{Change, WriteError};
 
@@ -41,7 +41,7 @@ const CANNOT_START: Duration = Duration::from_secs(10);
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
 impl Keeper {
-    pub(super) async fn start(&mut self, record: &Record) -> Result<Next, WriteError> {
+    pub(super) async fn start(&mut self, record: &StoredProject) -> Result<Next, WriteError> {
         if let Some(left) = self.not_before.map(|at| at.saturating_duration_since(instant())).filter(|l| !l.is_zero()) {
             return Ok(Next::Wait(Some(left)));
         }
@@ -67,20 +67,20 @@ impl Keeper {
     }
 
     /// Reports a failed start, and waits before the next try.
-    async fn failed(&mut self, record: &Record, why: &str) -> Result<Next, WriteError> {
+    async fn failed(&mut self, record: &StoredProject, why: &str) -> Result<Next, WriteError> {
         let pause = BACKOFF.0.saturating_mul(1 << self.failures.min(6)).min(BACKOFF.1);
         self.failures += 1;
         self.not_before = Some(instant() + pause);
         let why = explained(why, self.core.common.port);
         tracing::error!(project.key = self.key.as_str(), error = why, "the daemon did not start");
         self.state =
-            DaemonState::Failed(Fault { reason: "DaemonNotStarted", message: why, patience: None, heard: None });
+            DaemonState::Failed(DaemonFault { reason: "DaemonNotStarted", message: why, patience: None, heard: None });
         self.publish(record, Some(self.live()), Announced::Away);
         self.report(1, false).await?;
         Ok(Next::Wait(Some(pause)))
     }
 
-    async fn launch(&self, record: &Record) -> Result<Running, String> {
+    async fn launch(&self, record: &StoredProject) -> Result<Running, String> {
         let (core, key) = (&self.core, self.key.as_str());
         let layout = &core.common.layout;
         let cache = core.caches.take(key).await;
@@ -161,7 +161,7 @@ impl Keeper {
     }
 
     /// Creates the cache. A fork's is a copy of its project's.
-    async fn seed(&self, record: &Record, folder: &Path) -> Result<(), String> {
+    async fn seed(&self, record: &StoredProject, folder: &Path) -> Result<(), String> {
         let (core, key) = (&self.core, self.key.as_str());
         let parent = key.find('p').filter(|_| self.key.is_fork()).map(|at| &key[at..]);
         let (mut seed, mut guard) = (None, None);
@@ -267,13 +267,13 @@ impl Keeper {
     }
 
     /// The fingerprint that a start would have now; `None` if it cannot be computed.
-    pub(super) fn fingerprint(&self, record: &Record) -> Option<String> {
+    pub(super) fn fingerprint(&self, record: &StoredProject) -> Option<String> {
         let core = &self.core;
         let certificate = core.certificates.daemon(&self.key, record.address).ok()?;
         Some(self.configuration(record).fingerprint(&certificate))
     }
 
-    fn configuration(&self, record: &Record) -> Configuration {
+    fn configuration(&self, record: &StoredProject) -> Configuration {
         let (core, key) = (&self.core, self.key.as_str());
         core.common.daemon(key, record.address, record.project.spec.cache_volume_gi, core.runtime.steps(key))
     }

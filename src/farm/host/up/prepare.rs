@@ -21,7 +21,7 @@ use crate::host::lock::Lock;
 use crate::route::{self, GivenToken};
 
 /// Everything that must be there before anything begins.
-pub(super) struct Prepared {
+pub(super) struct PreparedHost {
     pub(super) layout: Layout,
     pub(super) lock: Lock,
     pub(super) gateway: TcpListener,
@@ -33,7 +33,7 @@ pub(super) struct Prepared {
 }
 
 /// Flags, folder, lock and ports, in an order in which nothing is done in vain.
-pub(super) fn prepare(args: &UpArgs, uid: u32) -> Result<Prepared, UpError> {
+pub(super) fn prepare(args: &UpArgs, uid: u32) -> Result<PreparedHost, UpError> {
     let layout = Layout::new(args.state.folder(uid)?)?;
     if args.domain().is_none() && matches!(args.listen, GatewayListen::Address(_)) {
         return Err(UpError::NoDomain(args.listen));
@@ -73,7 +73,7 @@ pub(super) fn prepare(args: &UpArgs, uid: u32) -> Result<Prepared, UpError> {
     }
     let api = args.api_listen.map(|address| listen(address, "--api-listen")).transpose()?;
     let admin = args.metrics_addr.map(|address| listen(address, "--metrics-addr")).transpose()?;
-    Ok(Prepared { layout, lock, gateway, api, admin, route, token, port })
+    Ok(PreparedHost { layout, lock, gateway, api, admin, route, token, port })
 }
 
 /// Configures the routing API. If no authentication is configured, it uses a token that is generated here.

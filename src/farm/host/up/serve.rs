@@ -23,11 +23,11 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::UpError;
-use super::prepare::Prepared;
+use super::prepare::PreparedHost;
 use crate::gateway::directory::{API, Backend, Directory};
 use crate::gateway::rules::Rules;
 use crate::gateway::streams::Streams;
-use crate::gateway::wake::{Ask, Verdict, Waker};
+use crate::gateway::wake::{Ask, WakeOutcome, Waker};
 use crate::gateway::{self, Links};
 use crate::host::args::UpArgs;
 use crate::host::control::{self, Control, Info};
@@ -42,13 +42,13 @@ use crate::route::{self, Router};
 pub(super) async fn serve(
     args: &UpArgs,
     core: Arc<Core>,
-    prepared: Prepared,
+    prepared: PreparedHost,
     found: HashMap<String, Process>,
     changes: UnboundedReceiver<String>,
     info: Info,
     greet: impl FnOnce(&Info, Arc<Farm>),
 ) -> Result<(), UpError> {
-    let Prepared { layout, lock, gateway, api, admin, route, .. } = prepared;
+    let PreparedHost { layout, lock, gateway, api, admin, route, .. } = prepared;
     let mut signals = Signals::new().map_err(|error| UpError::System("handle signals", error))?;
     let control =
         control::bind(&layout.control()).map_err(|error| UpError::System("make the control socket", error))?;
@@ -172,12 +172,12 @@ fn ask(core: Arc<Core>) -> Ask {
         let core = core.clone();
         async move {
             if core.draining.is_cancelled() || refused(&core, daemon.key()) {
-                return Ok(Verdict::Asleep);
+                return Ok(WakeOutcome::Asleep);
             }
             match core.writer.submit(daemon.key(), Change::Apply(Operation::Wake)).await {
-                Ok(Outcome::Forgotten) => Ok(Verdict::Asleep),
-                Ok(_) => Ok(Verdict::Starting),
-                Err(WriteError::Gone) => Ok(Verdict::Unknown),
+                Ok(Outcome::Forgotten) => Ok(WakeOutcome::Asleep),
+                Ok(_) => Ok(WakeOutcome::Starting),
+                Err(WriteError::Gone) => Ok(WakeOutcome::Unknown),
                 Err(error) => Err(error.to_string()),
             }
         }

@@ -17,7 +17,7 @@ use crate::host::programs::{self, User};
 use crate::host::steps::{Network, Steps};
 
 /// How long a network may take to come up.
-const PATIENCE: Duration = Duration::from_secs(30);
+const NETWORK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Resolves the requested isolation and finds the programs that it needs.
 pub(super) fn find(args: &UpArgs, programs: &Programs, base: &Base, user: &User) -> Result<Steps, UpError> {
@@ -91,8 +91,8 @@ async fn run(common: &Common, words: Vec<OsString>) -> Result<(), String> {
     command.args(arguments).env("PATH", &common.path).env("XDG_RUNTIME_DIR", common.layout.run());
     command.env("USER", common.user.as_deref().unwrap_or("user"));
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
-    let output = timeout(PATIENCE, command.output()).await;
-    let output = output.map_err(|_| format!("it is not up within {} s", PATIENCE.as_secs()))?;
+    let output = timeout(NETWORK_TIMEOUT, command.output()).await;
+    let output = output.map_err(|_| format!("it is not up within {} s", NETWORK_TIMEOUT.as_secs()))?;
     let output = output.map_err(|error| format!("cannot run \"{}\": {error}", Path::new(program).display()))?;
     if output.status.success() {
         return Ok(());

@@ -28,7 +28,7 @@ const CONTROL_SOCKET: &str = "--control-socket=/run/companion/control.sock";
 const BIN_DIR: &str = "/run/companion-bin";
 
 /// The daemon's settings that the sidecar needs.
-pub(super) struct Told<'a> {
+pub(super) struct CompanionSettings<'a> {
     /// How long a drain may take.
     pub(super) drain_seconds: u64,
     /// Snapshotters that the daemon may use.
@@ -36,7 +36,7 @@ pub(super) struct Told<'a> {
 }
 
 /// The sidecar. It has no startup probe: the daemon need not wait for it.
-pub(super) fn container(image: &str, confinement: Confinement<'_>, told: &Told<'_>) -> Container {
+pub(super) fn container(image: &str, confinement: Confinement<'_>, told: &CompanionSettings<'_>) -> Container {
     let user = confinement.user();
     Container {
         name: COMPANION.to_owned(),

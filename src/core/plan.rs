@@ -35,17 +35,17 @@ pub use check::{BrokenInvariant, check};
 pub use definition::{Tightened, Tightening, dropped_served, dropped_stored, storage, tightened, violates};
 pub use difference::{FieldChange, MASK, difference, is_secret, mask};
 pub use entry::InventoryEntry;
-pub use observation::{Means, Observation, Observations};
+pub use observation::{ApplyOptions, Observation, Observations};
 pub use order::Wave;
 pub use ownership::{
     Consent, Contested, FieldConflict, FieldPolicy, HelmRelease, Policy, Resolution, drop_placeholders, helm_release,
     is_applied, is_ours, predecessors, resolve, taken_over, tracker, without, without_predecessors,
 };
-pub use prune::{Brake, Deletion, Pruned, Remains};
+pub use prune::{Deletion, Orphan, PruneGuard, Pruned};
 pub use record::{FORMAT, HISTORY, Origin, Progress, Record, Revision, Run, Settings};
 pub use release::{Carried, Chart, ReleaseValues};
 pub use replace::{Cause, Loss, immutable, loss};
-pub use unchanged::is_settled;
+pub use unchanged::is_noop_apply;
 
 /// What shall be there.
 #[derive(Clone, Debug, Default)]
@@ -68,7 +68,7 @@ pub enum PlanError {
     NotObserved(ObjectId),
 }
 
-/// Decides what a run will change. `remains` is what became of recorded
+/// Decides what a run will change. `pruned` is what became of recorded
 /// objects that are no longer desired.
 ///
 /// # Errors
@@ -76,7 +76,7 @@ pub enum PlanError {
 pub fn plan(
     desired: &Desired,
     observed: &Observations,
-    remains: Pruned,
+    pruned: Pruned,
     installed: Option<&Record>,
     settings: &Settings,
 ) -> Result<Plan, PlanError> {
@@ -96,11 +96,11 @@ pub fn plan(
         level.changes.sort_by(|a, b| (a.wave, &a.id).cmp(&(b.wave, &b.id)));
     }
     let recorded = installed.map_or(0, |record| record.inventory.len());
-    let brakes = remains.brakes(recorded);
-    let Pruned { deletions, mut kept, .. } = remains;
+    let guards = pruned.guards(recorded);
+    let Pruned { deletions, mut kept, .. } = pruned;
     let untouched = installed.into_iter().flat_map(|record| &record.inventory);
     kept.extend(untouched.filter(|entry| desired.untouched.contains(&entry.component)).cloned());
-    let mut plan = Plan { levels, deletions, releases: Vec::new(), values: None, kept, brakes, made: 0, record: None };
+    let mut plan = Plan { levels, deletions, releases: Vec::new(), values: None, kept, guards, made: 0, record: None };
     plan.record = record::pending(&plan, installed, settings);
     Ok(plan)
 }
@@ -116,20 +116,20 @@ pub fn unwanted(desired: &Desired, installed: Option<&Record>) -> Vec<InventoryE
 
 fn change(object: &Object, wave: Wave, observation: &Observation) -> Change {
     let pin = |live| Some(crate::readiness::Pin::of(live));
-    let (action, live, means) = match observation {
-        Observation::Absent | Observation::Unserved => (Action::Create, None, Means::default()),
-        Observation::Settled { live } => (Action::Unchanged, Some(live.clone()), Means::default()),
-        Observation::Present { live, predicted, means } => {
+    let (action, live, apply_options) = match observation {
+        Observation::Absent | Observation::Unserved => (Action::Create, None, ApplyOptions::default()),
+        Observation::Unchanged { live } => (Action::Unchanged, Some(live.clone()), ApplyOptions::default()),
+        Observation::Present { live, predicted, apply_options } => {
             let mut changes = difference(live, predicted);
-            if changes.is_empty() && !means.predecessors.is_empty() {
-                changes.push(FieldChange::of_ownership(&means.predecessors));
+            if changes.is_empty() && !apply_options.predecessors.is_empty() {
+                changes.push(FieldChange::of_ownership(&apply_options.predecessors));
             }
             let action = if changes.is_empty() { Action::Unchanged } else { Action::Configure { changes } };
-            (action, pin(live), means.clone())
+            (action, pin(live), apply_options.clone())
         }
         Observation::Immutable { live, predicted, why, loss } => {
             let changes = difference(live, predicted);
-            (Action::Recreate { changes, why: why.clone(), loss: *loss }, pin(live), Means::default())
+            (Action::Recreate { changes, why: why.clone(), loss: *loss }, pin(live), ApplyOptions::default())
         }
     };
     Change {
@@ -139,8 +139,8 @@ fn change(object: &Object, wave: Wave, observation: &Observation) -> Change {
         action,
         live,
         digest: digest(&object.body),
-        body: Body(without(&object.body, &means.yields)),
-        means,
+        body: Body(without(&object.body, &apply_options.ignore_fields)),
+        apply_options,
     }
 }
 

@@ -19,7 +19,7 @@ use serde_json::Value;
 use crate::object::Live;
 pub use creation::Around;
 pub use declared::Declared;
-pub use failing_pod::{Culprit, culprit, is_owned_by};
+pub use failing_pod::{FailingPod, culprit, is_owned_by};
 pub use past::Said;
 pub use pod::{Trouble, Why, trouble};
 

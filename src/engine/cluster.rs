@@ -110,13 +110,13 @@ impl Cluster {
 
     /// The same cluster, for writes that must happen even after the deadline or an interruption.
     #[must_use]
-    pub fn last_words(&self) -> Self {
+    pub fn for_cleanup(&self) -> Self {
         let deadline = self.limits.deadline.max(request::now() + LAST_WORDS);
         Self { interrupt: CancellationToken::new(), ..self.until(deadline) }
     }
 
     /// The same cluster, which reports events about `object` under the name `stands_for`.
-    pub(crate) fn standing_for(&self, object: &ObjectId, stands_for: &ObjectId) -> Self {
+    pub(crate) fn reporting_as(&self, object: &ObjectId, stands_for: &ObjectId) -> Self {
         let (report, from, to) = (Arc::clone(&self.report), object.to_string(), stands_for.to_string());
         let report: Reporter = Arc::new(move |event| {
             report(match event {

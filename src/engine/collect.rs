@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bko_core::family;
 use bko_core::manifest::Rendered;
-use bko_core::preflight::access::{self, Besides, Purpose};
+use bko_core::preflight::access::{self, ExtraOperations, Purpose};
 use bko_core::preflight::requirements::{Listed, Observed, Requirements};
 use bko_core::preflight::{Check, Finding, Report, facilities, namespaces, schema};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -32,16 +32,16 @@ struct Asker<'a> {
     permits: Semaphore,
 }
 
-/// Checks a cluster before an installation of these objects. `besides` is what
+/// Checks a cluster before an installation of these objects. `extra` is what
 /// the run does beside applying them.
 ///
 /// # Errors
 /// When the API server does not answer. What it refuses is a finding.
-pub async fn before(cluster: &Cluster, rendered: &Rendered, besides: &Besides) -> Result<Report, RequestError> {
+pub async fn before(cluster: &Cluster, rendered: &Rendered, extra: &ExtraOperations) -> Result<Report, RequestError> {
     let asker = Asker::new(cluster, rendered).await?;
     let (version, permissions, families, facilities, rooms, pods, secrets) = tokio::try_join!(
         asker.version(),
-        asker.permissions(besides),
+        asker.permissions(extra),
         asker.families(),
         asker.facilities(),
         asker.rooms(),
@@ -126,10 +126,10 @@ impl<'a> Asker<'a> {
         })
     }
 
-    async fn permissions(&self, besides: &Besides) -> Result<Vec<Finding>, RequestError> {
-        let needs = access::install(self.rendered, &self.known(besides).await?, besides);
+    async fn permissions(&self, extra: &ExtraOperations) -> Result<Vec<Finding>, RequestError> {
+        let needs = access::install(self.rendered, &self.known(extra).await?, extra);
         let purposes: &[Purpose] =
-            if besides.releases.is_empty() { &[Purpose::Init] } else { &[Purpose::Init, Purpose::Adopt] };
+            if extra.releases.is_empty() { &[Purpose::Init] } else { &[Purpose::Init, Purpose::Adopt] };
         permissions::reviewed(self.cluster, &self.permits, &needs, purposes).await
     }
 

@@ -24,13 +24,13 @@ mod work;
 use bko_core::plan::{Desired, Origin, Plan, Record, plan};
 
 use crate::cluster::lock::{self, LockError};
-use crate::cluster::observe::{self, Rehearsed};
+use crate::cluster::observe::{self, DryRunCache};
 use crate::cluster::{Cluster, Event, record};
 pub use adopt::{AdoptError, Release, release_charts, unadopt};
 pub use error::InstallError;
-pub use failpoint::{ParseStopPoint, StopPoint};
+pub use failpoint::{Failpoint, ParseStopPoint};
 pub use installation::{Installation, Options};
-pub use preflight::{PreflightRefusal, Reviewed, beyond, review};
+pub use preflight::{PreflightRefusal, Reviewed, review, unexplained};
 pub use rollback::{prepare_rollback, rollback};
 pub use status::{ComponentStatus, LevelStatus, ObjectStatus, Status, status};
 pub use uninstall::{Removal, Scope, prepare_uninstall, uninstall};
@@ -51,20 +51,20 @@ pub struct PreparedRun {
 /// # Errors
 /// See [`InstallError`].
 pub async fn prepare(cluster: &Cluster, wanted: &Installation) -> Result<PreparedRun, InstallError> {
-    prepare_again(cluster, wanted, &Rehearsed::default()).await
+    prepare_again(cluster, wanted, &DryRunCache::default()).await
 }
 
 /// Like `prepare`, but skips the dry runs that have already passed.
 async fn prepare_again(
     cluster: &Cluster,
     wanted: &Installation,
-    rehearsed: &Rehearsed,
+    dry_runs: &DryRunCache,
 ) -> Result<PreparedRun, InstallError> {
     let namespace = &wanted.rendered.operator_namespace;
     let installed = record::load(cluster, namespace).await.map_err(InstallError::Record)?;
     let mut desired = desired::desired(cluster, &wanted.rendered).await?;
     desired::leave_out(&mut desired, installed.as_ref(), |component| wanted.options.leaves(component));
-    decide(cluster, wanted, desired, installed, rehearsed).await
+    decide(cluster, wanted, desired, installed, dry_runs).await
 }
 
 /// Decides how to get to what is desired.
@@ -73,11 +73,11 @@ async fn decide(
     wanted: &Installation,
     desired: Desired,
     installed: Option<Record>,
-    rehearsed: &Rehearsed,
+    dry_runs: &DryRunCache,
 ) -> Result<PreparedRun, InstallError> {
     let Installation { rendered, settings, options } = wanted;
     let (policies, consent) = (&rendered.policies, options.consent());
-    let observed = observe::observe(cluster, &desired.objects, policies, consent, rehearsed).await;
+    let observed = observe::observe(cluster, &desired.objects, policies, consent, dry_runs).await;
     let observed = observed.map_err(InstallError::Observe)?;
     let pruned = prune::pruned(cluster, &desired, installed.as_ref()).await?;
     let mut plan = plan(&desired, &observed, pruned, installed.as_ref(), settings).map_err(InstallError::Plan)?;
@@ -101,13 +101,13 @@ pub async fn init(cluster: &Cluster, wanted: &Installation) -> Result<Plan, Inst
         run::levels(cluster, &plan, &wanted.rendered.policies, &mut run::Journal::none(&wanted.options)).await?;
         return Ok(plan);
     }
-    run::brake(&plan, &wanted.options)?;
+    run::check_guards(&plan, &wanted.options)?;
     let made = run::make_namespace(cluster, &plan, &wanted.rendered.operator_namespace).await?;
-    let rehearsed = Rehearsed::of(&plan);
+    let dry_runs = DryRunCache::of(&plan);
     drop(plan);
     locked(cluster, &wanted.rendered.operator_namespace, async {
         // Plan again under the lock, and carry out that plan.
-        let mut prepared = prepare_again(cluster, wanted, &rehearsed).await?;
+        let mut prepared = prepare_again(cluster, wanted, &dry_runs).await?;
         prepared.plan.made = usize::from(made);
         run::carry_out(cluster, wanted, prepared, Origin::Init).await
     })

@@ -29,7 +29,7 @@ pub use error::BuildError;
 pub use execute::{ExecuteError, quietly};
 pub use gateway::GatewayOverride;
 pub use output::Progress;
-pub use progress::Narrator;
+pub use progress::ProgressPrinter;
 pub use session::{Build, run};
 pub use tls::{TlsError, api_trust, check, check_pair};
 pub use token::{Mint, Shown, Token, TokenError, TokenSource};

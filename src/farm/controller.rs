@@ -45,18 +45,18 @@ use tokio::sync::{Semaphore, watch};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tokio_util::sync::CancellationToken;
 
-use caches::View;
-use companion_poller::Figures;
-use dedup::Memory;
+use caches::Caches;
+use companion_poller::CompanionPoller;
+use dedup::Dedup;
 use metrics::Metrics;
 use notify::Notifier;
 use scale::Scaled;
-use sources::Truth;
+use sources::ActivityPoller;
 use writer::{WriteError, Writer, describe};
 
 /// What a reconcile works with.
 pub struct Controller {
-    view: Arc<View>,
+    view: Arc<Caches>,
     writer: Arc<Writer>,
     settings: Arc<Settings>,
     metrics: Arc<Metrics>,
@@ -67,20 +67,20 @@ pub struct Controller {
     claims: Api<PersistentVolumeClaim>,
     budgets: Api<PodDisruptionBudget>,
     notifier: Notifier,
-    memory: Mutex<Memory>,
+    memory: Mutex<Dedup>,
     /// Container exits before this time are ignored.
     begun: Timestamp,
-    truth: Arc<Truth>,
-    figures: Arc<Figures>,
+    activity: Arc<ActivityPoller>,
+    figures: Arc<CompanionPoller>,
     going_down: Semaphore,
 }
 
 /// The sources of information about daemon activity.
 pub struct Pollers {
     /// Asked before a daemon is taken down.
-    pub truth: Arc<Truth>,
+    pub activity: Arc<ActivityPoller>,
     /// Asks in the background.
-    pub figures: Arc<Figures>,
+    pub figures: Arc<CompanionPoller>,
 }
 
 /// Why a reconcile is tried again.
@@ -125,11 +125,11 @@ impl Controller {
     /// A controller over the given caches.
     pub fn new(
         client: Client,
-        view: Arc<View>,
+        view: Arc<Caches>,
         writer: Arc<Writer>,
         settings: Arc<Settings>,
         metrics: Arc<Metrics>,
-        Pollers { truth, figures }: Pollers,
+        Pollers { activity, figures }: Pollers,
     ) -> Arc<Self> {
         let namespace = settings.namespace.clone();
         Arc::new(Self {
@@ -145,7 +145,7 @@ impl Controller {
             notifier: Notifier::start(client),
             memory: Mutex::default(),
             begun: settings.clock.now(),
-            truth,
+            activity,
             figures,
             going_down: Semaphore::new(GOING_DOWN),
             settings,
@@ -180,7 +180,7 @@ impl Controller {
         }
     }
 
-    fn memory(&self) -> MutexGuard<'_, Memory> {
+    fn memory(&self) -> MutexGuard<'_, Dedup> {
         self.memory.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -212,9 +212,9 @@ async fn reconcile(project: Arc<BuildProject>, ctx: Arc<Controller>) -> Result<A
     let resources = build::build(&valid, &made, &base, observed.capacity);
     let Some(scaled) = ctx.apply(&valid, observed, resources).await? else { return Ok(Action::await_change()) };
     let now = ctx.settings.clock.now();
-    let guard = ctx.guard(&valid, scaled.replicas, now).await;
-    let patience = ctx.report(&valid, scaled.replicas, fault).await?;
-    let again = [pass::next_change(&project, &ctx.settings, now), scaled.again, guard, patience];
+    let budget = ctx.keep_budget(&valid, scaled.replicas, now).await;
+    let tolerate_for = ctx.report(&valid, scaled.replicas, fault).await?;
+    let again = [pass::next_change(&project, &ctx.settings, now), scaled.again, budget, tolerate_for];
     Ok(again.into_iter().flatten().min().map_or_else(Action::await_change, Action::requeue))
 }
 
@@ -266,7 +266,7 @@ impl Controller {
     async fn retire(&self, valid: &Valid<'_>, desired: &StatefulSet) -> Result<Scaled, ReconcileError> {
         let scaled = self.take_down(valid, desired, Closing::Idle).await?;
         if scaled.replicas == 0 {
-            self.notifier.tell(valid.project, DaemonEvent::ScaledToZero);
+            self.notifier.publish(valid.project, DaemonEvent::ScaledToZero);
         }
         Ok(scaled)
     }
@@ -294,7 +294,7 @@ impl Controller {
         desired: &StatefulSet,
     ) -> Result<Scaled, ReconcileError> {
         self.wake(valid, live, desired).await?;
-        self.notifier.tell(valid.project, DaemonEvent::ScaledUp);
+        self.notifier.publish(valid.project, DaemonEvent::ScaledUp);
         Ok(Scaled::to(1))
     }
 
@@ -315,7 +315,7 @@ impl Controller {
         let is_new = created.is_ok();
         exists(created).map_err(Self::error("create", format!("StatefulSet {name}")))?;
         if is_new {
-            self.notifier.tell(valid.project, DaemonEvent::Created);
+            self.notifier.publish(valid.project, DaemonEvent::Created);
         }
         if let Some(epoch) = creation.opens {
             self.open(&valid.key, epoch + 1).await?;
@@ -348,7 +348,7 @@ impl Controller {
             }
             _ => {
                 tracing::info!(project.key = name, "reaped an idle fork and its cache");
-                self.notifier.tell(valid.project, DaemonEvent::Reaped);
+                self.notifier.publish(valid.project, DaemonEvent::Reaped);
                 self.count_held(self.memory().forget(name));
                 Ok(true)
             }

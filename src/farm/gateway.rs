@@ -47,7 +47,7 @@ use refusals::Refusals;
 pub use relay::Close;
 use rules::Rules;
 use streams::Streams;
-use tally::Tally;
+use tally::ConnectionLimits;
 use wake::Waker;
 
 /// Keepalive: idle time, interval, probes. Finds a peer that vanished without
@@ -164,7 +164,7 @@ enum ConnectionRefusal {
 
 /// The state that the gateway shares with the rest of the process.
 #[derive(Clone, Debug)]
-pub struct Links {
+pub struct Deps {
     /// Which daemon is where. It should have been filled before the first client
     /// comes: a name that is not in it is refused.
     pub directory: Arc<Directory>,
@@ -185,7 +185,7 @@ struct Gateway {
     metrics: Arc<Metrics>,
     waker: Arc<Waker>,
     pool: relay::Pool,
-    tally: Tally,
+    tally: ConnectionLimits,
     refusals: Refusals,
     lingering: Semaphore,
     /// Ends every connection.
@@ -193,8 +193,8 @@ struct Gateway {
 }
 
 impl Gateway {
-    fn new(config: Config, links: Links) -> Self {
-        let Links { directory, streams, metrics, waker } = links;
+    fn new(config: Config, links: Deps) -> Self {
+        let Deps { directory, streams, metrics, waker } = links;
         Self {
             config,
             directory,
@@ -202,7 +202,7 @@ impl Gateway {
             metrics,
             waker,
             pool: relay::Pool::default(),
-            tally: Tally::default(),
+            tally: ConnectionLimits::default(),
             refusals: Refusals::default(),
             lingering: Semaphore::new(LINGERING),
             cut: CancellationToken::new(),
@@ -217,7 +217,7 @@ impl Gateway {
 /// Serves `listener` until `shutdown`, then lets streams finish for
 /// [`Config::drain`] and cuts those that are left. When to stop accepting is the
 /// caller's choice.
-pub async fn run(listener: TcpListener, config: Config, links: Links, shutdown: CancellationToken) {
+pub async fn run(listener: TcpListener, config: Config, links: Deps, shutdown: CancellationToken) {
     tune(&listener);
     let gateway = Arc::new(Gateway::new(config, links));
     let tasks = TaskTracker::new();
@@ -260,7 +260,7 @@ mod tests {
     fn gateway() -> Gateway {
         let metrics = Metrics::register(&mut prometheus_client::registry::Registry::default());
         let waker = Arc::new(Waker::new(None, 0));
-        let links = Links { directory: Arc::default(), streams: Arc::default(), metrics: Arc::new(metrics), waker };
+        let links = Deps { directory: Arc::default(), streams: Arc::default(), metrics: Arc::new(metrics), waker };
         Gateway::new(Config::default(), links)
     }
 

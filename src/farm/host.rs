@@ -5,7 +5,7 @@
 //! folder, processes, cgroups and sockets.
 //!
 //! `writer` owns the projects and makes every change persistent (`store`, `journal`); [`index`] is
-//! what everything else reads. `keeper` carries out, per project, what the pure decisions of the
+//! what everything else reads. `supervisor` carries out, per project, what the pure decisions of the
 //! build farm say; [`farm`] is the [`Provisioner`](bko_farm_core::provisioner::Provisioner). [`runtime`]
 //! and [`storage`] know how daemons are run and caches kept: other backends belong there; [`steps`]
 //! isolates build steps from the host. Pure: [`address`], [`layout`], [`record`], [`recovery`],

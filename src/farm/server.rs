@@ -36,11 +36,11 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::controller::caches::View;
-use crate::controller::companion_poller::Figures;
+use crate::controller::caches::Caches;
+use crate::controller::companion_poller::CompanionPoller;
 use crate::controller::metrics::{DaemonMetrics, Metrics as ControllerMetrics};
 use crate::controller::provisioner::Farm;
-use crate::controller::sources::{Truth, Witnesses};
+use crate::controller::sources::{ActivityPoller, Sources};
 use crate::controller::writer::Writer;
 use crate::controller::{Controller, Pollers};
 use crate::gateway::args::GatewayArgs;
@@ -49,11 +49,11 @@ use crate::gateway::reload::ReloadError;
 use crate::gateway::rules::{self, RulesError};
 use crate::gateway::streams::{self, Streams};
 use crate::gateway::wake::Waker;
-use crate::gateway::{self, Links};
+use crate::gateway::{self, Deps};
 use crate::route::{self, RouteArgs};
 use api::Api;
 use args::{FarmArgs, FarmError};
-use gateway_role::{GatewayConfig, Relay};
+use gateway_role::{GatewayConfig, GatewayRole};
 
 /// What a process can be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -241,17 +241,17 @@ pub async fn run(plan: ServerSetup, client: Client) -> Result<(), ServerError> {
     // Bind everything first: a taken port is known before anything has begun.
     let admin_listener = listen(args.metrics_addr, "--metrics-addr")?;
     let api = route.map(|config| Api::bind(config, &args)).transpose()?;
-    let relay = gateway.map(|rules| Relay::bind(rules, &args.gateway, &config)).transpose()?;
+    let relay = gateway.map(|rules| GatewayRole::bind(rules, &args.gateway, &config)).transpose()?;
 
     let streams = relay.is_some().then(Arc::<Streams>::default);
     let own_api = api.as_ref().and_then(Api::backend);
     let mut internal = axum::Router::new();
     let mut own_writer = None;
     if roles.contains(&Role::Controller) || roles.contains(&Role::Route) {
-        let view = View::start(&client, &settings, &args.farm.buildkitd_configmap, &shutdown.closing);
+        let view = Caches::start(&client, &settings, &args.farm.buildkitd_configmap, &shutdown.closing);
         let writer = Writer::new(client.clone(), view.clone(), settings.clone());
         let daemons = DaemonMetrics::register(&mut registry);
-        let figures = Figures::start(view.clone(), daemons, shutdown.leaving.clone());
+        let figures = CompanionPoller::start(view.clone(), daemons, shutdown.leaving.clone());
         readiness.set("caches", false);
         tasks.spawn(synced(view.clone(), readiness.clone(), shutdown.closing.clone()));
         internal = internal.merge(wake::router(writer.clone()));
@@ -273,15 +273,15 @@ pub async fn run(plan: ServerSetup, client: Client) -> Result<(), ServerError> {
                 let leaving = shutdown.leaving.clone();
                 tasks.spawn(renewal::run(client.clone(), file.clone(), leading.clone(), leaving));
             }
-            let witnesses = Witnesses {
+            let sources = Sources {
                 namespace: args.pod_namespace.clone(),
                 port: args.gateway_metrics_port,
                 token: args.internal_token.clone(),
                 own: streams.clone(),
             };
-            let truth = Truth::start(client.clone(), view.clone(), witnesses, shutdown.leaving.clone());
-            let witnesses = Pollers { truth, figures };
-            let controller = Controller::new(client.clone(), view, writer, settings.clone(), metrics, witnesses);
+            let activity = ActivityPoller::start(client.clone(), view.clone(), sources, shutdown.leaving.clone());
+            let sources = Pollers { activity, figures };
+            let controller = Controller::new(client.clone(), view, writer, settings.clone(), metrics, sources);
             tasks.spawn(controller.run(leading, shutdown.leaving.clone()));
         }
     }
@@ -306,7 +306,7 @@ pub async fn run(plan: ServerSetup, client: Client) -> Result<(), ServerError> {
         };
         let metrics = Arc::new(gateway::metrics::Metrics::register(&mut registry));
         let waker = Arc::new(Waker::new(Some(ask), config.gateway.wakes_per_source));
-        relay.serve(Links { directory, streams, metrics, waker }, &tasks, &shutdown);
+        relay.serve(Deps { directory, streams, metrics, waker }, &tasks, &shutdown);
     }
     tokio::spawn(admin::serve(
         admin_listener,
@@ -330,7 +330,7 @@ fn listen(address: ListenAddress, flag: &'static str) -> Result<TcpListener, Ser
 
 /// Caches may never be filled, when the type is not defined: that must not keep
 /// the process from ending.
-async fn synced(view: Arc<View>, readiness: Readiness, shutdown: CancellationToken) {
+async fn synced(view: Arc<Caches>, readiness: Readiness, shutdown: CancellationToken) {
     if shutdown.run_until_cancelled(view.synced()).await.is_some() {
         readiness.set("caches", true);
     }

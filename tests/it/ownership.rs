@@ -48,8 +48,11 @@ fn an_autoscaler_keeps_the_replicas_and_a_person_is_named() {
     let none = Consent::default();
     let conflicts = [conflict("kube-controller-manager", ".spec.replicas")];
     let resolution = resolve(&scaled, &wanted(), &conflicts, &[], none).unwrap();
-    assert_eq!((resolution.force, resolution.yields.as_slice()), (false, [".spec.replicas".to_owned()].as_slice()));
-    assert_eq!(without(&wanted().into(), &resolution.yields)["spec"].get("replicas"), None);
+    assert_eq!(
+        (resolution.force, resolution.ignore_fields.as_slice()),
+        (false, [".spec.replicas".to_owned()].as_slice())
+    );
+    assert_eq!(without(&wanted().into(), &resolution.ignore_fields)["spec"].get("replicas"), None);
 
     let edited = live(json!({}), vec![entry("kubectl-edit", "Update", None, json!({}))]);
     let conflicts = [conflict("kubectl-edit", ".spec.replicas"), conflict("kubectl-edit", IMAGE)];
@@ -60,7 +63,7 @@ fn an_autoscaler_keeps_the_replicas_and_a_person_is_named() {
         ".spec.template.spec.containers[name=\"a\"].image of \"kubectl-edit\" is \"x:1\" and would become \"x:2\""
     );
     let forced = resolve(&edited, &wanted(), &conflicts, &[], Consent { force: true, ..none }).unwrap();
-    assert!(forced.force && forced.yields.is_empty());
+    assert!(forced.force && forced.ignore_fields.is_empty());
 }
 
 #[test]
@@ -70,7 +73,7 @@ fn a_component_says_what_becomes_of_its_fields() {
     let conflicts = [conflict("x", IMAGE), conflict("x", ".spec.paused")];
     let resolution =
         resolve(&live(json!({}), Vec::new()), &wanted(), &conflicts, &policies, Consent::default()).unwrap();
-    assert_eq!((resolution.force, resolution.yields), (true, vec![".spec.paused".to_owned()]));
+    assert_eq!((resolution.force, resolution.ignore_fields), (true, vec![".spec.paused".to_owned()]));
     // A longer name is another field.
     let other = [conflict("x", ".spec.templates")];
     assert!(resolve(&live(json!({}), Vec::new()), &wanted(), &other, &policies, Consent::default()).is_err());

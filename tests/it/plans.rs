@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use bko_core::object::{Object, ObjectId, Runlevel};
 use bko_core::plan::{
-    Action, BrokenInvariant, Desired, Means, Observation, Observations, Origin, Plan, PlanError, Progress, Pruned,
-    Record, Remains, Settings, check, difference, plan, unwanted,
+    Action, ApplyOptions, BrokenInvariant, Desired, Observation, Observations, Origin, Orphan, Plan, PlanError,
+    Progress, Pruned, Record, Settings, check, difference, plan, unwanted,
 };
 use jiff::Timestamp;
 use proptest::prelude::*;
@@ -68,7 +68,11 @@ fn example() -> (Desired, Observations) {
     let mut authority = secret(TOKEN, "3");
     authority["metadata"]["name"] = "zz-authority".into();
     let authority = object(Runlevel::Rc1, "certificates", authority);
-    let present = |live: Value, predicted: Value| Observation::Present { live, predicted, means: Means::default() };
+    let present = |live: Value, predicted: Value| Observation::Present {
+        live,
+        predicted,
+        apply_options: ApplyOptions::default(),
+    };
     let observed = [
         present(
             deployment(1, "[{name: server, image: 'x:1'}]"),
@@ -281,7 +285,7 @@ fn installed() -> (Desired, Observations, Record) {
     let live = |object: &Object| {
         let mut live = Value::clone(&object.body);
         live["metadata"]["uid"] = format!("uid-{}", object.id.name).into();
-        Observation::Present { predicted: live.clone(), live, means: Means::default() }
+        Observation::Present { predicted: live.clone(), live, apply_options: ApplyOptions::default() }
     };
     let first = plan(&desired, &observed, Pruned::default(), None, &settings()).unwrap();
     let mut record = Record::intent(&first, None, &settings(), Origin::Init, Timestamp::UNIX_EPOCH);
@@ -332,10 +336,10 @@ fn what_is_no_longer_desired_is_recorded_until_it_is_gone() {
     let gone = desired.objects.remove(1).id;
     let unwanted = unwanted(&desired, Some(&record));
     assert_eq!(unwanted.iter().map(|entry| &entry.id).collect::<Vec<_>>(), [&gone]);
-    let ours = Remains::Ours { uid: "uid-server".into(), brakes: Vec::new() };
+    let ours = Orphan::Ours { uid: "uid-server".into(), guards: Vec::new() };
     let remains = Pruned::new(unwanted.clone().into_iter().map(|entry| (entry, ours.clone())));
     let doomed = plan(&desired, &observed, remains, Some(&record), &settings()).unwrap();
-    assert_eq!(doomed.brakes, []);
+    assert_eq!(doomed.guards, []);
     assert!(doomed.to_string().contains("when all is ready\n  delete     Service farm/server (server)\n"), "{doomed}");
     let mut next = Record::intent(&doomed, Some(&record), &settings(), Origin::Init, Timestamp::UNIX_EPOCH);
     assert_eq!(next.inventory.len(), record.inventory.len());
@@ -343,10 +347,10 @@ fn what_is_no_longer_desired_is_recorded_until_it_is_gone() {
     assert_eq!(next.inventory.len(), record.inventory.len() - 1);
 
     // What somebody else has removed is only forgotten; what is kept stays.
-    let forgotten = Pruned::new(unwanted.iter().cloned().map(|entry| (entry, Remains::Gone)));
+    let forgotten = Pruned::new(unwanted.iter().cloned().map(|entry| (entry, Orphan::Gone)));
     let plan_of = |remains| plan(&desired, &observed, remains, Some(&record), &settings()).unwrap();
     assert_eq!(plan_of(forgotten).record.as_deref(), Some("the inventory changes"));
-    let kept = Pruned::new(unwanted.into_iter().map(|entry| (entry, Remains::Kept)));
+    let kept = Pruned::new(unwanted.into_iter().map(|entry| (entry, Orphan::Kept)));
     assert!(plan_of(kept).is_empty());
 }
 
@@ -435,8 +439,8 @@ proptest! {
             live["data"]["key"] = format!("former-value-{index}").into();
             observed.insert(object.id.clone(), match state {
                 0 => Observation::Absent,
-                1 => Observation::Present { live: body.clone(), predicted: body, means: Means::default() },
-                _ => Observation::Present { live, predicted: body, means: Means::default() },
+                1 => Observation::Present { live: body.clone(), predicted: body, apply_options: ApplyOptions::default() },
+                _ => Observation::Present { live, predicted: body, apply_options: ApplyOptions::default() },
             });
             desired.objects.push(object);
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bko_core::manifest::{self, Rendered};
 use bko_core::object::{Object, ObjectId, Runlevel};
-use bko_core::preflight::access::{self, Besides, Known, Needs};
+use bko_core::preflight::access::{self, ExtraOperations, Known, Needs};
 use bko_core::preflight::role::{self, ServiceAccount};
 use bko_core::preflight::schema::custom_resources;
 use bko_core::preflight::{CheckStatus, Finding, pods};
@@ -29,7 +29,7 @@ fn known(rendered: &Rendered) -> Known {
 fn the_least_roles_are_as_reviewed() {
     let subject = ServiceAccount { namespace: "ci".into(), name: "installer".into() };
     let rendered = rendered("dev", &[]);
-    let needs = access::install(&rendered, &known(&rendered), &Besides::default());
+    let needs = access::install(&rendered, &known(&rendered), &ExtraOperations::default());
     insta::assert_snapshot!("rbac", role::yaml(&needs, &subject));
     let objects = access::identities(&rendered);
     let plurals = access::plurals(&rendered);
@@ -41,7 +41,8 @@ fn the_least_roles_are_as_reviewed() {
 fn objects_of_a_namespace_that_is_not_there_are_tried_in_another() {
     let rendered = rendered("dev", &[]);
     let missing = BTreeSet::from(["buildkit-operator".to_owned()]);
-    let needs = |missing| access::install(&rendered, &Known { missing, ..known(&rendered) }, &Besides::default());
+    let needs =
+        |missing| access::install(&rendered, &Known { missing, ..known(&rendered) }, &ExtraOperations::default());
     let (with, without) = (needs(missing), needs(BTreeSet::new()));
     let more: BTreeSet<String> = with.install.difference(&without.install).map(ToString::to_string).collect();
     assert!(more.contains("create deployments.apps in namespace \"default\""), "{more:?}");

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::product::bko_engine::runtime::lease;
-use crate::product::bko_farm::controller::caches::View;
-use crate::product::bko_farm::controller::companion_poller::Figures;
+use crate::product::bko_farm::controller::caches::Caches;
+use crate::product::bko_farm::controller::companion_poller::CompanionPoller;
 use crate::product::bko_farm::controller::metrics::{DaemonMetrics, Metrics};
 use crate::product::bko_farm::controller::provisioner::Farm;
-use crate::product::bko_farm::controller::sources::{Truth, Witnesses};
+use crate::product::bko_farm::controller::sources::{ActivityPoller, Sources};
 use crate::product::bko_farm::controller::writer::Writer;
 use crate::product::bko_farm::controller::{Controller, Pollers};
 use crate::product::bko_farm_core::settings::Settings;
@@ -32,7 +32,7 @@ const ROUTE_WAIT: Duration = Duration::from_secs(60);
 pub(crate) struct Replica {
     pub(crate) node: Arc<Node>,
     pub(crate) router: Router,
-    view: Arc<View>,
+    view: Arc<Caches>,
     pub(crate) leading: watch::Receiver<bool>,
     leaving: CancellationToken,
     closing: CancellationToken,
@@ -63,10 +63,10 @@ impl Replica {
             ..Settings::default()
         });
         let (leaving, closing) = (CancellationToken::new(), CancellationToken::new());
-        let view = View::start(&client, &settings, "buildkitd-config", &closing);
+        let view = Caches::start(&client, &settings, "buildkitd-config", &closing);
         let writer = Writer::new(client.clone(), view.clone(), settings.clone());
         // Daemons here have no companions that could be asked for figures.
-        let figures = Figures::new(view.clone(), DaemonMetrics::register(&mut Registry::default()));
+        let figures = CompanionPoller::new(view.clone(), DaemonMetrics::register(&mut Registry::default()));
         let (known, writes) = (view.clone(), writer.clone());
         let farm = Farm::new(client.clone(), known, writes, figures.clone(), settings.clone(), ROUTE_WAIT);
         let config = Config {
@@ -84,9 +84,9 @@ impl Replica {
         tokio::spawn(tell(elected, relay, observe));
         let lease = lease::Config { namespace: "buildkit-operator".into(), name: "leader".into(), identity, clock };
         tokio::spawn(lease::run(client.clone(), lease, sender, leaving.clone()));
-        let witnesses = Witnesses { namespace: "buildkit-operator".into(), port: 8081, token: None, own: None };
-        let truth = Truth::start(client.clone(), view.clone(), witnesses, leaving.clone());
-        let (metrics, seen) = (Arc::new(Metrics::default()), Pollers { truth, figures });
+        let sources = Sources { namespace: "buildkit-operator".into(), port: 8081, token: None, own: None };
+        let activity = ActivityPoller::start(client.clone(), view.clone(), sources, leaving.clone());
+        let (metrics, seen) = (Arc::new(Metrics::default()), Pollers { activity, figures });
         let controller = Controller::new(client, view.clone(), writer, settings, metrics, seen);
         tokio::spawn(controller.run(leading.clone(), leaving.clone()));
         Self { node, router, view, leading, leaving, closing }

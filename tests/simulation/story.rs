@@ -34,7 +34,7 @@ pub(crate) fn play(seed: u64, readable: bool) -> Outcome {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     runtime.block_on(async {
         let world = Arc::new(World::new(seed, readable));
-        let story = Story::new(&world);
+        let story = Scenario::new(&world);
         tokio::select! {
             biased;
             () = violated(&world) => {}
@@ -56,7 +56,7 @@ async fn violated(world: &World) {
     }
 }
 
-struct Story {
+struct Scenario {
     world: Arc<World>,
     servers: Servers,
     max_inflight: usize,
@@ -64,7 +64,7 @@ struct Story {
     started: Mutex<u64>,
 }
 
-impl Story {
+impl Scenario {
     fn new(world: &Arc<World>) -> Self {
         let max_inflight = if world.percent(20) { 3 } else { 2000 };
         Self { world: Arc::clone(world), servers: Servers::default(), max_inflight, started: Mutex::default() }

@@ -116,7 +116,7 @@ impl IssueError {
 /// # Errors
 /// See [`IssueError`].
 pub fn materialise(specs: &[CertificateSpec], live: &LiveSecrets, now: Timestamp) -> Result<Vec<Outcome>, IssueError> {
-    let outcomes = rehearse(specs, live, now)?;
+    let outcomes = dry_run_issue(specs, live, now)?;
     let blocked: Vec<_> = outcomes
         .iter()
         .filter_map(|outcome| match &outcome.decision {
@@ -135,7 +135,11 @@ pub fn materialise(specs: &[CertificateSpec], live: &LiveSecrets, now: Timestamp
 ///
 /// # Errors
 /// See [`IssueError`].
-pub fn rehearse(specs: &[CertificateSpec], live: &LiveSecrets, now: Timestamp) -> Result<Vec<Outcome>, IssueError> {
+pub fn dry_run_issue(
+    specs: &[CertificateSpec],
+    live: &LiveSecrets,
+    now: Timestamp,
+) -> Result<Vec<Outcome>, IssueError> {
     let mut outcomes = Vec::new();
     let mut signers = BTreeMap::new();
     for spec in specs.iter().filter(|spec| spec.is_authority()) {

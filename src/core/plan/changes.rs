@@ -8,10 +8,10 @@ use serde_json::Value;
 
 use super::difference::{FieldChange, mask};
 use super::entry::InventoryEntry;
-use super::observation::Means;
+use super::observation::ApplyOptions;
 use super::order::Wave;
 use super::ownership::HelmRelease;
-use super::prune::{Brake, Deletion};
+use super::prune::{Deletion, PruneGuard};
 use super::release::ReleaseValues;
 use super::replace::Loss;
 use crate::object::{ObjectId, Runlevel};
@@ -35,7 +35,7 @@ pub struct Plan {
     pub kept: Vec<InventoryEntry>,
     /// What needs consent before anything is written.
     #[serde(skip)]
-    pub brakes: Vec<(Option<ObjectId>, Brake)>,
+    pub guards: Vec<(Option<ObjectId>, PruneGuard)>,
     /// Objects that the same run has made before, for the sake of its lock.
     #[serde(skip)]
     pub made: usize,
@@ -74,7 +74,7 @@ pub struct Change {
     pub digest: String,
     /// What it takes.
     #[serde(flatten)]
-    pub means: Means,
+    pub apply_options: ApplyOptions,
     /// What is applied.
     #[serde(serialize_with = "Body::serialize_masked", rename = "object")]
     pub body: Body,

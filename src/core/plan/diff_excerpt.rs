@@ -10,7 +10,7 @@ const LONGEST: usize = 80;
 const CONTEXT: usize = 20;
 
 /// Both values, as JSON; what they have in common stands as `…`.
-pub(super) fn contrast(a: &Value, b: &Value) -> (String, String) {
+pub(super) fn excerpts(a: &Value, b: &Value) -> (String, String) {
     let (a, b) = apart(a, b);
     (shortened(&a.to_string()), shortened(&b.to_string()))
 }
@@ -100,9 +100,9 @@ mod tests {
                 r#""…xxxxxxxxxxxxxx],\"n\":2,\"more\":\"yyyyyyyyyyy…""#,
             ),
         ] {
-            assert_eq!(contrast(&a, &b), (left.to_owned(), right.to_owned()));
+            assert_eq!(excerpts(&a, &b), (left.to_owned(), right.to_owned()));
         }
-        let (a, b) = contrast(&json!("ä".repeat(500)), &json!("b".repeat(500)));
+        let (a, b) = excerpts(&json!("ä".repeat(500)), &json!("b".repeat(500)));
         assert_eq!((a.chars().count(), b.chars().count()), (80, 80));
         assert_eq!(alone(&json!("c".repeat(500))).chars().count(), 80);
     }

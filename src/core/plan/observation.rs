@@ -17,7 +17,7 @@ pub enum Observation {
     /// with the bundle.
     Unserved,
     /// It exists, and is as it should be: an apply would change nothing.
-    Settled {
+    Unchanged {
         /// Which object that is.
         live: crate::readiness::Pin,
     },
@@ -28,7 +28,7 @@ pub enum Observation {
         /// As the dry run says that it would become.
         predicted: Value,
         /// What it takes to get there.
-        means: Means,
+        apply_options: ApplyOptions,
     },
     /// It exists, cannot be changed, and may be made anew.
     Immutable {
@@ -46,7 +46,7 @@ pub enum Observation {
 /// What an apply needs beside the manifest.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Means {
+pub struct ApplyOptions {
     /// Fields are taken over from other managers.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
@@ -54,11 +54,11 @@ pub struct Means {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub predecessors: Vec<String>,
     /// Fields that are left to their owners.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub yields: Vec<String>,
+    #[serde(rename = "yields", skip_serializing_if = "Vec::is_empty")]
+    pub ignore_fields: Vec<String>,
     /// Versions of a definition that live objects are moved out of first.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub migrates: Vec<String>,
+    #[serde(rename = "migrates", skip_serializing_if = "Vec::is_empty")]
+    pub storage_migrations: Vec<String>,
 }
 
 /// What was observed for each desired object.

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::entry::InventoryEntry;
 use super::ownership::{is_ours, tracker};
-use super::prune::{Brake, Remains};
+use super::prune::{Orphan, PruneGuard};
 use crate::names::{COMPONENT_LABEL, INSTALLER_MANAGER};
 use crate::object::{BOOTSTRAP, Live, ObjectId};
 
@@ -39,48 +39,48 @@ pub enum Step<'a> {
     /// Refuse: this GitOps tool would bring the object back.
     Tracked(String),
     /// The verdict.
-    Done(Remains),
+    Done(Orphan),
 }
 
 /// Decides whether the object may be deleted, and what needs consent.
 pub fn decide<'a>(observed: &Observed<'a>) -> Step<'a> {
-    let Some(live) = observed.live else { return Step::Done(Remains::Gone) };
+    let Some(live) = observed.live else { return Step::Done(Orphan::Gone) };
     let id = &observed.entry.id;
     match custody(observed.entry, live) {
-        Custody::NotOurs(why) => return Step::Done(Remains::NotOurs(why.into())),
-        Custody::Kept => return Step::Done(Remains::Kept),
+        Custody::Foreign(why) => return Step::Done(Orphan::Foreign(why.into())),
+        Custody::Kept => return Step::Done(Orphan::Kept),
         Custody::Tracked(owner) => return Step::Tracked(owner),
         Custody::Ours => {}
     }
-    let brake = match (id.group.as_str(), id.kind.as_str()) {
+    let guard = match (id.group.as_str(), id.kind.as_str()) {
         ("", "Namespace") => {
             let Some(foreign) = &observed.foreign else { return Step::ListNamespace };
-            (!foreign.is_empty()).then(|| Brake::Foreign { objects: excerpt(foreign) })
+            (!foreign.is_empty()).then(|| PruneGuard::Foreign { objects: excerpt(foreign) })
         }
         ("apiextensions.k8s.io", "CustomResourceDefinition") => {
             let Some(count) = observed.instances else { return Step::CountInstances(live) };
-            (count > 0).then_some(Brake::Instances { count })
+            (count > 0).then_some(PruneGuard::Instances { count })
         }
-        ("", "PersistentVolumeClaim") => Some(Brake::Volume),
+        ("", "PersistentVolumeClaim") => Some(PruneGuard::Volume),
         _ => None,
     };
     let uid = Live(live).uid().unwrap_or_default().to_owned();
-    Step::Done(Remains::Ours { uid, brakes: brake.into_iter().collect() })
+    Step::Done(Orphan::Ours { uid, guards: guard.into_iter().collect() })
 }
 
 /// Whether a recorded object is still ours to delete. Prune and uninstall share this rule.
 pub(super) enum Custody {
     Ours,
-    NotOurs(&'static str),
+    Foreign(&'static str),
     Kept,
     Tracked(String),
 }
 
 pub(super) fn custody(entry: &InventoryEntry, live: &Value) -> Custody {
     if entry.uid.as_deref().is_some_and(|recorded| Some(recorded) != Live(live).uid()) {
-        Custody::NotOurs("it is another object of that name by now")
+        Custody::Foreign("it is another object of that name by now")
     } else if !is_ours(live) {
-        Custody::NotOurs("it is no longer labelled as ours")
+        Custody::Foreign("it is no longer labelled as ours")
     } else if Live(live).annotation(KEEP) == Some("true") {
         Custody::Kept
     } else {
@@ -159,19 +159,19 @@ mod tests {
         json!({"metadata": {"uid": uid, "labels": labels, "annotations": {KEEP: keep}}})
     }
 
-    fn ours(brakes: &[Brake]) -> Step<'static> {
-        Step::Done(Remains::Ours { uid: "u".into(), brakes: brakes.to_vec() })
+    fn ours(guards: &[PruneGuard]) -> Step<'static> {
+        Step::Done(Orphan::Ours { uid: "u".into(), guards: guards.to_vec() })
     }
 
     #[test]
     fn only_our_own_object_is_deleted() {
-        let not_ours = |why: &str| Step::Done(Remains::NotOurs(why.into()));
+        let foreign = |why: &str| Step::Done(Orphan::Foreign(why.into()));
         let entry = &entry("", "Service");
         for (live, step) in [
-            (None, Step::Done(Remains::Gone)),
-            (Some(live("v", "Helm", "true", Some("x"))), not_ours("it is another object of that name by now")),
-            (Some(live("u", "Helm", "true", Some("x"))), not_ours("it is no longer labelled as ours")),
-            (Some(live("u", INSTALLER_MANAGER, "true", Some("x"))), Step::Done(Remains::Kept)),
+            (None, Step::Done(Orphan::Gone)),
+            (Some(live("v", "Helm", "true", Some("x"))), foreign("it is another object of that name by now")),
+            (Some(live("u", "Helm", "true", Some("x"))), foreign("it is no longer labelled as ours")),
+            (Some(live("u", INSTALLER_MANAGER, "true", Some("x"))), Step::Done(Orphan::Kept)),
             (Some(live("u", INSTALLER_MANAGER, "false", Some("x"))), Step::Tracked("Argo CD application x".into())),
             (Some(live("u", INSTALLER_MANAGER, "false", None)), ours(&[])),
         ] {
@@ -189,11 +189,11 @@ mod tests {
         for (entry, foreign, instances, step) in [
             (&namespace, None, None, Step::ListNamespace),
             (&namespace, Some(Vec::new()), None, ours(&[])),
-            (&namespace, Some(pods), None, ours(&[Brake::Foreign { objects }])),
+            (&namespace, Some(pods), None, ours(&[PruneGuard::Foreign { objects }])),
             (&definition, None, None, Step::CountInstances(&live)),
             (&definition, None, Some(0), ours(&[])),
-            (&definition, None, Some(2), ours(&[Brake::Instances { count: 2 }])),
-            (&entry("", "PersistentVolumeClaim"), None, None, ours(&[Brake::Volume])),
+            (&definition, None, Some(2), ours(&[PruneGuard::Instances { count: 2 }])),
+            (&entry("", "PersistentVolumeClaim"), None, None, ours(&[PruneGuard::Volume])),
         ] {
             assert_eq!(decide(&Observed { entry, live: Some(&live), foreign, instances }), step);
         }

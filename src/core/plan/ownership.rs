@@ -14,7 +14,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use super::diff_excerpt::{alone, contrast};
+use super::diff_excerpt::{alone, excerpts};
 use super::difference::{MASK, is_secret};
 use super::fields;
 use crate::names::{INSTALLER_MANAGER, PREDECESSOR_MANAGER};
@@ -80,7 +80,7 @@ pub struct Resolution {
     /// Whether fields of other managers are taken.
     pub force: bool,
     /// Fields that are left to their owners.
-    pub yields: Vec<String>,
+    pub ignore_fields: Vec<String>,
 }
 
 /// What a person allows.
@@ -258,7 +258,7 @@ pub fn resolve(
         };
         match policy {
             Policy::Take => resolution.force = true,
-            Policy::Yield => resolution.yields.push(conflict.field.clone()),
+            Policy::Yield => resolution.ignore_fields.push(conflict.field.clone()),
             Policy::Fail => contested.push(contest(live, wanted, conflict, inherited)),
         }
     }
@@ -292,7 +292,7 @@ fn contest(live: &Value, wanted: &Value, conflict: &FieldConflict, adoptable: bo
             let masked = |value: Option<&Value>| value.map_or_else(unset, |_| MASK.to_owned());
             (masked(old), masked(new))
         }
-        (Some(old), Some(new)) => contrast(old, new),
+        (Some(old), Some(new)) => excerpts(old, new),
         (old, new) => (old.map_or_else(unset, alone), new.map_or_else(unset, alone)),
     };
     Contested {
@@ -305,9 +305,9 @@ fn contest(live: &Value, wanted: &Value, conflict: &FieldConflict, adoptable: bo
 }
 
 /// A manifest without the fields that are left to others.
-pub fn without(body: &Arc<Value>, yields: &[String]) -> Arc<Value> {
+pub fn without(body: &Arc<Value>, ignore_fields: &[String]) -> Arc<Value> {
     let mut body = Arc::clone(body);
-    for field in yields {
+    for field in ignore_fields {
         fields::remove(Arc::make_mut(&mut body), field);
     }
     body

@@ -4,12 +4,12 @@
 
 use serde_json::Value;
 
-use super::observation::{Means, Observation};
+use super::observation::{ApplyOptions, Observation};
 use super::ownership::{
     Consent, HelmRelease, Resolution, helm_release, is_applied, is_ours, predecessors, tracker, without_predecessors,
 };
 use super::replace::{Cause, Loss, immutable, loss};
-use super::unchanged::is_settled;
+use super::unchanged::is_noop_apply;
 use crate::object::Object;
 
 /// What is known of a live object so far.
@@ -19,7 +19,7 @@ pub struct Observed<'a> {
     consent: Consent,
     recreate: Loss,
     /// The answer to [`Step::ExamineDefinition`]: versions that objects must leave first.
-    pub migrates: Option<Vec<String>>,
+    pub storage_migrations: Option<Vec<String>>,
     /// The answer to [`Step::DryRunApply`].
     pub applied: Option<Applied>,
     /// How the conflicts of that apply were resolved.
@@ -88,7 +88,7 @@ impl<'a> Observed<'a> {
             live,
             consent,
             recreate,
-            migrates: None,
+            storage_migrations: None,
             applied: None,
             resolution,
             updated: None,
@@ -96,35 +96,35 @@ impl<'a> Observed<'a> {
         }
     }
 
-    fn means(&self) -> Means {
+    fn apply_options(&self) -> ApplyOptions {
         // A predecessor keeps the fields that it still owned after our first apply.
         let inherits = self.consent.adopt || (!is_applied(self.live) && is_ours(self.live));
-        Means {
+        ApplyOptions {
             force: self.resolution.force,
             predecessors: if inherits { predecessors(self.live) } else { Vec::new() },
-            yields: self.resolution.yields.clone(),
-            migrates: self.migrates.clone().unwrap_or_default(),
+            ignore_fields: self.resolution.ignore_fields.clone(),
+            storage_migrations: self.storage_migrations.clone().unwrap_or_default(),
         }
     }
 
     fn becomes(&self, predicted: Value) -> Step {
-        Step::Done(Observation::Present { live: self.live.clone(), predicted, means: self.means() })
+        Step::Done(Observation::Present { live: self.live.clone(), predicted, apply_options: self.apply_options() })
     }
 }
 
 impl Applied {
     /// What a refusal of the API server means; `None` when it ends the run.
     pub fn refused(observed: &Observed<'_>, code: u16, causes: &[Cause]) -> Option<Self> {
-        let means = observed.means();
+        let apply_options = observed.apply_options();
         if code != 422 {
             None
-        } else if !means.migrates.is_empty() {
+        } else if !apply_options.storage_migrations.is_empty() {
             let stored = |cause: &Cause| cause.field.starts_with("status.storedVersions");
             (!causes.is_empty() && causes.iter().all(stored)).then_some(Self::AwaitsMigration)
         } else if let Some(why) = immutable(code, causes) {
             Some(Self::Immutable(why))
         } else {
-            (!means.predecessors.is_empty()).then_some(Self::InvalidWithPredecessor)
+            (!apply_options.predecessors.is_empty()).then_some(Self::InvalidWithPredecessor)
         }
     }
 }
@@ -133,7 +133,7 @@ impl Applied {
 pub fn is_needless(object: &Object, live: &Value, consent: Consent) -> bool {
     let inherits = (consent.adopt || is_ours(live)) && !predecessors(live).is_empty();
     let others = tracker(&object.id, live).is_some() || helm_release(live).is_some();
-    !consent.look && !inherits && !others && is_settled(live, &object.body)
+    !consent.look && !inherits && !others && is_noop_apply(live, &object.body)
 }
 
 /// Decides what becomes of the object.
@@ -146,16 +146,16 @@ pub fn decide(observed: &Observed<'_>) -> Step {
         if let Some(release) = helm_release(live).filter(|_| !consent.adopt && !is_ours(live)) {
             return Step::Inherited(release);
         }
-        if object.id.kind == "CustomResourceDefinition" && observed.migrates.is_none() {
+        if object.id.kind == "CustomResourceDefinition" && observed.storage_migrations.is_none() {
             return Step::ExamineDefinition;
         }
     }
     let Some(applied) = &observed.applied else { return Step::DryRunApply };
-    let means = observed.means();
+    let apply_options = observed.apply_options();
     match applied {
         Applied::AwaitsMigration => migrated(observed),
-        Applied::Accepted(_) if !means.migrates.is_empty() => migrated(observed),
-        Applied::Accepted(predicted) if means.predecessors.is_empty() => observed.becomes(predicted.clone()),
+        Applied::Accepted(_) if !apply_options.storage_migrations.is_empty() => migrated(observed),
+        Applied::Accepted(predicted) if apply_options.predecessors.is_empty() => observed.becomes(predicted.clone()),
         Applied::Accepted(predicted) => adopted(observed, predicted),
         Applied::InvalidWithPredecessor => as_if_new(observed),
         Applied::Immutable(why) => recreated(observed, why),
@@ -250,7 +250,7 @@ mod tests {
     #[test]
     fn only_some_refusals_leave_a_prediction() {
         let (object, live, fixed) = (object(DEFINITION), live(), "field is immutable");
-        for (consent, migrates, code, field, message, applied) in [
+        for (consent, storage_migrations, code, field, message, applied) in [
             (PLAIN, false, 422, "spec", "wrong", None),
             (ADOPT, false, 400, "spec", "wrong", None),
             (ADOPT, false, 422, "spec", "wrong", Some(Applied::InvalidWithPredecessor)),
@@ -258,8 +258,8 @@ mod tests {
             (ADOPT, true, 422, "spec", fixed, None),
             (PLAIN, true, 422, "status.storedVersions[0]", "wrong", Some(Applied::AwaitsMigration)),
         ] {
-            let migrates = migrates.then(|| vec!["v0".to_owned()]);
-            let observed = Observed { migrates, ..Observed::new(&object, &live, consent, Loss::None) };
+            let storage_migrations = storage_migrations.then(|| vec!["v0".to_owned()]);
+            let observed = Observed { storage_migrations, ..Observed::new(&object, &live, consent, Loss::None) };
             let causes = [Cause { reason: "FieldValueInvalid".into(), field: field.into(), message: message.into() }];
             assert!(Applied::refused(&observed, code, &causes) == applied, "{consent:?} {code} {causes:?}");
         }
@@ -285,7 +285,7 @@ mod tests {
         ] {
             let (object, live) = (object(kind), live());
             let observed = Observed {
-                migrates: (kind == DEFINITION).then(|| vec!["v0".to_owned()]),
+                storage_migrations: (kind == DEFINITION).then(|| vec!["v0".to_owned()]),
                 applied: Some(applied),
                 updated,
                 created: created.then(|| body("created")),

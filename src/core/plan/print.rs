@@ -7,7 +7,7 @@ use similar::{ChangeTag, TextDiff};
 
 use super::changes::{Action, Change, Counts, Plan};
 use super::difference::{FieldChange, OWNERSHIP};
-use super::observation::Means;
+use super::observation::ApplyOptions;
 
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -43,7 +43,7 @@ impl fmt::Display for Plan {
         }
         for deletion in &self.deletions {
             writeln!(f, "  delete     {} ({})", deletion.id, deletion.component)?;
-            deletion.brakes.iter().try_for_each(|brake| writeln!(f, "             {brake}"))?;
+            deletion.guards.iter().try_for_each(|guard| writeln!(f, "             {guard}"))?;
         }
         for release in &self.releases {
             writeln!(f, "{release}: Helm is made to forget it")?;
@@ -63,7 +63,7 @@ impl fmt::Display for Change {
             Action::Finished => writeln!(f, "  finished   {} ({component})", self.id),
             Action::Unchanged => writeln!(f, "  unchanged  {} ({component})", self.id),
             Action::Configure { changes } => {
-                writeln!(f, "  configure  {} ({component}{})", self.id, self.means)?;
+                writeln!(f, "  configure  {} ({component}{})", self.id, self.apply_options)?;
                 changes.iter().try_for_each(|change| write!(f, "{change}"))
             }
             Action::Recreate { changes, why, loss } => {
@@ -74,18 +74,18 @@ impl fmt::Display for Change {
     }
 }
 
-impl fmt::Display for Means {
+impl fmt::Display for ApplyOptions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if !self.predecessors.is_empty() {
             write!(f, ", taking over from {}", self.predecessors.join(", "))?;
         } else if self.force {
             write!(f, ", taking over fields of other managers")?;
         }
-        if !self.yields.is_empty() {
-            write!(f, ", leaving {} to its owner", self.yields.join(", "))?;
+        if !self.ignore_fields.is_empty() {
+            write!(f, ", leaving {} to its owner", self.ignore_fields.join(", "))?;
         }
-        if !self.migrates.is_empty() {
-            write!(f, ", moving live objects out of {}", self.migrates.join(", "))?;
+        if !self.storage_migrations.is_empty() {
+            write!(f, ", moving live objects out of {}", self.storage_migrations.join(", "))?;
         }
         Ok(())
     }

@@ -10,11 +10,11 @@ use crate::object::{ObjectId, Runlevel};
 
 /// What became of an object that is recorded and no longer wanted.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Remains {
+pub enum Orphan {
     /// It does not exist any more.
     Gone,
     /// It is another object of that name, or no longer labelled as ours.
-    NotOurs(String),
+    Foreign(String),
     /// It carries the annotation that keeps it.
     Kept,
     /// It is there and ours.
@@ -22,14 +22,14 @@ pub enum Remains {
         /// Its UID.
         uid: String,
         /// Why it must not go without consent.
-        brakes: Vec<Brake>,
+        guards: Vec<PruneGuard>,
     },
 }
 
 /// Why something must not be deleted without consent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case", tag = "brake")]
-pub enum Brake {
+pub enum PruneGuard {
     /// A namespace holds what is not ours.
     Foreign {
         /// Some of the foreign objects.
@@ -51,7 +51,7 @@ pub enum Brake {
     },
 }
 
-impl fmt::Display for Brake {
+impl fmt::Display for PruneGuard {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Foreign { objects } => write!(f, "holds what is not ours: {}", objects.join(", ")),
@@ -76,15 +76,15 @@ pub struct Deletion {
     /// Its level.
     pub runlevel: Runlevel,
     /// What needs consent.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub brakes: Vec<Brake>,
+    #[serde(rename = "brakes", skip_serializing_if = "Vec::is_empty")]
+    pub guards: Vec<PruneGuard>,
 }
 
 impl Deletion {
     /// The deletion of an object that no inventory has. It needs no consent.
     pub fn unrecorded(id: ObjectId, uid: Option<String>, component: &str) -> Self {
         let uid = uid.unwrap_or_default();
-        Self { id, uid, component: component.to_owned(), runlevel: Runlevel::Rc0, brakes: Vec::new() }
+        Self { id, uid, component: component.to_owned(), runlevel: Runlevel::Rc0, guards: Vec::new() }
     }
 }
 
@@ -106,19 +106,19 @@ pub struct Pruned {
 
 impl Pruned {
     /// Sorts out the remains; `inventory` is how many objects are recorded.
-    pub fn new(remains: impl IntoIterator<Item = (InventoryEntry, Remains)>) -> Self {
+    pub fn new(orphans: impl IntoIterator<Item = (InventoryEntry, Orphan)>) -> Self {
         let mut pruned = Self::default();
-        for (entry, remains) in remains {
-            match remains {
-                Remains::Gone => {}
-                Remains::NotOurs(why) => pruned.forgotten.push((entry.id, why)),
-                Remains::Kept => pruned.kept.push(entry),
-                Remains::Ours { uid, brakes } => pruned.deletions.push(Deletion {
+        for (entry, orphan) in orphans {
+            match orphan {
+                Orphan::Gone => {}
+                Orphan::Foreign(why) => pruned.forgotten.push((entry.id, why)),
+                Orphan::Kept => pruned.kept.push(entry),
+                Orphan::Ours { uid, guards } => pruned.deletions.push(Deletion {
                     id: entry.id,
                     uid,
                     component: entry.component,
                     runlevel: entry.runlevel,
-                    brakes,
+                    guards,
                 }),
             }
         }
@@ -127,12 +127,12 @@ impl Pruned {
     }
 
     /// Everything that needs consent: the object, or the whole, and why.
-    pub fn brakes(&self, inventory: usize) -> Vec<(Option<ObjectId>, Brake)> {
-        let own = self.deletions.iter().flat_map(|d| d.brakes.iter().map(|brake| (Some(d.id.clone()), brake.clone())));
+    pub fn guards(&self, inventory: usize) -> Vec<(Option<ObjectId>, PruneGuard)> {
+        let own = self.deletions.iter().flat_map(|d| d.guards.iter().map(|guard| (Some(d.id.clone()), guard.clone())));
         let mut all: Vec<_> = own.collect();
         let deleted = self.deletions.len();
         if deleted * 3 > inventory {
-            all.push((None, Brake::Share { deleted, of: inventory }));
+            all.push((None, PruneGuard::Share { deleted, of: inventory }));
         }
         all
     }
@@ -147,8 +147,8 @@ mod tests {
         InventoryEntry { id, uid: None, component: "c".into(), runlevel, digest: String::new() }
     }
 
-    fn ours() -> Remains {
-        Remains::Ours { uid: "u".into(), brakes: Vec::new() }
+    fn ours() -> Orphan {
+        Orphan::Ours { uid: "u".into(), guards: Vec::new() }
     }
 
     #[test]
@@ -158,15 +158,15 @@ mod tests {
             (entry(Runlevel::Rc1, "ConfigMap", "a"), ours()),
             (entry(Runlevel::Rc3, "Service", "s"), ours()),
             (entry(Runlevel::Rc1, "ServiceAccount", "acc"), ours()),
-            (entry(Runlevel::Rc3, "Service", "gone"), Remains::Gone),
-            (entry(Runlevel::Rc3, "Service", "kept"), Remains::Kept),
-            (entry(Runlevel::Rc3, "Service", "theirs"), Remains::NotOurs("another".into())),
+            (entry(Runlevel::Rc3, "Service", "gone"), Orphan::Gone),
+            (entry(Runlevel::Rc3, "Service", "kept"), Orphan::Kept),
+            (entry(Runlevel::Rc3, "Service", "theirs"), Orphan::Foreign("another".into())),
         ]);
         let order: Vec<&str> = pruned.deletions.iter().map(|d| d.id.name.as_str()).collect();
         assert_eq!(order, ["s", "a", "acc", "farm"]);
         assert_eq!(pruned.kept.len(), 1);
         assert_eq!(pruned.forgotten.len(), 1);
-        assert_eq!(pruned.brakes(12), []);
-        assert_eq!(pruned.brakes(11), [(None, Brake::Share { deleted: 4, of: 11 })]);
+        assert_eq!(pruned.guards(12), []);
+        assert_eq!(pruned.guards(11), [(None, PruneGuard::Share { deleted: 4, of: 11 })]);
     }
 }

@@ -24,19 +24,19 @@ pub struct ReleaseValues {
 impl ReleaseValues {
     /// What a person has to set by hand, or to do without, and what they should know.
     pub fn warnings(&self) -> Vec<String> {
-        let left = self.values.left.join(", ");
+        let unmapped = self.values.unmapped.join(", ");
         let what = "have no equal here, or none that is valid: set what you need of them with -f or --set";
-        let left = (!left.is_empty()).then(|| format!("values of {} that {what}: {left}", self.release));
-        left.into_iter().chain(self.open.map(str::to_owned)).collect()
+        let unmapped = (!unmapped.is_empty()).then(|| format!("values of {} that {what}: {unmapped}", self.release));
+        unmapped.into_iter().chain(self.open.map(str::to_owned)).collect()
     }
 }
 
 impl std::fmt::Display for ReleaseValues {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { release, values: Carried { taken, left }, open } = self;
+        let Self { release, values: Carried { mapped, unmapped }, open } = self;
         writeln!(f, "values of {release}")?;
-        taken.iter().try_for_each(|(name, value)| writeln!(f, "  taken      {name}: {value}"))?;
-        left.iter().try_for_each(|name| writeln!(f, "  left       {name}"))?;
+        mapped.iter().try_for_each(|(name, value)| writeln!(f, "  taken      {name}: {value}"))?;
+        unmapped.iter().try_for_each(|name| writeln!(f, "  left       {name}"))?;
         open.iter().try_for_each(|warning| writeln!(f, "  warning    {warning}"))
     }
 }
@@ -46,10 +46,12 @@ impl std::fmt::Display for ReleaseValues {
 #[serde(rename_all = "camelCase")]
 pub struct Carried {
     /// Ours, by name.
-    pub taken: BTreeMap<String, Value>,
+    #[serde(rename = "taken")]
+    pub mapped: BTreeMap<String, Value>,
     /// Theirs that have no equal here, by name; never with their content, which
     /// may be secret.
-    pub left: Vec<String>,
+    #[serde(rename = "left")]
+    pub unmapped: Vec<String>,
 }
 
 /// What is read of a release.
@@ -66,7 +68,7 @@ pub struct Chart {
 impl Carried {
     /// Whether the release was installed as its chart is.
     pub fn is_empty(&self) -> bool {
-        self.taken.is_empty() && self.left.is_empty()
+        self.mapped.is_empty() && self.unmapped.is_empty()
     }
 }
 

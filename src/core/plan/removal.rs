@@ -158,7 +158,7 @@ impl<'a> Sorted<'a> {
         for (entry, live) in recorded {
             let kept = |why| Kept { id: entry.id.clone(), why };
             match (custody(entry, live), entry.id.kind.as_str()) {
-                (Custody::NotOurs(why), _) => sorted.kept.push(kept(why.to_owned())),
+                (Custody::Foreign(why), _) => sorted.kept.push(kept(why.to_owned())),
                 (Custody::Kept, _) => sorted.kept.push(kept(format!("annotation {KEEP} asks for it"))),
                 (Custody::Tracked(owner), _) => sorted.tracked.push((entry.id.clone(), owner)),
                 (Custody::Ours, "CustomResourceDefinition") => sorted.definitions.push((entry, live)),
@@ -173,7 +173,7 @@ impl<'a> Sorted<'a> {
 
 fn deletion(entry: &InventoryEntry, live: &Value) -> Deletion {
     let InventoryEntry { id, component, runlevel, .. } = entry.clone();
-    Deletion { id, uid: Live(live).uid().unwrap_or_default().to_owned(), component, runlevel, brakes: Vec::new() }
+    Deletion { id, uid: Live(live).uid().unwrap_or_default().to_owned(), component, runlevel, guards: Vec::new() }
 }
 
 /// Why a namespace stays, if one of these objects is in it.

@@ -28,7 +28,7 @@ const WHOLE: &[&str] = &[
 
 /// Whether applying `body` would leave `live` as it is, field management
 /// included.
-pub fn is_settled(live: &Value, body: &Value) -> bool {
+pub fn is_noop_apply(live: &Value, body: &Value) -> bool {
     let (Some(owned), Some(wanted)) = (owned(live, body), body.as_object()) else { return false };
     let sent = wanted.iter().filter(|(key, _)| !matches!(key.as_str(), "apiVersion" | "kind"));
     fields_agree(owned, sent, live, |key, set, value, live| match key {
@@ -198,7 +198,7 @@ mod tests {
 
     #[test]
     fn what_others_have_added_does_not_matter() {
-        assert!(is_settled(&live(), &body()));
+        assert!(is_noop_apply(&live(), &body()));
     }
 
     /// Every field, changed, gone and added, on either side.
@@ -217,7 +217,7 @@ mod tests {
         for pointer in pointers {
             let mut changed = body();
             *changed.pointer_mut(pointer).unwrap() = json!("other");
-            assert!(!is_settled(&live(), &changed), "{pointer} changed");
+            assert!(!is_noop_apply(&live(), &changed), "{pointer} changed");
             let mut gone = body();
             let (parent, key) = pointer.rsplit_once('/').unwrap();
             match gone.pointer_mut(parent).unwrap() {
@@ -225,23 +225,23 @@ mod tests {
                 Value::Array(list) => drop(list.remove(key.parse().unwrap())),
                 _ => unreachable!(),
             }
-            assert!(!is_settled(&live(), &gone), "{pointer} gone");
+            assert!(!is_noop_apply(&live(), &gone), "{pointer} gone");
         }
         for pointer in ["/metadata/labels", "/spec", "/spec/template/spec/containers/0/ports/0", "/spec/selector"] {
             let mut added = body();
             added.pointer_mut(pointer).unwrap()["more"] = json!("x");
-            assert!(!is_settled(&live(), &added), "{pointer} added");
+            assert!(!is_noop_apply(&live(), &added), "{pointer} added");
             if pointer == "/spec/selector" {
                 continue; // ours as a whole, whatever is in it
             }
             // The value alone does not make it ours.
             let mut taken = live();
             taken.pointer_mut(pointer).unwrap()["more"] = json!("x");
-            assert!(!is_settled(&taken, &added), "{pointer} of somebody else");
+            assert!(!is_noop_apply(&taken, &added), "{pointer} of somebody else");
         }
         let mut swapped = body();
         swapped["spec"]["template"]["spec"]["containers"].as_array_mut().unwrap().swap(0, 1);
-        assert!(!is_settled(&live(), &swapped));
+        assert!(!is_noop_apply(&live(), &swapped));
     }
 
     #[test]
@@ -249,7 +249,7 @@ mod tests {
         let edit = |edit: &dyn Fn(&mut Value)| {
             let mut live = live();
             edit(&mut live["metadata"]["managedFields"]);
-            is_settled(&live, &body())
+            is_noop_apply(&live, &body())
         };
         assert!(!edit(&|fields| *fields = Value::Null));
         assert!(!edit(&|fields| fields[1]["manager"] = "kubectl".into()));
@@ -262,8 +262,8 @@ mod tests {
         // A map that was empty when it was applied, and has got our value from somebody else.
         let (mut live, mut body) = (live(), body());
         live["spec"]["template"]["spec"]["containers"][2]["securityContext"]["runAsUser"] = 1.into();
-        assert!(!is_settled(&live, &body));
+        assert!(!is_noop_apply(&live, &body));
         body["spec"]["template"]["spec"]["containers"][1]["securityContext"]["runAsUser"] = 1.into();
-        assert!(!is_settled(&live, &body));
+        assert!(!is_noop_apply(&live, &body));
     }
 }

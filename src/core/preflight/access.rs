@@ -12,8 +12,8 @@ use std::fmt;
 
 use super::{Check, Finding};
 pub use needs::{
-    Besides, Known, Plurals, adoption, identities, install, is_role, plurals, pod_namespaces, rotation, takeover,
-    uninstall,
+    ExtraOperations, Known, Plurals, adoption, identities, install, is_role, plurals, pod_namespaces, rotation,
+    takeover, uninstall,
 };
 
 /// The namespace for dry runs of objects whose own namespace does not exist yet.

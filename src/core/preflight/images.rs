@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::pods::{self, Trial};
+use super::pods::{self, DryRunPod};
 use crate::manifest::Rendered;
 
 /// An image, and whose it is.
@@ -18,7 +18,7 @@ pub struct Image {
 }
 
 /// Every image, once, by its reference.
-pub fn images(rendered: &Rendered, of_families: Vec<Trial>) -> Vec<Image> {
+pub fn images(rendered: &Rendered, of_families: Vec<DryRunPod>) -> Vec<Image> {
     let mut images: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for trial in pods::trials(rendered).into_iter().chain(of_families) {
         for list in ["initContainers", "containers"] {

@@ -13,7 +13,7 @@ use crate::object::ObjectId;
 
 /// A pod to create by dry run.
 #[derive(Clone, Debug)]
-pub struct Trial {
+pub struct DryRunPod {
     /// Its workload: `Deployment shop/server`.
     pub what: String,
     /// Its namespace.
@@ -62,19 +62,19 @@ pub fn pod(name: &str, template: &Value) -> Value {
 }
 
 /// A pod of every workload of the bundle.
-pub fn trials(rendered: &Rendered) -> Vec<Trial> {
+pub fn trials(rendered: &Rendered) -> Vec<DryRunPod> {
     let trial = |id: &ObjectId, body: &Value| {
         let template = ["/spec/template", "/spec/jobTemplate/spec/template"].iter().find_map(|at| body.pointer(at))?;
         template.get("spec")?;
         let namespace = id.namespace.clone()?;
-        Some(Trial { what: id.to_string(), namespace, pod: pod(&id.name, template), class: WORKLOAD })
+        Some(DryRunPod { what: id.to_string(), namespace, pod: pod(&id.name, template), class: WORKLOAD })
     };
     rendered.objects.iter().filter_map(|object| trial(&object.id, &object.body)).collect()
 }
 
 /// The pod as it is sent: references to objects that are not installed yet are removed, since they
 /// would get it refused.
-pub fn prepared(trial: &Trial, absent: &BTreeSet<(String, String)>, stand_in: bool) -> Value {
+pub fn prepared(trial: &DryRunPod, absent: &BTreeSet<(String, String)>, stand_in: bool) -> Value {
     let mut pod = trial.pod.clone();
     let account = pod.pointer("/spec/serviceAccountName").and_then(Value::as_str).map(str::to_owned);
     if account.is_some_and(|account| stand_in || absent.contains(&(trial.namespace.clone(), account)))
@@ -88,8 +88,8 @@ pub fn prepared(trial: &Trial, absent: &BTreeSet<(String, String)>, stand_in: bo
 }
 
 /// What it means that the API server does not take a pod.
-pub fn refused(trial: &Trial, code: u16, message: &str, room: Room) -> Finding {
-    let Trial { what, namespace, class: PodClass { check, level, .. }, .. } = trial;
+pub fn refused(trial: &DryRunPod, code: u16, message: &str, room: Room) -> Finding {
+    let DryRunPod { what, namespace, class: PodClass { check, level, .. }, .. } = trial;
     let security = message.contains("violates PodSecurity");
     let quota = message.contains("exceeded quota") || message.contains("failed quota");
     if (room.relabelled && security) || (room.stand_in && (security || quota)) {
@@ -119,9 +119,9 @@ pub fn refused(trial: &Trial, code: u16, message: &str, room: Room) -> Finding {
 mod tests {
     use super::*;
 
-    fn trial() -> Trial {
+    fn trial() -> DryRunPod {
         let pod = pod("server", &json!({"metadata": {"labels": {"a": "b"}}, "spec": {"serviceAccountName": "server"}}));
-        Trial {
+        DryRunPod {
             what: "Deployment farm/server".into(),
             namespace: "farm".into(),
             pod,

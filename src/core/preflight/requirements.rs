@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::access::Permission;
-use super::pods::Trial;
+use super::pods::DryRunPod;
 
 /// What a family needs beyond its rendered objects.
 #[derive(Clone, Debug, Default)]
 pub struct Requirements {
     /// Pods that its controller will make. They are tried by dry run, and their images are listed.
-    pub pods: Vec<Trial>,
+    pub pods: Vec<DryRunPod>,
     /// API paths of the collections that its checks read.
     pub lists: BTreeSet<String>,
     /// Permissions that its checks use. An installation is possible without them.

@@ -8,7 +8,7 @@ use crate::object::Live;
 
 /// A pod and what is wrong with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Culprit {
+pub struct FailingPod {
     /// Name of the pod.
     pub pod: String,
     /// Namespace of the pod.
@@ -24,17 +24,17 @@ pub struct Culprit {
 /// The pod that explains best why a workload is not ready: only pods of its current revision count,
 /// and permanent faults come before transient ones. `sets` are ReplicaSets; only a Deployment needs
 /// them.
-pub fn culprit<'a>(workload: &Value, sets: &[&Value], pods: impl IntoIterator<Item = &'a Value>) -> Option<Culprit> {
+pub fn culprit<'a>(workload: &Value, sets: &[&Value], pods: impl IntoIterator<Item = &'a Value>) -> Option<FailingPod> {
     let owner = Owner::of(workload, sets)?;
     let pods: Vec<&Value> = pods.into_iter().collect();
     if let Some(stuck) = stuck(workload, &owner, &pods) {
         return Some(stuck);
     }
-    let mut troubled: Vec<Culprit> = pods
+    let mut troubled: Vec<FailingPod> = pods
         .into_iter()
         .filter(|pod| owner.owns(pod) && !Live(pod).is_terminating())
         .filter_map(|pod| {
-            Some(Culprit {
+            Some(FailingPod {
                 pod: Live(pod).name()?.to_owned(),
                 namespace: Live(pod).namespace().unwrap_or_default().to_owned(),
                 uid: Live(pod).uid().unwrap_or_default().to_owned(),
@@ -46,12 +46,12 @@ pub fn culprit<'a>(workload: &Value, sets: &[&Value], pods: impl IntoIterator<It
     troubled.sort_by(|a, b| (!a.trouble.is_fatal(), &a.pod).cmp(&(!b.trouble.is_fatal(), &b.pod)));
     let mut troubled = troubled.into_iter();
     let first = troubled.next()?;
-    Some(Culprit { others: troubled.map(|other| other.pod).collect(), ..first })
+    Some(FailingPod { others: troubled.map(|other| other.pod).collect(), ..first })
 }
 
 /// A pod of an earlier revision that is broken: a StatefulSet that goes in
 /// order waits for it for ever, and never gets to the new revision.
-fn stuck(workload: &Value, owner: &Owner<'_>, pods: &[&Value]) -> Option<Culprit> {
+fn stuck(workload: &Value, owner: &Owner<'_>, pods: &[&Value]) -> Option<FailingPod> {
     let ordered = text(workload, "/kind") == Some("StatefulSet")
         && text(workload, "/spec/podManagementPolicy") != Some("Parallel")
         && text(workload, "/spec/updateStrategy/type") != Some("OnDelete");
@@ -65,7 +65,7 @@ fn stuck(workload: &Value, owner: &Owner<'_>, pods: &[&Value]) -> Option<Culprit
         let namespace = Live(pod).namespace().unwrap_or_default().to_owned();
         let trouble = trouble.stuck(&namespace, &name);
         let uid = Live(pod).uid().unwrap_or_default().to_owned();
-        Some(Culprit { pod: name, namespace, uid, trouble, others: Vec::new() })
+        Some(FailingPod { pod: name, namespace, uid, trouble, others: Vec::new() })
     });
     broken.next()
 }

@@ -91,7 +91,7 @@ pub fn failure(error: InstallError) -> Failure {
         InstallError::Record(error) => record(error),
         InstallError::Lock(error) => lock(error),
         InstallError::Wait(error) => wait(error),
-        error @ InstallError::Braked(_) => Failure::new(Code::Refused, error)
+        error @ InstallError::NeedsConsent(_) => Failure::new(Code::Refused, error)
             .hint("look at `bko-install cluster plan`, and run again with --confirm-prune if that is meant"),
         error @ InstallError::InUse { work, .. } => Failure::new(Code::Refused, error)
             .hint(format!("wait until they have ended, or cut them with --cut-{work}")),

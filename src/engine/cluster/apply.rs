@@ -58,7 +58,7 @@ impl Cluster {
 
 impl Cluster {
     /// Dry-runs an update and returns the result.
-    pub(super) async fn rehearse_update(&self, id: &ObjectId, body: &Value) -> Result<Value, RequestError> {
+    pub(super) async fn dry_run_update(&self, id: &ObjectId, body: &Value) -> Result<Value, RequestError> {
         let resource = self.resource(id).await?;
         let target = Target { verb: "check", object: id, resource: &resource };
         let params = PostParams { dry_run: true, field_manager: Some(INSTALLER_MANAGER.into()) };
@@ -165,10 +165,10 @@ async fn apply_change(cluster: &Cluster, change: &Change) -> Result<Option<Appli
         }
         Action::Finished => return Ok(None),
     };
-    if !change.means.migrates.is_empty() {
+    if !change.apply_options.storage_migrations.is_empty() {
         cluster.migrate(&change.id).await?;
     }
-    if !change.means.predecessors.is_empty() {
+    if !change.apply_options.predecessors.is_empty() {
         cluster.take_over(&change.id).await?;
     }
     if let (Action::Recreate { .. }, Some(uid)) = (&change.action, change.live.as_ref().and_then(|pin| pin.uid.clone()))
@@ -176,7 +176,7 @@ async fn apply_change(cluster: &Cluster, change: &Change) -> Result<Option<Appli
         cluster.delete(&change.id, &uid).await?;
         cluster.gone(&change.id, &uid).await?;
     }
-    let mode = Mode::Write { force: change.means.force };
+    let mode = Mode::Write { force: change.apply_options.force };
     let mut attempt = 0;
     let live = loop {
         match cluster.apply(&change.id, change.body.expose(), mode).await {
@@ -193,7 +193,7 @@ async fn apply_change(cluster: &Cluster, change: &Change) -> Result<Option<Appli
             Err(error) => return Err(error),
         }
     };
-    let live = if !change.means.predecessors.is_empty() && !plan::predecessors(&live).is_empty() {
+    let live = if !change.apply_options.predecessors.is_empty() && !plan::predecessors(&live).is_empty() {
         // It had no field management before this apply.
         cluster.take_over(&change.id).await?;
         cluster.apply(&change.id, change.body.expose(), mode).await?

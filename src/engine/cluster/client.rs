@@ -206,12 +206,12 @@ pub async fn connect(options: &ConnectOptions<'_>) -> Result<kube::Client, Conne
     let plugin = config.auth_info.exec.as_ref().map(|exec| exec.command.clone().unwrap_or_default());
     let client =
         kube::Client::try_from(config).map_err(|error| no_credentials(address.clone(), plugin.clone(), &error))?;
-    let patience = super::request::now() + CONNECT * 2;
-    let until = deadline.map_or(patience, |deadline| deadline.min(patience));
+    let wait_until = super::request::now() + CONNECT * 2;
+    let until = deadline.map_or(wait_until, |deadline| deadline.min(wait_until));
     match tokio::time::timeout_at(until, client.apiserver_version()).await {
         Ok(Ok(_)) => Ok(client),
         Ok(Err(error)) => Err(probe_error(address, plugin, error)),
-        Err(_) if until < patience => Err(ConnectError::Deadline { address }),
+        Err(_) if until < wait_until => Err(ConnectError::Deadline { address }),
         Err(_) => Err(ConnectError::Unreachable { address, why: "no answer in time".into() }),
     }
 }

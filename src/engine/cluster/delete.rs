@@ -60,13 +60,13 @@ impl Cluster {
         let mut live = None;
         let mut said = false;
         loop {
-            let patience = if said {
+            let wait_until = if said {
                 self.limits.deadline
             } else {
                 (super::request::now() + EXPLAIN_AFTER).min(self.limits.deadline)
             };
             let change = tokio::select! {
-                change = tokio::time::timeout_at(patience, changes.next()) => change,
+                change = tokio::time::timeout_at(wait_until, changes.next()) => change,
                 () = self.interrupt.cancelled() => return Err(RequestError::Interrupted),
             };
             match change {
@@ -76,7 +76,7 @@ impl Cluster {
                 Ok(Some(Err(_))) => tokio::time::sleep(super::retry::pause(1, None)).await,
                 Err(_) => {
                     let why = self.lingering(id, live.as_ref().unwrap_or(&Value::Null)).await;
-                    if said || patience >= self.limits.deadline {
+                    if said || wait_until >= self.limits.deadline {
                         let request = format!("delete {id}");
                         return Err(RequestError::Deadline { request, last: Some(why.to_string()) });
                     }

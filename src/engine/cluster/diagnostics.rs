@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use bko_core::readiness::{Culprit, Why};
+use bko_core::readiness::{FailingPod, Why};
 use k8s_openapi::api::core::v1::{Event as CoreEvent, Pod};
 use kube::api::{Api, ListParams, LogParams};
 
@@ -14,7 +14,7 @@ const EVENTS: usize = 3;
 
 impl Cluster {
     /// The last log lines of the failing container, from its previous run if it is crash-looping.
-    pub(super) async fn last_lines(&self, culprit: &Culprit) -> Vec<String> {
+    pub(super) async fn last_lines(&self, culprit: &FailingPod) -> Vec<String> {
         let (Why::Crash(_) | Why::Failed | Why::Unready) = culprit.trouble.why else { return Vec::new() };
         let pods: Api<Pod> = Api::namespaced(self.client.clone(), &culprit.namespace);
         for previous in [true, false] {

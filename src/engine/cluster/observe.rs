@@ -28,9 +28,9 @@ pub async fn observe(
     desired: &[Object],
     policies: &Policies,
     consent: Consent,
-    rehearsed: &Rehearsed,
+    dry_runs: &DryRunCache,
 ) -> Result<Observations, Vec<RequestError>> {
-    let bundle = Bundle::new(cluster, desired, policies, consent, rehearsed).await.map_err(|error| vec![error])?;
+    let bundle = Bundle::new(cluster, desired, policies, consent, dry_runs).await.map_err(|error| vec![error])?;
     let bundle = &bundle;
     let mut seen = see(cluster, bundle, desired).await;
     let results: Vec<_> = stream::iter(desired)
@@ -57,23 +57,23 @@ pub type Policies = BTreeMap<String, Policy>;
 
 /// Creations whose dry run has passed in this run.
 #[derive(Debug, Default)]
-pub struct Rehearsed {
+pub struct DryRunCache {
     bodies: BTreeMap<ObjectId, [u8; 32]>,
     /// Namespaces that did not exist before.
     namespaces: BTreeSet<String>,
 }
 
-impl Rehearsed {
+impl DryRunCache {
     /// Those of a plan.
     pub fn of(plan: &Plan) -> Self {
-        let mut rehearsed = Self::default();
+        let mut dry_runs = Self::default();
         for change in plan.changes().filter(|change| change.action == Action::Create) {
             if change.id.kind == "Namespace" && change.id.group.is_empty() {
-                rehearsed.namespaces.insert(change.id.name.clone());
+                dry_runs.namespaces.insert(change.id.name.clone());
             }
-            rehearsed.bodies.insert(change.id.clone(), fingerprint(change.body.expose()));
+            dry_runs.bodies.insert(change.id.clone(), fingerprint(change.body.expose()));
         }
-        rehearsed
+        dry_runs
     }
 
     fn has(&self, object: &Object) -> bool {
@@ -89,7 +89,7 @@ fn fingerprint(body: &Value) -> [u8; 32] {
 enum ListedState {
     Absent,
     Live(Value),
-    Settled(Pin),
+    Unchanged(Pin),
 }
 
 /// Looks at objects of whose kind there are many. What it does not return is
@@ -107,12 +107,15 @@ async fn see_group(cluster: &Cluster, bundle: &Bundle<'_>, mut group: Group<'_>)
     }
     let Ok(Some(resource)) = cluster.find_resource(&id).await else { return seen };
     // A namespace of this run's own holds little else: what a whole list does not show is not there.
-    let fresh = id.namespace.as_ref().is_some_and(|namespace| bundle.rehearsed.namespaces.contains(namespace));
+    let fresh = id.namespace.as_ref().is_some_and(|namespace| bundle.dry_runs.namespaces.contains(namespace));
     let listed = cluster.each(&id, &resource, !fresh, |live| {
         let name = Live(&live).name().unwrap_or_default();
         let Some(object) = group.remove(name) else { return };
-        let state =
-            if bundle.settled(object, &live) { ListedState::Settled(Pin::of(&live)) } else { ListedState::Live(live) };
+        let state = if bundle.is_unchanged(object, &live) {
+            ListedState::Unchanged(Pin::of(&live))
+        } else {
+            ListedState::Live(live)
+        };
         seen.push((object.id.clone(), state));
     });
     if listed.await.is_ok() && fresh {
@@ -124,7 +127,7 @@ async fn see_group(cluster: &Cluster, bundle: &Bundle<'_>, mut group: Group<'_>)
 /// What comes with the bundle and is not there yet, and what is allowed.
 struct Bundle<'a> {
     policies: &'a Policies,
-    rehearsed: &'a Rehearsed,
+    dry_runs: &'a DryRunCache,
     consent: Consent,
     namespaces: BTreeSet<String>,
     kinds: BTreeSet<(String, String)>,
@@ -137,7 +140,7 @@ impl<'a> Bundle<'a> {
         desired: &[Object],
         policies: &'a Policies,
         consent: Consent,
-        rehearsed: &'a Rehearsed,
+        dry_runs: &'a DryRunCache,
     ) -> Result<Self, RequestError> {
         let mut namespaces = BTreeSet::new();
         for object in desired.iter().filter(|o| o.id.kind == "Namespace" && o.id.group.is_empty()) {
@@ -152,17 +155,17 @@ impl<'a> Bundle<'a> {
         });
         let roles = desired.iter().filter(|o| matches!(o.id.kind.as_str(), "Role" | "ClusterRole"));
         let roles = roles.map(|o| o.id.name.clone()).collect();
-        Ok(Self { policies, rehearsed, consent, namespaces, kinds: kinds.collect(), roles })
+        Ok(Self { policies, dry_runs, consent, namespaces, kinds: kinds.collect(), roles })
     }
 
     /// Whether nothing is to be done, or to be asked, about a live object.
-    fn settled(&self, object: &Object, live: &Value) -> bool {
+    fn is_unchanged(&self, object: &Object, live: &Value) -> bool {
         prediction::is_needless(object, live, self.consent)
     }
 
     /// Whether this creation has passed a dry run already.
-    fn has_rehearsed(&self, object: &Object) -> bool {
-        !self.brings_kind(&object.id) && self.rehearsed.has(object)
+    fn passed_dry_run(&self, object: &Object) -> bool {
+        !self.brings_kind(&object.id) && self.dry_runs.has(object)
     }
 
     fn brings_kind(&self, id: &ObjectId) -> bool {
@@ -190,21 +193,21 @@ async fn observe_one(
         };
     }
     if object.id.namespace.as_ref().is_some_and(|namespace| bundle.namespaces.contains(namespace)) {
-        if !bundle.has_rehearsed(object) {
-            rehearse(cluster, object).await?;
+        if !bundle.passed_dry_run(object) {
+            dry_run_create(cluster, object).await?;
         }
         return Ok(Observation::Absent);
     }
     let live = match seen {
-        Some(ListedState::Settled(live)) => return Ok(Observation::Settled { live }),
+        Some(ListedState::Unchanged(live)) => return Ok(Observation::Unchanged { live }),
         Some(ListedState::Live(live)) => Some(live),
         Some(ListedState::Absent) => None,
         None => cluster.get(&object.id).await?,
     };
     match live {
-        Some(live) if bundle.settled(object, &live) => Ok(Observation::Settled { live: Pin::of(&live) }),
+        Some(live) if bundle.is_unchanged(object, &live) => Ok(Observation::Unchanged { live: Pin::of(&live) }),
         Some(live) => predict(cluster, bundle, object, live).await,
-        None if bundle.has_rehearsed(object) => Ok(Observation::Absent),
+        None if bundle.passed_dry_run(object) => Ok(Observation::Absent),
         None => match cluster.apply(&object.id, &object.body, Mode::DryRun { force: false }).await {
             Ok(_) => Ok(Observation::Absent),
             Err(RequestError::Refused { code: 404, .. }) if bundle.brings_role_of(object) => Ok(Observation::Absent),
@@ -214,12 +217,12 @@ async fn observe_one(
 }
 
 /// Dry-runs a creation whose namespace does not exist yet in `default`.
-async fn rehearse(cluster: &Cluster, object: &Object) -> Result<(), RequestError> {
+async fn dry_run_create(cluster: &Cluster, object: &Object) -> Result<(), RequestError> {
     let mut id = object.id.clone();
     id.namespace = Some("default".into());
     let mut body = Value::clone(&object.body);
     body["metadata"]["namespace"] = "default".into();
-    let cluster = &cluster.standing_for(&id, &object.id);
+    let cluster = &cluster.reporting_as(&id, &object.id);
     match cluster.apply(&id, &body, Mode::DryRun { force: true }).await {
         Ok(_) => Ok(()),
         Err(RequestError::Deadline { last, .. }) => {
@@ -251,13 +254,15 @@ async fn predict(
     let mut observed = Observed::new(object, &live, bundle.consent, recreate);
     loop {
         match prediction::decide(&observed) {
-            Step::ExamineDefinition => observed.migrates = Some(definition::examine(cluster, object, &live).await?),
+            Step::ExamineDefinition => {
+                observed.storage_migrations = Some(definition::examine(cluster, object, &live).await?)
+            }
             Step::DryRunApply => {
                 let answer = apply_as_allowed(cluster, bundle, object, &live, &mut observed.resolution).await;
                 observed.applied = Some(applied(answer, &observed)?);
             }
             Step::DryRunUpdate(body) => {
-                observed.updated = Some(updated(cluster.rehearse_update(&object.id, &body).await)?);
+                observed.updated = Some(updated(cluster.dry_run_update(&object.id, &body).await)?);
             }
             Step::DryRunCreate => observed.created = Some(anew(cluster, object).await?),
             Step::Tracked(owner) => return Err(RequestError::Tracked { object: boxed(), owner }),
@@ -299,7 +304,7 @@ async fn apply_as_allowed(
     let policy = bundle.policies.get(&object.component).unwrap_or(&none);
     // What is left to its owner may make room for the next conflict.
     for _ in 0..4 {
-        let body = plan::without(&object.body, &resolved.yields);
+        let body = plan::without(&object.body, &resolved.ignore_fields);
         let conflicts = match cluster.apply(&object.id, &body, Mode::DryRun { force: resolved.force }).await {
             Err(RequestError::Conflict { conflicts, .. }) => conflicts,
             other => return other,
@@ -307,7 +312,7 @@ async fn apply_as_allowed(
         let resolution = plan::resolve(live, &body, &conflicts, &policy.conflicts, bundle.consent)
             .map_err(|fields| RequestError::Contested { object: Box::new(object.id.clone()), fields })?;
         resolved.force |= resolution.force;
-        resolved.yields.extend(resolution.yields);
+        resolved.ignore_fields.extend(resolution.ignore_fields);
     }
     Err(RequestError::Conflict { object: Box::new(object.id.clone()), conflicts: Vec::new() })
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use bko_core::names::{CONTROLLER_MANAGER, INSTALLER_MANAGER};
 use bko_core::object::ObjectId;
 use bko_core::plan::orphan::{self, Observed, Step};
-use bko_core::plan::{InventoryEntry, Remains};
+use bko_core::plan::{InventoryEntry, Orphan};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIResource;
 use kube::api::ListParams;
@@ -26,31 +26,27 @@ const MANAGERS: [&str; 3] = [INSTALLER_MANAGER, CONTROLLER_MANAGER, bko_core::na
 ///
 /// # Errors
 /// When the cluster cannot be looked at.
-pub async fn remains(
+pub async fn orphans(
     cluster: &Cluster,
     entries: Vec<InventoryEntry>,
     inventory: &[InventoryEntry],
-) -> Result<Vec<(InventoryEntry, Remains)>, RequestError> {
+) -> Result<Vec<(InventoryEntry, Orphan)>, RequestError> {
     let one = |entry: InventoryEntry| async move {
-        let remains = look(cluster, &entry, inventory).await?;
-        Ok::<_, RequestError>((entry, remains))
+        let orphan = look(cluster, &entry, inventory).await?;
+        Ok::<_, RequestError>((entry, orphan))
     };
     stream::iter(entries).map(one).buffer_unordered(cluster.limits.concurrency).try_collect().await
 }
 
-async fn look(
-    cluster: &Cluster,
-    entry: &InventoryEntry,
-    inventory: &[InventoryEntry],
-) -> Result<Remains, RequestError> {
+async fn look(cluster: &Cluster, entry: &InventoryEntry, inventory: &[InventoryEntry]) -> Result<Orphan, RequestError> {
     let live = cluster.get_if_served(&entry.id).await?;
     let mut observed = Observed { entry, live: live.as_ref(), foreign: None, instances: None };
     loop {
         match orphan::decide(&observed) {
-            Step::ListNamespace => observed.foreign = Some(cluster.strangers(&entry.id.name, inventory).await?),
+            Step::ListNamespace => observed.foreign = Some(cluster.foreign_objects(&entry.id.name, inventory).await?),
             Step::CountInstances(definition) => observed.instances = Some(cluster.instances(definition).await?.len()),
             Step::Tracked(owner) => return Err(RequestError::Tracked { object: Box::new(entry.id.clone()), owner }),
-            Step::Done(remains) => return Ok(remains),
+            Step::Done(orphan) => return Ok(orphan),
         }
     }
 }
@@ -66,7 +62,7 @@ impl Cluster {
 
     /// Objects of a namespace that are neither recorded nor made by Kubernetes
     /// itself, nor owned by what is.
-    pub(crate) async fn strangers(
+    pub(crate) async fn foreign_objects(
         &self,
         namespace: &str,
         inventory: &[InventoryEntry],

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bko_core::object::ObjectId;
 use bko_core::plan::Change;
-use bko_core::readiness::{self, Culprit, Declared, State, Why};
+use bko_core::readiness::{self, Declared, FailingPod, State, Why};
 use futures::TryStreamExt as _;
 use futures::stream::FuturesUnordered;
 
@@ -53,7 +53,7 @@ pub struct NotReady {
     /// What its rule says.
     pub why: String,
     /// The pod that explains it.
-    pub culprit: Option<Culprit>,
+    pub culprit: Option<FailingPod>,
     /// The last lines that the pod wrote.
     pub lines: Vec<String>,
     /// The last warnings about it.
@@ -76,7 +76,7 @@ impl NotReady {
         let ObjectId { kind, group, namespace, name, .. } = &self.object;
         let kind = kind.to_lowercase();
         match (&self.culprit, namespace) {
-            (Some(Culprit { namespace, pod, .. }), _) => format!("kubectl -n {namespace} describe pod {pod}"),
+            (Some(FailingPod { namespace, pod, .. }), _) => format!("kubectl -n {namespace} describe pod {pod}"),
             (None, Some(namespace)) if group.is_empty() => format!("kubectl -n {namespace} describe {kind} {name}"),
             (None, Some(namespace)) => format!("kubectl -n {namespace} describe {kind}.{group} {name}"),
             (None, None) if group.is_empty() => format!("kubectl describe {kind} {name}"),
@@ -188,7 +188,8 @@ async fn one(cluster: &Cluster, applied: &Applied, declared: Option<&Declared>) 
         cluster.report(Event::Warning { message: format!("{}: {why}", applied.id) });
         return Ok(());
     }
-    let deadline = if optional { patience(applied).min(cluster.limits.deadline) } else { cluster.limits.deadline };
+    let deadline =
+        if optional { optional_deadline(applied).min(cluster.limits.deadline) } else { cluster.limits.deadline };
     let mut said = None;
     loop {
         let step = tokio::select! {
@@ -239,12 +240,12 @@ async fn deferred(cluster: &Cluster, id: &ObjectId) -> Result<Option<String>, Re
 }
 
 /// The deadline for an optional object. One that this run did not write has already had its time.
-fn patience(applied: &Applied) -> tokio::time::Instant {
+fn optional_deadline(applied: &Applied) -> tokio::time::Instant {
     super::request::now() + if applied.written { OPTIONAL_TIMEOUT } else { Duration::from_millis(200) }
 }
 
 /// What is waited for; nothing when it is ready, and when waiting is of no use.
-fn pending((state, culprit): &(State, Option<Culprit>)) -> Option<String> {
+fn pending((state, culprit): &(State, Option<FailingPod>)) -> Option<String> {
     match (state, culprit) {
         (State::Ready | State::Failed(_), _) => None,
         (State::Pending(_), Some(culprit)) if culprit.trouble.is_fatal() => None,
@@ -258,7 +259,7 @@ fn pending((state, culprit): &(State, Option<Culprit>)) -> Option<String> {
 async fn not_ready(
     cluster: &Cluster,
     applied: &Applied,
-    (state, culprit): (State, Option<Culprit>),
+    (state, culprit): (State, Option<FailingPod>),
     timed_out: bool,
 ) -> WaitError {
     let (State::Pending(why) | State::Failed(why)) = state else {

@@ -1,7 +1,7 @@
 //! Checks of what is installed: certificates and Secrets.
 #![expect(clippy::disallowed_methods, reason = "the age of a certificate needs the time")]
 
-use bko_core::certificate::issue::{LiveSecrets, rehearse};
+use bko_core::certificate::issue::{LiveSecrets, dry_run_issue};
 use bko_core::certificate::{CertificateSpec, Decision, LiveCertificate, LiveSecret};
 use bko_core::manifest::Rendered;
 use bko_core::preflight::{Check, Finding, secrets};
@@ -52,7 +52,7 @@ pub async fn certificates(cluster: &Cluster, rendered: &Rendered) -> Result<Vec<
         Err(path) => return Ok(vec![Check::CERTIFICATES.unseen(&format!("get secret {path}"))]),
     };
     let now = Timestamp::now();
-    let outcomes = match rehearse(&specs, &live, now) {
+    let outcomes = match dry_run_issue(&specs, &live, now) {
         Ok(outcomes) => outcomes,
         Err(error) => {
             let hint = error.hint().unwrap_or_else(|| "`bko-install certs list` shows them".into());

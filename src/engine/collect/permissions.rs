@@ -6,7 +6,7 @@ use bko_core::family;
 use bko_core::manifest::Rendered;
 use bko_core::object::ObjectId;
 use bko_core::preflight::Finding;
-use bko_core::preflight::access::{self, Besides, EVERYTHING, Known, Needs, Permission, Plurals, Purpose};
+use bko_core::preflight::access::{self, EVERYTHING, ExtraOperations, Known, Needs, Permission, Plurals, Purpose};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
@@ -22,19 +22,19 @@ use crate::cluster::{ApiAnswer, Cluster, RequestError};
 pub async fn needs(
     cluster: &Cluster,
     rendered: &Rendered,
-    besides: &Besides,
+    extra: &ExtraOperations,
     made: bool,
 ) -> Result<Needs, RequestError> {
-    let mut known = Asker::new(cluster, rendered).await?.known(besides).await?;
+    let mut known = Asker::new(cluster, rendered).await?.known(extra).await?;
     if made {
         known.missing.clear();
     }
-    Ok(access::install(rendered, &known, besides))
+    Ok(access::install(rendered, &known, extra))
 }
 
 impl Asker<'_> {
-    pub(super) async fn known(&self, besides: &Besides) -> Result<Known, RequestError> {
-        let plurals = known_plurals(self.cluster, self.rendered, besides.going.iter()).await;
+    pub(super) async fn known(&self, extra: &ExtraOperations) -> Result<Known, RequestError> {
+        let plurals = known_plurals(self.cluster, self.rendered, extra.going.iter()).await;
         let leases = family::predecessors(self.cluster.families()).map(|old| old.lease).collect();
         let requirements = self.requirements.clone();
         let mut known = Known { requirements, leases, missing: self.missing(), plurals, roles: Vec::new() };

@@ -7,7 +7,7 @@ use bko_core::preflight::access::STAND_IN;
 use bko_core::preflight::admission::{self, Mutation};
 use bko_core::preflight::mutating_admission::{self, Interceptors};
 use bko_core::preflight::namespaces::level_to_be;
-use bko_core::preflight::pods::{self, PodClass, Room, Trial};
+use bko_core::preflight::pods::{self, DryRunPod, PodClass, Room};
 use bko_core::preflight::requirements::Listed;
 use bko_core::preflight::{CheckStatus, Finding};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -44,7 +44,7 @@ impl Asker<'_> {
 
     async fn attempt(
         &self,
-        trial: &Trial,
+        trial: &DryRunPod,
         absent: &BTreeSet<(String, String)>,
     ) -> Result<Option<Finding>, RequestError> {
         let stand_in = !self.live.contains_key(&trial.namespace);
@@ -63,8 +63,8 @@ impl Asker<'_> {
         }
     }
 
-    async fn judge(&self, trial: &Trial, mutations: &[Mutation], stand_in: bool) -> Result<Finding, RequestError> {
-        let Trial { what, namespace, class: PodClass { check, effect, .. }, .. } = trial;
+    async fn judge(&self, trial: &DryRunPod, mutations: &[Mutation], stand_in: bool) -> Result<Finding, RequestError> {
+        let DryRunPod { what, namespace, class: PodClass { check, effect, .. }, .. } = trial;
         let tried = if stand_in {
             format!(" (tried in namespace \"{STAND_IN}\", since \"{namespace}\" does not exist yet)")
         } else {
@@ -102,7 +102,7 @@ impl Asker<'_> {
         Value::Object(labels)
     }
 
-    async fn interceptors(&self, trial: &Trial) -> Result<Interceptors, RequestError> {
+    async fn interceptors(&self, trial: &DryRunPod) -> Result<Interceptors, RequestError> {
         let limits = format!("/api/v1/namespaces/{}/limitranges", trial.namespace);
         Ok(Interceptors {
             policies: self.first_served("mutatingadmissionpolicies").await?,

@@ -96,7 +96,7 @@ async fn releases(cluster: &Cluster, observed: &Observations, namespace: &str) -
     let live = observed.values().filter_map(|observation| match observation {
         Observation::Present { live, .. } | Observation::Immutable { live, .. } => Some(live),
         // A settled object belongs to no release.
-        Observation::Absent | Observation::Unserved | Observation::Settled { .. } => None,
+        Observation::Absent | Observation::Unserved | Observation::Unchanged { .. } => None,
     });
     let named: BTreeSet<HelmRelease> = live.filter_map(plan::helm_release).collect();
     let mut namespaces: BTreeSet<&str> = named.iter().map(|release| release.namespace.as_str()).collect();
@@ -171,7 +171,7 @@ async fn retired(
         }
         let uid = Live(&live).uid().unwrap_or_default().to_owned();
         let component = release.to_string();
-        retired.push(Deletion { id, uid, component, runlevel: Runlevel::Rc0, brakes: Vec::new() });
+        retired.push(Deletion { id, uid, component, runlevel: Runlevel::Rc0, guards: Vec::new() });
     }
     retired.sort_by_key(|deletion| std::cmp::Reverse(plan::Wave::of(&deletion.id)));
     Ok(retired)

@@ -2,7 +2,7 @@
 
 use bko_core::certificate::issue::IssueError;
 use bko_core::object::ObjectId;
-use bko_core::plan::{Brake, PlanError};
+use bko_core::plan::{PlanError, PruneGuard};
 
 use super::adopt::AdoptError;
 use super::preflight::PreflightRefusal;
@@ -50,8 +50,8 @@ pub enum InstallError {
     #[error(transparent)]
     Wait(WaitError),
     /// Something needs consent.
-    #[error("{}", braked(.0))]
-    Braked(Vec<(Option<ObjectId>, Brake)>),
+    #[error("{}", list_guards(.0))]
+    NeedsConsent(Vec<(Option<ObjectId>, PruneGuard)>),
     /// Something could not be deleted; it stays recorded.
     #[error("{}", undeleted(.0))]
     Undeleted(Vec<(ObjectId, RequestError)>),
@@ -74,10 +74,10 @@ pub enum InstallError {
     Adopt(AdoptError),
 }
 
-fn braked(brakes: &[(Option<ObjectId>, Brake)]) -> String {
-    let lines = brakes.iter().map(|(object, brake)| match object {
-        Some(object) => format!("\n  {object} {brake}"),
-        None => format!("\n  {brake}"),
+fn list_guards(guards: &[(Option<ObjectId>, PruneGuard)]) -> String {
+    let lines = guards.iter().map(|(object, guard)| match object {
+        Some(object) => format!("\n  {object} {guard}"),
+        None => format!("\n  {guard}"),
     });
     format!("this would delete more than is done without consent:{}", lines.collect::<String>())
 }

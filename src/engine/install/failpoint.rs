@@ -7,7 +7,7 @@ use bko_core::object::Runlevel;
 
 /// Where the process kills itself, as a crash would.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StopPoint {
+pub enum Failpoint {
     /// When the intent is recorded.
     Intent,
     /// When so many objects are written.
@@ -21,7 +21,7 @@ pub enum StopPoint {
 #[error("\"{0}\" is no stop point: want intent, apply:N or level:rcN")]
 pub struct ParseStopPoint(String);
 
-impl FromStr for StopPoint {
+impl FromStr for Failpoint {
     type Err = ParseStopPoint;
 
     fn from_str(s: &str) -> Result<Self, Self::Err> {
@@ -36,7 +36,7 @@ impl FromStr for StopPoint {
 }
 
 /// Kills the process if this is where it shall stop.
-pub(super) fn stop_at(wanted: Option<StopPoint>, here: StopPoint) {
+pub(super) fn stop_at(wanted: Option<Failpoint>, here: Failpoint) {
     if wanted == Some(here) {
         // Nothing is left to do when the signal cannot be sent: the run goes on,
         // and the test that asked for it fails.
@@ -46,18 +46,18 @@ pub(super) fn stop_at(wanted: Option<StopPoint>, here: StopPoint) {
 
 /// Counts written objects down to the stop point.
 pub(super) struct Countdown {
-    wanted: Option<StopPoint>,
+    wanted: Option<Failpoint>,
     written: Cell<usize>,
 }
 
 impl Countdown {
-    pub(super) fn new(wanted: Option<StopPoint>) -> Self {
+    pub(super) fn new(wanted: Option<Failpoint>) -> Self {
         Self { wanted, written: Cell::new(0) }
     }
 
     pub(super) fn tick(&self) {
         self.written.set(self.written.get() + 1);
-        stop_at(self.wanted, StopPoint::Apply(self.written.get()));
+        stop_at(self.wanted, Failpoint::Apply(self.written.get()));
     }
 }
 
@@ -79,11 +79,11 @@ mod tests {
 
     #[test]
     fn stop_points_are_read_or_refused() {
-        assert_eq!("intent".parse(), Ok(StopPoint::Intent));
-        assert_eq!("apply:3".parse(), Ok(StopPoint::Apply(3)));
-        assert_eq!("level:rc4".parse(), Ok(StopPoint::Level(Runlevel::Rc4)));
+        assert_eq!("intent".parse(), Ok(Failpoint::Intent));
+        assert_eq!("apply:3".parse(), Ok(Failpoint::Apply(3)));
+        assert_eq!("level:rc4".parse(), Ok(Failpoint::Level(Runlevel::Rc4)));
         for text in ["", "intent:1", "apply", "apply:x", "level:rc5", "level:"] {
-            assert!(text.parse::<StopPoint>().is_err(), "{text}");
+            assert!(text.parse::<Failpoint>().is_err(), "{text}");
         }
     }
 }

@@ -3,7 +3,7 @@
 use bko_core::manifest::Rendered;
 use bko_core::plan::{Consent, Settings};
 
-use super::failpoint::StopPoint;
+use super::failpoint::Failpoint;
 
 /// What is to be installed, and how.
 #[derive(Clone, Debug)]
@@ -34,7 +34,7 @@ pub struct Options {
     /// All but these components.
     pub skip: Vec<String>,
     /// Where to cut the run off, for tests of what follows.
-    pub stop_after: Option<StopPoint>,
+    pub stop_after: Option<Failpoint>,
 }
 
 impl Options {

@@ -7,7 +7,7 @@ use bko_core::manifest::{Declarations, Rendered};
 use bko_core::object::{Object, ObjectId};
 use bko_core::plan::{self, Record};
 use bko_core::preflight::Report;
-use bko_core::preflight::access::{self, Besides, Needs, Plurals, Purpose};
+use bko_core::preflight::access::{self, ExtraOperations, Needs, Plurals, Purpose};
 
 use super::error::InstallError;
 use super::preflight::PreflightRefusal;
@@ -76,19 +76,23 @@ async fn to_apply(
     record: Option<&Record>,
     made: bool,
 ) -> Result<Needs, InstallError> {
-    let besides = besides(cluster, rendered, record).await.map_err(observe)?;
-    collect::needs(cluster, rendered, &besides, made).await.map_err(observe)
+    let extra = extra_operations(cluster, rendered, record).await.map_err(observe)?;
+    collect::needs(cluster, rendered, &extra, made).await.map_err(observe)
 }
 
 /// The additional operations of an installation, as far as they are known without a plan.
 ///
 /// # Errors
 /// When a definition cannot be looked at.
-pub async fn besides(cluster: &Cluster, rendered: &Rendered, record: Option<&Record>) -> Result<Besides, RequestError> {
+pub async fn extra_operations(
+    cluster: &Cluster,
+    rendered: &Rendered,
+    record: Option<&Record>,
+) -> Result<ExtraOperations, RequestError> {
     let identities = access::identities(rendered);
     let wanted: BTreeSet<_> = identities.iter().map(ObjectId::to_ref).collect();
     let going = inventory(record).filter(|id| !wanted.contains(&id.to_ref())).collect();
-    let mut besides = Besides { going, ..Besides::default() };
+    let mut extra = ExtraOperations { going, ..ExtraOperations::default() };
     for definition in rendered.objects.iter().filter(|object| object.id.kind == "CustomResourceDefinition") {
         let live = match cluster.get(&definition.id).await {
             Ok(live) => live,
@@ -97,10 +101,10 @@ pub async fn besides(cluster: &Cluster, rendered: &Rendered, record: Option<&Rec
             Err(error) => return Err(error),
         };
         if live.is_some_and(|live| !plan::dropped_stored(&live, &definition.body).is_empty()) {
-            besides.migrated.insert(definition.id.clone());
+            extra.migrated.insert(definition.id.clone());
         }
     }
-    Ok(besides)
+    Ok(extra)
 }
 
 async fn leftovers(cluster: &Cluster, record: Option<&Record>) -> Result<Vec<ObjectId>, InstallError> {

@@ -5,7 +5,7 @@ use std::fmt;
 
 use bko_core::certificate::issue::IssueError;
 use bko_core::plan::{Cause, Plan, Record};
-use bko_core::preflight::access::Besides;
+use bko_core::preflight::access::ExtraOperations;
 use bko_core::preflight::{Check, CheckStatus, Finding, Report};
 
 use super::adopt::AdoptError;
@@ -117,11 +117,11 @@ pub async fn review(cluster: &Cluster, wanted: &Installation, prepared: PlanResu
     if plan.is_empty() {
         return Ok(Reviewed { plan, report: Report::default() });
     }
-    let mut besides = Besides::from(&plan);
+    let mut extra = ExtraOperations::from(&plan);
     if wanted.options.adopt {
-        besides.releases.insert(wanted.rendered.operator_namespace.clone());
+        extra.releases.insert(wanted.rendered.operator_namespace.clone());
     }
-    let report = collect::before(cluster, &wanted.rendered, &besides).await;
+    let report = collect::before(cluster, &wanted.rendered, &extra).await;
     let report = report.map_err(|error| InstallError::Observe(vec![error]))?;
     Ok(Reviewed { plan, report })
 }
@@ -150,19 +150,19 @@ fn is_refusal(error: &InstallError) -> bool {
 async fn explained(cluster: &Cluster, wanted: &Installation, error: InstallError) -> InstallError {
     let rendered = &wanted.rendered;
     let record = record::load(cluster, &rendered.operator_namespace).await.ok().flatten();
-    let mut besides = permissions::besides(cluster, rendered, record.as_ref()).await.unwrap_or_default();
+    let mut extra = permissions::extra_operations(cluster, rendered, record.as_ref()).await.unwrap_or_default();
     if wanted.options.adopt {
-        besides.releases.insert(rendered.operator_namespace.clone());
+        extra.releases.insert(rendered.operator_namespace.clone());
     }
-    let Ok(report) = collect::before(cluster, rendered, &besides).await else { return error };
+    let Ok(report) = collect::before(cluster, rendered, &extra).await else { return error };
     let Some(mut refusal) = PreflightRefusal::of(&report) else { return error };
-    refusal.others = beyond(error, &refusal.findings).into_iter().map(|error| (error, None)).collect();
+    refusal.others = unexplained(error, &refusal.findings).into_iter().map(|error| (error, None)).collect();
     InstallError::Preflight(Box::new(refusal))
 }
 
 /// The individual planning errors, except those that failed checks already report: missing
 /// permissions, terminating namespaces and provided Secrets.
-pub fn beyond(error: InstallError, findings: &[Finding]) -> Vec<InstallError> {
+pub fn unexplained(error: InstallError, findings: &[Finding]) -> Vec<InstallError> {
     let fails = |check: Check| findings.iter().any(|f| f.check == check && f.verdict == CheckStatus::Fail);
     let ends = |causes: &[Cause]| causes.iter().any(|cause| cause.reason == "NamespaceTerminating");
     let is_told = |error: &RequestError| match error {

@@ -1,7 +1,7 @@
 //! Deleting what the installation no longer has.
 
 use bko_core::object::ObjectId;
-use bko_core::plan::{self, Deletion, Desired, Pruned, Record, Remains, Wave, orphan};
+use bko_core::plan::{self, Deletion, Desired, Orphan, Pruned, Record, Wave, orphan};
 
 use super::error::InstallError;
 use crate::cluster::{Cluster, Event, RequestError, prune_candidates};
@@ -17,17 +17,17 @@ pub(super) async fn pruned(
         return Ok(Pruned::default());
     }
     let inventory = installed.map(|record| record.inventory.as_slice()).unwrap_or_default();
-    let remains = prune_candidates::remains(cluster, unwanted, inventory).await;
-    let remains = remains.map_err(|error| InstallError::Observe(vec![error]))?;
-    for (entry, remains) in &remains {
-        let why = match remains {
-            Remains::NotOurs(why) => why.clone(),
-            Remains::Kept => format!("annotation {} asks for it", orphan::KEEP),
-            Remains::Gone | Remains::Ours { .. } => continue,
+    let orphans = prune_candidates::orphans(cluster, unwanted, inventory).await;
+    let orphans = orphans.map_err(|error| InstallError::Observe(vec![error]))?;
+    for (entry, orphan) in &orphans {
+        let why = match orphan {
+            Orphan::Foreign(why) => why.clone(),
+            Orphan::Kept => format!("annotation {} asks for it", orphan::KEEP),
+            Orphan::Gone | Orphan::Ours { .. } => continue,
         };
         cluster.report(Event::Kept { object: entry.id.clone(), why });
     }
-    Ok(Pruned::new(remains))
+    Ok(Pruned::new(orphans))
 }
 
 /// Deletes objects that belong together, and reports the step's start and end.

@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::error::InstallError;
 use super::installation::Installation;
 use super::{PreparedRun, decide, locked, permissions, run, work};
-use crate::cluster::observe::Rehearsed;
+use crate::cluster::observe::DryRunCache;
 use crate::cluster::{Cluster, Event, record};
 
 /// Decides what a rollback would do. Writes nothing. `wanted` is what the present executable would
@@ -63,7 +63,7 @@ impl Goal {
         let desired = Desired { objects, ..Desired::default() };
         let earlier = Installation { settings: revision.run.settings.clone(), ..wanted.clone() };
         let installed: Vec<ObjectId> = record.inventory.iter().map(|entry| entry.id.clone()).collect();
-        let prepared = decide(cluster, &earlier, desired, Some(record), &Rehearsed::default()).await?;
+        let prepared = decide(cluster, &earlier, desired, Some(record), &DryRunCache::default()).await?;
         // Under an earlier controller a build may well go on; nobody has tried that one.
         if !prepared.plan.is_empty() {
             work::refuse_if_running(cluster, &installed, &wanted.options.cut).await?;
@@ -83,7 +83,7 @@ pub async fn rollback(cluster: &Cluster, wanted: &Installation, number: Option<u
         cluster.report(Event::UpToDate);
         return Ok(prepared.plan);
     }
-    run::brake(&prepared.plan, &earlier.options)?;
+    run::check_guards(&prepared.plan, &earlier.options)?;
     locked(cluster, &wanted.rendered.operator_namespace, async {
         let goal = Goal::find(cluster, wanted, Some(revision)).await?;
         let (earlier, prepared, _) = goal.prepare(cluster, wanted).await?;

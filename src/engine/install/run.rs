@@ -5,7 +5,7 @@ use bko_core::plan::{Action, Origin, Plan, Record};
 
 use super::clock::{clock, now};
 use super::error::InstallError;
-use super::failpoint::{self, StopPoint};
+use super::failpoint::{self, Failpoint};
 use super::installation::{Installation, Options};
 use super::{PreparedRun, adopt, prune};
 use crate::cluster::apply::{self, Mode};
@@ -18,7 +18,7 @@ use crate::cluster::{Cluster, Event, PRUNED, Verb, wait};
 pub(super) struct Journal<'a> {
     record: Option<&'a mut Record>,
     countdown: failpoint::Countdown,
-    stop_after: Option<StopPoint>,
+    stop_after: Option<Failpoint>,
 }
 
 impl<'a> Journal<'a> {
@@ -33,11 +33,11 @@ impl<'a> Journal<'a> {
 }
 
 /// Refuses a plan with deletions that need consent, unless it was given.
-pub(super) fn brake(plan: &Plan, options: &Options) -> Result<(), InstallError> {
-    if plan.brakes.is_empty() || options.confirm_prune {
+pub(super) fn check_guards(plan: &Plan, options: &Options) -> Result<(), InstallError> {
+    if plan.guards.is_empty() || options.confirm_prune {
         return Ok(());
     }
-    Err(InstallError::Braked(plan.brakes.clone()))
+    Err(InstallError::NeedsConsent(plan.guards.clone()))
 }
 
 /// Creates the namespace for the record and the lock: the only write before the intent. Returns whether it was created.
@@ -60,16 +60,16 @@ pub(super) async fn carry_out(
     let PreparedRun { plan, desired, installed } = prepared;
     let Installation { rendered, settings, options } = wanted;
     let namespace = &rendered.operator_namespace;
-    brake(&plan, options)?;
+    check_guards(&plan, options)?;
     cluster.report(Event::planned(&plan));
     let mut record = Record::intent(&plan, installed.as_ref(), settings, origin, now());
     let snapshot: Snapshot = record::snapshot(&desired.objects);
     record::save(cluster, namespace, &mut record, Some(&snapshot)).await.map_err(InstallError::Record)?;
     drop(snapshot);
-    failpoint::stop_at(options.stop_after, StopPoint::Intent);
+    failpoint::stop_at(options.stop_after, Failpoint::Intent);
     let result = write(cluster, wanted, &plan, &mut record).await;
     record.outcome(result.as_ref().err().map(ToString::to_string), now());
-    let saved = record::save(&cluster.last_words(), namespace, &mut record, None).await;
+    let saved = record::save(&cluster.for_cleanup(), namespace, &mut record, None).await;
     result.and(saved.map_err(InstallError::Record)).map(|()| plan)
 }
 
@@ -131,7 +131,7 @@ pub(super) async fn levels(
         wait::level(cluster, &applied, policies).await.map_err(InstallError::Wait)?;
         let duration_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
         cluster.report(Event::LevelReady { runlevel: level.runlevel, duration_ms });
-        failpoint::stop_at(journal.stop_after, StopPoint::Level(level.runlevel));
+        failpoint::stop_at(journal.stop_after, Failpoint::Level(level.runlevel));
     }
     Ok(())
 }

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bko_core::certificate::issue::{LiveSecrets, Outcome, materialise, rehearse};
+use bko_core::certificate::issue::{LiveSecrets, Outcome, dry_run_issue, materialise};
 use bko_core::certificate::{CertificateSpec, Decision, LiveSecret, Role, SecretData, secret_object};
 use bko_core::manifest::Declarations;
 use bko_core::names::INSTALLER_MANAGER;
@@ -104,7 +104,7 @@ fn steps(
     let now = super::clock::now();
     let specs: Vec<CertificateSpec> = declared.certificates.iter().map(|spec| asked(spec, renew)).collect();
     let outcomes = match leaves_only {
-        true => renewals(rehearse(&specs, live, now).map_err(InstallError::Certificates)?, live),
+        true => renewals(dry_run_issue(&specs, live, now).map_err(InstallError::Certificates)?, live),
         false => materialise(&specs, live, now).map_err(InstallError::Certificates)?,
     };
     let mut steps = Vec::new();

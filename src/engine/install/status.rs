@@ -13,7 +13,7 @@ use super::desired;
 use super::error::InstallError;
 use super::installation::Installation;
 use crate::cluster::apply::Applied;
-use crate::cluster::observe::{self, Policies, Rehearsed};
+use crate::cluster::observe::{self, DryRunCache, Policies};
 use crate::cluster::{Cluster, wait};
 
 /// What the installation is like.
@@ -90,9 +90,9 @@ pub async fn status(cluster: &Cluster, installed: &Installation, record: &Record
     let desired = desired::desired(cluster, &installed.rendered).await?;
     // A field that another manager has taken is drift here, not a conflict.
     let consent = Consent { force: true, look: true, adopt: false };
-    let rehearsed = Rehearsed::default();
+    let dry_runs = DryRunCache::default();
     let policies = &installed.rendered.policies;
-    let observed = observe::observe(cluster, &desired.objects, policies, consent, &rehearsed).await;
+    let observed = observe::observe(cluster, &desired.objects, policies, consent, &dry_runs).await;
     let observed = observed.map_err(InstallError::Observe)?;
     let plan = plan::plan(&desired, &observed, Pruned::default(), Some(record), &record.run.settings)
         .map_err(InstallError::Plan)?;

@@ -159,7 +159,8 @@ impl<'a> Look<'a> {
     async fn foreign(&self, namespaces: &[String]) -> Result<Vec<ObjectId>, InstallError> {
         let mut foreign = Vec::new();
         for name in namespaces {
-            foreign.extend(self.cluster.strangers(name, &self.record.inventory).await.map_err(InstallError::Apply)?);
+            foreign
+                .extend(self.cluster.foreign_objects(name, &self.record.inventory).await.map_err(InstallError::Apply)?);
         }
         Ok(foreign)
     }
@@ -174,7 +175,7 @@ pub async fn uninstall(
     cluster: &Cluster,
     namespace: &str,
     scope: &Scope,
-    stop_after: Option<super::StopPoint>,
+    stop_after: Option<super::Failpoint>,
 ) -> Result<Removal, InstallError> {
     // Whether there is anything, and whether it may go, before the lock.
     prepare_uninstall(cluster, namespace, scope).await?;
@@ -184,12 +185,12 @@ pub async fn uninstall(
         removal.record.run.state = Progress::Uninstalling;
         removal.record.run.finished = None;
         record::save(cluster, namespace, &mut removal.record, None).await.map_err(InstallError::Record)?;
-        super::failpoint::stop_at(stop_after, super::StopPoint::Intent);
+        super::failpoint::stop_at(stop_after, super::Failpoint::Intent);
         let result = remove(cluster, &mut removal, stop_after).await;
         if let Err(error) = result {
             removal.record.run.message = Some(error.to_string());
             removal.record.run.finished = Some(now());
-            let saved = record::save(&cluster.last_words(), namespace, &mut removal.record, None).await;
+            let saved = record::save(&cluster.for_cleanup(), namespace, &mut removal.record, None).await;
             return Err(saved.map_err(InstallError::Record).err().map_or(error, |later| later));
         }
         if removal.last.is_none() {
@@ -209,7 +210,7 @@ pub async fn uninstall(
 async fn remove(
     cluster: &Cluster,
     removal: &mut Removal,
-    stop_after: Option<super::StopPoint>,
+    stop_after: Option<super::Failpoint>,
 ) -> Result<(), InstallError> {
     let Removal { steps, record, last, .. } = removal;
     let countdown = super::failpoint::Countdown::new(stop_after);

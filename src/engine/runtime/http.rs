@@ -31,7 +31,7 @@ use tracing::{debug, warn};
 
 use super::accept::Trouble;
 use super::source::Prefix;
-use seats::{Seat, Seats};
+use seats::{Slot, Slots};
 
 /// Most bytes of a head: tokens of CI providers have up to 4 KiB.
 const HEAD: usize = 16 * 1024;
@@ -81,7 +81,7 @@ impl Timeouts {
 pub struct Bounds {
     name: &'static str,
     timeouts: Timeouts,
-    seats: Arc<Seats>,
+    seats: Arc<Slots>,
 }
 
 impl Bounds {
@@ -120,7 +120,7 @@ impl Bounds {
 
     /// `name` appears in the log. `connections` is the limit; 0 means none.
     pub fn new(name: &'static str, timeouts: Timeouts, connections: usize) -> Self {
-        Self { name, timeouts, seats: Arc::new(Seats::new(connections)) }
+        Self { name, timeouts, seats: Arc::new(Slots::new(connections)) }
     }
 }
 
@@ -233,7 +233,7 @@ struct Connection {
     app: axum::Router,
     peer: SocketAddr,
     timeouts: Timeouts,
-    seat: Arc<Seat>,
+    seat: Arc<Slot>,
 }
 
 impl Connection {
@@ -316,7 +316,7 @@ impl Connection {
 /// A request body. The request counts as incomplete until the body ends.
 struct Asking {
     body: Incoming,
-    seat: Arc<Seat>,
+    seat: Arc<Slot>,
 }
 
 impl HttpBody for Asking {
@@ -355,7 +355,7 @@ enum Phase {
 #[derive(Clone)]
 struct Pace {
     phase: watch::Sender<(Phase, Instant)>,
-    seat: Arc<Seat>,
+    seat: Arc<Slot>,
 }
 
 impl Pace {

@@ -13,7 +13,7 @@ use super::build::args::{AccessArgs, RouteArgs, RunArgs, SecretArgs};
 use super::build::check::to_write;
 use super::build::secrets::secrets;
 use super::build::trip::{self, Cargo, Keep, Trip};
-use crate::client::Narrator;
+use crate::client::ProgressPrinter;
 use crate::client::builder::{Bake, Builder, Job, Wanted, find, is_remote};
 
 /// Build what a bake or Compose file says on the farm.
@@ -99,7 +99,7 @@ async fn bake(mut args: BakeArgs, global: &Global) -> Result<u8, Failure> {
     let cargo = Cargo { context, digest_file: None };
     let trip = Trip { route: &args.route, access: &args.access, run: &args.run, global, local };
     let builder = async || builder(global).await;
-    trip.go(cargo, |keep| args.job(keep).map(Job::Bake), builder, &Narrator::new(global.quiet)).await
+    trip.go(cargo, |keep| args.job(keep).map(Job::Bake), builder, &ProgressPrinter::new(global.quiet)).await
 }
 
 /// buildctl knows no bake files.

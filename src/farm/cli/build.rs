@@ -15,7 +15,7 @@ use std::process::ExitCode;
 
 use bko_engine::cli::{Global, block_on, exit};
 
-use crate::client::Narrator;
+use crate::client::ProgressPrinter;
 use crate::client::builder::{Job, find};
 pub use args::BuildArgs;
 use trip::{Cargo, Trip};
@@ -29,7 +29,7 @@ pub fn run(args: BuildArgs, global: &Global) -> ExitCode {
 }
 
 async fn build(mut args: BuildArgs, global: &Global) -> Result<u8, exit::Failure> {
-    let narrator = Narrator::new(global.quiet);
+    let narrator = ProgressPrinter::new(global.quiet);
     let local = trip::host(&mut args.access).await?;
     let context = spec::context(&args, global)?;
     let cargo = Cargo { context: &context, digest_file: args.image.digest_file.clone() };

@@ -7,11 +7,11 @@ use std::time::SystemTime;
 
 use super::builder::stale::is_stale;
 use super::execute;
-use super::progress::Narrator;
+use super::progress::ProgressPrinter;
 use super::session::Build;
 
 /// Removes stale builders. A failure does not affect this build.
-pub(super) async fn remove(build: &Build, narrator: &Narrator) {
+pub(super) async fn remove(build: &Build, narrator: &ProgressPrinter) {
     let Some(entries) = build.builders.as_ref().and_then(|folder| folder.read_dir().ok()) else { return };
     let now = SystemTime::now();
     let names: Vec<String> = entries.flatten().filter_map(|entry| stale(&entry, now)).collect();

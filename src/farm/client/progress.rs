@@ -12,13 +12,13 @@ use super::clock::now;
 
 /// Prints progress messages.
 #[derive(Debug)]
-pub struct Narrator {
+pub struct ProgressPrinter {
     quiet: bool,
     terminal: bool,
     last: Mutex<String>,
 }
 
-impl Narrator {
+impl ProgressPrinter {
     /// For this process's standard error.
     pub fn new(quiet: bool) -> Self {
         Self { quiet, terminal: std::io::stderr().is_terminal(), last: Mutex::default() }

@@ -118,30 +118,30 @@ mod tests {
     #[test]
     fn a_server_that_says_when_is_believed_within_the_budget() {
         for status in [429, 502, 503, 504] {
-            let mut patience = RetryState::new(secs(300));
-            assert_eq!(patience.after(&refused(status, Some(37)), secs(0)), Next::Again(secs(37)), "{status}");
-            assert_eq!(patience.after(&refused(status, Some(60)), secs(250)), Next::Again(secs(49)), "{status}");
-            assert_eq!(patience.after(&refused(status, Some(60)), secs(299)), Next::TimeIsUp, "{status}");
-            assert_eq!(patience.after(&refused(status, None), secs(300)), Next::TimeIsUp, "{status}");
+            let mut retry = RetryState::new(secs(300));
+            assert_eq!(retry.after(&refused(status, Some(37)), secs(0)), Next::Again(secs(37)), "{status}");
+            assert_eq!(retry.after(&refused(status, Some(60)), secs(250)), Next::Again(secs(49)), "{status}");
+            assert_eq!(retry.after(&refused(status, Some(60)), secs(299)), Next::TimeIsUp, "{status}");
+            assert_eq!(retry.after(&refused(status, None), secs(300)), Next::TimeIsUp, "{status}");
         }
     }
 
     #[test]
     fn without_a_word_the_waits_grow_to_ten_seconds() {
-        let mut patience = RetryState::new(secs(300));
-        let waits: Vec<_> = (0..6).map(|_| patience.after(&refused(503, None), secs(1))).collect();
+        let mut retry = RetryState::new(secs(300));
+        let waits: Vec<_> = (0..6).map(|_| retry.after(&refused(503, None), secs(1))).collect();
         assert_eq!(waits, [1, 2, 4, 8, 10, 10].map(|s| Next::Again(secs(s))));
     }
 
     #[test]
     fn silence_ends_sooner_than_a_daemon_that_wakes() {
-        let mut patience = RetryState::new(secs(300));
-        assert_eq!(patience.after(&silent(), secs(1)), Next::Again(secs(1)));
-        assert_eq!(patience.after(&silent(), secs(30)), Next::TimeIsUp);
-        let mut patience = RetryState::new(secs(300));
-        patience.after(&refused(503, Some(5)), secs(20));
-        assert!(matches!(patience.after(&silent(), secs(40)), Next::Again(_)), "the server restarts");
-        assert!(matches!(patience.after(&silent(), secs(69)), Next::Again(_)));
-        assert_eq!(patience.after(&silent(), secs(70)), Next::TimeIsUp);
+        let mut retry = RetryState::new(secs(300));
+        assert_eq!(retry.after(&silent(), secs(1)), Next::Again(secs(1)));
+        assert_eq!(retry.after(&silent(), secs(30)), Next::TimeIsUp);
+        let mut retry = RetryState::new(secs(300));
+        retry.after(&refused(503, Some(5)), secs(20));
+        assert!(matches!(retry.after(&silent(), secs(40)), Next::Again(_)), "the server restarts");
+        assert!(matches!(retry.after(&silent(), secs(69)), Next::Again(_)));
+        assert_eq!(retry.after(&silent(), secs(70)), Next::TimeIsUp);
     }
 }

@@ -18,7 +18,7 @@ use super::error::BuildError;
 use super::execute::{self, Ended, ExecuteError};
 use super::gateway::GatewayOverride;
 use super::output::{self, Progress};
-use super::progress::Narrator;
+use super::progress::ProgressPrinter;
 use super::retry::{Next, RetryState, reason};
 use super::{leftovers, results, tls};
 use crate::environment::Surroundings;
@@ -75,7 +75,7 @@ enum Attempt {
 ///
 /// # Errors
 /// When nothing was built, and no signal is the reason.
-pub async fn run(mut build: Build, narrator: &Narrator) -> Result<u8, BuildError> {
+pub async fn run(mut build: Build, narrator: &ProgressPrinter) -> Result<u8, BuildError> {
     let mut stops = Stops::listen().map_err(BuildError::Signals)?;
     results::forget(&mut build).map_err(|(path, source)| BuildError::Old { path, source })?;
     let metadata = results::keep_metadata(&mut build);
@@ -112,7 +112,7 @@ impl Build {
         routes: &Mutex<Vec<Routed>>,
         repeated: u32,
         stops: &mut Stops,
-        narrator: &Narrator,
+        narrator: &ProgressPrinter,
     ) -> Result<Attempt, BuildError> {
         let prepared = tokio::select! {
             biased;
@@ -183,7 +183,7 @@ impl Build {
     }
 
     /// Routes every architecture, and checks that the daemons accept our connection.
-    async fn prepare(&self, routes: &Mutex<Vec<Routed>>, narrator: &Narrator) -> Result<Vec<Node>, BuildError> {
+    async fn prepare(&self, routes: &Mutex<Vec<Routed>>, narrator: &ProgressPrinter) -> Result<Vec<Node>, BuildError> {
         let tls = tls::daemon_trust(&self.certificates).map_err(BuildError::Tls)?;
         let all = self.requests.iter().map(|request| async {
             let routed = self.route(request, narrator).await?;
@@ -204,7 +204,7 @@ impl Build {
 
     /// Whether to trust the bucket in the answer. An attacker who could change it would read the
     /// cache and poison builds.
-    fn believes_caches(&self, narrator: &Narrator) -> bool {
+    fn believes_caches(&self, narrator: &ProgressPrinter) -> bool {
         let protected = self.api.base.is_protected();
         if !protected {
             let base = &self.api.base;
@@ -213,7 +213,7 @@ impl Build {
         protected
     }
 
-    async fn route(&self, request: &RouteRequest, narrator: &Narrator) -> Result<Routed, BuildError> {
+    async fn route(&self, request: &RouteRequest, narrator: &ProgressPrinter) -> Result<Routed, BuildError> {
         let begun = now();
         if self.wait_warm {
             self.warm(request, begun, narrator).await?;
@@ -225,7 +225,7 @@ impl Build {
 
     /// Waits until the daemon is ready. Returns at once if it cannot be prewarmed, as for forks:
     /// the route call then reports any problem.
-    async fn warm(&self, request: &RouteRequest, begun: Instant, narrator: &Narrator) -> Result<(), BuildError> {
+    async fn warm(&self, request: &RouteRequest, begun: Instant, narrator: &ProgressPrinter) -> Result<(), BuildError> {
         let prewarm = async || match self.api.prewarm(request).await {
             Ok(warmth) if !warmth.ready => None,
             Ok(_) => Some(Ok(())),
@@ -240,11 +240,11 @@ impl Build {
         &self,
         request: &RouteRequest,
         begun: Instant,
-        narrator: &Narrator,
+        narrator: &ProgressPrinter,
         mut call: impl AsyncFnMut() -> Option<Result<T, ApiError>>,
     ) -> Result<T, BuildError> {
         let what = describe(request);
-        let mut patience = RetryState::new(self.route_wait);
+        let mut retry = RetryState::new(self.route_wait);
         let mut waiting_for = format!("waiting for a daemon for {what}");
         let mut last = None;
         loop {
@@ -266,7 +266,7 @@ impl Build {
                     return Err(BuildError::NotInTime { what, waited: begun.elapsed(), source: last });
                 }
             };
-            match patience.after(&error, begun.elapsed()) {
+            match retry.after(&error, begun.elapsed()) {
                 Next::Again(pause) => {
                     waiting_for = format!("waiting for a daemon for {what}: {}", reason(&error));
                     last = Some(error);
@@ -281,7 +281,13 @@ impl Build {
     }
 
     /// Releases what was routed; a signal meanwhile ends the wait.
-    async fn release(&self, routes: &[Routed], hasty: bool, stops: &mut Stops, narrator: &Narrator) -> Option<Stop> {
+    async fn release(
+        &self,
+        routes: &[Routed],
+        hasty: bool,
+        stops: &mut Stops,
+        narrator: &ProgressPrinter,
+    ) -> Option<Stop> {
         // A dead local socket means that `up` has ended. A restart takes seconds, so a short wait is enough.
         let budget = if hasty || self.api.base.socket().is_some() { HASTY_RELEASE } else { RELEASE };
         let all = routes.iter().map(|routed| self.release_one(routed, budget, narrator));
@@ -299,9 +305,9 @@ impl Build {
         None
     }
 
-    async fn release_one(&self, routed: &Routed, budget: Duration, narrator: &Narrator) -> Option<String> {
+    async fn release_one(&self, routed: &Routed, budget: Duration, narrator: &ProgressPrinter) -> Option<String> {
         let begun = now();
-        let mut patience = RetryState::new(budget);
+        let mut retry = RetryState::new(budget);
         loop {
             let most = self.api_timeout.unwrap_or(RELEASE_CALL);
             let left = budget.saturating_sub(begun.elapsed()).min(most);
@@ -310,7 +316,7 @@ impl Build {
                 Ok(Err(error)) => error,
                 Err(_) => return Some("no answer in time".into()),
             };
-            match patience.after(&error, begun.elapsed()) {
+            match retry.after(&error, begun.elapsed()) {
                 Next::Again(pause) => {
                     let what = format!("releasing the build, for {} s at most: {}", budget.as_secs(), reason(&error));
                     narrator.wait(&what, sleep(pause)).await;
@@ -329,7 +335,7 @@ fn describe(request: &RouteRequest) -> String {
 
 /// Client and server must agree where a build goes, or its cache is not where
 /// `bko-install key` says.
-fn check_key(request: &RouteRequest, routed: &Routed, vouched: bool, narrator: &Narrator) {
+fn check_key(request: &RouteRequest, routed: &Routed, vouched: bool, narrator: &ProgressPrinter) {
     let RouteRequest { repo, name, target, arch, untrusted } = request;
     let Ok(project) = Project::new(repo, name, target, arch, *untrusted) else { return };
     let key = project.key().to_string();

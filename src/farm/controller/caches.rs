@@ -13,10 +13,10 @@ use std::time::Duration;
 
 use bko_core::clock::Clock;
 use bko_farm_core::api::BuildProject;
-use bko_farm_core::availability::{self, FaultId, Step, is_of_namesake};
+use bko_farm_core::availability::{self, FaultId, Step, owned_by_other_uid};
 use bko_farm_core::build::config::{Base, BaseError};
 use bko_farm_core::build::room;
-use bko_farm_core::event_hints::Signs;
+use bko_farm_core::event_hints::EventHints;
 use bko_farm_core::health::{DaemonFault, DaemonState};
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::pass;
@@ -37,7 +37,7 @@ use tokio_util::sync::CancellationToken;
 pub(crate) use follow::next;
 
 /// The caches. Shared by all roles of a process.
-pub struct View {
+pub struct Caches {
     clock: Clock,
     namespace: String,
     writer: Mutex<Writer<BuildProject>>,
@@ -49,7 +49,7 @@ pub struct View {
     claims: Store<PersistentVolumeClaim>,
     /// How long a pod may wait where no node can ever take it.
     unschedulable: Duration,
-    signs: Mutex<HashMap<String, Signs>>,
+    hints: Mutex<HashMap<String, EventHints>>,
     /// The last fault of each daemon, and when it was first seen.
     faults: Mutex<HashMap<String, (FaultId, Instant)>>,
     waiters: Mutex<HashMap<String, Weak<Notify>>>,
@@ -59,7 +59,7 @@ pub struct View {
     base: Mutex<(Base, Option<BaseError>)>,
 }
 
-impl View {
+impl Caches {
     /// Starts the watches; they end with `shutdown`.
     pub fn start(client: &Client, settings: &Settings, config_map: &str, shutdown: &CancellationToken) -> Arc<Self> {
         let (sets, services, pods, budgets) =
@@ -70,7 +70,7 @@ impl View {
             namespace: settings.namespace.clone(),
             unschedulable: settings.unschedulable,
             clock: settings.clock.clone(),
-            signs: Mutex::default(),
+            hints: Mutex::default(),
             faults: Mutex::default(),
             projects: writer.as_reader(),
             writer: Mutex::new(writer),
@@ -174,7 +174,7 @@ impl View {
         K::DynamicType: Default + Eq + Hash + Clone,
     {
         let found = store.get(&ObjectRef::new(&key.daemon()).within(&self.namespace));
-        found.filter(|object| !is_of_namesake(&**object, project))
+        found.filter(|object| !owned_by_other_uid(&**object, project))
     }
 
     /// Stores a copy that a write returned, unless a newer one is known.
@@ -240,13 +240,13 @@ impl View {
         let Some(project) = self.project(key.as_str()) else {
             return DaemonState::Starting("waiting for the project".to_owned());
         };
-        let signs = self.signs().get(key.as_str()).cloned().unwrap_or_default();
+        let hints = self.hints().get(key.as_str()).cloned().unwrap_or_default();
         let observed = availability::Observed {
             set: self.stateful_set(key, &project.metadata),
             pod: self.pod(key),
             claim: self.claim(key),
             service: self.service(key, &project.metadata),
-            signs,
+            hints,
             project,
         };
         match availability::decide(&observed, self.unschedulable, self.clock.now()) {
@@ -266,7 +266,7 @@ impl View {
     /// Forgets what was seen of a project that is gone.
     fn forget(&self, key: &str) {
         self.faults().remove(key);
-        self.signs().remove(key);
+        self.hints().remove(key);
     }
 
     /// Checks whether a known fault persists. Otherwise a fault that clears and returns before the
@@ -279,8 +279,8 @@ impl View {
         }
     }
 
-    fn signs(&self) -> MutexGuard<'_, HashMap<String, Signs>> {
-        self.signs.lock().unwrap_or_else(PoisonError::into_inner)
+    fn hints(&self) -> MutexGuard<'_, HashMap<String, EventHints>> {
+        self.hints.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn reference(&self, key: &str) -> ObjectRef<BuildProject> {
@@ -331,7 +331,7 @@ mod tests {
         let fault = |reason| DaemonFault {
             reason,
             message: String::new(),
-            patience: Some(Duration::from_secs(5)),
+            tolerate_for: Some(Duration::from_secs(5)),
             heard: None,
         };
         let (mut faults, begun) = (HashMap::new(), Instant::now());

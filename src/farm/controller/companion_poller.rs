@@ -20,7 +20,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, interval};
 use tokio_util::sync::CancellationToken;
 
-use super::caches::View;
+use super::caches::Caches;
 use super::metrics::DaemonMetrics;
 use super::sources::companion_of;
 
@@ -53,22 +53,22 @@ struct Daemon {
 }
 
 /// What all companions said last, by project key.
-pub struct Figures {
-    view: Arc<View>,
+pub struct CompanionPoller {
+    view: Arc<Caches>,
     daemons: Mutex<HashMap<String, Daemon>>,
     turns: Arc<Semaphore>,
     metrics: DaemonMetrics,
 }
 
-impl Figures {
+impl CompanionPoller {
     /// Starts empty, and polls only on request.
-    pub fn new(view: Arc<View>, metrics: DaemonMetrics) -> Arc<Self> {
+    pub fn new(view: Arc<Caches>, metrics: DaemonMetrics) -> Arc<Self> {
         let turns = Arc::new(Semaphore::new(AT_ONCE));
         Arc::new(Self { view, daemons: Mutex::default(), turns, metrics })
     }
 
     /// Starts to ask, until `shutdown`.
-    pub fn start(view: Arc<View>, metrics: DaemonMetrics, shutdown: CancellationToken) -> Arc<Self> {
+    pub fn start(view: Arc<Caches>, metrics: DaemonMetrics, shutdown: CancellationToken) -> Arc<Self> {
         let figures = Self::new(view, metrics);
         tokio::spawn(shutdown.run_until_cancelled_owned(figures.clone().run()));
         figures

@@ -10,7 +10,7 @@ use jiff::Timestamp;
 
 /// Per project key.
 #[derive(Debug, Default)]
-pub(super) struct Memory {
+pub(super) struct Dedup {
     /// Since when no build is in flight.
     quiet: HashMap<String, Timestamp>,
     /// The last reported exit of each container.
@@ -27,7 +27,7 @@ pub(super) struct Memory {
 /// request hardly matters.
 pub(super) const OWN_WRITE: Duration = Duration::from_secs(30);
 
-impl Memory {
+impl Dedup {
     /// How long no build has been in flight.
     pub(super) fn quiet(&mut self, key: &str, builds: bool, now: Timestamp) -> Duration {
         if builds {
@@ -111,7 +111,7 @@ mod tests {
             out_of_memory: true,
             said: None,
         };
-        let mut memory = Memory::default();
+        let mut memory = Dedup::default();
         assert_eq!(memory.news("p1", vec![end("a", 5)], at(10)), [], "it was before our time");
         assert_eq!(memory.news("p1", vec![end("b", 15)], at(10)).len(), 1);
         assert_eq!(memory.news("p1", vec![end("b", 15)], at(10)), []);
@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn a_loss_is_news_once() {
         let at = |s| Timestamp::from_second(s).unwrap();
-        let mut memory = Memory::default();
+        let mut memory = Dedup::default();
         assert!(!memory.is_new_loss("p1", at(5), at(10)), "it was before our time");
         assert!(memory.is_new_loss("p1", at(15), at(10)));
         assert!(!memory.is_new_loss("p1", at(15), at(10)));
@@ -133,7 +133,7 @@ mod tests {
     #[test]
     fn quiet_begins_when_the_last_build_ends() {
         let at = |s| Timestamp::from_second(s).unwrap();
-        let mut memory = Memory::default();
+        let mut memory = Dedup::default();
         assert_eq!(memory.quiet("p1", false, at(5)), Duration::ZERO);
         assert_eq!(memory.quiet("p1", false, at(8)), Duration::from_secs(3));
         assert_eq!(memory.quiet("p1", true, at(9)), Duration::ZERO);
@@ -142,7 +142,7 @@ mod tests {
     #[test]
     fn a_budget_is_written_once_while_the_watch_lags() {
         let at = |s| Timestamp::from_second(s).unwrap();
-        let mut memory = Memory::default();
+        let mut memory = Dedup::default();
         assert!(!memory.budget("p1", false, at(1)));
         memory.wrote_budget("p1", true, at(1));
         assert!(memory.budget("p1", false, at(2)), "created, and not shown yet");

@@ -15,7 +15,7 @@ use super::{Controller, RETRY, exists, is_missing, post_params};
 
 impl Controller {
     /// Makes the budget match. Returns when to look again.
-    pub(super) async fn guard(&self, valid: &Valid<'_>, replicas: i32, now: Timestamp) -> Option<Duration> {
+    pub(super) async fn keep_budget(&self, valid: &Valid<'_>, replicas: i32, now: Timestamp) -> Option<Duration> {
         let key = valid.key.as_str();
         let status = valid.project.status_or_default();
         let builds = lifecycle::live_entries(&status, self.settings.max_build, now).next().is_some();

@@ -1,6 +1,6 @@
 //! Metrics of the controller, under the reference's names.
 
-use bko_farm_core::activity::Busy;
+use bko_farm_core::activity::ActiveReason;
 use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -39,12 +39,15 @@ pub enum Holder {
     silence,
 }
 
-impl From<&Busy> for Holder {
-    fn from(busy: &Busy) -> Self {
+impl From<&ActiveReason> for Holder {
+    fn from(busy: &ActiveReason) -> Self {
         match busy {
-            Busy::Builds(_) | Busy::JustBuilt => Self::builds,
-            Busy::Stream(_) => Self::stream,
-            Busy::Silent(_) | Busy::GatewaySilent(..) | Busy::GatewaysUnknown | Busy::Reachable => Self::silence,
+            ActiveReason::Builds(_) | ActiveReason::JustBuilt => Self::builds,
+            ActiveReason::Stream(_) => Self::stream,
+            ActiveReason::Silent(_)
+            | ActiveReason::GatewaySilent(..)
+            | ActiveReason::GatewaysUnknown
+            | ActiveReason::Reachable => Self::silence,
         }
     }
 }

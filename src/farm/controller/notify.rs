@@ -23,10 +23,10 @@ impl Notifier {
         let (sender, mut receiver) = mpsc::channel::<(ObjectReference, DaemonEvent)>(QUEUE);
         tokio::spawn(async move {
             let recorder = Recorder::new(client, CONTROLLER_MANAGER.into());
-            while let Some((about, moment)) = receiver.recv().await {
-                if let Err(error) = recorder.publish(&event(&moment), &about).await {
+            while let Some((about, daemon_event)) = receiver.recv().await {
+                if let Err(error) = recorder.publish(&event(&daemon_event), &about).await {
                     let key = about.name.as_deref().unwrap_or_default();
-                    tracing::warn!(project.key = key, ?moment, %error, "an event was not published");
+                    tracing::warn!(project.key = key, ?daemon_event, %error, "an event was not published");
                 }
             }
         });
@@ -34,9 +34,9 @@ impl Notifier {
     }
 
     /// Queues an Event about a project.
-    pub(super) fn tell(&self, project: &BuildProject, moment: DaemonEvent) {
+    pub(super) fn publish(&self, project: &BuildProject, daemon_event: DaemonEvent) {
         // A full queue means that the API server does not answer, which is reported elsewhere.
-        let _ = self.0.try_send((project.object_ref(&()), moment));
+        let _ = self.0.try_send((project.object_ref(&()), daemon_event));
     }
 }
 

@@ -26,16 +26,16 @@ use kube::{Api, Client, Resource, ResourceExt};
 use serde_json::json;
 use tokio::time::{Instant, timeout_at};
 
-use super::caches::View;
-use super::companion_poller::Figures;
+use super::caches::Caches;
+use super::companion_poller::CompanionPoller;
 use super::writer::{WriteError, Writer, describe, passes};
 
 /// Keeps daemons through the API server.
 pub struct Farm {
     api: Api<BuildProject>,
-    view: Arc<View>,
+    view: Arc<Caches>,
     writer: Arc<Writer>,
-    figures: Arc<Figures>,
+    figures: Arc<CompanionPoller>,
     settings: Arc<Settings>,
     recorder: Recorder,
     /// Projects that are being made, and their repositories: the caches do not have them yet.
@@ -74,9 +74,9 @@ impl Farm {
     /// A provisioner over the given caches. `budget` bounds every call.
     pub fn new(
         client: Client,
-        view: Arc<View>,
+        view: Arc<Caches>,
         writer: Arc<Writer>,
-        figures: Arc<Figures>,
+        figures: Arc<CompanionPoller>,
         settings: Arc<Settings>,
         budget: Duration,
     ) -> Self {
@@ -315,7 +315,7 @@ impl Provisioner for Farm {
         loop {
             let mut changed = std::pin::pin!(notify.notified());
             changed.as_mut().enable();
-            let (last, patience) = match self.view.daemon(key) {
+            let (last, tolerate_for) = match self.view.daemon(key) {
                 DaemonState::Ready => return Ok(()),
                 DaemonState::Failed(fault) => match fault.may_be_mended(came, begun.elapsed()) {
                     Some(left) => (fault.to_string(), Some(left)),
@@ -325,7 +325,7 @@ impl Provisioner for Farm {
                 DaemonState::Starting(why) => (why, None),
             };
             // A fault that is waited for too long becomes a failure without any change.
-            let look_again = patience.map_or(deadline, |left| deadline.min(Instant::now() + left));
+            let look_again = tolerate_for.map_or(deadline, |left| deadline.min(Instant::now() + left));
             if timeout_at(look_again, changed).await.is_err() && Instant::now() >= deadline {
                 return Err(ProvisionError::NotReady { last: Some(last) });
             }

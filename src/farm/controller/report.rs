@@ -41,7 +41,7 @@ impl Controller {
         let (written, noted) = tokio::join!(written, self.note_builds(key));
         written?;
         noted?;
-        moments.into_iter().for_each(|moment| self.notifier.tell(valid.project, moment));
+        moments.into_iter().for_each(|daemon_event| self.notifier.publish(valid.project, daemon_event));
         self.tell_ends(valid);
         Ok(match daemon {
             DaemonState::Troubled(_, left) if replicas > 0 => left,
@@ -70,11 +70,11 @@ impl Controller {
             if end.out_of_memory {
                 self.metrics.oom_kills.inc();
             }
-            self.notifier.tell(valid.project, DaemonEvent::Ended(end));
+            self.notifier.publish(valid.project, DaemonEvent::Ended(end));
         }
         let lost = self.figures.of(valid.key.as_str()).and_then(|told| told.cache_reset);
         if lost.is_some_and(|at| self.memory().is_new_loss(valid.key.as_str(), at, self.begun)) {
-            self.notifier.tell(valid.project, DaemonEvent::CacheLost);
+            self.notifier.publish(valid.project, DaemonEvent::CacheLost);
         }
     }
 
@@ -88,7 +88,7 @@ impl Controller {
         let report = Report::invalid(invalid, before.replicas, generation);
         let moments = events::told_by(&before, &report);
         self.writer.submit(&project.name_any(), Operation::Report(Box::new(report)), STATUS_BUDGET).await?;
-        moments.into_iter().for_each(|moment| self.notifier.tell(project, moment));
+        moments.into_iter().for_each(|daemon_event| self.notifier.publish(project, daemon_event));
         Ok(Action::await_change())
     }
 }

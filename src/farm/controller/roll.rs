@@ -37,7 +37,7 @@ impl Controller {
                 let closing = if cause == Cause::Idle { Closing::Roll(seen) } else { Closing::Force(seen) };
                 let scaled = self.take_down(valid, desired, closing).await?;
                 if scaled.replicas == 0 {
-                    self.notifier.tell(valid.project, DaemonEvent::Rolled(cause));
+                    self.notifier.publish(valid.project, DaemonEvent::Rolled(cause));
                 }
                 Ok(scaled)
             }
@@ -66,7 +66,7 @@ impl Controller {
         let params = PatchParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PatchParams::default() };
         self.sets.patch(&name, &params, &patch).await.map_err(Self::error("patch", format!("StatefulSet {name}")))?;
         if held {
-            self.notifier.tell(valid.project, DaemonEvent::RollHeld);
+            self.notifier.publish(valid.project, DaemonEvent::RollHeld);
         }
         Ok(())
     }

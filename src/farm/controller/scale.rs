@@ -11,7 +11,7 @@
 
 use std::time::Duration;
 
-use bko_farm_core::activity::{Activity, Busy, QUIET, unused};
+use bko_farm_core::activity::{ActiveReason, Activity, QUIET, unused};
 use bko_farm_core::api::Gate;
 use bko_farm_core::build::{self, GATE_EPOCH, ROLL_HELD_SINCE, TEMPLATE_HASH, stamp};
 use bko_farm_core::lifecycle;
@@ -64,7 +64,7 @@ enum ScaleDownPoll {
     /// It has been quiet for long enough.
     Quiet,
     /// It is busy.
-    Busy(Busy),
+    Busy(ActiveReason),
     /// A build arrived, here or at another replica.
     Wanted,
 }
@@ -85,7 +85,7 @@ impl Controller {
         // A forced roll ignores running builds. A broken daemon would not answer anyway.
         let forced = matches!(closing, Closing::Force(_));
         // Check before closing the gate, so that a daemon that is busy for hours causes no writes.
-        if !forced && let Activity::Busy(why) = self.truth.look(&valid.key, self.settings.max_build).await {
+        if !forced && let Activity::Active(why) = self.activity.look(&valid.key, self.settings.max_build).await {
             if self.gate_closed(key) {
                 self.reopen(valid, &get().await?, desired).await?;
             }
@@ -124,16 +124,16 @@ impl Controller {
         }
         set_replicas(&mut live, desired, 0, epoch);
         self.replace(live).await?;
-        self.truth.forget(key);
+        self.activity.forget(key);
         self.metrics.scale_events.get_or_create(&ScaleLabels { direction: Direction::down }).inc();
         tracing::info!(project.key = key, "scaled to zero");
         self.until_ending(valid).await;
         Ok(Scaled::to(0))
     }
 
-    fn deferred(&self, key: &str, why: &Busy) -> Scaled {
+    fn deferred(&self, key: &str, why: &ActiveReason) -> Scaled {
         self.metrics.deferrals.get_or_create(&DeferralLabels { by: Holder::from(why) }).inc();
-        if self.truth.is_news(key, why) {
+        if self.activity.is_news(key, why) {
             tracing::info!(project.key = key, reason = %why, "not scaled to zero");
         }
         Scaled::kept(LOOK_AGAIN)
@@ -150,16 +150,16 @@ impl Controller {
         let asking = async {
             match self.shut(&valid.key, epoch).await? {
                 Shut::Done => {}
-                Shut::Stays => return Ok(ScaleDownPoll::Busy(Busy::Reachable)),
+                Shut::Stays => return Ok(ScaleDownPoll::Busy(ActiveReason::Reachable)),
                 Shut::Reopened => return Ok(ScaleDownPoll::Wanted),
             }
             let began = Instant::now();
             loop {
                 let begun = Instant::now();
-                match self.truth.look(&valid.key, self.settings.max_build).await {
-                    Activity::Busy(why) => return Ok(ScaleDownPoll::Busy(why)),
-                    Activity::Quiet if begun.duration_since(began) >= QUIET => return Ok(ScaleDownPoll::Quiet),
-                    Activity::Quiet => sleep(PAUSE).await,
+                match self.activity.look(&valid.key, self.settings.max_build).await {
+                    Activity::Active(why) => return Ok(ScaleDownPoll::Busy(why)),
+                    Activity::Idle if begun.duration_since(began) >= QUIET => return Ok(ScaleDownPoll::Quiet),
+                    Activity::Idle => sleep(PAUSE).await,
                 }
             }
         };
@@ -204,8 +204,8 @@ impl Controller {
         if !due.is_zero() {
             return Ok(Some(due));
         }
-        let answers = self.truth.ask(&valid.key).await;
-        if !unused(&answers, age, self.truth.now()) {
+        let answers = self.activity.ask(&valid.key).await;
+        if !unused(&answers, age, self.activity.now()) {
             return Ok(Some(STILL_USED));
         }
         let ids = lifecycle::older_entries(&valid.project.status_or_default(), age, now);

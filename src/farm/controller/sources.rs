@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bko_engine::runtime::internal::{AskError, InternalToken, ask};
 use bko_farm_core::activity::{
-    Activity, Answers, Builds, Busy, Daemon, GATEWAY_FOREIGN, GatewayReport, PollHistory, Summary, quiet,
+    ActiveReason, Activity, Answers, Builds, Daemon, GATEWAY_FOREIGN, GatewayReport, PollHistory, Summary, judge,
 };
 use bko_farm_core::build::pod::{COMPANION, COMPANION_PORT};
 use bko_farm_core::key::ProjectKey;
@@ -20,7 +20,7 @@ use kube::Client;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::caches::View;
+use super::caches::Caches;
 use super::gateways::{Gateways, Listed};
 use crate::gateway::streams::{PATH, Streams};
 
@@ -28,7 +28,7 @@ use crate::gateway::streams::{PATH, Streams};
 const DEADLINE: Duration = Duration::from_secs(3);
 
 /// Where gateways are, and how they are asked.
-pub struct Witnesses {
+pub struct Sources {
     /// The operator's namespace.
     pub namespace: String,
     /// Port of the gateways' admin listeners.
@@ -40,8 +40,8 @@ pub struct Witnesses {
 }
 
 /// Polls the sources, and remembers their answers between polls.
-pub struct Truth {
-    view: Arc<View>,
+pub struct ActivityPoller {
+    view: Arc<Caches>,
     gateways: Arc<Gateways>,
     token: Option<InternalToken>,
     own: Option<Arc<Streams>>,
@@ -52,13 +52,13 @@ pub struct Truth {
 /// The observations of one daemon, and the last reason that was logged for it.
 struct PolledDaemon {
     observations: PollHistory,
-    told: Option<Discriminant<Busy>>,
+    told: Option<Discriminant<ActiveReason>>,
 }
 
-impl Truth {
+impl ActivityPoller {
     /// Starts to watch which gateways there are.
-    pub fn start(client: Client, view: Arc<View>, witnesses: Witnesses, shutdown: CancellationToken) -> Arc<Self> {
-        let Witnesses { namespace, port, token, own } = witnesses;
+    pub fn start(client: Client, view: Arc<Caches>, sources: Sources, shutdown: CancellationToken) -> Arc<Self> {
+        let Sources { namespace, port, token, own } = sources;
         let began = Instant::now();
         let gateways = Gateways::start(client, &namespace, port, began, shutdown);
         Arc::new(Self { view, gateways, token, own, began, seen: Mutex::default() })
@@ -72,14 +72,14 @@ impl Truth {
         seen.retain(|_, seen| seen.observations.counts(now));
         let previous = seen.remove(key.as_str());
         let observations = PollHistory::after(previous.as_ref().map(|seen| &seen.observations), answers, now);
-        let verdict = quiet(&observations, max_build, now);
+        let verdict = judge(&observations, max_build, now);
         let told = previous.and_then(|seen| seen.told);
         seen.insert(key.to_string(), PolledDaemon { observations, told });
         verdict
     }
 
     /// Whether a busy daemon is worth logging again, because the reason has changed.
-    pub fn is_news(&self, key: &str, why: &Busy) -> bool {
+    pub fn is_news(&self, key: &str, why: &ActiveReason) -> bool {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let why = Some(std::mem::discriminant(why));
         seen.get_mut(key).is_none_or(|seen| std::mem::replace(&mut seen.told, why) != why)

@@ -16,7 +16,7 @@ use kube::{Api, Client};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::caches::View;
+use super::caches::Caches;
 
 /// Why an operation did not take effect.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -43,7 +43,7 @@ struct QueuedOperation {
 /// Writes statuses of projects.
 pub struct Writer {
     api: Api<BuildProject>,
-    view: Arc<View>,
+    view: Arc<Caches>,
     settings: Arc<Settings>,
     /// Waiting operations per key; a key is here while a task commits for it.
     lanes: Mutex<HashMap<String, Vec<QueuedOperation>>>,
@@ -54,7 +54,7 @@ const BACKOFF_LAST: Duration = Duration::from_secs(1);
 
 impl Writer {
     /// A writer for the projects of one namespace.
-    pub fn new(client: Client, view: Arc<View>, settings: Arc<Settings>) -> Arc<Self> {
+    pub fn new(client: Client, view: Arc<Caches>, settings: Arc<Settings>) -> Arc<Self> {
         let api = Api::namespaced(client, &settings.namespace);
         Arc::new(Self { api, view, settings, lanes: Mutex::default() })
     }

@@ -30,7 +30,7 @@ pub const GATEWAY_GONE: Duration = Duration::from_secs(600);
 pub const GATEWAY_FOREIGN: Duration = Duration::from_secs(600);
 
 /// A companion's answer stays valid for this long.
-const HEARSAY: Duration = Duration::from_secs(5);
+const STALE_AFTER: Duration = Duration::from_secs(5);
 
 /// Polls further apart than this are unrelated.
 const SAME_LOOK: Duration = Duration::from_secs(60);
@@ -129,7 +129,7 @@ impl Answers {
 
 /// Why a daemon is not taken down.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Busy {
+pub enum ActiveReason {
     /// BuildKit runs builds that nobody registered, or whose entries were lost.
     #[error("{0} builds run that are not registered")]
     Builds(usize),
@@ -157,34 +157,38 @@ pub enum Busy {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Activity {
     /// Nothing happens there.
-    Quiet,
+    Idle,
     /// The daemon may be in use.
-    Busy(Busy),
+    Active(ActiveReason),
 }
 
 /// Judges one look. No build lasts longer than `max_build`, so a silence that
 /// has lasted longer hides none.
-pub fn quiet(seen: &PollHistory, max_build: Duration, now: PollTime) -> Activity {
+pub fn judge(seen: &PollHistory, max_build: Duration, now: PollTime) -> Activity {
     let within =
         |since: Option<PollTime>, limit: Duration| since.is_some_and(|since| now.saturating_sub(since) < limit);
     let told = match &seen.answers.daemon {
-        Daemon::Told { active: active @ 1.., .. } => return Activity::Busy(Busy::Builds(*active)),
-        Daemon::Told { idle: Some(idle), .. } if *idle < QUIET => return Activity::Busy(Busy::JustBuilt),
-        Daemon::Silent(why) if within(seen.silent, max_build) => return Activity::Busy(Busy::Silent(why.clone())),
+        Daemon::Told { active: active @ 1.., .. } => return Activity::Active(ActiveReason::Builds(*active)),
+        Daemon::Told { idle: Some(idle), .. } if *idle < QUIET => return Activity::Active(ActiveReason::JustBuilt),
+        Daemon::Silent(why) if within(seen.silent, max_build) => {
+            return Activity::Active(ActiveReason::Silent(why.clone()));
+        }
         Daemon::Silent(_) | Daemon::Unwatched => false,
         Daemon::Told { .. } | Daemon::Absent => true,
     };
     if seen.answers.gateways.is_none() {
-        return Activity::Busy(Busy::GatewaysUnknown);
+        return Activity::Active(ActiveReason::GatewaysUnknown);
     }
     let alone = if told { STREAM_ALONE } else { max_build };
     let foreign = within(seen.foreign, GATEWAY_FOREIGN);
     match (seen.answers.moving(), seen.answers.silent_gateway(now, foreign)) {
-        (Some(gateway), _) if within(seen.streaming, alone) => Activity::Busy(Busy::Stream(gateway.name.clone())),
-        (_, Some(GatewayReport { name, said: Err(why), .. })) => {
-            Activity::Busy(Busy::GatewaySilent(name.clone(), why.clone()))
+        (Some(gateway), _) if within(seen.streaming, alone) => {
+            Activity::Active(ActiveReason::Stream(gateway.name.clone()))
         }
-        _ => Activity::Quiet,
+        (_, Some(GatewayReport { name, said: Err(why), .. })) => {
+            Activity::Active(ActiveReason::GatewaySilent(name.clone(), why.clone()))
+        }
+        _ => Activity::Idle,
     }
 }
 
@@ -211,7 +215,7 @@ impl From<Builds> for Daemon {
     fn from(builds: Builds) -> Self {
         let heard = Duration::from_millis(builds.heard_ms_ago);
         match builds.daemon.as_str() {
-            "answering" if heard <= HEARSAY => {
+            "answering" if heard <= STALE_AFTER => {
                 Self::Told { active: builds.active.len(), idle: builds.idle_ms.map(Duration::from_millis) }
             }
             // The process is gone, and its builds with it.
@@ -265,7 +269,7 @@ mod tests {
         for second in (from..=now).step_by(10).chain([now]) {
             seen = PollHistory::after(Some(&seen), answers.clone(), S(second));
         }
-        quiet(&seen, MAX_BUILD, S(now))
+        judge(&seen, MAX_BUILD, S(now))
     }
 
     fn silent() -> Daemon {
@@ -274,29 +278,29 @@ mod tests {
 
     #[test]
     fn a_daemon_is_quiet_only_when_all_who_know_say_so() {
-        let stream = Activity::Busy(Busy::Stream("gw".into()));
-        let mute_gateway = Activity::Busy(Busy::GatewaySilent("gw".into(), "refused".into()));
-        let late = Activity::Busy(Busy::Silent("late".into()));
+        let stream = Activity::Active(ActiveReason::Stream("gw".into()));
+        let mute_gateway = Activity::Active(ActiveReason::GatewaySilent("gw".into(), "refused".into()));
+        let late = Activity::Active(ActiveReason::Silent("late".into()));
         for (name, answers, from, now, verdict) in [
-            ("nothing there", answers(Daemon::Absent, vec![]), 0, 0, Activity::Quiet),
-            ("never built", answers(told(0, None), vec![]), 0, 0, Activity::Quiet),
-            ("idle for long", answers(told(0, Some(2)), vec![gateway(0, 0)]), 0, 0, Activity::Quiet),
-            ("a build runs", answers(told(1, Some(0)), vec![]), 0, 100_000, Activity::Busy(Busy::Builds(1))),
-            ("a build has ended", answers(told(0, Some(1)), vec![]), 0, 0, Activity::Busy(Busy::JustBuilt)),
+            ("nothing there", answers(Daemon::Absent, vec![]), 0, 0, Activity::Idle),
+            ("never built", answers(told(0, None), vec![]), 0, 0, Activity::Idle),
+            ("idle for long", answers(told(0, Some(2)), vec![gateway(0, 0)]), 0, 0, Activity::Idle),
+            ("a build runs", answers(told(1, Some(0)), vec![]), 0, 100_000, Activity::Active(ActiveReason::Builds(1))),
+            ("a build has ended", answers(told(0, Some(1)), vec![]), 0, 0, Activity::Active(ActiveReason::JustBuilt)),
             ("no answer", answers(silent(), vec![]), 0, 7190, late.clone()),
-            ("no answer for longer than any build", answers(silent(), vec![]), 0, 7200, Activity::Quiet),
-            ("nobody can tell", answers(Daemon::Unwatched, vec![]), 0, 0, Activity::Quiet),
+            ("no answer for longer than any build", answers(silent(), vec![]), 0, 7200, Activity::Idle),
+            ("nobody can tell", answers(Daemon::Unwatched, vec![]), 0, 0, Activity::Idle),
             ("bytes move, no build", answers(told(0, None), vec![gateway(1, 59)]), 0, 599, stream.clone()),
-            ("they have for ten minutes", answers(told(0, None), vec![gateway(1, 0)]), 0, 600, Activity::Quiet),
+            ("they have for ten minutes", answers(told(0, None), vec![gateway(1, 0)]), 0, 600, Activity::Idle),
             ("bytes move, builds unknown", answers(Daemon::Unwatched, vec![gateway(1, 0)]), 0, 7199, stream.clone()),
-            ("a stream without bytes", answers(told(0, None), vec![gateway(1, 60)]), 0, 0, Activity::Quiet),
+            ("a stream without bytes", answers(told(0, None), vec![gateway(1, 60)]), 0, 0, Activity::Idle),
             ("the other gateway has one", answers(told(0, None), vec![gateway(0, 0), gateway(2, 1)]), 0, 0, stream),
             ("a mute gateway", answers(told(0, None), vec![mute(None)]), 0, 100_000, mute_gateway.clone()),
             ("one that went", answers(told(0, None), vec![mute(Some(5))]), 0, 604, mute_gateway.clone()),
-            ("one that went long ago", answers(told(0, None), vec![mute(Some(5))]), 0, 605, Activity::Quiet),
+            ("one that went long ago", answers(told(0, None), vec![mute(Some(5))]), 0, 605, Activity::Idle),
             ("one of the reference drains", answers(told(0, None), vec![foreign()]), 0, 599, mute_gateway.clone()),
-            ("it has for ten minutes", answers(told(0, None), vec![foreign()]), 0, 600, Activity::Quiet),
-            ("it has, and nobody watches", answers(Daemon::Unwatched, vec![foreign()]), 0, 600, Activity::Quiet),
+            ("it has for ten minutes", answers(told(0, None), vec![foreign()]), 0, 600, Activity::Idle),
+            ("it has, and nobody watches", answers(Daemon::Unwatched, vec![foreign()]), 0, 600, Activity::Idle),
             (
                 "it has, and another does not answer",
                 answers(told(0, None), vec![foreign(), mute(None)]),
@@ -309,7 +313,7 @@ mod tests {
                 answers(told(1, Some(0)), vec![foreign()]),
                 0,
                 100_000,
-                Activity::Busy(Busy::Builds(1)),
+                Activity::Active(ActiveReason::Builds(1)),
             ),
             (
                 "bytes that count no more do not hide a mute gateway",
@@ -323,7 +327,7 @@ mod tests {
                 Answers { daemon: told(0, None), gateways: None },
                 0,
                 0,
-                Activity::Busy(Busy::GatewaysUnknown),
+                Activity::Active(ActiveReason::GatewaysUnknown),
             ),
         ] {
             assert_eq!(after(&answers, from, now), verdict, "{name}");
@@ -345,7 +349,7 @@ mod tests {
         let stream = answers(told(0, None), vec![gateway(1, 0)]);
         let seen = PollHistory::after(None, stream.clone(), S(0));
         let seen = PollHistory::after(Some(&seen), stream, S(9000));
-        assert_eq!(quiet(&seen, MAX_BUILD, S(9000)), Activity::Busy(Busy::Stream("gw".into())));
+        assert_eq!(judge(&seen, MAX_BUILD, S(9000)), Activity::Active(ActiveReason::Stream("gw".into())));
     }
 
     #[test]

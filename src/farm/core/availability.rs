@@ -12,7 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube_core::{Resource, ResourceExt};
 
 use crate::api::BuildProject;
-use crate::event_hints::{Signs, waits_since};
+use crate::event_hints::{EventHints, waits_since};
 use crate::health::{self, DaemonFault, DaemonState, Evidence};
 use crate::{build, status};
 
@@ -34,7 +34,7 @@ pub struct Observed {
     /// The project's Service.
     pub service: Option<Arc<Service>>,
     /// What Events say.
-    pub signs: Signs,
+    pub hints: EventHints,
 }
 
 /// The verdict, and what happens to the fault that the caller remembers.
@@ -65,7 +65,7 @@ pub fn decide(observed: &Observed, unschedulable: Duration, now: Timestamp) -> S
     if set.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(1) < 1 {
         return Step::Wait("waiting for the daemon to leave zero");
     }
-    if pod.is_some_and(|pod| is_of_namesake(pod, &set.metadata)) {
+    if pod.is_some_and(|pod| owned_by_other_uid(pod, &set.metadata)) {
         return Step::Wait("waiting for the pod");
     }
     let status = project.status_or_default();
@@ -73,7 +73,7 @@ pub fn decide(observed: &Observed, unschedulable: Duration, now: Timestamp) -> S
         pod,
         set: &set.metadata,
         claim: observed.claim.as_deref(),
-        signs: &observed.signs,
+        hints: &observed.hints,
         waits_since: waits_since(&status),
         unschedulable,
     };
@@ -108,7 +108,7 @@ fn progress(set: &StatefulSet, pod: Option<&Pod>, service: Option<&Service>) -> 
 
 /// Whether an object belongs to an earlier owner of the same name: a fork that
 /// was reaped comes again under its key, while this copy is still of the last.
-pub fn is_of_namesake(object: &impl Resource, owner: &ObjectMeta) -> bool {
+pub fn owned_by_other_uid(object: &impl Resource, owner: &ObjectMeta) -> bool {
     let mut owners = object.meta().owner_references.iter().flatten();
     owners.find(|o| o.controller == Some(true)).is_some_and(|o| Some(&o.uid) != owner.uid.as_ref())
 }
@@ -137,7 +137,7 @@ mod tests {
         let mut project = project("p1", &[], None);
         project.status.as_mut().unwrap().gate = *typed(&all["gate"]).unwrap();
         let (set, pod, service) = (typed(&all["set"]), typed(&all["pod"]), typed(&all["service"]));
-        Observed { project: Arc::new(project), set, pod, claim: None, service, signs: Signs::default() }
+        Observed { project: Arc::new(project), set, pod, claim: None, service, hints: EventHints::default() }
     }
 
     #[test]
@@ -181,9 +181,9 @@ mod tests {
             .unwrap()
         };
         let owner = ObjectMeta { uid: Some("now".into()), ..ObjectMeta::default() };
-        assert!(is_of_namesake(&owned("before", true), &owner));
-        assert!(!is_of_namesake(&owned("now", true), &owner));
-        assert!(!is_of_namesake(&owned("before", false), &owner), "an owner that does not control it says nothing");
-        assert!(!is_of_namesake(&Pod::default(), &owner), "adopted objects may have no owner");
+        assert!(owned_by_other_uid(&owned("before", true), &owner));
+        assert!(!owned_by_other_uid(&owned("now", true), &owner));
+        assert!(!owned_by_other_uid(&owned("before", false), &owner), "an owner that does not control it says nothing");
+        assert!(!owned_by_other_uid(&Pod::default(), &owner), "adopted objects may have no owner");
     }
 }

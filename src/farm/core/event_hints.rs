@@ -25,7 +25,7 @@ pub const SELECTOR: &str = "involvedObject.kind!=BuildProject,reason!=Scheduled,
 
 /// One relevant Event.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Sign {
+pub struct EventHint {
     kind: Kind,
     /// The Event's message.
     pub message: String,
@@ -44,7 +44,7 @@ enum Kind {
     MountFailed,
 }
 
-impl Sign {
+impl EventHint {
     /// What an Event says, and of which project; `None` for most Events.
     pub fn read(event: &Event) -> Option<(String, Self)> {
         let about = &event.involved_object;
@@ -73,11 +73,11 @@ impl Sign {
 
 /// The newest of each kind about one daemon.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Signs([Option<Sign>; 5]);
+pub struct EventHints([Option<EventHint>; 5]);
 
-impl Signs {
+impl EventHints {
     /// Stores a sign, unless a newer one is known. Returns whether it was stored.
-    pub fn note(&mut self, sign: Sign) -> bool {
+    pub fn note(&mut self, sign: EventHint) -> bool {
         let slot = &mut self.0[sign.kind as usize];
         let newer = slot.as_ref().is_none_or(|known| known.at < sign.at);
         if newer {
@@ -93,12 +93,12 @@ impl Signs {
 
     /// Why the pod of a StatefulSet was not created, as long as that is so for
     /// the daemon's present life; see [`waits_since`].
-    pub fn create_failed(&self, set: &ObjectMeta, since: Option<Timestamp>, now: Timestamp) -> Option<&Sign> {
+    pub fn create_failed(&self, set: &ObjectMeta, since: Option<Timestamp>, now: Timestamp) -> Option<&EventHint> {
         self.current(Kind::CreateFailed, set, now).filter(|sign| since.is_none_or(|since| sign.at >= since))
     }
 
     /// Why the volume of a claim was not made. A claim that has one is mended, whatever was said before.
-    pub fn claim_failed(&self, claim: &PersistentVolumeClaim, now: Timestamp) -> Option<&Sign> {
+    pub fn claim_failed(&self, claim: &PersistentVolumeClaim, now: Timestamp) -> Option<&EventHint> {
         self.current(Kind::ClaimFailed, &claim.metadata, now).filter(|_| !is_bound(claim))
     }
 
@@ -108,17 +108,17 @@ impl Signs {
     }
 
     /// Why the volume of a pod is not attached to its node.
-    pub fn attach_failed(&self, pod: &ObjectMeta, now: Timestamp) -> Option<&Sign> {
+    pub fn attach_failed(&self, pod: &ObjectMeta, now: Timestamp) -> Option<&EventHint> {
         self.current(Kind::AttachFailed, pod, now)
     }
 
     /// Why a volume of a pod is not mounted.
-    pub fn mount_failed(&self, pod: &ObjectMeta, now: Timestamp) -> Option<&Sign> {
+    pub fn mount_failed(&self, pod: &ObjectMeta, now: Timestamp) -> Option<&EventHint> {
         self.current(Kind::MountFailed, pod, now)
     }
 
     /// The current sign about this object, ignoring earlier objects of the same name.
-    fn current(&self, kind: Kind, object: &ObjectMeta, now: Timestamp) -> Option<&Sign> {
+    fn current(&self, kind: Kind, object: &ObjectMeta, now: Timestamp) -> Option<&EventHint> {
         let sign = self.0[kind as usize].as_ref().filter(|sign| age(sign.at, now) < CURRENT)?;
         let is_it = match (&sign.about, &object.uid) {
             (Some(about), Some(uid)) => about == uid,
@@ -165,12 +165,12 @@ mod tests {
         at(minute).parse().unwrap()
     }
 
-    fn signs(kind: &str, name: &str, reason: &str, uid: Option<&str>, minute: u8) -> Signs {
+    fn hints(kind: &str, name: &str, reason: &str, uid: Option<&str>, minute: u8) -> EventHints {
         let event = json!({"metadata": {"name": "e"}, "reason": reason, "message": "m", "lastTimestamp": at(minute),
             "involvedObject": {"kind": kind, "name": name, "uid": uid}});
-        let mut signs = Signs::default();
-        signs.note(Sign::read(&serde_json::from_value(event).unwrap()).unwrap().1);
-        signs
+        let mut hints = EventHints::default();
+        hints.note(EventHint::read(&serde_json::from_value(event).unwrap()).unwrap().1);
+        hints
     }
 
     fn metadata(uid: &str, born: u8) -> ObjectMeta {
@@ -187,9 +187,9 @@ mod tests {
             ("without uid, since it was born", None, 5, metadata("a", 1), true),
             ("without uid, before it was born", None, 5, metadata("a", 6), false),
         ] {
-            let pod = |reason| signs("Pod", "buildkitd-p1-0", reason, uid, said);
-            let claim = signs("PersistentVolumeClaim", "cache-buildkitd-p1-0", "ProvisioningFailed", uid, said);
-            let set = signs("StatefulSet", "buildkitd-p1", "FailedCreate", uid, said);
+            let pod = |reason| hints("Pod", "buildkitd-p1-0", reason, uid, said);
+            let claim = hints("PersistentVolumeClaim", "cache-buildkitd-p1-0", "ProvisioningFailed", uid, said);
+            let set = hints("StatefulSet", "buildkitd-p1", "FailedCreate", uid, said);
             let its_claim = PersistentVolumeClaim { metadata: object.clone(), ..Default::default() };
             let now = time(10);
             assert_eq!(pod("TriggeredScaleUp").scaling_up(&object, now), counts, "{what}");
@@ -202,7 +202,7 @@ mod tests {
 
     #[test]
     fn a_claim_that_has_its_volume_is_mended_whatever_was_said() {
-        let said = signs("PersistentVolumeClaim", "cache-buildkitd-p1-0", "ProvisioningFailed", Some("a"), 5);
+        let said = hints("PersistentVolumeClaim", "cache-buildkitd-p1-0", "ProvisioningFailed", Some("a"), 5);
         for (phase, counts) in [(json!(null), true), (json!("Pending"), true), (json!("Bound"), false)] {
             let mut claim = PersistentVolumeClaim { metadata: metadata("a", 1), ..Default::default() };
             claim.status = serde_json::from_value(json!({"phase": phase})).unwrap();
@@ -212,7 +212,7 @@ mod tests {
 
     #[test]
     fn a_pod_that_was_not_created_once_says_nothing_of_the_next_life() {
-        let said = signs("StatefulSet", "buildkitd-p1", "FailedCreate", Some("a"), 5);
+        let said = hints("StatefulSet", "buildkitd-p1", "FailedCreate", Some("a"), 5);
         let status = |phase: Value, conditions: &[(&str, u8)]| -> BuildProjectStatus {
             let conditions: Vec<_> = conditions
                 .iter()

@@ -110,8 +110,12 @@ pub fn told_by(before: &BuildProjectStatus, report: &Report) -> Vec<DaemonEvent>
     let known = before.conditions.iter().find(|c| c.type_ == DEGRADED && c.status == "True");
     for verdict in report.conditions.iter().filter(|v| v.type_ == DEGRADED && v.holds) {
         if known.is_none_or(|known| known.reason != verdict.reason) {
-            let fault =
-                DaemonFault { reason: verdict.reason, message: verdict.message.clone(), patience: None, heard: None };
+            let fault = DaemonFault {
+                reason: verdict.reason,
+                message: verdict.message.clone(),
+                tolerate_for: None,
+                heard: None,
+            };
             moments.push(DaemonEvent::Failed(fault));
         }
     }
@@ -130,7 +134,7 @@ mod tests {
 
     #[test]
     fn a_step_is_told_when_it_happens_and_not_again() {
-        let fault = |reason| DaemonFault { reason, message: "m".into(), patience: None, heard: None };
+        let fault = |reason| DaemonFault { reason, message: "m".into(), tolerate_for: None, heard: None };
         let now = jiff::Timestamp::from_second(1).unwrap();
         let mut status = BuildProjectStatus::default();
         let mut tell = |daemon: &DaemonState| {
@@ -150,7 +154,7 @@ mod tests {
 
     #[test]
     fn a_note_is_cut_to_what_the_api_server_takes() {
-        let fault = DaemonFault { reason: "R", message: "é".repeat(2000), patience: None, heard: None };
+        let fault = DaemonFault { reason: "R", message: "é".repeat(2000), tolerate_for: None, heard: None };
         let note = DaemonEvent::Failed(fault).event().note;
         assert!(note.len() <= 1001 && note.len() > 990, "{}", note.len());
     }

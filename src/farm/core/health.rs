@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStateWaiting, ContainerStatus, PersistentVolumeClaim, Pod, PodCondition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use crate::event_hints::{Sign, Signs, is_bound};
+use crate::event_hints::{EventHint, EventHints, is_bound};
 use crate::lifecycle::age;
 use crate::{rootless_advice, unplaced};
 
@@ -38,7 +38,7 @@ pub struct DaemonFault {
     /// The cluster's own message.
     pub message: String,
     /// How long the fault may take to clear, counted from when it is first seen.
-    pub patience: Option<Duration>,
+    pub tolerate_for: Option<Duration>,
     /// The time of the last Event, if only Events report the fault.
     pub heard: Option<Timestamp>,
 }
@@ -61,9 +61,9 @@ impl DaemonFault {
 
     /// The state of a daemon that has had this fault for `seen`.
     pub fn judge(self, seen: Duration) -> DaemonState {
-        match self.patience {
-            Some(patience) if seen >= patience => DaemonState::Failed(self),
-            Some(patience) => DaemonState::Troubled(self, Some(patience - seen)),
+        match self.tolerate_for {
+            Some(tolerate_for) if seen >= tolerate_for => DaemonState::Failed(self),
+            Some(tolerate_for) => DaemonState::Troubled(self, Some(tolerate_for - seen)),
             None => DaemonState::Troubled(self, None),
         }
     }
@@ -95,7 +95,7 @@ pub struct Evidence<'a> {
     /// The claim of its cache.
     pub claim: Option<&'a PersistentVolumeClaim>,
     /// What Events say.
-    pub signs: &'a Signs,
+    pub hints: &'a EventHints,
     /// Since when it waits for a pod; see [`crate::event_hints::waits_since`].
     pub waits_since: Option<Timestamp>,
     /// How long a pod may wait for a node where none can ever take it, as
@@ -106,7 +106,7 @@ pub struct Evidence<'a> {
 /// What is wrong with a daemon that is wanted; `None` while nothing is.
 pub fn find(seen: Evidence<'_>, now: Timestamp) -> Option<DaemonFault> {
     let Some(pod) = seen.pod else {
-        return seen.signs.create_failed(seen.set, seen.waits_since, now).map(not_created);
+        return seen.hints.create_failed(seen.set, seen.waits_since, now).map(not_created);
     };
     if pod.metadata.deletion_timestamp.is_some() {
         return node_lost(pod);
@@ -114,14 +114,14 @@ pub fn find(seen: Evidence<'_>, now: Timestamp) -> Option<DaemonFault> {
     let status = pod.status.as_ref()?;
     if status.phase.as_deref() == Some("Failed") {
         let why = status.message.clone().or_else(|| status.reason.clone()).unwrap_or_else(|| "no reason given".into());
-        return Some(DaemonFault { reason: "PodFailed", message: why, patience: Some(REPLACED), heard: None });
+        return Some(DaemonFault { reason: "PodFailed", message: why, tolerate_for: Some(REPLACED), heard: None });
     }
     let containers = status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
     containers
         .filter_map(container_fault)
         .next()
         .or_else(|| unscheduled(pod, seen, now))
-        .or_else(|| unmounted(pod, seen.signs, now))
+        .or_else(|| unmounted(pod, seen.hints, now))
 }
 
 /// Detects a pod that is stuck terminating on a lost node. Its StatefulSet makes no other until the
@@ -136,32 +136,32 @@ fn node_lost(pod: &Pod) -> Option<DaemonFault> {
         "node {node} does not answer, and the daemon's pod ends, and its volume is free, only when it does; if it is \
          down for good: kubectl taint node {node} node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
     );
-    Some(DaemonFault { reason: "NodeLost", message, patience: Some(SHORT), heard: None })
+    Some(DaemonFault { reason: "NodeLost", message, tolerate_for: Some(SHORT), heard: None })
 }
 
 /// Detects a scheduled pod that does not get its volumes. Only Events report this.
-fn unmounted(pod: &Pod, signs: &Signs, now: Timestamp) -> Option<DaemonFault> {
+fn unmounted(pod: &Pod, hints: &EventHints, now: Timestamp) -> Option<DaemonFault> {
     let status = pod.status.as_ref()?;
     // Once the sandbox exists, all volumes are mounted and the pod waits only for images.
     let stands = |c: &PodCondition| c.type_ == "PodReadyToStartContainers" && c.status == "True";
     let waits = status.phase.as_deref() == Some("Pending") && !status.conditions.iter().flatten().any(stands);
     pod.spec.as_ref()?.node_name.as_ref().filter(|_| waits)?;
     let about = &pod.metadata;
-    let (sign, reason, patience) = match (signs.attach_failed(about, now), signs.mount_failed(about, now)) {
+    let (sign, reason, tolerate_for) = match (hints.attach_failed(about, now), hints.mount_failed(about, now)) {
         (Some(sign), _) if sign.message.contains("Multi-Attach") => (sign, "WaitingForDetach", SHORT),
         (Some(sign), _) => (sign, "VolumeNotAttached", PROVISIONING),
         (None, Some(sign)) => (sign, "VolumeNotMounted", PROVISIONING),
         (None, None) => return None,
     };
-    Some(told(reason, sign, patience))
+    Some(told(reason, sign, tolerate_for))
 }
 
-fn told(reason: &'static str, sign: &Sign, patience: Duration) -> DaemonFault {
-    DaemonFault { reason, message: sign.message.clone(), patience: Some(patience), heard: Some(sign.at) }
+fn told(reason: &'static str, sign: &EventHint, tolerate_for: Duration) -> DaemonFault {
+    DaemonFault { reason, message: sign.message.clone(), tolerate_for: Some(tolerate_for), heard: Some(sign.at) }
 }
 
 /// Quota, admission, a missing service account: the pod does not even exist.
-fn not_created(sign: &Sign) -> DaemonFault {
+fn not_created(sign: &EventHint) -> DaemonFault {
     let reason = if sign.message.contains("exceeded quota") { "QuotaExceeded" } else { "PodNotCreated" };
     told(reason, sign, SHORT)
 }
@@ -174,7 +174,7 @@ fn unscheduled(pod: &Pod, seen: Evidence<'_>, now: Timestamp) -> Option<DaemonFa
     let refused =
         conditions.filter(|c| c.type_ == "PodScheduled" && c.status == "False").find_map(|c| c.message.clone());
     let about_volumes = refused.as_deref().map(|m| m.contains("PersistentVolumeClaim") || m.contains("storageclass"));
-    let claim = seen.claim.and_then(|claim| seen.signs.claim_failed(claim, now));
+    let claim = seen.claim.and_then(|claim| seen.hints.claim_failed(claim, now));
     if let Some(sign) = claim.filter(|_| about_volumes != Some(false)) {
         return Some(told("VolumeNotBound", sign, SHORT));
     }
@@ -186,16 +186,21 @@ fn unscheduled(pod: &Pod, seen: Evidence<'_>, now: Timestamp) -> Option<DaemonFa
         }
         // A volume that is bound at once is being made; one that waits for its
         // first consumer does not keep a pod from being scheduled.
-        return Some(DaemonFault { reason: "VolumeNotBound", message, patience: Some(PROVISIONING), heard: None });
+        return Some(DaemonFault { reason: "VolumeNotBound", message, tolerate_for: Some(PROVISIONING), heard: None });
     }
     // Resources that other pods use may become free at any time.
-    let never = unplaced::is_hopeless(&message) && !seen.signs.scaling_up(&pod.metadata, now);
-    Some(DaemonFault { reason: "Unschedulable", message, patience: never.then_some(seen.unschedulable), heard: None })
+    let never = unplaced::is_hopeless(&message) && !seen.hints.scaling_up(&pod.metadata, now);
+    Some(DaemonFault {
+        reason: "Unschedulable",
+        message,
+        tolerate_for: never.then_some(seen.unschedulable),
+        heard: None,
+    })
 }
 
 fn container_fault(container: &ContainerStatus) -> Option<DaemonFault> {
     let waiting = container.state.as_ref()?.waiting.as_ref()?;
-    let (reason, patience) = match waiting.reason.as_deref()? {
+    let (reason, tolerate_for) = match waiting.reason.as_deref()? {
         "InvalidImageName" | "ErrImageNeverPull" => ("ImageNotFound", Some(Duration::ZERO)),
         "ErrImagePull" | "ImagePullBackOff" if is_missing(waiting) => ("ImageNotFound", Some(SHORT)),
         // A registry that does not answer usually does later.
@@ -210,7 +215,7 @@ fn container_fault(container: &ContainerStatus) -> Option<DaemonFault> {
         Some(end) if reason == "CrashLooping" => format!("container {}: {end}", container.name),
         _ => format!("container {}: {said}", container.name),
     };
-    Some(DaemonFault { reason, message, patience, heard: None })
+    Some(DaemonFault { reason, message, tolerate_for, heard: None })
 }
 
 /// Whether the registry answered that the image is not available.
@@ -330,7 +335,7 @@ mod tests {
             {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message}]}))
     }
 
-    fn signs(slot: &str, message: &str, at: &str) -> Signs {
+    fn hints(slot: &str, message: &str, at: &str) -> EventHints {
         let (kind, name, reason) = match slot {
             "create" => ("StatefulSet", "buildkitd-p1", "FailedCreate"),
             "attach" => ("Pod", "buildkitd-p1-0", "FailedAttachVolume"),
@@ -340,30 +345,30 @@ mod tests {
         };
         let event = json!({"metadata": {"name": "e"}, "reason": reason, "message": message, "lastTimestamp": at,
             "involvedObject": {"kind": kind, "name": name}});
-        let (key, sign) = Sign::read(&serde_json::from_value(event).unwrap()).unwrap();
+        let (key, sign) = EventHint::read(&serde_json::from_value(event).unwrap()).unwrap();
         assert_eq!(key, "p1");
-        let mut signs = Signs::default();
-        signs.note(sign);
-        signs
+        let mut hints = EventHints::default();
+        hints.note(sign);
+        hints
     }
 
     /// With a claim that waits for its volume.
-    fn find(pod: Option<&Pod>, signs: &Signs) -> Option<DaemonFault> {
-        with_claim(pod, signs, "Pending")
+    fn find(pod: Option<&Pod>, hints: &EventHints) -> Option<DaemonFault> {
+        with_claim(pod, hints, "Pending")
     }
 
-    fn with_claim(pod: Option<&Pod>, signs: &Signs, phase: &str) -> Option<DaemonFault> {
+    fn with_claim(pod: Option<&Pod>, hints: &EventHints, phase: &str) -> Option<DaemonFault> {
         let claim =
             json!({"metadata": {"uid": "c", "creationTimestamp": "2026-01-01T00:00:00Z"}, "status": {"phase": phase}});
         let claim = serde_json::from_value(claim).unwrap();
         let set = ObjectMeta { uid: Some("s".into()), ..ObjectMeta::default() };
-        let seen = Evidence { pod, set: &set, claim: Some(&claim), signs, waits_since: None, unschedulable: NODE_WAIT };
+        let seen = Evidence { pod, set: &set, claim: Some(&claim), hints, waits_since: None, unschedulable: NODE_WAIT };
         super::find(seen, now())
     }
 
     #[test]
     fn every_fault_has_its_reason_and_patience() {
-        let none = Signs::default();
+        let none = EventHints::default();
         let quick = ran("2026-01-01T00:00:00Z", "2026-01-01T00:00:02Z");
         let long = ran("2026-01-01T00:00:00Z", "2026-01-01T00:05:00Z");
         let full = "0/3 nodes are available: 3 Insufficient cpu. preemption: 0/3 nodes are available: \
@@ -371,13 +376,13 @@ mod tests {
         let nodes = "0/3 nodes are available: 3 node(s) didn't match Pod's node affinity/selector. preemption: \
                      0/3 nodes are available: 3 Preemption is not helpful for scheduling.";
         let immediate = "pod has unbound immediate PersistentVolumeClaims";
-        let quota = signs("create", "create Pod failed: exceeded quota: pods", "2026-01-01T00:09:00Z");
-        let denied = signs("create", "admission webhook denied the request", "2026-01-01T00:09:00Z");
-        let old = signs("create", "exceeded quota", "2025-12-31T23:00:00Z");
-        let claim = signs("claim", "storageclass \"x\" not found", "2026-01-01T00:09:00Z");
-        let autoscaler = signs("up", "pod triggered scale-up", "2026-01-01T00:09:00Z");
+        let quota = hints("create", "create Pod failed: exceeded quota: pods", "2026-01-01T00:09:00Z");
+        let denied = hints("create", "admission webhook denied the request", "2026-01-01T00:09:00Z");
+        let old = hints("create", "exceeded quota", "2025-12-31T23:00:00Z");
+        let claim = hints("claim", "storageclass \"x\" not found", "2026-01-01T00:09:00Z");
+        let autoscaler = hints("up", "pod triggered scale-up", "2026-01-01T00:09:00Z");
         let secs = |n| Some(Some(Duration::from_secs(n)));
-        for (name, pod, signs, reason, patience) in [
+        for (name, pod, hints, reason, tolerate_for) in [
             ("no pod, no word", None, &none, "", None),
             ("quota", None, &quota, "QuotaExceeded", secs(5)),
             ("admission", None, &denied, "PodNotCreated", secs(5)),
@@ -430,15 +435,15 @@ mod tests {
             ),
             ("claim waits for its first consumer", Some(pod(json!({"phase": "Pending"}))), &none, "", None),
         ] {
-            let fault = find(pod.as_ref(), signs);
+            let fault = find(pod.as_ref(), hints);
             assert_eq!(fault.as_ref().map_or("", |f| f.reason), reason, "{name}");
-            assert_eq!(fault.map(|f| f.patience), patience, "{name}");
+            assert_eq!(fault.map(|f| f.tolerate_for), tolerate_for, "{name}");
         }
     }
 
     #[test]
     fn what_is_newer_than_a_word_contradicts_it() {
-        let claim = signs("claim", "storageclass \"x\" not found", "2026-01-01T00:09:00Z");
+        let claim = hints("claim", "storageclass \"x\" not found", "2026-01-01T00:09:00Z");
         let pending = pod(json!({"phase": "Pending"}));
         let immediate = unscheduled("pod has unbound immediate PersistentVolumeClaims");
         for (what, pod) in [("the Event", &pending), ("the Event and the scheduler", &immediate)] {
@@ -451,11 +456,11 @@ mod tests {
                 "name": "buildkitd", "image": "", "imageID": "", "ready": false, "restartCount": restarts,
                 "state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": last}]}))
         };
-        for (what, pod, patience) in [
+        for (what, pod, tolerate_for) in [
             ("again and again", ended(5, 5), Some(Duration::ZERO)),
             ("now and then, each time after a long run", ended(30, 5), None),
         ] {
-            assert_eq!(find(Some(&pod), &Signs::default()).unwrap().patience, patience, "{what}");
+            assert_eq!(find(Some(&pod), &EventHints::default()).unwrap().tolerate_for, tolerate_for, "{what}");
         }
     }
 
@@ -464,7 +469,7 @@ mod tests {
         let heard = |at: Option<&str>| DaemonFault {
             reason: "VolumeNotBound",
             message: "storageclass \"x\" not found".into(),
-            patience: Some(SHORT),
+            tolerate_for: Some(SHORT),
             heard: at.map(|at| at.parse().unwrap()),
         };
         let came = "2026-01-01T00:05:00.5Z".parse().unwrap();
@@ -495,21 +500,21 @@ mod tests {
             .unwrap()
         };
         let held = "Multi-Attach error for volume \"pvc-1\" Volume is already exclusively attached to one node";
-        let (multi, full) = (signs("attach", held, "2026-01-01T00:09:00Z"), "maximum volume count exceeded");
-        let (other, secret) = (signs("attach", full, "2026-01-01T00:09:00Z"), "secret \"certs\" not found");
-        let before = signs("attach", held, "2025-12-31T23:59:00Z");
-        let mount = signs("mount", secret, "2026-01-01T00:09:00Z");
+        let (multi, full) = (hints("attach", held, "2026-01-01T00:09:00Z"), "maximum volume count exceeded");
+        let (other, secret) = (hints("attach", full, "2026-01-01T00:09:00Z"), "secret \"certs\" not found");
+        let before = hints("attach", held, "2025-12-31T23:59:00Z");
+        let mount = hints("mount", secret, "2026-01-01T00:09:00Z");
         let sandbox = json!([{"type": "PodReadyToStartContainers", "status": "True"}]);
-        for (name, conditions, signs, reason, patience) in [
+        for (name, conditions, hints, reason, tolerate_for) in [
             ("held by another node", json!([]), &multi, "WaitingForDetach", Some(SHORT)),
             ("no more volumes on this node", json!([]), &other, "VolumeNotAttached", Some(PROVISIONING)),
             ("a Secret is missing", json!([]), &mount, "VolumeNotMounted", Some(PROVISIONING)),
             ("said of an earlier pod", json!([]), &before, "", None),
             ("got them since, the image is pulled", sandbox, &multi, "", None),
         ] {
-            let fault = find(Some(&on_node(conditions)), signs);
+            let fault = find(Some(&on_node(conditions)), hints);
             assert_eq!(fault.as_ref().map_or("", |f| f.reason), reason, "{name}");
-            assert_eq!(fault.and_then(|f| f.patience), patience, "{name}");
+            assert_eq!(fault.and_then(|f| f.tolerate_for), tolerate_for, "{name}");
         }
     }
 
@@ -524,9 +529,9 @@ mod tests {
             }))
             .unwrap()
         };
-        let lost = find(Some(&ending("DeletionByTaintManager")), &Signs::default()).unwrap();
+        let lost = find(Some(&ending("DeletionByTaintManager")), &EventHints::default()).unwrap();
         assert!(lost.reason == "NodeLost" && lost.message.contains("kubectl taint node n1"), "{lost}");
-        assert_eq!(find(Some(&ending("EvictionByEvictionAPI")), &Signs::default()), None);
+        assert_eq!(find(Some(&ending("EvictionByEvictionAPI")), &EventHints::default()), None);
     }
 
     /// B20: a setting of the node that a rootless daemon needs.
@@ -536,15 +541,15 @@ mod tests {
                      fork/exec /proc/self/exe: operation not permitted\n";
         let ended = json!({"terminated": {"exitCode": 1, "reason": "Error", "message": words,
             "startedAt": "2026-01-01T00:00:00Z", "finishedAt": "2026-01-01T00:00:01Z"}});
-        let fault = find(Some(&waiting("CrashLoopBackOff", "", ended)), &Signs::default()).unwrap();
-        assert_eq!((fault.reason, fault.patience), ("CrashLooping", Some(Duration::ZERO)));
+        let fault = find(Some(&waiting("CrashLoopBackOff", "", ended)), &EventHints::default()).unwrap();
+        assert_eq!((fault.reason, fault.tolerate_for), ("CrashLooping", Some(Duration::ZERO)));
         assert!(fault.message.starts_with("container buildkitd: ended with exit code 1: [rootlesskit:parent]"));
         assert!(fault.message.contains("kernel.apparmor_restrict_unprivileged_userns=0"), "{fault}");
     }
 
     #[test]
     fn a_fault_is_troubling_until_its_patience_ends() {
-        let fault = |patience| DaemonFault { reason: "R", message: "m".into(), patience, heard: None };
+        let fault = |tolerate_for| DaemonFault { reason: "R", message: "m".into(), tolerate_for, heard: None };
         let (five, three) = (Duration::from_secs(5), Duration::from_secs(3));
         assert_eq!(fault(None).judge(Duration::MAX), DaemonState::Troubled(fault(None), None));
         let troubled = DaemonState::Troubled(fault(Some(five)), Some(Duration::from_secs(2)));
@@ -559,7 +564,7 @@ mod tests {
         let runs = pod(json!({"phase": "Running", "containerStatuses": [{
             "name": "buildkitd", "image": "", "imageID": "", "ready": true, "restartCount": 1,
             "state": {"running": {}}, "lastState": killed}]}));
-        assert_eq!(find(Some(&runs), &Signs::default()), None);
+        assert_eq!(find(Some(&runs), &EventHints::default()), None);
         let ends = ends(&runs);
         assert_eq!((ends.len(), ends[0].out_of_memory, ends[0].id.as_str()), (1, true, "containerd://a"));
         assert_eq!(ends[0].to_string(), "ended with exit code 137 (out of memory)");

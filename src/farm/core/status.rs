@@ -237,7 +237,7 @@ mod tests {
     #[test]
     fn conditions_follow_from_the_daemon() {
         let fault =
-            DaemonFault { reason: "ImageNotFound", message: "no such image".into(), patience: None, heard: None };
+            DaemonFault { reason: "ImageNotFound", message: "no such image".into(), tolerate_for: None, heard: None };
         let rejected = BaseError::NotATable("worker");
         let (ready, starting) = (DaemonState::Ready, DaemonState::Starting("x".into()));
         let (troubled, failed) = (DaemonState::Troubled(fault.clone(), None), DaemonState::Failed(fault));
@@ -279,7 +279,7 @@ mod tests {
     #[test]
     fn a_daemon_has_failed_since_it_failed_and_not_since_something_else_was_wrong() {
         let at = |s| Timestamp::from_second(s).unwrap();
-        let fault = DaemonFault { reason: "ImageNotFound", message: "m".into(), patience: None, heard: None };
+        let fault = DaemonFault { reason: "ImageNotFound", message: "m".into(), tolerate_for: None, heard: None };
         let (rejected, failed) = (BaseError::NotATable("worker"), DaemonState::Failed(fault));
         let mut status = BuildProjectStatus::default();
         let mut tell = |facts, now| {

@@ -46,7 +46,7 @@ fn choose(backend: Option<Backend>, has_streams: bool) -> Choice {
 }
 
 /// The backend side of a connection.
-pub(super) struct Backing {
+pub(super) struct Upstream {
     pub(super) stream: TcpStream,
     /// Cancelled when the pod behind the stream has gone, and at the end of the drain.
     pub(super) life: CancellationToken,
@@ -60,7 +60,7 @@ pub(super) async fn connect(
     (place, source): (&Place<'_>, Prefix),
     client: &TcpStream,
     deadline: Instant,
-) -> Result<Backing, ConnectionRefusal> {
+) -> Result<Upstream, ConnectionRefusal> {
     let name = daemon.map_or(API, DaemonName::as_str);
     let mut news = gateway.directory.subscribe();
     let mut hold = None;
@@ -77,7 +77,7 @@ pub(super) async fn connect(
                 }
                 if let Some((address, stream)) = dial(gateway, name, &addresses, deadline).await {
                     let life = gateway.directory.life(name, address, &gateway.cut);
-                    return Ok(Backing { stream, life });
+                    return Ok(Upstream { stream, life });
                 }
                 refused = Some((addresses, Instant::now() + STALE));
             }
@@ -89,9 +89,9 @@ pub(super) async fn connect(
                 }
             }
         }
-        let patience = refused.as_ref().map_or(deadline, |(_, until)| deadline.min(*until));
+        let wait_until = refused.as_ref().map_or(deadline, |(_, until)| deadline.min(*until));
         let pending = hold.as_mut().and_then(|hold| hold.pending.as_mut());
-        match wait(&mut news, client, pending, patience).await? {
+        match wait(&mut news, client, pending, wait_until).await? {
             Waited::News => {}
             // A wake outlasts every client that waits for it.
             Waited::Told(WakeOutcome::Starting | WakeOutcome::Unanswered) => {

@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use backend::Backing;
+use backend::Upstream;
 use bko_engine::runtime::source::Prefix;
 use bko_farm_core::names::DaemonName;
 use bko_farm_core::sni::Target;
@@ -20,7 +20,7 @@ use super::{ConnectionRefusal, Full, Gateway, RefusalReason, alert, backend};
 
 /// A connection whose daemon has been reached.
 struct Routed<'a> {
-    backing: Backing,
+    backing: Upstream,
     /// What the client has sent so far.
     received: Vec<u8>,
     daemon: Option<DaemonName>,
@@ -125,7 +125,7 @@ async fn hello(
 }
 
 async fn relay(gateway: &Gateway, socket: &TcpStream, routed: Routed<'_>) -> Ended {
-    let Backing { stream: connected, life } = &routed.backing;
+    let Upstream { stream: connected, life } = &routed.backing;
     let relay = Relay {
         client: socket,
         daemon: connected,

@@ -18,7 +18,7 @@ use super::limits::{Full, Limits};
 
 /// All open connections.
 #[derive(Debug, Default)]
-pub(super) struct Tally(Mutex<Counts>);
+pub(super) struct ConnectionLimits(Mutex<Counts>);
 
 #[derive(Debug, Default)]
 struct Counts {
@@ -63,7 +63,7 @@ struct Eviction {
     told: Notify,
 }
 
-impl Tally {
+impl ConnectionLimits {
     /// Adds a connection without a server name. A source above its share loses its oldest, unless
     /// it is `shared` by many clients.
     pub(super) fn enter(&self, source: Prefix, shared: bool, limits: &Limits) -> Place<'_> {
@@ -185,7 +185,7 @@ fn leave<K: Eq + Hash>(counts: &mut HashMap<K, usize>, key: &K) {
 /// One client's place, free again when dropped.
 #[derive(Debug)]
 pub(super) struct Place<'a> {
-    tally: &'a Tally,
+    tally: &'a ConnectionLimits,
     number: u64,
     eviction: Arc<Eviction>,
 }

@@ -7,7 +7,7 @@ use bko_farm_core::activity::{Answers, Daemon, GatewayReport, Summary};
 use bko_farm_core::observation::{DaemonObservation, Link, Uptime};
 
 /// A daemon's answer stays valid for this long.
-const HEARSAY: Duration = Duration::from_secs(5);
+const STALE_AFTER: Duration = Duration::from_secs(5);
 
 /// What both say now. Without an observation there is no process.
 pub(super) fn answers(observation: Option<&DaemonObservation>, streams: Summary, now: Uptime) -> Answers {
@@ -18,7 +18,7 @@ pub(super) fn answers(observation: Option<&DaemonObservation>, streams: Summary,
 fn daemon(seen: &DaemonObservation, now: Uptime) -> Daemon {
     let heard = now.saturating_sub(seen.heard);
     match seen.link {
-        Link::Answering if heard <= HEARSAY => {
+        Link::Answering if heard <= STALE_AFTER => {
             Daemon::Told { active: seen.active.len(), idle: seen.last_activity.map(|last| now.saturating_sub(last)) }
         }
         Link::Gone(_) => Daemon::Absent,

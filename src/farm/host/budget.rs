@@ -17,7 +17,7 @@ use jiff::Timestamp;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::record::StoredProject;
-use super::shared::Core;
+use super::shared::HostState;
 use super::writer::Change;
 use plan::{Cache, plan};
 
@@ -29,7 +29,7 @@ const PRUNE: Duration = Duration::from_secs(600);
 type Spent = HashMap<String, Option<Timestamp>>;
 
 /// Keeps the budget until the farm ends; caches are added up `every` so often.
-pub async fn keep(core: Arc<Core>, budget: u64, every: Duration) {
+pub async fn keep(core: Arc<HostState>, budget: u64, every: Duration) {
     let mut spent = Spent::new();
     while core.draining.run_until_cancelled(sleep(every)).await.is_some() {
         let caches = core.index.all().into_iter().map(|record| cache(&core, &record, &spent)).collect();
@@ -55,7 +55,7 @@ pub async fn keep(core: Arc<Core>, budget: u64, every: Duration) {
     }
 }
 
-fn cache(core: &Core, record: &StoredProject, spent: &Spent) -> Cache {
+fn cache(core: &HostState, record: &StoredProject, spent: &Spent) -> Cache {
     let status = record.project.status_or_default();
     let key = record.project.spec.key.clone();
     let live = core.index.live(&key);
@@ -69,7 +69,7 @@ fn cache(core: &Core, record: &StoredProject, spent: &Spent) -> Cache {
 }
 
 /// Has a daemon prune its cache to `bytes`. A daemon at zero is started just for that.
-async fn prune(core: &Core, key: &str, bytes: u64) -> Result<u64, String> {
+async fn prune(core: &HostState, key: &str, bytes: u64) -> Result<u64, String> {
     let said = |error: &dyn std::error::Error| error.to_string();
     if core.index.live(key).is_none() {
         // Wake it without counting a use, or its cache would become the most recently used.
@@ -88,7 +88,7 @@ async fn prune(core: &Core, key: &str, bytes: u64) -> Result<u64, String> {
 }
 
 /// Returns when a daemon that was woken is ready.
-pub(super) async fn ready(core: &Core, key: &str) -> Result<(), String> {
+pub(super) async fn ready(core: &HostState, key: &str) -> Result<(), String> {
     let (deadline, notify) = (Instant::now() + START, core.index.listen(key));
     loop {
         let mut changed = std::pin::pin!(notify.notified());

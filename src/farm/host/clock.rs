@@ -10,7 +10,7 @@ use bko_farm_core::status_ops::Outcome;
 use jiff::{SignedDuration, Timestamp};
 use tokio::time::{Instant, sleep};
 
-use super::shared::Core;
+use super::shared::HostState;
 use super::supervisor::chain;
 use super::writer::{Change, WriteError};
 
@@ -30,7 +30,7 @@ pub fn jumped(wall: SignedDuration, steady: Duration) -> Option<SignedDuration> 
 const RENEW: Duration = Duration::from_secs(3600);
 
 /// Watches until the farm ends.
-pub async fn watch(core: Arc<Core>) {
+pub async fn watch(core: Arc<HostState>) {
     let mut renewed = Instant::now();
     loop {
         if renewed.elapsed() > RENEW {
@@ -58,7 +58,7 @@ pub async fn watch(core: Arc<Core>) {
     }
 }
 
-fn renew(core: &Core) {
+fn renew(core: &HostState) {
     if let Err(error) = core.certificates.renew() {
         tracing::warn!(error = chain(&error), "certificates could not be renewed");
     }
@@ -68,7 +68,7 @@ fn renew(core: &Core) {
 ///
 /// # Errors
 /// The store's.
-pub async fn rewind(core: &Core) -> Result<usize, WriteError> {
+pub async fn rewind(core: &HostState) -> Result<usize, WriteError> {
     let (now, mut count) = (Timestamp::now(), 0);
     for record in core.index.all() {
         if record.until(now).is_some()

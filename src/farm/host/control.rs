@@ -27,7 +27,7 @@ use tokio::time::{sleep, timeout};
 
 use super::farm::Farm;
 use super::record::StoredProject;
-use super::shared::Core;
+use super::shared::HostState;
 use super::storage;
 use super::writer::{Change, WriteError};
 
@@ -87,7 +87,7 @@ pub fn state_flag(usual: bool, folder: &Path) -> String {
 #[derive(Debug)]
 pub struct Control {
     /// The farm's shared state.
-    pub core: Arc<Core>,
+    pub core: Arc<HostState>,
     /// The provisioner, shared with the routing API.
     pub farm: Arc<Farm>,
     /// The information for clients.

@@ -24,7 +24,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::budget::ready;
 use super::record::StoredProject;
-use super::shared::Core;
+use super::shared::HostState;
 use super::writer::Change;
 use crate::companion::prune::Volume;
 use crate::companion::reserve::Reserve;
@@ -151,7 +151,7 @@ pub fn total(folder: &Path) -> io::Result<u64> {
 }
 
 /// Watches the disk until the farm ends.
-pub async fn watch(core: Arc<Core>) {
+pub async fn watch(core: Arc<HostState>) {
     let mut pause = LOOK.0;
     while core.cutting.run_until_cancelled(sleep(pause)).await.is_some() {
         let Ok(volume) = core.disk.measure().await else {
@@ -173,7 +173,7 @@ pub async fn watch(core: Arc<Core>) {
 ///
 /// # Errors
 /// [`Full`], when nothing can be begun any more.
-pub async fn before_build(core: &Core, key: &str) -> Result<(), Full> {
+pub async fn before_build(core: &HostState, key: &str) -> Result<(), Full> {
     // If the disk cannot be measured, later failures report the problem.
     let Ok(volume) = core.disk.measure().await else { return Ok(()) };
     if shortage(&volume, true).is_none() {
@@ -192,7 +192,7 @@ pub async fn before_build(core: &Core, key: &str) -> Result<(), Full> {
 }
 
 /// Has caches make room until there is enough. False when there is too little, and none can give more.
-async fn make_room(core: &Core, own: Option<&str>) -> bool {
+async fn make_room(core: &HostState, own: Option<&str>) -> bool {
     let mut spent = core.disk.spent.lock().await;
     let begun = Instant::now();
     loop {
@@ -238,7 +238,7 @@ async fn make_room(core: &Core, own: Option<&str>) -> bool {
 }
 
 /// Whether there is enough room now, or within `wait`.
-async fn enough(core: &Core, building: bool, wait: Duration) -> bool {
+async fn enough(core: &HostState, building: bool, wait: Duration) -> bool {
     let until = Instant::now() + wait;
     loop {
         match core.disk.measure().await {
@@ -250,7 +250,7 @@ async fn enough(core: &Core, building: bool, wait: Duration) -> bool {
 }
 
 fn cache(
-    core: &Core,
+    core: &HostState,
     record: &StoredProject,
     spent: &HashMap<String, (Option<Timestamp>, Instant)>,
     own: Option<&str>,
@@ -282,7 +282,7 @@ struct Freed {
 }
 
 /// Takes one step.
-async fn take(core: &Core, step: &Step, free: Option<u64>) -> Result<Freed, String> {
+async fn take(core: &HostState, step: &Step, free: Option<u64>) -> Result<Freed, String> {
     match step {
         Step::Ask(key) => ask(core, key, free).await,
         Step::Wake(key) => {
@@ -302,7 +302,7 @@ async fn take(core: &Core, step: &Step, free: Option<u64>) -> Result<Freed, Stri
     }
 }
 
-async fn ask(core: &Core, key: &str, free: Option<u64>) -> Result<Freed, String> {
+async fn ask(core: &HostState, key: &str, free: Option<u64>) -> Result<Freed, String> {
     let daemon = core.common.client(key)?;
     let mut pruned = daemon.prune(free, PRUNE).await;
     // BuildKit writes even to prune.
@@ -317,7 +317,7 @@ async fn ask(core: &Core, key: &str, free: Option<u64>) -> Result<Freed, String>
 }
 
 /// Removes the cache of a daemon at zero whole, unless that is about to start.
-async fn remove(core: &Core, key: &str) -> Result<Freed, String> {
+async fn remove(core: &HostState, key: &str) -> Result<Freed, String> {
     let Some(_cache) = core.caches.try_take(key) else { return Err("its daemon is in use".to_owned()) };
     core.clear(key).await;
     let removed = core.storage.remove(&core.common.layout.cache(key)).await;
@@ -328,7 +328,7 @@ async fn remove(core: &Core, key: &str) -> Result<Freed, String> {
 }
 
 /// Notes what a cache holds by now.
-async fn note(core: &Core, key: &str, bytes: u64) {
+async fn note(core: &HostState, key: &str, bytes: u64) {
     let signed = |bytes: u64| i64::try_from(bytes).unwrap_or(i64::MAX);
     let Some(record) = core.index.get(key) else { return };
     let size = core.common.room(record.project.spec.cache_volume_gi).size;
@@ -339,7 +339,7 @@ async fn note(core: &Core, key: &str, bytes: u64) {
 }
 
 /// Logs once that there is too little room.
-fn tell(core: &Core, volume: &Volume) {
+fn tell(core: &HostState, volume: &Volume) {
     if plan::is_nearly_full(volume) && !core.disk.told.swap(true, Ordering::Relaxed) {
         tracing::error!(
             disk.free = size(volume.bytes_available),

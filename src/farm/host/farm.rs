@@ -21,7 +21,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::disk;
 use super::index::Live;
-use super::shared::Core;
+use super::shared::HostState;
 use super::writer::{Change, WriteError};
 
 /// The retry delay after a failed write to the store.
@@ -42,7 +42,7 @@ pub struct Terms {
 /// The farm.
 #[derive(Debug)]
 pub struct Farm {
-    core: Arc<Core>,
+    core: Arc<HostState>,
     terms: Terms,
 }
 
@@ -58,8 +58,8 @@ fn accept(key: &ProjectKey) -> String {
 }
 
 impl Farm {
-    /// A provisioner over the state that the keepers share.
-    pub fn new(core: Arc<Core>, terms: Terms) -> Self {
+    /// A provisioner over the state that the supervisors share.
+    pub fn new(core: Arc<HostState>, terms: Terms) -> Self {
         Self { core, terms }
     }
 

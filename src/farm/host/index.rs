@@ -1,6 +1,6 @@
 //! What is known of the farm at this moment, for everybody who reads: the
 //! records, which only the writer changes, and the daemons, which only their
-//! keepers do. Nothing here waits.
+//! supervisors do. Nothing here waits.
 
 use std::collections::HashMap;
 use std::net::Ipv4Addr;
@@ -113,7 +113,7 @@ impl Index {
         !self.live.read().unwrap_or_else(PoisonError::into_inner).is_empty()
     }
 
-    /// Publishes a keeper's view of its daemon.
+    /// Publishes a supervisor's view of its daemon.
     pub(super) fn set_live(&self, key: &str, live: Option<Live>) {
         {
             let mut all = self.live.write().unwrap_or_else(PoisonError::into_inner);
@@ -147,7 +147,7 @@ impl Index {
         notify
     }
 
-    /// Lets the keeper of a project look again.
+    /// Lets the supervisor of a project look again.
     pub(super) fn poke(&self, key: &str) {
         self.notify(key.to_owned());
     }

@@ -111,11 +111,11 @@ impl Process {
         Exit(None)
     }
 
-    /// Asks it to end, and after `patience` ends it with all that it has started.
+    /// Asks it to end, and after `grace` ends it with all that it has started.
     /// Returns once it has ended.
-    pub async fn stop(&mut self, patience: Duration) -> Exit {
+    pub async fn stop(&mut self, grace: Duration) -> Exit {
         let _ = pidfd_send_signal(self.handle.get_ref(), Signal::TERM);
-        if let Ok(exit) = timeout(patience, self.ended()).await {
+        if let Ok(exit) = timeout(grace, self.ended()).await {
             self.clear().await;
             return exit;
         }

@@ -14,7 +14,7 @@ pub struct Found {
     /// Daemons that no project owns any more, each with its former project.
     pub orphans: Vec<(String, ProcessId)>,
     /// Processes that only claim to be our daemons. They are left alone.
-    pub strangers: Vec<ProcessId>,
+    pub foreign: Vec<ProcessId>,
 }
 
 /// The criteria for our own processes.
@@ -51,11 +51,11 @@ pub fn sort(
     let claims =
         all.iter().filter(|seen| !seen.ended).filter_map(|seen| Some((layout.owner(seen.configuration()?)?, seen)));
     let noted = |key: &str, seen: &ProcessInfo| recorded.get(key) == Some(&Some(seen.id));
-    let (ours, strangers): (Vec<_>, Vec<_>) = claims.partition(|(key, seen)| is_ours(seen, noted(key, seen)));
+    let (ours, foreign): (Vec<_>, Vec<_>) = claims.partition(|(key, seen)| is_ours(seen, noted(key, seen)));
     let pids: HashSet<_> = ours.iter().map(|(_, seen)| seen.id.pid).collect();
     let mut first: Vec<_> = ours.into_iter().filter(|(_, seen)| !pids.contains(&seen.parent)).collect();
     first.sort_by_key(|(key, seen)| (recorded.get(key) != Some(&Some(seen.id)), seen.id.started));
-    let mut found = Found { strangers: strangers.iter().map(|(_, seen)| seen.id).collect(), ..Found::default() };
+    let mut found = Found { foreign: foreign.iter().map(|(_, seen)| seen.id).collect(), ..Found::default() };
     for (key, seen) in first {
         if recorded.contains_key(&key) && !found.daemons.contains_key(&key) {
             found.daemons.insert(key, seen.id);
@@ -108,7 +108,7 @@ mod tests {
             Found {
                 daemons,
                 orphans: vec![("p2".to_owned(), id(20, 100)), ("p3".to_owned(), id(30, 100))],
-                strangers: vec![id(60, 1)]
+                foreign: vec![id(60, 1)]
             }
         );
     }

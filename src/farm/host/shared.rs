@@ -25,9 +25,9 @@ use crate::companion::observer::Clock;
 use crate::gateway::directory::{Backend, Directory};
 use crate::gateway::streams::Streams;
 
-/// Shared by keepers, provisioner and control socket.
+/// Shared by supervisors, provisioner and control socket.
 #[derive(Debug)]
-pub struct Core {
+pub struct HostState {
     /// What all daemons have in common.
     pub common: Common,
     /// How they are run.
@@ -66,7 +66,7 @@ pub struct Core {
     pub unisolated_forks: bool,
 }
 
-impl Core {
+impl HostState {
     /// Where the daemon of a project listens.
     pub fn backend(&self, record: &StoredProject) -> SocketAddr {
         SocketAddr::new(record.address.into(), self.common.port)
@@ -101,7 +101,7 @@ impl Core {
         self.cuts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Marks a daemon to be stopped once, despite running builds. The caller must notify its keeper.
+    /// Marks a daemon to be stopped once, despite running builds. The caller must notify its supervisor.
     pub fn cut(&self, key: &str) {
         let mut cuts = self.cuts();
         cuts.retain(|_, gone| gone.is_none_or(|at| at.elapsed() < AFTER_CUT));

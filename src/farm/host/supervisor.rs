@@ -14,7 +14,7 @@ mod start;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_farm_core::activity::{Busy, PollHistory};
+use bko_farm_core::activity::{ActiveReason, PollHistory};
 use bko_farm_core::health::DaemonState;
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::lifecycle::{self, Want};
@@ -27,9 +27,9 @@ use tokio::time::{Instant, sleep};
 use super::index::Live;
 use super::process::{Exit, Process};
 use super::record::StoredProject;
-use super::shared::{Announced, Core, instant};
+use super::shared::{Announced, HostState, instant};
 use super::writer::{Change, WriteError};
-pub use all::Keepers;
+pub use all::Supervisors;
 use running::Running;
 pub(super) use start::chain;
 
@@ -50,8 +50,8 @@ enum Next {
     Rest,
 }
 
-struct Keeper {
-    core: Arc<Core>,
+struct Supervisor {
+    core: Arc<HostState>,
     key: ProjectKey,
     running: Option<Running>,
     /// The state that routes see.
@@ -61,15 +61,15 @@ struct Keeper {
     not_before: Option<Instant>,
     /// What was seen of its builds and streams, and what was last said of them.
     observed: Option<PollHistory>,
-    told: Option<std::mem::Discriminant<Busy>>,
+    told: Option<std::mem::Discriminant<ActiveReason>>,
     /// Since when a changed configuration waits.
     held_since: Option<Timestamp>,
     /// Whether the configuration has changed, and when that was looked at.
     outdated: Option<(Instant, bool)>,
 }
 
-impl Keeper {
-    fn new(core: Arc<Core>, key: ProjectKey) -> Self {
+impl Supervisor {
+    fn new(core: Arc<HostState>, key: ProjectKey) -> Self {
         let state = DaemonState::Starting("waiting for the daemon to leave zero".to_owned());
         Self {
             core,
@@ -85,7 +85,7 @@ impl Keeper {
         }
     }
 
-    async fn keep(mut self, keepers: Arc<Keepers>, found: Option<Process>) {
+    async fn keep(mut self, supervisors: Arc<Supervisors>, found: Option<Process>) {
         if let Some(process) = found {
             self.adopt(process).await;
         }
@@ -102,7 +102,7 @@ impl Keeper {
             });
             let after = match next {
                 Next::Again => continue,
-                Next::Rest if keepers.retire(&self.key) => return,
+                Next::Rest if supervisors.retire(&self.key) => return,
                 Next::Rest => continue,
                 Next::Wait(after) => after,
             };
@@ -210,7 +210,7 @@ impl Keeper {
     /// Its record has gone: everything else goes too.
     async fn erase(&mut self) {
         if let Some(mut running) = self.running.take() {
-            running.process.stop(self.patience()).await;
+            running.process.stop(self.stop_timeout()).await;
         }
         self.core.uncut(self.key.as_str());
         self.core.index.set_live(self.key.as_str(), None);

@@ -28,7 +28,7 @@ use super::fetch::Progress;
 use super::index::Index;
 use super::process::Process;
 use super::runtime::Runtime;
-use super::shared::{CacheLocks, Core};
+use super::shared::{CacheLocks, HostState};
 use super::storage::Storage;
 use super::store::Store;
 use super::writer::{Change, Writer};
@@ -63,7 +63,7 @@ pub async fn run(args: UpArgs, progress: Progress<'_>, greet: impl FnOnce(&Info,
     let (index, changes) = Index::new(records);
     let writer = Writer::start(store, index.clone(), settings.clone(), reserve)
         .map_err(|error| UpError::System("start a thread", error))?;
-    let core = Arc::new(Core {
+    let core = Arc::new(HostState {
         certificates: Certificates::open(layout.clone(), args.domain())?,
         common,
         runtime: Runtime::open(args.daemons.runtime, args.daemons.cgroup.as_deref(), &layout),
@@ -110,7 +110,7 @@ pub async fn run(args: UpArgs, progress: Progress<'_>, greet: impl FnOnce(&Info,
 }
 
 /// Warns if the disk is smaller than the configured cache size.
-fn warn_of_small_disk(core: &Core, args: &UpArgs) {
+fn warn_of_small_disk(core: &HostState, args: &UpArgs) {
     let (asked, room) = (args.daemons.cache_volume_gi, core.common.room(args.daemons.cache_volume_gi));
     let folder = core.common.layout.root().display();
     let disk = size(core.common.disk);
@@ -130,7 +130,7 @@ fn warn_of_small_disk(core: &Core, args: &UpArgs) {
 }
 
 /// Daemons of an earlier run: those of a project go on, the others end.
-async fn recover(core: &Arc<Core>) -> Result<HashMap<String, Process>, UpError> {
+async fn recover(core: &Arc<HostState>) -> Result<HashMap<String, Process>, UpError> {
     let records = core.index.all();
     let recorded = records.iter().map(|record| (record.project.spec.key.clone(), record.process)).collect();
     let programs = &core.common.programs;
@@ -140,8 +140,8 @@ async fn recover(core: &Arc<Core>) -> Result<HashMap<String, Process>, UpError> 
     let is_ours =
         |seen: &procfs::ProcessInfo, noted| procfs::identity(seen.id).is_some_and(|who| owner.has(who, noted));
     let found = recovery::sort(&core.common.layout, &recorded, &procfs::all(), is_ours);
-    for stranger in &found.strangers {
-        tracing::warn!(process.pid = stranger.pid, "left alone: it only looks like a daemon of this farm");
+    for foreign in &found.foreign {
+        tracing::warn!(process.pid = foreign.pid, "left alone: it only looks like a daemon of this farm");
     }
     let orphan = |(key, id): (String, _)| match found.daemons.contains_key(&key) {
         // It may be in the cgroup of the daemon that goes on.

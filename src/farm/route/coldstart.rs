@@ -60,7 +60,7 @@ impl ColdStarts {
         let slot = match self.slots.try_acquire() {
             Ok(slot) => slot,
             Err(_) => {
-                let ticket = Ticket::draw(self);
+                let ticket = QueuePermit::draw(self);
                 tokio::select! {
                     biased;
                     done = &mut ready => return done.map_err(|error| match error {
@@ -84,12 +84,12 @@ impl ColdStarts {
 }
 
 /// A place in the queue, given up when dropped.
-struct Ticket<'a> {
+struct QueuePermit<'a> {
     number: u64,
     cold_starts: &'a ColdStarts,
 }
 
-impl<'a> Ticket<'a> {
+impl<'a> QueuePermit<'a> {
     fn draw(cold_starts: &'a ColdStarts) -> Self {
         let mut queue = cold_starts.queue();
         queue.issued += 1;
@@ -105,7 +105,7 @@ impl<'a> Ticket<'a> {
     }
 }
 
-impl Drop for Ticket<'_> {
+impl Drop for QueuePermit<'_> {
     fn drop(&mut self) {
         self.cold_starts.queue().waiting.remove(&self.number);
     }

@@ -44,7 +44,7 @@ pub struct Timing {
     /// How long one look-up may take.
     pub budget: Duration,
     /// How long a request with an unknown key id waits for a look-up.
-    pub patience: Duration,
+    pub wait_timeout: Duration,
 }
 
 impl Default for Timing {
@@ -57,7 +57,7 @@ impl Default for Timing {
             ask_again: seconds(60),
             stale: seconds(24 * 3600),
             budget: seconds(10),
-            patience: seconds(5),
+            wait_timeout: seconds(5),
         }
     }
 }
@@ -235,7 +235,7 @@ impl Issuer {
             state.looked
         };
         self.wake.notify_one();
-        matches!(timeout(timing.patience, changes.wait_for(|state| state.looked > before)).await, Ok(Ok(_)))
+        matches!(timeout(timing.wait_timeout, changes.wait_for(|state| state.looked > before)).await, Ok(Ok(_)))
     }
 
     /// Sleeps until the next refresh, or until a look-up is requested and allowed.

@@ -20,10 +20,10 @@ pub async fn run(
     shutdown: CancellationToken,
 ) {
     let bounds = bounds.into();
-    let patience = bounds.timeouts().shutdown;
+    let grace = bounds.timeouts().shutdown;
     http::run(listener, router.service(), bounds, tls, shutdown).await;
     router.releases.close();
-    if timeout(patience, router.releases.wait()).await.is_err() {
+    if timeout(grace, router.releases.wait()).await.is_err() {
         warn!(entries = router.releases.len(), "entries of cut routes stay until they expire");
     }
 }

@@ -21,10 +21,10 @@ use crate::gateway::directory::Directory;
 use crate::gateway::reload::{self, ReloadError};
 use crate::gateway::rules::{Overrides, Rules};
 use crate::gateway::wake::Ask;
-use crate::gateway::{self, Links};
+use crate::gateway::{self, Deps};
 
 /// The gateway, its address bound and its file read.
-pub(super) struct Relay {
+pub(super) struct GatewayRole {
     listener: TcpListener,
     config: gateway::Config,
     /// The flags, the file, its text, and where changes go.
@@ -45,7 +45,7 @@ impl GatewayConfig {
     }
 }
 
-impl Relay {
+impl GatewayRole {
     pub(super) fn bind(
         GatewayConfig { flags, file }: GatewayConfig,
         args: &GatewayArgs,
@@ -68,7 +68,7 @@ impl Relay {
         Ok(Self { listener, config, file })
     }
 
-    pub(super) fn serve(self, links: Links, tasks: &TaskTracker, shutdown: &Shutdown) {
+    pub(super) fn serve(self, links: Deps, tasks: &TaskTracker, shutdown: &Shutdown) {
         if let Some((flags, path, text, sender)) = self.file {
             let metrics = links.metrics.clone();
             tokio::spawn(reload::follow((flags, path), text, sender, metrics, shutdown.closing.clone()));

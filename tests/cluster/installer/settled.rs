@@ -1,7 +1,7 @@
 //! What the planner tells by itself, the API server tells too: an apply that
-//! [`is_settled`] calls needless changes nothing.
+//! [`is_noop_apply`] calls needless changes nothing.
 
-use bko_core::plan::{difference, is_settled};
+use bko_core::plan::{difference, is_noop_apply};
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams};
 
 use super::*;
@@ -154,7 +154,7 @@ async fn at_rest(api: &Api<DynamicObject>, name: &str) -> anyhow::Result<Value> 
 
 /// Whether the API server says of a needless apply that it is needless.
 async fn agree(client: &Client, live: &Value, body: &Value) -> anyhow::Result<bool> {
-    if !is_settled(live, body) {
+    if !is_noop_apply(live, body) {
         return Ok(false);
     }
     let params = PatchParams { dry_run: true, ..PatchParams::apply("bko-install") }.validation_strict();
@@ -185,7 +185,7 @@ pub(crate) async fn what_is_called_settled_the_api_server_would_not_change(
         let api = api(&client, &body);
         api.patch(&name, &PatchParams::apply("bko-install"), &Patch::Apply(&body)).await?;
         let live = at_rest(&api, &name).await?;
-        assert!(is_settled(&live, &body), "{body} is as it should be, and is not seen to be: {live}");
+        assert!(is_noop_apply(&live, &body), "{body} is as it should be, and is not seen to be: {live}");
         for variant in variants(&body, &live) {
             settled += usize::from(agree(&client, &live, &variant).await?);
             looked += 1;

@@ -72,8 +72,8 @@ async fn what_cannot_be_baked_wakes_nobody() {
         (&["--context", "x"], &["--context means nothing to bake"]),
         (&["--secret", "hunter2"], &["--secret 1 is not NAME=VALUE"]),
     ] {
-        for rehearsal in [&[][..], &["--dry-run"]] {
-            let printed = ends_with(2, farm.verb("bake", &[rehearsal, args].concat())).await;
+        for dry_run in [&[][..], &["--dry-run"]] {
+            let printed = ends_with(2, farm.verb("bake", &[dry_run, args].concat())).await;
             has(&printed, parts);
             assert!(!printed.contains("hunter2"), "{printed}");
         }
@@ -134,7 +134,7 @@ async fn several_architectures_are_baked_on_a_daemon_each() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rehearsal_prints_the_lines() {
+async fn a_dry_run_prints_the_lines() {
     let farm = furnished().await;
     let mut command = farm.verb("bake", &["--dry-run", "--push", "--arch", "amd64,arm64", "api"]);
     farm.certificates_in_variables(&mut command);

@@ -216,7 +216,7 @@ async fn several_architectures_are_one_image_from_one_builder() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_lines_of_a_rehearsal_make_one_builder_with_a_node_for_each_architecture() {
+async fn the_lines_of_a_dry_run_make_one_builder_with_a_node_for_each_architecture() {
     let farm = Farm::start().await;
     let output = ends(farm.build(&["--dry-run", "--arch", "amd64,arm64"])).await;
     let printed = String::from_utf8(output.stdout).unwrap();
@@ -343,7 +343,7 @@ async fn the_repository_is_the_context_s_own_and_its_password_stays_at_home() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_rehearsal_prints_what_would_be_run_and_calls_nobody() {
+async fn a_dry_run_prints_what_would_be_run_and_calls_nobody() {
     let farm = Farm::start().await;
     let args = ["--dry-run", "--arch", "amd64,arm64", "--tag", "r.example.org/shop:1", "--push"];
     for folder in [true, false] {

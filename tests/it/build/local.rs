@@ -21,7 +21,7 @@ impl Farm {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_cannot_work_wakes_nobody_and_a_rehearsal_says_the_same() {
+async fn what_cannot_work_wakes_nobody_and_a_dry_run_says_the_same() {
     let farm = Farm::start().await;
     std::fs::write(farm.path("context/Other"), "FROM scratch\n").unwrap();
     std::fs::create_dir(farm.path("empty")).unwrap();
@@ -70,8 +70,8 @@ async fn what_cannot_work_wakes_nobody_and_a_rehearsal_says_the_same() {
         (&["--token", "Bearer hunter2"], &["BUILDKIT_OPERATOR_TOKEN holds white space", "Bearer"]),
         (&["--api-ca", "nonsense"], &["the CA of the routing API is neither PEM"]),
     ] {
-        for rehearsal in [&[][..], &["--dry-run"]] {
-            let printed = ends_with(2, farm.build(&[rehearsal, args].concat())).await;
+        for dry_run in [&[][..], &["--dry-run"]] {
+            let printed = ends_with(2, farm.build(&[dry_run, args].concat())).await;
             has(&printed, parts);
             assert!(!printed.contains("hunter"), "{printed}");
         }

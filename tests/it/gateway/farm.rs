@@ -9,7 +9,7 @@ use bko_farm::gateway::metrics::{CloseLabels, Metrics, RefusalLabels};
 use bko_farm::gateway::rules::Rules;
 use bko_farm::gateway::streams::Streams;
 use bko_farm::gateway::wake::Waker;
-use bko_farm::gateway::{self, Close, Config, Limits, Links, RefusalReason};
+use bko_farm::gateway::{self, Close, Config, Deps, Limits, RefusalReason};
 use bko_farm_core::sni::Domains;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
@@ -87,7 +87,7 @@ impl Farm {
         let directory = Arc::new(Directory::default());
         let streams = Arc::new(Streams::default());
         let address = listener.local_addr().unwrap();
-        let links = Links {
+        let links = Deps {
             directory: directory.clone(),
             streams: streams.clone(),
             metrics: metrics.clone(),

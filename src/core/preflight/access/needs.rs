@@ -16,7 +16,7 @@ use crate::preflight::secrets;
 
 /// What a run does beside applying objects.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Besides {
+pub struct ExtraOperations {
     /// Recorded objects that are no longer wanted.
     pub going: BTreeSet<ObjectId>,
     /// Definitions whose objects are moved to another stored version.
@@ -25,9 +25,9 @@ pub struct Besides {
     pub releases: BTreeSet<String>,
 }
 
-impl From<&Plan> for Besides {
+impl From<&Plan> for ExtraOperations {
     fn from(plan: &Plan) -> Self {
-        let migrated = plan.changes().filter(|change| !change.means.migrates.is_empty());
+        let migrated = plan.changes().filter(|change| !change.apply_options.storage_migrations.is_empty());
         Self {
             going: plan.deletions.iter().map(|deletion| deletion.id.clone()).collect(),
             migrated: migrated.map(|change| change.id.clone()).collect(),
@@ -53,7 +53,7 @@ pub struct Known {
 }
 
 /// What an installation of these objects needs.
-pub fn install(rendered: &Rendered, known: &Known, besides: &Besides) -> Needs {
+pub fn install(rendered: &Rendered, known: &Known, extra: &ExtraOperations) -> Needs {
     let Known { requirements, leases, missing, plurals, roles } = known;
     let mut needs = Needs::default();
     let to = &mut needs.install;
@@ -86,8 +86,8 @@ pub fn install(rendered: &Rendered, known: &Known, besides: &Besides) -> Needs {
             add(&mut needs.checks, Some(&namespace), &Place::new("", resource), None, &["list"]);
         }
     }
-    beside(to, besides, plurals);
-    besides.releases.iter().for_each(|namespace| handover(to, namespace, leases));
+    beside(to, extra, plurals);
+    extra.releases.iter().for_each(|namespace| handover(to, namespace, leases));
     let ours = rendered.objects.iter().filter(|object| is_role(&object.id)).map(|object| &*object.body);
     needs.grants = grants(ours.chain(roles));
     checks(&mut needs.checks);
@@ -95,21 +95,21 @@ pub fn install(rendered: &Rendered, known: &Known, besides: &Besides) -> Needs {
     needs
 }
 
-fn beside(to: &mut BTreeSet<Permission>, besides: &Besides, plurals: &Plurals) {
-    for id in &besides.going {
+fn beside(to: &mut BTreeSet<Permission>, extra: &ExtraOperations, plurals: &Plurals) {
+    for id in &extra.going {
         removal(to, id, plurals);
         if let Some(instances) = instances(id) {
             add(to, None, &instances, None, &["list"]);
         }
     }
-    for id in &besides.migrated {
+    for id in &extra.migrated {
         let status = Place::new(&id.group, "customresourcedefinitions/status");
         add(to, None, &status, Some(&id.name), &["patch"]);
         if let Some(instances) = instances(id) {
             add(to, None, &instances, None, &["list", "get", "update"]);
         }
     }
-    besides.releases.iter().for_each(|namespace| to.extend(adoption(namespace, &BTreeSet::new(), plurals)));
+    extra.releases.iter().for_each(|namespace| to.extend(adoption(namespace, &BTreeSet::new(), plurals)));
 }
 
 /// To look at a recorded object, to delete it, and to see that it is gone.
@@ -374,10 +374,10 @@ mod tests {
     fn a_run_takes_what_its_plan_does_besides() {
         let definition = id("apiextensions.k8s.io", "CustomResourceDefinition", None, "things.example.org");
         let going = [id("example.org", "Mouse", Some("farm"), "m")].into();
-        let besides = Besides { going, migrated: [definition].into(), releases: ["helm".to_owned()].into() };
+        let extra = ExtraOperations { going, migrated: [definition].into(), releases: ["helm".to_owned()].into() };
         let mut needs = BTreeSet::new();
         let plurals = [(("example.org".to_owned(), "Mouse".to_owned()), "mice".to_owned())].into();
-        beside(&mut needs, &besides, &plurals);
+        beside(&mut needs, &extra, &plurals);
         let needs = told(&needs);
         for expected in [
             "delete mice.example.org \"m\" in namespace \"farm\"",

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bko_core::object::{Live, ObjectId};
-use bko_core::readiness::{self, Around, Culprit, Declared, Pin, State};
+use bko_core::readiness::{self, Around, Declared, FailingPod, Pin, State};
 use futures::StreamExt as _;
 use futures::stream::{BoxStream, select_all};
 use k8s_openapi::api::apps::v1::ReplicaSet;
@@ -78,7 +78,7 @@ impl<'a> Follow<'a> {
     }
 
     /// Waits for the next change and returns the new state.
-    pub(super) async fn next(&mut self) -> Result<(State, Option<Culprit>), WaitError> {
+    pub(super) async fn next(&mut self) -> Result<(State, Option<FailingPod>), WaitError> {
         loop {
             match self.changes.next().await {
                 Some(WatchUpdate::Object(Ok(object))) => {
@@ -126,7 +126,7 @@ impl<'a> Follow<'a> {
     }
 
     /// What is known now.
-    pub(super) fn last(&self) -> (State, Option<Culprit>) {
+    pub(super) fn last(&self) -> (State, Option<FailingPod>) {
         let sets: Vec<&Value> = self.sets.values().collect();
         let failed_again = matches!(self.failures, Failures::Counted { more: true, .. });
         let around = Around { sets: &sets, failed_again };

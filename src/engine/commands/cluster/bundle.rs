@@ -65,7 +65,7 @@ impl<'a> Source<'a> {
             return self.on_top_of(None);
         };
         let values = (old.values)(&chart, &|name, value| self.args.accepts(self.global, name, value));
-        let file = (release.to_string(), serde_json::to_string(&values.taken)?);
+        let file = (release.to_string(), serde_json::to_string(&values.mapped)?);
         let wanted = self.render(None, Some(file), &self.args.default_image()?)?;
         let open = (old.open)(&wanted.values);
         Ok(Wanted { release: (!values.is_empty()).then_some(ReleaseValues { release, values, open }), ..wanted })

@@ -77,9 +77,9 @@ pub(super) async fn run(args: CheckArgs, global: &Global) -> Result<(), Failure>
         let needs = needs.map_err(session::failure)?;
         return report::print(&role::yaml(&needs, &args.service_account.0));
     }
-    let besides = install::permissions::besides(&cluster, &wanted.rendered, wanted.record.as_ref()).await;
-    let besides = besides.map_err(asked)?;
-    let mut findings = collect::before(&cluster, &wanted.rendered, &besides).await.map_err(asked)?.findings;
+    let extra = install::permissions::extra_operations(&cluster, &wanted.rendered, wanted.record.as_ref()).await;
+    let extra = extra.map_err(asked)?;
+    let mut findings = collect::before(&cluster, &wanted.rendered, &extra).await.map_err(asked)?.findings;
     findings.extend(planned(&cluster, &wanted, &findings).await?);
     if let Some(installed) = installation(&cluster, &source, &wanted).await? {
         findings.push(installed);
@@ -100,16 +100,16 @@ pub(super) async fn run(args: CheckArgs, global: &Global) -> Result<(), Failure>
 async fn planned(cluster: &Cluster, wanted: &Wanted, findings: &[Finding]) -> Result<Vec<Finding>, Failure> {
     let installation = Installation::of(wanted.rendered.clone(), wanted.settings.clone());
     let error = match install::prepare(cluster, &installation).await {
-        Ok(prepared) if prepared.plan.brakes.is_empty() => {
+        Ok(prepared) if prepared.plan.guards.is_empty() => {
             let counts = prepared.plan.counts();
             return Ok(vec![Check::PLAN.ok(format!("the API server takes it: {counts}"))]);
         }
-        Ok(prepared) => InstallError::Braked(prepared.plan.brakes),
+        Ok(prepared) => InstallError::NeedsConsent(prepared.plan.guards),
         Err(error) => error,
     };
     let mut found = Vec::new();
     let mut owners: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for error in install::beyond(error, findings) {
+    for error in install::unexplained(error, findings) {
         if let InstallError::Observe(errors) = &error
             && let [RequestError::Tracked { object, owner }] = errors.as_slice()
         {

@@ -11,7 +11,7 @@ use crate::cli::bundle::BundleArgs;
 use crate::cli::exit::Failure;
 use crate::cli::{Global, Output, report, session};
 use crate::cluster::{Event, Reporter};
-use crate::install::{self, Installation, Options, StopPoint};
+use crate::install::{self, Failpoint, Installation, Options};
 
 /// Install or upgrade.
 #[derive(Debug, Args)]
@@ -34,7 +34,7 @@ pub struct InitArgs {
     pub skip_checks: bool,
     /// Kill the process there: intent, apply:N or level:rcN
     #[arg(long, hide = true, value_name = "POINT")]
-    pub stop_after: Option<StopPoint>,
+    pub stop_after: Option<Failpoint>,
 }
 
 /// The last event of a run that succeeded.

@@ -8,7 +8,7 @@ use super::{LIVE, RunArgs, WhereArgs, bundle, told};
 use crate::cli::exit::{Code, Failure};
 use crate::cli::{Global, Output, report, session};
 use crate::cluster::{Cluster, Reporter};
-use crate::install::{self, Installation, Options, StopPoint};
+use crate::install::{self, Failpoint, Installation, Options};
 
 /// Go back to what an earlier run had installed.
 #[derive(Debug, Args)]
@@ -34,12 +34,12 @@ pub struct RollbackArgs {
     pub dry_run: bool,
     /// Kill the process there: intent, apply:N or level:rcN
     #[arg(long, hide = true, value_name = "POINT")]
-    pub stop_after: Option<StopPoint>,
+    pub stop_after: Option<Failpoint>,
 }
 
 pub(super) async fn run(args: RollbackArgs, global: &Global) -> Result<(), Failure> {
     if args.dry_run {
-        let result = rehearse(&args, global).await;
+        let result = dry_run(&args, global).await;
         report::failed(args.run.output.output, &result);
         return result;
     }
@@ -54,7 +54,7 @@ pub(super) async fn run(args: RollbackArgs, global: &Global) -> Result<(), Failu
     Ok(())
 }
 
-async fn rehearse(args: &RollbackArgs, global: &Global) -> Result<(), Failure> {
+async fn dry_run(args: &RollbackArgs, global: &Global) -> Result<(), Failure> {
     let (cluster, installation) = prepared(args, global, report::warnings(global)).await?;
     let prepared = install::prepare_rollback(&cluster, &installation, args.revision).await;
     let (_, prepared, _) = prepared.map_err(session::failure)?;

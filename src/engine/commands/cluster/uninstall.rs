@@ -7,7 +7,7 @@ use super::{LIVE, RunArgs, WhereArgs, bundle, told};
 use crate::cli::exit::{Code, Failure};
 use crate::cli::{Global, Output, report, session};
 use crate::cluster::{Cluster, Reporter};
-use crate::install::{self, InstallError, StopPoint};
+use crate::install::{self, Failpoint, InstallError};
 
 /// Remove everything, in reverse.
 #[derive(Debug, Args)]
@@ -27,12 +27,12 @@ pub struct UninstallArgs {
     pub dry_run: bool,
     /// Kill the process there: intent or apply:N
     #[arg(long, hide = true, value_name = "POINT")]
-    pub stop_after: Option<StopPoint>,
+    pub stop_after: Option<Failpoint>,
 }
 
 pub(super) async fn run(args: UninstallArgs, global: &Global) -> Result<(), Failure> {
     if args.dry_run {
-        let result = rehearse(&args, global).await;
+        let result = dry_run(&args, global).await;
         report::failed(args.run.output.output, &result);
         return result;
     }
@@ -59,7 +59,7 @@ pub(super) async fn run(args: UninstallArgs, global: &Global) -> Result<(), Fail
 /// The message when there is nothing to remove.
 const NOTHING: &str = "nothing is installed in this cluster";
 
-async fn rehearse(args: &UninstallArgs, global: &Global) -> Result<(), Failure> {
+async fn dry_run(args: &UninstallArgs, global: &Global) -> Result<(), Failure> {
     let Some((cluster, namespace)) = found(args, global, report::warnings(global)).await? else {
         report::message(global, NOTHING);
         return Ok(());

@@ -12,7 +12,7 @@ use crate::runtime::source::Prefix;
 
 /// The connections of one listener, or of several that share them.
 #[derive(Debug)]
-pub(super) struct Seats {
+pub(super) struct Slots {
     limit: usize,
     state: Mutex<State>,
 }
@@ -35,14 +35,14 @@ struct Taken {
     evicted: Arc<Notify>,
 }
 
-impl Seats {
+impl Slots {
     /// Allows `limit` connections; 0 means no limit.
     pub(super) fn new(limit: usize) -> Self {
         Self { limit, state: Mutex::default() }
     }
 
     /// Takes a seat, and says whether that evicted another connection. `None` if all are being answered.
-    pub(super) fn take(self: &Arc<Self>, source: Prefix) -> Option<(Seat, bool)> {
+    pub(super) fn take(self: &Arc<Self>, source: Prefix) -> Option<(Slot, bool)> {
         let mut state = self.lock();
         let full = self.limit != 0 && state.taken.len() >= self.limit;
         if full && !state.evict() {
@@ -51,7 +51,7 @@ impl Seats {
         let (number, evicted) = (state.number(), Arc::<Notify>::default());
         state.taken.insert(number, Taken { source, idle: None, evicted: Arc::clone(&evicted) });
         state.asking.insert(source, number);
-        Some((Seat { seats: Arc::clone(self), number, evicted }, full))
+        Some((Slot { seats: Arc::clone(self), number, evicted }, full))
     }
 
     /// Evicts an eighth of the connections that are not being answered, because file descriptors have run out.
@@ -104,13 +104,13 @@ impl State {
 
 /// One connection's seat, freed when dropped.
 #[derive(Debug)]
-pub(super) struct Seat {
-    seats: Arc<Seats>,
+pub(super) struct Slot {
+    seats: Arc<Slots>,
     number: u64,
     evicted: Arc<Notify>,
 }
 
-impl Seat {
+impl Slot {
     /// A request has begun.
     pub(super) fn asks(&self) {
         let state = &mut *self.seats.lock();
@@ -140,7 +140,7 @@ impl Seat {
     }
 }
 
-impl Drop for Seat {
+impl Drop for Slot {
     fn drop(&mut self) {
         self.seats.lock().leave(self.number);
     }
@@ -152,17 +152,17 @@ mod tests {
 
     use super::*;
 
-    fn take(seats: &Arc<Seats>, last: u8) -> Option<Seat> {
+    fn take(seats: &Arc<Slots>, last: u8) -> Option<Slot> {
         seats.take(Prefix::of([192, 0, 2, last].into())).map(|(seat, _)| seat)
     }
 
-    fn evicted(seat: &Seat) -> bool {
+    fn evicted(seat: &Slot) -> bool {
         seat.evicted().now_or_never().is_some()
     }
 
     #[test]
     fn who_rests_makes_way_first_and_then_who_has_not_asked() {
-        let seats = Arc::new(Seats::new(4));
+        let seats = Arc::new(Slots::new(4));
         let all: Vec<_> = (1..=4).map(|last| take(&seats, last).unwrap()).collect();
         for seat in [&all[2], &all[1], &all[3]] {
             seat.asked();
@@ -176,7 +176,7 @@ mod tests {
         let seventh = take(&seats, 7).unwrap();
         assert_eq!([&all[0], &fifth, &sixth].map(evicted).iter().filter(|evicted| **evicted).count(), 1);
         // A connection that is being answered is never evicted.
-        [&fifth, &sixth, &seventh, &all[0]].into_iter().for_each(Seat::asked);
+        [&fifth, &sixth, &seventh, &all[0]].into_iter().for_each(Slot::asked);
         assert!(take(&seats, 8).is_none());
         drop(all);
         drop((fifth, sixth, seventh));
@@ -186,7 +186,7 @@ mod tests {
 
     #[test]
     fn a_source_that_asks_once_stays_beside_one_that_comes_often() {
-        let seats = Arc::new(Seats::new(4));
+        let seats = Arc::new(Slots::new(4));
         let probe = take(&seats, 1).unwrap();
         let crowd: Vec<_> = (0..20).map(|_| take(&seats, 2).unwrap()).collect();
         assert!(!evicted(&probe));
@@ -195,7 +195,7 @@ mod tests {
 
     #[test]
     fn who_was_answered_and_asks_again_is_not_resting() {
-        let seats = Arc::new(Seats::new(2));
+        let seats = Arc::new(Slots::new(2));
         let (one, two) = (take(&seats, 1).unwrap(), take(&seats, 2).unwrap());
         one.asked();
         one.rests();
@@ -208,7 +208,7 @@ mod tests {
 
     #[test]
     fn zero_is_no_limit_and_files_that_run_out_end_some() {
-        let seats = Arc::new(Seats::new(0));
+        let seats = Arc::new(Slots::new(0));
         let all: Vec<_> = (0..16).map(|_| take(&seats, 1).unwrap()).collect();
         all[15].asked();
         seats.make_room();

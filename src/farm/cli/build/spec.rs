@@ -9,7 +9,7 @@ use super::check::check;
 use super::secrets::secrets;
 use super::trip::Keep;
 use crate::cli::access::value;
-use crate::client::Narrator;
+use crate::client::ProgressPrinter;
 use crate::client::builder::Spec;
 
 /// Picks the build context. The reference uses `--context` for it. Our global `--context` names a
@@ -27,7 +27,7 @@ pub(super) fn context(args: &BuildArgs, global: &Global) -> Result<String, Failu
 pub(super) fn spec(
     args: &BuildArgs,
     context: String,
-    narrator: &Narrator,
+    narrator: &ProgressPrinter,
     keep: &mut Keep<'_>,
 ) -> Result<Spec, Failure> {
     let image = &args.image;

@@ -22,7 +22,7 @@ use crate::cli::access::{self, value};
 use crate::cli::{host, key};
 use crate::client::builder::{Builder, Commands, Job, Node};
 use crate::client::{
-    self, Api, Build, Certificates, Endpoint, ExecuteError, Given, Narrator, Paths, Private, RouteRequest,
+    self, Api, Build, Certificates, Endpoint, ExecuteError, Given, Paths, Private, ProgressPrinter, RouteRequest,
 };
 use crate::environment::Surroundings;
 use crate::host::control::Info;
@@ -66,10 +66,10 @@ impl Trip<'_> {
         cargo: Cargo<'_>,
         job: impl FnOnce(&mut Keep<'_>) -> Result<Job, Failure>,
         builder: impl AsyncFnOnce() -> Result<Builder, Failure>,
-        narrator: &Narrator,
+        narrator: &ProgressPrinter,
     ) -> Result<u8, Failure> {
         if self.run.dry_run {
-            report::print(&self.rehearsal(cargo, job, builder).await?)?;
+            report::print(&self.dry_run(cargo, job, builder).await?)?;
             return Ok(0);
         }
         let build = self.plan(cargo, job, builder).await?;
@@ -133,7 +133,7 @@ impl Trip<'_> {
 
     /// The commands that would run, quoted for a shell. Makes no network call. Unknown values
     /// appear in `<>`.
-    async fn rehearsal(
+    async fn dry_run(
         &self,
         cargo: Cargo<'_>,
         job: impl FnOnce(&mut Keep<'_>) -> Result<Job, Failure>,
@@ -190,9 +190,9 @@ async fn commands(
     let commands = builder.commands(job, nodes, paths, "").map_err(fail::unsupported)?;
     // Let bake check the definition first, so that a bad one wakes no daemon.
     if let (Builder::Buildx(program), Job::Bake(bake)) = (builder, job)
-        && let Some(rehearsal) = bake.rehearsal(program)
+        && let Some(dry_run) = bake.dry_run(program)
     {
-        client::quietly(&rehearsal, &surroundings(global)).await.map_err(|error| match error {
+        client::quietly(&dry_run, &surroundings(global)).await.map_err(|error| match error {
             ExecuteError::Failed { said, .. } => Failure::new(Code::Usage, anyhow!("nothing can be baked: {said}"))
                 .hint("`docker buildx bake --print` with the same files and targets says more, and needs no farm"),
             error => error.into(),

@@ -3,7 +3,7 @@
 
 use std::io::{self, Write};
 
-use bko_core::certificate::issue::{IssueError, LiveSecrets, Outcome, rehearse};
+use bko_core::certificate::issue::{IssueError, LiveSecrets, Outcome, dry_run_issue};
 use bko_core::certificate::rotate::{self, Stage};
 use bko_core::certificate::{CertificateSpec, Decision, LiveCertificate};
 use bko_engine::cli::exit::Failure;
@@ -73,7 +73,7 @@ fn rows(specs: &[CertificateSpec], live: &LiveSecrets, now: Timestamp) -> Result
         let rotation = stage.filter(|stage| *stage != Stage::Idle).map(|stage| stage.to_string());
         Row { rotation, ..row(spec, certificate.and_then(Result::ok).as_ref(), &outcome.decision, now) }
     };
-    Ok(rehearse(specs, live, now)?.iter().map(row).collect())
+    Ok(dry_run_issue(specs, live, now)?.iter().map(row).collect())
 }
 
 fn row(spec: &CertificateSpec, live: Option<&LiveCertificate>, decision: &Decision, now: Timestamp) -> Row {

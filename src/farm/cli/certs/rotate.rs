@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::anyhow;
-use bko_core::certificate::issue::{LiveSecrets, rehearse};
+use bko_core::certificate::issue::{LiveSecrets, dry_run_issue};
 use bko_core::certificate::rotate::{self, Stage};
 use bko_core::certificate::{CertificateSpec, Decision, Role, SecretData, Usage};
 use bko_core::manifest::Declarations;
@@ -90,7 +90,7 @@ async fn step(
     let live = look(cluster, &declared.certificates).await.map_err(session::failure)?;
     let data = authority(spec, &live)?;
     let (stage, now) = (rotate::stage(data), Timestamp::now());
-    let outcomes = rehearse(&declared.certificates, &live, now);
+    let outcomes = dry_run_issue(&declared.certificates, &live, now);
     let outcomes = outcomes.map_err(|error| session::failure(InstallError::Certificates(error)))?;
     let cut_off = outcomes.iter().any(|outcome| !matches!(outcome.decision, Decision::Keep | Decision::Provided(_)));
     let due = |since: Timestamp| args.overlap.is_some_and(|overlap| now.duration_since(since) >= signed(overlap));
@@ -105,7 +105,7 @@ async fn step(
         }
         Stage::Trust { since } | Stage::Sign { since } if args.go_on || due(since) => {
             if !args.force {
-                brake(&ignorant(cluster, declared, since).await?, since, now)?;
+                check_guards(&ignorant(cluster, declared, since).await?, since, now)?;
             }
             rotate::go_on(data, now).map_err(refused)?
         }
@@ -146,7 +146,7 @@ async fn ignorant(cluster: &Cluster, declared: &Declarations, since: Timestamp) 
     Ok(all.items.iter().filter(|pod| old(pod)).map(|pod| format!("{}/{}", spec.namespace, pod.name_any())).collect())
 }
 
-fn brake(daemons: &[String], since: Timestamp, now: Timestamp) -> Result<(), Failure> {
+fn check_guards(daemons: &[String], since: Timestamp, now: Timestamp) -> Result<(), Failure> {
     let known = since.saturating_add(SHOWN).unwrap_or(since);
     if now < known {
         let error = anyhow!("this stage began at {since}, and nodes show its Secrets from {known} on");

@@ -65,7 +65,7 @@ impl Bake {
     /// The command that prints the resolved definition, which validates the file, targets and
     /// overrides. `None` for a remote file, which needs a daemon, and for a pipe, which can be read
     /// only once. Secrets are left out: their files may not exist yet.
-    pub fn rehearsal(&self, program: &[OsString]) -> Option<Command> {
+    pub fn dry_run(&self, program: &[OsString]) -> Option<Command> {
         let elsewhere = self.targets.first().is_some_and(|target| super::is_remote(target));
         let piped = self.files.iter().any(|file| file.as_os_str() == "-");
         let command = [program, &words(&["bake", "--print", "--progress", "quiet"]), &self.definition(&[])].concat();

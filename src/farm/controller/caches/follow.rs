@@ -8,7 +8,7 @@ use std::sync::{Arc, PoisonError};
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::build::config::Base;
 use bko_farm_core::build::{DAEMON_SELECTOR, PROJECT_KEY};
-use bko_farm_core::event_hints::{self, Sign};
+use bko_farm_core::event_hints::{self, EventHint};
 use bko_farm_core::names::DAEMON_PREFIX;
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::{ConfigMap, Event as ClusterEvent};
@@ -20,9 +20,9 @@ use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::View;
+use super::Caches;
 
-impl View {
+impl Caches {
     pub(super) async fn follow_base(
         self: Arc<Self>,
         client: Client,
@@ -106,15 +106,15 @@ impl View {
         let mut events = Box::pin(watcher(api, config).default_backoff());
         while let Some(event) = next(&mut events, "Event", &shutdown).await {
             let (Event::Apply(said) | Event::InitApply(said) | Event::Delete(said)) = &event else { continue };
-            let Some((key, sign)) = Sign::read(said) else { continue };
+            let Some((key, sign)) = EventHint::read(said) else { continue };
             let news = {
-                let mut signs = self.signs();
+                let mut hints = self.hints();
                 if matches!(event, Event::Delete(_)) {
                     let now = self.clock.now();
-                    signs.retain(|_, signs| !signs.is_stale(now));
+                    hints.retain(|_, hints| !hints.is_stale(now));
                     false
                 } else {
-                    signs.entry(key.clone()).or_default().note(sign)
+                    hints.entry(key.clone()).or_default().note(sign)
                 }
             };
             if news {

@@ -12,7 +12,7 @@ const NAMESPACE: &str = "builds";
 
 /// A view whose caches are filled by hand.
 struct Filled {
-    view: View,
+    view: Caches,
     sets: Writer<StatefulSet>,
     services: Writer<Service>,
     pods: Writer<Pod>,
@@ -34,7 +34,7 @@ impl Filled {
         owner.metadata.namespace = Some(NAMESPACE.to_owned());
         owner.metadata.uid = Some(uid.to_owned());
         writer.apply_watcher_event(&Event::Apply(owner));
-        let view = View {
+        let view = Caches {
             clock: Clock::default(),
             namespace: NAMESPACE.to_owned(),
             projects: writer.as_reader(),
@@ -45,7 +45,7 @@ impl Filled {
             budgets: budgets.as_reader(),
             claims: claims.as_reader(),
             unschedulable: Duration::from_secs(8),
-            signs: Mutex::default(),
+            hints: Mutex::default(),
             faults: Mutex::default(),
             waiters: Mutex::default(),
             triggers: Mutex::default(),

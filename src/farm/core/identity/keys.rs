@@ -92,7 +92,7 @@ impl KeySet {
 impl Key {
     fn usable(value: Value) -> Option<Self> {
         let jwk: Jwk = serde_json::from_value(value).ok()?;
-        let signs = jwk.common.public_key_use.as_ref().is_none_or(|it| *it == PublicKeyUse::Signature);
+        let hints = jwk.common.public_key_use.as_ref().is_none_or(|it| *it == PublicKeyUse::Signature);
         let verifies = jwk.common.key_operations.as_ref().is_none_or(|all| all.contains(&KeyOperations::Verify));
         let algorithm = match jwk.common.key_algorithm {
             Some(named) => Algorithm::try_from(named).ok()?,
@@ -100,7 +100,7 @@ impl Key {
         };
         let key = DecodingKey::from_jwk(&jwk).ok()?;
         let fits = key.family().algorithms().contains(&algorithm) && curve_fits(&jwk.algorithm, algorithm);
-        (signs && verifies && fits && strong(&key)).then(|| Self { id: jwk.common.key_id, algorithm, key })
+        (hints && verifies && fits && strong(&key)).then(|| Self { id: jwk.common.key_id, algorithm, key })
     }
 }
 

@@ -3,7 +3,7 @@
 
 use bko_core::arch::Arch;
 use bko_core::manifest::Rendered;
-use bko_core::preflight::pods::{self, PodClass, Trial};
+use bko_core::preflight::pods::{self, DryRunPod, PodClass};
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 
 use super::{admission, check};
@@ -24,7 +24,7 @@ pub fn settings(rendered: &Rendered) -> Option<Settings> {
 
 /// The pods to try: of a trusted build, and of an untrusted one where that has
 /// a sandbox.
-pub fn trials(settings: &Settings) -> Vec<Trial> {
+pub fn trials(settings: &Settings) -> Vec<DryRunPod> {
     let mut keys = vec![("daemon", KEY.to_owned())];
     if settings.sandbox.is_some() {
         keys.push(("daemon of untrusted builds", format!("fork{KEY}")));
@@ -32,7 +32,7 @@ pub fn trials(settings: &Settings) -> Vec<Trial> {
     keys.into_iter().filter_map(|(what, key)| trial(settings, what, &key)).collect()
 }
 
-fn trial(settings: &Settings, what: &str, key: &str) -> Option<Trial> {
+fn trial(settings: &Settings, what: &str, key: &str) -> Option<DryRunPod> {
     let spec: BuildProjectSpec = serde_json::from_value(serde_json::json!({
         "key": key,
         "arch": Arch::Amd64,
@@ -50,7 +50,7 @@ fn trial(settings: &Settings, what: &str, key: &str) -> Option<Trial> {
         let claims = set.volume_claim_templates.into_iter().flatten().filter_map(|claim| claim.metadata.name);
         spec.volumes.get_or_insert_default().extend(claims.map(|name| pod::claimed(&name, &valid.key.cache_claim())));
     }
-    Some(Trial {
+    Some(DryRunPod {
         what: what.to_owned(),
         class: PodClass { check: check::DAEMON_PODS, level: "privileged", effect: admission::effect },
         namespace: settings.namespace.clone(),

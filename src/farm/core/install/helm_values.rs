@@ -106,18 +106,18 @@ pub(super) fn map(chart: &Chart, is_valid: Accepts<'_>) -> Carried {
         match convert(value).filter(|value| value.is_null() || is_valid(ours, value)) {
             // Empty, which is what ours is without being told.
             Some(Value::Null) => {}
-            Some(value) => drop(carried.taken.insert(ours.to_owned(), value)),
-            None => carried.left.push(theirs.to_owned()),
+            Some(value) => drop(carried.mapped.insert(ours.to_owned(), value)),
+            None => carried.unmapped.push(theirs.to_owned()),
         }
         remove(&mut config, &path);
     }
     if find(chart.config.as_object().unwrap_or(&Map::new()), &["buildkit", "image"]).is_none()
         && let Some(image) = daemon_image(chart).filter(|image| is_valid("daemon.image", image))
     {
-        carried.taken.insert("daemon.image".to_owned(), image);
+        carried.mapped.insert("daemon.image".to_owned(), image);
     }
-    leaves(&config, "", &mut carried.left);
-    carried.left.sort();
+    leaves(&config, "", &mut carried.unmapped);
+    carried.unmapped.sort();
     carried
 }
 
@@ -134,12 +134,12 @@ fn authentication(carried: &mut Carried, config: &mut Map<String, Value>) {
     if token || identities {
         return;
     }
-    carried.taken.insert("auth.open".to_owned(), true.into());
+    carried.mapped.insert("auth.open".to_owned(), true.into());
     if disabled {
         // Nobody looked at them, and an open API beside them would contradict itcarried.
         for name in ["providers", "repoAllowlist", "disable"] {
             if says(find(config, &["oidc", name])) {
-                carried.left.push(format!("oidc.{name}"));
+                carried.unmapped.push(format!("oidc.{name}"));
             }
             remove(config, &["oidc", name]);
         }
@@ -150,8 +150,8 @@ fn authentication(carried: &mut Carried, config: &mut Map<String, Value>) {
 /// names of the keys.
 fn certificates(carried: &mut Carried, config: &mut Map<String, Value>) {
     if find(config, &["certManager", "enabled"]) == Some(&Value::Bool(true)) {
-        carried.taken.insert("certs.mode".to_owned(), "provided".into());
-        carried.taken.insert("certs.layout".to_owned(), "tls".into());
+        carried.mapped.insert("certs.mode".to_owned(), "provided".into());
+        carried.mapped.insert("certs.layout".to_owned(), "tls".into());
     }
     remove(config, &["certManager"]);
 }
@@ -164,7 +164,7 @@ fn places(carried: &mut Carried, chart: &Chart, is_valid: Accepts<'_>) {
     ] {
         let names = Value::Array(services(chart, component, service));
         if names != Value::Array(Vec::new()) && is_valid(value, &names) {
-            carried.taken.insert(value.to_owned(), names);
+            carried.mapped.insert(value.to_owned(), names);
         }
     }
 }
@@ -175,8 +175,8 @@ fn mirror(carried: &mut Carried, config: &mut Map<String, Value>, is_valid: Acce
     let Some(host) = host else { return };
     let (mirrors, http) = (serde_json::json!({"docker.io": [host]}), serde_json::json!([host]));
     if is_valid("registries.mirrors", &mirrors) && is_valid("registries.http", &http) {
-        carried.taken.insert("registries.mirrors".to_owned(), mirrors);
-        carried.taken.insert("registries.http".to_owned(), http);
+        carried.mapped.insert("registries.mirrors".to_owned(), mirrors);
+        carried.mapped.insert("registries.http".to_owned(), http);
         remove(config, &["mirror", "host"]);
     }
 }
@@ -188,7 +188,7 @@ fn domains(carried: &mut Carried, config: &mut Map<String, Value>, is_valid: Acc
     let Some(host) = host else { return };
     let all: Value = std::iter::once(Value::from(host)).chain(extra.cloned()).collect();
     if is_valid("gateway.domains", &all) {
-        carried.taken.insert("gateway.domains".to_owned(), all);
+        carried.mapped.insert("gateway.domains".to_owned(), all);
         remove(config, &["gateway", "host"]);
         remove(config, &["gateway", "extraDomains"]);
     }
@@ -332,15 +332,15 @@ mod tests {
                 "left": ["gateway.image.tag", "mirror.enabled", "oidc.providers", "s3.accessKey", "s3.bucket"],
             })
         );
-        assert_eq!(taken(json!(null)), json!({"auth.open": true}), "a chart as it is has an open API");
+        assert_eq!(mapped(json!(null)), json!({"auth.open": true}), "a chart as it is has an open API");
     }
 
     fn chart(config: Value) -> Chart {
         Chart { config, ..Chart::default() }
     }
 
-    fn taken(config: Value) -> Value {
-        serde_json::to_value(map(&chart(config), &|_, _| true).taken).unwrap()
+    fn mapped(config: Value) -> Value {
+        serde_json::to_value(map(&chart(config), &|_, _| true).mapped).unwrap()
     }
 
     #[test]
@@ -359,11 +359,11 @@ mod tests {
             // An admin token alone does not close the API to others.
             (json!({"oidc": {"adminTokenSecret": "admin"}}), true),
         ] {
-            assert_eq!(taken(config.clone()).get("auth.open").is_some(), open, "{config}");
+            assert_eq!(mapped(config.clone()).get("auth.open").is_some(), open, "{config}");
         }
         let disabled = json!({"oidc": {"providers": [{"type": "github"}], "disable": true}});
         let carried = map(&chart(disabled), &|_, _| true);
-        assert_eq!(carried.left, ["oidc.providers"]);
+        assert_eq!(carried.unmapped, ["oidc.providers"]);
         let release = HelmRelease { name: "farm".into(), namespace: "ops".into() };
         let told = ReleaseValues { release, values: carried, open: Some(OPEN) };
         assert!(told.to_string().contains("warning    the routing API stays open"), "{told}");
@@ -374,9 +374,12 @@ mod tests {
     fn certificates_of_cert_manager_keep_the_names_of_their_keys() {
         let config = json!({"auth": {"tokenSecret": "t"}, "certManager": {"enabled": true, "ca": {"create": true}}});
         let carried = map(&chart(config), &|_, _| true);
-        assert_eq!((&carried.taken["certs.mode"], &carried.taken["certs.layout"]), (&"provided".into(), &"tls".into()));
-        assert_eq!(carried.left, [""; 0]);
-        assert_eq!(taken(json!({"certManager": {"enabled": false}})).get("certs.layout"), None);
+        assert_eq!(
+            (&carried.mapped["certs.mode"], &carried.mapped["certs.layout"]),
+            (&"provided".into(), &"tls".into())
+        );
+        assert_eq!(carried.unmapped, [""; 0]);
+        assert_eq!(mapped(json!({"certManager": {"enabled": false}})).get("certs.layout"), None);
     }
 
     #[test]
@@ -393,22 +396,22 @@ mod tests {
             ],
             ..Chart::default()
         };
-        let taken = map(&chart, &|_, _| true).taken;
-        assert_eq!(taken["server.service.aliases"], json!(["farm-buildkit-operator-buildd"]));
-        assert_eq!(taken["gateway.service.aliases"], json!(["farm-buildkit-operator-gateway"]));
-        assert_eq!(taken["daemon.image"], "moby/buildkit:v0.31.1-rootless");
+        let mapped = map(&chart, &|_, _| true).mapped;
+        assert_eq!(mapped["server.service.aliases"], json!(["farm-buildkit-operator-buildd"]));
+        assert_eq!(mapped["gateway.service.aliases"], json!(["farm-buildkit-operator-gateway"]));
+        assert_eq!(mapped["daemon.image"], "moby/buildkit:v0.31.1-rootless");
         chart.defaults = json!({"buildkit": {"image": "moby/buildkit:v0.31.0"}});
-        assert_eq!(map(&chart, &|_, _| true).taken["daemon.image"], "moby/buildkit:v0.31.0");
+        assert_eq!(map(&chart, &|_, _| true).mapped["daemon.image"], "moby/buildkit:v0.31.0");
         chart.config = json!({"buildkit": {"image": "registry.example.com/buildkit:v1"}});
-        assert_eq!(map(&chart, &|_, _| true).taken["daemon.image"], "registry.example.com/buildkit:v1");
+        assert_eq!(map(&chart, &|_, _| true).mapped["daemon.image"], "registry.example.com/buildkit:v1");
         chart.objects = vec![service("buildkit-operator-buildd", "buildd")];
-        assert_eq!(map(&chart, &|_, _| true).taken.get("server.service.aliases"), None);
+        assert_eq!(map(&chart, &|_, _| true).mapped.get("server.service.aliases"), None);
     }
 
     #[test]
     fn rules_for_new_projects_are_taken_as_the_reference_has_them() {
         let rules = json!([{"repo": "github.com/acme/*", "tier": "hot"}]);
-        assert_eq!(taken(json!({"projectDefaults": rules}))["projects.defaults"], rules);
-        assert_eq!(taken(json!({"projectDefaults": {"rules": rules}}))["projects.defaults"], rules);
+        assert_eq!(mapped(json!({"projectDefaults": rules}))["projects.defaults"], rules);
+        assert_eq!(mapped(json!({"projectDefaults": {"rules": rules}}))["projects.defaults"], rules);
     }
 }

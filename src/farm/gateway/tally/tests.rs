@@ -12,18 +12,28 @@ fn evicted(place: &Place<'_>) -> Option<Full> {
     place.evicted().now_or_never()
 }
 
-fn admitted<'a>(tally: &'a Tally, from: &str, daemon: Option<&DaemonName>, limits: &Limits) -> Result<Place<'a>, Full> {
+fn admitted<'a>(
+    tally: &'a ConnectionLimits,
+    from: &str,
+    daemon: Option<&DaemonName>,
+    limits: &Limits,
+) -> Result<Place<'a>, Full> {
     let place = tally.enter(source(from), false, limits);
     place.admit(daemon, limits).map(|()| place)
 }
 
-fn proven<'a>(tally: &'a Tally, from: &str, daemon: Option<&DaemonName>, limits: &Limits) -> Result<Place<'a>, Full> {
+fn proven<'a>(
+    tally: &'a ConnectionLimits,
+    from: &str,
+    daemon: Option<&DaemonName>,
+    limits: &Limits,
+) -> Result<Place<'a>, Full> {
     admitted(tally, from, daemon, limits).inspect(Place::prove)
 }
 
 #[test]
 fn connections_are_counted_in_all_by_source_and_by_daemon() {
-    let tally = Tally::default();
+    let tally = ConnectionLimits::default();
     let limits = Limits { connections: 4, per_source: 2, per_daemon: 3, ..NONE };
     let (a, b) = ("buildkitd-a".parse().unwrap(), "buildkitd-b".parse().unwrap());
     let admit = |from: &str, daemon| proven(&tally, from, daemon, &limits);
@@ -44,7 +54,7 @@ fn connections_are_counted_in_all_by_source_and_by_daemon() {
 
 #[test]
 fn zero_is_no_limit_and_a_limit_may_fall_below_what_is_there() {
-    let tally = Tally::default();
+    let tally = ConnectionLimits::default();
     let all: Vec<_> = (0..100).map(|_| proven(&tally, "::1", None, &NONE).unwrap()).collect();
     let fewer = Limits { connections: 10, ..NONE };
     assert_eq!(admitted(&tally, "::1", None, &fewer).unwrap_err(), Full::Connections);
@@ -54,7 +64,7 @@ fn zero_is_no_limit_and_a_limit_may_fall_below_what_is_there() {
 
 #[test]
 fn whoever_has_not_finished_its_handshake_makes_way_for_its_own_source() {
-    let (tally, limits) = (Tally::default(), Limits { per_source: 4, ..NONE });
+    let (tally, limits) = (ConnectionLimits::default(), Limits { per_source: 4, ..NONE });
     let proven = proven(&tally, "192.0.2.1", None, &limits).unwrap();
     let mut crowd: Vec<_> = (0..3).map(|_| admitted(&tally, "192.0.2.1", None, &limits).unwrap()).collect();
     crowd.push(admitted(&tally, "192.0.2.1", None, &limits).unwrap());
@@ -69,7 +79,7 @@ fn whoever_has_not_finished_its_handshake_makes_way_for_its_own_source() {
 
 #[test]
 fn many_sources_with_unfinished_handshakes_keep_out_no_other() {
-    let (tally, limits) = (Tally::default(), Limits { connections: 8, per_source: 4, ..NONE });
+    let (tally, limits) = (ConnectionLimits::default(), Limits { connections: 8, per_source: 4, ..NONE });
     let crowds = ["192.0.2.1", "192.0.2.2"];
     let crowd: Vec<_> =
         crowds.iter().flat_map(|from| [from; 4]).map(|from| admitted(&tally, from, None, &limits).unwrap()).collect();
@@ -85,7 +95,7 @@ fn many_sources_with_unfinished_handshakes_keep_out_no_other() {
 #[test]
 fn a_limit_of_one_daemon_is_not_used_up_by_unfinished_handshakes() {
     let (tally, limits, daemon) =
-        (Tally::default(), Limits { per_daemon: 2, ..NONE }, "buildkitd-a".parse::<DaemonName>().unwrap());
+        (ConnectionLimits::default(), Limits { per_daemon: 2, ..NONE }, "buildkitd-a".parse::<DaemonName>().unwrap());
     let first = admitted(&tally, "192.0.2.1", Some(&daemon), &limits).unwrap();
     let second = admitted(&tally, "192.0.2.1", Some(&daemon), &limits).unwrap();
     let third = proven(&tally, "192.0.2.2", Some(&daemon), &limits).unwrap();
@@ -97,7 +107,7 @@ fn a_limit_of_one_daemon_is_not_used_up_by_unfinished_handshakes() {
 
 #[test]
 fn so_many_wait_and_no_more_and_no_source_takes_all_their_places() {
-    let (tally, limits) = (Tally::default(), Limits { held: 2, ..NONE });
+    let (tally, limits) = (ConnectionLimits::default(), Limits { held: 2, ..NONE });
     let places: Vec<_> = [1, 1, 1, 2, 3]
         .map(|last| admitted(&tally, &format!("192.0.2.{last}"), None, &limits).unwrap())
         .into_iter()
@@ -114,7 +124,7 @@ fn so_many_wait_and_no_more_and_no_source_takes_all_their_places() {
 
 #[test]
 fn a_full_lobby_gives_the_longest_silent_ones_seat_away() {
-    let (tally, limits) = (Tally::default(), Limits { unidentified: 2, ..NONE });
+    let (tally, limits) = (ConnectionLimits::default(), Limits { unidentified: 2, ..NONE });
     let enter = |last: u8| tally.enter(source(&format!("192.0.2.{last}")), false, &limits);
     let (first, second) = (enter(1), enter(2));
     assert_eq!(evicted(&first), None);
@@ -128,7 +138,7 @@ fn a_full_lobby_gives_the_longest_silent_ones_seat_away() {
 
 #[test]
 fn one_source_has_a_quarter_of_the_seats_unless_it_is_a_load_balancer() {
-    let (tally, limits) = (Tally::default(), Limits { unidentified: 8, ..NONE });
+    let (tally, limits) = (ConnectionLimits::default(), Limits { unidentified: 8, ..NONE });
     let other = tally.enter(source("192.0.2.9"), false, &limits);
     let crowd: Vec<_> = (0..20).map(|_| tally.enter(source("192.0.2.1"), false, &limits)).collect();
     assert_eq!(crowd.iter().filter(|place| evicted(place).is_none()).count(), 2);
@@ -142,7 +152,7 @@ fn one_source_has_a_quarter_of_the_seats_unless_it_is_a_load_balancer() {
 
 #[test]
 fn the_largest_hello_makes_way_when_all_together_are_too_large() {
-    let (tally, limits) = (Tally::default(), Limits { hello_bytes: 10_000, ..NONE });
+    let (tally, limits) = (ConnectionLimits::default(), Limits { hello_bytes: 10_000, ..NONE });
     let places: Vec<_> = (0..4).map(|_| tally.enter(source("192.0.2.1"), false, &limits)).collect();
     for (place, bytes) in places.iter().zip([2000, 4000, 3000, 2000]) {
         place.takes(bytes, &limits);
@@ -160,7 +170,7 @@ fn the_largest_hello_makes_way_when_all_together_are_too_large() {
 
 #[test]
 fn when_files_run_out_some_of_the_silent_ones_make_way() {
-    let tally = Tally::default();
+    let tally = ConnectionLimits::default();
     let silent: Vec<_> = (0..16).map(|_| tally.enter(source("192.0.2.1"), false, &NONE)).collect();
     let served = proven(&tally, "192.0.2.1", None, &NONE).unwrap();
     tally.make_room();

@@ -1,4 +1,4 @@
-//! Which projects have a keeper: those that have something to do.
+//! Which projects have a supervisor: those that have something to do.
 #![expect(clippy::disallowed_methods, reason = "shell: decisions are dated here")]
 
 use std::collections::{HashMap, HashSet};
@@ -10,23 +10,23 @@ use jiff::Timestamp;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio_util::task::TaskTracker;
 
-use super::Keeper;
+use super::Supervisor;
 use crate::host::process::Process;
-use crate::host::shared::{Announced, Core};
+use crate::host::shared::{Announced, HostState};
 
-/// All keepers.
+/// All supervisors.
 #[derive(Debug)]
-pub struct Keepers {
-    core: Arc<Core>,
+pub struct Supervisors {
+    core: Arc<HostState>,
     kept: Mutex<HashSet<String>>,
-    /// Daemons of an earlier run, until their keeper takes them over.
+    /// Daemons of an earlier run, until their supervisor takes them over.
     found: Mutex<HashMap<String, Process>>,
     tasks: TaskTracker,
 }
 
-impl Keepers {
+impl Supervisors {
     /// With the daemons of an earlier run.
-    pub fn new(core: Arc<Core>, found: HashMap<String, Process>) -> Arc<Self> {
+    pub fn new(core: Arc<HostState>, found: HashMap<String, Process>) -> Arc<Self> {
         Arc::new(Self { core, kept: Mutex::default(), found: Mutex::new(found), tasks: TaskTracker::new() })
     }
 
@@ -46,7 +46,7 @@ impl Keepers {
         self.tasks.wait().await;
     }
 
-    /// Starts a keeper where one is needed.
+    /// Starts a supervisor where one is needed.
     fn poke(self: &Arc<Self>, key: &str) {
         let Ok(key) = key.parse::<ProjectKey>() else { return };
         let mut kept = self.kept();
@@ -55,8 +55,8 @@ impl Keepers {
         }
         kept.insert(key.to_string());
         let found = self.found.lock().unwrap_or_else(PoisonError::into_inner).remove(key.as_str());
-        let keeper = Keeper::new(self.core.clone(), key);
-        self.tasks.spawn(keeper.keep(self.clone(), found));
+        let supervisor = Supervisor::new(self.core.clone(), key);
+        self.tasks.spawn(supervisor.keep(self.clone(), found));
     }
 
     /// Whether a project has more than its record. One whose record has gone still has files.
@@ -75,7 +75,7 @@ impl Keepers {
             || (wanted && !self.core.draining.is_cancelled())
     }
 
-    /// Ends a keeper, unless something has come up.
+    /// Ends a supervisor, unless something has come up.
     pub(super) fn retire(&self, key: &ProjectKey) -> bool {
         let mut kept = self.kept();
         let needed = self.needed(key) && !self.core.draining.is_cancelled();

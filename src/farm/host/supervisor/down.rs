@@ -4,15 +4,15 @@
 
 use std::time::Duration;
 
-use bko_farm_core::activity::{Activity, Answers, Busy, PollHistory, QUIET, quiet, unused};
+use bko_farm_core::activity::{ActiveReason, Activity, Answers, PollHistory, QUIET, judge, unused};
 use bko_farm_core::provisioner::project::CacheRoom;
 use bko_farm_core::status_ops::{Closing, Operation, Outcome};
 use bko_farm_core::{api, lifecycle};
 use jiff::Timestamp;
 
-use super::{Keeper, Next};
+use super::{Next, Supervisor};
 use crate::host::record::StoredProject;
-use crate::host::shared::{Announced, Core, instant};
+use crate::host::shared::{Announced, HostState, instant};
 use crate::host::writer::{Change, WriteError};
 use crate::host::{activity, log};
 
@@ -40,11 +40,11 @@ const USAGE: Duration = Duration::from_secs(5);
 /// The result of polling a daemon for activity.
 enum StopPoll {
     Quiet,
-    Busy(Busy),
+    Busy(ActiveReason),
     Wanted,
 }
 
-impl Keeper {
+impl Supervisor {
     /// Takes the daemon to zero, unless it is wanted after all, or something
     /// runs there that nobody registered.
     pub(super) async fn take_down(&mut self, record: &StoredProject, closing: Closing) -> Result<Next, WriteError> {
@@ -52,7 +52,7 @@ impl Keeper {
         self.note_builds().await?;
         // A forced roll ignores running builds.
         let forced = matches!(closing, Closing::Force(_));
-        if !forced && let Activity::Busy(why) = self.look() {
+        if !forced && let Activity::Active(why) = self.look() {
             if record.project.status_or_default().gate.closed {
                 self.reopen(record).await?;
             }
@@ -94,7 +94,7 @@ impl Keeper {
                 let again = self.expire_unused(record, Timestamp::now(), Some(age)).await?;
                 return Ok(Next::Wait(Some(again.map_or(LOOK_AGAIN, |again| again.min(LOOK_AGAIN)))));
             }
-            if let Activity::Busy(why) = self.look() {
+            if let Activity::Active(why) = self.look() {
                 return Ok(self.deferred(&why, DRAINING));
             }
         }
@@ -113,7 +113,7 @@ impl Keeper {
     }
 
     /// How long the daemon may take to end.
-    pub(super) fn patience(&self) -> Duration {
+    pub(super) fn stop_timeout(&self) -> Duration {
         let cut = self.core.cutting.is_cancelled() || self.core.is_cut(self.key.as_str());
         if cut { GRACE } else { STOP_TIMEOUT }
     }
@@ -121,7 +121,7 @@ impl Keeper {
     async fn stop(&mut self, record: &StoredProject) -> Result<(), WriteError> {
         self.publish(record, None, Announced::Away);
         if let Some(mut running) = self.running.take() {
-            running.process.stop(self.patience()).await;
+            running.process.stop(self.stop_timeout()).await;
             self.core.clear(self.key.as_str()).await;
         }
         self.core.uncut(self.key.as_str());
@@ -140,14 +140,14 @@ impl Keeper {
 
     /// Lets routes be answered again.
     pub(super) async fn open_gate(&self) -> Result<(), WriteError> {
-        // Nobody but this keeper closes it.
+        // Nobody but this supervisor closes it.
         let record = self.core.index.get(self.key.as_str()).ok_or(WriteError::Gone)?;
         let epoch = record.project.status_or_default().gate.epoch;
         let open = Change::Apply(Operation::OpenGate { epoch });
         self.core.writer.submit(self.key.as_str(), open).await.map(drop)
     }
 
-    fn deferred(&mut self, why: &Busy, again: Duration) -> Next {
+    fn deferred(&mut self, why: &ActiveReason, again: Duration) -> Next {
         let kind = std::mem::discriminant(why);
         if self.told.replace(kind) != Some(kind) {
             tracing::info!(project.key = self.key.as_str(), reason = %why, "not scaled to zero");
@@ -164,7 +164,7 @@ impl Keeper {
     fn look(&mut self) -> Activity {
         let now = self.core.now();
         let observed = PollHistory::after(self.observed.as_ref(), self.answers(), now);
-        let verdict = quiet(&observed, self.core.settings.max_build, now);
+        let verdict = judge(&observed, self.core.settings.max_build, now);
         self.observed = Some(observed);
         verdict
     }
@@ -181,9 +181,9 @@ impl Keeper {
         loop {
             let asked = observation.borrow_and_update().asked;
             match self.look() {
-                Activity::Busy(why) => return StopPoll::Busy(why),
-                Activity::Quiet if asked >= began + QUIET => return StopPoll::Quiet,
-                Activity::Quiet => {}
+                Activity::Active(why) => return StopPoll::Busy(why),
+                Activity::Idle if asked >= began + QUIET => return StopPoll::Quiet,
+                Activity::Idle => {}
             }
             tokio::select! {
                 biased;
@@ -277,12 +277,12 @@ impl Keeper {
 }
 
 /// When to recheck a daemon that is busy for this reason.
-fn again(why: &Busy) -> Duration {
-    if *why == Busy::JustBuilt { QUIET } else { LOOK_AGAIN }
+fn again(why: &ActiveReason) -> Duration {
+    if *why == ActiveReason::JustBuilt { QUIET } else { LOOK_AGAIN }
 }
 
 /// Returns when the daemon is wanted, or its record has gone.
-async fn until_wanted(core: &Core, key: &str, closing: Closing) {
+async fn until_wanted(core: &HostState, key: &str, closing: Closing) {
     let notify = core.index.listen(key);
     loop {
         let mut changed = std::pin::pin!(notify.notified());

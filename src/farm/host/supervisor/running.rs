@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::companion::daemon::Daemon;
 use crate::companion::observer::Observer;
 use crate::host::process::Process;
-use crate::host::shared::{Core, instant};
+use crate::host::shared::{HostState, instant};
 
 /// A running daemon. Dropping this value does not stop it.
 #[derive(Debug)]
@@ -38,7 +38,7 @@ pub(super) struct Running {
 
 impl Running {
     pub(super) fn new(
-        core: &Core,
+        core: &HostState,
         process: Process,
         daemon: Daemon,
         fingerprint: String,

@@ -11,7 +11,7 @@ use bko_farm_core::health::{DaemonFault, DaemonState};
 use tokio::time::{sleep, timeout};
 
 use super::running::Running;
-use super::{Keeper, Next};
+use super::{Next, Supervisor};
 use crate::companion::daemon::Daemon;
 use crate::host::certificates::replace;
 use crate::host::configuration::Configuration;
@@ -40,7 +40,7 @@ const CANNOT_START: Duration = Duration::from_secs(10);
 /// The first and the longest pause after a failed start.
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
-impl Keeper {
+impl Supervisor {
     pub(super) async fn start(&mut self, record: &StoredProject) -> Result<Next, WriteError> {
         if let Some(left) = self.not_before.map(|at| at.saturating_duration_since(instant())).filter(|l| !l.is_zero()) {
             return Ok(Next::Wait(Some(left)));
@@ -73,8 +73,12 @@ impl Keeper {
         self.not_before = Some(instant() + pause);
         let why = explained(why, self.core.common.port);
         tracing::error!(project.key = self.key.as_str(), error = why, "the daemon did not start");
-        self.state =
-            DaemonState::Failed(DaemonFault { reason: "DaemonNotStarted", message: why, patience: None, heard: None });
+        self.state = DaemonState::Failed(DaemonFault {
+            reason: "DaemonNotStarted",
+            message: why,
+            tolerate_for: None,
+            heard: None,
+        });
         self.publish(record, Some(self.live()), Announced::Away);
         self.report(1, false).await?;
         Ok(Next::Wait(Some(pause)))

@@ -28,20 +28,20 @@ use crate::gateway::directory::{API, Backend, Directory};
 use crate::gateway::rules::Rules;
 use crate::gateway::streams::Streams;
 use crate::gateway::wake::{Ask, WakeOutcome, Waker};
-use crate::gateway::{self, Links};
+use crate::gateway::{self, Deps};
 use crate::host::args::UpArgs;
 use crate::host::control::{self, Control, Info};
 use crate::host::farm::{Farm, Terms};
 use crate::host::process::Process;
-use crate::host::shared::Core;
-use crate::host::supervisor::Keepers;
+use crate::host::shared::HostState;
+use crate::host::supervisor::Supervisors;
 use crate::host::writer::{Change, WriteError};
 use crate::host::{budget, clock, disk, storage};
 use crate::route::{self, Router};
 
 pub(super) async fn serve(
     args: &UpArgs,
-    core: Arc<Core>,
+    core: Arc<HostState>,
     prepared: PreparedHost,
     found: HashMap<String, Process>,
     changes: UnboundedReceiver<String>,
@@ -62,7 +62,7 @@ pub(super) async fn serve(
         snapshot_every: args.daemons.snapshot_every_seconds,
     };
     let farm = Arc::new(Farm::new(core.clone(), terms));
-    let keepers = tokio::spawn(Keepers::new(core.clone(), found).run(changes));
+    let supervisors = tokio::spawn(Supervisors::new(core.clone(), found).run(changes));
 
     tasks.spawn(clock::watch(core.clone()));
     tasks.spawn(sweep(core.clone()));
@@ -104,7 +104,7 @@ pub(super) async fn serve(
         }
         cutting.cancel();
     });
-    let kept = keepers.await;
+    let kept = supervisors.await;
     // The disk is watched until here, because builds go on during shutdown.
     disk_watch.abort();
     closing.cancel();
@@ -116,7 +116,7 @@ pub(super) async fn serve(
 }
 
 /// Tries again, until the farm ends, to remove what could not be removed.
-async fn sweep(core: Arc<Core>) {
+async fn sweep(core: Arc<HostState>) {
     while core.draining.run_until_cancelled(tokio::time::sleep(storage::AGAIN)).await.is_some() {
         core.storage.again().await;
     }
@@ -124,7 +124,7 @@ async fn sweep(core: Arc<Core>) {
 
 /// Serves the routing API as `api.<domain>`, through the gateway.
 async fn api_over_tls(
-    core: &Arc<Core>,
+    core: &Arc<HostState>,
     router: &Router,
     bounds: Bounds,
     tasks: &TaskTracker,
@@ -145,7 +145,7 @@ async fn api_over_tls(
 
 fn serve_gateway(
     args: &UpArgs,
-    core: &Arc<Core>,
+    core: &Arc<HostState>,
     listener: TcpListener,
     registry: &mut Registry,
     tasks: &TaskTracker,
@@ -162,12 +162,12 @@ fn serve_gateway(
     let (directory, streams): (Arc<Directory>, Arc<Streams>) = (core.directory.clone(), core.streams.clone());
     let metrics = Arc::new(gateway::metrics::Metrics::register(registry));
     let waker = Arc::new(Waker::new(Some(ask(core.clone())), args.wakes_per_source));
-    tasks.spawn(gateway::run(listener, config, Links { directory, streams, metrics, waker }, closing.clone()));
+    tasks.spawn(gateway::run(listener, config, Deps { directory, streams, metrics, waker }, closing.clone()));
     Ok(())
 }
 
 /// Wakes are decided here.
-fn ask(core: Arc<Core>) -> Ask {
+fn ask(core: Arc<HostState>) -> Ask {
     Arc::new(move |daemon| {
         let core = core.clone();
         async move {
@@ -186,14 +186,14 @@ fn ask(core: Arc<Core>) -> Ask {
 }
 
 /// Whether to refuse a wake: the client's build was just cut, or it is a fork and forks are not allowed.
-fn refused(core: &Core, key: &str) -> bool {
+fn refused(core: &HostState, key: &str) -> bool {
     let Some(record) = core.index.get(key) else { return false };
     let wanted = lifecycle::want(&record.project, &core.settings, Timestamp::now()) != Want::Zero;
     (core.was_cut(key) && !wanted) || (lifecycle::is_fork(&record.project) && !core.takes_forks())
 }
 
 /// Logs what the shutdown waits for, and how to skip the wait.
-fn tell_what_is_waited_for(core: &Core, info: &Info) {
+fn tell_what_is_waited_for(core: &HostState, info: &Info) {
     for record in core.index.all() {
         let (key, status) = (&record.project.spec.key, record.project.status_or_default());
         let entries = lifecycle::live_entries(&status, core.settings.max_build, Timestamp::now());

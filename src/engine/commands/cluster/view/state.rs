@@ -173,9 +173,9 @@ impl View {
         // Leave room for the lines that scroll above.
         let room = usize::from(size.rows).saturating_sub(3).max(3);
         let mut surplus = (1 + whole.iter().map(|(_, own)| own.len()).sum::<usize>()).saturating_sub(room);
-        for (is_settled, mut own) in whole {
+        for (is_noop_apply, mut own) in whole {
             // Finished and pending parts shrink to one line each.
-            if surplus > 0 && is_settled && own.len() > 1 {
+            if surplus > 0 && is_noop_apply && own.len() > 1 {
                 surplus = surplus.saturating_sub(own.len() - 1);
                 own.truncate(1);
             }

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use bko_core::names::CONTROLLER_MANAGER;
-use bko_testkit::play::Play;
+use bko_testkit::fake_kubelet::FakeKubelet;
 use bko_testkit::server::{KEY, REPO, Server};
 use bko_testkit::{Cluster, executable, process};
 use futures::StreamExt;
@@ -38,7 +38,7 @@ async fn measure(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     ] {
         role_row(&cluster, &namespaces.builds, &namespaces.operator, role, flags).await?;
     }
-    let _play = Play::start(cluster.client(), &namespaces.builds, Duration::ZERO);
+    let _play = FakeKubelet::start(cluster.client(), &namespaces.builds, Duration::ZERO);
     let flags = ["--namespace", &namespaces.builds, "--pod-namespace", &namespaces.operator, "--api-rate-limit=0"];
     let server = Server::start(&cluster, &flags).await?;
     server.complete(&server.route(REPO).await?).await?;

@@ -12,7 +12,7 @@ use crate::audit::Audit;
 use crate::control_plane::{self, ControlPlane};
 use crate::namespaces::Namespaces;
 use crate::tools::Tools;
-use crate::{Tier, play};
+use crate::{Tier, fake_kubelet};
 
 /// Of a user that may do everything.
 pub const KUBECONFIG: &str = "/run/bko/admin.kubeconfig";
@@ -22,7 +22,7 @@ pub const KUBECONFIG: &str = "/run/bko/admin.kubeconfig";
 const CONTROLLERS: &str = "*,-node-ipam-controller,-node-lifecycle-controller,-cloud-node-lifecycle-controller";
 
 /// A Kubernetes that answers. By itself it has no node: pods are created but
-/// run nowhere, and [`play`](super::play) plays the kubelet.
+/// run nowhere, and [`fake_kubelet`](super::fake_kubelet) plays the kubelet.
 pub struct Cluster {
     client: Client,
     control_plane: ControlPlane,
@@ -35,7 +35,7 @@ impl Tier for Cluster {
 
     async fn start(tools: Arc<Tools>) -> anyhow::Result<Self> {
         let cluster = Self::with_controllers(tools, CONTROLLERS).await?;
-        play::create_node(cluster.client()).await?;
+        fake_kubelet::create_node(cluster.client()).await?;
         Ok(cluster)
     }
 }

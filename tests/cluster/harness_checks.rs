@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use bko_testkit::play::Play;
+use bko_testkit::fake_kubelet::FakeKubelet;
 use bko_testkit::{Cluster, control_plane, process};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -44,7 +44,7 @@ pub(crate) async fn api_answers(cluster: Arc<Cluster>) -> anyhow::Result<()> {
 pub(crate) async fn played_pod_becomes_an_endpoint(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let (client, namespaces) = (cluster.client(), cluster.namespaces("endpoint"));
     namespaces.create(&client).await?;
-    let play = Play::start(client.clone(), &namespaces.builds, Duration::ZERO);
+    let play = FakeKubelet::start(client.clone(), &namespaces.builds, Duration::ZERO);
     let set = object::<StatefulSet>(json!({
         "metadata": {"name": "db"},
         "spec": {
@@ -101,7 +101,7 @@ pub(crate) async fn play_waits_for_its_switch_and_delay(cluster: Arc<Cluster>) -
     namespaces.create(&client).await?;
     let pods: Api<Pod> = Api::namespaced(client.clone(), &namespaces.builds);
     let delay = Duration::from_millis(300);
-    let play = Play::start(client.clone(), &namespaces.builds, delay);
+    let play = FakeKubelet::start(client.clone(), &namespaces.builds, delay);
     let created = Instant::now();
     pods.create(&PostParams::default(), &object(sleeper("slow"))?).await?;
     let ready = play.wait_ready("slow", SOON).await?;

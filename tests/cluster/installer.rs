@@ -3,6 +3,7 @@
 
 mod access;
 mod adoption;
+mod api_faults;
 mod bundled;
 mod certificates;
 mod changes;
@@ -15,9 +16,8 @@ mod reference;
 mod refusals;
 mod removal;
 mod runs;
-mod settled;
 mod terminal;
-mod weather;
+mod unchanged;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -27,8 +27,8 @@ use std::time::Duration;
 
 use anyhow::Context;
 use bko_testkit::audit::Write;
+use bko_testkit::fake_kubelet::FakeKubelet;
 use bko_testkit::namespaces::Namespaces;
-use bko_testkit::play::Play;
 use bko_testkit::{Cluster, executable};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
@@ -41,6 +41,7 @@ use tokio::process::{Child, Command};
 
 pub(crate) use access::*;
 pub(crate) use adoption::*;
+pub(crate) use api_faults::*;
 use bundled::Bundled;
 pub(crate) use certificates::*;
 pub(crate) use changes::*;
@@ -52,9 +53,8 @@ pub(crate) use preflight::*;
 pub(crate) use refusals::*;
 pub(crate) use removal::*;
 pub(crate) use runs::*;
-pub(crate) use settled::*;
 pub(crate) use terminal::*;
-pub(crate) use weather::*;
+pub(crate) use unchanged::*;
 
 const IMAGE: &str = "registry.example/bko-install:test";
 const AGENT: &str = concat!("bko-install/", env!("CARGO_PKG_VERSION"));
@@ -73,13 +73,13 @@ struct Farm {
     cluster: Arc<Cluster>,
     names: Namespaces,
     since: Timestamp,
-    play: Play,
+    play: FakeKubelet,
 }
 
 impl Farm {
     fn new(cluster: Arc<Cluster>, prefix: &str) -> Self {
         let names = cluster.namespaces(prefix);
-        let play = Play::start(cluster.client(), &names.operator, Duration::ZERO);
+        let play = FakeKubelet::start(cluster.client(), &names.operator, Duration::ZERO);
         Self { cluster, names, since: Timestamp::now(), play }
     }
 

@@ -8,7 +8,7 @@ use anyhow::{Context, ensure};
 use bko_core::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::{BuildProject, Phase};
 use bko_testkit::Cluster;
-use bko_testkit::play::NODE;
+use bko_testkit::fake_kubelet::NODE;
 use bko_testkit::server::{self, KEY, REPO, Server};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;

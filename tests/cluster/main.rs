@@ -7,13 +7,13 @@ mod adopted;
 mod conformance;
 mod evidence;
 mod harness_checks;
-mod honesty;
 mod identities;
 mod installer;
 mod lifecycle;
+mod model_conformance;
 mod projects;
 mod routes;
-mod truth;
+mod unregistered_builds;
 mod view;
 mod wake;
 mod wire;
@@ -130,7 +130,7 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(routes::a_follower_takes_over),
         test!(routes::the_controller_owns_what_it_makes),
         test!(routes::an_outage_of_the_api_server_is_waited_out_or_said).serial(),
-        test!(honesty::the_model_answers_as_the_api_server_does).limit(Duration::from_secs(600)),
+        test!(model_conformance::the_model_answers_as_the_api_server_does).limit(Duration::from_secs(600)),
         test!(projects::fields_without_effect_are_named_by_a_condition),
         test!(projects::an_architecture_without_a_companion_is_refused),
         test!(projects::a_cache_stays_where_its_daemon_was_made),
@@ -151,11 +151,11 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(lifecycle::a_broken_daemon_on_an_old_template_is_rolled_at_once),
         test!(lifecycle::the_steps_of_a_daemons_life_are_told_once),
         test!(lifecycle::an_oom_kill_is_told_and_no_wedge),
-        test!(truth::a_build_that_nobody_registered_keeps_its_daemon).limit(Duration::from_secs(90)),
-        test!(truth::who_does_not_answer_keeps_the_daemon).limit(Duration::from_secs(120)),
-        test!(truth::a_route_ends_the_asking_at_once),
-        test!(truth::nobody_is_let_in_while_the_gate_is_closed),
-        test!(truth::an_entry_that_nobody_uses_expires_early),
+        test!(unregistered_builds::a_build_that_nobody_registered_keeps_its_daemon).limit(Duration::from_secs(90)),
+        test!(unregistered_builds::who_does_not_answer_keeps_the_daemon).limit(Duration::from_secs(120)),
+        test!(unregistered_builds::a_route_ends_the_asking_at_once),
+        test!(unregistered_builds::nobody_is_let_in_while_the_gate_is_closed),
+        test!(unregistered_builds::an_entry_that_nobody_uses_expires_early),
         test!(wake::a_dial_wakes_what_was_routed_lately),
         test!(wake::a_dial_ends_a_scale_down_at_once),
         test!(identities::two_pull_requests_of_one_repository_get_two_daemons).limit(Duration::from_secs(150)),

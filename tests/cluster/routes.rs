@@ -8,8 +8,8 @@ use anyhow::{Context, ensure};
 use bko_core::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::{BuildProject, Phase};
 use bko_farm_core::provisioner::BuildId;
+use bko_testkit::fake_kubelet::FakeKubelet;
 use bko_testkit::fault_proxy::{At, FaultProxy};
-use bko_testkit::play::Play;
 use bko_testkit::server::{self, KEY, REPO, Server};
 use bko_testkit::{Cluster, control_plane};
 use futures::future::try_join_all;
@@ -30,7 +30,7 @@ pub(crate) const SOON: Duration = Duration::from_millis(200);
 pub(crate) struct Farm {
     pub(crate) namespace: String,
     pub(crate) operator: String,
-    pub(crate) play: Play,
+    pub(crate) play: FakeKubelet,
 }
 
 /// Namespaces of the test's own, the type defined, pods played.
@@ -38,7 +38,7 @@ pub(crate) async fn farm(cluster: &Cluster, prefix: &str) -> anyhow::Result<Farm
     server::define(cluster).await?;
     let namespaces = cluster.namespaces(prefix);
     namespaces.create(&cluster.client()).await?;
-    let play = Play::start(cluster.client(), &namespaces.builds, Duration::from_millis(100));
+    let play = FakeKubelet::start(cluster.client(), &namespaces.builds, Duration::from_millis(100));
     Ok(Farm { namespace: namespaces.builds, operator: namespaces.operator, play })
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use bko_farm_core::api::{BuildProject, Phase};
 use bko_testkit::differences::DIFFERENCES;
-use bko_testkit::play::Play;
+use bko_testkit::fake_kubelet::FakeKubelet;
 use bko_testkit::replay::{self, GROUPS, Subject};
 use bko_testkit::server::{self, Server};
 use bko_testkit::{Cluster, issuer};
@@ -21,7 +21,7 @@ const NAMESPACE: &str = "buildkit-builds";
 
 struct Recorded<'a> {
     cluster: &'a Cluster,
-    play: &'a Play,
+    play: &'a FakeKubelet,
     address: SocketAddr,
     issuer: Option<issuer::Recorded>,
 }
@@ -55,7 +55,7 @@ pub(crate) async fn every_recorded_exchange_comes_out_the_same(cluster: Arc<Clus
     let metadata = ObjectMeta { name: Some(NAMESPACE.into()), ..ObjectMeta::default() };
     let namespace = Namespace { metadata, ..Namespace::default() };
     Api::<Namespace>::all(cluster.client()).create(&PostParams::default(), &namespace).await?;
-    let play = Play::start(cluster.client(), NAMESPACE, Duration::ZERO);
+    let play = FakeKubelet::start(cluster.client(), NAMESPACE, Duration::ZERO);
     let mut differed = Vec::new();
     for name in GROUPS {
         play.switch_off();

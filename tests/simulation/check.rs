@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::builds::SLACK_MS;
 use crate::cluster::is_shut;
-use crate::world::{CLUSTER, State, held};
+use crate::context::{CLUSTER, State, held};
 
 /// Annotation under which the gate's epoch stands on a StatefulSet.
 const GATE_EPOCH: &str = "/metadata/annotations/buildkit-operator.socialgouv.github.io~1gate-epoch";

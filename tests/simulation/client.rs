@@ -13,8 +13,8 @@ use tokio::time::{sleep, timeout};
 use tower::ServiceExt;
 
 use crate::check;
+use crate::context::World;
 use crate::replica::Replica;
-use crate::world::World;
 
 /// The servers that run at present.
 pub(crate) type Servers = Arc<Mutex<Vec<Arc<Replica>>>>;

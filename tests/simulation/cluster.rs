@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::check;
-use crate::world::{CLUSTER, World};
+use crate::context::{CLUSTER, World};
 
 /// Runs all of them.
 pub(crate) async fn run(world: Arc<World>) {

@@ -11,11 +11,11 @@ mod builds;
 mod check;
 mod client;
 mod cluster;
+mod context;
 mod network;
 mod replica;
+mod scenario;
 mod seeds;
-mod story;
-mod world;
 
 /// The code under test. `mutants.rs` has a breakable copy in its place.
 mod product {
@@ -47,10 +47,10 @@ fn invariants_hold() -> Result<(), Failed> {
         return Err(format!("seed {seed}: {violation}\n\nto read it: make simulation SEED={seed}").into());
     }
     println!("\n{count} seeds in {:.0} s, with", begin.elapsed().as_secs_f64());
-    for what in world::STATES {
+    for what in context::STATES {
         println!("{:>9}  {what}", played.reached.get(what).copied().unwrap_or(0));
     }
-    match world::STATES.iter().find(|what| !played.reached.contains_key(*what)) {
+    match context::STATES.iter().find(|what| !played.reached.contains_key(*what)) {
         None => Ok(()),
         Some(never) => Err(format!("never reached: {never}").into()),
     }
@@ -58,7 +58,7 @@ fn invariants_hold() -> Result<(), Failed> {
 
 fn histories_repeat() -> Result<(), Failed> {
     for seed in 0..100 {
-        let [first, second] = [(); 2].map(|()| story::play(seed, false).digest);
+        let [first, second] = [(); 2].map(|()| scenario::play(seed, false).digest);
         if first != second {
             return Err(format!("seed {seed} tells two histories").into());
         }

@@ -12,11 +12,11 @@ mod builds;
 mod check;
 mod client;
 mod cluster;
+mod context;
 mod network;
 mod replica;
+mod scenario;
 mod seeds;
-mod story;
-mod world;
 
 /// The copy.
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "generated; its original is checked")]

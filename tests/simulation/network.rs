@@ -15,7 +15,7 @@ use http_body_util::BodyExt;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 
-use crate::world::World;
+use crate::context::World;
 
 /// The machine that a replica runs on.
 #[derive(Debug)]

@@ -19,8 +19,8 @@ use prometheus_client::registry::Registry;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::context::World;
 use crate::network::{Condition, Link, Node};
-use crate::world::World;
 
 /// Idle time after which a daemon goes to zero.
 pub(crate) const IDLE: Duration = Duration::from_secs(30);

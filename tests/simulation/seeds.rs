@@ -37,7 +37,7 @@ pub(crate) fn play(count: u64) -> Played {
                     if seed >= count {
                         return;
                     }
-                    let outcome = story::play(seed, false);
+                    let outcome = scenario::play(seed, false);
                     let mut played = played.lock().unwrap();
                     for (what, times) in outcome.reached {
                         *played.reached.entry(what).or_default() += times;
@@ -56,7 +56,7 @@ pub(crate) fn play(count: u64) -> Played {
 /// Plays one seed, and prints what happens.
 pub(crate) fn replay(seed: u64) -> ExitCode {
     tracing_subscriber::fmt().without_time().with_ansi(false).with_max_level(tracing::Level::INFO).init();
-    let outcome = story::play(seed, true);
+    let outcome = scenario::play(seed, true);
     for (what, times) in outcome.reached {
         println!("{times:>9}  {what}");
     }

@@ -4,7 +4,7 @@
 //! In: a listener, an application and its bounds. Out: responses. IO: sockets.
 #![expect(clippy::disallowed_methods, reason = "connections are held to the clock")]
 
-mod seats;
+mod slots;
 
 use std::io;
 use std::net::{Ipv6Addr, SocketAddr};
@@ -31,7 +31,7 @@ use tracing::{debug, warn};
 
 use super::accept::Trouble;
 use super::source::Prefix;
-use seats::{Slot, Slots};
+use slots::{Slot, Slots};
 
 /// Most bytes of a head: tokens of CI providers have up to 4 KiB.
 const HEAD: usize = 16 * 1024;
@@ -81,7 +81,7 @@ impl Timeouts {
 pub struct Bounds {
     name: &'static str,
     timeouts: Timeouts,
-    seats: Arc<Slots>,
+    slots: Arc<Slots>,
 }
 
 impl Bounds {
@@ -120,7 +120,7 @@ impl Bounds {
 
     /// `name` appears in the log. `connections` is the limit; 0 means none.
     pub fn new(name: &'static str, timeouts: Timeouts, connections: usize) -> Self {
-        Self { name, timeouts, seats: Arc::new(Slots::new(connections)) }
+        Self { name, timeouts, slots: Arc::new(Slots::new(connections)) }
     }
 }
 
@@ -178,7 +178,7 @@ pub async fn run(
     tls: Option<TlsAcceptor>,
     shutdown: CancellationToken,
 ) {
-    let Bounds { name, timeouts, seats } = bounds;
+    let Bounds { name, timeouts, slots } = bounds;
     let connections = TaskTracker::new();
     let cut = CancellationToken::new();
     let (mut trouble, mut crowded) = (Trouble::of(name), Crowded { name, told: None, since: 0 });
@@ -187,18 +187,18 @@ pub async fn run(
             Ok(accepted) => accepted,
             Err(error) => {
                 if shutdown.run_until_cancelled(trouble.met(&error)).await == Some(true) {
-                    seats.make_room();
+                    slots.make_room();
                 }
                 continue;
             }
         };
-        let seat = seats.take(Prefix::of(peer.ip()));
-        if seat.as_ref().is_none_or(|(_, full)| *full) {
+        let slot = slots.take(Prefix::of(peer.ip()));
+        if slot.as_ref().is_none_or(|(_, full)| *full) {
             crowded.tell();
         }
-        // Without a seat the connection is closed at once: all others are being answered.
-        if let Some((seat, _)) = seat {
-            let connection = Connection { app: app.clone(), peer, timeouts, seat: Arc::new(seat) };
+        // Without a slot the connection is closed at once: all others are being answered.
+        if let Some((slot, _)) = slot {
+            let connection = Connection { app: app.clone(), peer, timeouts, slot: Arc::new(slot) };
             let served = connection.accepted(stream, tls.clone(), shutdown.clone());
             connections.spawn(cut.clone().run_until_cancelled_owned(served));
         }
@@ -233,7 +233,7 @@ struct Connection {
     app: axum::Router,
     peer: SocketAddr,
     timeouts: Timeouts,
-    seat: Arc<Slot>,
+    slot: Arc<Slot>,
 }
 
 impl Connection {
@@ -251,12 +251,12 @@ impl Connection {
                 Ok(Err(error)) => debug!(peer.addr = %self.peer, %error, "handshake failed"),
                 Err(_) => debug!(peer.addr = %self.peer, "handshake timed out"),
             },
-            () = self.seat.evicted() => debug!(peer.addr = %self.peer, "made way for another connection"),
+            () = self.slot.evicted() => debug!(peer.addr = %self.peer, "made way for another connection"),
         }
     }
 
     async fn serve(&self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, shutdown: CancellationToken) {
-        let phase = Pace { phase: watch::Sender::new((Phase::Head, Instant::now())), seat: Arc::clone(&self.seat) };
+        let phase = Pace { phase: watch::Sender::new((Phase::Head, Instant::now())), slot: Arc::clone(&self.slot) };
         let io = TokioIo::new(Watched { stream, pace: phase.clone() });
         let service = service_fn(|request: Request<Incoming>| {
             phase.enter(Phase::Answer);
@@ -284,7 +284,7 @@ impl Connection {
                     debug!(peer.addr = %self.peer, phase = ?late, "connection timed out");
                     return;
                 }
-                () = self.seat.evicted() => {
+                () = self.slot.evicted() => {
                     debug!(peer.addr = %self.peer, "made way for another connection");
                     return;
                 }
@@ -300,13 +300,13 @@ impl Connection {
         &self,
         request: Request<Incoming>,
     ) -> impl Future<Output = Result<axum::response::Response, std::convert::Infallible>> + use<> {
-        let seat = Arc::clone(&self.seat);
+        let slot = Arc::clone(&self.slot);
         let mut request = request.map(|body| {
             if body.is_end_stream() {
-                seat.asked();
+                slot.asked();
                 return Body::empty();
             }
-            Body::new(Asking { body, seat })
+            Body::new(Asking { body, slot })
         });
         request.extensions_mut().insert(Arrival { peer: self.peer, read_by: Instant::now() + self.timeouts.read });
         self.app.clone().oneshot(request)
@@ -316,7 +316,7 @@ impl Connection {
 /// A request body. The request counts as incomplete until the body ends.
 struct Asking {
     body: Incoming,
-    seat: Arc<Slot>,
+    slot: Arc<Slot>,
 }
 
 impl HttpBody for Asking {
@@ -326,7 +326,7 @@ impl HttpBody for Asking {
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<hyper::Result<Frame<Bytes>>>> {
         let frame = ready!(Pin::new(&mut self.body).poll_frame(cx));
         if frame.is_none() || self.body.is_end_stream() {
-            self.seat.asked();
+            self.slot.asked();
         }
         Poll::Ready(frame)
     }
@@ -355,16 +355,16 @@ enum Phase {
 #[derive(Clone)]
 struct Pace {
     phase: watch::Sender<(Phase, Instant)>,
-    seat: Arc<Slot>,
+    slot: Arc<Slot>,
 }
 
 impl Pace {
     fn enter(&self, next: Phase) {
         self.phase.send_replace((next, Instant::now()));
         match next {
-            Phase::Head => self.seat.asks(),
+            Phase::Head => self.slot.asks(),
             Phase::Answer => {}
-            Phase::Idle => self.seat.rests(),
+            Phase::Idle => self.slot.rests(),
         }
     }
 }

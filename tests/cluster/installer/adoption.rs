@@ -211,7 +211,7 @@ async fn adopted(cluster: Arc<Cluster>, wanted: &Release<'_>) -> anyhow::Result<
     let release = wanted.name;
     let farm = Farm::new(cluster, "adopt");
     wanted.install(&farm).await?;
-    let play = Play::start(farm.client(), &farm.names.builds, Duration::ZERO);
+    let play = FakeKubelet::start(farm.client(), &farm.names.builds, Duration::ZERO);
     play.wait_ready(&format!("buildkitd-{KEY}-0"), Duration::from_secs(20)).await?;
     let before = survivors(&farm).await?;
 

@@ -135,7 +135,7 @@ pub(crate) async fn a_broken_stateful_set_is_mended_and_its_stuck_pod_named(
              spec:\n      terminationGracePeriodSeconds: 0\n      containers: [{{name: a, image: 'registry.example/a:{tag}'}}]\n"
         )
     };
-    let play = Play::start(farm.client(), farm.namespace(), Duration::ZERO);
+    let play = FakeKubelet::start(farm.client(), farm.namespace(), Duration::ZERO);
     play.switch_off();
     farm.component("rc3", "app", "", &set("broken"))?;
     let pods: Api<Pod> = Api::namespaced(farm.client(), farm.namespace());

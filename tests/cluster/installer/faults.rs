@@ -126,7 +126,7 @@ pub(crate) async fn a_restart_of_the_api_server_is_survived(cluster: Arc<Cluster
     api_server.start_again()?;
     let client = farm.client();
     api_server.wait_until(Duration::from_secs(30), async || control_plane::is_ready(&client).await).await?;
-    let play = Play::start(farm.client(), &farm.names.operator, Duration::ZERO);
+    let play = FakeKubelet::start(farm.client(), &farm.names.operator, Duration::ZERO);
     let run = Run::new(child.wait_with_output().await?)?.expect(0);
     drop(play);
     assert_eq!(farm.record().await?.context("no record")?["state"], "installed");

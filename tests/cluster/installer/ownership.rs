@@ -29,7 +29,7 @@ pub(crate) async fn an_autoscaler_keeps_its_replicas(cluster: Arc<Cluster>) -> a
     let deployment = DEPLOYMENT.replace("replicas: 0", "replicas: 1");
     farm.component("rc3", "app", "", &deployment)?;
     farm.create_namespace().await?;
-    let play = Play::start(farm.client(), farm.namespace(), Duration::ZERO);
+    let play = FakeKubelet::start(farm.client(), farm.namespace(), Duration::ZERO);
     farm.init(&[]).await?.expect(0);
     // Kubernetes' own, which needs no metrics to come to its least number.
     farm.kubectl(&["create", "--filename=-"], AUTOSCALER).await?;

@@ -164,7 +164,7 @@ pub(crate) async fn a_quota_that_is_used_up_is_the_reason_told(cluster: Arc<Clus
 /// The controller tells of its first failure only, and tries again by and by.
 pub(crate) async fn a_failure_that_a_run_has_mended_is_waited_out(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = Bundled::new(cluster, "stale")?;
-    let play = Play::start(farm.client(), farm.namespace(), Duration::ZERO);
+    let play = FakeKubelet::start(farm.client(), farm.namespace(), Duration::ZERO);
     let account = "apiVersion: v1\nkind: ServiceAccount\nmetadata: {name: worker, namespace: NS}\n";
     let app = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: app, namespace: NS}\nspec:\n  \
                selector: {matchLabels: {app: a}}\n  template:\n    metadata: {labels: {app: a}}\n    \

@@ -23,7 +23,7 @@ use crate::companion::{Builds, Companion};
 pub const NODE: &str = "played";
 
 /// The pods of a namespace come up while this lives.
-pub struct Play {
+pub struct FakeKubelet {
     shared: Arc<Shared>,
     /// Ends the task with the test.
     task: JoinHandle<()>,
@@ -67,7 +67,7 @@ pub async fn create_node(client: Client) -> anyhow::Result<()> {
     Ok(())
 }
 
-impl Play {
+impl FakeKubelet {
     /// Begins to play, switched on, in a namespace.
     pub fn start(client: Client, namespace: &str, delay: Duration) -> Self {
         let shared = Arc::new(Shared {
@@ -108,7 +108,7 @@ impl Play {
     }
 
     /// When, and at which address, a pod was made Ready. The cluster may see
-    /// that a moment earlier: [`Play::wait_ready`] asks for a pod that is.
+    /// that a moment earlier: [`FakeKubelet::wait_ready`] asks for a pod that is.
     pub fn ready(&self, pod: &str) -> Option<Ready> {
         self.shared.ready().get(pod).cloned()
     }
@@ -142,7 +142,7 @@ impl Play {
     }
 }
 
-impl Drop for Play {
+impl Drop for FakeKubelet {
     fn drop(&mut self) {
         self.task.abort();
     }

@@ -9,10 +9,10 @@ use tokio::time::sleep;
 
 use crate::client::{self, Servers};
 use crate::cluster;
+use crate::context::{CLUSTER, World};
 use crate::network::{Condition, Node};
 use crate::replica::{IDLE, Replica};
 use crate::seeds::Counts;
-use crate::world::{CLUSTER, World};
 
 /// Where the daemons' configuration is.
 const CONFIG: &str = "buildkitd-config";
@@ -165,7 +165,7 @@ impl Scenario {
         state.model.list(Kind::Project).map(|(_, project)| inflight(&project.value)).sum()
     }
 
-    fn at_rest(&self, state: &mut crate::world::State, name: &str, project: &Value) {
+    fn at_rest(&self, state: &mut crate::context::State, name: &str, project: &Value) {
         if let Some(entries) = project["status"]["inflight"].as_array().filter(|entries| !entries.is_empty()) {
             state.violate(format_args!("project {name} holds {} entries for ever", entries.len()));
         }

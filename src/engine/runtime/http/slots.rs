@@ -41,7 +41,7 @@ impl Slots {
         Self { limit, state: Mutex::default() }
     }
 
-    /// Takes a seat, and says whether that evicted another connection. `None` if all are being answered.
+    /// Takes a slot, and says whether that evicted another connection. `None` if all are being answered.
     pub(super) fn take(self: &Arc<Self>, source: Prefix) -> Option<(Slot, bool)> {
         let mut state = self.lock();
         let full = self.limit != 0 && state.taken.len() >= self.limit;
@@ -51,7 +51,7 @@ impl Slots {
         let (number, evicted) = (state.number(), Arc::<Notify>::default());
         state.taken.insert(number, Taken { source, idle: None, evicted: Arc::clone(&evicted) });
         state.asking.insert(source, number);
-        Some((Slot { seats: Arc::clone(self), number, evicted }, full))
+        Some((Slot { slots: Arc::clone(self), number, evicted }, full))
     }
 
     /// Evicts an eighth of the connections that are not being answered, because file descriptors have run out.
@@ -102,10 +102,10 @@ impl State {
     }
 }
 
-/// One connection's seat, freed when dropped.
+/// One connection's slot, freed when dropped.
 #[derive(Debug)]
 pub(super) struct Slot {
-    seats: Arc<Slots>,
+    slots: Arc<Slots>,
     number: u64,
     evicted: Arc<Notify>,
 }
@@ -113,7 +113,7 @@ pub(super) struct Slot {
 impl Slot {
     /// A request has begun.
     pub(super) fn asks(&self) {
-        let state = &mut *self.seats.lock();
+        let state = &mut *self.slots.lock();
         if let Some(source) = state.unlist(self.number).map(|taken| taken.source) {
             state.asking.insert(source, self.number);
         }
@@ -121,12 +121,12 @@ impl Slot {
 
     /// The request is complete and is being answered.
     pub(super) fn asked(&self) {
-        self.seats.lock().unlist(self.number);
+        self.slots.lock().unlist(self.number);
     }
 
     /// The answer is sent, and the connection is idle.
     pub(super) fn rests(&self) {
-        let state = &mut *self.seats.lock();
+        let state = &mut *self.slots.lock();
         let since = state.number();
         if let Some(taken) = state.unlist(self.number) {
             taken.idle = Some(since);
@@ -142,7 +142,7 @@ impl Slot {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        self.seats.lock().leave(self.number);
+        self.slots.lock().leave(self.number);
     }
 }
 
@@ -152,66 +152,66 @@ mod tests {
 
     use super::*;
 
-    fn take(seats: &Arc<Slots>, last: u8) -> Option<Slot> {
-        seats.take(Prefix::of([192, 0, 2, last].into())).map(|(seat, _)| seat)
+    fn take(slots: &Arc<Slots>, last: u8) -> Option<Slot> {
+        slots.take(Prefix::of([192, 0, 2, last].into())).map(|(slot, _)| slot)
     }
 
-    fn evicted(seat: &Slot) -> bool {
-        seat.evicted().now_or_never().is_some()
+    fn evicted(slot: &Slot) -> bool {
+        slot.evicted().now_or_never().is_some()
     }
 
     #[test]
     fn who_rests_makes_way_first_and_then_who_has_not_asked() {
-        let seats = Arc::new(Slots::new(4));
-        let all: Vec<_> = (1..=4).map(|last| take(&seats, last).unwrap()).collect();
-        for seat in [&all[2], &all[1], &all[3]] {
-            seat.asked();
+        let slots = Arc::new(Slots::new(4));
+        let all: Vec<_> = (1..=4).map(|last| take(&slots, last).unwrap()).collect();
+        for slot in [&all[2], &all[1], &all[3]] {
+            slot.asked();
         }
         all[2].rests();
         all[1].rests();
-        let fifth = take(&seats, 5).unwrap();
+        let fifth = take(&slots, 5).unwrap();
         assert_eq!(all.iter().map(evicted).collect::<Vec<_>>(), [false, false, true, false]);
-        let sixth = take(&seats, 6).unwrap();
+        let sixth = take(&slots, 6).unwrap();
         assert!(evicted(&all[1]));
-        let seventh = take(&seats, 7).unwrap();
+        let seventh = take(&slots, 7).unwrap();
         assert_eq!([&all[0], &fifth, &sixth].map(evicted).iter().filter(|evicted| **evicted).count(), 1);
         // A connection that is being answered is never evicted.
         [&fifth, &sixth, &seventh, &all[0]].into_iter().for_each(Slot::asked);
-        assert!(take(&seats, 8).is_none());
+        assert!(take(&slots, 8).is_none());
         drop(all);
         drop((fifth, sixth, seventh));
-        let state = seats.lock();
+        let state = slots.lock();
         assert!(state.taken.is_empty() && state.idle.is_empty() && state.asking.len() == 0, "{state:?}");
     }
 
     #[test]
     fn a_source_that_asks_once_stays_beside_one_that_comes_often() {
-        let seats = Arc::new(Slots::new(4));
-        let probe = take(&seats, 1).unwrap();
-        let crowd: Vec<_> = (0..20).map(|_| take(&seats, 2).unwrap()).collect();
+        let slots = Arc::new(Slots::new(4));
+        let probe = take(&slots, 1).unwrap();
+        let crowd: Vec<_> = (0..20).map(|_| take(&slots, 2).unwrap()).collect();
         assert!(!evicted(&probe));
-        assert_eq!(crowd.iter().filter(|seat| !evicted(seat)).count(), 3);
+        assert_eq!(crowd.iter().filter(|slot| !evicted(slot)).count(), 3);
     }
 
     #[test]
     fn who_was_answered_and_asks_again_is_not_resting() {
-        let seats = Arc::new(Slots::new(2));
-        let (one, two) = (take(&seats, 1).unwrap(), take(&seats, 2).unwrap());
+        let slots = Arc::new(Slots::new(2));
+        let (one, two) = (take(&slots, 1).unwrap(), take(&slots, 2).unwrap());
         one.asked();
         one.rests();
         one.asks();
         two.asked();
         two.rests();
-        let _three = take(&seats, 3).unwrap();
+        let _three = take(&slots, 3).unwrap();
         assert_eq!((evicted(&one), evicted(&two)), (false, true));
     }
 
     #[test]
     fn zero_is_no_limit_and_files_that_run_out_end_some() {
-        let seats = Arc::new(Slots::new(0));
-        let all: Vec<_> = (0..16).map(|_| take(&seats, 1).unwrap()).collect();
+        let slots = Arc::new(Slots::new(0));
+        let all: Vec<_> = (0..16).map(|_| take(&slots, 1).unwrap()).collect();
         all[15].asked();
-        seats.make_room();
-        assert_eq!(all.iter().filter(|seat| evicted(seat)).count(), 2);
+        slots.make_room();
+        assert_eq!(all.iter().filter(|slot| evicted(slot)).count(), 2);
     }
 }

@@ -22,6 +22,7 @@ pub mod image;
 pub mod installation;
 pub mod issuer;
 pub mod kubelet;
+mod layout;
 pub mod namespaces;
 pub mod network;
 pub mod node;
@@ -43,16 +44,10 @@ use anyhow::Context;
 use libtest_mimic::{Arguments, Trial};
 
 pub use cluster::Cluster;
+pub use layout::{ADDRESS, ROOT};
 pub use node::Node;
 pub use registration::{Stage, Test, test};
 use tools::Tools;
-
-/// The only address of the sandbox: API server, node, registry.
-pub const ADDRESS: &str = "192.168.64.2";
-
-/// Everything that a cluster writes is below, on a file system in memory that
-/// ends with the sandbox.
-pub const ROOT: &str = "/run/bko";
 
 /// How much of a cluster runs.
 pub trait Tier: Send + Sync + Sized + 'static {

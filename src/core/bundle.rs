@@ -10,10 +10,10 @@ use indexmap::IndexMap;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::document;
 use crate::fault::{Fault, Faults, unless};
 use crate::object::Runlevel;
 use crate::value::{Format, Type, ValueSpec};
+use crate::{document, yaml};
 use policy::DeclaredPolicy;
 
 /// Owner of the values that belong to no component.
@@ -191,7 +191,7 @@ impl Reader {
 
     fn read<T: DeserializeOwned>(&mut self, path: &str, text: &str) -> Option<T> {
         let parsed = document::parse_mapping(path, text).and_then(|_| {
-            crate::yaml::from_str(text).map_err(|error| {
+            yaml::from_str(text).map_err(|error| {
                 let line = error.line().unwrap_or(1);
                 Fault::at(path, line, error.to_string().split(" at line ").next().unwrap_or_default())
             })

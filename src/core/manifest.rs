@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::bundle::policy::Policy;
 use crate::certificate::{CertificateSpec, Layout, Mode};
+use crate::names::DECLARATIONS;
 use crate::object::{Object, Runlevel};
 pub use render::{certificates, common_labels, render};
 pub use template::{RenderError, Renderer};
@@ -75,7 +76,7 @@ pub struct Declarations {
 
 impl Declarations {
     /// Name of the ConfigMap that holds it, in the namespace of the control plane.
-    pub const CONFIG_MAP: &str = crate::names::DECLARATIONS;
+    pub const CONFIG_MAP: &str = DECLARATIONS;
 
     /// Its key there.
     pub const KEY: &str = "secrets.json";

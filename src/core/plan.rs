@@ -30,6 +30,7 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use crate::object::{Object, ObjectId, Runlevel};
+use crate::readiness::Pin;
 pub use changes::{Action, Body, Change, Counts, Level, Plan};
 pub use check::{BrokenInvariant, check};
 pub use definition::{Tightened, Tightening, dropped_served, dropped_stored, storage, tightened, violates};
@@ -87,7 +88,7 @@ pub fn plan(
         let mut change = change(object, wave, observation);
         if let Some(uid) = record::finished(object, &change, installed) {
             change.action = Action::Finished;
-            change.live = Some(crate::readiness::Pin { uid: Some(uid), ..Default::default() });
+            change.live = Some(Pin { uid: Some(uid), ..Default::default() });
         }
         levels.entry(object.runlevel).or_default().push(change);
     }
@@ -115,7 +116,7 @@ pub fn unwanted(desired: &Desired, installed: Option<&Record>) -> Vec<InventoryE
 }
 
 fn change(object: &Object, wave: Wave, observation: &Observation) -> Change {
-    let pin = |live| Some(crate::readiness::Pin::of(live));
+    let pin = |live| Some(Pin::of(live));
     let (action, live, apply_options) = match observation {
         Observation::Absent | Observation::Unserved => (Action::Create, None, ApplyOptions::default()),
         Observation::Unchanged { live } => (Action::Unchanged, Some(live.clone()), ApplyOptions::default()),

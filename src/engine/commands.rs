@@ -11,6 +11,7 @@ pub mod profile;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
+use bko_core::VERSION;
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Args as _, Command, FromArgMatches as _, Subcommand};
 
@@ -74,7 +75,7 @@ pub fn command(platform: &Platform) -> Command {
 }
 
 fn with_roles(platform: &Platform, roles: Option<Roles>) -> Command {
-    let root = Command::new("bko-install").version(bko_core::VERSION).propagate_version(true);
+    let root = Command::new("bko-install").version(VERSION).propagate_version(true);
     let root = verbs(platform).fold(Global::augment_args(root), |root, verbs| (verbs.add)(root));
     let rank = |name: &str| platform.order.iter().position(|verb| *verb == name).unwrap_or(platform.order.len());
     root.subcommands(roles.map(|roles| Command::new(SERVER).about(about_server(platform)).defer(roles.add)))

@@ -13,6 +13,7 @@ use std::fs::File;
 use std::io::{self, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
+use bko_core::VERSION;
 use bko_core::arch::Arch;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
@@ -143,7 +144,7 @@ pub fn default_reference(executable: &Path) -> Result<String, ImageError> {
 }
 
 fn reference_of(digest: &[u8]) -> String {
-    format!("docker.io/library/bko-install:{}-{}", bko_core::VERSION, &hex::encode(digest)[..12])
+    format!("docker.io/library/bko-install:{}-{}", VERSION, &hex::encode(digest)[..12])
 }
 
 /// Writes the image of `platforms` to `out`. With no `reference`, it is named

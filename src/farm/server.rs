@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bko_core::VERSION;
 use bko_core::clock::Clock;
 use bko_core::names::OPERATOR_NAMESPACE;
 use bko_engine::runtime::admin::{self, Readiness};
@@ -315,7 +316,7 @@ pub async fn run(plan: ServerSetup, client: Client) -> Result<(), ServerError> {
         internal::guarded(args.internal_token, internal),
         CancellationToken::new(),
     ));
-    tracing::info!(roles = ?roles, namespace = settings.namespace, version = bko_core::VERSION, "serving");
+    tracing::info!(roles = ?roles, namespace = settings.namespace, version = VERSION, "serving");
     let delay = Duration::from_secs(args.shutdown_delay_seconds);
     on_signal(shutdown, readiness, delay).await.map_err(ServerError::Signals)?;
     tasks.close();

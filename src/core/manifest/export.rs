@@ -17,8 +17,8 @@ use serde_json::Value;
 
 use super::Rendered;
 use crate::certificate::Mode;
-use crate::emit;
 use crate::object::{BOOTSTRAP, Object, Runlevel};
+use crate::{VERSION, emit};
 pub use argocd::Argo;
 pub use flux::{Flux, FluxSource, ParseFluxSource};
 
@@ -116,7 +116,7 @@ fn levels<'g, 'a>(groups: &'g [Group<'a>]) -> impl Iterator<Item = (Runlevel, &'
 /// Documents of one file.
 fn documents<'v>(bodies: impl IntoIterator<Item = &'v Value>) -> String {
     let documents: Vec<String> = bodies.into_iter().map(emit::to_yaml).collect();
-    format!("# {HEADER}, version {}\n{}", crate::VERSION, documents.join("---\n"))
+    format!("# {HEADER}, version {}\n{}", VERSION, documents.join("---\n"))
 }
 
 /// An object of a third-party kind.

@@ -8,11 +8,13 @@ use serde_json::{Map, Value};
 use super::kinds::{self, Kind};
 use super::template::{RenderError, Renderer, Text};
 use super::{Declarations, GeneratedSecret, Rendered, check};
+use crate::VERSION;
 use crate::bundle::policy::{Policy, Probe};
 use crate::bundle::{Bundle, Component};
 use crate::certificate::{self, CertificateError, CertificateSpec, Layout, Mode};
 use crate::document::{self, Document};
 use crate::fault::{Fault, Faults, unless};
+use crate::names::{COMPONENT_LABEL, INSTALLATION, INSTALLER_MANAGER};
 use crate::object::{Object, ObjectId, Runlevel};
 use crate::profile::{Profile, Values};
 
@@ -115,11 +117,11 @@ pub fn certificates(bundle: &Bundle, profile: &Profile, values: &Values) -> Resu
 /// Labels of every object of a component.
 pub fn common_labels(component: &str) -> BTreeMap<String, String> {
     [
-        ("app.kubernetes.io/name", crate::names::INSTALLATION),
-        ("app.kubernetes.io/instance", crate::names::INSTALLATION),
-        ("app.kubernetes.io/managed-by", crate::names::INSTALLER_MANAGER),
-        ("app.kubernetes.io/version", crate::VERSION),
-        (crate::names::COMPONENT_LABEL, component),
+        ("app.kubernetes.io/name", INSTALLATION),
+        ("app.kubernetes.io/instance", INSTALLATION),
+        ("app.kubernetes.io/managed-by", INSTALLER_MANAGER),
+        ("app.kubernetes.io/version", VERSION),
+        (COMPONENT_LABEL, component),
     ]
     .into_iter()
     .map(|(key, value)| (key.to_owned(), value.to_owned()))

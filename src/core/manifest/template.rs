@@ -9,10 +9,10 @@ use serde_json::Value;
 
 use super::Declarations;
 use crate::certificate::CertificateSpec;
-use crate::emit;
 use crate::fault::Fault;
 use crate::profile::Values;
 use crate::value::syntax;
+use crate::{document, emit};
 
 /// Renders templates with one set of values.
 #[derive(Debug)]
@@ -199,7 +199,7 @@ fn partial_interpolations<'s>(source: &'s str, text: &str, spans: &[OutputSpan])
         .collect();
     if partial.is_empty() {
         let marked = mark(text, &expressions);
-        let (documents, _) = crate::document::parse("", &marked);
+        let (documents, _) = document::parse("", &marked);
         for document in &documents {
             find_embedded(&document.value, &mut |position| {
                 if let Some(span) = expressions.get(position) {

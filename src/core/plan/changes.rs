@@ -15,6 +15,7 @@ use super::prune::{Deletion, PruneGuard};
 use super::release::ReleaseValues;
 use super::replace::Loss;
 use crate::object::{ObjectId, Runlevel};
+use crate::readiness::Pin;
 
 /// What a run will change.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -68,7 +69,7 @@ pub struct Change {
     pub action: Action,
     /// UID and generation of the live object, for waiting on what stays as it is.
     #[serde(skip)]
-    pub live: Option<crate::readiness::Pin>,
+    pub live: Option<Pin>,
     /// What the record says of the object's content; Secret data left out.
     #[serde(skip)]
     pub digest: String,

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::replace::Loss;
 use crate::object::ObjectId;
+use crate::readiness::Pin;
 
 /// What the API server showed for one desired object.
 #[derive(Clone, PartialEq)]
@@ -19,7 +20,7 @@ pub enum Observation {
     /// It exists, and is as it should be: an apply would change nothing.
     Unchanged {
         /// Which object that is.
-        live: crate::readiness::Pin,
+        live: Pin,
     },
     /// It exists.
     Present {

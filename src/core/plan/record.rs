@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::changes::{Action, Change, Counts, Plan};
 use super::entry::InventoryEntry;
+use crate::VERSION;
 use crate::object::{Object, ObjectId};
 
 /// Version of the record's format that this executable writes.
@@ -129,7 +130,7 @@ impl Record {
         let run = Run {
             state: Progress::Applying,
             message: None,
-            version: crate::VERSION.into(),
+            version: VERSION.into(),
             settings: settings.clone(),
             started: now,
             finished: None,
@@ -235,8 +236,8 @@ pub(super) fn pending(plan: &Plan, installed: Option<&Record>, settings: &Settin
     if record.run.settings != *settings {
         return Some("other values or image".into());
     }
-    if record.run.version != crate::VERSION {
-        return Some(format!("version {} → {}", record.run.version, crate::VERSION));
+    if record.run.version != VERSION {
+        return Some(format!("version {} → {}", record.run.version, VERSION));
     }
     (sorted(inventory(plan, installed)) != sorted(record.inventory.clone())).then(|| "the inventory changes".into())
 }

@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 
 use super::nest::nest;
 use super::{ARCHITECTURE, ARCHITECTURES, IMAGE, REGISTRY};
-use crate::bundle::Bundle;
+use crate::bundle::{Bundle, Declared};
 use crate::document::{Document, kind_of, parse_mapping, parse_value};
 use crate::fault::Fault;
 use crate::value::suggest::did_you_mean;
@@ -143,7 +143,7 @@ struct Reading<'a> {
 
 impl<'a> Layers<'a> {
     pub(super) fn new(bundle: &'a Bundle, default_image: &'a str, faults: &'a mut Vec<Fault>) -> Self {
-        let entry = |(name, declared): (&String, &crate::bundle::Declared)| {
+        let entry = |(name, declared): (&String, &Declared)| {
             let (owner, spec) = (declared.owner.clone(), declared.spec.clone());
             (name.clone(), ResolvedValue { owner, value: spec.default.clone(), spec, source: Source::Default })
         };

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bko_core::names::{CONTROLLER_MANAGER, INSTALLER_MANAGER};
+use bko_core::names::{CONTROLLER_MANAGER, INSTALLER_MANAGER, PREDECESSOR_MANAGER};
 use bko_core::object::ObjectId;
 use bko_core::plan::orphan::{self, Observed, Step};
 use bko_core::plan::{InventoryEntry, Orphan};
@@ -19,7 +19,7 @@ use super::{Cluster, Event, RequestError};
 const LOOK: Duration = Duration::from_millis(500);
 
 /// Field managers whose objects belong to the installation although no record has them.
-const MANAGERS: [&str; 3] = [INSTALLER_MANAGER, CONTROLLER_MANAGER, bko_core::names::PREDECESSOR_MANAGER];
+const MANAGERS: [&str; 3] = [INSTALLER_MANAGER, CONTROLLER_MANAGER, PREDECESSOR_MANAGER];
 
 /// Looks at recorded objects. `inventory` is all that is ours: what a namespace
 /// holds besides is foreign.

@@ -12,7 +12,7 @@ use clap::{Args, ValueEnum};
 
 use crate::cli::bundle::{BundleArgs, Recorded};
 use crate::cli::exit::{Code, Failure};
-use crate::cli::report::complain;
+use crate::cli::report::{self, complain};
 use crate::cli::{Global, Output, OutputArgs};
 
 /// Write the manifests for GitOps; needs no cluster.
@@ -114,7 +114,7 @@ pub fn run(args: ExportArgs, global: &Global) -> Result<(), Failure> {
         yours_to_make: export::yours_to_make(&rendered).into_iter().map(|(path, _)| path).collect(),
     };
     match args.output.output {
-        Output::Json => crate::cli::report::print_json(&told),
+        Output::Json => report::print_json(&told),
         Output::Text if global.quiet => Ok(()),
         Output::Text => {
             told.report();

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
+use bko_core::VERSION;
 use bko_core::arch::Arch;
 use serde::Serialize;
 use sha2::{Digest, Sha256};
@@ -225,7 +226,7 @@ fn config(arch: Arch, layers: &[Descriptor]) -> Config {
                 ("org.opencontainers.image.licenses", env!("CARGO_PKG_LICENSE")),
                 ("org.opencontainers.image.source", env!("CARGO_PKG_REPOSITORY")),
                 ("org.opencontainers.image.title", "bko-install"),
-                ("org.opencontainers.image.version", bko_core::VERSION),
+                ("org.opencontainers.image.version", VERSION),
             ]),
         },
         rootfs: RootFs { r#type: "layers", diff_ids: layers.iter().map(|layer| layer.digest.clone()).collect() },

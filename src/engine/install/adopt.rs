@@ -16,6 +16,7 @@ use bko_core::object::{Live, ObjectId, Runlevel};
 use bko_core::plan::{self, Chart, Deletion, HelmRelease, Observation, Observations, Plan};
 use bko_core::preflight::access;
 use bko_core::yaml;
+use bko_core::yaml::MAX_BYTES;
 use flate2::read::GzDecoder;
 use kube::core::DynamicObject;
 use serde_json::{Value, json};
@@ -141,7 +142,7 @@ fn content(namespace: &str, secret: &DynamicObject) -> Result<Value, AdoptError>
     let inner = STANDARD.decode(data).map_err(|_| malformed("not base64"))?;
     let packed = STANDARD.decode(inner).map_err(|_| malformed("not base64 within"))?;
     let mut text = Vec::new();
-    let most = bko_core::yaml::MAX_BYTES as u64;
+    let most = MAX_BYTES as u64;
     GzDecoder::new(packed.as_slice()).take(most + 1).read_to_end(&mut text).map_err(|_| malformed("not compressed"))?;
     if text.len() as u64 > most {
         return Err(malformed("more than is read"));

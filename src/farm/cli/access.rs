@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow};
+use bko_core::names;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::http::{Http, HttpError, Pinned};
 use clap::Args;
@@ -56,7 +57,7 @@ pub(super) struct ApiArgs {
     #[arg(long, env = "ACTIONS_ID_TOKEN_REQUEST_TOKEN", hide = true, hide_env_values = true)]
     id_token_request_token: Option<String>,
     /// Domain of the gateway; overrides the routing answer
-    #[arg(long, env = "BUILDKIT_OPERATOR_GATEWAY_HOST", value_name = "DOMAIN", value_parser = bko_core::names::domain_or_nothing)]
+    #[arg(long, env = "BUILDKIT_OPERATOR_GATEWAY_HOST", value_name = "DOMAIN", value_parser = names::domain_or_nothing)]
     gateway_host: Option<String>,
     /// Address of the gateway, when DNS does not know its names
     #[arg(long, env = "BUILDKIT_OPERATOR_GATEWAY_IP", value_name = "ADDRESS", value_parser = address)]

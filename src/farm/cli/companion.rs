@@ -1,8 +1,8 @@
 //! `bko-install companion`.
 
-use bko_engine::cli::Global;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::log::LogArgs;
+use bko_engine::cli::{Global, block_on};
 use clap::{Args, Subcommand};
 
 use crate::companion::hook::{self, WaitIdleArgs};
@@ -33,8 +33,8 @@ pub enum Hook {
 pub fn run(command: CompanionCommand, global: &Global) -> Result<(), Failure> {
     command.log.start(global);
     match command.command {
-        None => bko_engine::cli::block_on(async { Ok(companion::run(command.companion).await?) }),
-        Some(Hook::WaitIdle(args)) => bko_engine::cli::block_on(async {
+        None => block_on(async { Ok(companion::run(command.companion).await?) }),
+        Some(Hook::WaitIdle(args)) => block_on(async {
             if hook::wait_idle(&args).await {
                 let error = anyhow::anyhow!("builds may still be running after {} s", args.drain_seconds);
                 return Err(Failure::new(Code::NotReady, error));

@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use bko_core::printable::printable;
 use bko_engine::cli::exit::{Code, Failure};
-use bko_engine::cli::{Global, Output, OutputArgs, report};
+use bko_engine::cli::{Global, Output, OutputArgs, block_on, report};
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::provisioner::project::{Page, Summary};
 use clap::Args;
@@ -221,7 +221,7 @@ fn open(path: &Path) -> Result<File, Failure> {
 pub fn stop(args: &StopArgs, global: &Global) -> Result<(), Failure> {
     let socket = layout(&args.state)?.control();
     let path = format!("/projects/{}/stop?cut={}", args.key, args.cut_builds);
-    bko_engine::cli::block_on(async {
+    block_on(async {
         let stopped: Stopped = ask(&socket, Method::POST, &path, STOP).await.map_err(refused)?;
         let how = if stopped.ended { "is stopped" } else { "still runs, and goes to zero when no build uses it" };
         let document = json!({"key": args.key.as_str(), "cut": args.cut_builds, "ended": stopped.ended});
@@ -235,7 +235,7 @@ pub fn stop(args: &StopArgs, global: &Global) -> Result<(), Failure> {
 /// The farm refuses a key. Earlier keys are already removed.
 pub fn rm(args: &RmArgs, global: &Global) -> Result<(), Failure> {
     let socket = layout(&args.state)?.control();
-    bko_engine::cli::block_on(async {
+    block_on(async {
         for key in &args.keys {
             let path = format!("/projects/{key}?cut={}&within={}", args.cut_builds, args.wait.as_secs());
             // The farm answers before this timeout.
@@ -252,7 +252,7 @@ pub fn rm(args: &RmArgs, global: &Global) -> Result<(), Failure> {
 /// The farm refuses a key. Earlier keys are already accepted.
 pub fn accept(args: &AcceptArgs, global: &Global) -> Result<(), Failure> {
     let socket = layout(&args.state)?.control();
-    bko_engine::cli::block_on(async {
+    block_on(async {
         for key in &args.keys {
             let path = format!("/projects/{key}/accept");
             let accepted: Accepted = ask(&socket, Method::POST, &path, CONTROL_TIMEOUT).await.map_err(refused)?;
@@ -273,7 +273,7 @@ pub fn accept(args: &AcceptArgs, global: &Global) -> Result<(), Failure> {
 /// The farm refuses a key. Earlier keys are already pruned.
 pub fn prune(args: &PruneArgs, global: &Global) -> Result<(), Failure> {
     let layout = layout(&args.state)?;
-    bko_engine::cli::block_on(async {
+    block_on(async {
         let keys = if args.keys.is_empty() {
             let now = Timestamp::now();
             let projects = projects(&layout).await.map_err(refused)?;

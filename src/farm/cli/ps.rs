@@ -14,7 +14,7 @@ use std::time::Duration;
 use bko_core::names::dns_label;
 use bko_core::printable;
 use bko_engine::cli::exit::Failure;
-use bko_engine::cli::{Global, Output, report};
+use bko_engine::cli::{Global, Output, block_on, report};
 use bko_farm_core::names::BUILDS_NAMESPACE;
 use bko_farm_core::provisioner::project::{Phase, Summary};
 use clap::Args;
@@ -72,7 +72,7 @@ pub struct PsArgs {
 /// # Errors
 /// The farm cannot be asked.
 pub fn run(args: PsArgs, global: &Global) -> Result<(), Failure> {
-    bko_engine::cli::block_on(async {
+    block_on(async {
         let source = Source::new(&args, global).await?;
         let screen = std::io::stdout().is_terminal();
         let plain = global.no_color || !args.no_color_by_environment.is_empty();

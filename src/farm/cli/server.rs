@@ -1,10 +1,10 @@
 //! `bko-install server`.
 
 use bko_core::names::CONTROLLER_MANAGER;
-use bko_engine::cli::Global;
 use bko_engine::cli::connect::connect_as;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::log::LogArgs;
+use bko_engine::cli::{Global, block_on};
 use clap::Args;
 
 use crate::server::{self, ServerArgs};
@@ -24,7 +24,7 @@ pub struct ServerCommand {
 pub fn run(command: ServerCommand, global: &Global) -> Result<(), Failure> {
     command.log.start(global);
     let plan = server::ServerSetup::try_from(command.server).map_err(|error| Failure::new(Code::Usage, error))?;
-    bko_engine::cli::block_on(async {
+    block_on(async {
         let client = connect_as(CONTROLLER_MANAGER, global).await?;
         Ok(server::run(plan, client).await?)
     })

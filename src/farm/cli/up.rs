@@ -14,7 +14,7 @@ use bko_core::shell;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::log::LogArgs;
 use bko_engine::cli::screen::{self, Screen, TerminalArgs};
-use bko_engine::cli::{Global, report};
+use bko_engine::cli::{Global, block_on, report};
 use bko_farm_core::provisioner::project::Summary;
 use clap::Args;
 
@@ -73,7 +73,7 @@ pub fn run(command: UpCommand, global: &Global) -> Result<(), Failure> {
         }
         _ => command.log.start(global),
     }
-    bko_engine::cli::block_on(async {
+    block_on(async {
         let mut shown = None;
         let greet = |info: &Info, farm: Arc<Farm>| {
             let projects = view::projects(&farm);

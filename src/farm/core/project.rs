@@ -9,6 +9,7 @@ use kube_core::ResourceExt;
 
 use crate::api::{self, BuildProject, BuildProjectStatus, EndedBuild, SecurityProfile, Tier};
 use crate::lifecycle::{self, Want};
+use crate::names::DAEMON_PREFIX;
 use crate::observation::{Build, CompanionReport};
 use crate::provisioner::project::{
     ActiveBuild, CacheRoom, Condition, Detail, FinishedBuild, InFlight, KeptBy, Phase, Steps, Summary,
@@ -91,7 +92,7 @@ pub fn detail(known: Known<'_>, endpoint: String, settings: &Settings, now: Time
         since: condition.last_transition_time.0,
     });
     Detail {
-        daemon: format!("{}{}", crate::names::DAEMON_PREFIX, summary.key),
+        daemon: format!("{}{}", DAEMON_PREFIX, summary.key),
         namespace: settings.namespace.clone(),
         tier: match project.spec.tier {
             Tier::Hot => "hot",

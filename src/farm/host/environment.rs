@@ -6,6 +6,8 @@ use std::ffi::OsString;
 
 use tokio::process::Command;
 
+use crate::environment;
+
 /// The variables that daemons inherit.
 pub const NAMED: [&str; 19] = [
     "PATH",
@@ -40,7 +42,7 @@ pub fn name(text: &str) -> Result<String, String> {
     if !well_formed {
         return Err("want the name of a variable, whose value is taken from the environment of `up`".to_owned());
     }
-    if crate::environment::is_secret(text) {
+    if environment::is_secret(text) {
         return Err("this one is for `bko-install` itself, and no daemon gets it".to_owned());
     }
     Ok(text.to_owned())

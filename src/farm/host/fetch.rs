@@ -14,6 +14,7 @@ use std::io::{self, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bko_farm_core::config::FarmConfig;
 use futures::TryStreamExt as _;
 use oci_client::client::{BlobResponse, Client, ClientConfig, ClientProtocol};
 use oci_client::errors::{OciDistributionError, OciErrorCode};
@@ -31,7 +32,7 @@ use manifest::Layer;
 /// one, the digest that came first is told, noted, and nothing else is accepted
 /// from then on.
 pub fn stock() -> &'static str {
-    &bko_farm_core::config::FarmConfig::defaults().daemon.image
+    &FarmConfig::defaults().daemon.image
 }
 
 /// Where it comes from.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use axum::http::{Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use bko_core::VERSION;
 use bko_core::arch::Arch;
 use bko_farm_core::provisioner::project::{Detail, Page, Phase};
 use serde_json::json;
@@ -61,7 +62,7 @@ pub(super) fn document(config: &Config) -> String {
         paths.path(endpoint.path, item)
     });
     let components = components(open);
-    let info = InfoBuilder::new().title("bko-install routing API").version(bko_core::VERSION).description(Some(ABOUT));
+    let info = InfoBuilder::new().title("bko-install routing API").version(VERSION).description(Some(ABOUT));
     let document = OpenApiBuilder::new().info(info).paths(paths).components(Some(components)).build();
     // The document is made of plain values: it always has a JSON form.
     document.to_json().unwrap_or_default()

@@ -3,11 +3,12 @@
 use std::fmt::Write as _;
 
 use super::{Format, Group, HEADER, argocd, below, flux, levels, made_in_cluster, plain, yours_to_make};
+use crate::VERSION;
 use crate::manifest::Rendered;
 use crate::object::BOOTSTRAP;
 
 pub(super) fn note(rendered: &Rendered, groups: &[Group<'_>], format: &Format) -> String {
-    let mut note = format!("<!-- {HEADER}, version {} -->\n# Profile {}\n", crate::VERSION, rendered.profile);
+    let mut note = format!("<!-- {HEADER}, version {} -->\n# Profile {}\n", VERSION, rendered.profile);
     match format {
         Format::Plain => {
             note.push_str("\nApply the files in the order of their names:\n\n```sh\n");

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use bko_core::names::{INSTALLER_MANAGER, OPERATOR_NAMESPACE};
+use bko_core::names::{self, INSTALLER_MANAGER, OPERATOR_NAMESPACE};
 use bko_core::plan::Progress;
 use bko_core::preflight::access::Purpose;
 use bko_core::preflight::role::{self, ServiceAccount};
@@ -57,8 +57,8 @@ impl FromStr for Subject {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let (namespace, name) = text.split_once('/').ok_or("must be NAMESPACE/NAME")?;
-        let namespace = bko_core::names::dns_label(namespace).map_err(|error| error.to_string())?;
-        let name = bko_core::names::object_name(name).map_err(|error| error.to_string())?;
+        let namespace = names::dns_label(namespace).map_err(|error| error.to_string())?;
+        let name = names::object_name(name).map_err(|error| error.to_string())?;
         Ok(Self(ServiceAccount { namespace, name }))
     }
 }

@@ -2,6 +2,7 @@
 
 use bko_core::plan::{Action, Plan};
 use bko_core::preflight::CheckStatus;
+use bko_core::yaml;
 use clap::Args;
 use serde_json::Value;
 
@@ -66,7 +67,7 @@ fn text(plan: &Plan, verbose: u8) -> Result<String, Failure> {
     if verbose > 0 {
         for change in plan.changes().filter(|change| change.action == Action::Create) {
             let body: Value = change.body.masked();
-            text.push_str(&format!("---\n# {}\n{}", change.id, bko_core::yaml::to_string(&body)?));
+            text.push_str(&format!("---\n# {}\n{}", change.id, yaml::to_string(&body)?));
         }
     }
     Ok(text)

@@ -4,9 +4,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
+use bko_core::printable;
 use bko_engine::cli::exit::{Code, Failure};
 
 use crate::client::builder::is_remote;
+use crate::environment;
 
 /// Why the repository is unknown.
 #[derive(Debug, thiserror::Error)]
@@ -72,7 +74,7 @@ fn of_url(context: &str) -> Result<String, OriginError> {
 async fn origin(context: &str) -> Result<String, OriginError> {
     let folder = std::path::absolute(context).unwrap_or_else(|_| Path::new(context).to_owned());
     let mut git = tokio::process::Command::new("git");
-    for name in crate::environment::secrets(std::env::vars_os().map(|(name, _)| name)) {
+    for name in environment::secrets(std::env::vars_os().map(|(name, _)| name)) {
         git.env_remove(name);
     }
     git.current_dir(&folder).args(["remote", "get-url", "origin"]).env("LC_ALL", "C");
@@ -95,7 +97,7 @@ async fn origin(context: &str) -> Result<String, OriginError> {
     } else if said.contains("No such remote") {
         OriginError::NoOrigin
     } else {
-        OriginError::Git { folder, said: bko_core::printable::line(&said, 300) }
+        OriginError::Git { folder, said: printable::line(&said, 300) }
     })
 }
 

@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use bko_engine::cli::exit::{Code, Failure};
 
 use super::args::SecretArgs;
+use crate::client::builder;
+use crate::environment;
 
 /// Longest secret name. Names appear on the builder's command line, and a line of base64 is longer than this.
 const LONGEST_NAME: usize = 63;
@@ -66,7 +68,7 @@ pub(crate) fn secrets(
             Secret::Reference { id, text } => (id, text.to_owned()),
             Secret::Value { id, value } => {
                 let path = keep(&format!("secret-{}", told.len()), value)?;
-                (id.to_owned(), crate::client::builder::secret_file(id, &path))
+                (id.to_owned(), builder::secret_file(id, &path))
             }
         };
         if ids.contains(&id) {
@@ -143,7 +145,7 @@ fn reference(text: &str, flag: bool) -> Result<Secret<'_>, SecretFault> {
     match (source, variable) {
         (Some(path), None) if !Path::new(&path).exists() => Err(SecretFault::NoFile),
         (Some(path), None) if !file(&path) => Err(SecretFault::NotFile),
-        (_, Some(name)) if crate::environment::is_secret(&name) => Err(SecretFault::Hidden),
+        (_, Some(name)) if environment::is_secret(&name) => Err(SecretFault::Hidden),
         (_, Some(name)) if !set(&name) => Err(SecretFault::NoVariable),
         // Docker looks for a variable and a file of that name. In a variable it is
         // as likely a value whose name is "id".

@@ -11,7 +11,7 @@ use bko_core::shell;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::{Global, report};
 use bko_engine::image::native_arch;
-use bko_farm_core::key::Project;
+use bko_farm_core::key::{Project, Repo};
 use bko_farm_core::names::{BUILDS_NAMESPACE, DAEMON_PORT};
 use jiff::Timestamp;
 
@@ -273,7 +273,7 @@ async fn requests(route: &RouteArgs, context: &str, vouched: bool) -> Result<Vec
 /// The project, derived the way the server derives it.
 fn project(request: &RouteRequest, repo: &str) -> Result<Project, Failure> {
     let RouteRequest { name, target, arch, untrusted, .. } = request;
-    let repo = bko_farm_core::key::Repo::normalize(repo).map_err(key::refuse)?;
+    let repo = Repo::normalize(repo).map_err(key::refuse)?;
     Project::requested(repo.as_str(), name, target, arch, *untrusted).map_err(key::refuse)
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::anyhow;
 use bko_core::certificate::issue::{LiveSecrets, dry_run_issue};
 use bko_core::certificate::rotate::{self, Stage};
-use bko_core::certificate::{CertificateSpec, Decision, Role, SecretData, Usage};
+use bko_core::certificate::{self, CertificateSpec, Decision, Role, SecretData, Usage};
 use bko_core::manifest::Declarations;
 use bko_core::names::OPERATOR_NAMESPACE;
 use bko_engine::cli::exit::{Code, Failure};
@@ -128,7 +128,7 @@ fn authority<'l>(spec: &CertificateSpec, live: &'l LiveSecrets) -> Result<&'l Se
     secret.map(|secret| &secret.data).ok_or_else(|| {
         let error = anyhow!("there is no Secret \"{}\": the authority's key is not held here", spec.secret_path());
         Failure::new(Code::Failed, error)
-            .hint(format!("hand the authority over first:\n  {}", bko_core::certificate::hand_over_command(spec)))
+            .hint(format!("hand the authority over first:\n  {}", certificate::hand_over_command(spec)))
     })
 }
 

@@ -1,7 +1,7 @@
 //! Projects as a table: plain, aligned, and within the width of the terminal.
 //! Pure.
 
-use bko_core::printable::clip;
+use bko_core::printable::{self, clip};
 use std::fmt::Write as _;
 
 use bko_farm_core::provisioner::project::{ActiveBuild, FinishedBuild, KeptBy, Phase, Summary};
@@ -210,7 +210,7 @@ fn clip_front(text: &str, width: usize) -> String {
 
 /// Makes untrusted text safe to print on one line.
 fn printable(text: &str) -> String {
-    bko_core::printable::line(text, 500)
+    printable::line(text, 500)
 }
 
 /// One frame: goes to the top, writes every line over the one that was there, and clears what is

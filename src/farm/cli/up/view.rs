@@ -7,6 +7,7 @@ use std::io::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bko_core::printable;
 use bko_engine::cli::report;
 use bko_engine::cli::screen::{Screen, Size, size};
 use bko_farm_core::provisioner::Provisioner as _;
@@ -103,7 +104,7 @@ pub(super) fn projects(farm: &Farm) -> Vec<Summary> {
 /// builds. Those at zero come last, as far as there is room. Pure.
 fn block(mut projects: Vec<Summary>, now: Timestamp, size: Size, colour: bool) -> Vec<String> {
     let look = Look { width: size.columns, colour };
-    let head = bko_core::printable::clip(&format!("── {}", totals(&projects)), size.columns.into());
+    let head = printable::clip(&format!("── {}", totals(&projects)), size.columns.into());
     // Leave room for the lines that scroll above.
     let room = usize::from(size.rows.saturating_mul(2) / 3).max(3);
     projects.sort_by_key(|project| (project.phase == Phase::Idle, std::cmp::Reverse(project.last_used)));

@@ -15,6 +15,8 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 use tokio::time::timeout;
 
+use crate::environment;
+
 /// How long a helper may take.
 const HELPER: Duration = Duration::from_secs(10);
 
@@ -81,7 +83,7 @@ async fn ask(helper: &str, name: &str) -> Option<RegistryAuth> {
     }
     let mut command = Command::new(format!("docker-credential-{helper}"));
     // Helpers need what their users have set for them, such as `AWS_PROFILE`; they do not get our credentials.
-    for name in crate::environment::secrets(std::env::vars_os().map(|(name, _)| name)) {
+    for name in environment::secrets(std::env::vars_os().map(|(name, _)| name)) {
         command.env_remove(name);
     }
     command.arg("get").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true);

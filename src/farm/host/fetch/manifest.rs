@@ -1,6 +1,7 @@
 //! Validates an image's manifest before any layer is fetched. It is untrusted at that point, and it
 //! names files and sizes. Pure.
 
+use bko_core::printable;
 use oci_client::manifest::{OciDescriptor, OciImageManifest};
 
 /// A layer that may be fetched.
@@ -43,7 +44,7 @@ pub(super) fn layers<'a>(digest: &str, manifest: &'a OciImageManifest) -> Result
 fn hash(digest: &str) -> Result<&str, String> {
     let hash = digest.strip_prefix("sha256:").filter(|hash| hash.len() == 64);
     let hash = hash.filter(|hash| hash.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f')));
-    hash.ok_or_else(|| format!("{:?} is no digest: want sha256: and 64 digits", bko_core::printable::line(digest, 100)))
+    hash.ok_or_else(|| format!("{:?} is no digest: want sha256: and 64 digits", printable::line(digest, 100)))
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bko_core::VERSION;
 use bko_engine::runtime::admin::{self, Readiness};
 use bko_engine::runtime::http::{self, Bounds};
 use bko_engine::runtime::tls::{Certificate, Files};
@@ -87,7 +88,7 @@ pub(super) async fn serve(
     if let Some(admin) = admin {
         tokio::spawn(admin::serve(admin, registry, readiness.clone(), axum::Router::new(), closing.clone()));
     }
-    tracing::info!(state = %layout.root().display(), api = info.base(), version = bko_core::VERSION, "serving");
+    tracing::info!(state = %layout.root().display(), api = info.base(), version = VERSION, "serving");
     greet(&info, farm);
 
     signals.next().await;

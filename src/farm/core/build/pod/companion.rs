@@ -12,6 +12,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::{RUNTIME_DIR, SOCKET, mount};
 use crate::build::profile::Confinement;
+use crate::names::EXECUTABLE;
 
 /// Name of the sidecar.
 pub const COMPANION: &str = "companion";
@@ -105,7 +106,7 @@ pub(super) fn daemon_probes() -> [Probe; 3] {
 /// The daemon's container ends when no build runs in it any more.
 pub(super) fn wait_idle(drain_seconds: u64) -> Lifecycle {
     let command = [
-        &format!("{BIN_DIR}/{}", crate::names::EXECUTABLE),
+        &format!("{BIN_DIR}/{}", EXECUTABLE),
         "companion",
         "wait-idle",
         CONTROL_SOCKET,

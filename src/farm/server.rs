@@ -41,7 +41,7 @@ use crate::controller::caches::Caches;
 use crate::controller::companion_poller::CompanionPoller;
 use crate::controller::metrics::{DaemonMetrics, Metrics as ControllerMetrics};
 use crate::controller::provisioner::Farm;
-use crate::controller::sources::{ActivityPoller, Sources};
+use crate::controller::sources::{ActivityPoller, ActivitySources};
 use crate::controller::writer::Writer;
 use crate::controller::{Controller, Pollers};
 use crate::gateway::args::GatewayArgs;
@@ -274,7 +274,7 @@ pub async fn run(plan: ServerSetup, client: Client) -> Result<(), ServerError> {
                 let leaving = shutdown.leaving.clone();
                 tasks.spawn(renewal::run(client.clone(), file.clone(), leading.clone(), leaving));
             }
-            let sources = Sources {
+            let sources = ActivitySources {
                 namespace: args.pod_namespace.clone(),
                 port: args.gateway_metrics_port,
                 token: args.internal_token.clone(),

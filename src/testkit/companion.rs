@@ -10,10 +10,10 @@ use tokio::task::JoinHandle;
 
 /// What every companion of one player says of its daemon.
 #[derive(Clone, Default)]
-pub struct Builds(Arc<Mutex<Script>>);
+pub struct Builds(Arc<Mutex<ScriptedBuilds>>);
 
 #[derive(Default)]
-struct Script {
+struct ScriptedBuilds {
     active: Vec<&'static str>,
     /// Newest first.
     finished: Vec<Value>,
@@ -30,7 +30,7 @@ impl Builds {
         self.lock().finished.insert(0, build);
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, Script> {
+    fn lock(&self) -> std::sync::MutexGuard<'_, ScriptedBuilds> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

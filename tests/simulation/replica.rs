@@ -9,7 +9,7 @@ use crate::product::bko_farm::controller::caches::Caches;
 use crate::product::bko_farm::controller::companion_poller::CompanionPoller;
 use crate::product::bko_farm::controller::metrics::{DaemonMetrics, Metrics};
 use crate::product::bko_farm::controller::provisioner::Farm;
-use crate::product::bko_farm::controller::sources::{ActivityPoller, Sources};
+use crate::product::bko_farm::controller::sources::{ActivityPoller, ActivitySources};
 use crate::product::bko_farm::controller::writer::Writer;
 use crate::product::bko_farm::controller::{Controller, Pollers};
 use crate::product::bko_farm_core::settings::Settings;
@@ -84,7 +84,7 @@ impl Replica {
         tokio::spawn(tell(elected, relay, observe));
         let lease = lease::Config { namespace: "buildkit-operator".into(), name: "leader".into(), identity, clock };
         tokio::spawn(lease::run(client.clone(), lease, sender, leaving.clone()));
-        let sources = Sources { namespace: "buildkit-operator".into(), port: 8081, token: None, own: None };
+        let sources = ActivitySources { namespace: "buildkit-operator".into(), port: 8081, token: None, own: None };
         let activity = ActivityPoller::start(client.clone(), view.clone(), sources, leaving.clone());
         let (metrics, seen) = (Arc::new(Metrics::default()), Pollers { activity, figures });
         let controller = Controller::new(client, view.clone(), writer, settings, metrics, seen);

@@ -28,7 +28,7 @@ use crate::gateway::streams::{PATH, Streams};
 const DEADLINE: Duration = Duration::from_secs(3);
 
 /// Where gateways are, and how they are asked.
-pub struct Sources {
+pub struct ActivitySources {
     /// The operator's namespace.
     pub namespace: String,
     /// Port of the gateways' admin listeners.
@@ -57,8 +57,8 @@ struct PolledDaemon {
 
 impl ActivityPoller {
     /// Starts to watch which gateways there are.
-    pub fn start(client: Client, view: Arc<Caches>, sources: Sources, shutdown: CancellationToken) -> Arc<Self> {
-        let Sources { namespace, port, token, own } = sources;
+    pub fn start(client: Client, view: Arc<Caches>, sources: ActivitySources, shutdown: CancellationToken) -> Arc<Self> {
+        let ActivitySources { namespace, port, token, own } = sources;
         let began = Instant::now();
         let gateways = Gateways::start(client, &namespace, port, began, shutdown);
         Arc::new(Self { view, gateways, token, own, began, seen: Mutex::default() })

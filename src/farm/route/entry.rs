@@ -11,7 +11,7 @@ use tracing::warn;
 /// The entry of one build. Unless kept, it is released when dropped, on a task
 /// of its own: a failed cold start or a client that leaves ends no build, but
 /// must not keep a daemon running either.
-pub(super) struct InflightEntry {
+pub(super) struct Registration {
     provisioner: Arc<dyn Provisioner>,
     key: ProjectKey,
     build: BuildId,
@@ -20,7 +20,7 @@ pub(super) struct InflightEntry {
     kept: bool,
 }
 
-impl InflightEntry {
+impl Registration {
     /// Registers a build. The registration runs to its end even if nobody waits
     /// for it any more, and is then released: cut in the middle, it could be
     /// persisted after its own release.
@@ -57,7 +57,7 @@ impl InflightEntry {
     }
 }
 
-impl Drop for InflightEntry {
+impl Drop for Registration {
     fn drop(&mut self) {
         if self.kept {
             return;

@@ -14,7 +14,7 @@ use tokio::time::timeout_at;
 use super::Shared;
 use super::answer::{HttpAnswer, HttpRefusal};
 use super::audit::Call;
-use super::entry::InflightEntry;
+use super::entry::Registration;
 use super::identity::{AuthRefusal, Identity, is_owner};
 use super::limit::Caller;
 use super::metrics::{Outcome, RouteTimer};
@@ -64,14 +64,14 @@ impl Shared {
     }
 
     /// Makes the project exist and registers a build of it.
-    async fn register(&self, call: &mut Call, project: &Project) -> Result<(ProjectKey, InflightEntry), HttpRefusal> {
+    async fn register(&self, call: &mut Call, project: &Project) -> Result<(ProjectKey, Registration), HttpRefusal> {
         let deadline = call.since() + self.config.route_wait;
         let key = timeout_at(deadline, self.ensure(project))
             .await
             .map_err(|_| HttpRefusal::out_of_time("ensure project"))??;
         call.about(&key);
         let build = BuildId::random().map_err(|error| HttpRefusal::internal(format!("draw a build id: {error}")))?;
-        let begin = InflightEntry::begin(Arc::clone(&self.provisioner), key.clone(), build, self.releases.clone());
+        let begin = Registration::begin(Arc::clone(&self.provisioner), key.clone(), build, self.releases.clone());
         let entry = timeout_at(deadline, begin)
             .await
             .map_err(|_| HttpRefusal::out_of_time("register build"))?

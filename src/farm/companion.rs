@@ -6,7 +6,7 @@
 //!
 //! | Core | |
 //! |---|---|
-//! | [`observation`] | what is known of the daemon, and what that means for probes |
+//! | [`bko_farm_core::observation`] | what is known of the daemon, and what that means for probes |
 //! | [`drain`] | when a drain is over |
 //! | [`prune`] | when the cache is pruned |
 //! | [`progress`] | how far a running build has come |

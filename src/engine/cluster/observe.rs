@@ -18,8 +18,8 @@ use super::list::{self, Group};
 use super::{Cluster, RequestError, definition};
 
 /// Observes every desired object, and resolves conflicts as policies and
-/// consent have it. What has been rehearsed, and still does not exist, is not
-/// rehearsed again.
+/// consent have it. An object that passed a dry run, and still does not exist,
+/// gets no second one.
 ///
 /// # Errors
 /// Everything that the API server refuses, so that all of it can be mended at once.

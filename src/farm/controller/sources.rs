@@ -57,7 +57,12 @@ struct PolledDaemon {
 
 impl ActivityPoller {
     /// Starts to watch which gateways there are.
-    pub fn start(client: Client, view: Arc<Caches>, sources: ActivitySources, shutdown: CancellationToken) -> Arc<Self> {
+    pub fn start(
+        client: Client,
+        view: Arc<Caches>,
+        sources: ActivitySources,
+        shutdown: CancellationToken,
+    ) -> Arc<Self> {
         let ActivitySources { namespace, port, token, own } = sources;
         let began = Instant::now();
         let gateways = Gateways::start(client, &namespace, port, began, shutdown);

@@ -1,10 +1,10 @@
 //! Decides whether a daemon may be taken down.
 //!
 //! In: the answers of its companion, which asks BuildKit, and of the gateways, which see the
-//! streams. Out: quiet or busy. IO: none here; `ask` and `gateways` collect the answers.
+//! streams. Out: idle or active. IO: none; the controller or a supervisor collects the answers.
 //!
-//! A source that does not answer counts as busy, for a bounded time: a daemon that is kept too long
-//! costs money, one that is taken too early costs a build.
+//! A source that does not answer counts as active, for a bounded time: a daemon that is kept too
+//! long costs money, one that is taken too early costs a build.
 
 use std::time::Duration;
 

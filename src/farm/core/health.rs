@@ -1,9 +1,9 @@
 //! In which state a daemon is, and what keeps it from starting: pure functions
 //! of its pod and of what the cluster's Events say ([`crate::event_hints`]).
 //!
-//! A fault may have a patience: the time, from when it was first seen, in which it may clear by
-//! itself. After that the daemon counts as failed, and routes fail at once. A fault without a
-//! patience usually clears, and is only reported.
+//! A fault may be tolerated for a time from when it was first seen, in which it may clear by
+//! itself. After that the daemon counts as failed, and routes fail at once. A fault without such
+//! a limit usually clears, and is only reported.
 
 use std::fmt;
 use std::time::Duration;

@@ -280,7 +280,7 @@ async fn a_build_that_fails_leaves_no_digest_of_an_earlier_one() {
         refused.env("BUILDKIT_OPERATOR_TOKEN", "wrong");
         ends_with(1, refused).await;
         assert!(files.iter().all(|file| !file.exists()), "{kind:?}");
-        // A rehearsal leaves them as they are.
+        // A dry run leaves them as they are.
         files.iter().for_each(|file| std::fs::write(file, "sha256:old").unwrap());
         ends_with(0, farm.build(&[&args[..], &["--dry-run"]].concat())).await;
         assert!(files.iter().all(|file| file.exists()), "{kind:?}");

@@ -2,8 +2,6 @@
 //!
 //! In: text. Out: validated names. IO: none.
 
-use std::str::FromStr;
-
 use crate::dns;
 
 /// Name of an installation, in labels and in the names of its shared objects. Existing installations have it.

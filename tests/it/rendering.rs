@@ -25,7 +25,6 @@ use bko_farm_core::config::{FarmConfig, SERVER_CONFIG_MAP};
 use bko_farm_core::install::server_config;
 use bko_install::PLATFORM;
 use clap::FromArgMatches as _;
-use clap::Parser;
 use kube::CustomResourceExt;
 use proptest::prelude::*;
 use serde_json::{Value, json};

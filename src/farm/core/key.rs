@@ -12,7 +12,7 @@ use std::num::NonZeroU32;
 use std::str::FromStr;
 
 use bko_core::arch::{Arch, ParseArch};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use sha2::{Digest, Sha256};
 
 use crate::names::{DAEMON_PREFIX, DaemonName};

@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
-use crate::story;
+use crate::scenario;
 
 /// How often something happened.
 pub(crate) type Counts = BTreeMap<&'static str, u64>;

@@ -3,7 +3,8 @@
 //!
 //! In: what to build and how to reach the routing API. Out: the builder's own output and exit code.
 //! IO: the network, temporary files and the builder's process. It reads no environment (the command
-//! line does) and runs wherever the builders do: system-specific code is in `platform`.
+//! line does) and runs wherever the builders do: system-specific code is in
+//! [`bko_engine::os`].
 
 mod api;
 pub mod builder;
@@ -27,9 +28,9 @@ pub use certificates::{Certificates, CertificatesError, Given, Paths, Private, a
 pub use dial::{DialError, Endpoint};
 pub use error::BuildError;
 pub use execute::{ExecuteError, quietly};
-pub use gateway::Gateway;
+pub use gateway::GatewayOverride;
 pub use output::Progress;
-pub use progress::Narrator;
+pub use progress::ProgressPrinter;
 pub use session::{Build, run};
 pub use tls::{TlsError, api_trust, check, check_pair};
 pub use token::{Mint, Shown, Token, TokenError, TokenSource};

@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bko_core::VERSION;
 use bko_core::clock::Clock;
 use bko_core::names::OPERATOR_NAMESPACE;
 use bko_engine::runtime::admin::{self, Readiness};
@@ -36,24 +37,24 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::controller::caches::View;
-use crate::controller::companion_poller::Figures;
+use crate::controller::caches::Caches;
+use crate::controller::companion_poller::CompanionPoller;
 use crate::controller::metrics::{DaemonMetrics, Metrics as ControllerMetrics};
 use crate::controller::provisioner::Farm;
-use crate::controller::sources::{Truth, Witnesses};
+use crate::controller::sources::{ActivityPoller, ActivitySources};
 use crate::controller::writer::Writer;
-use crate::controller::{Controller, Seen};
+use crate::controller::{Controller, Pollers};
 use crate::gateway::args::GatewayArgs;
 use crate::gateway::directory::{API, Directory};
 use crate::gateway::reload::ReloadError;
 use crate::gateway::rules::{self, RulesError};
 use crate::gateway::streams::{self, Streams};
 use crate::gateway::wake::Waker;
-use crate::gateway::{self, Links};
+use crate::gateway::{self, Deps};
 use crate::route::{self, RouteArgs};
 use api::Api;
 use args::{FarmArgs, FarmError};
-use gateway_role::{Relay, Told};
+use gateway_role::{GatewayConfig, GatewayRole};
 
 /// What a process can be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -126,7 +127,7 @@ pub struct ServerArgs {
 
 /// Why flags make no server.
 #[derive(Debug, thiserror::Error)]
-pub enum PlanError {
+pub enum ServerSetupError {
     /// The routing API.
     #[error(transparent)]
     Route(route::ConfigError),
@@ -177,32 +178,33 @@ pub enum ServerError {
 }
 
 /// Checked flags: what is left to do is IO.
-pub struct Plan {
+pub struct ServerSetup {
     roles: BTreeSet<Role>,
     args: ServerArgs,
     config: FarmConfig,
     settings: Arc<Settings>,
     route: Option<route::Config>,
-    gateway: Option<Told>,
+    gateway: Option<GatewayConfig>,
 }
 
-impl TryFrom<ServerArgs> for Plan {
-    type Error = PlanError;
+impl TryFrom<ServerArgs> for ServerSetup {
+    type Error = ServerSetupError;
 
-    fn try_from(args: ServerArgs) -> Result<Self, PlanError> {
+    fn try_from(args: ServerArgs) -> Result<Self, ServerSetupError> {
         let roles: BTreeSet<Role> = args.roles.iter().copied().collect();
-        let file = args.config.as_deref().map(|path| read(path, &roles)).transpose().map_err(PlanError::Config)?;
+        let file =
+            args.config.as_deref().map(|path| read(path, &roles)).transpose().map_err(ServerSetupError::Config)?;
         let mut config = file.unwrap_or_else(|| FarmConfig::defaults().clone());
         args.gateway.apply(&mut config.gateway);
         let settings = args.farm.settings(&config)?;
         if roles.contains(&Role::Controller) && args.farm.companion && settings.companion.is_none() {
-            return Err(PlanError::NoCompanionImage);
+            return Err(ServerSetupError::NoCompanionImage);
         }
         let route = roles.contains(&Role::Route).then(|| args.route.clone().config(&config));
         let gateway = roles.contains(&Role::Gateway).then(|| told(&args));
         Ok(Self {
             settings: Arc::new(settings),
-            route: route.transpose().map_err(PlanError::Route)?,
+            route: route.transpose().map_err(ServerSetupError::Route)?,
             gateway: gateway.transpose()?,
             roles,
             args,
@@ -220,37 +222,37 @@ fn read(path: &Path, roles: &BTreeSet<Role>) -> Result<FarmConfig, ReloadError> 
     text.parse().map_err(|error| ReloadError::Rules(path.to_owned(), RulesError::Config(error)))
 }
 
-fn told(args: &ServerArgs) -> Result<Told, PlanError> {
-    let flags = args.gateway.overrides().map_err(PlanError::Domains)?;
+fn told(args: &ServerArgs) -> Result<GatewayConfig, ServerSetupError> {
+    let flags = args.gateway.overrides().map_err(ServerSetupError::Domains)?;
     if flags.domains.is_none() && args.config.is_none() {
-        return Err(PlanError::NoDomain);
+        return Err(ServerSetupError::NoDomain);
     }
-    Told::read(flags, args.config.as_ref()).map_err(PlanError::Config)
+    GatewayConfig::read(flags, args.config.as_ref()).map_err(ServerSetupError::Config)
 }
 
 /// Runs the roles until a signal, then drains.
 ///
 /// # Errors
 /// When an address cannot be bound.
-pub async fn run(plan: Plan, client: Client) -> Result<(), ServerError> {
+pub async fn run(plan: ServerSetup, client: Client) -> Result<(), ServerError> {
     descriptors::raise();
-    let Plan { roles, args, config, settings, route, gateway } = plan;
+    let ServerSetup { roles, args, config, settings, route, gateway } = plan;
     let (shutdown, readiness, tasks) = (Shutdown::default(), Readiness::default(), TaskTracker::new());
     let mut registry = Registry::default();
     // Bind everything first: a taken port is known before anything has begun.
     let admin_listener = listen(args.metrics_addr, "--metrics-addr")?;
     let api = route.map(|config| Api::bind(config, &args)).transpose()?;
-    let relay = gateway.map(|rules| Relay::bind(rules, &args.gateway, &config)).transpose()?;
+    let relay = gateway.map(|rules| GatewayRole::bind(rules, &args.gateway, &config)).transpose()?;
 
     let streams = relay.is_some().then(Arc::<Streams>::default);
     let own_api = api.as_ref().and_then(Api::backend);
     let mut internal = axum::Router::new();
     let mut own_writer = None;
     if roles.contains(&Role::Controller) || roles.contains(&Role::Route) {
-        let view = View::start(&client, &settings, &args.farm.buildkitd_configmap, &shutdown.closing);
+        let view = Caches::start(&client, &settings, &args.farm.buildkitd_configmap, &shutdown.closing);
         let writer = Writer::new(client.clone(), view.clone(), settings.clone());
         let daemons = DaemonMetrics::register(&mut registry);
-        let figures = Figures::start(view.clone(), daemons, shutdown.leaving.clone());
+        let figures = CompanionPoller::start(view.clone(), daemons, shutdown.leaving.clone());
         readiness.set("caches", false);
         tasks.spawn(synced(view.clone(), readiness.clone(), shutdown.closing.clone()));
         internal = internal.merge(wake::router(writer.clone()));
@@ -272,15 +274,15 @@ pub async fn run(plan: Plan, client: Client) -> Result<(), ServerError> {
                 let leaving = shutdown.leaving.clone();
                 tasks.spawn(renewal::run(client.clone(), file.clone(), leading.clone(), leaving));
             }
-            let witnesses = Witnesses {
+            let sources = ActivitySources {
                 namespace: args.pod_namespace.clone(),
                 port: args.gateway_metrics_port,
                 token: args.internal_token.clone(),
                 own: streams.clone(),
             };
-            let truth = Truth::start(client.clone(), view.clone(), witnesses, shutdown.leaving.clone());
-            let witnesses = Seen { truth, figures };
-            let controller = Controller::new(client.clone(), view, writer, settings.clone(), metrics, witnesses);
+            let activity = ActivityPoller::start(client.clone(), view.clone(), sources, shutdown.leaving.clone());
+            let sources = Pollers { activity, figures };
+            let controller = Controller::new(client.clone(), view, writer, settings.clone(), metrics, sources);
             tasks.spawn(controller.run(leading, shutdown.leaving.clone()));
         }
     }
@@ -305,7 +307,7 @@ pub async fn run(plan: Plan, client: Client) -> Result<(), ServerError> {
         };
         let metrics = Arc::new(gateway::metrics::Metrics::register(&mut registry));
         let waker = Arc::new(Waker::new(Some(ask), config.gateway.wakes_per_source));
-        relay.serve(Links { directory, streams, metrics, waker }, &tasks, &shutdown);
+        relay.serve(Deps { directory, streams, metrics, waker }, &tasks, &shutdown);
     }
     tokio::spawn(admin::serve(
         admin_listener,
@@ -314,7 +316,7 @@ pub async fn run(plan: Plan, client: Client) -> Result<(), ServerError> {
         internal::guarded(args.internal_token, internal),
         CancellationToken::new(),
     ));
-    tracing::info!(roles = ?roles, namespace = settings.namespace, version = bko_core::VERSION, "serving");
+    tracing::info!(roles = ?roles, namespace = settings.namespace, version = VERSION, "serving");
     let delay = Duration::from_secs(args.shutdown_delay_seconds);
     on_signal(shutdown, readiness, delay).await.map_err(ServerError::Signals)?;
     tasks.close();
@@ -329,7 +331,7 @@ fn listen(address: ListenAddress, flag: &'static str) -> Result<TcpListener, Ser
 
 /// Caches may never be filled, when the type is not defined: that must not keep
 /// the process from ending.
-async fn synced(view: Arc<View>, readiness: Readiness, shutdown: CancellationToken) {
+async fn synced(view: Arc<Caches>, readiness: Readiness, shutdown: CancellationToken) {
     if shutdown.run_until_cancelled(view.synced()).await.is_some() {
         readiness.set("caches", true);
     }

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use bko_core::object::{Object, ObjectId, Runlevel};
 use bko_core::plan::{
-    Action, Desired, Fault, Means, Observation, Observations, Origin, Plan, PlanError, Progress, Pruned, Record,
-    Remains, Settings, check, difference, plan, unwanted,
+    Action, ApplyOptions, BrokenInvariant, Desired, Observation, Observations, Origin, Orphan, Plan, PlanError,
+    Progress, Pruned, Record, Settings, check, difference, plan, unwanted,
 };
 use jiff::Timestamp;
 use proptest::prelude::*;
@@ -68,7 +68,11 @@ fn example() -> (Desired, Observations) {
     let mut authority = secret(TOKEN, "3");
     authority["metadata"]["name"] = "zz-authority".into();
     let authority = object(Runlevel::Rc1, "certificates", authority);
-    let present = |live: Value, predicted: Value| Observation::Present { live, predicted, means: Means::default() };
+    let present = |live: Value, predicted: Value| Observation::Present {
+        live,
+        predicted,
+        apply_options: ApplyOptions::default(),
+    };
     let observed = [
         present(
             deployment(1, "[{name: server, image: 'x:1'}]"),
@@ -252,23 +256,26 @@ fn the_checker_sees_every_kind_of_fault() {
         check(&plan, &desired.objects)
     };
     let faults = tampered(&|plan| drop(plan.levels[0].changes.pop()));
-    assert!(matches!(faults.as_slice(), [Fault::Missing(id)] if id.kind == "Namespace"), "{faults:?}");
+    assert!(matches!(faults.as_slice(), [BrokenInvariant::Missing(id)] if id.kind == "Namespace"), "{faults:?}");
     let faults = tampered(&|plan| {
         let twice = plan.levels[0].changes[0].clone();
         plan.levels[0].changes.push(twice);
     });
-    assert!(matches!(faults.as_slice(), [Fault::Twice(_)]), "{faults:?}");
+    assert!(matches!(faults.as_slice(), [BrokenInvariant::Twice(_)]), "{faults:?}");
     let faults = tampered(&|plan| plan.levels[0].changes[0].id.name = "other".into());
-    assert!(faults.iter().any(|fault| matches!(fault, Fault::NotDesired(_))), "{faults:?}");
+    assert!(faults.iter().any(|fault| matches!(fault, BrokenInvariant::NotDesired(_))), "{faults:?}");
     let faults = tampered(&|plan| plan.levels[2].changes.reverse());
-    assert!(faults.iter().any(|fault| matches!(fault, Fault::Order(_))), "{faults:?}");
+    assert!(faults.iter().any(|fault| matches!(fault, BrokenInvariant::Order(_))), "{faults:?}");
     let faults = tampered(&|plan| plan.levels.swap(0, 1));
-    assert!(faults.iter().any(|fault| matches!(fault, Fault::Order(_))), "{faults:?}");
+    assert!(faults.iter().any(|fault| matches!(fault, BrokenInvariant::Order(_))), "{faults:?}");
     let faults = tampered(&|plan| plan.levels[0].changes[0].action = Action::Configure { changes: Vec::new() });
-    assert!(matches!(faults.as_slice(), [Fault::NoField(_)]), "{faults:?}");
+    assert!(matches!(faults.as_slice(), [BrokenInvariant::NoField(_)]), "{faults:?}");
     for shown in [TOKEN, "secret-token-123"] {
         let faults = tampered(&|plan| plan.levels[0].changes[0].component = shown.into());
-        assert!(faults.iter().any(|fault| matches!(fault, Fault::Secret(id) if id.name == "token")), "{faults:?}");
+        assert!(
+            faults.iter().any(|fault| matches!(fault, BrokenInvariant::Secret(id) if id.name == "token")),
+            "{faults:?}"
+        );
     }
 }
 
@@ -278,7 +285,7 @@ fn installed() -> (Desired, Observations, Record) {
     let live = |object: &Object| {
         let mut live = Value::clone(&object.body);
         live["metadata"]["uid"] = format!("uid-{}", object.id.name).into();
-        Observation::Present { predicted: live.clone(), live, means: Means::default() }
+        Observation::Present { predicted: live.clone(), live, apply_options: ApplyOptions::default() }
     };
     let first = plan(&desired, &observed, Pruned::default(), None, &settings()).unwrap();
     let mut record = Record::intent(&first, None, &settings(), Origin::Init, Timestamp::UNIX_EPOCH);
@@ -329,10 +336,10 @@ fn what_is_no_longer_desired_is_recorded_until_it_is_gone() {
     let gone = desired.objects.remove(1).id;
     let unwanted = unwanted(&desired, Some(&record));
     assert_eq!(unwanted.iter().map(|entry| &entry.id).collect::<Vec<_>>(), [&gone]);
-    let ours = Remains::Ours { uid: "uid-server".into(), brakes: Vec::new() };
+    let ours = Orphan::Ours { uid: "uid-server".into(), guards: Vec::new() };
     let remains = Pruned::new(unwanted.clone().into_iter().map(|entry| (entry, ours.clone())));
     let doomed = plan(&desired, &observed, remains, Some(&record), &settings()).unwrap();
-    assert_eq!(doomed.brakes, []);
+    assert_eq!(doomed.guards, []);
     assert!(doomed.to_string().contains("when all is ready\n  delete     Service farm/server (server)\n"), "{doomed}");
     let mut next = Record::intent(&doomed, Some(&record), &settings(), Origin::Init, Timestamp::UNIX_EPOCH);
     assert_eq!(next.inventory.len(), record.inventory.len());
@@ -340,10 +347,10 @@ fn what_is_no_longer_desired_is_recorded_until_it_is_gone() {
     assert_eq!(next.inventory.len(), record.inventory.len() - 1);
 
     // What somebody else has removed is only forgotten; what is kept stays.
-    let forgotten = Pruned::new(unwanted.iter().cloned().map(|entry| (entry, Remains::Gone)));
+    let forgotten = Pruned::new(unwanted.iter().cloned().map(|entry| (entry, Orphan::Gone)));
     let plan_of = |remains| plan(&desired, &observed, remains, Some(&record), &settings()).unwrap();
     assert_eq!(plan_of(forgotten).record.as_deref(), Some("the inventory changes"));
-    let kept = Pruned::new(unwanted.into_iter().map(|entry| (entry, Remains::Kept)));
+    let kept = Pruned::new(unwanted.into_iter().map(|entry| (entry, Orphan::Kept)));
     assert!(plan_of(kept).is_empty());
 }
 
@@ -432,8 +439,8 @@ proptest! {
             live["data"]["key"] = format!("former-value-{index}").into();
             observed.insert(object.id.clone(), match state {
                 0 => Observation::Absent,
-                1 => Observation::Present { live: body.clone(), predicted: body, means: Means::default() },
-                _ => Observation::Present { live, predicted: body, means: Means::default() },
+                1 => Observation::Present { live: body.clone(), predicted: body, apply_options: ApplyOptions::default() },
+                _ => Observation::Present { live, predicted: body, apply_options: ApplyOptions::default() },
             });
             desired.objects.push(object);
         }

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use bko_core::manifest::{self, Rendered};
 use bko_core::object::{Object, ObjectId, Runlevel};
-use bko_core::preflight::access::{self, Besides, Known, Needs};
+use bko_core::preflight::access::{self, ExtraOperations, Known, Needs};
 use bko_core::preflight::role::{self, ServiceAccount};
 use bko_core::preflight::schema::custom_resources;
-use bko_core::preflight::{Finding, Verdict, pods};
+use bko_core::preflight::{CheckStatus, Finding, pods};
 use bko_core::profile::{self, Request};
 use bko_farm_core::install::{FAMILY, daemon};
 use bko_install::PLATFORM;
@@ -29,7 +29,7 @@ fn known(rendered: &Rendered) -> Known {
 fn the_least_roles_are_as_reviewed() {
     let subject = ServiceAccount { namespace: "ci".into(), name: "installer".into() };
     let rendered = rendered("dev", &[]);
-    let needs = access::install(&rendered, &known(&rendered), &Besides::default());
+    let needs = access::install(&rendered, &known(&rendered), &ExtraOperations::default());
     insta::assert_snapshot!("rbac", role::yaml(&needs, &subject));
     let objects = access::identities(&rendered);
     let plurals = access::plurals(&rendered);
@@ -41,7 +41,8 @@ fn the_least_roles_are_as_reviewed() {
 fn objects_of_a_namespace_that_is_not_there_are_tried_in_another() {
     let rendered = rendered("dev", &[]);
     let missing = BTreeSet::from(["buildkit-operator".to_owned()]);
-    let needs = |missing| access::install(&rendered, &Known { missing, ..known(&rendered) }, &Besides::default());
+    let needs =
+        |missing| access::install(&rendered, &Known { missing, ..known(&rendered) }, &ExtraOperations::default());
     let (with, without) = (needs(missing), needs(BTreeSet::new()));
     let more: BTreeSet<String> = with.install.difference(&without.install).map(ToString::to_string).collect();
     assert!(more.contains("create deployments.apps in namespace \"default\""), "{more:?}");
@@ -93,7 +94,7 @@ fn with_project(spec: Value) -> Finding {
 #[test]
 fn a_project_is_held_against_the_definition_in_the_bundle() {
     let good = with_project(json!({"key": "p", "arch": "arm64", "resources": {"limits": {"cpu": 1, "memory": "1Gi"}}}));
-    assert_eq!(good.verdict, Verdict::Ok, "{good}");
+    assert_eq!(good.verdict, CheckStatus::Ok, "{good}");
     for (spec, said) in [
         (json!({"arch": "arm64"}), ".spec.key: is missing"),
         (json!({"key": "p", "arch": "x86"}), ".spec.arch: want one of"),
@@ -106,6 +107,6 @@ fn a_project_is_held_against_the_definition_in_the_bundle() {
         ),
     ] {
         let found = with_project(spec.clone());
-        assert!(found.verdict == Verdict::Fail && found.message.contains(said), "{spec}: {found}");
+        assert!(found.verdict == CheckStatus::Fail && found.message.contains(said), "{spec}: {found}");
     }
 }

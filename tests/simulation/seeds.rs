@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
-use crate::story;
+use crate::scenario;
 
 /// How often something happened.
 pub(crate) type Counts = BTreeMap<&'static str, u64>;
@@ -37,7 +37,7 @@ pub(crate) fn play(count: u64) -> Played {
                     if seed >= count {
                         return;
                     }
-                    let outcome = story::play(seed, false);
+                    let outcome = scenario::play(seed, false);
                     let mut played = played.lock().unwrap();
                     for (what, times) in outcome.reached {
                         *played.reached.entry(what).or_default() += times;
@@ -56,7 +56,7 @@ pub(crate) fn play(count: u64) -> Played {
 /// Plays one seed, and prints what happens.
 pub(crate) fn replay(seed: u64) -> ExitCode {
     tracing_subscriber::fmt().without_time().with_ansi(false).with_max_level(tracing::Level::INFO).init();
-    let outcome = story::play(seed, true);
+    let outcome = scenario::play(seed, true);
     for (what, times) in outcome.reached {
         println!("{times:>9}  {what}");
     }

@@ -7,14 +7,15 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::difference::{FieldChange, mask};
-use super::entry::Entry;
-use super::observation::Means;
+use super::entry::InventoryEntry;
+use super::observation::ApplyOptions;
 use super::order::Wave;
 use super::ownership::HelmRelease;
-use super::prune::{Brake, Deletion};
+use super::prune::{Deletion, PruneGuard};
 use super::release::ReleaseValues;
 use super::replace::Loss;
 use crate::object::{ObjectId, Runlevel};
+use crate::readiness::Pin;
 
 /// What a run will change.
 #[derive(Clone, Debug, PartialEq, Serialize)]
@@ -32,10 +33,10 @@ pub struct Plan {
     pub values: Option<ReleaseValues>,
     /// Entries of the inventory that stay although nothing wants them.
     #[serde(skip)]
-    pub kept: Vec<Entry>,
+    pub kept: Vec<InventoryEntry>,
     /// What needs consent before anything is written.
     #[serde(skip)]
-    pub brakes: Vec<(Option<ObjectId>, Brake)>,
+    pub guards: Vec<(Option<ObjectId>, PruneGuard)>,
     /// Objects that the same run has made before, for the sake of its lock.
     #[serde(skip)]
     pub made: usize,
@@ -68,13 +69,13 @@ pub struct Change {
     pub action: Action,
     /// UID and generation of the live object, for waiting on what stays as it is.
     #[serde(skip)]
-    pub live: Option<crate::readiness::Pin>,
+    pub live: Option<Pin>,
     /// What the record says of the object's content; Secret data left out.
     #[serde(skip)]
     pub digest: String,
     /// What it takes.
     #[serde(flatten)]
-    pub means: Means,
+    pub apply_options: ApplyOptions,
     /// What is applied.
     #[serde(serialize_with = "Body::serialize_masked", rename = "object")]
     pub body: Body,

@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bko_core::names::{CONTROLLER_MANAGER, INSTALLER_MANAGER};
+use bko_core::names::{CONTROLLER_MANAGER, INSTALLER_MANAGER, PREDECESSOR_MANAGER};
 use bko_core::object::ObjectId;
 use bko_core::plan::orphan::{self, Observed, Step};
-use bko_core::plan::{Entry, Remains};
+use bko_core::plan::{InventoryEntry, Orphan};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::APIResource;
 use kube::api::ListParams;
@@ -19,34 +19,34 @@ use super::{Cluster, Event, RequestError};
 const LOOK: Duration = Duration::from_millis(500);
 
 /// Field managers whose objects belong to the installation although no record has them.
-const MANAGERS: [&str; 3] = [INSTALLER_MANAGER, CONTROLLER_MANAGER, bko_core::names::PREDECESSOR_MANAGER];
+const MANAGERS: [&str; 3] = [INSTALLER_MANAGER, CONTROLLER_MANAGER, PREDECESSOR_MANAGER];
 
 /// Looks at recorded objects. `inventory` is all that is ours: what a namespace
 /// holds besides is foreign.
 ///
 /// # Errors
 /// When the cluster cannot be looked at.
-pub async fn remains(
+pub async fn orphans(
     cluster: &Cluster,
-    entries: Vec<Entry>,
-    inventory: &[Entry],
-) -> Result<Vec<(Entry, Remains)>, RequestError> {
-    let one = |entry: Entry| async move {
-        let remains = look(cluster, &entry, inventory).await?;
-        Ok::<_, RequestError>((entry, remains))
+    entries: Vec<InventoryEntry>,
+    inventory: &[InventoryEntry],
+) -> Result<Vec<(InventoryEntry, Orphan)>, RequestError> {
+    let one = |entry: InventoryEntry| async move {
+        let orphan = look(cluster, &entry, inventory).await?;
+        Ok::<_, RequestError>((entry, orphan))
     };
     stream::iter(entries).map(one).buffer_unordered(cluster.limits.concurrency).try_collect().await
 }
 
-async fn look(cluster: &Cluster, entry: &Entry, inventory: &[Entry]) -> Result<Remains, RequestError> {
+async fn look(cluster: &Cluster, entry: &InventoryEntry, inventory: &[InventoryEntry]) -> Result<Orphan, RequestError> {
     let live = cluster.get_if_served(&entry.id).await?;
     let mut observed = Observed { entry, live: live.as_ref(), foreign: None, instances: None };
     loop {
         match orphan::decide(&observed) {
-            Step::ListNamespace => observed.foreign = Some(cluster.strangers(&entry.id.name, inventory).await?),
+            Step::ListNamespace => observed.foreign = Some(cluster.foreign_objects(&entry.id.name, inventory).await?),
             Step::CountInstances(definition) => observed.instances = Some(cluster.instances(definition).await?.len()),
             Step::Tracked(owner) => return Err(RequestError::Tracked { object: Box::new(entry.id.clone()), owner }),
-            Step::Done(remains) => return Ok(remains),
+            Step::Done(orphan) => return Ok(orphan),
         }
     }
 }
@@ -62,7 +62,11 @@ impl Cluster {
 
     /// Objects of a namespace that are neither recorded nor made by Kubernetes
     /// itself, nor owned by what is.
-    pub(crate) async fn strangers(&self, namespace: &str, inventory: &[Entry]) -> Result<Vec<ObjectId>, RequestError> {
+    pub(crate) async fn foreign_objects(
+        &self,
+        namespace: &str,
+        inventory: &[InventoryEntry],
+    ) -> Result<Vec<ObjectId>, RequestError> {
         let recorded: BTreeSet<_> = inventory.iter().map(|entry| entry.id.to_ref()).collect();
         let kinds = self.namespaced_kinds().await?;
         let lists = stream::iter(kinds).map(|(resource, kind)| async move {

@@ -1,13 +1,13 @@
 //! Checks of what is installed: certificates and Secrets.
 #![expect(clippy::disallowed_methods, reason = "the age of a certificate needs the time")]
 
-use bko_core::certificate::issue::{LiveSecrets, rehearse};
+use bko_core::certificate::issue::{LiveSecrets, dry_run_issue};
 use bko_core::certificate::{CertificateSpec, Decision, LiveCertificate, LiveSecret};
 use bko_core::manifest::Rendered;
 use bko_core::preflight::{Check, Finding, secrets};
 use jiff::Timestamp;
 
-use crate::cluster::{Answer, Cluster, RequestError};
+use crate::cluster::{ApiAnswer, Cluster, RequestError};
 
 /// Days before expiry from which a certificate that we do not renew is reported.
 const SOON: i64 = 14;
@@ -28,13 +28,13 @@ async fn secrets(
     let mut live = LiveSecrets::new();
     for (namespace, name) in places {
         match cluster.ask(&format!("/api/v1/namespaces/{namespace}/secrets/{name}")).await? {
-            Answer::Yes(secret) => {
+            ApiAnswer::Yes(secret) => {
                 if let Ok(secret) = LiveSecret::from_manifest(&secret) {
                     live.insert((namespace, name), secret);
                 }
             }
-            Answer::No { forbidden: true, .. } => return Ok(Err(format!("{namespace}/{name}"))),
-            Answer::No { .. } => {}
+            ApiAnswer::No { forbidden: true, .. } => return Ok(Err(format!("{namespace}/{name}"))),
+            ApiAnswer::No { .. } => {}
         }
     }
     Ok(Ok(live))
@@ -52,7 +52,7 @@ pub async fn certificates(cluster: &Cluster, rendered: &Rendered) -> Result<Vec<
         Err(path) => return Ok(vec![Check::CERTIFICATES.unseen(&format!("get secret {path}"))]),
     };
     let now = Timestamp::now();
-    let outcomes = match rehearse(&specs, &live, now) {
+    let outcomes = match dry_run_issue(&specs, &live, now) {
         Ok(outcomes) => outcomes,
         Err(error) => {
             let hint = error.hint().unwrap_or_else(|| "`bko-install certs list` shows them".into());

@@ -6,13 +6,13 @@ use bko_core::family;
 use bko_core::manifest::Rendered;
 use bko_core::object::ObjectId;
 use bko_core::preflight::Finding;
-use bko_core::preflight::access::{self, Besides, EVERYTHING, Known, Needs, Permission, Plurals, Purpose};
+use bko_core::preflight::access::{self, EVERYTHING, ExtraOperations, Known, Needs, Permission, Plurals, Purpose};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
 use super::Asker;
-use crate::cluster::{Answer, Cluster, RequestError};
+use crate::cluster::{ApiAnswer, Cluster, RequestError};
 
 /// What an installation needs to be allowed, in this cluster. Its namespaces
 /// are there by then, if they are `made` with the roles that are asked about.
@@ -22,19 +22,19 @@ use crate::cluster::{Answer, Cluster, RequestError};
 pub async fn needs(
     cluster: &Cluster,
     rendered: &Rendered,
-    besides: &Besides,
+    extra: &ExtraOperations,
     made: bool,
 ) -> Result<Needs, RequestError> {
-    let mut known = Asker::new(cluster, rendered).await?.known(besides).await?;
+    let mut known = Asker::new(cluster, rendered).await?.known(extra).await?;
     if made {
         known.missing.clear();
     }
-    Ok(access::install(rendered, &known, besides))
+    Ok(access::install(rendered, &known, extra))
 }
 
 impl Asker<'_> {
-    pub(super) async fn known(&self, besides: &Besides) -> Result<Known, RequestError> {
-        let plurals = known_plurals(self.cluster, self.rendered, besides.going.iter()).await;
+    pub(super) async fn known(&self, extra: &ExtraOperations) -> Result<Known, RequestError> {
+        let plurals = known_plurals(self.cluster, self.rendered, extra.going.iter()).await;
         let leases = family::predecessors(self.cluster.families()).map(|old| old.lease).collect();
         let requirements = self.requirements.clone();
         let mut known = Known { requirements, leases, missing: self.missing(), plurals, roles: Vec::new() };
@@ -109,7 +109,7 @@ struct Reviewer<'a> {
 }
 
 impl Reviewer<'_> {
-    async fn post(&self, what: &str, path: &str, body: &Value) -> Result<Answer, RequestError> {
+    async fn post(&self, what: &str, path: &str, body: &Value) -> Result<ApiAnswer, RequestError> {
         let _permit = self.permits.acquire().await;
         self.cluster.ask_with(what, path, body).await
     }
@@ -120,8 +120,8 @@ impl Reviewer<'_> {
         let path = "/apis/authentication.k8s.io/v1/selfsubjectreviews";
         let answer = self.post("ask who we are", path, &review).await?;
         let name = match &answer {
-            Answer::Yes(review) => review.pointer("/status/userInfo/username").and_then(Value::as_str),
-            Answer::No { .. } => None,
+            ApiAnswer::Yes(review) => review.pointer("/status/userInfo/username").and_then(Value::as_str),
+            ApiAnswer::No { .. } => None,
         };
         Ok(name.map_or_else(|| "the user of this kubeconfig".to_owned(), |name| format!("user \"{name}\"")))
     }
@@ -155,7 +155,7 @@ impl Reviewer<'_> {
         });
         let path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
         let answer = self.post(&format!("ask whether we may {permission}"), path, &review).await?;
-        Ok(matches!(answer, Answer::Yes(review) if review.pointer("/status/allowed") == Some(&Value::Bool(true))))
+        Ok(matches!(answer, ApiAnswer::Yes(review) if review.pointer("/status/allowed") == Some(&Value::Bool(true))))
     }
 }
 

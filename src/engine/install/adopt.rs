@@ -16,6 +16,7 @@ use bko_core::object::{Live, ObjectId, Runlevel};
 use bko_core::plan::{self, Chart, Deletion, HelmRelease, Observation, Observations, Plan};
 use bko_core::preflight::access;
 use bko_core::yaml;
+use bko_core::yaml::MAX_BYTES;
 use flate2::read::GzDecoder;
 use kube::core::DynamicObject;
 use serde_json::{Value, json};
@@ -96,7 +97,7 @@ async fn releases(cluster: &Cluster, observed: &Observations, namespace: &str) -
     let live = observed.values().filter_map(|observation| match observation {
         Observation::Present { live, .. } | Observation::Immutable { live, .. } => Some(live),
         // A settled object belongs to no release.
-        Observation::Absent | Observation::Unserved | Observation::Settled { .. } => None,
+        Observation::Absent | Observation::Unserved | Observation::Unchanged { .. } => None,
     });
     let named: BTreeSet<HelmRelease> = live.filter_map(plan::helm_release).collect();
     let mut namespaces: BTreeSet<&str> = named.iter().map(|release| release.namespace.as_str()).collect();
@@ -141,7 +142,7 @@ fn content(namespace: &str, secret: &DynamicObject) -> Result<Value, AdoptError>
     let inner = STANDARD.decode(data).map_err(|_| malformed("not base64"))?;
     let packed = STANDARD.decode(inner).map_err(|_| malformed("not base64 within"))?;
     let mut text = Vec::new();
-    let most = bko_core::yaml::MAX_BYTES as u64;
+    let most = MAX_BYTES as u64;
     GzDecoder::new(packed.as_slice()).take(most + 1).read_to_end(&mut text).map_err(|_| malformed("not compressed"))?;
     if text.len() as u64 > most {
         return Err(malformed("more than is read"));
@@ -171,7 +172,7 @@ async fn retired(
         }
         let uid = Live(&live).uid().unwrap_or_default().to_owned();
         let component = release.to_string();
-        retired.push(Deletion { id, uid, component, runlevel: Runlevel::Rc0, brakes: Vec::new() });
+        retired.push(Deletion { id, uid, component, runlevel: Runlevel::Rc0, guards: Vec::new() });
     }
     retired.sort_by_key(|deletion| std::cmp::Reverse(plan::Wave::of(&deletion.id)));
     Ok(retired)

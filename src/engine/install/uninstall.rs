@@ -7,7 +7,7 @@ use std::fmt;
 
 use bko_core::object::ObjectId;
 use bko_core::plan::removal::{self, Data, Instance, Kept, LAST, Observed, Stage, Step};
-use bko_core::plan::{Deletion, Entry, Progress, Record};
+use bko_core::plan::{Deletion, InventoryEntry, Progress, Record};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde::Serialize;
 use serde_json::Value;
@@ -113,8 +113,8 @@ impl<'a> Look<'a> {
     }
 
     /// What is recorded and still there.
-    async fn live(&self) -> Result<Vec<(Entry, Value)>, RequestError> {
-        let look = |entry: Entry| async move {
+    async fn live(&self) -> Result<Vec<(InventoryEntry, Value)>, RequestError> {
+        let look = |entry: InventoryEntry| async move {
             Ok::<_, RequestError>(self.cluster.get_if_served(&entry.id).await?.map(|live| (entry, live)))
         };
         let all = stream::iter(self.record.inventory.clone()).map(look).buffered(16);
@@ -122,7 +122,7 @@ impl<'a> Look<'a> {
     }
 
     /// Objects of the definitions that go.
-    async fn instances(&self, definitions: &[(&Entry, &Value)]) -> Result<Vec<Instance>, InstallError> {
+    async fn instances(&self, definitions: &[(&InventoryEntry, &Value)]) -> Result<Vec<Instance>, InstallError> {
         let mut instances = Vec::new();
         for (definition, live) in definitions {
             for (id, object) in self.cluster.instances(live).await.map_err(InstallError::Apply)? {
@@ -159,7 +159,8 @@ impl<'a> Look<'a> {
     async fn foreign(&self, namespaces: &[String]) -> Result<Vec<ObjectId>, InstallError> {
         let mut foreign = Vec::new();
         for name in namespaces {
-            foreign.extend(self.cluster.strangers(name, &self.record.inventory).await.map_err(InstallError::Apply)?);
+            foreign
+                .extend(self.cluster.foreign_objects(name, &self.record.inventory).await.map_err(InstallError::Apply)?);
         }
         Ok(foreign)
     }
@@ -174,7 +175,7 @@ pub async fn uninstall(
     cluster: &Cluster,
     namespace: &str,
     scope: &Scope,
-    stop_after: Option<super::StopPoint>,
+    stop_after: Option<super::Failpoint>,
 ) -> Result<Removal, InstallError> {
     // Whether there is anything, and whether it may go, before the lock.
     prepare_uninstall(cluster, namespace, scope).await?;
@@ -184,12 +185,12 @@ pub async fn uninstall(
         removal.record.run.state = Progress::Uninstalling;
         removal.record.run.finished = None;
         record::save(cluster, namespace, &mut removal.record, None).await.map_err(InstallError::Record)?;
-        super::failpoint::stop_at(stop_after, super::StopPoint::Intent);
+        super::failpoint::stop_at(stop_after, super::Failpoint::Intent);
         let result = remove(cluster, &mut removal, stop_after).await;
         if let Err(error) = result {
             removal.record.run.message = Some(error.to_string());
             removal.record.run.finished = Some(now());
-            let saved = record::save(&cluster.last_words(), namespace, &mut removal.record, None).await;
+            let saved = record::save(&cluster.for_cleanup(), namespace, &mut removal.record, None).await;
             return Err(saved.map_err(InstallError::Record).err().map_or(error, |later| later));
         }
         if removal.last.is_none() {
@@ -209,7 +210,7 @@ pub async fn uninstall(
 async fn remove(
     cluster: &Cluster,
     removal: &mut Removal,
-    stop_after: Option<super::StopPoint>,
+    stop_after: Option<super::Failpoint>,
 ) -> Result<(), InstallError> {
     let Removal { steps, record, last, .. } = removal;
     let countdown = super::failpoint::Countdown::new(stop_after);

@@ -6,13 +6,14 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow};
+use bko_core::names;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::http::{Http, HttpError, Pinned};
 use clap::Args;
 
 use crate::client::{
-    self, Api, ApiError, BaseUrl, CertificatesError, Gateway, Mint, Shown, TlsError, Token, TokenError, TokenSource,
-    api_trust, pem,
+    self, Api, ApiError, BaseUrl, CertificatesError, GatewayOverride, Mint, Shown, TlsError, Token, TokenError,
+    TokenSource, api_trust, pem,
 };
 use crate::host::control::Info;
 
@@ -56,7 +57,7 @@ pub(super) struct ApiArgs {
     #[arg(long, env = "ACTIONS_ID_TOKEN_REQUEST_TOKEN", hide = true, hide_env_values = true)]
     id_token_request_token: Option<String>,
     /// Domain of the gateway; overrides the routing answer
-    #[arg(long, env = "BUILDKIT_OPERATOR_GATEWAY_HOST", value_name = "DOMAIN", value_parser = bko_core::names::domain_or_nothing)]
+    #[arg(long, env = "BUILDKIT_OPERATOR_GATEWAY_HOST", value_name = "DOMAIN", value_parser = names::domain_or_nothing)]
     gateway_host: Option<String>,
     /// Address of the gateway, when DNS does not know its names
     #[arg(long, env = "BUILDKIT_OPERATOR_GATEWAY_IP", value_name = "ADDRESS", value_parser = address)]
@@ -130,9 +131,9 @@ impl ApiArgs {
     }
 
     /// Overrides for the daemon address in the routing answer.
-    pub(super) fn gateway(&self, port: Option<u16>) -> Gateway {
+    pub(super) fn gateway(&self, port: Option<u16>) -> GatewayOverride {
         let host = self.gateway_host.clone().filter(|host| !host.is_empty());
-        Gateway { host, port, address: self.gateway_ip.flatten() }
+        GatewayOverride { host, port, address: self.gateway_ip.flatten() }
     }
 
     /// The routing API.
@@ -290,21 +291,21 @@ fn unauthorized(text: &str, shown: Shown) -> &'static str {
 
 #[cfg(test)]
 mod tests {
-    use bko_farm_core::identity::Refused;
+    use bko_farm_core::identity::TokenRefusal;
 
     use super::*;
 
     #[test]
     fn a_401_has_the_hint_for_its_reason() {
         for (refused, want) in [
-            (Refused::Expired, "lives for minutes"),
-            (Refused::Audience, "--oidc-audience"),
-            (Refused::UnknownIssuer, "oidc.providers"),
-            (Refused::Signature, "try again in a minute"),
-            (Refused::UnknownKey, "try again in a minute"),
-            (Refused::TooEarly, "clocks"),
-            (Refused::Malformed("it has no signature"), "is no identity"),
-            (Refused::Claim("\"ref\" is missing".into()), "is no identity"),
+            (TokenRefusal::Expired, "lives for minutes"),
+            (TokenRefusal::Audience, "--oidc-audience"),
+            (TokenRefusal::UnknownIssuer, "oidc.providers"),
+            (TokenRefusal::Signature, "try again in a minute"),
+            (TokenRefusal::UnknownKey, "try again in a minute"),
+            (TokenRefusal::TooEarly, "clocks"),
+            (TokenRefusal::Malformed("it has no signature"), "is no identity"),
+            (TokenRefusal::Claim("\"ref\" is missing".into()), "is no identity"),
         ] {
             let hint = unauthorized(&format!("Unauthorized: {refused}"), Shown::Identity);
             assert!(hint.contains(want), "{refused}: {hint}");

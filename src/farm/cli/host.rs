@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use bko_core::printable::printable;
 use bko_engine::cli::exit::{Code, Failure};
-use bko_engine::cli::{Global, Output, OutputArgs, report};
+use bko_engine::cli::{Global, Output, OutputArgs, block_on, report};
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::provisioner::project::{Page, Summary};
 use clap::Args;
@@ -24,7 +24,7 @@ use crate::host::control::{Accepted, Info, Pruned, Stopped};
 use crate::host::layout::Layout;
 
 /// How long an answer may take.
-const PATIENCE: Duration = Duration::from_secs(10);
+const CONTROL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a daemon may take to end; the farm waits for 20 s.
 const STOP: Duration = Duration::from_secs(30);
@@ -138,7 +138,7 @@ pub async fn running(state: &StateArgs) -> Result<Option<(Layout, Info)>, Failur
         // An unusable default folder is not an error.
         Err(_) => return Ok(None),
     };
-    match ask(&layout.control(), Method::GET, "/info", PATIENCE).await {
+    match ask(&layout.control(), Method::GET, "/info", CONTROL_TIMEOUT).await {
         Ok(info) => Ok(Some((layout, info))),
         Err(error) if named => Err(refused(error)),
         Err(_) => Ok(None),
@@ -173,7 +173,7 @@ pub async fn projects(layout: &Layout) -> Result<Vec<Summary>, AskError> {
     let mut projects = Vec::new();
     let mut path = "/projects".to_owned();
     loop {
-        let page: Page = ask(&layout.control(), Method::GET, &path, PATIENCE).await?;
+        let page: Page = ask(&layout.control(), Method::GET, &path, CONTROL_TIMEOUT).await?;
         projects.extend(page.projects);
         match page.next {
             Some(next) => path = format!("/projects?continue={next}"),
@@ -221,7 +221,7 @@ fn open(path: &Path) -> Result<File, Failure> {
 pub fn stop(args: &StopArgs, global: &Global) -> Result<(), Failure> {
     let socket = layout(&args.state)?.control();
     let path = format!("/projects/{}/stop?cut={}", args.key, args.cut_builds);
-    bko_engine::cli::block_on(async {
+    block_on(async {
         let stopped: Stopped = ask(&socket, Method::POST, &path, STOP).await.map_err(refused)?;
         let how = if stopped.ended { "is stopped" } else { "still runs, and goes to zero when no build uses it" };
         let document = json!({"key": args.key.as_str(), "cut": args.cut_builds, "ended": stopped.ended});
@@ -235,11 +235,11 @@ pub fn stop(args: &StopArgs, global: &Global) -> Result<(), Failure> {
 /// The farm refuses a key. Earlier keys are already removed.
 pub fn rm(args: &RmArgs, global: &Global) -> Result<(), Failure> {
     let socket = layout(&args.state)?.control();
-    bko_engine::cli::block_on(async {
+    block_on(async {
         for key in &args.keys {
             let path = format!("/projects/{key}?cut={}&within={}", args.cut_builds, args.wait.as_secs());
             // The farm answers before this timeout.
-            ask::<()>(&socket, Method::DELETE, &path, args.wait + PATIENCE).await.map_err(refused)?;
+            ask::<()>(&socket, Method::DELETE, &path, args.wait + CONTROL_TIMEOUT).await.map_err(refused)?;
             told(args.output, global, &json!({"key": key.as_str(), "removed": true}), &format!("removed {key}"))?;
         }
         Ok(())
@@ -252,10 +252,10 @@ pub fn rm(args: &RmArgs, global: &Global) -> Result<(), Failure> {
 /// The farm refuses a key. Earlier keys are already accepted.
 pub fn accept(args: &AcceptArgs, global: &Global) -> Result<(), Failure> {
     let socket = layout(&args.state)?.control();
-    bko_engine::cli::block_on(async {
+    block_on(async {
         for key in &args.keys {
             let path = format!("/projects/{key}/accept");
-            let accepted: Accepted = ask(&socket, Method::POST, &path, PATIENCE).await.map_err(refused)?;
+            let accepted: Accepted = ask(&socket, Method::POST, &path, CONTROL_TIMEOUT).await.map_err(refused)?;
             let what = match accepted.pinned {
                 true => "goes to the next verified repository of that name",
                 false => "was pinned to no repository",
@@ -273,7 +273,7 @@ pub fn accept(args: &AcceptArgs, global: &Global) -> Result<(), Failure> {
 /// The farm refuses a key. Earlier keys are already pruned.
 pub fn prune(args: &PruneArgs, global: &Global) -> Result<(), Failure> {
     let layout = layout(&args.state)?;
-    bko_engine::cli::block_on(async {
+    block_on(async {
         let keys = if args.keys.is_empty() {
             let now = Timestamp::now();
             let projects = projects(&layout).await.map_err(refused)?;

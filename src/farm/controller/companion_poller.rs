@@ -10,7 +10,7 @@ use std::time::Duration;
 use bko_engine::runtime::internal::ask;
 use bko_farm_core::build::PROJECT_KEY;
 use bko_farm_core::build::pod::COMPANION_PORT;
-use bko_farm_core::observation::{Build, Identity, Told};
+use bko_farm_core::observation::{Build, CompanionReport, Identity};
 use bko_farm_core::provisioner::project::{BuildKit, CacheRoom};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
@@ -20,7 +20,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, interval};
 use tokio_util::sync::CancellationToken;
 
-use super::caches::View;
+use super::caches::Caches;
 use super::metrics::DaemonMetrics;
 use super::sources::companion_of;
 
@@ -46,36 +46,36 @@ const FINISHED: usize = 50;
 const TEXT: usize = 200;
 
 struct Daemon {
-    told: Arc<Told>,
+    told: Arc<CompanionReport>,
     pod: String,
     asked: Instant,
     asking: bool,
 }
 
 /// What all companions said last, by project key.
-pub struct Figures {
-    view: Arc<View>,
+pub struct CompanionPoller {
+    view: Arc<Caches>,
     daemons: Mutex<HashMap<String, Daemon>>,
     turns: Arc<Semaphore>,
     metrics: DaemonMetrics,
 }
 
-impl Figures {
+impl CompanionPoller {
     /// Starts empty, and polls only on request.
-    pub fn new(view: Arc<View>, metrics: DaemonMetrics) -> Arc<Self> {
+    pub fn new(view: Arc<Caches>, metrics: DaemonMetrics) -> Arc<Self> {
         let turns = Arc::new(Semaphore::new(AT_ONCE));
         Arc::new(Self { view, daemons: Mutex::default(), turns, metrics })
     }
 
     /// Starts to ask, until `shutdown`.
-    pub fn start(view: Arc<View>, metrics: DaemonMetrics, shutdown: CancellationToken) -> Arc<Self> {
+    pub fn start(view: Arc<Caches>, metrics: DaemonMetrics, shutdown: CancellationToken) -> Arc<Self> {
         let figures = Self::new(view, metrics);
         tokio::spawn(shutdown.run_until_cancelled_owned(figures.clone().run()));
         figures
     }
 
     /// What the companion of a project's daemon said last; `None` at zero.
-    pub fn of(&self, key: &str) -> Option<Arc<Told>> {
+    pub fn of(&self, key: &str) -> Option<Arc<CompanionReport>> {
         self.daemons().get(key).map(|daemon| daemon.told.clone())
     }
 
@@ -193,14 +193,14 @@ struct Builds {
 
 /// The state after another poll. A silent companion may be starved, so its running builds
 /// become unknown and the rest is kept.
-fn after(before: &Told, builds: Option<Builds>, usage: Option<CacheRoom>) -> Told {
+fn after(before: &CompanionReport, builds: Option<Builds>, usage: Option<CacheRoom>) -> CompanionReport {
     let cache = usage.or(before.cache);
-    let Some(builds) = builds else { return Told { active: None, cache, ..before.clone() } };
+    let Some(builds) = builds else { return CompanionReport { active: None, cache, ..before.clone() } };
     let finished = builds.finished.into_iter().take(FINISHED).map(clipped).collect();
     let active = (builds.daemon == "answering").then(|| builds.active.into_iter().take(ACTIVE).map(clipped).collect());
     let Identity { version, snapshotter } = builds.identity;
     let buildkit = BuildKit { version: clip(version), snapshotter: clip(snapshotter) };
-    Told { active, finished, cache, buildkit, cache_reset: builds.cache_reset }
+    CompanionReport { active, finished, cache, buildkit, cache_reset: builds.cache_reset }
 }
 
 fn clipped(build: Build) -> Build {

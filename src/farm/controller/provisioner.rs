@@ -9,7 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bko_core::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::{BuildProject, BuildProjectSpec, SecurityProfile};
-use bko_farm_core::events::Moment;
+use bko_farm_core::events::DaemonEvent;
 use bko_farm_core::health::DaemonState;
 use bko_farm_core::install::caches;
 use bko_farm_core::key::{Project, ProjectKey};
@@ -18,7 +18,7 @@ use bko_farm_core::provisioner::project::{Detail, Owner, Page, Selection};
 use bko_farm_core::provisioner::{BuildId, ProvisionError, Provisioner, Released};
 use bko_farm_core::settings::Settings;
 use bko_farm_core::status_ops::{Operation, Outcome};
-use bko_farm_core::tenancy::{self, Denied, OWNER_ID, REPOSITORY_ID};
+use bko_farm_core::tenancy::{self, OWNER_ID, REPOSITORY_ID, TenancyRefusal};
 use bko_farm_core::validate::servable;
 use jiff::Timestamp;
 use kube::api::{Patch, PatchParams, PostParams};
@@ -27,16 +27,16 @@ use kube::{Api, Client, Resource, ResourceExt};
 use serde_json::json;
 use tokio::time::{Instant, timeout_at};
 
-use super::caches::View;
-use super::companion_poller::Figures;
+use super::caches::Caches;
+use super::companion_poller::CompanionPoller;
 use super::writer::{WriteError, Writer, describe, passes};
 
 /// Keeps daemons through the API server.
 pub struct Farm {
     api: Api<BuildProject>,
-    view: Arc<View>,
+    view: Arc<Caches>,
     writer: Arc<Writer>,
-    figures: Arc<Figures>,
+    figures: Arc<CompanionPoller>,
     settings: Arc<Settings>,
     recorder: Recorder,
     /// Projects that are being made, and their repositories: the caches do not have them yet.
@@ -75,9 +75,9 @@ impl Farm {
     /// A provisioner over the given caches. `budget` bounds every call.
     pub fn new(
         client: Client,
-        view: Arc<View>,
+        view: Arc<Caches>,
         writer: Arc<Writer>,
-        figures: Arc<Figures>,
+        figures: Arc<CompanionPoller>,
         settings: Arc<Settings>,
         budget: Duration,
     ) -> Self {
@@ -171,7 +171,7 @@ impl Farm {
     }
 
     /// Publishes the denial as an Event on the project, at most once a minute.
-    fn deny(&self, there: &BuildProject, denied: Denied) -> ProvisionError {
+    fn deny(&self, there: &BuildProject, denied: TenancyRefusal) -> ProvisionError {
         let (key, now) = (there.name_any(), Instant::now());
         let denied = denied.or_accept(&format!(
             "kubectl -n {} annotate buildproject {key} {REPOSITORY_ID}- {OWNER_ID}-",
@@ -182,7 +182,7 @@ impl Farm {
         if !told.contains_key(&key) {
             told.insert(key.clone(), now);
             let (recorder, about) = (self.recorder.clone(), there.object_ref(&()));
-            let moment = Moment::Denied(denied.clone());
+            let moment = DaemonEvent::Denied(denied.clone());
             tokio::spawn(async move {
                 if let Err(error) = recorder.publish(&super::notify::event(&moment), &about).await {
                     tracing::warn!(project.key = key, ?moment, %error, "an event was not published");
@@ -323,7 +323,7 @@ impl Provisioner for Farm {
         loop {
             let mut changed = std::pin::pin!(notify.notified());
             changed.as_mut().enable();
-            let (last, patience) = match self.view.daemon(key) {
+            let (last, tolerate_for) = match self.view.daemon(key) {
                 DaemonState::Ready => return Ok(()),
                 DaemonState::Failed(fault) => match fault.may_be_mended(came, begun.elapsed()) {
                     Some(left) => (fault.to_string(), Some(left)),
@@ -333,7 +333,7 @@ impl Provisioner for Farm {
                 DaemonState::Starting(why) => (why, None),
             };
             // A fault that is waited for too long becomes a failure without any change.
-            let look_again = patience.map_or(deadline, |left| deadline.min(Instant::now() + left));
+            let look_again = tolerate_for.map_or(deadline, |left| deadline.min(Instant::now() + left));
             if timeout_at(look_again, changed).await.is_err() && Instant::now() >= deadline {
                 return Err(ProvisionError::NotReady { last: Some(self.explain(key, last)) });
             }

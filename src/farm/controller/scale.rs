@@ -11,7 +11,7 @@
 
 use std::time::Duration;
 
-use bko_farm_core::activity::{Busy, QUIET, Verdict, unused};
+use bko_farm_core::activity::{ActiveReason, Activity, QUIET, unused};
 use bko_farm_core::api::Gate;
 use bko_farm_core::build::{self, GATE_EPOCH, ROLL_HELD_SINCE, TEMPLATE_HASH, stamp};
 use bko_farm_core::lifecycle;
@@ -60,11 +60,11 @@ impl Scaled {
 }
 
 /// The result of polling a daemon for activity.
-enum Asked {
+enum ScaleDownPoll {
     /// It has been quiet for long enough.
     Quiet,
     /// It is busy.
-    Busy(Busy),
+    Busy(ActiveReason),
     /// A build arrived, here or at another replica.
     Wanted,
 }
@@ -85,7 +85,7 @@ impl Controller {
         // A forced roll ignores running builds. A broken daemon would not answer anyway.
         let forced = matches!(closing, Closing::Force(_));
         // Check before closing the gate, so that a daemon that is busy for hours causes no writes.
-        if !forced && let Verdict::Busy(why) = self.truth.look(&valid.key, self.settings.max_build).await {
+        if !forced && let Activity::Active(why) = self.activity.look(&valid.key, self.settings.max_build).await {
             if self.gate_closed(key) {
                 self.reopen(valid, &get().await?, desired).await?;
             }
@@ -105,35 +105,35 @@ impl Controller {
         let epoch = self.epoch(key);
         // Another replica has begun to reopen the gate. Finish that first.
         let asked = if build::epoch(&live) > epoch {
-            Asked::Wanted
+            ScaleDownPoll::Wanted
         } else if forced {
-            Asked::Quiet
+            ScaleDownPoll::Quiet
         } else {
             self.ask_until_quiet(valid, closing, epoch).await?
         };
         match asked {
-            Asked::Quiet => {}
-            Asked::Wanted => {
+            ScaleDownPoll::Quiet => {}
+            ScaleDownPoll::Wanted => {
                 self.reopen(valid, &live, desired).await?;
                 return Ok(Scaled::to(1));
             }
-            Asked::Busy(why) => {
+            ScaleDownPoll::Busy(why) => {
                 self.reopen(valid, &live, desired).await?;
                 return Ok(self.deferred(key, &why));
             }
         }
         set_replicas(&mut live, desired, 0, epoch);
         self.replace(live).await?;
-        self.truth.forget(key);
+        self.activity.forget(key);
         self.metrics.scale_events.get_or_create(&ScaleLabels { direction: Direction::down }).inc();
         tracing::info!(project.key = key, "scaled to zero");
         self.until_ending(valid).await;
         Ok(Scaled::to(0))
     }
 
-    fn deferred(&self, key: &str, why: &Busy) -> Scaled {
+    fn deferred(&self, key: &str, why: &ActiveReason) -> Scaled {
         self.metrics.deferrals.get_or_create(&DeferralLabels { by: Holder::from(why) }).inc();
-        if self.truth.is_news(key, why) {
+        if self.activity.is_news(key, why) {
             tracing::info!(project.key = key, reason = %why, "not scaled to zero");
         }
         Scaled::kept(LOOK_AGAIN)
@@ -141,26 +141,31 @@ impl Controller {
 
     /// Keeps new clients away, and asks until the daemon has been quiet for [`QUIET`], or turns out
     /// to be busy or wanted. A build that is registered meanwhile is not kept waiting.
-    async fn ask_until_quiet(&self, valid: &Valid<'_>, closing: Closing, epoch: i64) -> Result<Asked, ReconcileError> {
+    async fn ask_until_quiet(
+        &self,
+        valid: &Valid<'_>,
+        closing: Closing,
+        epoch: i64,
+    ) -> Result<ScaleDownPoll, ReconcileError> {
         let asking = async {
             match self.shut(&valid.key, epoch).await? {
                 Shut::Done => {}
-                Shut::Stays => return Ok(Asked::Busy(Busy::Reachable)),
-                Shut::Reopened => return Ok(Asked::Wanted),
+                Shut::Stays => return Ok(ScaleDownPoll::Busy(ActiveReason::Reachable)),
+                Shut::Reopened => return Ok(ScaleDownPoll::Wanted),
             }
             let began = Instant::now();
             loop {
                 let begun = Instant::now();
-                match self.truth.look(&valid.key, self.settings.max_build).await {
-                    Verdict::Busy(why) => return Ok(Asked::Busy(why)),
-                    Verdict::Quiet if begun.duration_since(began) >= QUIET => return Ok(Asked::Quiet),
-                    Verdict::Quiet => sleep(PAUSE).await,
+                match self.activity.look(&valid.key, self.settings.max_build).await {
+                    Activity::Active(why) => return Ok(ScaleDownPoll::Busy(why)),
+                    Activity::Idle if begun.duration_since(began) >= QUIET => return Ok(ScaleDownPoll::Quiet),
+                    Activity::Idle => sleep(PAUSE).await,
                 }
             }
         };
         tokio::select! {
             biased;
-            () = self.until_wanted(valid, closing) => Ok(Asked::Wanted),
+            () = self.until_wanted(valid, closing) => Ok(ScaleDownPoll::Wanted),
             asked = asking => asked,
         }
     }
@@ -199,8 +204,8 @@ impl Controller {
         if !due.is_zero() {
             return Ok(Some(due));
         }
-        let answers = self.truth.ask(&valid.key).await;
-        if !unused(&answers, age, self.truth.now()) {
+        let answers = self.activity.ask(&valid.key).await;
+        if !unused(&answers, age, self.activity.now()) {
             return Ok(Some(STILL_USED));
         }
         let ids = lifecycle::older_entries(&valid.project.status_or_default(), age, now);

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bko_engine::runtime::internal::{AskError, InternalToken, ask};
 use bko_farm_core::activity::{
-    Answers, Builds, Busy, Daemon, GATEWAY_FOREIGN, Gateway, Observations, Summary, Verdict, quiet,
+    ActiveReason, Activity, Answers, Builds, Daemon, GATEWAY_FOREIGN, GatewayReport, PollHistory, Summary, judge,
 };
 use bko_farm_core::build::pod::{COMPANION, COMPANION_PORT};
 use bko_farm_core::key::ProjectKey;
@@ -20,7 +20,7 @@ use kube::Client;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::caches::View;
+use super::caches::Caches;
 use super::gateways::{Gateways, Listed};
 use crate::gateway::streams::{PATH, Streams};
 
@@ -28,7 +28,7 @@ use crate::gateway::streams::{PATH, Streams};
 const DEADLINE: Duration = Duration::from_secs(3);
 
 /// Where gateways are, and how they are asked.
-pub struct Witnesses {
+pub struct ActivitySources {
     /// The operator's namespace.
     pub namespace: String,
     /// Port of the gateways' admin listeners.
@@ -40,46 +40,51 @@ pub struct Witnesses {
 }
 
 /// Polls the sources, and remembers their answers between polls.
-pub struct Truth {
-    view: Arc<View>,
+pub struct ActivityPoller {
+    view: Arc<Caches>,
     gateways: Arc<Gateways>,
     token: Option<InternalToken>,
     own: Option<Arc<Streams>>,
     began: Instant,
-    seen: Mutex<HashMap<String, Seen>>,
+    seen: Mutex<HashMap<String, PolledDaemon>>,
 }
 
 /// The observations of one daemon, and the last reason that was logged for it.
-struct Seen {
-    observations: Observations,
-    told: Option<Discriminant<Busy>>,
+struct PolledDaemon {
+    observations: PollHistory,
+    told: Option<Discriminant<ActiveReason>>,
 }
 
-impl Truth {
+impl ActivityPoller {
     /// Starts to watch which gateways there are.
-    pub fn start(client: Client, view: Arc<View>, witnesses: Witnesses, shutdown: CancellationToken) -> Arc<Self> {
-        let Witnesses { namespace, port, token, own } = witnesses;
+    pub fn start(
+        client: Client,
+        view: Arc<Caches>,
+        sources: ActivitySources,
+        shutdown: CancellationToken,
+    ) -> Arc<Self> {
+        let ActivitySources { namespace, port, token, own } = sources;
         let began = Instant::now();
         let gateways = Gateways::start(client, &namespace, port, began, shutdown);
         Arc::new(Self { view, gateways, token, own, began, seen: Mutex::default() })
     }
 
     /// Polls once, and judges the answers together with earlier ones.
-    pub async fn look(&self, key: &ProjectKey, max_build: Duration) -> Verdict {
+    pub async fn look(&self, key: &ProjectKey, max_build: Duration) -> Activity {
         let answers = self.ask(key).await;
         let now = self.now();
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         seen.retain(|_, seen| seen.observations.counts(now));
         let previous = seen.remove(key.as_str());
-        let observations = Observations::after(previous.as_ref().map(|seen| &seen.observations), answers, now);
-        let verdict = quiet(&observations, max_build, now);
+        let observations = PollHistory::after(previous.as_ref().map(|seen| &seen.observations), answers, now);
+        let verdict = judge(&observations, max_build, now);
         let told = previous.and_then(|seen| seen.told);
-        seen.insert(key.to_string(), Seen { observations, told });
+        seen.insert(key.to_string(), PolledDaemon { observations, told });
         verdict
     }
 
     /// Whether a busy daemon is worth logging again, because the reason has changed.
-    pub fn is_news(&self, key: &str, why: &Busy) -> bool {
+    pub fn is_news(&self, key: &str, why: &ActiveReason) -> bool {
         let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let why = Some(std::mem::discriminant(why));
         seen.get_mut(key).is_none_or(|seen| std::mem::replace(&mut seen.told, why) != why)
@@ -103,10 +108,10 @@ impl Truth {
         Answers { daemon, gateways }
     }
 
-    async fn ask_gateways(&self, daemon: &str) -> Option<Vec<Gateway>> {
+    async fn ask_gateways(&self, daemon: &str) -> Option<Vec<GatewayReport>> {
         let listed = self.gateways.list()?;
         let asked = listed.into_iter().map(|listed| self.ask_gateway(listed, daemon));
-        let own = self.own.iter().map(|own| Gateway {
+        let own = self.own.iter().map(|own| GatewayReport {
             name: "here".to_owned(),
             gone: None,
             said: Ok(own.of(daemon)),
@@ -115,7 +120,7 @@ impl Truth {
         Some(own.chain(join_all(asked).await).collect())
     }
 
-    async fn ask_gateway(&self, listed: Listed, daemon: &str) -> Gateway {
+    async fn ask_gateway(&self, listed: Listed, daemon: &str) -> GatewayReport {
         let Listed { name, address, gone } = listed;
         let path = format!("{PATH}?daemon={daemon}");
         let said = ask::<HashMap<String, Summary>>(address, &path, self.token.as_ref(), DEADLINE).await;
@@ -126,7 +131,7 @@ impl Truth {
                 false => error.to_string(),
             })
             .and_then(|mut all| all.remove(daemon).ok_or_else(|| format!("{address} does not know of {daemon}")));
-        Gateway { name, gone, said, foreign }
+        GatewayReport { name, gone, said, foreign }
     }
 }
 

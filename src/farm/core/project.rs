@@ -9,7 +9,8 @@ use kube_core::ResourceExt;
 
 use crate::api::{self, BuildProject, BuildProjectStatus, EndedBuild, SecurityProfile, Tier};
 use crate::lifecycle::{self, Want};
-use crate::observation::{Build, Told};
+use crate::names::DAEMON_PREFIX;
+use crate::observation::{Build, CompanionReport};
 use crate::provisioner::project::{
     ActiveBuild, CacheRoom, Condition, Detail, FinishedBuild, InFlight, KeptBy, Phase, Steps, Summary,
 };
@@ -25,7 +26,7 @@ pub struct Known<'a> {
     /// Whether its daemon takes builds now.
     pub ready: bool,
     /// What the companion said last.
-    pub told: Option<&'a Told>,
+    pub told: Option<&'a CompanionReport>,
 }
 
 /// Ended builds of a [`Detail`].
@@ -91,7 +92,7 @@ pub fn detail(known: Known<'_>, endpoint: String, settings: &Settings, now: Time
         since: condition.last_transition_time.0,
     });
     Detail {
-        daemon: format!("{}{}", crate::names::DAEMON_PREFIX, summary.key),
+        daemon: format!("{}{}", DAEMON_PREFIX, summary.key),
         namespace: settings.namespace.clone(),
         tier: match project.spec.tier {
             Tier::Hot => "hot",
@@ -179,7 +180,7 @@ pub(crate) fn room(room: api::CacheRoom) -> CacheRoom {
 }
 
 /// Finished builds from the companion and from the status, newest first.
-fn ended(status: &BuildProjectStatus, told: Option<&Told>) -> Vec<FinishedBuild> {
+fn ended(status: &BuildProjectStatus, told: Option<&CompanionReport>) -> Vec<FinishedBuild> {
     let told = told.iter().flat_map(|told| &told.finished);
     let mut builds: Vec<FinishedBuild> = told.filter_map(finished).collect();
     for build in &status.last_builds {

@@ -16,7 +16,7 @@ use super::certificates::Certificates;
 use super::configuration::Common;
 use super::disk::Disk;
 use super::index::Index;
-use super::record::Record;
+use super::record::StoredProject;
 use super::runtime::Runtime;
 use super::storage::Storage;
 use super::writer::Writer;
@@ -25,9 +25,9 @@ use crate::companion::observer::Clock;
 use crate::gateway::directory::{Backend, Directory};
 use crate::gateway::streams::Streams;
 
-/// Shared by keepers, provisioner and control socket.
+/// Shared by supervisors, provisioner and control socket.
 #[derive(Debug)]
-pub struct Core {
+pub struct HostState {
     /// What all daemons have in common.
     pub common: Common,
     /// How they are run.
@@ -59,16 +59,16 @@ pub struct Core {
     /// Cancelled to end the farm at once, cutting builds.
     pub cutting: CancellationToken,
     /// A lock per cache, held by its daemon or during a copy.
-    pub caches: Caches,
+    pub caches: CacheLocks,
     /// Daemons to stop despite running builds, each with the time it stopped, once it has.
     pub cuts: Mutex<HashMap<String, Option<Instant>>>,
     /// Whether untrusted builds run beside others, with nothing but a process between them.
     pub unisolated_forks: bool,
 }
 
-impl Core {
+impl HostState {
     /// Where the daemon of a project listens.
-    pub fn backend(&self, record: &Record) -> SocketAddr {
+    pub fn backend(&self, record: &StoredProject) -> SocketAddr {
         SocketAddr::new(record.address.into(), self.common.port)
     }
 
@@ -78,7 +78,7 @@ impl Core {
     }
 
     /// Where clients reach the daemon of a project.
-    pub fn endpoint_of(&self, record: &Record) -> String {
+    pub fn endpoint_of(&self, record: &StoredProject) -> String {
         match (&self.settings.gateway, record.project.spec.key.parse::<ProjectKey>()) {
             (Some((domain, port)), Ok(key)) => key.gateway_endpoint(domain, *port),
             _ => format!("tcp://{}:{}", record.address, self.settings.port),
@@ -86,7 +86,7 @@ impl Core {
     }
 
     /// Tells the gateway where a daemon is, and whether it takes new clients.
-    pub fn announce(&self, key: &ProjectKey, record: &Record, state: Announced) {
+    pub fn announce(&self, key: &ProjectKey, record: &StoredProject, state: Announced) {
         let address = vec![self.backend(record)];
         let backend = match state {
             Announced::Ready => Backend { ready: address, terminating: vec![] },
@@ -101,7 +101,7 @@ impl Core {
         self.cuts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Marks a daemon to be stopped once, despite running builds. The caller must notify its keeper.
+    /// Marks a daemon to be stopped once, despite running builds. The caller must notify its supervisor.
     pub fn cut(&self, key: &str) {
         let mut cuts = self.cuts();
         cuts.retain(|_, gone| gone.is_none_or(|at| at.elapsed() < AFTER_CUT));
@@ -157,9 +157,9 @@ pub enum Announced {
 
 /// One user at a time for each cache.
 #[derive(Debug, Default)]
-pub struct Caches(Mutex<HashMap<String, Weak<tokio::sync::Mutex<()>>>>);
+pub struct CacheLocks(Mutex<HashMap<String, Weak<tokio::sync::Mutex<()>>>>);
 
-impl Caches {
+impl CacheLocks {
     fn of(&self, key: &str) -> Arc<tokio::sync::Mutex<()>> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|_, lock| lock.strong_count() > 0);
@@ -193,7 +193,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_cache_has_one_user() {
-        let caches = Caches::default();
+        let caches = CacheLocks::default();
         let user = caches.take("p1").await;
         assert!(caches.try_take("p1").is_none() && caches.try_take("p2").is_some());
         drop(user);

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use axum::http::{Method, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use bko_core::VERSION;
 use bko_core::arch::Arch;
 use bko_farm_core::provisioner::project::{Detail, Page, Phase};
 use serde_json::json;
@@ -24,7 +25,7 @@ use utoipa::openapi::{
 };
 use utoipa::{PartialSchema, ToSchema};
 
-use super::answer::{Endpoint as Routed, IGNORED_FIELDS, Refusal, WAITING_FOR};
+use super::answer::{Endpoint as Routed, HttpRefusal, IGNORED_FIELDS, WAITING_FOR};
 use super::endpoints::{ENDPOINTS, Endpoint, Methods};
 use super::identity::ADMIN_HEADER;
 use super::projects::{LARGEST_PAGE, PAGE};
@@ -34,7 +35,7 @@ use requests::{BuildEnded, OldestEnded, ProjectRequest, RequestedArch};
 /// `GET /openapi.json`.
 pub(super) async fn serve(State(shared): State<Arc<Shared>>, request: Request) -> Response {
     if request.method() != Method::GET && request.method() != Method::HEAD {
-        return Refusal::read_only().into_response();
+        return HttpRefusal::read_only().into_response();
     }
     ([(header::CONTENT_TYPE, "application/json")], shared.document.clone()).into_response()
 }
@@ -44,7 +45,7 @@ pub(super) async fn health(request: Request) -> Response {
     if Methods::All.names().contains(&request.method().as_str()) {
         return StatusCode::OK.into_response();
     }
-    Refusal::unknown_method(&Methods::All.names().join(", ")).into_response()
+    HttpRefusal::unknown_method(&Methods::All.names().join(", ")).into_response()
 }
 
 /// The document of an API that runs with this configuration.
@@ -61,7 +62,7 @@ pub(super) fn document(config: &Config) -> String {
         paths.path(endpoint.path, item)
     });
     let components = components(open);
-    let info = InfoBuilder::new().title("bko-install routing API").version(bko_core::VERSION).description(Some(ABOUT));
+    let info = InfoBuilder::new().title("bko-install routing API").version(VERSION).description(Some(ABOUT));
     let document = OpenApiBuilder::new().info(info).paths(paths).components(Some(components)).build();
     // The document is made of plain values: it always has a JSON form.
     document.to_json().unwrap_or_default()

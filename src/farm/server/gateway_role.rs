@@ -21,10 +21,10 @@ use crate::gateway::directory::Directory;
 use crate::gateway::reload::{self, ReloadError};
 use crate::gateway::rules::{Overrides, Rules};
 use crate::gateway::wake::Ask;
-use crate::gateway::{self, Links};
+use crate::gateway::{self, Deps};
 
 /// The gateway, its address bound and its file read.
-pub(super) struct Relay {
+pub(super) struct GatewayRole {
     listener: TcpListener,
     config: gateway::Config,
     /// The flags, the file, its text, and where changes go.
@@ -32,12 +32,12 @@ pub(super) struct Relay {
 }
 
 /// The gateway's configuration, from its flags and its file.
-pub(super) struct Told {
+pub(super) struct GatewayConfig {
     flags: Overrides,
     file: Option<(PathBuf, Rules, String)>,
 }
 
-impl Told {
+impl GatewayConfig {
     pub(super) fn read(flags: Overrides, file: Option<&PathBuf>) -> Result<Self, ReloadError> {
         let read = |path: &PathBuf| reload::read(&flags, path).map(|(rules, text)| (path.clone(), rules, text));
         let file = file.map(read).transpose()?;
@@ -45,8 +45,12 @@ impl Told {
     }
 }
 
-impl Relay {
-    pub(super) fn bind(Told { flags, file }: Told, args: &GatewayArgs, farm: &FarmConfig) -> Result<Self, ServerError> {
+impl GatewayRole {
+    pub(super) fn bind(
+        GatewayConfig { flags, file }: GatewayConfig,
+        args: &GatewayArgs,
+        farm: &FarmConfig,
+    ) -> Result<Self, ServerError> {
         let listener = listen(args.listen, "--listen")?;
         let (rules, file) = match file {
             Some((path, rules, text)) => {
@@ -64,7 +68,7 @@ impl Relay {
         Ok(Self { listener, config, file })
     }
 
-    pub(super) fn serve(self, links: Links, tasks: &TaskTracker, shutdown: &Shutdown) {
+    pub(super) fn serve(self, links: Deps, tasks: &TaskTracker, shutdown: &Shutdown) {
         if let Some((flags, path, text, sender)) = self.file {
             let metrics = links.metrics.clone();
             tokio::spawn(reload::follow((flags, path), text, sender, metrics, shutdown.closing.clone()));

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use bko_core::names::{INSTALLER_MANAGER, OPERATOR_NAMESPACE};
+use bko_core::names::{self, INSTALLER_MANAGER, OPERATOR_NAMESPACE};
 use bko_core::plan::Progress;
 use bko_core::preflight::access::Purpose;
 use bko_core::preflight::role::{self, ServiceAccount};
-use bko_core::preflight::{Check, Finding, Report, Verdict};
+use bko_core::preflight::{Check, CheckStatus, Finding, Report};
 use clap::Args;
 
 use super::LookArgs;
@@ -57,8 +57,8 @@ impl FromStr for Subject {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let (namespace, name) = text.split_once('/').ok_or("must be NAMESPACE/NAME")?;
-        let namespace = bko_core::names::dns_label(namespace).map_err(|error| error.to_string())?;
-        let name = bko_core::names::object_name(name).map_err(|error| error.to_string())?;
+        let namespace = names::dns_label(namespace).map_err(|error| error.to_string())?;
+        let name = names::object_name(name).map_err(|error| error.to_string())?;
         Ok(Self(ServiceAccount { namespace, name }))
     }
 }
@@ -77,9 +77,9 @@ pub(super) async fn run(args: CheckArgs, global: &Global) -> Result<(), Failure>
         let needs = needs.map_err(session::failure)?;
         return report::print(&role::yaml(&needs, &args.service_account.0));
     }
-    let besides = install::permissions::besides(&cluster, &wanted.rendered, wanted.record.as_ref()).await;
-    let besides = besides.map_err(asked)?;
-    let mut findings = collect::before(&cluster, &wanted.rendered, &besides).await.map_err(asked)?.findings;
+    let extra = install::permissions::extra_operations(&cluster, &wanted.rendered, wanted.record.as_ref()).await;
+    let extra = extra.map_err(asked)?;
+    let mut findings = collect::before(&cluster, &wanted.rendered, &extra).await.map_err(asked)?.findings;
     findings.extend(planned(&cluster, &wanted, &findings).await?);
     if let Some(installed) = installation(&cluster, &source, &wanted).await? {
         findings.push(installed);
@@ -93,23 +93,23 @@ pub(super) async fn run(args: CheckArgs, global: &Global) -> Result<(), Failure>
         Output::Json => report::print_json(&checks)?,
         Output::Text => report::print(&text(&checks, global))?,
     }
-    if checks.verdict() == Verdict::Fail { Err(Failure::silent(Code::Failed)) } else { Ok(()) }
+    if checks.verdict() == CheckStatus::Fail { Err(Failure::silent(Code::Failed)) } else { Ok(()) }
 }
 
 /// What `init` would find when it plans, beyond what the checks say.
 async fn planned(cluster: &Cluster, wanted: &Wanted, findings: &[Finding]) -> Result<Vec<Finding>, Failure> {
     let installation = Installation::of(wanted.rendered.clone(), wanted.settings.clone());
     let error = match install::prepare(cluster, &installation).await {
-        Ok(prepared) if prepared.plan.brakes.is_empty() => {
+        Ok(prepared) if prepared.plan.guards.is_empty() => {
             let counts = prepared.plan.counts();
             return Ok(vec![Check::PLAN.ok(format!("the API server takes it: {counts}"))]);
         }
-        Ok(prepared) => InstallError::Braked(prepared.plan.brakes),
+        Ok(prepared) => InstallError::NeedsConsent(prepared.plan.guards),
         Err(error) => error,
     };
     let mut found = Vec::new();
     let mut owners: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for error in install::beyond(error, findings) {
+    for error in install::unexplained(error, findings) {
         if let InstallError::Observe(errors) = &error
             && let [RequestError::Tracked { object, owner }] = errors.as_slice()
         {
@@ -192,13 +192,13 @@ fn readiness(status: &Status) -> Finding {
 /// Every finding and a summary line. With `--quiet`, only the findings that need action.
 fn text(checks: &Report, global: &Global) -> String {
     let count = |verdict| checks.with(verdict).count();
-    let shown = checks.findings.iter().filter(|finding| !global.quiet || finding.verdict != Verdict::Ok);
+    let shown = checks.findings.iter().filter(|finding| !global.quiet || finding.verdict != CheckStatus::Ok);
     let mut lines: Vec<String> = shown.map(ToString::to_string).collect();
     lines.push(format!(
         "{} ok, {} to know of, {} failed",
-        count(Verdict::Ok),
-        count(Verdict::Warn),
-        count(Verdict::Fail)
+        count(CheckStatus::Ok),
+        count(CheckStatus::Warn),
+        count(CheckStatus::Fail)
     ));
     lines.join("\n")
 }

@@ -15,26 +15,30 @@ use tokio::io::AsyncWriteExt as _;
 use tokio::process::Command;
 use tokio::time::timeout;
 
+use crate::environment;
+
 /// How long a helper may take.
 const HELPER: Duration = Duration::from_secs(10);
 
 #[derive(Deserialize, Default)]
 #[serde(rename_all = "camelCase", default)]
 struct Config {
-    auths: HashMap<String, Entry>,
+    auths: HashMap<String, AuthEntry>,
     creds_store: Option<String>,
     cred_helpers: HashMap<String, String>,
 }
 
 #[derive(Deserialize, Default)]
 #[serde(default)]
-struct Entry {
+#[serde(expecting = "struct Entry")]
+struct AuthEntry {
     auth: String,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Told {
+#[serde(expecting = "struct Told")]
+struct HelperOutput {
     username: String,
     secret: String,
 }
@@ -79,7 +83,7 @@ async fn ask(helper: &str, name: &str) -> Option<RegistryAuth> {
     }
     let mut command = Command::new(format!("docker-credential-{helper}"));
     // Helpers need what their users have set for them, such as `AWS_PROFILE`; they do not get our credentials.
-    for name in crate::environment::secrets(std::env::vars_os().map(|(name, _)| name)) {
+    for name in environment::secrets(std::env::vars_os().map(|(name, _)| name)) {
         command.env_remove(name);
     }
     command.arg("get").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true);
@@ -88,7 +92,7 @@ async fn ask(helper: &str, name: &str) -> Option<RegistryAuth> {
     input.write_all(name.as_bytes()).await.ok()?;
     drop(input);
     let output = timeout(HELPER, child.wait_with_output()).await.ok()?.ok()?;
-    let Told { username, secret } = serde_json::from_slice(&output.stdout).ok()?;
+    let HelperOutput { username, secret } = serde_json::from_slice(&output.stdout).ok()?;
     Some(if username == "<token>" { RegistryAuth::Bearer(secret) } else { RegistryAuth::Basic(username, secret) })
 }
 

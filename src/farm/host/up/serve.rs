@@ -7,6 +7,7 @@ use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bko_core::VERSION;
 use bko_engine::runtime::admin::{self, Readiness};
 use bko_engine::runtime::http::{self, Bounds};
 use bko_engine::runtime::tls::{Certificate, Files};
@@ -23,32 +24,32 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
 use super::UpError;
-use super::prepare::Prepared;
+use super::prepare::PreparedHost;
 use crate::gateway::directory::{API, Backend, Directory};
 use crate::gateway::rules::Rules;
 use crate::gateway::streams::Streams;
-use crate::gateway::wake::{Ask, Verdict, Waker};
-use crate::gateway::{self, Links};
+use crate::gateway::wake::{Ask, WakeOutcome, Waker};
+use crate::gateway::{self, Deps};
 use crate::host::args::UpArgs;
 use crate::host::control::{self, Control, Info};
 use crate::host::farm::{Farm, Terms};
 use crate::host::process::Process;
-use crate::host::shared::Core;
-use crate::host::supervisor::Keepers;
+use crate::host::shared::HostState;
+use crate::host::supervisor::Supervisors;
 use crate::host::writer::{Change, WriteError};
 use crate::host::{budget, clock, disk, storage};
 use crate::route::{self, Router};
 
 pub(super) async fn serve(
     args: &UpArgs,
-    core: Arc<Core>,
-    prepared: Prepared,
+    core: Arc<HostState>,
+    prepared: PreparedHost,
     found: HashMap<String, Process>,
     changes: UnboundedReceiver<String>,
     info: Info,
     greet: impl FnOnce(&Info, Arc<Farm>),
 ) -> Result<(), UpError> {
-    let Prepared { layout, lock, gateway, api, admin, route, .. } = prepared;
+    let PreparedHost { layout, lock, gateway, api, admin, route, .. } = prepared;
     let mut signals = Signals::new().map_err(|error| UpError::System("handle signals", error))?;
     let control =
         control::bind(&layout.control()).map_err(|error| UpError::System("make the control socket", error))?;
@@ -62,7 +63,7 @@ pub(super) async fn serve(
         snapshot_every: args.daemons.snapshot_every_seconds,
     };
     let farm = Arc::new(Farm::new(core.clone(), terms));
-    let keepers = tokio::spawn(Keepers::new(core.clone(), found).run(changes));
+    let supervisors = tokio::spawn(Supervisors::new(core.clone(), found).run(changes));
 
     tasks.spawn(clock::watch(core.clone()));
     tasks.spawn(sweep(core.clone()));
@@ -87,7 +88,7 @@ pub(super) async fn serve(
     if let Some(admin) = admin {
         tokio::spawn(admin::serve(admin, registry, readiness.clone(), axum::Router::new(), closing.clone()));
     }
-    tracing::info!(state = %layout.root().display(), api = info.base(), version = bko_core::VERSION, "serving");
+    tracing::info!(state = %layout.root().display(), api = info.base(), version = VERSION, "serving");
     greet(&info, farm);
 
     signals.next().await;
@@ -104,7 +105,7 @@ pub(super) async fn serve(
         }
         cutting.cancel();
     });
-    let kept = keepers.await;
+    let kept = supervisors.await;
     // The disk is watched until here, because builds go on during shutdown.
     disk_watch.abort();
     closing.cancel();
@@ -116,7 +117,7 @@ pub(super) async fn serve(
 }
 
 /// Tries again, until the farm ends, to remove what could not be removed.
-async fn sweep(core: Arc<Core>) {
+async fn sweep(core: Arc<HostState>) {
     while core.draining.run_until_cancelled(tokio::time::sleep(storage::AGAIN)).await.is_some() {
         core.storage.again().await;
     }
@@ -124,7 +125,7 @@ async fn sweep(core: Arc<Core>) {
 
 /// Serves the routing API as `api.<domain>`, through the gateway.
 async fn api_over_tls(
-    core: &Arc<Core>,
+    core: &Arc<HostState>,
     router: &Router,
     bounds: Bounds,
     tasks: &TaskTracker,
@@ -145,7 +146,7 @@ async fn api_over_tls(
 
 fn serve_gateway(
     args: &UpArgs,
-    core: &Arc<Core>,
+    core: &Arc<HostState>,
     listener: TcpListener,
     registry: &mut Registry,
     tasks: &TaskTracker,
@@ -162,22 +163,22 @@ fn serve_gateway(
     let (directory, streams): (Arc<Directory>, Arc<Streams>) = (core.directory.clone(), core.streams.clone());
     let metrics = Arc::new(gateway::metrics::Metrics::register(registry));
     let waker = Arc::new(Waker::new(Some(ask(core.clone())), args.wakes_per_source));
-    tasks.spawn(gateway::run(listener, config, Links { directory, streams, metrics, waker }, closing.clone()));
+    tasks.spawn(gateway::run(listener, config, Deps { directory, streams, metrics, waker }, closing.clone()));
     Ok(())
 }
 
 /// Wakes are decided here.
-fn ask(core: Arc<Core>) -> Ask {
+fn ask(core: Arc<HostState>) -> Ask {
     Arc::new(move |daemon| {
         let core = core.clone();
         async move {
             if core.draining.is_cancelled() || refused(&core, daemon.key()) {
-                return Ok(Verdict::Asleep);
+                return Ok(WakeOutcome::Asleep);
             }
             match core.writer.submit(daemon.key(), Change::Apply(Operation::Wake)).await {
-                Ok(Outcome::Forgotten) => Ok(Verdict::Asleep),
-                Ok(_) => Ok(Verdict::Starting),
-                Err(WriteError::Gone) => Ok(Verdict::Unknown),
+                Ok(Outcome::Forgotten) => Ok(WakeOutcome::Asleep),
+                Ok(_) => Ok(WakeOutcome::Starting),
+                Err(WriteError::Gone) => Ok(WakeOutcome::Unknown),
                 Err(error) => Err(error.to_string()),
             }
         }
@@ -186,14 +187,14 @@ fn ask(core: Arc<Core>) -> Ask {
 }
 
 /// Whether to refuse a wake: the client's build was just cut, or it is a fork and forks are not allowed.
-fn refused(core: &Core, key: &str) -> bool {
+fn refused(core: &HostState, key: &str) -> bool {
     let Some(record) = core.index.get(key) else { return false };
     let wanted = lifecycle::want(&record.project, &core.settings, Timestamp::now()) != Want::Zero;
     (core.was_cut(key) && !wanted) || (lifecycle::is_fork(&record.project) && !core.takes_forks())
 }
 
 /// Logs what the shutdown waits for, and how to skip the wait.
-fn tell_what_is_waited_for(core: &Core, info: &Info) {
+fn tell_what_is_waited_for(core: &HostState, info: &Info) {
     for record in core.index.all() {
         let (key, status) = (&record.project.spec.key, record.project.status_or_default());
         let entries = lifecycle::live_entries(&status, core.settings.max_build, Timestamp::now());

@@ -12,6 +12,7 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::{RUNTIME_DIR, SOCKET, mount};
 use crate::build::profile::Confinement;
+use crate::names::EXECUTABLE;
 
 /// Name of the sidecar.
 pub const COMPANION: &str = "companion";
@@ -28,7 +29,7 @@ const CONTROL_SOCKET: &str = "--control-socket=/run/companion/control.sock";
 const BIN_DIR: &str = "/run/companion-bin";
 
 /// The daemon's settings that the sidecar needs.
-pub(super) struct Told<'a> {
+pub(super) struct CompanionSettings<'a> {
     /// How long a drain may take.
     pub(super) drain_seconds: u64,
     /// Snapshotters that the daemon may use.
@@ -36,7 +37,7 @@ pub(super) struct Told<'a> {
 }
 
 /// The sidecar. It has no startup probe: the daemon need not wait for it.
-pub(super) fn container(image: &str, confinement: Confinement<'_>, told: &Told<'_>) -> Container {
+pub(super) fn container(image: &str, confinement: Confinement<'_>, told: &CompanionSettings<'_>) -> Container {
     let user = confinement.user();
     Container {
         name: COMPANION.to_owned(),
@@ -105,7 +106,7 @@ pub(super) fn daemon_probes() -> [Probe; 3] {
 /// The daemon's container ends when no build runs in it any more.
 pub(super) fn wait_idle(drain_seconds: u64) -> Lifecycle {
     let command = [
-        &format!("{BIN_DIR}/{}", crate::names::EXECUTABLE),
+        &format!("{BIN_DIR}/{}", EXECUTABLE),
         "companion",
         "wait-idle",
         CONTROL_SOCKET,

@@ -9,10 +9,10 @@ use tokio::time::sleep;
 
 use crate::client::{self, Servers};
 use crate::cluster;
+use crate::context::{CLUSTER, World};
 use crate::network::{Condition, Node};
 use crate::replica::{IDLE, Replica};
 use crate::seeds::Counts;
-use crate::world::{CLUSTER, World};
 
 /// Where the daemons' configuration is.
 const CONFIG: &str = "buildkitd-config";
@@ -34,7 +34,7 @@ pub(crate) fn play(seed: u64, readable: bool) -> Outcome {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     runtime.block_on(async {
         let world = Arc::new(World::new(seed, readable));
-        let story = Story::new(&world);
+        let story = Scenario::new(&world);
         tokio::select! {
             biased;
             () = violated(&world) => {}
@@ -56,7 +56,7 @@ async fn violated(world: &World) {
     }
 }
 
-struct Story {
+struct Scenario {
     world: Arc<World>,
     servers: Servers,
     max_inflight: usize,
@@ -64,7 +64,7 @@ struct Story {
     started: Mutex<u64>,
 }
 
-impl Story {
+impl Scenario {
     fn new(world: &Arc<World>) -> Self {
         let max_inflight = if world.percent(20) { 3 } else { 2000 };
         Self { world: Arc::clone(world), servers: Servers::default(), max_inflight, started: Mutex::default() }
@@ -165,7 +165,7 @@ impl Story {
         state.model.list(Kind::Project).map(|(_, project)| inflight(&project.value)).sum()
     }
 
-    fn at_rest(&self, state: &mut crate::world::State, name: &str, project: &Value) {
+    fn at_rest(&self, state: &mut crate::context::State, name: &str, project: &Value) {
         if let Some(entries) = project["status"]["inflight"].as_array().filter(|entries| !entries.is_empty()) {
             state.violate(format_args!("project {name} holds {} entries for ever", entries.len()));
         }

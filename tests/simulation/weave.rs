@@ -1,4 +1,5 @@
 //! Build script: makes a copy of the decision code in which every broken variant stands behind a switch.
+#![expect(clippy::print_stdout, reason = "cargo reads what a build script prints")]
 #![expect(clippy::disallowed_methods, reason = "reads sources and writes their copy")]
 
 use std::fmt::Write as _;

@@ -53,6 +53,11 @@ impl Crowd {
         self.count
     }
 
+    /// Whether it holds nobody.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+
     /// How many a source has.
     pub fn of(&self, source: Prefix) -> usize {
         self.sources.get(&source).map_or(0, BTreeSet::len)

@@ -14,7 +14,7 @@ use kube::Api;
 use super::Place;
 
 /// The facts, or their defaults.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Default)]
 pub(crate) struct Installed {
     /// Namespace of the daemons.
     pub(crate) namespace: String,
@@ -28,12 +28,6 @@ pub(crate) struct Installed {
     pub(crate) api_tls: bool,
     /// The objects that could not be read for want of permission.
     pub(crate) unread: Option<String>,
-}
-
-impl Default for Installed {
-    fn default() -> Self {
-        Self { api_tls: false, ..FarmConfig::defaults().into() }
-    }
 }
 
 impl From<&FarmConfig> for Installed {

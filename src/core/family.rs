@@ -10,7 +10,7 @@ use crate::bundle::Bundle;
 use crate::bundle::embedded::{self, Folder};
 use crate::fault::Faults;
 use crate::manifest::Rendered;
-use crate::plan::{Carried, Chart};
+use crate::plan::{Chart, MappedValues};
 use crate::preflight::Finding;
 use crate::preflight::requirements::{Observed, Requirements};
 use crate::profile::Values;
@@ -76,7 +76,7 @@ pub struct Predecessor {
     /// Label selector of the pods that may hold that Lease.
     pub leaders: &'static str,
     /// Maps the values of a release to ours.
-    pub values: fn(&Chart, Accepts<'_>) -> Carried,
+    pub values: fn(&Chart, Accepts<'_>) -> MappedValues,
     /// A warning, if the adopted installation stays open to anybody.
     pub open: fn(&Values) -> Option<&'static str>,
 }

@@ -44,7 +44,7 @@ pub use ownership::{
 };
 pub use prune::{Deletion, Orphan, PruneGuard, Pruned};
 pub use record::{FORMAT, HISTORY, Origin, Progress, Record, Revision, Run, Settings};
-pub use release::{Carried, Chart, ReleaseValues};
+pub use release::{Chart, MappedValues, ReleaseValues};
 pub use replace::{Cause, Loss, immutable, loss};
 pub use unchanged::is_noop_apply;
 

@@ -15,7 +15,7 @@ pub struct ReleaseValues {
     pub release: HelmRelease,
     /// The values.
     #[serde(flatten)]
-    pub values: Carried,
+    pub values: MappedValues,
     /// The warning, if the installation stays open to anybody. In JSON it is `true` or `false`.
     #[serde(serialize_with = "is_some")]
     pub open: Option<&'static str>,
@@ -33,7 +33,7 @@ impl ReleaseValues {
 
 impl std::fmt::Display for ReleaseValues {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let Self { release, values: Carried { mapped, unmapped }, open } = self;
+        let Self { release, values: MappedValues { mapped, unmapped }, open } = self;
         writeln!(f, "values of {release}")?;
         mapped.iter().try_for_each(|(name, value)| writeln!(f, "  taken      {name}: {value}"))?;
         unmapped.iter().try_for_each(|name| writeln!(f, "  left       {name}"))?;
@@ -44,7 +44,7 @@ impl std::fmt::Display for ReleaseValues {
 /// Values of a release.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Carried {
+pub struct MappedValues {
     /// Ours, by name.
     #[serde(rename = "taken")]
     pub mapped: BTreeMap<String, Value>,
@@ -65,7 +65,7 @@ pub struct Chart {
     pub objects: Vec<Value>,
 }
 
-impl Carried {
+impl MappedValues {
     /// Whether the release was installed as its chart is.
     pub fn is_empty(&self) -> bool {
         self.mapped.is_empty() && self.unmapped.is_empty()

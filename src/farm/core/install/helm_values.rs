@@ -5,7 +5,7 @@
 //! equivalent, so that nothing is lost in silence.
 
 use bko_core::family::Accepts;
-use bko_core::plan::{Carried, Chart};
+use bko_core::plan::{Chart, MappedValues};
 use serde_json::{Map, Value};
 
 /// What is told of an open API that is taken over.
@@ -92,9 +92,9 @@ const RULES: [Rule; 50] = [
 
 /// Of a release. `is_valid` says whether we take a value; one that we do not
 /// counts as left.
-pub(super) fn map(chart: &Chart, is_valid: Accepts<'_>) -> Carried {
+pub(super) fn map(chart: &Chart, is_valid: Accepts<'_>) -> MappedValues {
     let mut config = chart.config.as_object().cloned().unwrap_or_default();
-    let mut carried = Carried::default();
+    let mut carried = MappedValues::default();
     domains(&mut carried, &mut config, is_valid);
     mirror(&mut carried, &mut config, is_valid);
     authentication(&mut carried, &mut config);
@@ -122,7 +122,7 @@ pub(super) fn map(chart: &Chart, is_valid: Accepts<'_>) -> Carried {
 }
 
 /// Who may call: without a token and without identities, anybody could.
-fn authentication(carried: &mut Carried, config: &mut Map<String, Value>) {
+fn authentication(carried: &mut MappedValues, config: &mut Map<String, Value>) {
     let says = |value: Option<&Value>| match value {
         Some(Value::String(text)) => !text.is_empty(),
         Some(Value::Array(list)) => !list.is_empty(),
@@ -148,7 +148,7 @@ fn authentication(carried: &mut Carried, config: &mut Map<String, Value>) {
 
 /// What cert-manager makes goes on as it is: its objects stay, and so do the
 /// names of the keys.
-fn certificates(carried: &mut Carried, config: &mut Map<String, Value>) {
+fn certificates(carried: &mut MappedValues, config: &mut Map<String, Value>) {
     if find(config, &["certManager", "enabled"]) == Some(&Value::Bool(true)) {
         carried.mapped.insert("certs.mode".to_owned(), "provided".into());
         carried.mapped.insert("certs.layout".to_owned(), "tls".into());
@@ -157,7 +157,7 @@ fn certificates(carried: &mut Carried, config: &mut Map<String, Value>) {
 }
 
 /// Names by which clients reach a release of another name.
-fn places(carried: &mut Carried, chart: &Chart, is_valid: Accepts<'_>) {
+fn places(carried: &mut MappedValues, chart: &Chart, is_valid: Accepts<'_>) {
     for (component, service, value) in [
         ("buildd", "buildkit-operator-buildd", "server.service.aliases"),
         ("gateway", "buildkit-operator-gateway", "gateway.service.aliases"),
@@ -170,7 +170,7 @@ fn places(carried: &mut Carried, chart: &Chart, is_valid: Accepts<'_>) {
 }
 
 /// The host that daemons ask instead of Docker Hub, by plain HTTP.
-fn mirror(carried: &mut Carried, config: &mut Map<String, Value>, is_valid: Accepts<'_>) {
+fn mirror(carried: &mut MappedValues, config: &mut Map<String, Value>, is_valid: Accepts<'_>) {
     let host = find(config, &["mirror", "host"]).and_then(Value::as_str).filter(|host| !host.is_empty());
     let Some(host) = host else { return };
     let (mirrors, http) = (serde_json::json!({"docker.io": [host]}), serde_json::json!([host]));
@@ -182,7 +182,7 @@ fn mirror(carried: &mut Carried, config: &mut Map<String, Value>, is_valid: Acce
 }
 
 /// One domain there, and more beside it.
-fn domains(carried: &mut Carried, config: &mut Map<String, Value>, is_valid: Accepts<'_>) {
+fn domains(carried: &mut MappedValues, config: &mut Map<String, Value>, is_valid: Accepts<'_>) {
     let host = find(config, &["gateway", "host"]).and_then(Value::as_str).filter(|host| !host.is_empty());
     let extra = find(config, &["gateway", "extraDomains"]).and_then(Value::as_array).into_iter().flatten();
     let Some(host) = host else { return };

@@ -1,4 +1,4 @@
-# Generated from src/families/build_farm/api.rs by a test.
+# Generated from src/farm/core/api.rs by a test.
 apiVersion: "apiextensions.k8s.io/v1"
 kind: "CustomResourceDefinition"
 metadata:

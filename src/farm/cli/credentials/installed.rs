@@ -14,7 +14,7 @@ use kube::Api;
 use super::Place;
 
 /// The facts, or their defaults.
-#[derive(Clone, Debug, PartialEq, Eq, Default)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Installed {
     /// Namespace of the daemons.
     pub(crate) namespace: String,
@@ -28,6 +28,13 @@ pub(crate) struct Installed {
     pub(crate) api_tls: bool,
     /// The objects that could not be read for want of permission.
     pub(crate) unread: Option<String>,
+}
+
+#[expect(clippy::derivable_impls, reason = "the other fields have the configuration's defaults, not their types'")]
+impl Default for Installed {
+    fn default() -> Self {
+        Self { api_tls: false, ..FarmConfig::defaults().into() }
+    }
 }
 
 impl From<&FarmConfig> for Installed {

@@ -6,7 +6,6 @@ use crate::object::{ObjectId, Runlevel};
 
 /// One object that the installation owns.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(expecting = "struct Entry")]
 pub struct InventoryEntry {
     /// The object.
     #[serde(flatten)]

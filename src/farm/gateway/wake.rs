@@ -45,7 +45,6 @@ pub struct Dialled {
 
 /// The answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(expecting = "struct Told")]
 pub struct WakeResponse {
     /// The result of the wake.
     pub verdict: WakeOutcome,

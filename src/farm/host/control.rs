@@ -137,7 +137,6 @@ async fn info(State(control): Shared) -> Json<Info> {
 }
 
 #[derive(Deserialize)]
-#[serde(expecting = "struct Asked")]
 struct ControlQuery {
     #[serde(rename = "continue")]
     after: Option<String>,

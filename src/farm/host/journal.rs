@@ -19,7 +19,6 @@ use super::record::StoredProject;
 
 /// One change: the record as it is now; none when it is gone.
 #[derive(Debug, Serialize, Deserialize)]
-#[serde(expecting = "struct Entry")]
 pub struct JournalEntry<R = StoredProject> {
     /// The version of the base that it follows. Entries for an older base are ignored.
     pub base: u64,

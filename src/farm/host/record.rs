@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 /// A project, and what it has on this host.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-#[serde(expecting = "struct Record")]
 pub struct StoredProject {
     /// The same value as in a cluster.
     pub project: BuildProject,

@@ -30,14 +30,12 @@ struct Config {
 
 #[derive(Deserialize, Default)]
 #[serde(default)]
-#[serde(expecting = "struct Entry")]
 struct AuthEntry {
     auth: String,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-#[serde(expecting = "struct Told")]
 struct HelperOutput {
     username: String,
     secret: String,

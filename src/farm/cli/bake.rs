@@ -16,7 +16,7 @@ use super::build::trip::{self, Cargo, Keep, Trip};
 use crate::client::ProgressPrinter;
 use crate::client::builder::{Bake, Builder, Job, Wanted, find, is_remote};
 
-/// Build what a bake or Compose file says on the farm.
+/// Build what a bake or Compose file says on the farm: route, build with docker buildx, release.
 #[derive(Debug, Args)]
 #[command(
     after_long_help = "All targets are built on the daemon of the one project that the routing options name. Needs \

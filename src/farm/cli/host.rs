@@ -35,7 +35,7 @@ const PRUNE: Duration = Duration::from_secs(660);
 /// How often a followed file is polled.
 const LOOK: Duration = Duration::from_millis(200);
 
-/// Print what the daemon of a project has said.
+/// Print what the daemon of a project on this host has said.
 #[derive(Debug, Args)]
 pub struct LogsArgs {
     /// Key of the project
@@ -48,7 +48,7 @@ pub struct LogsArgs {
     state: StateArgs,
 }
 
-/// Send the daemon of a project to zero before its time; its cache stays.
+/// Send the daemon of a project on this host to zero before its time; its cache stays.
 #[derive(Debug, Args)]
 pub struct StopArgs {
     /// Key of the project
@@ -64,7 +64,7 @@ pub struct StopArgs {
     output: OutputArgs,
 }
 
-/// Remove a project with its cache and snapshots.
+/// Remove a project on this host with its cache and snapshots.
 #[derive(Debug, Args)]
 pub struct RmArgs {
     /// Key of the project; may be repeated
@@ -84,7 +84,7 @@ pub struct RmArgs {
     output: OutputArgs,
 }
 
-/// Empty the caches of projects that nobody has used for long.
+/// Empty the caches of projects on this host that nobody has used for long.
 #[derive(Debug, Args)]
 pub struct PruneArgs {
     /// Keys of projects, however recently used [default: all that were not used for --unused-for]
@@ -100,7 +100,7 @@ pub struct PruneArgs {
     output: OutputArgs,
 }
 
-/// Let the repository that has a project's name now have its cache, though its ids are others.
+/// Let a repository have the cache of a project on this host, though its ids have changed.
 #[derive(Debug, Args)]
 pub struct AcceptArgs {
     /// Key of the project, as the refusal names it; may be repeated

@@ -34,7 +34,7 @@ const EVERY: Duration = Duration::from_secs(2);
 /// The width used when output is not a terminal: nothing is truncated for programs.
 const UNSEEN: u16 = u16::MAX;
 
-/// Show what runs where: daemons, their builds, what the cache answered, and when they go to zero
+/// Show what runs where: daemons, their builds, and when they go to zero.
 #[derive(Debug, Args)]
 #[command(
     after_long_help = "Asks the routing API when its address is given, else the farm that runs on this host, else \

@@ -11,7 +11,7 @@ use crate::cli::key::yes_or_no;
 use crate::client::builder::Wanted;
 use crate::host::args::StateArgs;
 
-/// Build an image on the farm.
+/// Build an image on the farm: route, build with docker buildx or buildctl, release.
 #[derive(Debug, Args)]
 #[command(
     after_long_help = "The output is the builder's, and so is the exit code; 130 after Ctrl-C, 143 after SIGTERM. \

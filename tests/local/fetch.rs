@@ -144,7 +144,7 @@ pub(crate) async fn buildkit_comes_out_of_its_image_however_often_the_registry_c
     let refused = tokio::process::Command::from(farm.up_command()).output().await?;
     let said = String::from_utf8_lossy(&refused.stderr);
     ensure!(!refused.status.success() && said.contains("ended early 5 times"), "{said}");
-    ensure!(said.contains("hint: what came is kept"), "{said}");
+    ensure!(said.contains("hint: the download is kept"), "{said}");
     let kept = std::fs::read_dir(farm.state.join("download"))?.flatten();
     let kept: u64 = kept.filter_map(|entry| entry.metadata().ok()).map(|metadata| metadata.len()).sum();
     ensure!(kept > 1 << 20, "{kept} bytes are kept of {CUT}");

@@ -109,7 +109,13 @@ impl Farm {
                 None => Api::all_with(self.client(), &kind),
             };
             let live = api.get(&id.name).await.with_context(|| format!("reading {id}"))?;
-            all.insert(self.anonymous(&id.to_string()), self.without_identity(serde_json::to_value(live)?)?);
+            let mut live = serde_json::to_value(live)?;
+            // The checksum covers the namespaces' names, so it is compared with this installation's own rendering.
+            let at = "/spec/template/metadata/annotations/bko-install~1config-checksum";
+            let wanted =
+                rendered.objects.iter().find(|object| object.id == id).and_then(|object| object.body.pointer(at));
+            assert_eq!(live.pointer_mut(at).map(Value::take).as_ref(), wanted, "{id}");
+            all.insert(self.anonymous(&id.to_string()), self.without_identity(live)?);
         }
         Ok(all)
     }

@@ -49,10 +49,10 @@ pub(crate) async fn a_second_family_is_installed_runs_and_is_removed(cluster: Ar
     assert!(Api::<Namespace>::all(farm.client()).get_opt(namespace).await?.is_none());
 
     // Both families compose, and the toy is absent unless it is switched on.
-    for (on, count) in [(false, 0), (true, 1)] {
-        let export = run(format!("export --image={IMAGE} --set=toy.enabled={on}")).await?.expect(0).out;
-        assert_eq!(export.matches("--roles=greeter").count(), count);
-        assert!(export.contains("buildprojects"));
+    for on in [false, true] {
+        let images =
+            run(format!("images list --output=json --image={IMAGE} --set=toy.enabled={on}")).await?.expect(0).out;
+        assert!(images.contains("/greeter") == on && images.contains("\"daemon\""), "{images}");
     }
     Ok(())
 }

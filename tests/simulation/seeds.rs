@@ -9,6 +9,10 @@ use std::thread;
 
 use crate::scenario;
 
+/// A history is mostly JSON that is made and dropped.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// How often something happened.
 pub(crate) type Counts = BTreeMap<&'static str, u64>;
 

@@ -320,7 +320,8 @@ async fn a_black_hole_is_found_within_the_user_timeout(farm: &Installation<'_>) 
     ensure!(took > Duration::from_secs(15) && took < Duration::from_secs(28), "found after {took:?}");
     counted(farm, before, Duration::from_secs(2)).await?;
     eprintln!("the black hole was found after {took:.1?}");
-    Ok(())
+    // The daemon still waits for this handshake. That would hold up its pod's end, and the next test, for two minutes.
+    farm.node.kill(BUILDS, &pod_name(&route), "buildkitd").await
 }
 
 /// What a client of these days sends first.

@@ -42,15 +42,14 @@ build:
 	@install -m 755 $(TARGET_DIR)/$(HOST)/release/bko-install $(EXECUTABLE)
 
 # What is to be tested, what tests it, and what both need: three builds at once,
-# each of which leaves a core idle for much of its time.
-.PHONY: compiled debug-tests release-tests
+# each of which leaves a core idle for much of its time. The simulation is compiled
+# later, in its lane, while the other tests wait.
+.PHONY: compiled debug-tests
 compiled:
-	@$(MAKE) --no-print-directory --jobs=3 tools debug-tests release-tests
+	@$(MAKE) --no-print-directory --jobs=3 tools debug-tests build
 debug-tests:
 	cargo test --locked --no-run
 	cargo test --locked --no-run --test demo
-release-tests: build
-	$(SIMULATE) --no-run --test simulation --test mutants
 
 # Cargo compiles only the members that changed, and those above them.
 check:
@@ -62,7 +61,7 @@ test: export BKO_REPEAT ?= tenth
 test-full: export BKO_REPEAT = full
 test test-full: compiled
 	@tests/run.sh $(TARGET_DIR)/logs \
-	  RUSTFLAGS="$$RUSTFLAGS -C target-feature=+crt-static" cargo $(SIMULATED) --test simulation --test mutants
+	  RUSTFLAGS="$$RUSTFLAGS -C target-feature=+crt-static" cargo $(SIMULATED) --no-fail-fast --test simulation --test mutants
 
 # With SEED, one history is printed: of the product, or of a broken variant of it.
 simulation: export BKO_SEED = $(SEED)

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs all tests that are built, in four lanes beside each other. Three of them mostly
+# Runs all tests, in four lanes beside each other. Three of them mostly
 # wait. The simulation needs a processor, so it gives way. A lane that fails ends no other.
 #
 #   tests/run.sh FOLDER-OF-LOGS CARGO-TEST-OF-THE-SIMULATION…

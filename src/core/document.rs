@@ -83,7 +83,7 @@ pub(crate) fn kind_of(value: &Value) -> &'static str {
     }
 }
 
-/// What a single value is, for messages. Not for whole documents: see [`kind_of`].
+/// What a single value is, for messages. Not for whole documents: see `kind_of`.
 pub fn describe(value: &Value) -> String {
     match value {
         Value::Null => "null".to_owned(),

@@ -2,8 +2,7 @@
 //! afterwards.
 //!
 //! In: the rendered bundle, and what the API server showed. Out: a [`Report`] of [`Finding`]s, each
-//! with a verdict, a hint and a place in the documentation. IO: only [`collect`] talks to the cluster;
-//! all decisions are pure.
+//! with a verdict, a hint and a place in the documentation. IO: none; the engine's `collect` asks the cluster.
 
 pub mod access;
 pub mod admission;

@@ -121,6 +121,6 @@ mod tests {
         for (last, number) in [(1, 2), (2, 3), (1, 1)] {
             crowd.remove(source(last), number);
         }
-        assert!(crowd.len() == 0 && crowd.sources.is_empty() && crowd.ranking.is_empty(), "{crowd:?}");
+        assert!(crowd.is_empty() && crowd.sources.is_empty() && crowd.ranking.is_empty(), "{crowd:?}");
     }
 }

@@ -1,5 +1,5 @@
 //! The client's credential: a token, or an identity that the CI system vouches for, fetched anew
-//! forevery call since it lives for minutes only.
+//! for every call since it lives for minutes only.
 
 use bko_engine::http::{Http, HttpError};
 use http::header::{ACCEPT, AUTHORIZATION, HeaderName, HeaderValue};

@@ -3,7 +3,7 @@
 //! In: a request. Out: its [`ProjectKey`], daemon name and endpoint. IO: none.
 //!
 //! All builds that must share a cache resolve to the same key, hence to the same daemon. The key is
-//! byte for byte the reference's forevery repository reference that it normalises sanely.
+//! byte for byte the reference's for every repository reference that it normalises sanely.
 
 mod ids;
 

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 
 use super::limits::{LimitArgs, Limits, SomeLimits};
 
-/// The rules forevery new connection.
+/// The rules for every new connection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rules {
     /// Domains that daemons are reached under.

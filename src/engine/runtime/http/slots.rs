@@ -181,7 +181,7 @@ mod tests {
         drop(all);
         drop((fifth, sixth, seventh));
         let state = slots.lock();
-        assert!(state.taken.is_empty() && state.idle.is_empty() && state.asking.len() == 0, "{state:?}");
+        assert!(state.taken.is_empty() && state.idle.is_empty() && state.asking.is_empty(), "{state:?}");
     }
 
     #[test]

@@ -49,7 +49,7 @@ fn connections_are_counted_in_all_by_source_and_by_daemon() {
     drop((_two, _three, _four, _five));
     let counts = tally.lock();
     assert!(counts.admitted == 0 && counts.sources.is_empty() && counts.daemons.is_empty(), "{counts:?}");
-    assert!(counts.clients.is_empty() && counts.unfinished.len() == 0, "{counts:?}");
+    assert!(counts.clients.is_empty() && counts.unfinished.is_empty(), "{counts:?}");
 }
 
 #[test]

@@ -29,11 +29,11 @@ use crate::cluster::{Cluster, Event, record};
 pub use adopt::{AdoptError, Release, release_charts, unadopt};
 pub use error::InstallError;
 pub use failpoint::{Failpoint, ParseStopPoint};
-pub use installation::{Installation, Options};
+pub use installation::{Installation, Options, Scope};
 pub use preflight::{PreflightRefusal, Reviewed, review, unexplained};
 pub use rollback::{prepare_rollback, rollback};
 pub use status::{ComponentStatus, LevelStatus, ObjectStatus, Status, status};
-pub use uninstall::{Removal, Scope, prepare_uninstall, uninstall};
+pub use uninstall::{Removal, prepare_uninstall, uninstall};
 
 /// What a run would do, and what it needs for that.
 #[derive(Debug)]

@@ -112,6 +112,9 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(installer::a_farm_is_rolled_back_with_its_keys_and_history_tells_it),
         test!(installer::going_back_under_a_build_is_refused_unless_it_may_be_cut),
         test!(installer::uninstalled_caches_stay_until_they_are_asked_for).serial(),
+        test!(installer::switching_the_farm_off_needs_the_consents_of_an_uninstall)
+            .serial()
+            .limit(Duration::from_secs(180)),
         test!(installer::running_builds_and_finalizers_are_told_before_anything_is_removed).serial(),
         test!(installer::a_helm_installation_is_adopted_with_its_daemons_and_caches).serial(),
         test!(installer::the_controller_of_another_release_ends_when_ours_is_ready).serial(),

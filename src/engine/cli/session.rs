@@ -95,11 +95,12 @@ pub fn failure(error: InstallError) -> Failure {
             .hint("look at `bko-install cluster plan`, and run again with --confirm-prune if that is meant"),
         error @ InstallError::InUse { work, .. } => Failure::new(Code::Refused, error)
             .hint(format!("wait until they have ended, or cut them with --cut-{work}")),
+        error @ InstallError::HoldsData { data, .. } => Failure::new(Code::Refused, error)
+            .hint(format!("delete them with --delete-{data}; `bko-install cluster uninstall` keeps them")),
         error @ InstallError::Undeleted(_) => Failure::new(Code::Failed, error)
             .hint("fix what blocks them, and run the same command again: it goes on from there"),
-        error @ InstallError::LostSecret(_) => {
-            Failure::new(Code::Failed, error).hint("`bko-install cluster init` makes it again; go back after that")
-        }
+        error @ InstallError::LostSecret(_) => Failure::new(Code::Failed, error)
+            .hint("`bko-install cluster init` makes it again, if its family is switched on; go back after that"),
         InstallError::Adopt(AdoptError::Request(error)) => request(error),
         error => Failure::new(Code::Failed, error),
     }

@@ -61,6 +61,14 @@ pub enum InstallError {
     /// A Secret that an earlier revision needs is gone.
     #[error("Secret {0} of that revision does not exist any more")]
     LostSecret(String),
+    /// A namespace would be pruned with a family's data in it.
+    #[error("this would delete namespace \"{namespace}\" with the {data} in it")]
+    HoldsData {
+        /// What the family calls its data.
+        data: &'static str,
+        /// The namespace.
+        namespace: String,
+    },
     /// Work runs that would be cut.
     #[error("{} {work} run: {}", objects.len(), objects.join(", "))]
     InUse {

@@ -1,5 +1,7 @@
 //! What a run installs, and what it may do. Values only; no IO.
 
+use std::collections::BTreeSet;
+
 use bko_core::manifest::Rendered;
 use bko_core::plan::{Consent, Settings};
 
@@ -27,8 +29,8 @@ pub struct Options {
     pub adopt: bool,
     /// Delete what needs consent.
     pub confirm_prune: bool,
-    /// Work that a rollback may cut, by its name.
-    pub cut: std::collections::BTreeSet<String>,
+    /// Work and data that may be lost.
+    pub scope: Scope,
     /// Only these components, unless empty.
     pub only: Vec<String>,
     /// All but these components.
@@ -54,4 +56,13 @@ impl Installation {
     pub fn of(rendered: Rendered, settings: Settings) -> Self {
         Self { rendered, settings, options: Options::default() }
     }
+}
+
+/// What a run may destroy.
+#[derive(Clone, Debug, Default)]
+pub struct Scope {
+    /// Data of families that goes too, by its name.
+    pub delete: BTreeSet<String>,
+    /// Work of families that may be cut, by its name.
+    pub cut: BTreeSet<String>,
 }

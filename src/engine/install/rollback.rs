@@ -66,7 +66,7 @@ impl Goal {
         let prepared = decide(cluster, &earlier, desired, Some(record), &DryRunCache::default()).await?;
         // Under an earlier controller a build may well go on; nobody has tried that one.
         if !prepared.plan.is_empty() {
-            work::refuse_if_running(cluster, &installed, &wanted.options.cut).await?;
+            work::refuse_if_running(cluster, cluster.families(), &installed, &wanted.options.scope.cut).await?;
         }
         Ok((earlier, prepared, revision.revision))
     }

@@ -7,7 +7,7 @@ use super::clock::{clock, now};
 use super::error::InstallError;
 use super::failpoint::{self, Failpoint};
 use super::installation::{Installation, Options};
-use super::{PreparedRun, adopt, prune};
+use super::{PreparedRun, adopt, prune, work};
 use crate::cluster::apply::{self, Mode};
 use crate::cluster::leader::Handover;
 use crate::cluster::observe::Policies;
@@ -61,6 +61,7 @@ pub(super) async fn carry_out(
     let Installation { rendered, settings, options } = wanted;
     let namespace = &rendered.operator_namespace;
     check_guards(&plan, options)?;
+    work::guard_removal(cluster, &plan, installed.as_ref(), &options.scope).await?;
     cluster.report(Event::planned(&plan));
     let mut record = Record::intent(&plan, installed.as_ref(), settings, origin, now());
     let snapshot: Snapshot = record::snapshot(&desired.objects);

@@ -14,18 +14,10 @@ use serde_json::Value;
 
 use super::clock::now;
 use super::error::InstallError;
+use super::installation::Scope;
 use super::{export_bootstrap, locked, permissions, prune, work};
 use crate::cluster::record::{self, NAME};
 use crate::cluster::{Cluster, Event, PlannedKept, PlannedStep, RequestError};
-
-/// What goes with an installation.
-#[derive(Clone, Debug, Default)]
-pub struct Scope {
-    /// Data of families that goes too, by its name.
-    pub delete: BTreeSet<String>,
-    /// Work of families that may be cut, by its name.
-    pub cut: BTreeSet<String>,
-}
 
 /// What an uninstallation does, in order.
 #[derive(Debug, Serialize)]

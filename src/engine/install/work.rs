@@ -1,12 +1,14 @@
-//! Finds the running work that an uninstall or a rollback would cut. Shell.
+//! Finds the running work and the data that a run would destroy. Shell.
 
 use std::collections::BTreeSet;
 
-use bko_core::family::Work;
+use bko_core::family::{Family, Work};
 use bko_core::object::ObjectId;
+use bko_core::plan::{Plan, Record};
 use serde_json::Value;
 
 use super::error::InstallError;
+use super::installation::Scope;
 use crate::cluster::{Cluster, RequestError};
 
 /// The name of the work that runs with a custom resource, unless `cut` consents to its end.
@@ -18,10 +20,11 @@ pub(super) fn in_use(cluster: &Cluster, id: &ObjectId, object: &Value, cut: &BTr
 /// Refuses while work runs in the installation that has these objects.
 pub(super) async fn refuse_if_running(
     cluster: &Cluster,
+    families: &[Family],
     installed: &[ObjectId],
     cut: &BTreeSet<String>,
 ) -> Result<(), InstallError> {
-    for family in cluster.families() {
+    for family in families {
         let Some(work) = family.work.filter(|work| !cut.contains(work.plural)) else { continue };
         let objects = running(cluster, installed, family.group, work)
             .await
@@ -39,11 +42,10 @@ async fn running(
     group: &str,
     work: Work,
 ) -> Result<Vec<String>, RequestError> {
-    let is_of_group = |id: &ObjectId| id.name.split_once('.').is_some_and(|(_, rest)| rest == group);
     // A definition is the whole cluster's, and so are its objects.
     let namespaces: BTreeSet<_> = installed.iter().filter_map(|id| id.namespace.as_ref()).collect();
     let mut running = Vec::new();
-    for definition in installed.iter().filter(|id| id.kind == "CustomResourceDefinition" && is_of_group(id)) {
+    for definition in installed.iter().filter(|id| defines(id, group)) {
         let Some(live) = cluster.get(definition).await? else { continue };
         for (id, object) in cluster.instances(&live).await? {
             let ours = id.namespace.as_ref().is_some_and(|namespace| namespaces.contains(namespace));
@@ -51,4 +53,31 @@ async fn running(
         }
     }
     Ok(running)
+}
+
+/// A plan that prunes a family's definition removes that family. It needs the consents of an uninstall.
+pub(super) async fn guard_removal(
+    cluster: &Cluster,
+    plan: &Plan,
+    installed: Option<&Record>,
+    scope: &Scope,
+) -> Result<(), InstallError> {
+    let going = || plan.deletions.iter().map(|deletion| &deletion.id);
+    for family in cluster.families().iter().filter(|family| going().any(|id| defines(id, family.group))) {
+        let inventory = installed.iter().flat_map(|record| &record.inventory);
+        let installed: Vec<ObjectId> = inventory.map(|entry| entry.id.clone()).collect();
+        refuse_if_running(cluster, &[*family], &installed, &scope.cut).await?;
+        let Some(data) = family.data.filter(|data| !scope.delete.contains(data.plural)) else { continue };
+        for namespace in going().filter(|id| id.kind == "Namespace") {
+            let claims = ObjectId::core("PersistentVolumeClaim", Some(&namespace.name), "");
+            if !cluster.labelled(&claims, data.selector).await.map_err(InstallError::Apply)?.is_empty() {
+                return Err(InstallError::HoldsData { data: data.plural, namespace: namespace.name.clone() });
+            }
+        }
+    }
+    Ok(())
+}
+
+fn defines(id: &ObjectId, group: &str) -> bool {
+    id.kind == "CustomResourceDefinition" && id.name.split_once('.').is_some_and(|(_, rest)| rest == group)
 }

@@ -1,7 +1,7 @@
-//! A family that the engine has never heard of.
+//! Families are switched on and off, among them one that the engine has never heard of.
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use kube::api::DynamicObject;
+use kube::api::{DynamicObject, Patch, PatchParams};
 use kube::runtime::wait::await_condition;
 
 use super::*;
@@ -54,5 +54,38 @@ pub(crate) async fn a_second_family_is_installed_runs_and_is_removed(cluster: Ar
             run(format!("images list --output=json --image={IMAGE} --set=toy.enabled={on}")).await?.expect(0).out;
         assert!(images.contains("/greeter") == on && images.contains("\"daemon\""), "{images}");
     }
+    Ok(())
+}
+
+/// Owns the cluster: the definition is everybody's.
+pub(crate) async fn switching_the_farm_off_needs_the_consents_of_an_uninstall(
+    cluster: Arc<Cluster>,
+) -> anyhow::Result<()> {
+    let farm = Farm::new(cluster, "off");
+    farm.init(&[]).await?.expect(0);
+    let projects = super::reference::projects(&farm);
+    let project = json!({
+        "apiVersion": "buildkit-operator.socialgouv.github.io/v1alpha1", "kind": "BuildProject",
+        "metadata": {"name": "p1"}, "spec": {"key": "p1", "arch": "amd64"},
+    });
+    projects.create(&PostParams::default(), &serde_json::from_value(project)?).await?;
+    let inflight = json!({"status": {"inflight": [{"id": "b1", "since": "2026-01-01T00:00:00Z"}]}});
+    projects.patch_status("p1", &PatchParams::default(), &Patch::Merge(inflight)).await?;
+    let claims = Api::<PersistentVolumeClaim>::namespaced(farm.client(), &farm.names.builds);
+    let labels = json!({"app.kubernetes.io/name": "buildkit-operator", "app.kubernetes.io/component": "buildkitd"});
+    let cache = json!({
+        "metadata": {"name": "cache", "labels": labels},
+        "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}},
+    });
+    claims.create(&PostParams::default(), &serde_json::from_value(cache)?).await?;
+
+    let flags = ["--set=farm.enabled=false", "--confirm-prune", "--cut-builds", "--delete-caches"];
+    for given in 1..flags.len() {
+        farm.init(&flags[..given]).await?.expect(5).says(flags[given]);
+        assert!(projects.get_opt("p1").await?.is_some() && claims.get_opt("cache").await?.is_some());
+    }
+    farm.init(&flags).await?.expect(0);
+    assert!(claims.get_opt("cache").await?.is_none());
+    farm.init(&["--set=farm.enabled=true"]).await?.expect(0);
     Ok(())
 }

@@ -12,20 +12,23 @@ const DELETE: &str = "delete-";
 
 /// Adds the flags of these families to the verbs of `cluster`.
 pub(crate) fn add(cluster: Command, families: &[Family]) -> Command {
-    let flag = |prefix, plural, help: String| {
-        // The parser takes names that live as long as the process.
-        let name: &str = format!("{prefix}{plural}").leak();
-        Arg::new(name).long(name).action(ArgAction::SetTrue).help(help)
-    };
-    let work = || families.iter().filter_map(|family| Some(family.work?.plural));
-    let data = families.iter().filter_map(|family| Some(family.data?.plural));
-    let back = work().map(|plural| flag(CUT, plural, format!("Go back even while {plural} run")));
-    let cut = work().map(|plural| flag(CUT, plural, format!("Go on although {plural} run; they are cut")));
-    let delete =
-        data.map(|plural| flag(DELETE, plural, format!("Delete all {plural}, too; they cannot be brought back")));
-    cluster
-        .mut_subcommand("rollback", |verb| verb.args(back))
-        .mut_subcommand("uninstall", |verb| verb.args(delete.chain(cut)))
+    // In a help text, `*` stands for the family's word.
+    let verbs = [
+        ("init", "Switch a family off although * run; they are cut", "Delete the * of a family that is switched off"),
+        ("rollback", "Go back even while * run", "Delete the * of a family that the revision does not have"),
+        ("uninstall", "Go on although * run; they are cut", "Delete all *, too; they cannot be brought back"),
+    ];
+    verbs.into_iter().fold(cluster, |cluster, (name, cut, delete)| {
+        let delete = families.iter().filter_map(|family| Some(flag(DELETE, family.data?.plural, delete)));
+        let cut = families.iter().filter_map(|family| Some(flag(CUT, family.work?.plural, cut)));
+        cluster.mut_subcommand(name, |verb| verb.args(delete.chain(cut)))
+    })
+}
+
+fn flag(prefix: &str, plural: &str, help: &str) -> Arg {
+    // The parser takes names that live as long as the process.
+    let name: &str = format!("{prefix}{plural}").leak();
+    Arg::new(name).long(name).action(ArgAction::SetTrue).help(help.replace('*', plural))
 }
 
 /// Those of the flags that were given.

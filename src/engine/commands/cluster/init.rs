@@ -5,6 +5,7 @@ use clap::Args;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
+use super::consents::Consents;
 use super::options::{AllowArgs, ChoiceArgs, options};
 use super::{LIVE, RunArgs, bundle, told};
 use crate::cli::bundle::BundleArgs;
@@ -29,6 +30,9 @@ pub struct InitArgs {
     /// Which components.
     #[command(flatten)]
     pub choice: ChoiceArgs,
+    /// What may be lost.
+    #[command(flatten)]
+    pub consents: Consents,
     /// Install even if checks of the cluster fail; their findings become warnings
     #[arg(long)]
     pub skip_checks: bool,
@@ -83,7 +87,8 @@ async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Resu
         cluster.report(Event::Warning { message });
     }
     let (stop_after, skip_checks) = (args.stop_after, args.skip_checks);
-    let options = Options { stop_after, skip_checks, ..options(args.allow, &args.choice, &wanted.rendered)? };
+    let scope = args.consents.0.clone();
+    let options = Options { scope, stop_after, skip_checks, ..options(args.allow, &args.choice, &wanted.rendered)? };
     let installation = Installation { rendered: wanted.rendered, settings: wanted.settings, options };
     let plan = install::init(&cluster, &installation).await.map_err(session::failure)?;
     let Installation { rendered, settings, .. } = installation;

@@ -78,6 +78,6 @@ async fn prepared(
         return Err(Failure::new(Code::Failed, error).hint("`bko-install cluster init` installs it"));
     };
     let options = options(args.allow, &ChoiceArgs::default(), &wanted.rendered)?;
-    let options = Options { stop_after: args.stop_after, cut: args.consents.0.cut.clone(), ..options };
+    let options = Options { stop_after: args.stop_after, scope: args.consents.0.clone(), ..options };
     Ok((cluster, Installation { rendered: wanted.rendered, settings: wanted.settings, options }))
 }

@@ -28,7 +28,7 @@ pub struct BundleArgs {
     /// One value; may be repeated, wins over files
     #[arg(long, value_name = "NAME=VALUE")]
     pub set: Vec<String>,
-    /// Image of our own pods [default: the one that `bko-install image` makes of this executable]
+    /// Image of our own pods [default: the one named in an earlier run, else the one that `bko-install image` makes of this executable]
     #[arg(long, value_name = "REF")]
     pub image: Option<String>,
     /// Folder with another bundle: manifests/, profiles/ and certs/, as in this repository

@@ -35,12 +35,12 @@ lane simulation nice -n 19 env "$@"
 lane cluster cargo test --locked --test cluster
 lane node cargo test --locked --test node
 cargo test --locked --no-fail-fast --lib --test it --test local || failed+=("lib, it or local")
+cargo test --locked --doc || failed+=("documentation examples")
 ended cluster "${lanes[1]}"
 ended node "${lanes[2]}"
 ended simulation "${lanes[0]}"
 # What tests have left behind shows when none runs.
 cargo test --locked --test sandbox || failed+=(sandbox)
-cargo test --locked --doc || failed+=("documentation examples")
 
 if [ ${#failed[@]} -gt 0 ]; then
     printf 'error: these failed: %s\n' "$(IFS=';'; echo "${failed[*]}")" >&2

@@ -58,7 +58,7 @@ spec:
                   minimum: 1
                   type: "integer"
                 fanout:
-                  description: "Without effect in this version: there are no clones."
+                  description: "Number of clones, which take the builds beyond 64 in flight."
                   format: "int32"
                   maximum: 64
                   minimum: 0

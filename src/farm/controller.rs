@@ -10,6 +10,7 @@ pub mod companion_poller;
 mod dedup;
 mod disruption_budget;
 mod endpoint;
+mod fanout;
 pub mod gateways;
 pub mod metrics;
 mod notify;
@@ -214,7 +215,8 @@ async fn reconcile(project: Arc<BuildProject>, ctx: Arc<Controller>) -> Result<A
     let now = ctx.settings.clock.now();
     let budget = ctx.keep_budget(&valid, scaled.replicas, now).await;
     let tolerate_for = ctx.report(&valid, scaled.replicas, fault).await?;
-    let again = [pass::next_change(&project, &ctx.settings, now), scaled.again, budget, tolerate_for];
+    let clones = ctx.fan_out(&valid).await?;
+    let again = [pass::next_change(&project, &ctx.settings, now), scaled.again, budget, tolerate_for, clones];
     Ok(again.into_iter().flatten().min().map_or_else(Action::await_change, Action::requeue))
 }
 
@@ -324,7 +326,7 @@ impl Controller {
         Ok(Scaled::to(creation.replicas))
     }
 
-    /// Deletes a fork with its cache, unless a build arrived meanwhile: the
+    /// Deletes a fork or a clone with its cache, unless a build arrived meanwhile: the
     /// API server refuses when the project has changed since it was judged.
     async fn reap(&self, valid: &Valid<'_>) -> Result<bool, ReconcileError> {
         let name = valid.key.as_str();
@@ -347,8 +349,13 @@ impl Controller {
                 Err(Self::error("delete", format!("PersistentVolumeClaim {claim}"))(error))
             }
             _ => {
-                tracing::info!(project.key = name, "reaped an idle fork and its cache");
-                self.notifier.publish(valid.project, DaemonEvent::Reaped);
+                let (what, event) = if valid.key.is_fork() {
+                    ("fork", DaemonEvent::Reaped)
+                } else {
+                    ("clone", DaemonEvent::CloneReaped)
+                };
+                tracing::info!(project.key = name, "reaped an idle {what} and its cache");
+                self.notifier.publish(valid.project, event);
                 self.count_held(self.memory().forget(name));
                 Ok(true)
             }

@@ -22,6 +22,7 @@ mod openapi;
 mod projects;
 mod request;
 mod serve;
+mod spread;
 mod strangers;
 mod tokens;
 
@@ -76,6 +77,7 @@ struct Shared {
     cold_starts: ColdStarts,
     metrics: Metrics,
     strangers: Arc<strangers::Strangers>,
+    pending: spread::Pending,
     releases: TaskTracker,
     /// The document of `/openapi.json`.
     document: axum::body::Bytes,
@@ -88,8 +90,18 @@ impl Router {
         let cold_starts = ColdStarts::new(config.max_cold_starts, metrics.clone());
         let document = openapi::document(&config).into();
         let strangers = Arc::new(strangers::Strangers::new(metrics.clone()));
-        let shared =
-            Shared { config, provisioner, cold_starts, metrics, strangers, releases: releases.clone(), document };
+        metrics.saturated().watch(&provisioner);
+        let pending = spread::Pending::default();
+        let shared = Shared {
+            config,
+            provisioner,
+            cold_starts,
+            metrics,
+            strangers,
+            pending,
+            releases: releases.clone(),
+            document,
+        };
         let shared = Arc::new(shared);
         let app = endpoints::ENDPOINTS
             .iter()

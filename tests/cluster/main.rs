@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]
 
 mod adopted;
+mod clones;
 mod conformance;
 mod evidence;
 mod harness_checks;
@@ -131,6 +132,8 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(routes::an_idle_daemon_goes_to_zero_and_comes_back),
         test!(routes::a_route_during_a_scale_down_gets_the_next_daemon),
         test!(routes::forks_are_apart_and_reaped_with_their_cache).limit(Duration::from_secs(150)),
+        test!(clones::builds_beyond_the_mark_go_to_clones_and_busy_clones_stay).limit(Duration::from_secs(300)),
+        test!(clones::a_clone_begins_from_the_last_snapshot_and_follows_its_project).limit(Duration::from_secs(180)),
         test!(routes::a_steady_farm_causes_no_writes),
         test!(routes::a_follower_takes_over),
         test!(routes::the_controller_owns_what_it_makes),

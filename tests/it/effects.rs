@@ -150,6 +150,7 @@ fn outcome(project: &BuildProject) -> String {
     let resources = build(&valid, &settings, &Base::default(), None);
     let seconds = (0..20).map(|n| Timestamp::from_second(1_767_225_600 + n * 120).unwrap());
     let wants: Vec<_> = seconds.map(|now| format!("{:?}", lifecycle::want(project, &settings, now))).collect();
+    let wants = (wants, bko_farm_core::clones::numbers(project).count());
     let told = without_effect(&project.spec);
     json!([resources.stateful_set, resources.service, wants, told]).to_string()
 }

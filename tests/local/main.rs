@@ -9,6 +9,7 @@ mod builds;
 mod cgroups;
 mod clients;
 mod clock;
+mod clones;
 mod disk;
 mod faults;
 mod fetch;
@@ -78,6 +79,7 @@ fn tests() -> Vec<Test<Machine>> {
         test!(clients::no_builder_is_left_that_wakes_a_daemon).serial(),
         test!(clients::a_registry_without_tls_or_with_an_authority_of_its_own_is_told_and_then_used),
         test!(clients::a_password_in_a_malformed_url_is_kept_nowhere),
+        test!(clones::a_saturated_project_builds_on_copies_of_its_cache).limit(Duration::from_secs(300)),
         test!(lifecycle::two_first_routes_start_one_daemon),
         test!(lifecycle::an_idle_daemon_goes_to_zero_and_a_dial_wakes_it),
         test!(lifecycle::a_build_that_nobody_registered_keeps_its_daemon),

@@ -26,7 +26,7 @@ pub(crate) fn mount(name: &str, make: &[&str], bytes: u64) -> anyhow::Result<Pat
 }
 
 /// Whether the file system keeps what a step has found in a copied cache once only.
-fn shares_blocks(cache: &Path) -> anyhow::Result<bool> {
+pub(crate) fn shares_blocks(cache: &Path) -> anyhow::Result<bool> {
     let found = printed(Command::new("find").arg(cache).args(["-path", "*/fs/bin/busybox", "-type", "f"]).output()?)?;
     let files: Vec<_> = found.lines().collect();
     ensure!(!files.is_empty(), "no layer in \"{}\"", cache.display());

@@ -2,6 +2,7 @@
 //! that takes its time, while everything that can happen to a daemon happens.
 
 mod adoption;
+pub(crate) mod clones;
 mod daemon;
 mod killed;
 mod leader;

@@ -32,6 +32,9 @@ fn tests() -> Vec<Test<Node>> {
         test!(builds::nothing_takes_a_daemon_from_a_running_build)
             .serial()
             .limit(Duration::from_secs(u64::from(builds::lasting(4200, 600)))),
+        test!(builds::clones::builds_beyond_64_run_on_clones_and_shrinking_cuts_none)
+            .serial()
+            .limit(Duration::from_secs(900)),
         test!(builds::the_installer_takes_no_daemon_from_a_running_build).serial().limit(Duration::from_secs(420)),
         test!(builds::a_release_of_helm_is_taken_over_under_a_build).serial().limit(Duration::from_secs(900)),
         test!(credentials::a_ci_needs_nothing_but_the_credentials).serial().limit(Duration::from_secs(300)),

@@ -9,6 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bko_core::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::{BuildProject, BuildProjectSpec, SecurityProfile};
+use bko_farm_core::clones::{self, Load};
 use bko_farm_core::events::DaemonEvent;
 use bko_farm_core::health::DaemonState;
 use bko_farm_core::install::caches;
@@ -287,6 +288,34 @@ impl Provisioner for Farm {
             Outcome::Saturated(inflight) => Err(ProvisionError::Saturated { inflight }),
             _ => Ok(()),
         }
+    }
+
+    async fn begin_unsaturated(&self, key: &ProjectKey, build: &BuildId) -> Result<(), ProvisionError> {
+        match self.submit(key, Operation::BeginUnsaturated { id: build.digest() }).await? {
+            Outcome::Saturated(inflight) => Err(ProvisionError::Saturated { inflight }),
+            _ => Ok(()),
+        }
+    }
+
+    fn clones(&self, key: &ProjectKey) -> Vec<Load> {
+        let Some(project) = self.view.project(key.as_str()) else { return Vec::new() };
+        let load = |number| {
+            let key = key.clone_number(number);
+            let clone = self.view.project(key.as_str())?;
+            let takes_builds =
+                clones::takes_builds(&clone, &project, clones::fanout(&project.spec)) && self.ready(&key);
+            Some(Load {
+                key,
+                inflight: clones::inflight(&clone, &self.settings, self.settings.clock.now()),
+                takes_builds,
+            })
+        };
+        clones::numbers(&project).filter_map(load).collect()
+    }
+
+    fn saturated(&self) -> usize {
+        let now = self.settings.clock.now();
+        self.view.projects().state().iter().filter(|project| clones::is_saturated(project, &self.settings, now)).count()
     }
 
     async fn end(&self, key: &ProjectKey, build: Option<&BuildId>) -> Result<Released, ProvisionError> {

@@ -88,7 +88,7 @@ pub struct BuildProjectSpec {
     /// VolumeSnapshot that the cache volume is made from, at creation only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_from_snapshot: Option<String>,
-    /// Without effect in this version: there are no clones.
+    /// Number of clones, which take the builds beyond 64 in flight.
     #[serde(default, skip_serializing_if = "is_zero")]
     #[schemars(range(min = 0, max = 64))]
     pub fanout: i32,

@@ -139,7 +139,7 @@ fn stateful_set(project: &Valid<'_>, settings: &Settings, base: &Base, room: Roo
     let template = pod::template(project, settings, base, room);
     let mut metadata = metadata(project, settings);
     metadata.annotations = Some(BTreeMap::from([(TEMPLATE_HASH.to_owned(), template_hash(&template))]));
-    let when_deleted = if project.key.is_fork() { "Delete" } else { "Retain" };
+    let when_deleted = if project.key.is_fork() || project.key.clone_of().is_some() { "Delete" } else { "Retain" };
     StatefulSet {
         metadata,
         spec: Some(StatefulSetSpec {

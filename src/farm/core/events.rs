@@ -30,6 +30,12 @@ pub enum DaemonEvent {
     CacheLost,
     /// An idle fork was deleted with its cache.
     Reaped,
+    /// The clone with this key was made.
+    CloneCreated(String),
+    /// The clone with this key gets no more builds.
+    CloneRetiring(String),
+    /// An idle retiring clone was deleted with its cache.
+    CloneReaped,
     /// A build was refused: it belongs to another repository, or its key collides with another project's.
     Denied(TenancyRefusal),
 }
@@ -88,6 +94,16 @@ impl DaemonEvent {
             Self::Denied(denied) => {
                 let reason = if denied.why == TenancyReason::OtherIds { "RepositoryChanged" } else { "KeyContested" };
                 (EventType::Warning, reason, "Route", denied.message.clone())
+            }
+            Self::CloneCreated(key) => (EventType::Normal, "CloneCreated", "Create", format!("made the clone {key}")),
+            Self::CloneRetiring(key) => (
+                EventType::Normal,
+                "CloneRetiring",
+                "Retire",
+                format!("the clone {key} goes when its builds have ended"),
+            ),
+            Self::CloneReaped => {
+                (EventType::Normal, "CloneReaped", "Delete", "deleted the idle clone with its cache".to_owned())
             }
             Self::Reaped => {
                 (EventType::Normal, "ForkReaped", "Delete", "deleted the idle fork with its cache".to_owned())

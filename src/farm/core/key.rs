@@ -255,6 +255,11 @@ impl ProjectKey {
         Self(format!("c{i}{}", self.0))
     }
 
+    /// The key of a clone's project; `None` for any other key.
+    pub fn clone_of(&self) -> Option<Self> {
+        crate::clones::split(&self.0).map(|(project, _)| Self(project.to_owned()))
+    }
+
     /// Whether this is the key of a fork.
     pub fn is_fork(&self) -> bool {
         self.0.starts_with("fork")

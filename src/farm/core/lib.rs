@@ -10,6 +10,7 @@
 //! | [`api`], [`validate`], [`build`] | a project → its objects |
 //! | [`lifecycle`], [`pass`], [`roll`], [`activity`] | when a daemon runs, rolls and stops |
 //! | [`health`], [`availability`], [`status`], [`status_ops`], [`events`] | what is reported of it |
+//! | [`clones`] | further daemons of a saturated project |
 //! | [`provisioner`] | the trait between the routing API and both kinds of farm |
 //! | [`install`] | the farm as the installer sees it |
 
@@ -18,6 +19,7 @@ pub mod api;
 pub mod availability;
 pub mod build;
 pub mod bundle;
+pub mod clones;
 pub mod config;
 pub mod defaults;
 pub mod event_hints;

@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 
 use crate::api::{BuildProject, BuildProjectStatus, InflightEntry, Tier};
+use crate::clones;
 use crate::settings::Settings;
 
 /// Whether the daemon should run, and why.
@@ -93,13 +94,15 @@ pub fn quarter_hour(t: Timestamp) -> i64 {
 pub fn want(project: &BuildProject, settings: &Settings, now: Timestamp) -> Want {
     let default = BuildProjectStatus::default();
     let status = project.status.as_ref().unwrap_or(&default);
-    if project.spec.tier == Tier::Hot {
+    let retiring = clones::is_retiring(project);
+    if project.spec.tier == Tier::Hot && !retiring {
         return Want::Hot;
     }
     if live_entries(status, settings.max_build, now).next().is_some() {
         return Want::Inflight;
     }
     match &status.last_build_time {
+        _ if retiring => Want::Zero,
         Some(last) if age(last.0, now) < effective_idle(project, settings, now) => Want::Recent,
         _ if status.wake_until.as_ref().is_some_and(|until| now < until.0) => Want::Woken,
         _ => Want::Zero,
@@ -111,7 +114,7 @@ pub fn want(project: &BuildProject, settings: &Settings, now: Timestamp) -> Want
 pub fn wakeable(project: &BuildProject, settings: &Settings, now: Timestamp) -> bool {
     let status = project.status.iter();
     let mut asked = status.flat_map(|s| s.last_build_time.iter().chain(&s.recent_build_times));
-    asked.any(|t| age(t.0, now) < settings.wake_window)
+    !clones::is_retiring(project) && asked.any(|t| age(t.0, now) < settings.wake_window)
 }
 
 /// How long until [`want`] can change by the passing of time alone; `None` when
@@ -148,9 +151,12 @@ pub fn ready_for(pod: &Pod, now: Timestamp) -> Option<Duration> {
     ready.last_transition_time.as_ref().map(|since| age(since.0, now))
 }
 
-/// Whether a fork that nothing wants may be deleted with its cache.
+/// Whether a fork or a retiring clone that nothing wants may be deleted with its cache.
 pub fn reap(project: &BuildProject, settings: &Settings, now: Timestamp) -> bool {
     let born = project.metadata.creation_timestamp.as_ref().map_or(now, |t| t.0);
+    if clones::is_retiring(project) {
+        return want(project, settings, now) == Want::Zero;
+    }
     is_fork(project) && want(project, settings, now) == Want::Zero && age(born, now) >= FORK_REAP_GRACE
 }
 

@@ -47,7 +47,7 @@ pub enum ServiceStep {
 pub enum Step<'a> {
     /// Create it.
     Create(Creation),
-    /// Delete the idle fork with its cache.
+    /// Delete the idle fork or retiring clone with its cache.
     Reap,
     /// Give it the changed template while it is at zero.
     Refresh,

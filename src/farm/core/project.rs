@@ -63,6 +63,7 @@ pub fn summary(known: Known<'_>, endpoint: String, settings: &Settings, now: Tim
         target: spec.target.clone(),
         arch: spec.arch,
         fork: lifecycle::is_fork(project),
+        clone_of: crate::clones::split(&spec.key).map(|(project, _)| project.to_owned()),
         endpoint,
         phase,
         since: since(&status, phase),

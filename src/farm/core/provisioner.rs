@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 
+use crate::clones::Load;
 use crate::key::{Project, ProjectKey};
 use project::{Detail, Owner, Page, Selection};
 
@@ -163,6 +164,22 @@ pub trait Provisioner: Send + Sync + 'static {
 
     /// Registers a build. When this returns `Ok`, the entry is persisted.
     async fn begin(&self, key: &ProjectKey, build: &BuildId) -> Result<(), ProvisionError>;
+
+    /// Registers a build unless the daemon is saturated, which is [`ProvisionError::Saturated`].
+    /// Only called for a project with [`clones`](Self::clones).
+    async fn begin_unsaturated(&self, key: &ProjectKey, build: &BuildId) -> Result<(), ProvisionError> {
+        self.begin(key, build).await
+    }
+
+    /// The clones of a project by number, retiring ones included. Answers from memory.
+    fn clones(&self, _key: &ProjectKey) -> Vec<Load> {
+        Vec::new()
+    }
+
+    /// How many daemons are saturated. Answers from memory.
+    fn saturated(&self) -> usize {
+        0
+    }
 
     /// Releases a build: the named one, or, without a name, the oldest expired
     /// entry, else the oldest. Releasing twice, or an unknown key, is

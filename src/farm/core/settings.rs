@@ -65,6 +65,8 @@ pub struct Settings {
     pub gateway: Option<(String, u16)>,
     /// Builds that may be in flight at once on one project.
     pub max_inflight: usize,
+    /// Clones that a busy project gets on one host. In a cluster each project has its `spec.fanout`.
+    pub host_fanout: u32,
     /// Projects that one repository may have, and forks at once; any number when zero.
     pub max_projects_per_repository: usize,
     /// For how long after a route or a prewarm a dial alone may wake the daemon; never when zero.
@@ -112,6 +114,7 @@ impl From<&FarmConfig> for Settings {
             unused_entry: Some(seconds(config.unused_entry_seconds)).filter(|age| !age.is_zero()),
             gateway: gateway.domains.first().map(|domain| (domain.clone(), gateway.external_port)),
             max_inflight: super::api::MAX_INFLIGHT,
+            host_fanout: 0,
             max_projects_per_repository: projects.max_per_repository.into(),
             wake_window: gateway.wake_window,
             clock: Clock::default(),

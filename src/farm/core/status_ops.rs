@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::api::{BuildProject, BuildProjectStatus, CacheRoom, EndedBuild, Gate, InflightEntry, LAST_BUILDS};
+use crate::clones;
 use crate::lifecycle::{self, Want};
 use crate::roll::{self, Cause, Roll, RollFacts};
 use crate::settings::Settings;
@@ -16,6 +17,11 @@ use crate::status::Report;
 pub enum Operation {
     /// A build was routed here. `id` is the digest of its identifier.
     Begin {
+        /// Digest of the build's identifier.
+        id: String,
+    },
+    /// The same, unless the daemon is saturated: a clone could take the build.
+    BeginUnsaturated {
         /// Digest of the build's identifier.
         id: String,
     },
@@ -102,6 +108,9 @@ pub fn apply(project: &mut BuildProject, operation: &Operation, settings: &Setti
     adopt(project, now);
     let outcome = match operation {
         Operation::Begin { id } => begin(project, id, settings, now),
+        Operation::BeginUnsaturated { id } => {
+            saturated(project, id, settings, now).unwrap_or_else(|| begin(project, id, settings, now))
+        }
         Operation::End { id: Some(id) } => end(status(project), |entries| entries.iter().position(|e| &e.id == id)),
         Operation::End { id: None } => end(status(project), oldest),
         Operation::Expire { ids } => {
@@ -158,6 +167,13 @@ fn begin(project: &mut BuildProject, id: &str, settings: &Settings, now: Timesta
         remember(&mut status.recent_build_times, now);
     }
     Outcome::Done
+}
+
+/// The refusal of a build beyond the mark. A build that is registered already stays where it is.
+fn saturated(project: &BuildProject, id: &str, settings: &Settings, now: Timestamp) -> Option<Outcome> {
+    let known = project.status.iter().flat_map(|status| &status.inflight).any(|entry| entry.id == id);
+    let builds = clones::inflight(project, settings, now);
+    (!known && builds >= clones::mark(settings)).then_some(Outcome::Saturated(builds))
 }
 
 /// Keeps the newest builds. Nothing changes unless one is new, so that a steady farm causes no

@@ -136,7 +136,7 @@ pub fn unpin(metadata: &mut ObjectMeta) -> bool {
 }
 
 /// Checks that a repository may have one more project or fork. Takes the `key` and `repo` of each
-/// existing one. Without `most` there is no limit.
+/// existing one. Clones do not count. Without `most` there is no limit.
 ///
 /// # Errors
 /// [`TenancyReason::TooManyProjects`] and [`TenancyReason::TooManyForks`].
@@ -149,7 +149,8 @@ pub fn room<'a>(
     if most == 0 {
         return Ok(());
     }
-    let own = there.filter(|(other, of)| *other != key.as_str() && repo.is(of));
+    let own =
+        there.filter(|(other, of)| *other != key.as_str() && repo.is(of) && crate::clones::split(other).is_none());
     let own = own.filter_map(|(other, _)| other.parse::<ProjectKey>().ok()).collect::<BTreeSet<_>>();
     let (forks, projects): (Vec<_>, Vec<_>) = own.iter().partition(|other| other.is_fork());
     if !key.is_fork() {

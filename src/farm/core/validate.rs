@@ -71,7 +71,7 @@ pub fn servable(arch: Arch, settings: &Settings) -> Result<(), Invalid> {
 pub fn without_effect(spec: &BuildProjectSpec) -> Vec<&'static str> {
     let told = [
         ("snapshotEverySec", spec.snapshot_every_sec != 0),
-        ("fanout", spec.fanout != 0),
+        ("fanout", spec.fanout != 0 && !crate::clones::can_have_clones(&spec.key)),
         // `never` matches the actual behaviour, and `cadence` is the default of every object.
         ("s3CachePolicy", spec.s3_cache_policy == S3CachePolicy::Always),
     ];

@@ -206,6 +206,9 @@ pub struct LifeArgs {
     /// Builds that may be in flight at once on one project
     #[arg(long, value_name = "N", default_value_t = 2000, value_parser = clap::value_parser!(u16).range(1..=2000))]
     pub max_inflight: u16,
+    /// Clones that a busy project gets; they take its builds beyond 64 in flight
+    #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u32).range(0..=64))]
+    pub fanout: u32,
     /// The value `projects.maxPerRepository`.
     #[arg(long, value_name = "N", default_value_t = FarmConfig::defaults().projects.max_per_repository,
           help = description("projects.maxPerRepository"))]
@@ -232,6 +235,7 @@ impl UpArgs {
             max_build: seconds(self.life.max_build_seconds),
             unused_entry: Some(seconds(self.life.unused_entry_seconds)).filter(|age| !age.is_zero()),
             max_inflight: self.life.max_inflight.into(),
+            host_fanout: self.life.fanout,
             max_projects_per_repository: self.life.max_projects_per_repository.into(),
             gateway: self.domain().map(|domain| (domain, port)),
             ..Settings::default()

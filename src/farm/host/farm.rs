@@ -7,6 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bko_core::arch::Arch;
 use bko_farm_core::api::{BuildProjectSpec, S3CachePolicy, SecurityProfile, Tier};
+use bko_farm_core::clones::{self, Load};
 use bko_farm_core::health::DaemonState;
 use bko_farm_core::key::{Project, ProjectKey, RepositoryIds};
 use bko_farm_core::observation::{CompanionReport, Link};
@@ -70,6 +71,18 @@ impl Farm {
             WriteError::Denied(denied) => denied.or_accept(&accept(key)).into(),
             WriteError::Store(_) | WriteError::Ended => self.unavailable(&error),
         })
+    }
+
+    /// Registers a build, if the farm and its disk can take one.
+    async fn register(&self, key: &ProjectKey, begin: Operation) -> Result<(), ProvisionError> {
+        self.open()?;
+        disk::before_build(&self.core, key.as_str())
+            .await
+            .map_err(|full| ProvisionError::Unavailable { message: full.to_string(), retry_after: FULL_RETRY_AFTER })?;
+        match self.submit(key, Change::Apply(begin)).await? {
+            Outcome::Saturated(inflight) => Err(ProvisionError::Saturated { inflight }),
+            _ => Ok(()),
+        }
     }
 
     fn unavailable(&self, error: &WriteError) -> ProvisionError {
@@ -170,14 +183,30 @@ impl Provisioner for Farm {
     }
 
     async fn begin(&self, key: &ProjectKey, build: &BuildId) -> Result<(), ProvisionError> {
-        self.open()?;
-        disk::before_build(&self.core, key.as_str())
-            .await
-            .map_err(|full| ProvisionError::Unavailable { message: full.to_string(), retry_after: FULL_RETRY_AFTER })?;
-        match self.submit(key, Change::Apply(Operation::Begin { id: build.digest() })).await? {
-            Outcome::Saturated(inflight) => Err(ProvisionError::Saturated { inflight }),
-            _ => Ok(()),
-        }
+        self.register(key, Operation::Begin { id: build.digest() }).await
+    }
+
+    async fn begin_unsaturated(&self, key: &ProjectKey, build: &BuildId) -> Result<(), ProvisionError> {
+        self.register(key, Operation::BeginUnsaturated { id: build.digest() }).await
+    }
+
+    fn clones(&self, key: &ProjectKey) -> Vec<Load> {
+        let (index, settings) = (&self.core.index, &self.core.settings);
+        let Some(parent) = index.get(key.as_str()) else { return Vec::new() };
+        let load = |number| {
+            let key = key.clone_number(number);
+            let clone = index.get(key.as_str())?;
+            let takes_builds =
+                clones::takes_builds(&clone.project, &parent.project, settings.host_fanout) && self.ready(&key);
+            Some(Load { key, inflight: clones::inflight(&clone.project, settings, Timestamp::now()), takes_builds })
+        };
+        // An earlier `up` may have allowed more.
+        (1..=clones::MOST).filter_map(load).collect()
+    }
+
+    fn saturated(&self) -> usize {
+        let (records, now) = (self.core.index.all(), Timestamp::now());
+        records.iter().filter(|record| clones::is_saturated(&record.project, &self.core.settings, now)).count()
     }
 
     async fn end(&self, key: &ProjectKey, build: Option<&BuildId>) -> Result<Released, ProvisionError> {

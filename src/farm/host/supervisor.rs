@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bko_farm_core::activity::{ActiveReason, PollHistory};
+use bko_farm_core::clones;
 use bko_farm_core::health::DaemonState;
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::lifecycle::{self, Want};
@@ -192,6 +193,12 @@ impl Supervisor {
             self.core.writer.submit(self.key.as_str(), Change::Process(None)).await?;
         }
         self.publish(record, None, Announced::Away);
+        if clones::is_retiring(&record.project) {
+            if self.core.writer.submit(self.key.as_str(), Change::Reap).await? == Outcome::Done {
+                tracing::info!(project.key = self.key.as_str(), "reaped an idle clone and its cache");
+            }
+            return Ok(Next::Again);
+        }
         if lifecycle::is_fork(&record.project) {
             if self.core.writer.submit(self.key.as_str(), Change::Reap).await? == Outcome::Done {
                 tracing::info!(project.key = self.key.as_str(), "reaped an idle fork and its cache");

@@ -5,6 +5,8 @@
 //! In: changes. Out: their outcomes, and an updated index. IO: the store.
 #![expect(clippy::disallowed_methods, reason = "shell: operations are dated when they are applied")]
 
+mod fanout;
+
 use std::collections::HashMap;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -12,10 +14,10 @@ use std::thread::JoinHandle;
 
 use bko_farm_core::api::{BuildProjectSpec, CacheRoom};
 use bko_farm_core::key::{ProjectKey, Repo, RepositoryIds};
-use bko_farm_core::lifecycle;
 use bko_farm_core::settings::Settings;
 use bko_farm_core::status_ops::{self, Operation, Outcome};
 use bko_farm_core::tenancy::{self, TenancyRefusal};
+use bko_farm_core::{clones, lifecycle};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tokio::sync::oneshot;
@@ -50,7 +52,7 @@ pub enum Change {
     Wake,
     /// Resets the project's future timestamps to now.
     Rewind,
-    /// Removes the project if it is a fork that nothing wants.
+    /// Removes the project if it is a fork or a retiring clone that nothing wants.
     Reap,
     /// Removes the project.
     Remove,
@@ -186,7 +188,8 @@ impl Desk {
         for Request { key, change, answer } in batch {
             let removes = matches!(change, Change::Reap | Change::Remove).then(|| key.clone());
             lasting |= removes.is_some() || matches!(change, Change::Create(_));
-            let outcome = self.apply(&mut draft, key, change, now);
+            let outcome = self.apply(&mut draft, key.clone(), change, now);
+            self.fan_out(&mut draft, &key, now);
             removed.extend(removes.filter(|_| matches!(outcome, Ok(Outcome::Done))));
             answers.push((answer, outcome));
         }
@@ -281,6 +284,8 @@ impl Desk {
                 }
                 (status.last_build_time, status.wake_until, status.inflight_builds) = (None, None, 0);
                 status.inflight.clear();
+                // A clone is hot: it stops only by retiring.
+                clones::retire(&mut record.project);
                 (Some(record), Outcome::Done)
             }
             (Change::Reap | Change::Remove, Some(_)) => (None, Outcome::Done),

@@ -8,6 +8,15 @@ use tokio::runtime::Handle;
 use tokio_util::task::TaskTracker;
 use tracing::warn;
 
+/// From how many builds in flight a registration is refused.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Limit {
+    /// From the saturation mark: a clone could take the build.
+    Saturation,
+    /// From `--max-inflight`.
+    MaxInflight,
+}
+
 /// The entry of one build. Unless kept, it is released when dropped, on a task
 /// of its own: a failed cold start or a client that leaves ends no build, but
 /// must not keep a daemon running either.
@@ -28,12 +37,17 @@ impl Registration {
         provisioner: Arc<dyn Provisioner>,
         key: ProjectKey,
         build: BuildId,
+        limit: Limit,
         releases: TaskTracker,
     ) -> Result<Self, ProvisionError> {
         let entry =
             Self { provisioner, key, build, releases: releases.clone(), runtime: Handle::current(), kept: false };
         let registered = releases.spawn(async move {
-            match entry.provisioner.begin(&entry.key, &entry.build).await {
+            let begun = match limit {
+                Limit::Saturation => entry.provisioner.begin_unsaturated(&entry.key, &entry.build).await,
+                Limit::MaxInflight => entry.provisioner.begin(&entry.key, &entry.build).await,
+            };
+            match begun {
                 Ok(()) => Ok(entry),
                 // Nobody knows whether it was persisted: release it.
                 Err(error @ ProvisionError::Unavailable { .. }) => Err(error),
@@ -44,6 +58,11 @@ impl Registration {
             }
         });
         registered.await.unwrap_or_else(|error| Err(ProvisionError::Refused(error.to_string())))
+    }
+
+    /// The key of the daemon that has the build.
+    pub(super) fn key(&self) -> &ProjectKey {
+        &self.key
     }
 
     /// The build's identifier.

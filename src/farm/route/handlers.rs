@@ -20,6 +20,7 @@ use super::limit::Caller;
 use super::metrics::{Outcome, RouteTimer};
 use super::request::{self, BadRequest, Fields};
 use super::serve::Arrival;
+use super::spread;
 
 /// `POST /route`: an endpoint for one build, once its daemon can take it.
 pub(super) async fn route(State(shared): State<Arc<Shared>>, request: Request) -> Response {
@@ -63,7 +64,7 @@ impl Shared {
         Ok(answer)
     }
 
-    /// Makes the project exist and registers a build of it.
+    /// Makes the project exist and registers a build of it. The key may be that of a clone.
     async fn register(&self, call: &mut Call, project: &Project) -> Result<(ProjectKey, Registration), HttpRefusal> {
         let deadline = call.since() + self.config.route_wait;
         let key = timeout_at(deadline, self.ensure(project))
@@ -71,12 +72,13 @@ impl Shared {
             .map_err(|_| HttpRefusal::out_of_time("ensure project"))??;
         call.about(&key);
         let build = BuildId::random().map_err(|error| HttpRefusal::internal(format!("draw a build id: {error}")))?;
-        let begin = Registration::begin(Arc::clone(&self.provisioner), key.clone(), build, self.releases.clone());
+        let begin = self.place(&key, build);
         let entry = timeout_at(deadline, begin)
             .await
             .map_err(|_| HttpRefusal::out_of_time("register build"))?
             .map_err(|error| HttpRefusal::provisioning("register build", error))?;
-        Ok((key, entry))
+        call.about(entry.key());
+        Ok((entry.key().clone(), entry))
     }
 
     /// Makes the project exist, if the caller may have it.
@@ -194,7 +196,7 @@ impl Shared {
     /// Runs to its end even if the caller leaves: a release must not stop halfway.
     async fn release(&self, call: &Call, key: ProjectKey, build: Option<BuildId>) -> Result<Released, HttpRefusal> {
         let provisioner = Arc::clone(&self.provisioner);
-        let released = self.releases.spawn(async move { provisioner.end(&key, build.as_ref()).await });
+        let released = self.releases.spawn(async move { spread::end(&*provisioner, &key, build.as_ref()).await });
         timeout_at(call.since() + self.config.route_wait, released)
             .await
             .map_err(|_| HttpRefusal::out_of_time("release build"))?

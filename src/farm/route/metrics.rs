@@ -11,6 +11,8 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 use tokio::time::Instant;
 
+use super::spread::SaturatedGauge;
+
 const ROUTE_SECONDS: [f64; 10] = [0.1, 0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 45.0, 90.0, 180.0];
 const COLD_START_SECONDS: [f64; 11] = [1.0, 5.0, 10.0, 20.0, 30.0, 45.0, 60.0, 90.0, 120.0, 180.0, 300.0];
 
@@ -57,6 +59,7 @@ struct Inner {
     route_seconds: Histogram,
     cold_start_seconds: Histogram,
     cold_starts: Gauge,
+    saturated: SaturatedGauge,
     denied: Family<TenancyLabels, Counter>,
     unidentified: Family<TenancyLabels, Counter>,
 }
@@ -77,6 +80,7 @@ impl Default for Metrics {
             drop(unidentified.get_or_create(&[("reason", why)]));
         }
         Self(Arc::new(Inner {
+            saturated: SaturatedGauge::default(),
             denied,
             unidentified,
             routes,
@@ -91,7 +95,13 @@ impl Metrics {
     /// Makes the metrics and registers them under the reference's names.
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();
-        let Inner { routes, route_seconds, cold_start_seconds, cold_starts, denied, unidentified } = &*metrics.0;
+        let Inner { routes, route_seconds, cold_start_seconds, cold_starts, saturated, denied, unidentified } =
+            &*metrics.0;
+        registry.register(
+            "buildkit_operator_daemons_saturated",
+            "Daemons at the saturation mark or above",
+            saturated.clone(),
+        );
         // The encoder appends `_total` to the names of counters.
         registry.register("buildkit_operator_routes", "Well-formed calls of /route by result", routes.clone());
         registry.register(
@@ -120,6 +130,11 @@ impl Metrics {
             unidentified.clone(),
         );
         metrics
+    }
+
+    /// The gauge of saturated daemons.
+    pub(super) fn saturated(&self) -> &SaturatedGauge {
+        &self.0.saturated
     }
 
     /// A call was denied a project.

@@ -281,6 +281,7 @@ impl Memory {
             target: project.target,
             arch: project.arch,
             fork: project.untrusted,
+            clone_of: None,
             endpoint: self.endpoint(&key.parse().unwrap()),
             phase: if daemon.ready { Phase::Warm } else { Phase::Scaling },
             since: None,

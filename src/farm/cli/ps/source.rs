@@ -10,12 +10,13 @@ use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::{Global, report};
 use bko_engine::cluster::client::plain;
 use bko_farm_core::api::{self, BuildProject};
+use bko_farm_core::clones::order;
 use bko_farm_core::project::{Known, summary};
 use bko_farm_core::provisioner::project::{Page, Summary};
 use bko_farm_core::settings::Settings;
 use jiff::Timestamp;
+use kube::Api;
 use kube::api::ListParams;
-use kube::{Api, ResourceExt};
 
 use super::PsArgs;
 use crate::cli::{access, host};
@@ -103,7 +104,7 @@ async fn pages(api: &RoutingApi) -> Result<Vec<Summary>, Failure> {
         let begins = page.projects.first().map(|project| project.key.clone());
         // Keys must increase from page to page, or paging might never end.
         let goes_on = match (&begins, projects.last()) {
-            (Some(first), Some(last)) => *first > last.key,
+            (Some(first), Some(last)) => order(first) > order(&last.key),
             (first, _) => first.is_some() || page.next.is_none(),
         };
         if !goes_on {
@@ -128,7 +129,7 @@ async fn objects(api: &Api<BuildProject>, settings: &Settings) -> Result<Vec<Sum
             None => break,
         }
     }
-    objects.sort_by_key(ResourceExt::name_any);
+    objects.sort_by(|a, b| order(&a.spec.key).cmp(&order(&b.spec.key)));
     let now = Timestamp::now();
     Ok(objects.iter().map(|project| of_object(project, settings, now)).collect())
 }

@@ -4,6 +4,7 @@
 use bko_core::printable::{self, clip};
 use std::fmt::Write as _;
 
+use bko_farm_core::clones;
 use bko_farm_core::provisioner::project::{ActiveBuild, FinishedBuild, KeptBy, Phase, Summary};
 use jiff::Timestamp;
 
@@ -102,6 +103,9 @@ pub(crate) fn name(project: &Summary) -> String {
     }
     if project.fork {
         name.push_str(" (fork)");
+    }
+    if let Some((_, number)) = clones::split(&project.key) {
+        let _ = write!(name, " (clone {number})");
     }
     printable(&name)
 }
@@ -305,6 +309,7 @@ pub(crate) mod tests {
             target: "default".into(),
             arch: Arch::Amd64,
             fork: false,
+            clone_of: None,
             endpoint: "tcp://x:1234".into(),
             phase,
             since: Some(at(-300)),

@@ -2,7 +2,7 @@
 //! project, elsewhere a line for everything that begins and ends.
 #![expect(clippy::disallowed_methods, reason = "shell: ages are told as of now")]
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::io::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
@@ -107,7 +107,12 @@ fn block(mut projects: Vec<Summary>, now: Timestamp, size: Size, colour: bool) -
     let head = printable::clip(&format!("── {}", totals(&projects)), size.columns.into());
     // Leave room for the lines that scroll above.
     let room = usize::from(size.rows.saturating_mul(2) / 3).max(3);
-    projects.sort_by_key(|project| (project.phase == Phase::Idle, std::cmp::Reverse(project.last_used)));
+    let rank = |project: &Summary| (project.phase == Phase::Idle, std::cmp::Reverse(project.last_used));
+    let cloned: HashSet<_> = projects.iter().filter_map(|project| project.clone_of.as_ref()).collect();
+    let ranks: HashMap<_, _> =
+        projects.iter().filter(|p| cloned.contains(&p.key)).map(|p| (p.key.clone(), rank(p))).collect();
+    // Clones take their project's rank, and so stay below it.
+    projects.sort_by_key(|p| p.clone_of.as_ref().and_then(|key| ranks.get(key)).copied().unwrap_or_else(|| rank(p)));
     let mut lines = vec![head];
     if !projects.is_empty() {
         lines.extend(table::table(&projects, now, look).lines().map(str::to_owned));

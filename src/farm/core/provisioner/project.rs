@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
+use crate::clones::order;
 use crate::key::{ProjectKey, Repo, RepositoryIds};
 
 /// Where a daemon is in its life.
@@ -100,6 +101,9 @@ pub struct Summary {
     pub arch: Arch,
     /// Whether this is the daemon of the project's untrusted builds.
     pub fork: bool,
+    /// Of a clone, the key of its project.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clone_of: Option<String>,
     /// Where clients reach the daemon.
     pub endpoint: String,
     /// Where the daemon is in its life.
@@ -273,7 +277,7 @@ pub struct Condition {
     pub since: Timestamp,
 }
 
-/// Projects in the order of their keys.
+/// Projects in the order of their keys, each followed by its clones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Page {
     /// At most `limit`.
@@ -303,13 +307,13 @@ impl Selection<'_> {
         (self.visible)(key, owner)
             && self.repo.as_ref().is_none_or(|wanted| wanted.is(&owner.repo))
             && self.phase.is_none_or(|wanted| wanted == phase)
-            && self.after.as_ref().is_none_or(|after| key > after.as_str())
+            && self.after.as_ref().is_none_or(|after| order(key) > order(after.as_str()))
     }
 
     /// The page out of all projects that are [taken](Self::takes). Only what is
     /// on the page is summarised.
     pub fn page<T>(&self, mut taken: Vec<T>, key: impl Fn(&T) -> &str, summary: impl Fn(&T) -> Summary) -> Page {
-        taken.sort_unstable_by(|a, b| key(a).cmp(key(b)));
+        taken.sort_unstable_by(|a, b| order(key(a)).cmp(&order(key(b))));
         let more = taken.len() > self.limit;
         taken.truncate(self.limit);
         let next = taken.last().filter(|_| more).map(|last| key(last).to_owned());

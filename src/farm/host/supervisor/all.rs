@@ -71,6 +71,7 @@ impl Supervisors {
         let unreported = record.project.status.is_none();
         record.process.is_some()
             || lifecycle::is_fork(&record.project)
+            || key.clone_of().is_some()
             || unreported
             || (wanted && !self.core.draining.is_cancelled())
     }

@@ -164,10 +164,10 @@ impl Supervisor {
         fs::remove_file(seeded(folder)).map_err(|error| error.to_string())
     }
 
-    /// Creates the cache. A fork's is a copy of its project's.
+    /// Creates the cache. A fork's or a clone's is a copy of its project's.
     async fn seed(&self, record: &StoredProject, folder: &Path) -> Result<(), String> {
         let (core, key) = (&self.core, self.key.as_str());
-        let parent = key.find('p').filter(|_| self.key.is_fork()).map(|at| &key[at..]);
+        let parent = key.find('p').filter(|_| self.key.is_fork() || self.key.clone_of().is_some()).map(|at| &key[at..]);
         let (mut seed, mut guard) = (None, None);
         if let Some(parent) = parent {
             guard = core.caches.try_take(parent);
@@ -188,7 +188,7 @@ impl Supervisor {
         }
         let cache = core.common.layout.cache(key);
         let copied = parent.is_some() && seed.is_some() && !cache.exists();
-        if copied {
+        if copied && self.key.is_fork() {
             // Write the marker before the copy, so that a kill cannot leave a copy that looks cleaned.
             let noted = replace(&seeded(folder), b"");
             noted.map_err(|error| format!("cannot write to \"{}\": {error}", folder.display()))?;
@@ -196,7 +196,7 @@ impl Supervisor {
         let prepared = core.storage.prepare(key, seed.as_deref()).await;
         drop(guard);
         prepared.map_err(|error| chain(&error))?;
-        if seeded(folder).exists() {
+        if copied || seeded(folder).exists() {
             // This holds the history of the project's builds. The daemon creates a new one.
             let history = cache.join("history.db");
             match fs::remove_file(&history) {

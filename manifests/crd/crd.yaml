@@ -321,6 +321,22 @@ spec:
                     - "Failed"
                   nullable: true
                   type: "string"
+                queue:
+                  description: "The daemon's ticket, while it waits in the cold-start queue."
+                  nullable: true
+                  properties:
+                    number:
+                      description: "The order within a round."
+                      format: "int64"
+                      type: "integer"
+                    round:
+                      description: "A repository has one daemon in each round."
+                      format: "int64"
+                      type: "integer"
+                  required:
+                    - "number"
+                    - "round"
+                  type: "object"
                 recentBuildTimes:
                   description: "Routes of the last 24 hours, oldest first, at most 30; of those in one\nquarter of an hour the oldest give way first."
                   items:

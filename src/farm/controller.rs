@@ -6,6 +6,7 @@
 //! it is then, and [`scale`] must notice a build that arrives meanwhile.
 
 pub mod caches;
+mod cold_starts;
 pub mod companion_poller;
 mod dedup;
 mod disruption_budget;
@@ -30,6 +31,7 @@ use bko_farm_core::api::BuildProject;
 use bko_farm_core::build::{self, Resources};
 use bko_farm_core::events::DaemonEvent;
 use bko_farm_core::pass::{self, Creation, Observed, Step};
+use bko_farm_core::queue::Queue;
 use bko_farm_core::settings::Settings;
 use bko_farm_core::status_ops::{Closing, Operation};
 use bko_farm_core::validate::{Invalid, Valid, servable, validate};
@@ -43,6 +45,7 @@ use kube::api::{DeleteParams, PostParams, Preconditions};
 use kube::runtime::controller::{Action, Config, applier};
 use kube::{Api, Client, ResourceExt};
 use tokio::sync::{Semaphore, watch};
+use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tokio_util::sync::CancellationToken;
 
@@ -69,6 +72,9 @@ pub struct Controller {
     budgets: Api<PodDisruptionBudget>,
     notifier: Notifier,
     memory: Mutex<Dedup>,
+    cold_starts: Mutex<Queue>,
+    /// The queue counts its time from here.
+    origin: Instant,
     /// Container exits before this time are ignored.
     begun: Timestamp,
     activity: Arc<ActivityPoller>,
@@ -145,6 +151,9 @@ impl Controller {
             budgets: Api::namespaced(client.clone(), &namespace),
             notifier: Notifier::start(client),
             memory: Mutex::default(),
+            cold_starts: Mutex::new(Queue::new(settings.max_cold_starts)),
+            #[expect(clippy::disallowed_methods, reason = "slots expire on the monotonic clock")]
+            origin: Instant::now(),
             begun: settings.clock.now(),
             activity,
             figures,
@@ -164,7 +173,11 @@ impl Controller {
                 () = shutdown.cancelled() => return,
                 lead = leading.wait_for(|leads| *leads) => if lead.is_err() { return },
             }
-            let queue = UnboundedReceiverStream::new(self.view.reconcile_queue()).map(Ok::<_, Infallible>);
+            let queue = UnboundedReceiverStream::new(self.view.reconcile_queue());
+            let queue = queue.inspect(|changed| self.track_start(&changed.name)).map(Ok::<_, Infallible>);
+            self.restore_queue();
+            let mut ticks = interval(cold_starts::TICK);
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             let config = Config::default().concurrency(CONCURRENCY);
             let store = self.view.projects();
             let mut results =
@@ -175,9 +188,11 @@ impl Controller {
                     biased;
                     () = shutdown.cancelled() => return,
                     Ok(_) = lost.wait_for(|leads| !*leads) => break,
+                    _ = ticks.tick() => self.hand_out_slots(),
                     result = results.next() => if result.is_none() { break },
                 }
             }
+            self.drop_queue();
         }
     }
 
@@ -198,6 +213,7 @@ impl Controller {
 async fn reconcile(project: Arc<BuildProject>, ctx: Arc<Controller>) -> Result<Action, ReconcileError> {
     // The queue may hold an older copy than the one that a write returned.
     let project = ctx.view.project(&project.name_any()).unwrap_or(project);
+    ctx.track_start(&project.name_any());
     let valid = validate(&project);
     let valid = match valid.and_then(|valid| servable(valid.spec.arch, &ctx.settings).map(|()| valid)) {
         Ok(valid) => valid,
@@ -225,6 +241,7 @@ fn retry(project: Arc<BuildProject>, error: &ReconcileError, ctx: Arc<Controller
         // Somebody else wrote in between; the watch brings the newer copy.
         return Action::requeue(Duration::from_millis(100));
     }
+    ctx.yield_slot(&project, error);
     ctx.metrics.reconcile_errors.inc();
     tracing::warn!(project.key = project.name_any(), %error, "reconcile failed, trying again");
     Action::requeue(RETRY)
@@ -250,7 +267,11 @@ impl Controller {
             observed = self.view.observe(valid);
         }
         let now = self.settings.clock.now();
-        let scaled = match pass::decide(&observed, &stateful_set, &self.settings, now) {
+        let step = pass::decide(&observed, &stateful_set, &self.settings, now);
+        if self.must_queue(valid, step).await? {
+            return Ok(Some(Scaled::to(0)));
+        }
+        let scaled = match step {
             Step::Create(creation) => return self.create_stateful_set(valid, stateful_set, creation).await.map(Some),
             Step::Reap => return self.reap(valid).await.map(|gone| (!gone).then_some(Scaled::to(0))),
             Step::Refresh => self.refresh(valid, &stateful_set).await.map(|()| Scaled::to(0))?,

@@ -19,6 +19,7 @@ pub mod certificates;
 pub mod cgroup;
 pub mod client;
 pub mod clock;
+pub mod cold_starts;
 pub mod configuration;
 pub mod control;
 pub mod disk;

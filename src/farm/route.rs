@@ -4,7 +4,7 @@
 //!
 //! In: HTTP requests. Out: answers, one audit line each, and metrics. IO: its listeners, the token
 //! files and the provisioner. It knows nothing of Kubernetes. A request passes, in this order:
-//! source → identify → rate → method → decode → validate → ensure → begin → ready? → queue → wait.
+//! source → identify → rate → method → decode → validate → ensure → begin → ready? → wait.
 
 mod answer;
 mod args;
@@ -26,7 +26,6 @@ mod spread;
 mod strangers;
 mod tokens;
 
-use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,7 +34,6 @@ use tokio_util::task::TaskTracker;
 
 pub use args::{ConfigError, RouteArgs};
 pub use client::{ParseNetwork, TrustedProxies};
-use coldstart::ColdStarts;
 pub use identity::{Auth, AuthError, GivenToken, Identity, Secret};
 pub use limit::{RateError, RateLimit};
 pub use metrics::Metrics;
@@ -51,8 +49,6 @@ pub struct Config {
     pub rate: RateLimit,
     /// How often a source address may have a token verified, or present a wrong one or none.
     pub source_rate: RateLimit,
-    /// How many routes may wait for a daemon at once; the others queue.
-    pub max_cold_starts: NonZeroUsize,
     /// The whole time that one route may take: store, queue and wait together.
     pub route_wait: Duration,
     /// Whether `/complete` without a build id is refused.
@@ -74,7 +70,6 @@ pub struct Router {
 struct Shared {
     config: Config,
     provisioner: Arc<dyn Provisioner>,
-    cold_starts: ColdStarts,
     metrics: Metrics,
     strangers: Arc<strangers::Strangers>,
     pending: spread::Pending,
@@ -87,21 +82,11 @@ impl Router {
     /// Builds the API over a provisioner.
     pub fn new(config: Config, provisioner: Arc<dyn Provisioner>, metrics: Metrics) -> Self {
         let releases = TaskTracker::new();
-        let cold_starts = ColdStarts::new(config.max_cold_starts, metrics.clone());
         let document = openapi::document(&config).into();
         let strangers = Arc::new(strangers::Strangers::new(metrics.clone()));
         metrics.saturated().watch(&provisioner);
         let pending = spread::Pending::default();
-        let shared = Shared {
-            config,
-            provisioner,
-            cold_starts,
-            metrics,
-            strangers,
-            pending,
-            releases: releases.clone(),
-            document,
-        };
+        let shared = Shared { config, provisioner, metrics, strangers, pending, releases: releases.clone(), document };
         let shared = Arc::new(shared);
         let app = endpoints::ENDPOINTS
             .iter()

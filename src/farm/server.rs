@@ -196,7 +196,7 @@ impl TryFrom<ServerArgs> for ServerSetup {
             args.config.as_deref().map(|path| read(path, &roles)).transpose().map_err(ServerSetupError::Config)?;
         let mut config = file.unwrap_or_else(|| FarmConfig::defaults().clone());
         args.gateway.apply(&mut config.gateway);
-        let settings = args.farm.settings(&config)?;
+        let settings = args.route.settings(args.farm.settings(&config)?);
         if roles.contains(&Role::Controller) && args.farm.companion && settings.companion.is_none() {
             return Err(ServerSetupError::NoCompanionImage);
         }

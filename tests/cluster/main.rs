@@ -13,6 +13,7 @@ mod installer;
 mod lifecycle;
 mod model_conformance;
 mod projects;
+mod queue;
 mod routes;
 mod toy;
 mod unregistered_builds;
@@ -136,6 +137,9 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(clones::a_clone_begins_from_the_last_snapshot_and_follows_its_project).limit(Duration::from_secs(180)),
         test!(routes::a_steady_farm_causes_no_writes),
         test!(routes::a_follower_takes_over),
+        test!(queue::cap_and_order_hold_over_three_replicas_and_the_death_of_the_leader)
+            .limit(Duration::from_secs(600)),
+        test!(queue::a_daemon_that_does_not_wait_never_has_a_ticket),
         test!(routes::the_controller_owns_what_it_makes),
         test!(routes::an_outage_of_the_api_server_is_waited_out_or_said).serial(),
         test!(model_conformance::the_model_answers_as_the_api_server_does).limit(Duration::from_secs(600)),

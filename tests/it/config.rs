@@ -93,7 +93,10 @@ fn outcome(file: &Value, args: &[&str]) -> String {
     args.gateway.apply(&mut config.gateway);
     let rules = args.gateway.overrides().unwrap().or(Rules::try_from(&config).unwrap());
     let start = (config.gateway.wakes_per_source, config.gateway.stream_idle, config.gateway.drain_seconds);
-    format!("{:?}", (args.farm.settings(&config).unwrap(), args.route.config(&config), rules, start))
+    format!(
+        "{:?}",
+        (args.route.settings(args.farm.settings(&config).unwrap()), args.route.config(&config), rules, start)
+    )
 }
 
 #[test]

@@ -44,7 +44,6 @@ pub(crate) fn open() -> Config {
         auth: Auth { open: true, ..Auth::default() },
         rate: RateLimit::new(0.0, 0).unwrap(),
         source_rate: RateLimit::new(0.0, 0).unwrap(),
-        max_cold_starts: 8.try_into().unwrap(),
         route_wait: Duration::from_secs(180),
         require_build_id: false,
         trusted_proxies: TrustedProxies::default(),

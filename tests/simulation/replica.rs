@@ -73,7 +73,6 @@ impl Replica {
             auth: Auth { open: true, ..Auth::default() },
             rate: RateLimit::new(0.0, 0).unwrap(),
             source_rate: RateLimit::new(0.0, 0).unwrap(),
-            max_cold_starts: 8.try_into().unwrap(),
             route_wait: ROUTE_WAIT,
             require_build_id: false,
             trusted_proxies: TrustedProxies::default(),

@@ -66,6 +66,10 @@ pub struct Metrics {
     pub scale_events: Family<ScaleLabels, Counter>,
     /// Daemons whose changed template waits for builds.
     pub rolls_held: Gauge,
+    /// Daemons that hold a slot of the cold-start queue.
+    pub daemons_starting: Gauge,
+    /// Daemons that wait for one.
+    pub daemons_queued: Gauge,
     /// Containers of daemons that were killed for memory.
     pub oom_kills: Counter,
     /// Scale-downs that were deferred because of unregistered activity.
@@ -93,6 +97,16 @@ impl Metrics {
             "buildkit_operator_daemon_rolls_held",
             "Daemons whose changed pod template waits for builds to end",
             self.rolls_held.clone(),
+        );
+        registry.register(
+            "buildkit_operator_daemons_starting",
+            "Daemons that hold one of --max-cold-starts slots",
+            self.daemons_starting.clone(),
+        );
+        registry.register(
+            "buildkit_operator_daemons_queued",
+            "Daemons that wait for a slot",
+            self.daemons_queued.clone(),
         );
         registry.register(
             "buildkit_operator_daemon_oom_kills",

@@ -17,6 +17,7 @@ use bko_farm_core::key::{Project, ProjectKey};
 use bko_farm_core::project::{self, Known};
 use bko_farm_core::provisioner::project::{Detail, Owner, Page, Selection};
 use bko_farm_core::provisioner::{BuildId, ProvisionError, Provisioner, Released};
+use bko_farm_core::queue::{self, Position};
 use bko_farm_core::settings::Settings;
 use bko_farm_core::status_ops::{Operation, Outcome};
 use bko_farm_core::tenancy::{self, OWNER_ID, REPOSITORY_ID, TenancyRefusal};
@@ -367,6 +368,11 @@ impl Provisioner for Farm {
                 return Err(ProvisionError::NotReady { last: Some(self.explain(key, last)) });
             }
         }
+    }
+
+    fn position(&self, key: &ProjectKey) -> Option<Position> {
+        let own = queue::ticket(&*self.view.project(key.as_str())?)?;
+        Some(Position::of(own, self.view.projects().state().iter().map(|p| &**p), self.settings.max_cold_starts))
     }
 
     fn endpoint(&self, key: &ProjectKey) -> String {

@@ -34,6 +34,7 @@ impl Controller {
         let generation = valid.project.metadata.generation.unwrap_or(0);
         let report = Report::new(facts, endpoint(&valid.key, &self.settings), generation)
             .with_fields_without_effect(&without_effect(valid.spec));
+        let report = report.queued(self.ticket(valid.project));
         let before = self.view.project(key).map(|p| p.status_or_default()).unwrap_or_default();
         let moments = events::told_by(&before, &report);
         // Operations that are submitted together become one write.

@@ -173,6 +173,9 @@ pub struct BuildProjectStatus {
     /// Until when a client that dialled the gateway keeps the daemon, though nobody routed a build.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wake_until: Option<Time>,
+    /// The daemon's ticket, while it waits in the cold-start queue.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub queue: Option<Ticket>,
     /// Left by the reference; never written in this version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_cache_export_grant: Option<Time>,
@@ -235,6 +238,15 @@ pub struct InflightEntry {
     pub id: String,
     /// When the build was routed.
     pub since: Time,
+}
+
+/// A ticket of the cold-start queue. The lowest is served first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize, Serialize, JsonSchema)]
+pub struct Ticket {
+    /// A repository has one daemon in each round.
+    pub round: i64,
+    /// The order within a round.
+    pub number: i64,
 }
 
 /// The one place where "may builds go there" is decided: closing it fails if an

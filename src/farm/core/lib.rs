@@ -11,6 +11,7 @@
 //! | [`lifecycle`], [`pass`], [`roll`], [`activity`] | when a daemon runs, rolls and stops |
 //! | [`health`], [`availability`], [`status`], [`status_ops`], [`events`] | what is reported of it |
 //! | [`clones`] | further daemons of a saturated project |
+//! | [`queue`] | which daemon starts next |
 //! | [`provisioner`] | the trait between the routing API and both kinds of farm |
 //! | [`install`] | the farm as the installer sees it |
 
@@ -35,6 +36,7 @@ pub mod observation;
 pub mod pass;
 pub mod project;
 pub mod provisioner;
+pub mod queue;
 pub mod roll;
 pub mod rootless_advice;
 pub mod scheduling;

@@ -14,6 +14,7 @@ use async_trait::async_trait;
 
 use crate::clones::Load;
 use crate::key::{Project, ProjectKey};
+use crate::queue::Position;
 use project::{Detail, Owner, Page, Selection};
 
 /// One build, as its client holds it: 16 lower-case hex digits. Only its hash
@@ -195,6 +196,9 @@ pub trait Provisioner: Send + Sync + 'static {
 
     /// Returns as soon as the daemon can take a build.
     async fn wait_ready(&self, key: &ProjectKey, budget: Duration) -> Result<(), ProvisionError>;
+
+    /// The daemon's place in the cold-start queue, if it waits there. Answers from memory.
+    fn position(&self, key: &ProjectKey) -> Option<Position>;
 
     /// Where clients reach the daemon, for example `tcp://buildkitd-p….svc:1234`.
     fn endpoint(&self, key: &ProjectKey) -> String;

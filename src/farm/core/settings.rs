@@ -1,5 +1,6 @@
 //! The configuration in the form that decisions use. Plain values.
 
+use std::num::NonZeroUsize;
 use std::time::Duration;
 
 use bko_core::arch::Arch;
@@ -69,6 +70,8 @@ pub struct Settings {
     pub host_fanout: u32,
     /// Projects that one repository may have, and forks at once; any number when zero.
     pub max_projects_per_repository: usize,
+    /// Daemons that may start at once.
+    pub max_cold_starts: NonZeroUsize,
     /// For how long after a route or a prewarm a dial alone may wake the daemon; never when zero.
     pub wake_window: Duration,
     /// The clock by which decisions are dated.
@@ -116,6 +119,7 @@ impl From<&FarmConfig> for Settings {
             max_inflight: super::api::MAX_INFLIGHT,
             host_fanout: 0,
             max_projects_per_repository: projects.max_per_repository.into(),
+            max_cold_starts: config.max_cold_starts,
             wake_window: gateway.wake_window,
             clock: Clock::default(),
         }

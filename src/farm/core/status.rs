@@ -5,7 +5,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
-use crate::api::{BuildProjectStatus, Phase};
+use crate::api::{BuildProjectStatus, Phase, Ticket};
 use crate::build::config::BaseError;
 use crate::build::room::{gib, size};
 use crate::health::DaemonState;
@@ -33,6 +33,8 @@ pub struct Report {
     pub endpoint: String,
     /// Generation of the project that this report is about.
     pub generation: i64,
+    /// Its ticket in the cold-start queue.
+    pub ticket: Option<Ticket>,
     /// One of each type; other types on the object are left as they are.
     pub conditions: Vec<UndatedCondition>,
 }
@@ -117,7 +119,7 @@ impl Report {
             _ => verdict(DEGRADED, false, "AsExpected", "nothing to mend"),
         };
         let conditions = vec![ready, progressing, degraded];
-        Self { phase, replicas: facts.replicas, endpoint, generation, conditions }
+        Self { phase, replicas: facts.replicas, endpoint, generation, ticket: None, conditions }
     }
 
     /// Adds a condition that names the fields that this version ignores.
@@ -136,7 +138,21 @@ impl Report {
         let message = invalid.to_string();
         let conditions = [(READY, false), (PROGRESSING, false), (DEGRADED, true)];
         let conditions = conditions.map(|(type_, holds)| verdict(type_, holds, "InvalidSpec", &message)).to_vec();
-        Self { phase: Phase::Failed, replicas, endpoint: String::new(), generation, conditions }
+        Self { phase: Phase::Failed, replicas, endpoint: String::new(), generation, ticket: None, conditions }
+    }
+
+    /// Says that a daemon at zero waits for its turn, if it has a ticket. The place is left out:
+    /// each start would cause a write for every daemon behind it.
+    #[must_use]
+    pub fn queued(mut self, ticket: Option<Ticket>) -> Self {
+        if ticket.is_some() && self.replicas == 0 {
+            (self.phase, self.ticket) = (Phase::Scaling, ticket);
+            for condition in self.conditions.iter_mut().filter(|c| [READY, PROGRESSING].contains(&c.type_)) {
+                let message = "waiting for other daemons to start; maxColdStarts limits how many start at once";
+                *condition = verdict(condition.type_, condition.type_ == PROGRESSING, "Queued", message);
+            }
+        }
+        self
     }
 
     /// Sets the reported fields. A condition that still says the same keeps
@@ -146,6 +162,7 @@ impl Report {
         let anew = self.phase == Phase::Failed && status.phase != Some(Phase::Failed);
         status.phase = Some(self.phase);
         status.replicas = self.replicas;
+        status.queue = self.ticket;
         status.endpoint.clone_from(&self.endpoint);
         let stays = |type_: &str| self.conditions.iter().any(|verdict| verdict.type_ == type_);
         if !stays(FIELDS_WITHOUT_EFFECT) {

@@ -238,7 +238,7 @@ impl UpArgs {
             host_fanout: self.life.fanout,
             max_projects_per_repository: self.life.max_projects_per_repository.into(),
             gateway: self.domain().map(|domain| (domain, port)),
-            ..Settings::default()
+            ..self.route.settings(Settings::default())
         }
     }
 }

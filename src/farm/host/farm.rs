@@ -14,6 +14,7 @@ use bko_farm_core::observation::{CompanionReport, Link};
 use bko_farm_core::project::{self, Known};
 use bko_farm_core::provisioner::project::{BuildKit, Detail, Owner, Page, Selection};
 use bko_farm_core::provisioner::{BuildId, ProvisionError, Provisioner, Released};
+use bko_farm_core::queue::{self, Position};
 use bko_farm_core::status_ops::{Operation, Outcome};
 use bko_farm_core::tenancy::{self, TenancyRefusal};
 use jiff::Timestamp;
@@ -249,6 +250,12 @@ impl Provisioner for Farm {
                 return Err(ProvisionError::NotReady { last: Some(last) });
             }
         }
+    }
+
+    fn position(&self, key: &ProjectKey) -> Option<Position> {
+        let own = queue::ticket(&self.core.index.get(key.as_str())?.project)?;
+        let all = self.core.index.all();
+        Some(Position::of(own, all.iter().map(|record| &record.project), self.core.settings.max_cold_starts))
     }
 
     fn endpoint(&self, key: &ProjectKey) -> String {

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::certificates::Certificates;
+use super::cold_starts::ColdStarts;
 use super::configuration::Common;
 use super::disk::Disk;
 use super::index::Index;
@@ -38,6 +39,8 @@ pub struct HostState {
     pub index: Arc<Index>,
     /// The only writer of the records.
     pub writer: Arc<Writer>,
+    /// Which daemons may start.
+    pub cold_starts: Arc<ColdStarts>,
     /// Certificates.
     pub certificates: Certificates,
     /// Caches.

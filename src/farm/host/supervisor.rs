@@ -25,6 +25,7 @@ use bko_farm_core::status_ops::{Closing, Ended, Operation, Outcome};
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 
+use super::cold_starts::Turn;
 use super::index::Live;
 use super::process::{Exit, Process};
 use super::record::StoredProject;
@@ -60,6 +61,8 @@ struct Supervisor {
     /// Failed starts since the last success, and the earliest time for the next.
     failures: u32,
     not_before: Option<Instant>,
+    /// Its place in the cold-start queue.
+    turn: Option<Turn>,
     /// What was seen of its builds and streams, and what was last said of them.
     observed: Option<PollHistory>,
     told: Option<std::mem::Discriminant<ActiveReason>>,
@@ -79,6 +82,7 @@ impl Supervisor {
             state,
             failures: 0,
             not_before: None,
+            turn: None,
             observed: None,
             told: None,
             held_since: None,
@@ -122,6 +126,8 @@ impl Supervisor {
 
     /// One pass.
     async fn step(&mut self) -> Result<Next, WriteError> {
+        // Every step but a start gives up the place in the queue.
+        let turn = self.turn.take();
         let removals = self.core.index.removals(self.key.as_str());
         let record = self.core.index.get(self.key.as_str());
         let Some(record) = record.filter(|_| removals == 0) else {
@@ -145,7 +151,7 @@ impl Supervisor {
             (Want::Zero, true) => self.take_down(&record, Closing::Idle).await,
             // An earlier `up` allowed forks and admitted this one.
             (_, false) if self.key.is_fork() && !self.core.takes_forks() => self.rest(&record, now).await,
-            (_, false) => self.start(&record).await,
+            (_, false) => self.start(&record, turn).await,
             (_, true) => self.hold(&record, now).await,
         }
     }
@@ -278,6 +284,7 @@ impl Supervisor {
     async fn report(&self, replicas: i32, roll_held: bool) -> Result<(), WriteError> {
         let facts = Facts { replicas, daemon: &self.state, roll_held, base: None, volume: None };
         let report = Report::new(facts, self.core.endpoint(&self.key), 1);
+        let report = report.queued(self.turn.as_ref().and_then(Turn::waits));
         self.core.writer.submit(self.key.as_str(), Change::Apply(Operation::Report(Box::new(report)))).await.map(drop)
     }
 }

@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::args::UpArgs;
 use super::certificates::Certificates;
+use super::cold_starts::ColdStarts;
 use super::control::{Info, state_flag};
 use super::disk::Disk;
 use super::farm::Farm;
@@ -67,6 +68,7 @@ pub async fn run(args: UpArgs, progress: Progress<'_>, greet: impl FnOnce(&Info,
         certificates: Certificates::open(layout.clone(), args.domain())?,
         common,
         runtime: Runtime::open(args.daemons.runtime, args.daemons.cgroup.as_deref(), &layout),
+        cold_starts: ColdStarts::new(settings.max_cold_starts, index.clone()),
         settings,
         index,
         writer,

@@ -7,10 +7,11 @@ use axum::response::{IntoResponse, Response};
 use bko_farm_core::identity::TokenRefusal;
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::provisioner::{BuildId, ProvisionError, TenancyReason};
+use bko_farm_core::queue::Position;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-use super::coldstart::{ColdStartError, Position};
+use super::coldstart::ColdStartError;
 use super::request::BadRequest;
 
 /// Names the fields of a body that were ignored.
@@ -19,7 +20,7 @@ pub(super) const IGNORED_FIELDS: HeaderName = HeaderName::from_static("x-buildki
 /// What a daemon that did not become ready was last waiting for.
 pub(super) const WAITING_FOR: HeaderName = HeaderName::from_static("x-buildkit-operator-waiting-for");
 
-/// About one cold start: what a queue of one round takes.
+/// About one cold start.
 const COLD_START: Duration = Duration::from_secs(10);
 
 /// Builds of a saturated project end now and then.
@@ -260,10 +261,8 @@ impl From<ColdStartError> for HttpRefusal {
     fn from(error: ColdStartError) -> Self {
         match error {
             ColdStartError::Provision(error) => Self::provisioning("daemon not ready", error),
-            ColdStartError::Queued(Position { place, slots }) => {
+            ColdStartError::Queued(Position { place, slots }, wait) => {
                 let text = format!("too many cold starts: place {place} in the queue for {slots} slots");
-                let rounds = u32::try_from(place.div_ceil(slots)).unwrap_or(u32::MAX);
-                let wait = COLD_START.saturating_mul(rounds).min(Duration::from_secs(300));
                 Self::new(StatusCode::SERVICE_UNAVAILABLE, text).retry_after(wait)
             }
         }
@@ -309,14 +308,6 @@ mod tests {
         for (millis, want) in [(0, "1"), (1, "1"), (1000, "1"), (1001, "2"), (999_001, "1000")] {
             let refusal = HttpRefusal::rate_limited(Duration::from_millis(millis)).into_response();
             assert_eq!(refusal.headers()[header::RETRY_AFTER], want, "{millis}");
-        }
-    }
-
-    #[test]
-    fn a_long_queue_is_told_to_wait_longer() {
-        for (place, want) in [(1, "10"), (8, "10"), (9, "20"), (10_000, "300")] {
-            let refusal = HttpRefusal::from(ColdStartError::Queued(Position { place, slots: 8 })).into_response();
-            assert_eq!(refusal.headers()[header::RETRY_AFTER], want, "{place}");
         }
     }
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 use bko_core::network::ParseNetwork;
 use bko_farm_core::config::{FarmConfig, help};
 use bko_farm_core::identity::config::{self, ConfigFault, Sources};
+use bko_farm_core::settings::Settings;
 use clap::Args;
 
 use super::issuers::{Issuers, RootsError, Timing};
@@ -118,6 +119,11 @@ impl TryFrom<RouteArgs> for Config {
 }
 
 impl RouteArgs {
+    /// Puts the flags that concern daemons on top of the farm's settings.
+    pub fn settings(&self, farm: Settings) -> Settings {
+        Settings { max_cold_starts: self.max_cold_starts.unwrap_or(farm.max_cold_starts), ..farm }
+    }
+
     /// The routing API of `farm` with these flags on top. Reads the files that they name.
     ///
     /// # Errors
@@ -133,7 +139,6 @@ impl RouteArgs {
             rate: rate.map_err(ConfigError::Rate)?,
             source_rate: RateLimit::new(self.source_rate_limit, self.source_rate_burst)
                 .map_err(ConfigError::SourceRate)?,
-            max_cold_starts: self.max_cold_starts.unwrap_or(farm.max_cold_starts),
             route_wait: self.route_wait.unwrap_or(farm.route_wait),
             require_build_id: self.require_build_id.unwrap_or(api.require_build_id),
             trusted_proxies: proxies.map_err(ConfigError::Proxies)?,

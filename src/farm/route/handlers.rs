@@ -99,7 +99,8 @@ impl Shared {
         }
         let budget = self.config.route_wait.saturating_sub(call.since().elapsed());
         let waiting = timer.cold_start();
-        self.cold_starts.wait(self.provisioner.wait_ready(key, budget)).await?;
+        let _counted = self.metrics.cold_start();
+        super::coldstart::wait(&*self.provisioner, key, budget).await?;
         waiting.succeed();
         Ok(Outcome::Cold)
     }

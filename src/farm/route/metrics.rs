@@ -116,7 +116,7 @@ impl Metrics {
         );
         registry.register(
             "buildkit_operator_coldstarts_inflight",
-            "Routes that hold one of --max-cold-starts slots",
+            "Routes that wait for their daemon",
             cold_starts.clone(),
         );
         registry.register(

@@ -1,7 +1,6 @@
 //! No build stays registered that nobody will run, and none is lost.
 
 use std::collections::BTreeSet;
-use std::num::NonZeroUsize;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -131,15 +130,15 @@ async fn two_thousand_routes_at_once_get_as_many_builds() {
     assert!(stored.is_disjoint(&ids), "only hashes are stored");
 }
 
-fn one_slot(memory: &Arc<Memory>) -> Router {
-    let config = Config { max_cold_starts: NonZeroUsize::MIN, route_wait: Duration::from_secs(10), ..open() };
+fn impatient(memory: &Arc<Memory>) -> Router {
+    let config = Config { route_wait: Duration::from_secs(10), ..open() };
     Router::new(config, memory.clone(), Metrics::default())
 }
 
 #[tokio::test(start_paused = true)]
 async fn queue_and_wait_share_one_budget_and_the_queue_says_its_place() {
     let memory = Arc::new(Memory::new());
-    let router = one_slot(&memory);
+    let router = impatient(&memory);
     let began = tokio::time::Instant::now();
     let route = |body: &'static str| {
         let router = router.clone();
@@ -148,15 +147,17 @@ async fn queue_and_wait_share_one_budget_and_the_queue_says_its_place() {
     let first = route(SHOP);
     memory.until(|seen| seen.calls.get(&Step::Wait) == Some(&1)).await;
     let queued = [route(OTHER), route(OTHER)];
+    memory.until(|seen| seen.calls.get(&Step::Wait) == Some(&3)).await;
+    memory.queue(OTHER_KEY, 12);
+    tokio::time::sleep(Duration::from_secs(7)).await;
+    memory.queue(OTHER_KEY, 7);
     let first = first.await.unwrap();
     assert_eq!(first.status, StatusCode::GATEWAY_TIMEOUT, "{}", first.body);
     for queued in queued {
         let queued = queued.await.unwrap();
         assert_eq!(queued.status, StatusCode::SERVICE_UNAVAILABLE);
-        // Both end at once: the second may have left when the third looks.
-        let (place, wait) = if queued.body.contains("place 1 ") { (1, "10") } else { (2, "20") };
-        assert_eq!(queued.body, format!("too many cold starts: place {place} in the queue for 1 slots\n"));
-        assert_eq!(queued.header("retry-after"), Some(wait));
+        assert_eq!(queued.body, "too many cold starts: place 7 in the queue for 1 slots\n");
+        assert_eq!(queued.header("retry-after"), Some("7"), "it moved five places in the last five seconds");
     }
     assert_eq!(began.elapsed().as_secs(), 10);
     router.releases().close();
@@ -167,7 +168,7 @@ async fn queue_and_wait_share_one_budget_and_the_queue_says_its_place() {
 #[tokio::test]
 async fn a_stuck_cold_start_holds_no_other_daemon_back() {
     let memory = Arc::new(Memory::new());
-    let router = one_slot(&memory);
+    let router = impatient(&memory);
     let route = |body: &'static str| {
         let router = router.clone();
         tokio::spawn(async move { post(&router, "/route", body).await })

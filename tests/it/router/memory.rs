@@ -10,6 +10,7 @@ use bko_farm_core::key::{Project, ProjectKey};
 use bko_farm_core::names::BUILDS_NAMESPACE;
 use bko_farm_core::provisioner::project::{Detail, InFlight, Owner, Page, Phase, Selection, Summary};
 use bko_farm_core::provisioner::{BuildId, ProvisionError, Provisioner, Released};
+use bko_farm_core::queue::Position;
 use tokio::sync::watch;
 
 /// What a route asks of its provisioner, step by step.
@@ -45,6 +46,8 @@ pub(crate) struct Daemon {
     pub(crate) project: Option<Project>,
     pub(crate) ready: bool,
     pub(crate) touched: usize,
+    /// Its place in a queue for one slot.
+    pub(crate) place: Option<usize>,
     pub(crate) repo: String,
     /// Digests of builds, oldest first.
     pub(crate) inflight: Vec<String>,
@@ -100,6 +103,10 @@ impl Memory {
 
     pub(crate) fn make_ready(&self, key: &str) {
         self.seen.send_modify(|seen| seen.projects.get_mut(key).unwrap().ready = true);
+    }
+
+    pub(crate) fn queue(&self, key: &str, place: usize) {
+        self.seen.send_modify(|seen| seen.projects.get_mut(key).unwrap().place = Some(place));
     }
 
     /// From here on a step fails.
@@ -229,6 +236,11 @@ impl Provisioner for Memory {
             Ok(_) => Ok(()),
             Err(_) => Err(ProvisionError::NotReady { last: None }),
         }
+    }
+
+    fn position(&self, key: &ProjectKey) -> Option<Position> {
+        let place = self.seen.borrow().projects.get(key.as_str())?.place?;
+        Some(Position { place, slots: std::num::NonZeroUsize::MIN })
     }
 
     fn endpoint(&self, key: &ProjectKey) -> String {

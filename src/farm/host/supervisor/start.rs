@@ -14,6 +14,7 @@ use super::running::Running;
 use super::{Next, Supervisor};
 use crate::companion::daemon::Daemon;
 use crate::host::certificates::replace;
+use crate::host::cold_starts::Turn;
 use crate::host::configuration::Configuration;
 use crate::host::log;
 use crate::host::process::{Exit, Process};
@@ -41,9 +42,16 @@ const CANNOT_START: Duration = Duration::from_secs(10);
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
 impl Supervisor {
-    pub(super) async fn start(&mut self, record: &StoredProject) -> Result<Next, WriteError> {
+    pub(super) async fn start(&mut self, record: &StoredProject, turn: Option<Turn>) -> Result<Next, WriteError> {
         if let Some(left) = self.not_before.map(|at| at.saturating_duration_since(instant())).filter(|l| !l.is_zero()) {
             return Ok(Next::Wait(Some(left)));
+        }
+        let turn = turn.unwrap_or_else(|| self.core.cold_starts.join(self.key.as_str(), &record.project.spec.repo));
+        if turn.waits().is_some() {
+            self.turn = Some(turn);
+            self.report(0, false).await?;
+            // Time alone can free a slot, or end the wish for this daemon.
+            return Ok(Next::Wait(Some(super::RETRY)));
         }
         if record.project.status_or_default().gate.closed {
             self.open_gate().await?;

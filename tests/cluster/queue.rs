@@ -1,0 +1,177 @@
+//! The cold-start queue, judged by the API server's own order of StatefulSets and pods.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use bko_farm_core::api::{BuildProject, Phase};
+use bko_farm_core::build::PROJECT_KEY;
+use bko_farm_core::key::Project;
+use bko_farm_core::{lifecycle, queue};
+use bko_testkit::server::{self, REPO, Server};
+use bko_testkit::{Cluster, repetitions};
+use futures::TryStreamExt;
+use jiff::Timestamp;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::Pod;
+use kube::api::{ListParams, WatchEvent, WatchParams};
+use kube::{Api, Resource, ResourceExt};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use tokio::task::{JoinHandle, JoinSet};
+use tokio::time::sleep;
+
+use crate::routes::farm;
+
+const CAP: usize = 4;
+const MATRICES: usize = 3;
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Records, for `count` projects, the first version of their object that `matches`.
+async fn first<K>(
+    api: Api<K>,
+    count: usize,
+    matches: fn(&K) -> bool,
+) -> anyhow::Result<JoinHandle<anyhow::Result<BTreeMap<String, K>>>>
+where
+    K: Resource + Clone + Debug + DeserializeOwned + Send + Sync + 'static,
+{
+    let mut from = api.list(&ListParams::default()).await?.metadata.resource_version.context("no version")?;
+    Ok(tokio::spawn(async move {
+        let mut found = BTreeMap::new();
+        loop {
+            let mut events = pin!(api.watch(&WatchParams::default(), &from).await?);
+            while let Some(event) = events.try_next().await? {
+                ensure!(!matches!(event, WatchEvent::Error(_)), "{event:?}");
+                let (WatchEvent::Added(object) | WatchEvent::Modified(object)) = event else { continue };
+                from = version(&object).to_string();
+                if matches(&object) {
+                    let key = object.labels().get(PROJECT_KEY).cloned().unwrap_or_else(|| object.name_any());
+                    found.entry(key).or_insert(object);
+                }
+                if found.len() == count {
+                    return Ok(found);
+                }
+            }
+        }
+    }))
+}
+
+/// One etcd numbers the writes of all kinds.
+fn version(object: &impl Resource) -> u64 {
+    object.resource_version().unwrap().parse().unwrap()
+}
+
+/// A client that tries one replica after the other.
+async fn route(servers: Arc<[Server; 3]>, mut turn: usize, body: Value) {
+    loop {
+        match servers[turn % 3].post("/route", &body).await {
+            Ok((200, _)) => return,
+            Ok((503 | 504, _)) | Err(_) => turn += 1,
+            Ok(other) => panic!("{body}: {other:?}"),
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+pub(crate) async fn cap_and_order_hold_over_three_replicas_and_the_death_of_the_leader(
+    cluster: Arc<Cluster>,
+) -> anyhow::Result<()> {
+    let (keys, routes) = (repetitions(300), repetitions(1000));
+    let farm = farm(&cluster, "queue").await?;
+    farm.play.switch_off();
+    let cap = format!("--max-cold-starts={CAP}");
+    let common = [&cap, "--api-rate-limit=0", "--max-projects-per-repository=0", "--cache-kind=emptyDir"];
+    let start =
+        async |wait| Server::start(&cluster, &[farm.flags(&common), vec!["--companion=false", wait]].concat()).await;
+    let leader = start("--route-wait=10m").await?;
+    let leases = Api::<k8s_openapi::api::coordination::v1::Lease>::namespaced(cluster.client(), &farm.operator);
+    while leases.get_opt(bko_farm_core::names::LEASE).await?.is_none() {
+        sleep(PAUSE).await;
+    }
+    let servers = Arc::new([leader, start("--route-wait=10m").await?, start("--route-wait=3s").await?]);
+    let sets = Api::<StatefulSet>::namespaced(cluster.client(), &farm.namespace);
+    let started = first(sets, keys, |set| set.spec.as_ref().unwrap().replicas == Some(1)).await?;
+    let pods = Api::<Pod>::namespaced(cluster.client(), &farm.namespace);
+    let ready = first(pods, keys, |pod| lifecycle::ready_for(pod, Timestamp::now()).is_some()).await?;
+
+    // Three matrices arrive job by job, and a single job comes last.
+    let repo = |n: usize| if n + 1 == keys { REPO.to_owned() } else { format!("acme/matrix{}", n % MATRICES) };
+    let body = |n: usize| json!({"repo": repo(n), "name": format!("job{n}"), "arch": "amd64"});
+    let key = |n: usize| Project::new(&repo(n), &format!("job{n}"), "", "amd64", false).unwrap().key().to_string();
+    let (mut clients, mut order) = (JoinSet::new(), Vec::new());
+    for wave in (0..keys).step_by(MATRICES) {
+        for n in wave..wave + MATRICES {
+            clients.spawn(route(servers.clone(), n + wave / MATRICES, body(n)));
+        }
+        for n in wave..wave + MATRICES {
+            let seen = |p: &BuildProject| p.status_or_default().phase == Some(Phase::Scaling);
+            order.push((queue::ticket(&server::until(&cluster, &farm.namespace, &key(n), "wanted", seen).await?), n));
+        }
+    }
+    order.sort();
+    ensure!(order.iter().filter(|(ticket, _)| ticket.is_none()).count() == CAP, "{order:?}");
+    for matrix in 0..MATRICES {
+        ensure!(order.iter().map(|(_, n)| *n).filter(|n| repo(*n) == repo(matrix)).is_sorted(), "{order:?}");
+    }
+    let place = order.iter().position(|(_, n)| n + 1 == keys).unwrap() + 1 - CAP;
+    ensure!(place <= 2 * MATRICES + 1, "the single job is at place {place}: {order:?}");
+    let refusal = (503, json!(format!("too many cold starts: place {place} in the queue for {CAP} slots\n")));
+    for attempt in 0.. {
+        let answer = servers[2].post("/route", &body(keys - 1)).await?;
+        if answer == refusal {
+            break;
+        }
+        ensure!(attempt < 10, "{answer:?}, not {refusal:?}");
+    }
+
+    for n in keys..routes {
+        clients.spawn(route(servers.clone(), n / keys + n, body(n % keys)));
+    }
+    farm.play.switch_on();
+    for answered in 0..routes {
+        if answered == routes / 2 {
+            // The next leader finds starts under way.
+            farm.play.switch_off();
+            servers[0].killer()?();
+            let starting = async |n: usize| servers[n].metric("buildkit_operator_daemons_starting").await;
+            let all_ready = || (0..keys).all(|n| farm.play.ready(&format!("buildkitd-{}-0", key(n))).is_some());
+            while starting(1).await? + starting(2).await? < 1.0 && !all_ready() {
+                sleep(5 * PAUSE).await;
+            }
+            farm.play.switch_on();
+        }
+        clients.join_next().await.context("a client is missing")??;
+    }
+
+    // A daemon starts only when so many are ready that it is among the next `CAP`.
+    let (started, ready) = (started.await??, ready.await??);
+    for (rank, (_, n)) in order.iter().enumerate() {
+        let at = version(&started[&key(*n)]);
+        let done = ready.values().filter(|pod| version(*pod) < at).count();
+        let begun = started.values().filter(|set| version(*set) <= at).count();
+        ensure!(begun - done <= CAP, "{} daemons started at once", begun - done);
+        ensure!(rank < done + CAP, "number {rank} in the order started when only {done} were ready");
+    }
+    for server in &servers[1..] {
+        while server.metric("buildkit_operator_daemons_starting").await? > 0.0 {
+            sleep(PAUSE).await;
+        }
+    }
+    Ok(())
+}
+
+pub(crate) async fn a_daemon_that_does_not_wait_never_has_a_ticket(cluster: Arc<Cluster>) -> anyhow::Result<()> {
+    let farm = farm(&cluster, "unqueued").await?;
+    let server = Server::start(&cluster, &farm.flags(&["--max-cold-starts=1"])).await?;
+    let projects = Api::<BuildProject>::namespaced(cluster.client(), &farm.namespace);
+    let either = |p: &BuildProject| queue::ticket(p).is_some() || p.status_or_default().phase == Some(Phase::Warm);
+    let seen = first(projects, 1, either).await?;
+    server.route(REPO).await?;
+    let seen = seen.await??;
+    ensure!(seen.values().all(|project| queue::ticket(project).is_none()), "{seen:?}");
+    Ok(())
+}

@@ -20,12 +20,14 @@
 //! | [`upkeep`], [`memory`] | measures, and prunes |
 //! | [`http`], [`metrics`] | read only, for probes, the controller and Prometheus |
 //! | [`control`] | drain and prune, over a private socket |
+//! | [`handover`] | the startup probe that shows us the daemon's memory |
 //! | [`hook`] | the `preStop` hook of the daemon's container |
 
 pub mod control;
 pub mod daemon;
 pub mod drain;
 pub mod follow;
+pub mod handover;
 pub mod hook;
 pub mod http;
 pub mod memory;
@@ -168,6 +170,8 @@ fn begin(args: CompanionArgs, budget: Duration, closing: CancellationToken) -> R
     let address = listener.local_addr().map_err(listen)?;
     let control = control::bind(&args.control_socket)
         .map_err(|error| RunCompanion::MakeControlSocket(args.control_socket.clone(), error))?;
+    let probes = handover::socket(&args.control_socket);
+    let probes = control::bind(&probes).map_err(|error| RunCompanion::MakeControlSocket(probes, error))?;
     let daemon = Daemon::new(args.buildkit_addr.clone());
     let counters = Counters::default();
     let done_file = Some(args.drain_done_file).filter(|file| !file.is_empty()).map(PathBuf::from);
@@ -197,11 +201,13 @@ fn begin(args: CompanionArgs, budget: Duration, closing: CancellationToken) -> R
         longest: budget,
     };
     let sampling = upkeep::sample(args.cache_dir, daemon.clone(), watch.clock, publish);
+    let handover = handover::serve(probes, daemon.clone(), watch.clone());
     let targets = control::Targets { watch: watch.clone(), daemon, budget };
 
     let mut parts = Parts::new();
     task(&mut parts, &closing, "observer", observer.run());
     task(&mut parts, &closing, "sampler", sampling);
+    task(&mut parts, &closing, "handover", handover);
     task(&mut parts, &closing, "pruner", pruner.run());
     let http = serving::run(listener, http::router(sources), Bounds::sidecar("companion"), None, closing.clone());
     parts.spawn(async {

@@ -10,6 +10,7 @@
 
 mod fixture;
 mod histories;
+mod memory;
 mod strangers;
 
 use std::os::unix::fs::PermissionsExt;

@@ -5,6 +5,7 @@ use bko_engine::cli::log::LogArgs;
 use bko_engine::cli::{Global, block_on};
 use clap::{Args, Subcommand};
 
+use crate::companion::handover::{self, StartedArgs};
 use crate::companion::hook::{self, WaitIdleArgs};
 use crate::companion::{self, CompanionArgs};
 
@@ -27,6 +28,8 @@ pub struct CompanionCommand {
 pub enum Hook {
     /// Wait until the daemon builds nothing; for its preStop hook
     WaitIdle(WaitIdleArgs),
+    /// Check that the daemon answers, and let the companion see its memory; for its startup probe
+    Started(StartedArgs),
 }
 
 /// Runs the command.
@@ -34,6 +37,7 @@ pub fn run(command: CompanionCommand, global: &Global) -> Result<(), Failure> {
     command.log.start(global);
     match command.command {
         None => block_on(async { Ok(companion::run(command.companion).await?) }),
+        Some(Hook::Started(args)) => block_on(async { Ok(handover::started(args).await?) }),
         Some(Hook::WaitIdle(args)) => block_on(async {
             if hook::wait_idle(&args).await {
                 let error = anyhow::anyhow!("builds may still be running after {} s", args.drain_seconds);

@@ -4,8 +4,8 @@
 use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bko_farm_core::observation::{Build, Identity};
@@ -22,6 +22,7 @@ use tokio::time::timeout;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Code, Status};
 
+use super::memory::Files;
 use super::progress::Vertex;
 
 /// How many finished builds are requested, and kept if the daemon sends more.
@@ -116,6 +117,7 @@ pub struct Daemon {
     client: ControlClient<Channel>,
     connections: Arc<AtomicU64>,
     pid: Arc<AtomicI32>,
+    handed: Arc<Mutex<Option<Arc<Files>>>>,
 }
 
 impl Daemon {
@@ -136,7 +138,7 @@ impl Daemon {
         // The authority is never looked up: the connector ignores it.
         let channel = Endpoint::from_static("http://buildkitd").connect_with_connector_lazy(connect);
         let client = ControlClient::new(channel).max_decoding_message_size(MESSAGE_MAX);
-        Self { address, client, connections, pid }
+        Self { address, client, connections, pid, handed: Arc::default() }
     }
 
     /// Counts the processes that have served on the socket: a connection to it
@@ -149,6 +151,17 @@ impl Daemon {
     /// another container of its pod.
     pub fn pid(&self) -> Option<i32> {
         Some(self.pid.load(Ordering::Relaxed)).filter(|pid| *pid > 0)
+    }
+
+    /// The files that describe its memory; none where this process cannot see them.
+    pub fn memory_files(&self) -> Arc<Files> {
+        let handed = self.handed.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        handed.unwrap_or_else(|| Arc::new(self.pid().map(Files::of_process).unwrap_or_default()))
+    }
+
+    /// Keeps memory files that were opened in the daemon's container.
+    pub(super) fn hand_over(&self, files: Files) {
+        *self.handed.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(files));
     }
 
     /// The builds of the daemon; finished ones only with `history`.

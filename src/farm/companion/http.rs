@@ -100,12 +100,15 @@ struct Builds {
     finished: Vec<Build>,
     /// When BuildKit last lost its cache metadata.
     cache_reset: Option<Timestamp>,
+    /// Resident memory of the daemon's process, where it can be seen.
+    memory_bytes: Option<u64>,
 }
 
 async fn builds(State(Sources { watch, samples, .. }): State<Sources>) -> impl IntoResponse {
     let cache_reset = samples.borrow().and_then(|sample| sample.reset);
     let seen = watch.observation();
     let now = watch.clock.now();
+    let fresh = samples.borrow().filter(|sample| now.saturating_sub(sample.at) < STALE);
     let ago = |then: Duration| u64::try_from(now.saturating_sub(then).as_millis()).unwrap_or(u64::MAX);
     Json(Builds {
         daemon: seen.link.as_str(),
@@ -116,6 +119,7 @@ async fn builds(State(Sources { watch, samples, .. }): State<Sources>) -> impl I
         active: seen.active,
         finished: seen.finished,
         cache_reset,
+        memory_bytes: fresh.and_then(|sample| sample.memory.resident),
     })
 }
 

@@ -1,9 +1,15 @@
-//! Memory of the daemon and its builds, where this process can see it: on one
-//! host, or in a pod that shares its process namespace. Elsewhere it is unknown.
+//! Memory of the daemon and its builds, read from `/proc` and the cgroup file system. On one host
+//! the files are opened by process id. In a pod they come from [`super::handover`].
 #![expect(clippy::disallowed_methods, reason = "shell: reads /proc and the cgroup file system")]
 
-use std::fs::read_to_string;
-use std::path::{Path, PathBuf};
+use std::fs::{File, read_to_string};
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+
+use crate::host::cgroup::place::DAEMON;
+
+const V1: &str = "/sys/fs/cgroup/memory";
+const V2: &str = "/sys/fs/cgroup";
 
 /// Memory of a daemon.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -20,21 +26,73 @@ pub struct Memory {
     pub pressure: Option<f64>,
 }
 
-/// Reads the memory of a process and its cgroup.
-pub fn read(pid: i32) -> Memory {
-    let proc = PathBuf::from(format!("/proc/{pid}"));
-    let status = read_to_string(proc.join("status")).unwrap_or_default();
-    let cgroup = read_to_string(proc.join("cgroup")).unwrap_or_default();
-    let directory = cgroup_directory(&cgroup);
-    let file = |name: &str| directory.as_ref().and_then(|dir| read_to_string(Path::new(dir).join(name)).ok());
-    let number = |text: String| text.trim().parse().ok();
-    Memory {
-        resident: field(&status, "VmRSS:").map(|kibibytes| kibibytes * 1024),
-        peak: file("memory.peak").or_else(|| file("memory.max_usage_in_bytes")).and_then(number),
-        oom_kills: file("memory.events").or_else(|| file("memory.oom_control")).and_then(|f| field(&f, "oom_kill")),
-        throttled: file("memory.events").and_then(|f| field(&f, "high")),
-        pressure: file("memory.pressure").and_then(|f| waited(&f)),
+/// How many files describe a daemon's memory.
+pub(super) const FILES: usize = 5;
+
+/// The open files: the process's status; its cgroup's peak, events and pressure; and the
+/// statistics of a cgroup that holds the daemon, its steps and nothing else.
+#[derive(Debug, Default)]
+pub struct Files(pub(super) [Option<File>; FILES]);
+
+impl Files {
+    /// Opens the files of a daemon on this host.
+    pub fn of_process(pid: i32) -> Self {
+        let own = cgroup_of(pid);
+        let own = own.as_deref().map(Path::new);
+        // `up` puts a daemon and its steps side by side.
+        Self::open(pid, own, own.filter(|own| own.ends_with(DAEMON)).and_then(Path::parent))
     }
+
+    /// Opens the files of the daemon in this container.
+    pub(super) fn of_container(pid: i32) -> Self {
+        // With cgroup v1 the path is the node's, and the container's cgroup is mounted as the root.
+        let own = cgroup_of(pid).filter(|own| Path::new(own).exists());
+        let own = Some(Path::new(own.as_deref().unwrap_or(V1)));
+        // Only root can move steps out of the container's cgroup.
+        Self::open(pid, own, own.filter(|_| !rustix::process::geteuid().is_root()))
+    }
+
+    fn open(pid: i32, own: Option<&Path>, with_steps: Option<&Path>) -> Self {
+        let file = |name: &str| File::open(own?.join(name)).ok();
+        Self([
+            File::open(format!("/proc/{pid}/status")).ok(),
+            file("memory.peak").or_else(|| file("memory.max_usage_in_bytes")),
+            file("memory.events").or_else(|| file("memory.oom_control")),
+            file("memory.pressure"),
+            with_steps.and_then(|folder| File::open(folder.join("memory.stat")).ok()),
+        ])
+    }
+
+    /// The daemon's memory now.
+    pub fn memory(&self) -> Memory {
+        let [status, peak, events, pressure, _] = &self.0;
+        let events = text(events.as_ref());
+        Memory {
+            resident: field(&text(status.as_ref()), "VmRSS:").map(|kibibytes| kibibytes.saturating_mul(1024)),
+            peak: text(peak.as_ref()).trim().parse().ok(),
+            oom_kills: field(&events, "oom_kill"),
+            throttled: field(&events, "high"),
+            pressure: waited(&text(pressure.as_ref())),
+        }
+    }
+
+    /// Bytes that the daemon and its steps use now, without the page cache.
+    pub fn with_steps(&self) -> Option<u64> {
+        let [.., statistics] = &self.0;
+        let statistics = text(statistics.as_ref());
+        field(&statistics, "anon").or_else(|| field(&statistics, "total_rss"))
+    }
+}
+
+/// The kernel renders these files anew for each read at offset 0. The read fails once the process is gone.
+fn text(file: Option<&File>) -> String {
+    let mut buffer = [0; 8192];
+    let length = file.and_then(|file| file.read_at(&mut buffer, 0).ok()).unwrap_or(0);
+    String::from_utf8_lossy(&buffer[..length]).into_owned()
+}
+
+fn cgroup_of(pid: i32) -> Option<String> {
+    cgroup_directory(&read_to_string(format!("/proc/{pid}/cgroup")).ok()?)
 }
 
 /// Where the memory of a cgroup is accounted, from `/proc/PID/cgroup`. A path
@@ -46,8 +104,8 @@ fn cgroup_directory(cgroup: &str) -> Option<String> {
     });
     let v1 = lines.clone().find(|(controllers, _)| controllers.split(',').any(|c| c == "memory"));
     let (root, path) = match v1 {
-        Some((_, path)) => ("/sys/fs/cgroup/memory", path),
-        None => ("/sys/fs/cgroup", lines.find(|(controllers, _)| controllers.is_empty())?.1),
+        Some((_, path)) => (V1, path),
+        None => (V2, lines.find(|(controllers, _)| controllers.is_empty())?.1),
     };
     (!path.split('/').any(|part| part == "..")).then(|| format!("{root}{path}"))
 }
@@ -95,6 +153,6 @@ mod tests {
     #[test]
     fn our_own_memory_is_readable() {
         let pid = i32::try_from(std::process::id()).unwrap();
-        assert!(read(pid).resident.is_some_and(|bytes| bytes > 1 << 20));
+        assert!(Files::of_process(pid).memory().resident.is_some_and(|bytes| bytes > 1 << 20));
     }
 }

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::daemon::Daemon;
-use super::memory::{self, Memory};
+use super::memory::Memory;
 use super::metrics::Counters;
 use super::observer::Clock;
 use super::prune::{self, Decision, FULL, Reason, Thresholds, Volume};
@@ -43,9 +43,9 @@ pub struct Sample {
 pub async fn sample(cache_dir: PathBuf, daemon: Daemon, clock: Clock, publish: watch::Sender<Option<Sample>>) {
     let mut failing = false;
     loop {
-        let (path, pid) = (cache_dir.clone(), daemon.pid());
+        let (path, daemon) = (cache_dir.clone(), daemon.clone());
         let measured = tokio::task::spawn_blocking(move || {
-            Ok((volume(&path)?, pid.map(memory::read).unwrap_or_default(), last_reset(&path)))
+            Ok((volume(&path)?, daemon.memory_files().memory(), last_reset(&path)))
         });
         match measured.await.unwrap_or_else(|error| Err(std::io::Error::other(error))) {
             Ok((volume, memory, reset)) => {

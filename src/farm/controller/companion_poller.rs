@@ -189,18 +189,28 @@ struct Builds {
     active: Vec<Build>,
     finished: Vec<Build>,
     cache_reset: Option<Timestamp>,
+    memory_bytes: Option<u64>,
 }
 
 /// The state after another poll. A silent companion may be starved, so its running builds
 /// become unknown and the rest is kept.
 fn after(before: &CompanionReport, builds: Option<Builds>, usage: Option<CacheRoom>) -> CompanionReport {
     let cache = usage.or(before.cache);
-    let Some(builds) = builds else { return CompanionReport { active: None, cache, ..before.clone() } };
+    let Some(builds) = builds else {
+        return CompanionReport { active: None, memory_bytes: None, cache, ..before.clone() };
+    };
     let finished = builds.finished.into_iter().take(FINISHED).map(clipped).collect();
     let active = (builds.daemon == "answering").then(|| builds.active.into_iter().take(ACTIVE).map(clipped).collect());
     let Identity { version, snapshotter } = builds.identity;
     let buildkit = BuildKit { version: clip(version), snapshotter: clip(snapshotter) };
-    CompanionReport { active, finished, cache, buildkit, cache_reset: builds.cache_reset }
+    CompanionReport {
+        active,
+        finished,
+        cache,
+        buildkit,
+        cache_reset: builds.cache_reset,
+        memory_bytes: builds.memory_bytes,
+    }
 }
 
 fn clipped(build: Build) -> Build {

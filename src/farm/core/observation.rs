@@ -242,6 +242,8 @@ pub struct CompanionReport {
     pub buildkit: BuildKit,
     /// When BuildKit last lost its cache metadata.
     pub cache_reset: Option<Timestamp>,
+    /// Resident memory of the daemon's process; `None` when the last poll did not tell it.
+    pub memory_bytes: Option<u64>,
 }
 
 #[cfg(test)]

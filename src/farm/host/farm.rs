@@ -305,6 +305,7 @@ fn told(live: &Live) -> Option<CompanionReport> {
         finished: seen.finished,
         cache: live.cache,
         cache_reset: None,
+        memory_bytes: None,
         buildkit: BuildKit { version: seen.identity.version, snapshotter: seen.identity.snapshotter },
     })
 }

@@ -196,8 +196,19 @@ pub(super) struct Companion {
 
 impl Companion {
     pub(super) async fn start(daemon: &Buildkitd, flags: &[&str]) -> Self {
+        Self::start_by(Command::new(BINARY), daemon, flags).await
+    }
+
+    /// One that cannot see the daemon's process, as in a pod.
+    pub(super) async fn apart(daemon: &Buildkitd) -> Self {
+        let mut command = Command::new("unshare");
+        command.args(["--mount", "--pid", "--fork", "--kill-child", "--mount-proc", BINARY]);
+        Self::start_by(command, daemon, &[]).await
+    }
+
+    async fn start_by(mut command: Command, daemon: &Buildkitd, flags: &[&str]) -> Self {
         let socket = daemon.path("control/control.sock");
-        let mut child = Command::new(BINARY)
+        let mut child = command
             .args(["companion", "--log-format", "json", "--listen", "127.0.0.1:0"])
             .args(["--buildkit-addr", &daemon.address()])
             .arg("--cache-dir")

@@ -100,7 +100,20 @@ pub(super) fn daemon_mounts() -> [VolumeMount; 2] {
 /// answers at once however busy the daemon is. Liveness never fails while a
 /// build is active.
 pub(super) fn daemon_probes() -> [Probe; 3] {
-    [probe("/livez", 1, 5, 120), probe("/readyz", 5, 5, 3), probe("/livez", 30, 10, 6)]
+    [started(), probe("/readyz", 5, 5, 3), probe("/livez", 30, 10, 6)]
+}
+
+/// Passes when `/livez` would, and lets the companion see the daemon's memory.
+fn started() -> Probe {
+    let command = [
+        &format!("{BIN_DIR}/{EXECUTABLE}"),
+        "companion",
+        "started",
+        CONTROL_SOCKET,
+        &format!("--buildkit-addr={SOCKET}"),
+    ];
+    let exec = ExecAction { command: Some(command.map(str::to_owned).to_vec()) };
+    Probe { exec: Some(exec), http_get: None, ..probe("/livez", 1, 5, 120) }
 }
 
 /// The daemon's container ends when no build runs in it any more.

@@ -1,0 +1,122 @@
+//! Lets the companion see the daemon's memory from another container.
+//!
+//! The daemon's startup probe opens the kernel's memory files and passes the descriptors over a
+//! private socket. The probe has ended before the first build. A shared process namespace would
+//! show the companion to build steps, and BuildKit's debug listener would show them its profiler.
+
+use std::fs::File;
+use std::io::{self, IoSlice, IoSliceMut};
+use std::mem::MaybeUninit;
+use std::os::fd::AsFd;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use rustix::net::{
+    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags,
+    recvmsg, sendmsg,
+};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, Interest};
+use tokio::net::{UnixListener, UnixStream};
+use tokio::time::{sleep, timeout};
+
+use super::daemon::{AskDaemon, Daemon, SocketAddress};
+use super::memory::{FILES, Files};
+use super::watch::Watch;
+
+/// How long one side waits for the other.
+const DEADLINE: Duration = Duration::from_secs(4);
+
+/// The pause after a failed exchange.
+const PAUSE: Duration = Duration::from_millis(100);
+
+/// Flags of `companion started`.
+#[derive(Clone, Debug, Args)]
+pub struct StartedArgs {
+    /// Control socket of the companion
+    #[arg(long, value_name = "PATH", default_value = super::CONTROL_SOCKET, env = "BUILDKIT_OPERATOR_CONTROL_SOCKET")]
+    pub control_socket: PathBuf,
+    /// The daemon's socket
+    #[arg(long, value_name = "ADDRESS", default_value = super::BUILDKIT_ADDRESS, env = "BUILDKIT_OPERATOR_BUILDKIT_ADDR")]
+    pub buildkit_addr: SocketAddress,
+}
+
+/// Why the probe fails.
+#[derive(Debug, thiserror::Error)]
+pub enum NotStarted {
+    /// The daemon does not answer the probe.
+    #[error(transparent)]
+    AskDaemon(AskDaemon),
+    /// The companion does not answer the probe.
+    #[error("cannot reach the companion at \"{0}\"")]
+    ReachCompanion(PathBuf, #[source] io::Error),
+    /// A readiness probe would still fail.
+    #[error("the daemon has not answered the companion yet")]
+    Unobserved,
+}
+
+/// The socket for descriptors, beside the control socket.
+pub(super) fn socket(control: &Path) -> PathBuf {
+    control.with_extension("fds")
+}
+
+/// The startup probe. Memory files that cannot be opened do not fail it.
+///
+/// # Errors
+/// Until the daemon answers both the probe and the companion.
+pub async fn started(args: StartedArgs) -> Result<(), NotStarted> {
+    let daemon = Daemon::new(args.buildkit_addr);
+    daemon.builds(false, DEADLINE).await.map_err(NotStarted::AskDaemon)?;
+    let files = daemon.pid().map(Files::of_container).unwrap_or_default();
+    let path = socket(&args.control_socket);
+    let exchange = async {
+        let mut stream = UnixStream::connect(&path).await?;
+        stream.async_io(Interest::WRITABLE, || send(&stream, &files)).await?;
+        timeout(DEADLINE, stream.read_u8()).await?
+    };
+    let answer: io::Result<u8> = exchange.await;
+    match answer.map_err(|error| NotStarted::ReachCompanion(path, error))? {
+        0 => Err(NotStarted::Unobserved),
+        _ => Ok(()),
+    }
+}
+
+/// Takes the files of each probe, and tells it whether the daemon answers.
+pub(super) async fn serve(listener: UnixListener, daemon: Daemon, watch: Watch) {
+    loop {
+        let exchange = async {
+            let (mut stream, _) = listener.accept().await?;
+            let files = timeout(DEADLINE, stream.async_io(Interest::READABLE, || receive(&stream))).await??;
+            daemon.hand_over(files);
+            stream.write_u8(watch.observation().running().is_some().into()).await
+        };
+        if let Err(error) = exchange.await {
+            tracing::debug!(%error, "a startup probe was not answered");
+            sleep(PAUSE).await;
+        }
+    }
+}
+
+/// The message has one byte for each file, which says whether its descriptor is attached.
+fn send(stream: &UnixStream, files: &Files) -> io::Result<usize> {
+    let present = files.0.each_ref().map(|file| u8::from(file.is_some()));
+    let descriptors: Vec<_> = files.0.iter().flatten().map(AsFd::as_fd).collect();
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(FILES))];
+    let mut attached = SendAncillaryBuffer::new(&mut space);
+    attached.push(SendAncillaryMessage::ScmRights(&descriptors));
+    Ok(sendmsg(stream, &[IoSlice::new(&present)], &mut attached, SendFlags::NOSIGNAL)?)
+}
+
+fn receive(stream: &UnixStream) -> io::Result<Files> {
+    let mut present = [0; FILES];
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(FILES))];
+    let mut attached = RecvAncillaryBuffer::new(&mut space);
+    let received = recvmsg(stream, &mut [IoSliceMut::new(&mut present)], &mut attached, RecvFlags::CMSG_CLOEXEC)?;
+    if received.bytes < FILES {
+        return Err(io::ErrorKind::UnexpectedEof.into());
+    }
+    let Some(RecvAncillaryMessage::ScmRights(mut descriptors)) = attached.drain().next() else {
+        return Ok(Files::default());
+    };
+    Ok(Files(present.map(|present| if present == 0 { None } else { descriptors.next().map(File::from) })))
+}

@@ -25,6 +25,7 @@ mod refusals;
 mod relay;
 pub mod reload;
 pub mod rules;
+pub mod source;
 pub mod streams;
 mod tally;
 pub mod wake;

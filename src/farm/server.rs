@@ -246,6 +246,7 @@ pub async fn run(plan: ServerSetup, client: Client) -> Result<(), ServerError> {
 
     let streams = relay.is_some().then(Arc::<Streams>::default);
     let own_api = api.as_ref().and_then(Api::backend);
+    let own_source_key = api.as_ref().map(|api| api.source_key.clone());
     let mut internal = axum::Router::new();
     let mut own_writer = None;
     if roles.contains(&Role::Controller) || roles.contains(&Role::Route) {
@@ -300,6 +301,7 @@ pub async fn run(plan: ServerSetup, client: Client) -> Result<(), ServerError> {
         ));
         let ask = match own_writer {
             Some(writer) => {
+                directory.set_source_key(own_source_key);
                 directory.set(API, own_api);
                 gateway_role::ask_here(writer)
             }

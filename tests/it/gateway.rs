@@ -39,4 +39,5 @@ mod proxy;
 mod relay;
 mod routing;
 mod sni;
+mod sources;
 mod wake;

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use axum::body::{Body, Bytes, HttpBody};
 use axum::http::Request;
+use futures::future::BoxFuture;
 use hyper::body::{Frame, Incoming, SizeHint};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -133,7 +134,7 @@ impl From<Timeouts> for Bounds {
 /// What the connection knows of a request; an extension of the request.
 #[derive(Clone, Copy, Debug)]
 pub struct Arrival {
-    /// The other end of the connection.
+    /// The other end of the connection, or the client behind it.
     pub peer: SocketAddr,
     /// When the body must have been read.
     pub read_by: Instant,
@@ -146,7 +147,16 @@ pub trait Listen: Send + Sync + 'static {
 
     /// Waits for the next connection.
     fn accept(&self) -> impl Future<Output = io::Result<(Self::Io, SocketAddr)>> + Send;
+
+    /// Reads what a proxy sends ahead of its client's bytes. It runs on the connection's own task,
+    /// so a silent peer delays nobody.
+    fn preamble(&self, io: Self::Io) -> Preamble<Self::Io> {
+        Box::pin(std::future::ready(Ok((io, None))))
+    }
 }
+
+/// Yields the connection, and the client that a trusted proxy has named.
+pub type Preamble<Io> = BoxFuture<'static, io::Result<(Io, Option<SocketAddr>)>>;
 
 impl Listen for TcpListener {
     type Io = TcpStream;
@@ -199,7 +209,7 @@ pub async fn run(
         // Without a slot the connection is closed at once: all others are being answered.
         if let Some((slot, _)) = slot {
             let connection = Connection { app: app.clone(), peer, timeouts, slot: Arc::new(slot) };
-            let served = connection.accepted(stream, tls.clone(), shutdown.clone());
+            let served = connection.accepted(listener.preamble(stream), tls.clone(), shutdown.clone());
             connections.spawn(cut.clone().run_until_cancelled_owned(served));
         }
     }
@@ -238,11 +248,21 @@ struct Connection {
 
 impl Connection {
     async fn accepted(
-        self,
-        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        mut self,
+        preamble: Preamble<impl AsyncRead + AsyncWrite + Unpin + Send + 'static>,
         tls: Option<TlsAcceptor>,
         shutdown: CancellationToken,
     ) {
+        let read = tokio::select! {
+            biased;
+            read = timeout(self.timeouts.header, preamble) => read.ok().and_then(Result::ok),
+            () = self.slot.evicted() => None,
+        };
+        let Some((stream, client)) = read else { return };
+        if let Some(client) = client {
+            self.peer = client;
+            self.slot.comes_from(Prefix::of(client.ip()));
+        }
         let Some(tls) = tls else { return self.serve(stream, shutdown).await };
         let handshake = timeout(self.timeouts.header, tls.accept(stream));
         tokio::select! {

@@ -41,6 +41,11 @@ impl fmt::Debug for InternalToken {
 }
 
 impl InternalToken {
+    /// A key for one purpose, the same in all our processes. A blank token gives none.
+    pub fn key(&self, purpose: &str) -> Option<[u8; 32]> {
+        (!self.0.is_empty()).then(|| Sha256::digest(format!("{purpose}\0{}", self.0)).into())
+    }
+
     /// Hashed, so that comparing takes the same time whatever was presented.
     fn admits(&self, headers: &HeaderMap) -> bool {
         let presented = headers.get(header::AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));

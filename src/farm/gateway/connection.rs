@@ -8,6 +8,7 @@ use backend::Upstream;
 use bko_engine::runtime::source::Prefix;
 use bko_farm_core::names::DaemonName;
 use bko_farm_core::sni::Target;
+use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
@@ -92,13 +93,23 @@ async fn route<'a>(
     };
     place.admit(daemon.as_ref(), &limits).map_err(ConnectionRefusal::Over)?;
     let deadline = client.accepted + gateway.config.hold;
-    let backing = tokio::select! {
+    let mut backing = tokio::select! {
         biased;
         backing = backend::connect(gateway, daemon.as_ref(), (&place, source), socket, deadline) => backing?,
         full = place.evicted() => return Err(ConnectionRefusal::Over(full)),
     };
+    if daemon.is_none() {
+        let named = name_client(gateway, &mut backing.stream, client.peer).await;
+        named.map_err(|_| ConnectionRefusal::Rejected(RefusalReason::BackendDown))?;
+    }
     gateway.metrics.routed.inc();
     Ok(Routed { backing, received, daemon, place })
+}
+
+/// Tells the routing API who the client is. A new socket has room for the header.
+async fn name_client(gateway: &Gateway, api: &mut TcpStream, client: SocketAddr) -> std::io::Result<()> {
+    let Some(key) = gateway.directory.source_key() else { return Ok(()) };
+    api.write_all(&key.header(client)?).await
 }
 
 /// The daemon whose address a client dialled.

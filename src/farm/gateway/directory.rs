@@ -9,6 +9,8 @@ use bko_farm_core::names::DaemonName;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use super::source::SourceKey;
+
 /// The routing API's entry: no daemon has such a name.
 pub const API: &str = "api";
 
@@ -28,6 +30,8 @@ pub struct Directory {
     backends: RwLock<HashMap<String, Backend>>,
     /// Daemons whose clients dial an address instead of a name.
     addresses: RwLock<HashMap<IpAddr, DaemonName>>,
+    /// Set while the routing API reads PROXY headers.
+    source_key: RwLock<Option<SourceKey>>,
     changed: watch::Sender<u64>,
     /// For every address with streams: cancelled when its pod has gone.
     lives: Mutex<HashMap<String, HashMap<SocketAddr, CancellationToken>>>,
@@ -38,6 +42,7 @@ impl Default for Directory {
         Self {
             backends: RwLock::default(),
             addresses: RwLock::default(),
+            source_key: RwLock::default(),
             changed: watch::Sender::new(0),
             lives: Mutex::default(),
         }
@@ -95,6 +100,15 @@ impl Directory {
     /// The daemon for clients that dialled this address.
     pub(super) fn at(&self, address: IpAddr) -> Option<DaemonName> {
         self.addresses.read().unwrap_or_else(PoisonError::into_inner).get(&address.to_canonical()).cloned()
+    }
+
+    /// Sets the key with which clients are named to the routing API. Without one, no header is sent.
+    pub fn set_source_key(&self, key: Option<SourceKey>) {
+        *self.source_key.write().unwrap_or_else(PoisonError::into_inner) = key;
+    }
+
+    pub(super) fn source_key(&self) -> Option<SourceKey> {
+        self.source_key.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// What is known of one daemon.

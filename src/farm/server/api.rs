@@ -13,11 +13,13 @@ use tokio_util::task::TaskTracker;
 use super::{ServerArgs, ServerError, listen};
 use crate::controller::provisioner::Farm;
 use crate::gateway::directory::Backend;
+use crate::gateway::source::{Relayed, SourceKey};
 use crate::route::{self, Router};
 
 /// The routing API, its addresses bound.
 pub(super) struct Api {
     pub(super) config: route::Config,
+    pub(super) source_key: SourceKey,
     plain: TcpListener,
     tls: Option<(TcpListener, Arc<Certificate>)>,
 }
@@ -33,7 +35,9 @@ impl Api {
             }
             _ => None,
         };
-        Ok(Self { config, plain, tls })
+        let shared = args.internal_token.as_ref().and_then(SourceKey::of);
+        let source_key = shared.map_or_else(SourceKey::random, Ok).map_err(ServerError::Randomness)?;
+        Ok(Self { config, source_key, plain, tls })
     }
 
     /// Where a gateway in this very process reaches it over TLS.
@@ -53,6 +57,7 @@ impl Api {
         if let Some((listener, certificate)) = self.tls {
             match certificate.acceptor() {
                 Ok(acceptor) => {
+                    let listener = Relayed { listener, key: self.source_key };
                     tasks.spawn(route::run(listener, router.clone(), bounds.clone(), Some(acceptor), closing.clone()));
                     tokio::spawn(certificate.follow(closing.clone()));
                 }

@@ -17,11 +17,16 @@ use tokio_util::sync::CancellationToken;
 
 use crate::controller::caches::next;
 use crate::gateway::directory::{API, Backend, Directory};
+use crate::gateway::source::SourceKey;
 use crate::gateway::wake::{Dialled, PATH, WakeOutcome, WakeResponse};
 
 /// The servers' Service, and its port with TLS.
 const SERVICE: &str = "buildkit-operator-buildd";
 const TLS_PORT: &str = "https";
+
+/// Label of the Service, and so of its slices: its servers read PROXY headers. After a rollback
+/// they may be of a version that would take one for a faulty handshake.
+const READS_PROXY: &str = "buildkit-operator.socialgouv.github.io/proxy-protocol";
 
 /// How long one server may take to answer; another is asked then.
 const DEADLINE: Duration = Duration::from_secs(4);
@@ -94,6 +99,8 @@ impl Servers {
             }
             let (ready, tls) = addresses(slices.values());
             *self.ready.lock().unwrap_or_else(PoisonError::into_inner) = ready;
+            let reads = slices.values().all(|slice| slice.labels().contains_key(READS_PROXY));
+            directory.set_source_key(self.token.as_ref().filter(|_| reads).and_then(SourceKey::of));
             directory.set(API, tls);
         }
     }

@@ -111,6 +111,15 @@ pub(super) struct Slot {
 }
 
 impl Slot {
+    /// Counts a new connection towards the client behind a proxy.
+    pub(super) fn comes_from(&self, source: Prefix) {
+        let state = &mut *self.slots.lock();
+        if let Some(taken) = state.unlist(self.number) {
+            taken.source = source;
+            state.asking.insert(source, self.number);
+        }
+    }
+
     /// A request has begun.
     pub(super) fn asks(&self) {
         let state = &mut *self.slots.lock();

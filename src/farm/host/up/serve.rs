@@ -27,6 +27,7 @@ use super::UpError;
 use super::prepare::PreparedHost;
 use crate::gateway::directory::{API, Backend, Directory};
 use crate::gateway::rules::Rules;
+use crate::gateway::source::{Relayed, SourceKey};
 use crate::gateway::streams::Streams;
 use crate::gateway::wake::{Ask, WakeOutcome, Waker};
 use crate::gateway::{self, Deps};
@@ -138,7 +139,10 @@ async fn api_over_tls(
     let listener = listener.map_err(|error| UpError::System("listen for the gateway", error))?;
     let address = listener.local_addr().map_err(|error| UpError::System("tell an address", error))?;
     let acceptor = certificate.acceptor().map_err(|error| UpError::System("use TLS", io::Error::other(error)))?;
-    tasks.spawn(route::run(listener, router.clone(), bounds, Some(acceptor), closing.clone()));
+    let key =
+        SourceKey::random().map_err(|error| UpError::System("draw a key", io::Error::other(error.to_string())))?;
+    core.directory.set_source_key(Some(key.clone()));
+    tasks.spawn(route::run(Relayed { listener, key }, router.clone(), bounds, Some(acceptor), closing.clone()));
     tokio::spawn(certificate.follow(closing.clone()));
     core.directory.set(API, Some(Backend { ready: vec![address], terminating: vec![] }));
     Ok(())

@@ -38,6 +38,8 @@ url=${url%/}
 # Each by itself: of several in one line, only the last may fail.
 token=$(secret TOKEN)
 identity=$(secret ID_TOKEN)
+identity_file=$(given ID_TOKEN_FILE)
+[ -z "$identity_file" ] || [ -f "$identity_file" ] || fail "BUILDKIT_OPERATOR_ID_TOKEN_FILE names no file"
 admin=$(secret ADMIN_TOKEN)
 audience=$(given OIDC_AUDIENCE)
 repo=$(given REPO)
@@ -101,6 +103,7 @@ pid='' key='' build=''
 # for every call since it lives for minutes. In a file: others see command lines.
 authorize() {
     bearer=${token:-$identity}
+    [ -n "$bearer" ] || [ -z "$identity_file" ] || bearer=$(cat "$identity_file")
     if [ -z "$bearer" ] && [ -n "${ACTIONS_ID_TOKEN_REQUEST_URL:-}" ]; then
         printf 'Authorization: Bearer %s\n' "$ACTIONS_ID_TOKEN_REQUEST_TOKEN" >"$work/request"
         bearer=$(curl -fsS --retry 3 -H @"$work/request" \

@@ -108,7 +108,7 @@ values:
     items: map
     format: providers
     default: []
-    description: Identity providers whose job tokens are accepted, each with type, and issuer, audience, repoClaim, host, strictUnprotectedRefs, allowNonAscii where it needs them; private authorities are in oidc.caBundle
+    description: Identity providers whose job tokens are accepted, each with type, and issuer, audience, repoClaim, host, strictUnprotectedRefs, allowNonAscii, rules where it needs them; private authorities are in oidc.caBundle
   oidc.repoAllowlist:
     type: list
     items: string

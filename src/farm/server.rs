@@ -239,6 +239,9 @@ pub async fn run(plan: ServerSetup, client: Client) -> Result<(), ServerError> {
     let ServerSetup { roles, args, config, settings, route, gateway } = plan;
     let (shutdown, readiness, tasks) = (Shutdown::default(), Readiness::default(), TaskTracker::new());
     let mut registry = Registry::default();
+    if let Some(issuers) = route.as_ref().and_then(|route| route.auth.issuers.as_ref()) {
+        issuers.use_cluster(&client);
+    }
     // Bind everything first: a taken port is known before anything has begun.
     let admin_listener = listen(args.metrics_addr, "--metrics-addr")?;
     let api = route.map(|config| Api::bind(config, &args)).transpose()?;

@@ -15,6 +15,7 @@ mod model_conformance;
 mod projects;
 mod queue;
 mod routes;
+mod service_accounts;
 mod toy;
 mod unregistered_builds;
 mod view;
@@ -175,6 +176,7 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(identities::a_key_that_is_anothers_is_refused_and_told_beside_its_project),
         test!(identities::a_repository_is_known_by_its_ids_and_anothers_needs_the_printed_command),
         test!(identities::a_repository_has_so_many_projects_however_many_are_asked_for_at_once),
+        test!(service_accounts::an_account_builds_for_the_repository_of_its_rule),
         test!(identities::a_job_ends_its_own_builds_on_every_replica),
         test!(identities::a_rotated_token_is_accepted_without_a_restart),
         test!(view::a_project_tells_what_its_daemon_does_until_it_is_at_zero),

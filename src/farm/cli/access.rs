@@ -47,6 +47,9 @@ pub(super) struct ApiArgs {
     /// Identity that the CI system made for this job, as GitLab's `id_tokens` do
     #[arg(long, env = "BUILDKIT_OPERATOR_ID_TOKEN", value_name = "JWT", hide_env_values = true)]
     id_token: Option<String>,
+    /// File with such an identity, read for every call: a projected service account token
+    #[arg(long, env = "BUILDKIT_OPERATOR_ID_TOKEN_FILE", value_name = "FILE", hide_env_values = true)]
+    id_token_file: Option<String>,
     /// Audience of the identity token requested from GitHub or Forgejo
     #[arg(long, env = "BUILDKIT_OPERATOR_OIDC_AUDIENCE", value_name = "AUDIENCE", default_value = AUDIENCE)]
     oidc_audience: String,
@@ -107,7 +110,7 @@ impl ApiArgs {
             self.gateway_ip = Some(Some(gateway));
         }
         // An explicit token or identity takes precedence.
-        let given = value(self.token.as_ref()).or(value(self.id_token.as_ref()));
+        let given = value(self.token.as_ref()).or(value(self.id_token.as_ref())).or(value(self.id_token_file.as_ref()));
         if let (None, Some(path)) = (given, &info.token) {
             let token = std::fs::read_to_string(path).with_context(|| format!("cannot read \"{}\"", path.display()))?;
             self.token = Some(token.trim().to_owned());
@@ -162,6 +165,12 @@ impl ApiArgs {
         let identity = token("BUILDKIT_OPERATOR_ID_TOKEN", self.id_token.as_ref())?;
         if let Some(token) = fixed.or(identity) {
             return Ok(TokenSource::Fixed(token));
+        }
+        if let Some(path) = value(self.id_token_file.as_ref()).map(PathBuf::from) {
+            // The value is not shown: it may be the token itself.
+            let error = anyhow!("BUILDKIT_OPERATOR_ID_TOKEN_FILE names no file");
+            let failure = Failure::new(Code::Usage, error).hint("docs/identity.md shows how to mount a token");
+            return if path.is_file() { Ok(TokenSource::File(path)) } else { Err(failure) };
         }
         let permit = token("ACTIONS_ID_TOKEN_REQUEST_TOKEN", self.id_token_request_token.as_ref())?;
         Ok(match (value(self.id_token_request_url.as_ref()), permit) {
@@ -235,6 +244,7 @@ pub(super) fn hint(error: &ApiError, shown: Shown) -> Option<String> {
         ApiError::Token(TokenError::Refused { .. } | TokenError::NoToken) => {
             "the job needs the permission `id-token: write`".into()
         }
+        ApiError::Token(TokenError::Read(..)) => return None,
         ApiError::Token(error) => return error.source().map(|_| "is the CI system reachable from the job?".into()),
         ApiError::Foreign(_) => "use the address that answers by itself; redirections are not followed".into(),
     })
@@ -256,6 +266,7 @@ fn distrusted(why: &str) -> &'static str {
 fn unauthorized(text: &str, shown: Shown) -> &'static str {
     let says = |words: &str| text.contains(words);
     match shown {
+        _ if says("no rule of its provider") => "add a rule for it to `oidc.providers`: docs/identity.md",
         _ if says("malformed token") || says("the token's claim") => {
             "what BUILDKIT_OPERATOR_TOKEN or BUILDKIT_OPERATOR_ID_TOKEN holds is no identity as docs/identity.md wants it"
         }

@@ -1,6 +1,8 @@
 //! The client's credential: a token, or an identity that the CI system vouches for, fetched anew
 //! for every call since it lives for minutes only.
 
+use std::path::{Path, PathBuf};
+
 use bko_engine::http::{Http, HttpError};
 use http::header::{ACCEPT, AUTHORIZATION, HeaderName, HeaderValue};
 use http::{HeaderMap, Method, StatusCode, Uri};
@@ -55,6 +57,8 @@ pub enum TokenSource {
     Fixed(Token),
     /// A fresh identity every time.
     Minted(Mint),
+    /// The identity in a file, read for every call: the kubelet replaces it before it expires.
+    File(PathBuf),
 }
 
 /// Why there is no identity.
@@ -63,6 +67,9 @@ pub enum TokenError {
     /// Not a URL.
     #[error("ACTIONS_ID_TOKEN_REQUEST_URL is no URL")]
     Url,
+    /// The file of the identity.
+    #[error("cannot read an identity token from \"{}\"", .0.display())]
+    Read(PathBuf, #[source] std::io::Error),
     /// Not a header's value.
     #[error("the {0} holds characters that no token has: is a line break in it?")]
     Malformed(&'static str),
@@ -111,13 +118,14 @@ impl TokenSource {
             Self::Nobody => Shown::Nothing,
             Self::Fixed(token) if token.reveal().split('.').count() == 3 => Shown::Identity,
             Self::Fixed(_) => Shown::Token,
+            Self::File(_) => Shown::Identity,
             Self::Minted(_) => Shown::FreshIdentity,
         }
     }
 
     /// Whether the server takes the repository from the token.
     pub fn vouches(&self) -> bool {
-        matches!(self, Self::Minted(_))
+        matches!(self, Self::Minted(_) | Self::File(_))
     }
 
     /// Headers of one call.
@@ -131,12 +139,20 @@ impl TokenSource {
             Self::Fixed(token) => {
                 headers.insert(AUTHORIZATION, bearer(token.reveal())?);
             }
+            Self::File(path) => {
+                headers.insert(AUTHORIZATION, bearer(read(path)?.trim())?);
+            }
             Self::Minted(mint) => {
                 headers.insert(AUTHORIZATION, bearer(&mint.fetch(http).await?)?);
             }
         }
         Ok(headers)
     }
+}
+
+#[expect(clippy::disallowed_methods, reason = "reads the file that it is given")]
+fn read(path: &Path) -> Result<String, TokenError> {
+    std::fs::read_to_string(path).map_err(|error| TokenError::Read(path.to_owned(), error))
 }
 
 impl Mint {

@@ -6,6 +6,7 @@
 //! code has been reviewed. Before its signature is verified, a token only selects the issuer whose
 //! keys are tried.
 
+mod accounts;
 pub mod allowlist;
 pub mod authorities;
 pub mod claims;

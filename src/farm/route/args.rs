@@ -104,6 +104,9 @@ pub enum ConfigError {
     /// The providers.
     #[error(transparent)]
     Oidc(ConfigFault),
+    /// Service accounts of the own cluster, where there is none.
+    #[error("a provider of type kubernetes needs an issuer here: this farm does not run in a cluster")]
+    NoCluster,
     /// The authorities of providers.
     #[error("--oidc-ca-file, or caFile of a provider")]
     Roots(#[source] RootsError),
@@ -112,9 +115,14 @@ pub enum ConfigError {
 impl TryFrom<RouteArgs> for Config {
     type Error = ConfigError;
 
-    /// The flags on top of the default configuration.
+    /// The flags on top of the default configuration, for a farm without a cluster.
     fn try_from(args: RouteArgs) -> Result<Self, Self::Error> {
-        args.config(FarmConfig::defaults())
+        let config = args.config(FarmConfig::defaults())?;
+        if config.auth.issuers.as_ref().is_some_and(Issuers::needs_cluster) {
+            Err(ConfigError::NoCluster)
+        } else {
+            Ok(config)
+        }
     }
 }
 

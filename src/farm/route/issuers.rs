@@ -6,9 +6,11 @@
 //! there are none at all, its tokens can be neither accepted nor refused.
 #![expect(clippy::disallowed_methods, reason = "shell: tokens and keys have an age")]
 
+mod cluster;
 mod fetch;
 mod metrics;
 
+use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -24,6 +26,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use cluster::OwnCluster;
 use fetch::Fetcher;
 pub use fetch::{FetchError, RootsError};
 pub use metrics::Metrics;
@@ -83,6 +86,7 @@ struct Inner {
     timing: Timing,
     /// One per entry of `config.providers`, in the same order.
     issuers: Vec<Issuer>,
+    cluster: OwnCluster,
     metrics: Metrics,
 }
 
@@ -127,7 +131,23 @@ impl Issuers {
         let issuer =
             |provider| Ok(Issuer { fetcher: fetcher(provider)?, state: watch::Sender::default(), wake: Notify::new() });
         let issuers = config.providers.iter().map(issuer).collect::<Result<_, _>>()?;
-        Ok(Self(Arc::new(Inner { metrics: Metrics::default(), config, timing, issuers })))
+        Ok(Self(Arc::new(Inner {
+            metrics: Metrics::default(),
+            config,
+            timing,
+            issuers,
+            cluster: OwnCluster::default(),
+        })))
+    }
+
+    /// Whether a provider needs [`use_cluster`](Self::use_cluster).
+    pub fn needs_cluster(&self) -> bool {
+        self.0.config.own_cluster().is_some()
+    }
+
+    /// Names the cluster whose service accounts a provider `kubernetes` without an issuer stands for.
+    pub fn use_cluster(&self, client: &kube::Client) {
+        self.0.cluster.client.get_or_init(|| client.clone());
     }
 
     /// The metrics of the issuers.
@@ -156,11 +176,20 @@ impl Issuers {
             Ok(token) => token,
             Err(refused) => return ("", Err(IssuerRefusal::Refused(refused))),
         };
-        let Some((index, provider)) = token.unverified_issuer().and_then(|issuer| self.0.config.provider(issuer))
-        else {
-            return ("", Err(IssuerRefusal::Refused(TokenRefusal::UnknownIssuer)));
-        };
-        (provider.issuer.as_str(), self.check_with(&self.0.issuers[index], provider, &token).await)
+        let unknown = ("", Err(IssuerRefusal::Refused(TokenRefusal::UnknownIssuer)));
+        let Some(claimed) = token.unverified_issuer() else { return unknown };
+        let Inner { config, issuers, cluster, .. } = &*self.0;
+        let Some((index, provider)) = config.provider(claimed).or_else(|| config.own_cluster()) else { return unknown };
+        let name = provider.issuer.as_str();
+        let mut provider = Cow::Borrowed(provider);
+        if provider.own_cluster {
+            match cluster.issuer() {
+                Some(issuer) if issuer.is(claimed) => provider.to_mut().issuer = issuer,
+                Some(_) => return unknown,
+                None => return (name, Err(IssuerRefusal::Unavailable { retry_after: RETRY_AFTER })),
+            }
+        }
+        (name, self.check_with(&issuers[index], &provider, &token).await)
     }
 
     async fn check_with(
@@ -189,7 +218,7 @@ impl Issuers {
     }
 
     async fn follow(&self, index: usize) {
-        let Inner { config, timing, issuers, metrics } = &*self.0;
+        let Inner { config, timing, issuers, cluster, metrics } = &*self.0;
         let (provider, issuer) = (&config.providers[index], &issuers[index]);
         if provider.has_default_audience() {
             info!(
@@ -202,7 +231,11 @@ impl Issuers {
         loop {
             let began = Instant::now();
             issuer.state.send_modify(|state| (state.running, state.last) = (true, Some(began)));
-            let looked = timeout(timing.budget, issuer.fetcher.keys(&provider.issuer)).await;
+            let looked = if provider.own_cluster {
+                timeout(timing.budget, cluster.keys()).await
+            } else {
+                timeout(timing.budget, issuer.fetcher.keys(&provider.issuer)).await
+            };
             let looked = looked.unwrap_or(Err(FetchError::TimedOut));
             metrics.refreshed(provider.issuer.as_str(), looked.is_ok().then(now));
             failures = if looked.is_ok() { 0 } else { failures.saturating_add(1) };

@@ -115,6 +115,11 @@ impl Config {
         self.providers.iter().enumerate().find(|(_, provider)| provider.issuer.is(issuer))
     }
 
+    /// The provider for service accounts of the server's own cluster.
+    pub fn own_cluster(&self) -> Option<(usize, &Provider)> {
+        self.providers.iter().enumerate().find(|(_, provider)| provider.own_cluster)
+    }
+
     pub(super) fn trusted_events(&self) -> &BTreeSet<String> {
         &self.trusted_events
     }

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::accounts::{self, RawRule, Rule};
 use super::claims::Claims;
 use super::url::Issuer;
 use super::{TokenRefusal, Verified};
@@ -23,6 +24,9 @@ pub const TRUSTED_EVENTS: [&str; 7] =
 
 /// The issuer of github.com. Enterprises there may have a path of their own below it.
 const GITHUB_ISSUER: &str = "https://token.actions.githubusercontent.com";
+
+/// Stands for the own cluster in logs and metrics. Its API server tells the real issuer.
+const OWN_CLUSTER: &str = "https://kubernetes.default.svc";
 
 /// Most characters of an id.
 const LONGEST_ID: usize = 64;
@@ -42,6 +46,8 @@ pub struct RawProvider {
     #[serde(default)]
     allow_non_ascii: bool,
     ca_file: Option<PathBuf>,
+    #[serde(default)]
+    rules: Vec<RawRule>,
 }
 
 /// A provider whose tokens are accepted.
@@ -59,6 +65,9 @@ pub struct Provider {
     allow_non_ascii: bool,
     /// Authorities to trust for its TLS certificate, instead of the public ones.
     pub ca_file: Option<PathBuf>,
+    /// Whether issuer and keys come from the API server of the cluster that the server runs in.
+    pub own_cluster: bool,
+    rules: Vec<Rule>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,6 +77,7 @@ enum Kind {
     Gitlab {
         strict: bool,
     },
+    Kubernetes,
     Custom,
 }
 
@@ -77,13 +87,19 @@ impl TryFrom<RawProvider> for Provider {
     /// Says which field is wrong, and what is wanted.
     fn try_from(raw: RawProvider) -> Result<Self, String> {
         let name = raw.kind.trim().to_owned();
+        if name == "kubernetes" {
+            return Self::kubernetes(raw);
+        }
+        if !raw.rules.is_empty() {
+            return Err(format!("rules: only type kubernetes has rules, not {name:?}"));
+        }
         let (kind, issuer, claim) = match name.as_str() {
             "github" => (Kind::Actions, Some(GITHUB_ISSUER), Some("repository")),
             "forgejo" | "gitea" => (Kind::Actions, None, Some("repository")),
             "gitlab" => {
                 (Kind::Gitlab { strict: raw.strict_unprotected_refs }, Some("https://gitlab.com"), Some("project_path"))
             }
-            "" => return Err("type: want github, gitlab, forgejo, gitea, or a name of your own".to_owned()),
+            "" => return Err("type: want github, gitlab, forgejo, gitea, kubernetes, or a name of your own".to_owned()),
             _ => (Kind::Custom, None, None),
         };
         if raw.strict_unprotected_refs && name != "gitlab" {
@@ -112,6 +128,8 @@ impl TryFrom<RawProvider> for Provider {
             host,
             allow_non_ascii: raw.allow_non_ascii,
             ca_file: raw.ca_file,
+            own_cluster: false,
+            rules: Vec::new(),
             issuer,
             name,
         })
@@ -135,6 +153,41 @@ fn elsewhere(issuer: &Issuer) -> String {
 }
 
 impl Provider {
+    fn kubernetes(raw: RawProvider) -> Result<Self, String> {
+        let foreign = [
+            ("repoClaim", raw.repo_claim.is_some()),
+            ("host", raw.host.is_some()),
+            ("strictUnprotectedRefs", raw.strict_unprotected_refs),
+            ("allowNonAscii", raw.allow_non_ascii),
+            ("caFile", raw.ca_file.is_some() && raw.issuer.is_none()),
+        ];
+        if let Some((field, _)) = foreign.iter().find(|(_, given)| *given) {
+            return Err(format!("{field}: has no effect on this provider of type kubernetes; remove it"));
+        }
+        let audience = raw.audience.as_deref().unwrap_or_default().trim();
+        // A token for the API server would give the farm all rights of its account.
+        if audience.is_empty() || audience.starts_with(OWN_CLUSTER) {
+            return Err("audience: type kubernetes needs one that only this farm has, such as its address".to_owned());
+        }
+        if raw.rules.is_empty() {
+            return Err("rules: is missing; want at least one, with namespace, serviceAccount and repo".to_owned());
+        }
+        let rule =
+            |(index, raw): (usize, RawRule)| Rule::try_from(raw).map_err(|what| format!("rules[{index}].{what}"));
+        Ok(Self {
+            kind: Kind::Kubernetes,
+            name: "kubernetes".to_owned(),
+            issuer: raw.issuer.as_deref().unwrap_or(OWN_CLUSTER).parse().map_err(|error| format!("issuer: {error}"))?,
+            audience: audience.to_owned(),
+            repo_claim: String::new(),
+            host: String::new(),
+            allow_non_ascii: false,
+            ca_file: raw.ca_file,
+            own_cluster: raw.issuer.is_none(),
+            rules: raw.rules.into_iter().enumerate().map(rule).collect::<Result<_, _>>()?,
+        })
+    }
+
     /// Whether it uses the default audience, so that its tokens also work on any other farm that does.
     pub fn has_default_audience(&self) -> bool {
         self.audience == AUDIENCE
@@ -146,11 +199,15 @@ impl Provider {
         claims: &Claims,
         trusted_events: &BTreeSet<String>,
     ) -> Result<Verified, TokenRefusal> {
+        let (repo, untrusted) = match self.kind {
+            Kind::Kubernetes => accounts::identify(&self.rules, claims)?,
+            _ => (self.repo(claims)?, self.untrusted(claims, trusted_events)),
+        };
         Ok(Verified {
             provider: self.name.clone(),
             subject: claims.text("sub").unwrap_or_default().chars().filter(|c| !c.is_control()).take(256).collect(),
-            repo: self.repo(claims)?,
-            untrusted: self.untrusted(claims, trusted_events),
+            repo,
+            untrusted,
             pull_request: self.pull_request(claims),
             ids: self.ids(claims)?,
         })
@@ -186,7 +243,7 @@ impl Provider {
         let (repository, owner) = match self.kind {
             Kind::Actions => ("repository_id", "repository_owner_id"),
             Kind::Gitlab { .. } => ("project_id", "namespace_id"),
-            Kind::Custom => return Ok(None),
+            Kind::Kubernetes | Kind::Custom => return Ok(None),
         };
         Ok(RepositoryIds::new(id(claims, repository)?, id(claims, owner)?))
     }
@@ -203,7 +260,7 @@ impl Provider {
                 let protected = claims.get("ref_protected").is_some_and(|it| it == "true" || *it == true);
                 strict && !protected
             }
-            Kind::Custom => false,
+            Kind::Kubernetes | Kind::Custom => false,
         }
     }
 
@@ -211,7 +268,7 @@ impl Provider {
         let (claim, prefix) = match self.kind {
             Kind::Actions => ("ref", "refs/pull/"),
             Kind::Gitlab { .. } => ("ref_path", "refs/merge-requests/"),
-            Kind::Custom => return None,
+            Kind::Kubernetes | Kind::Custom => return None,
         };
         let (number, rest) = claims.text(claim)?.strip_prefix(prefix)?.split_once('/')?;
         let canonical = !number.starts_with(['0', '+']) && !rest.is_empty();

@@ -125,6 +125,14 @@ pub enum FetchError {
     /// The issuer's address.
     #[error("the issuer has no discovery address")]
     Address(#[source] ParseUrl),
+    /// The own cluster's API server gives no usable document.
+    #[error("get {path} from the API server: {why}")]
+    Cluster {
+        /// What was asked for.
+        path: &'static str,
+        /// The cause.
+        why: String,
+    },
     /// It took too long.
     #[error("no answer in time")]
     TimedOut,

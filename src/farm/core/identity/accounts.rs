@@ -1,0 +1,78 @@
+//! Maps Kubernetes service accounts to repositories. Pure; no IO.
+
+use bko_core::dns;
+use glob::Pattern;
+use serde::Deserialize;
+
+use super::TokenRefusal;
+use super::claims::Claims;
+use crate::key::Repo;
+
+/// A rule as it is written down.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct RawRule {
+    namespace: String,
+    service_account: String,
+    repo: String,
+    #[serde(default)]
+    untrusted: bool,
+}
+
+/// Which accounts build for which repository.
+#[derive(Clone, Debug)]
+pub(super) struct Rule {
+    namespace: Pattern,
+    service_account: Pattern,
+    repo: String,
+    untrusted: bool,
+}
+
+impl TryFrom<RawRule> for Rule {
+    type Error = String;
+
+    fn try_from(raw: RawRule) -> Result<Self, String> {
+        let pattern = |field: &str, text: &str| {
+            let pattern = Pattern::new(text).ok().filter(|_| dns::is_name(&text.replace('*', "x")));
+            pattern.ok_or_else(|| format!("{field}: want a name, in which * stands for any text, found {text:?}"))
+        };
+        if repo(&raw.repo, "a", "b").is_none() {
+            return Err(format!(
+                "repo: want a repository in lower case such as github.com/acme/shop, in which {{namespace}} and \
+                 {{serviceAccount}} may stand for whole segments of the path, found {:?}",
+                raw.repo
+            ));
+        }
+        Ok(Self {
+            namespace: pattern("namespace", &raw.namespace)?,
+            service_account: pattern("serviceAccount", &raw.service_account)?,
+            repo: raw.repo,
+            untrusted: raw.untrusted,
+        })
+    }
+}
+
+/// Placeholders are whole segments: joined by a dash, `a-b` and `c` would be `a` and `b-c`.
+fn repo(template: &str, namespace: &str, account: &str) -> Option<Repo> {
+    let (host, path) = template.split_once('/')?;
+    let segments = path.split('/').map(|segment| match segment {
+        "{namespace}" => namespace,
+        "{serviceAccount}" => account,
+        other => other,
+    });
+    let text = format!("{host}/{}", segments.collect::<Vec<_>>().join("/"));
+    // The account `shop.git` must not become the repository `shop`.
+    Repo::normalize(&text).ok().filter(|repo| repo.as_str() == text && !text.contains(['{', '}', '*']))
+}
+
+/// The repository of the first rule that matches, and whether its builds are untrusted.
+pub(super) fn identify(rules: &[Rule], claims: &Claims) -> Result<(Repo, bool), TokenRefusal> {
+    let names = claims.need_text("sub")?.strip_prefix("system:serviceaccount:").and_then(|rest| rest.split_once(':'));
+    let names = names.filter(|(namespace, account)| dns::is_name(namespace) && dns::is_name(account));
+    let (namespace, account) = names.ok_or_else(|| TokenRefusal::Claim("sub names no service account".to_owned()))?;
+    let refuse = |why: &str| TokenRefusal::Claim(format!("sub names the service account {namespace}/{account}, {why}"));
+    let rule = rules.iter().find(|rule| rule.namespace.matches(namespace) && rule.service_account.matches(account));
+    let rule = rule.ok_or_else(|| refuse("which no rule of its provider matches"))?;
+    let repo = repo(&rule.repo, namespace, account).ok_or_else(|| refuse("whose name makes no repository"))?;
+    Ok((repo, rule.untrusted))
+}

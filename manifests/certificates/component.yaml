@@ -47,3 +47,9 @@ values:
     format: name
     default: buildkit-client-certs
     description: Secret of the builds namespace with the clients' certificate
+  certs.extraClientNamespaces:
+    type: list
+    items: string
+    format: label
+    default: []
+    description: Existing namespaces that each get a client certificate of their own in a Secret of that name, and may reach the daemons

@@ -58,7 +58,7 @@ fn parse(files: &[(String, String)], domains: &[&str]) -> Result<Vec<Certificate
     };
     let list = |name: &str| match name {
         "gateway.domains" => Ok(domains.iter().map(|&d| d.to_owned()).collect()),
-        "server.service.aliases" => Ok(Vec::new()),
+        "server.service.aliases" | "certs.extraClientNamespaces" => Ok(Vec::new()),
         _ => Err(format!("\"{name}\" is no value")),
     };
     certificate::parse(files, &render, &list)

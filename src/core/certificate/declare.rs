@@ -44,7 +44,8 @@ type List<'a> = &'a dyn Fn(&str) -> Result<Vec<String>, String>;
 /// Reads declarations (path and text).
 ///
 /// A list entry is a template, or `{each: <list value>, value: <template>}`, which stands for one
-/// entry per item of that value. The template sees the item as `item`.
+/// entry per item of that value. The template sees the item as `item`. A file with `each` at its
+/// top stands for one certificate per item.
 ///
 /// # Errors
 /// All faults, in the order of the files.
@@ -58,7 +59,7 @@ pub fn parse(
     for (file, text) in files {
         let reader = Reader { file, render, list, faults: &faults };
         match yaml::from_str::<Value>(text) {
-            Ok(Value::Mapping(map)) => specs.extend(reader.spec(&map)),
+            Ok(Value::Mapping(map)) => specs.extend(reader.specs(&map)),
             Ok(other) => reader.fault("", format!("want a mapping, got {}", kind(&other))),
             Err(error) => reader.fault("", format!("not YAML: {error}")),
         }
@@ -120,9 +121,19 @@ impl Reader<'_> {
         self.faults.borrow_mut().push(fault);
     }
 
+    fn specs(&self, map: &Mapping) -> Vec<CertificateSpec> {
+        let Some(each) = map.get("each") else { return self.spec(map).into_iter().collect() };
+        let items = (self.list)(each.as_str().unwrap_or_default()).map_err(|problem| self.fault("each", problem));
+        let one = |outer: &String| {
+            let render = |text: &str, item: Option<&str>| (self.render)(text, Some(item.unwrap_or(outer)));
+            Reader { file: self.file, render: &render, list: self.list, faults: self.faults }.spec(map)
+        };
+        items.unwrap_or_default().iter().filter_map(one).collect()
+    }
+
     /// Reads every field, so that every fault is found, before it gives up.
     fn spec(&self, map: &Mapping) -> Option<CertificateSpec> {
-        let known: Vec<_> = FIELDS.into_iter().chain([RENEW]).collect();
+        let known: Vec<_> = FIELDS.into_iter().chain([RENEW, "each"]).collect();
         self.refuse_unknown(map, "", &known);
         let name = self.text(map, "", "name");
         let component = self.text(map, "", "component");

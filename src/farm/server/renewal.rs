@@ -4,6 +4,7 @@
 //! are there, and no authority: the server's role allows no more.
 #![expect(clippy::disallowed_methods, reason = "shell: reads the file that a flag names; a look has a deadline")]
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,6 +59,18 @@ async fn look(client: &Client, file: &Path) -> bool {
             return false;
         }
     };
+    // One namespace at a time: a client namespace that was deleted must not stop the daemons' renewal.
+    let namespaces: BTreeSet<String> = declared.certificates.iter().map(|spec| spec.namespace.clone()).collect();
+    let mut well = true;
+    for namespace in namespaces {
+        let mut part = declared.clone();
+        part.certificates.retain(|spec| spec.is_authority() || spec.namespace == namespace);
+        well &= renew(client, part).await;
+    }
+    well
+}
+
+async fn renew(client: &Client, declared: Declarations) -> bool {
     let report = Arc::new(|event: Event| match event {
         Event::Warning { message } => tracing::warn!(message, "certificate"),
         event => tracing::debug!(%event, "certificate"),

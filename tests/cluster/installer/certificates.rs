@@ -8,7 +8,7 @@ use serde_json::json;
 use super::*;
 
 impl Farm {
-    async fn certs(&self, args: &[&str]) -> anyhow::Result<Run> {
+    pub(super) async fn certs(&self, args: &[&str]) -> anyhow::Result<Run> {
         Run::new(self.certs_command(args).output().await?)
     }
 
@@ -20,7 +20,7 @@ impl Farm {
         command
     }
 
-    async fn certificate(&self, namespace: &str, name: &str) -> anyhow::Result<(SecretData, String)> {
+    pub(super) async fn certificate(&self, namespace: &str, name: &str) -> anyhow::Result<(SecretData, String)> {
         let secret = Api::<Secret>::namespaced(self.client(), namespace).get(name).await?;
         let version = secret.metadata.resource_version.clone().unwrap_or_default();
         Ok((secret.data.unwrap_or_default().into_iter().map(|(key, value)| (key, value.0)).collect(), version))

@@ -37,7 +37,7 @@ fn daemon_image(chart: &Chart) -> Option<Value> {
 type Rule = (&'static str, &'static str, fn(&Value) -> Option<Value>);
 
 /// Equivalent values. A name also covers the values nested below it.
-const RULES: [Rule; 50] = [
+const RULES: [Rule; 51] = [
     ("adaptiveIdle.maxSeconds", "adaptiveIdle.maxSeconds", same),
     ("api.rateBurst", "api.rateBurst", same),
     ("api.rateLimit", "api.rateLimit", same),
@@ -47,6 +47,7 @@ const RULES: [Rule; 50] = [
     ("buildkit.port", "daemon.port", same),
     ("certs.clientSecretName", "certs.clientSecretName", filled),
     ("certs.daemonSecretName", "certs.daemonSecretName", filled),
+    ("certs.extraClientNamespaces", "certs.extraClientNamespaces", same),
     ("createNamespaces", "namespaces.create", same),
     ("daemonScheduling", "daemon.scheduling", same),
     ("defaultStorageClass", "cache.storageClass", same),

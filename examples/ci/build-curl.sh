@@ -172,8 +172,11 @@ if [ -n "$certs" ]; then
     file "$certs/key.pem" "$certs/tls.key" >"$work/key.pem"
 else
     pem CA >"$work/ca.pem"
-    pem CERT >"$work/cert.pem"
-    pem KEY >"$work/key.pem"
+    # Without both, the route must bring them.
+    if [ -n "$(given CERT)$(given KEY)" ]; then
+        pem CERT >"$work/cert.pem"
+        pem KEY >"$work/key.pem"
+    fi
 fi
 if [ -n "$(given API_CA)" ]; then pem API_CA; else cat "$work/ca.pem"; fi >"$work/api-ca.pem"
 # Beside those of the system, which curl would forget.
@@ -200,6 +203,8 @@ while [ "$warm" = true ] && [ "$waited" -lt "$patience" ]; do
 done
 authorize
 answer=$(post /route "$patience" "$request") || {
+    # An answer that was cut may hold a key.
+    answer=${answer%%\"clientKey*}
     echo "error: no daemon: ${answer:-no answer}" >&2
     exit 1
 }
@@ -208,6 +213,13 @@ key=$(field key) build=$(field buildId) endpoint=$(field endpoint)
     echo "error: no daemon: is $url the address of the routing API?" >&2
     exit 1
 }
+
+# A daemon that has clients of its own accepts no other certificate.
+if [ -n "$(field clientCert)" ]; then
+    printf %b "$(field clientCert)" >"$work/cert.pem"
+    printf %b "$(field clientKey)" >"$work/key.pem"
+fi
+[ -f "$work/cert.pem" ] || fail "no client certificate: set BUILDKIT_OPERATOR_CERT and _KEY"
 
 # Where the daemon is, if not where the answer says.
 endpoint=${endpoint#tcp://}

@@ -26,6 +26,23 @@ values:
     optional: true
     default: ""
     description: Secret of the operator namespace whose key "token" lets its holder act for any repository; yours to make
+  identity.dataPath:
+    type: enum
+    choices: [shared, project]
+    default: shared
+    description: "Client certificates that a daemon accepts: shared, all of the farm's authority; project, only those that /route has made for this daemon"
+  identity.certificateLifetime:
+    type: duration
+    min: 10
+    max: 86400
+    default: 1h
+    description: How long a client certificate from /route opens new connections
+  identity.seedSecret:
+    type: string
+    format: name
+    optional: true
+    default: ""
+    description: Secret of the operator namespace from whose key "seed" each daemon's client authority is derived; made when it is missing, unless auth.generate is false. Empty means the key of the farm's authority
 generated:
   - namespace: "{{ namespaces.operator }}"
     secret: "{{ auth.tokenSecret }}"
@@ -37,4 +54,10 @@ generated:
     secret: "{{ auth.internalTokenSecret }}"
     key: token
     bytes: 32
+    make: auth.generate
+  - namespace: "{{ namespaces.operator }}"
+    secret: "{{ identity.seedSecret }}"
+    key: seed
+    bytes: 32
+    when: identity.seedSecret != ''
     make: auth.generate

@@ -9,6 +9,7 @@
 
 mod decide;
 mod declare;
+pub mod derived;
 pub mod issue;
 mod key;
 mod live;

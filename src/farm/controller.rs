@@ -19,6 +19,7 @@ pub mod provisioner;
 mod report;
 mod roll;
 pub mod scale;
+pub mod seeds;
 pub mod sources;
 pub mod writer;
 
@@ -26,9 +27,11 @@ use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use bko_core::certificate::derived::DeriveError;
 use bko_core::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::build::{self, Resources};
+use bko_farm_core::config::DataPath;
 use bko_farm_core::events::DaemonEvent;
 use bko_farm_core::pass::{self, Creation, Observed, Step};
 use bko_farm_core::queue::Queue;
@@ -106,6 +109,9 @@ pub enum ReconcileError {
     /// The decision was made under an older epoch of the gate.
     #[error("another replica is ahead: {0} has a later epoch of the gate")]
     Overtaken(String),
+    /// The daemon's client authority could not be made.
+    #[error(transparent)]
+    Trust(DeriveError),
     /// The status could not be written.
     #[error(transparent)]
     Status(#[from] WriteError),
@@ -117,7 +123,7 @@ impl ReconcileError {
         match self {
             Self::Object { source, .. } => is_conflict(source),
             Self::Overtaken(_) => true,
-            Self::Status(_) => false,
+            Self::Trust(_) | Self::Status(_) => false,
         }
     }
 }
@@ -226,7 +232,15 @@ async fn reconcile(project: Arc<BuildProject>, ctx: Arc<Controller>) -> Result<A
     let (base, fault) = ctx.view.base();
     let observed = ctx.view.observe(&valid);
     let made = build::as_made(&ctx.settings, observed.set.as_deref());
-    let resources = build::build(&valid, &made, &base, observed.capacity);
+    let mut resources = build::build(&valid, &made, &base, observed.capacity);
+    if ctx.settings.identity.data_path == DataPath::Project {
+        let seeds = ctx.view.seeds.known();
+        // No daemon falls back to the shared authority. Every project is queued when the seeds come.
+        if seeds.is_empty() {
+            return Ok(Action::await_change());
+        }
+        build::trust::confine(&mut resources.stateful_set, &project.metadata, &seeds).map_err(ReconcileError::Trust)?;
+    }
     let Some(scaled) = ctx.apply(&valid, observed, resources).await? else { return Ok(Action::await_change()) };
     let now = ctx.settings.clock.now();
     let budget = ctx.keep_budget(&valid, scaled.replicas, now).await;

@@ -25,7 +25,7 @@ use bko_engine::runtime::listen::ListenAddress;
 use bko_engine::runtime::shutdown::{Shutdown, on_signal};
 use bko_engine::runtime::tls::TlsError;
 use bko_engine::runtime::{descriptors, lease};
-use bko_farm_core::config::FarmConfig;
+use bko_farm_core::config::{DataPath, FarmConfig};
 use bko_farm_core::names::LEASE;
 use bko_farm_core::settings::Settings;
 use bko_farm_core::sni::DomainsError;
@@ -43,7 +43,7 @@ use crate::controller::metrics::{DaemonMetrics, Metrics as ControllerMetrics};
 use crate::controller::provisioner::Farm;
 use crate::controller::sources::{ActivityPoller, ActivitySources};
 use crate::controller::writer::Writer;
-use crate::controller::{Controller, Pollers};
+use crate::controller::{Controller, Pollers, seeds};
 use crate::gateway::args::GatewayArgs;
 use crate::gateway::directory::{API, Directory};
 use crate::gateway::reload::ReloadError;
@@ -257,6 +257,13 @@ pub async fn run(plan: ServerSetup, client: Client) -> Result<(), ServerError> {
         let writer = Writer::new(client.clone(), view.clone(), settings.clone());
         let daemons = DaemonMetrics::register(&mut registry);
         let figures = CompanionPoller::start(view.clone(), daemons, shutdown.leaving.clone());
+        view.seeds.locate(&client, &args.pod_namespace, &settings);
+        if settings.identity.data_path == DataPath::Project {
+            readiness.set("seed", false);
+            let ready = readiness.clone();
+            let follow = seeds::follow(view.clone(), move || ready.set("seed", true));
+            tasks.spawn(shutdown.closing.clone().run_until_cancelled_owned(follow));
+        }
         readiness.set("caches", false);
         tasks.spawn(synced(view.clone(), readiness.clone(), shutdown.closing.clone()));
         internal = internal.merge(wake::router(writer.clone()));

@@ -52,6 +52,8 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(installer::daemons_that_do_not_know_the_new_authority_stop_a_rotation),
         test!(installer::a_rotation_is_completed_after_a_kill),
         test!(installer::the_server_renews_what_is_about_to_end),
+        test!(installer::a_route_fits_its_daemon_at_every_stage_of_a_rotation).limit(Duration::from_secs(300)),
+        test!(installer::a_busy_daemon_stays_reachable_when_the_data_path_changes).limit(Duration::from_secs(300)),
         test!(installer::further_namespaces_get_certificates_that_the_server_renews),
         test!(installer::secrets_that_others_make_are_asked_for_with_the_command),
         test!(installer::cert_manager_is_waited_for).serial(),

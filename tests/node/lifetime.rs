@@ -46,7 +46,7 @@ async fn timed<T>(what: &str, chapter: impl Future<Output = anyhow::Result<T>>) 
 }
 
 /// What other tests have installed or left goes.
-async fn clean(node: &Node) -> anyhow::Result<()> {
+pub(crate) async fn clean(node: &Node) -> anyhow::Result<()> {
     let uninstall = ["cluster", "uninstall", "--delete-caches", "--cut-builds", "--timeout=3m"];
     process::combined_output(bko(node, &uninstall)?).await?;
     let namespaces = Api::<Namespace>::all(node.client());

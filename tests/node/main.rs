@@ -8,6 +8,7 @@ mod credentials;
 mod farm;
 mod gate;
 mod harness_checks;
+mod identity;
 mod lifetime;
 mod refusals;
 
@@ -40,6 +41,7 @@ fn tests() -> Vec<Test<Node>> {
         test!(credentials::a_ci_needs_nothing_but_the_credentials).serial().limit(Duration::from_secs(300)),
         test!(gate::what_is_dialled_wakes).serial().limit(Duration::from_secs(420)),
         test!(gate::the_gateway_serves_the_api_and_is_not_missed).serial().limit(Duration::from_secs(240)),
+        test!(identity::each_daemon_has_clients_of_its_own).serial().limit(Duration::from_secs(600)),
         test!(lifetime::from_an_export_to_a_removal).serial().limit(Duration::from_secs(420)),
         test!(farm::the_main_job).limit(Duration::from_secs(420)),
     ]

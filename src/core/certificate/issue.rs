@@ -20,7 +20,7 @@ use super::{
 };
 
 /// Clocks of clients may be behind ours by this much.
-const BACKDATE: Duration = Duration::from_secs(300);
+pub(super) const BACKDATE: Duration = Duration::from_secs(300);
 
 /// Live Secrets by namespace and name.
 pub type LiveSecrets = BTreeMap<(String, String), LiveSecret>;
@@ -376,7 +376,7 @@ fn serial() -> Result<SerialNumber, IssueError> {
     Ok(SerialNumber::from_slice(&bytes))
 }
 
-fn date(at: Timestamp) -> OffsetDateTime {
+pub(super) fn date(at: Timestamp) -> OffsetDateTime {
     OffsetDateTime::from_unix_timestamp(at.as_second()).unwrap_or(OffsetDateTime::UNIX_EPOCH)
 }
 

@@ -119,6 +119,9 @@ pub struct Routed {
     /// A cache outside of the daemon, for when its own is cold.
     #[serde(default)]
     pub cache: Option<Cache>,
+    /// A client certificate for this daemon alone, and its key, in PEM.
+    pub(super) client_cert: Option<String>,
+    pub(super) client_key: Option<String>,
 }
 
 impl fmt::Debug for Routed {

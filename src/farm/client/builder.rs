@@ -12,9 +12,9 @@ pub mod stale;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use super::Paths;
 use super::api::Cache;
 use super::dial::Endpoint;
+use super::{Certificates, Paths};
 pub use bake::Bake;
 pub use buildctl::Unsupported;
 pub use find::{FindError, Wanted, find};
@@ -122,6 +122,15 @@ pub struct Node {
     pub endpoint: Endpoint,
     /// A cache outside of it.
     pub cache: Option<Cache>,
+    /// The certificate that its route brought.
+    pub own: Option<Certificates>,
+}
+
+impl Node {
+    /// The files that open this daemon.
+    fn paths<'a>(&'a self, shared: &'a Paths) -> &'a Paths {
+        self.own.as_ref().map_or(shared, |own| &own.paths)
+    }
 }
 
 /// A stock builder.
@@ -254,7 +263,7 @@ mod tests {
 
     fn node(arch: &str) -> Node {
         let host = format!("buildkitd-p{arch}.builds.example.org");
-        Node { arch: arch.into(), endpoint: Endpoint { host, port: 1234, address: None }, cache: None }
+        Node { arch: arch.into(), endpoint: Endpoint { host, port: 1234, address: None }, cache: None, own: None }
     }
 
     fn paths() -> Paths {

@@ -122,6 +122,7 @@ pub struct Paths {
 }
 
 /// A client certificate in memory and in files.
+#[derive(Clone, PartialEq, Eq)]
 pub struct Certificates {
     /// The authority of the daemons, PEM.
     pub ca: Vec<u8>,
@@ -157,6 +158,33 @@ impl Certificates {
                 Ok(Self { ca, cert, key, paths, lasting: false })
             }
         }
+    }
+
+    /// The authority alone, for a farm whose routes bring the client certificate. Of its paths only
+    /// the authority's exists.
+    ///
+    /// # Errors
+    /// Says what is malformed.
+    pub fn authority_only(ca: &str, private: &Private) -> Result<Self, CertificatesError> {
+        let ca = pem("CA", ca)?;
+        let paths =
+            Paths { ca: private.write("ca.pem", &ca)?, cert: private.path("cert.pem"), key: private.path("key.pem") };
+        Ok(Self { ca, cert: Vec::new(), key: Vec::new(), paths, lasting: false })
+    }
+
+    /// The same authority with the pair of a route. `name` tells its files from those of other routes.
+    pub(super) fn with_pair(
+        &self,
+        (cert, key): (String, String),
+        name: &str,
+        private: &Private,
+    ) -> Result<Self, CertificatesError> {
+        let paths = Paths {
+            ca: self.paths.ca.clone(),
+            cert: private.write(&format!("{name}-cert.pem"), cert.as_bytes())?,
+            key: private.write(&format!("{name}-key.pem"), key.as_bytes())?,
+        };
+        Ok(Self { ca: self.ca.clone(), cert: cert.into(), key: key.into(), paths, lasting: false })
     }
 
     fn folder(folder: &Path) -> Result<Self, CertificatesError> {

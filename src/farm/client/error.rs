@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::api::ApiError;
 use super::builder::Unsupported;
+use super::certificates::CertificatesError;
 use super::dial::DialError;
 use super::execute::ExecuteError;
 use super::tls::TlsError;
@@ -47,6 +48,12 @@ pub enum BuildError {
     /// The builder does not run.
     #[error("the builder does not run")]
     Execute(#[source] ExecuteError),
+    /// Neither the caller nor the route has a client certificate.
+    #[error("no client certificate: the daemon of {0} wants the farm's shared one")]
+    NoCertificate(String),
+    /// The certificate of a route cannot be written.
+    #[error("cannot keep the client certificate of the route")]
+    KeepCertificate(#[source] CertificatesError),
     /// The certificate cannot be used.
     #[error("the client certificate cannot be used")]
     Tls(#[source] TlsError),

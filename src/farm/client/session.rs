@@ -117,7 +117,7 @@ impl Build {
         let prepared = tokio::select! {
             biased;
             stop = stops.next() => return Ok(Attempt::Ended { code: stop.code(), stopped: Some(stop) }),
-            prepared = self.prepare(routes, narrator) => prepared,
+            prepared = self.prepare(routes, repeated, narrator) => prepared,
         };
         let nodes = match prepared {
             Ok(nodes) => nodes,
@@ -172,9 +172,10 @@ impl Build {
             Some(progress) if !mute => Ok(progress),
             _ if self.retries == 0 => Ok(Progress { began: true, ..Progress::default() }),
             _ => {
-                let tls = tls::daemon_trust(&self.certificates).map_err(BuildError::Tls)?;
                 let mut progress = Progress { began: true, ..Progress::default() };
                 for node in nodes {
+                    let tls =
+                        tls::daemon_trust(node.own.as_ref().unwrap_or(&self.certificates)).map_err(BuildError::Tls)?;
                     progress.lost |= matches!(dial::probe(&node.endpoint, &tls).await, Err(DialError::Away { .. }));
                 }
                 Ok(progress)
@@ -183,12 +184,18 @@ impl Build {
     }
 
     /// Routes every architecture, and checks that the daemons accept our connection.
-    async fn prepare(&self, routes: &Mutex<Vec<Routed>>, narrator: &ProgressPrinter) -> Result<Vec<Node>, BuildError> {
-        let tls = tls::daemon_trust(&self.certificates).map_err(BuildError::Tls)?;
-        let all = self.requests.iter().map(|request| async {
+    async fn prepare(
+        &self,
+        routes: &Mutex<Vec<Routed>>,
+        repeated: u32,
+        narrator: &ProgressPrinter,
+    ) -> Result<Vec<Node>, BuildError> {
+        let all = self.requests.iter().enumerate().map(|(index, request)| async move {
             let routed = self.route(request, narrator).await?;
             // Record the route now, so that it is released even if another architecture fails.
             routes.lock().unwrap_or_else(std::sync::PoisonError::into_inner).push(routed.clone());
+            let own = self.certificate_of(&routed, &format!("route-{repeated}-{index}"))?;
+            let tls = tls::daemon_trust(own.as_ref().unwrap_or(&self.certificates)).map_err(BuildError::Tls)?;
             let endpoint = Endpoint::parse(&routed.endpoint).ok_or(BuildError::Endpoint(routed.endpoint))?;
             let endpoint = self.gateway.place(endpoint);
             let what = format!("connecting to {}", endpoint.host);
@@ -197,9 +204,20 @@ impl Build {
                 .await
                 .map_err(|source| BuildError::Dial { key: routed.key.clone(), source })?;
             let cache = routed.cache.filter(|_| self.believes_caches(narrator));
-            Ok(Node { arch: request.arch.clone(), endpoint, cache })
+            Ok(Node { arch: request.arch.clone(), endpoint, cache, own })
         });
         try_join_all(all).await
+    }
+
+    /// The certificate that a route brings. It wins over the shared one, which that daemon refuses.
+    fn certificate_of(&self, routed: &Routed, name: &str) -> Result<Option<Certificates>, BuildError> {
+        match routed.client_cert.clone().zip(routed.client_key.clone()) {
+            Some(pair) => {
+                self.certificates.with_pair(pair, name, &self.private).map(Some).map_err(BuildError::KeepCertificate)
+            }
+            None if self.certificates.cert.is_empty() => Err(BuildError::NoCertificate(routed.key.clone())),
+            None => Ok(None),
+        }
     }
 
     /// Whether to trust the bucket in the answer. An attacker who could change it would read the

@@ -38,6 +38,8 @@ pub(crate) use follow::next;
 
 /// The caches. Shared by all roles of a process.
 pub struct Caches {
+    /// What the client authorities of daemons are derived from.
+    pub seeds: super::seeds::Seeds,
     clock: Clock,
     namespace: String,
     writer: Mutex<Writer<BuildProject>>,
@@ -70,6 +72,7 @@ impl Caches {
             namespace: settings.namespace.clone(),
             unschedulable: settings.unschedulable,
             clock: settings.clock.clone(),
+            seeds: super::seeds::Seeds::default(),
             hints: Mutex::default(),
             faults: Mutex::default(),
             projects: writer.as_reader(),

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
+use bko_core::certificate::derived::ClientPair;
 use bko_core::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::{BuildProject, BuildProjectSpec, SecurityProfile};
 use bko_farm_core::clones::{self, Load};
@@ -377,6 +378,10 @@ impl Provisioner for Farm {
 
     fn endpoint(&self, key: &ProjectKey) -> String {
         endpoint(key, &self.settings)
+    }
+
+    async fn client_pair(&self, key: &ProjectKey) -> Result<Option<ClientPair>, ProvisionError> {
+        super::seeds::client_pair(&self.view, key, &self.settings).await
     }
 
     fn namespace(&self) -> &str {

@@ -8,6 +8,7 @@ pub mod disruption;
 pub mod pod;
 pub mod profile;
 pub mod room;
+pub mod trust;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -62,6 +62,7 @@ groups! {
         api: Api,
         auth: Auth,
         oidc: Oidc,
+        identity: Identity,
         gateway: Gateway,
     }
     Namespaces { builds: String }
@@ -78,6 +79,12 @@ groups! {
     Api { rate_limit: f64, rate_burst: u32, max_conns: usize, require_build_id: bool, trusted_proxies: Vec<String> }
     Auth { open: bool, token_secret: String }
     Oidc { trust_events: Vec<String> }
+    Identity {
+        data_path: DataPath,
+        #[serde(with = "duration")]
+        certificate_lifetime: Duration,
+        seed_secret: String,
+    }
     Gateway {
         domains: Vec<String>,
         external_port: u16,
@@ -106,6 +113,16 @@ pub enum CacheKind {
     Pvc,
     /// The disk of its node: every scale to zero loses it.
     EmptyDir,
+}
+
+/// Which client certificates a daemon accepts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, clap::ValueEnum)]
+#[serde(rename_all = "camelCase")]
+pub enum DataPath {
+    /// All of the farm's authority.
+    Shared,
+    /// Only those that /route has made for it.
+    Project,
 }
 
 /// How the Secret of the daemons' certificate names its keys.

@@ -11,6 +11,7 @@ pub mod project;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use bko_core::certificate::derived::ClientPair;
 
 use crate::clones::Load;
 use crate::key::{Project, ProjectKey};
@@ -202,6 +203,11 @@ pub trait Provisioner: Send + Sync + 'static {
 
     /// Where clients reach the daemon, for example `tcp://buildkitd-p….svc:1234`.
     fn endpoint(&self, key: &ProjectKey) -> String;
+
+    /// A client certificate for exactly this ready daemon; `None` if it accepts the shared one.
+    async fn client_pair(&self, _key: &ProjectKey) -> Result<Option<ClientPair>, ProvisionError> {
+        Ok(None)
+    }
 
     /// The namespace that the daemon lives in, as `/route` reports it.
     fn namespace(&self) -> &str;

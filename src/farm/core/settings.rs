@@ -7,7 +7,7 @@ use bko_core::arch::Arch;
 use bko_core::clock::Clock;
 
 pub use crate::config::CacheKind;
-use crate::config::{CertsLayout, FarmConfig, Proxy};
+use crate::config::{CertsLayout, FarmConfig, Identity, Proxy};
 use crate::defaults::ProjectDefaults;
 use crate::scheduling::Scheduling;
 
@@ -40,6 +40,8 @@ pub struct Settings {
     pub certs_secret: String,
     /// Whether it has cert-manager's keys instead: `ca.crt`, `tls.crt`, `tls.key`.
     pub cert_manager_certs: bool,
+    /// Which clients the daemons accept.
+    pub identity: Identity,
     /// StorageClass stamped on new projects; the cluster's default when absent.
     pub storage_class: Option<String>,
     /// Where caches are kept.
@@ -104,6 +106,7 @@ impl From<&FarmConfig> for Settings {
             registry_ca: String::new(),
             certs_secret: certs.daemon_secret_name.clone(),
             cert_manager_certs: certs.layout == CertsLayout::Tls,
+            identity: config.identity.clone(),
             storage_class: some(&cache.storage_class),
             cache_kind: cache.kind,
             cache_volume_gi: cache.size_gi,

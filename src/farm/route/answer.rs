@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use bko_core::certificate::derived::ClientPair;
 use bko_farm_core::identity::TokenRefusal;
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::provisioner::{BuildId, ProvisionError, TenancyReason};
@@ -45,7 +46,7 @@ pub(super) struct HttpAnswer {
 }
 
 /// The body of `/route` and `/prewarm`; the order of the fields is part of it.
-#[derive(Debug, Serialize, ToSchema)]
+#[derive(Serialize, ToSchema)]
 pub(super) struct Endpoint<'a> {
     /// Routing key of the project.
     #[schema(value_type = String)]
@@ -60,6 +61,14 @@ pub(super) struct Endpoint<'a> {
     namespace: &'a str,
     /// Whether the daemon takes builds now.
     ready: bool,
+    /// A short-lived client certificate in PEM, if the daemon accepts only its own. Never from `/prewarm`.
+    #[serde(rename = "clientCert", skip_serializing_if = "Option::is_none")]
+    #[schema(required = false, nullable = false)]
+    client_cert: Option<String>,
+    /// Its private key in PEM.
+    #[serde(rename = "clientKey", skip_serializing_if = "Option::is_none")]
+    #[schema(required = false, nullable = false)]
+    client_key: Option<String>,
 }
 
 impl HttpAnswer {
@@ -69,9 +78,12 @@ impl HttpAnswer {
         build: &BuildId,
         endpoint: String,
         namespace: &str,
+        pair: Option<ClientPair>,
         verdict: &'static str,
     ) -> Result<Self, HttpRefusal> {
-        let body = Endpoint { key, build_id: Some(build.reveal()), endpoint, namespace, ready: true };
+        let (client_cert, client_key) = pair.map(|pair| (pair.cert, pair.key)).unzip();
+        let body =
+            Endpoint { key, build_id: Some(build.reveal()), endpoint, namespace, ready: true, client_cert, client_key };
         Self::json(StatusCode::OK, &body, verdict)
     }
 
@@ -82,7 +94,7 @@ impl HttpAnswer {
         namespace: &str,
         ready: bool,
     ) -> Result<Self, HttpRefusal> {
-        let body = Endpoint { key, build_id: None, endpoint, namespace, ready };
+        let body = Endpoint { key, build_id: None, endpoint, namespace, ready, client_cert: None, client_key: None };
         Self::json(StatusCode::ACCEPTED, &body, "prewarmed")
     }
 

@@ -58,7 +58,9 @@ impl Shared {
         let outcome = self.wait_ready(call, &key, &timer).await?;
         let outcome = if project.untrusted { Outcome::Untrusted } else { outcome };
         let (endpoint, namespace) = (self.provisioner.endpoint(&key), self.provisioner.namespace());
-        let answer = HttpAnswer::routed(&key, entry.build(), endpoint, namespace, outcome.as_str())?;
+        let pair = self.provisioner.client_pair(&key).await;
+        let pair = pair.map_err(|error| HttpRefusal::provisioning("issue client certificate", error))?;
+        let answer = HttpAnswer::routed(&key, entry.build(), endpoint, namespace, pair, outcome.as_str())?;
         timer.succeed(outcome);
         entry.keep();
         Ok(answer)

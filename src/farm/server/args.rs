@@ -8,7 +8,7 @@ use bko_core::arch::Arch;
 use bko_core::dns;
 use bko_core::names::{dns_label, domain_or_nothing};
 use bko_core::value::syntax::is_quantity;
-use bko_farm_core::config::{CacheKind, CertsLayout, FarmConfig, help};
+use bko_farm_core::config::{CacheKind, CertsLayout, DataPath, FarmConfig, help};
 use bko_farm_core::defaults::{DefaultsFault, ProjectDefaults};
 use bko_farm_core::identity::authorities;
 use bko_farm_core::scheduling::Scheduling;
@@ -69,6 +69,13 @@ pub struct FarmArgs {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           action = clap::ArgAction::Set)]
     pub cert_manager_certs: Option<bool>,
+    #[arg(long, value_enum, value_name = "KIND", help = help("identity.dataPath"))]
+    data_path: Option<DataPath>,
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration,
+          help = help("identity.certificateLifetime"))]
+    client_certificate_lifetime: Option<Duration>,
+    #[arg(long, value_name = "NAME", help = help("identity.seedSecret"))]
+    seed_secret: Option<String>,
     /// ConfigMap with the buildkitd.toml that all daemons begin with, if it exists
     #[arg(long, value_name = "NAME", default_value = "buildkitd-config")]
     pub buildkitd_configmap: String,
@@ -212,6 +219,9 @@ impl FarmArgs {
         set(&mut config.proxy.http, &self.daemon_http_proxy);
         set(&mut config.proxy.https, &self.daemon_https_proxy);
         set(&mut config.certs.daemon_secret_name, &self.daemon_certs_secret);
+        set(&mut config.identity.data_path, &self.data_path);
+        set(&mut config.identity.certificate_lifetime, &self.client_certificate_lifetime);
+        set(&mut config.identity.seed_secret, &self.seed_secret);
         set(&mut config.cache.storage_class, &self.default_storage_class);
         set(&mut config.cache.kind, &self.cache_kind);
         set(&mut config.cache.size_gi, &self.cache_volume_gi);

@@ -1,8 +1,10 @@
 //! Client certificates beside the shared one, under the server's own account.
 
 use bko_core::certificate::LiveCertificate;
-use bko_testkit::server::Server;
+use bko_farm_core::build::trust;
+use bko_testkit::server::{KEY, REPO, Server};
 use k8s_openapi::api::rbac::v1::RoleBinding;
+use kube::api::{Patch, PatchParams};
 
 use super::*;
 
@@ -43,6 +45,111 @@ pub(crate) async fn further_namespaces_get_certificates_that_the_server_renews(
     let _server = Server::through(&kubeconfig, &flags, &[]).await?;
     while data(kept).await? == own || data(builds).await? == shared {
         tokio::time::sleep(PAUSE).await;
+    }
+    Ok(())
+}
+
+impl Farm {
+    async fn serve(&self, more: &[&str]) -> anyhow::Result<Server> {
+        let scratch = tempfile::tempdir()?;
+        let kubeconfig = self.as_account("buildkit-operator-buildd", scratch.path()).await?;
+        let Namespaces { builds, operator, .. } = &self.names;
+        let flags = ["--namespace", builds, "--pod-namespace", operator, "--companion=false", "--leader-elect=false"];
+        Server::through(&kubeconfig, &[&flags[..], more].concat(), &[]).await
+    }
+
+    async fn pod_of(&self, key: &str) -> anyhow::Result<Option<Pod>> {
+        Ok(Api::<Pod>::namespaced(self.client(), &self.names.builds).get_opt(&format!("buildkitd-{key}-0")).await?)
+    }
+
+    /// Waits until the daemon runs with so many seeds.
+    async fn until_seeds(&self, count: usize) -> anyhow::Result<()> {
+        let seeds = |pod: Pod| trust::trusted(&pod.metadata).map_or(0, |ids| ids.split('.').count());
+        let wait = async {
+            while self.pod_of(KEY).await?.map(seeds) != Some(count) {
+                tokio::time::sleep(PAUSE).await;
+            }
+            anyhow::Ok(())
+        };
+        tokio::time::timeout(Duration::from_secs(100), wait)
+            .await
+            .with_context(|| format!("no pod with {count} seeds"))?
+    }
+
+    /// Which of a daemon's authorities has signed the pair of a route.
+    async fn signer(&self, key: &str, route: &Value) -> anyhow::Result<Option<usize>> {
+        let pod = self.pod_of(key).await?.context("no pod")?;
+        let data = [
+            ("ca.pem", pod.annotations().get(trust::CLIENT_CA).context("no authority")?.as_str()),
+            ("cert.pem", route["clientCert"].as_str().context("no certificate")?),
+            ("key.pem", route["clientKey"].as_str().context("no key")?),
+        ];
+        let leaf = LiveCertificate::read_leaf(&data.into_iter().collect())?;
+        Ok(leaf.trusted.iter().position(|authority| leaf.is_signed_by(authority)))
+    }
+}
+
+pub(crate) async fn a_route_fits_its_daemon_at_every_stage_of_a_rotation(cluster: Arc<Cluster>) -> anyhow::Result<()> {
+    let farm = Farm::new(cluster, "seeds");
+    farm.init(&["--set=identity.dataPath=project", "--set=gateway.domains=[]"]).await?.expect(0);
+    let _daemons = FakeKubelet::start(farm.client(), &farm.names.builds, Duration::ZERO);
+    let server = farm.serve(&["--data-path=project"]).await?;
+    let signer = async || {
+        let route = server.route(REPO).await?;
+        let signer = farm.signer(KEY, &route).await?.context("the daemon would refuse its route's pair")?;
+        server.complete(&route).await.map(|()| signer)
+    };
+    let first = server.route(REPO).await?;
+    let (status, warm) = server.post("/prewarm", &json!({"repo": REPO, "arch": "amd64"})).await?;
+    assert!(status == 202 && warm.get("clientKey").is_none());
+
+    // Stage 1. The busy daemon keeps its one authority, and holds the rotation however young its pod is.
+    farm.certs(&["rotate"]).await?.expect(0);
+    let as_us = PatchParams { field_manager: Some("bko-install".into()), ..PatchParams::default() };
+    let long_ago = Patch::Merge(json!({"stringData": {"rotation-since": "2020-01-01T00:00:00Z"}}));
+    Api::<Secret>::namespaced(farm.client(), &farm.names.operator)
+        .patch("buildkit-operator-ca", &as_us, &long_ago)
+        .await?;
+    farm.certs(&["rotate", "--continue"]).await?.expect(5).says(KEY);
+    assert_eq!(signer().await?, 0);
+    server.complete(&first).await?;
+    farm.until_seeds(2).await?;
+    let second = server.route(REPO).await?;
+    assert_eq!(farm.signer(KEY, &first).await?, Some(0));
+
+    // Stage 2. The same pod accepts the new seed's pairs; its successor refuses the old ones.
+    farm.certs(&["rotate", "--continue", "--force"]).await?.expect(0).says("stage 2 of 3");
+    while signer().await? != 1 {
+        tokio::time::sleep(PAUSE).await;
+    }
+    server.complete(&second).await?;
+    farm.until_seeds(1).await?;
+    let third = server.route(REPO).await?;
+    assert_eq!((farm.signer(KEY, &second).await?, farm.signer(KEY, &third).await?), (None, Some(0)));
+    farm.certs(&["rotate", "--continue", "--force"]).await?.expect(0).says("no rotation is under way");
+    assert_eq!(signer().await?, 0);
+    Ok(())
+}
+
+pub(crate) async fn a_busy_daemon_stays_reachable_when_the_data_path_changes(
+    cluster: Arc<Cluster>,
+) -> anyhow::Result<()> {
+    let farm = Farm::new(cluster, "datapath");
+    farm.init(&["--set=identity.seedSecret=seed", "--set=gateway.domains=[]"]).await?.expect(0);
+    let _daemons = FakeKubelet::start(farm.client(), &farm.names.builds, Duration::ZERO);
+    let mut server = farm.serve(&[]).await?;
+    for (flag, seeds) in [("--data-path=project", 1), ("--data-path=shared", 0)] {
+        let busy = server.route(REPO).await?;
+        server.kill().await?;
+        server = farm.serve(&[flag, "--seed-secret=seed"]).await?;
+        let next = server.route(REPO).await?;
+        match seeds {
+            1 => assert!(next.get("clientCert").is_none(), "the daemon still trusts the shared authority"),
+            _ => assert_eq!(farm.signer(KEY, &next).await?, Some(0)),
+        }
+        server.complete(&busy).await?;
+        server.complete(&next).await?;
+        farm.until_seeds(seeds).await?;
     }
     Ok(())
 }

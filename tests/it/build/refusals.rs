@@ -191,6 +191,16 @@ async fn a_pull_request_from_a_fork_is_told_that_it_has_no_secrets() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_authority_alone_is_not_enough_where_routes_bring_no_certificate() {
+    let farm = Farm::start().await;
+    let mut command = farm.build(&[]);
+    farm.certificates_in_variables(&mut command);
+    command.env_remove("BUILDKIT_OPERATOR_CERT").env_remove("BUILDKIT_OPERATOR_KEY");
+    has(&ends_with(2, command).await, &["wants the farm's shared one", "BUILDKIT_OPERATOR_CERT"]);
+    farm.is_clean();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn one_call_may_be_bounded_and_is_made_again() {
     let farm = Farm::start().await;
     farm.memory.hold(Step::Ensure);

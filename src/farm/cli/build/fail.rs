@@ -12,7 +12,7 @@ pub(crate) fn failure(error: BuildError, shown: Shown, local: Option<&Info>) -> 
     let code = match &error {
         BuildError::NotInTime { .. } => Code::NotReady,
         BuildError::Unsupported(_) | BuildError::Tls(_) => Code::Usage,
-        BuildError::Old { .. } => Code::Usage,
+        BuildError::Old { .. } | BuildError::NoCertificate(_) => Code::Usage,
         _ => Code::Failed,
     };
     let hint = hint(&error, shown, local);
@@ -78,6 +78,9 @@ fn hint(error: &BuildError, shown: Shown, local: Option<&Info>) -> Option<String
         }
         BuildError::Dial { source: DialError::Away { .. }, .. } => {
             "is the gateway's port open to you? `bko-install cluster status` says whether it is ready".into()
+        }
+        BuildError::NoCertificate(_) => {
+            "set BUILDKIT_OPERATOR_CERT and _KEY: `bko-install credentials` prints them".into()
         }
         BuildError::Tls(_) => RENEW.into(),
         BuildError::Unsupported(error) => instead(error).into(),

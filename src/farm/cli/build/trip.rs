@@ -218,7 +218,7 @@ impl RunArgs {
 
 fn node(request: &RouteRequest, endpoint: &str) -> Node {
     let unknown = Endpoint { host: "daemon".to_owned(), port: DAEMON_PORT, address: None };
-    Node { arch: request.arch.clone(), endpoint: Endpoint::parse(endpoint).unwrap_or(unknown), cache: None }
+    Node { arch: request.arch.clone(), endpoint: Endpoint::parse(endpoint).unwrap_or(unknown), cache: None, own: None }
 }
 
 /// Loads the client certificate. A folder takes precedence over the three inline values.
@@ -226,7 +226,10 @@ fn certificates(access: &AccessArgs, private: &Private) -> Result<Option<Certifi
     let given = match (access.api.folder(), access.api.ca(), value(access.cert.as_ref()), value(access.key.as_ref())) {
         (Some(folder), ..) => Given::Folder(folder.clone()),
         (None, Some(ca), Some(cert), Some(key)) => Given::Values { ca: ca.into(), cert: cert.into(), key: key.into() },
-        (None, _, None, None) => return Ok(None),
+        (None, Some(ca), None, None) => {
+            return Certificates::authority_only(ca, private).map(Some).map_err(access::certificates);
+        }
+        (None, None, None, None) => return Ok(None),
         (None, ca, cert, _) => {
             let missing = if ca.is_none() {
                 "_CA"

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use anyhow::anyhow;
+use bko_core::certificate::derived::Seed;
 use bko_core::certificate::issue::{LiveSecrets, dry_run_issue};
 use bko_core::certificate::rotate::{self, Stage};
 use bko_core::certificate::{self, CertificateSpec, Decision, Role, SecretData, Usage};
@@ -15,6 +16,7 @@ use bko_engine::cluster::Cluster;
 use bko_engine::cluster::client::plain;
 use bko_engine::install::secrets::{How, ensure, look, write_authority};
 use bko_engine::install::{InstallError, permissions};
+use bko_farm_core::build::trust;
 use clap::Args;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
@@ -105,7 +107,7 @@ async fn step(
         }
         Stage::Trust { since } | Stage::Sign { since } if args.go_on || due(since) => {
             if !args.force {
-                check_guards(&ignorant(cluster, declared, since).await?, since, now)?;
+                check_guards(&ignorant(cluster, declared, &Seed::all(data), since).await?, since, now)?;
             }
             rotate::go_on(data, now).map_err(refused)?
         }
@@ -133,7 +135,12 @@ fn authority<'l>(spec: &CertificateSpec, live: &'l LiveSecrets) -> Result<&'l Se
 }
 
 /// Daemons that started too early to have loaded this stage's certificates.
-async fn ignorant(cluster: &Cluster, declared: &Declarations, since: Timestamp) -> Result<Vec<String>, Failure> {
+async fn ignorant(
+    cluster: &Cluster,
+    declared: &Declarations,
+    seeds: &[Seed],
+    since: Timestamp,
+) -> Result<Vec<String>, Failure> {
     let serves = |spec: &&CertificateSpec| {
         spec.name == "daemon" && matches!(&spec.role, Role::Leaf { usages, .. } if usages.contains(&Usage::ServerAuth))
     };
@@ -142,6 +149,8 @@ async fn ignorant(cluster: &Cluster, declared: &Declarations, since: Timestamp) 
     let of_daemons = ListParams::default().labels("app.kubernetes.io/component=buildkitd");
     let known = since.saturating_add(SHOWN).unwrap_or(since);
     let old = |pod: &Pod| pod.creation_timestamp().is_none_or(|created| created.0 < known);
+    // A pod that was deleted by hand comes back with the client authorities of its old template.
+    let old = |pod: &Pod| old(pod) || trust::lags(seeds, &pod.metadata);
     let all = pods.list(&of_daemons).await.map_err(|error| plain(&error))?;
     Ok(all.items.iter().filter(|pod| old(pod)).map(|pod| format!("{}/{}", spec.namespace, pod.name_any())).collect())
 }

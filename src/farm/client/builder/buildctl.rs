@@ -37,6 +37,7 @@ pub(super) fn build(program: &OsStr, spec: &Spec, nodes: &[Node], paths: &Paths)
         return Err(Unsupported::Load);
     }
     let mut command: Command = vec![program.to_owned(), "--addr".into(), node.endpoint.url().into()];
+    let paths = node.paths(paths);
     for (flag, path) in [("--tlscacert", &paths.ca), ("--tlscert", &paths.cert), ("--tlskey", &paths.key)] {
         command.extend([flag.into(), path.clone().into_os_string()]);
     }

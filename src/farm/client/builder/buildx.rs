@@ -44,7 +44,7 @@ pub(super) fn create(program: &[OsString], name: &str, nodes: &[Node], paths: &P
         if several {
             command.extend(words(&["--platform", &format!("linux/{}", node.arch)]));
         }
-        command.extend(words(&["--driver-opt", &options(node, paths), &url(index, node)]));
+        command.extend(words(&["--driver-opt", &options(node, node.paths(paths)), &url(index, node)]));
         command
     };
     nodes.iter().enumerate().map(create).collect()

@@ -35,6 +35,7 @@ impl Filled {
         owner.metadata.uid = Some(uid.to_owned());
         writer.apply_watcher_event(&Event::Apply(owner));
         let view = Caches {
+            seeds: Default::default(),
             clock: Clock::default(),
             namespace: NAMESPACE.to_owned(),
             projects: writer.as_reader(),

@@ -229,6 +229,18 @@ options="cacert=$work/ca.pem,cert=$work/cert.pem,key=$work/key.pem"
 # DNS does not know the daemon's name: its certificate does.
 [ -z "$ip" ] || options="$options,servername=$daemon"
 docker buildx create --name "$builder" --driver remote --driver-opt "$options" "tcp://${ip:-$daemon}:$port" >/dev/null
+# The cold cache, unless somebody on the way could have changed the bucket.
+if [ -n "$(field bucket)" ]; then
+    cache="type=s3,region=$(field region),bucket=$(field bucket),name=$(field name)"
+    [ -z "$(field endpointUrl)" ] || cache="$cache,endpoint_url=$(field endpointUrl),use_path_style=true"
+    case $url in
+    https://* | http://127.0.0.1:* | http://localhost:*)
+        set -- --cache-from "$cache" "$@"
+        case $answer in *'"skipExport":true'*) ;; *) set -- --cache-to "$cache,mode=max,ignore-error=true" "$@" ;; esac
+        ;;
+    *) echo "warning: the cold cache is not used: reach the API over https for that" >&2 ;;
+    esac
+fi
 [ -z "$target" ] || set -- --target "$target" "$@"
 docker buildx build --builder "$builder" "$@" &
 pid=$!

@@ -9,6 +9,7 @@ pub mod credentials;
 pub mod host;
 pub mod key;
 pub mod ps;
+pub mod s3_lifecycle;
 pub mod server;
 pub mod step;
 pub mod token;
@@ -60,6 +61,8 @@ pub enum Command {
     /// List, export, make and replace certificates
     #[command(subcommand)]
     Certs(certs::CertsCommand),
+    /// Make the bucket of the cold cache expire unused caches
+    S3Lifecycle(Box<s3_lifecycle::LifecycleArgs>),
     /// Run the sidecar of a daemon
     Companion(Box<companion::CompanionCommand>),
     /// Show what runs where: daemons, their builds, and when they go to zero
@@ -86,6 +89,7 @@ impl Run for Command {
             Self::Credentials(args) => credentials::run(args, global),
             Self::Token(command) => token::run(command, global),
             Self::Certs(command) => certs::run(command, global),
+            Self::S3Lifecycle(args) => s3_lifecycle::run(&args),
             Self::Companion(command) => companion::run(*command, global),
             Self::Ps(args) => ps::run(*args, global),
             Self::Key(args) => key::run(args, global),

@@ -11,6 +11,7 @@ pub mod companion_poller;
 mod dedup;
 mod disruption_budget;
 mod endpoint;
+mod export_grant;
 mod fanout;
 pub mod gateways;
 pub mod metrics;

@@ -14,6 +14,7 @@
 mod activity;
 pub mod address;
 pub mod args;
+pub mod bucket;
 pub mod budget;
 pub mod certificates;
 pub mod cgroup;

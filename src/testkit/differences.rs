@@ -74,3 +74,13 @@ pub const DIFFERENCES: [Difference; 5] = [
         last: true,
     },
 ];
+
+/// The same for the groups of the cold cache.
+pub const S3_DIFFERENCES: [Difference; 1] = [Difference {
+    exchanges: &["s3-prewarm-before-any-build", "s3-policy-always-prewarm", "s3-interval-0-prewarm"],
+    row: "BF-41",
+    ours: |response| {
+        response.headers.insert("content-type".to_owned(), "application/json".to_owned());
+    },
+    last: false,
+}];

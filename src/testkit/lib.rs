@@ -31,6 +31,7 @@ pub mod process;
 pub mod registration;
 pub mod registry;
 pub mod replay;
+pub mod s3;
 pub mod sandbox;
 pub mod server;
 pub mod tools;

@@ -42,6 +42,10 @@ pub trait Subject {
     /// From here on daemons become ready; returns when those of all existing
     /// projects are.
     fn let_pods_become_ready(&self) -> impl Future<Output = ()>;
+    /// Changes a project's specification; returns when the server has seen it.
+    fn patch(&self, key: &str, _spec: &Value) -> impl Future<Output = ()> {
+        async move { panic!("{key} has no specification here") }
+    }
     /// A token with these claims, of the identity provider that it trusts.
     fn token(&self, claims: &str) -> String;
 }
@@ -53,7 +57,7 @@ pub struct Exchange {
     pub group: String,
     pub seq: u32,
     #[serde(default)]
-    pub setup: Vec<String>,
+    pub setup: Vec<Value>,
     pub server: Server,
     request: Request,
     response: Response,
@@ -110,10 +114,8 @@ const ADDED: [(&str, &[u16], &str); 3] =
 /// Headers that mean nothing to a comparison, or may be there.
 const FREE: [&str; 3] = ["date", "content-length", "x-buildkit-operator-waiting-for"];
 
-/// Recorded groups that are not replayed: they need a bucket for cold caches,
-/// which this version has no flag for.
-#[allow(dead_code, reason = "one of those who share this file looks at it")]
-pub const WITHOUT: [&str; 2] = ["s3", "s3-minimal-interval-0"];
+/// The groups of the cold cache. They need real projects, whose status holds the export grant.
+pub const S3_GROUPS: [&str; 2] = ["s3", "s3-minimal-interval-0"];
 
 /// Every group that was recorded, and how many exchanges it has.
 #[allow(dead_code, reason = "one of those who share this file looks at it")]
@@ -131,7 +133,7 @@ pub fn recorded() -> BTreeMap<String, usize> {
 const LEFT_OUT: [(&str, u32); 2] = [("open", 50), ("open", 57)];
 const LEFT_OUT_BODY: &str = r#"{"repo":"https://github.com/acme/shop","arch":"amd64"}"#;
 
-/// The one setup that these groups know.
+/// The one setup that is no patch.
 const PODS_READY: &str = "pods become Ready from here on";
 
 /// The exchanges of one group, in order.
@@ -183,6 +185,10 @@ struct Got {
 impl<S: Subject> Run<'_, S> {
     async fn exchange(&mut self, exchange: &Exchange, difference: Option<&Difference>) {
         for setup in &exchange.setup {
+            if let Some(key) = setup["patch"].as_str() {
+                self.subject.patch(key, &setup["spec"]).await;
+                continue;
+            }
             assert_eq!(setup, PODS_READY, "{}", exchange.name);
             self.subject.let_pods_become_ready().await;
         }

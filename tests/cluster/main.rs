@@ -5,6 +5,7 @@
 
 mod adopted;
 mod clones;
+mod cold_cache;
 mod conformance;
 mod evidence;
 mod harness_checks;
@@ -185,6 +186,7 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(view::a_project_tells_what_its_daemon_does_until_it_is_at_zero),
         test!(view::what_builds_told_is_written_once_each),
         test!(view::a_companion_that_does_not_answer_is_no_reason_to_wait),
+        test!(cold_cache::replicas_elect_one_exporter_and_forks_get_nothing).limit(Duration::from_secs(180)),
         test!(conformance::an_open_api_is_as_documented).limit(Duration::from_secs(900)),
         test!(conformance::an_api_with_a_token_is_as_documented).limit(Duration::from_secs(900)),
         test!(wire::every_recorded_exchange_comes_out_the_same).limit(Duration::from_secs(180)),

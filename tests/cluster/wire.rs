@@ -6,16 +6,17 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use bko_farm_core::api::{BuildProject, Phase};
-use bko_testkit::differences::DIFFERENCES;
+use bko_testkit::differences::{DIFFERENCES, S3_DIFFERENCES};
 use bko_testkit::fake_kubelet::FakeKubelet;
-use bko_testkit::replay::{self, GROUPS, Subject};
+use bko_testkit::replay::{self, GROUPS, S3_GROUPS, Subject};
 use bko_testkit::server::{self, Server};
 use bko_testkit::{Cluster, issuer};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Namespace, Pod, Service};
-use kube::api::{DeleteParams, ListParams, ObjectMeta, PostParams};
+use kube::api::{DeleteParams, ListParams, ObjectMeta, Patch, PatchParams, PostParams};
 use kube::{Api, ResourceExt};
 use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 
 const NAMESPACE: &str = "buildkit-builds";
 
@@ -45,6 +46,15 @@ impl Subject for Recorded<'_> {
         }
     }
 
+    async fn patch(&self, key: &str, spec: &Value) {
+        let projects = Api::<BuildProject>::namespaced(self.cluster.client(), NAMESPACE);
+        let patched = projects.patch(key, &PatchParams::default(), &Patch::Merge(json!({"spec": spec}))).await.unwrap();
+        let seen = |p: &BuildProject| {
+            p.status_or_default().conditions.iter().any(|c| c.observed_generation == patched.metadata.generation)
+        };
+        server::until(self.cluster, NAMESPACE, key, "seen by the server", seen).await.unwrap();
+    }
+
     fn token(&self, claims: &str) -> String {
         self.issuer.as_ref().unwrap().token(claims)
     }
@@ -57,7 +67,8 @@ pub(crate) async fn every_recorded_exchange_comes_out_the_same(cluster: Arc<Clus
     Api::<Namespace>::all(cluster.client()).create(&PostParams::default(), &namespace).await?;
     let play = FakeKubelet::start(cluster.client(), NAMESPACE, Duration::ZERO);
     let mut differed = Vec::new();
-    for name in GROUPS {
+    let differences: Vec<_> = DIFFERENCES.into_iter().chain(S3_DIFFERENCES).collect();
+    for name in GROUPS.into_iter().chain(S3_GROUPS) {
         play.switch_off();
         let group = replay::group(name);
         let mut recorded = group[0].server.clone();
@@ -66,11 +77,11 @@ pub(crate) async fn every_recorded_exchange_comes_out_the_same(cluster: Arc<Clus
         let env: Vec<_> = recorded.env.iter().map(|(k, v)| (k.as_str(), v.as_str().unwrap_or_default())).collect();
         let server = Server::with(&cluster, &flags, &env).await?;
         let subject = Recorded { cluster: &cluster, play: &play, address: server.api, issuer };
-        differed.extend(replay::replay(group, &subject, &DIFFERENCES).await);
+        differed.extend(replay::replay(group, &subject, &differences).await);
         server.kill().await?;
         empty(&cluster).await?;
     }
-    let mut wanted: Vec<_> = DIFFERENCES.iter().flat_map(|d| d.exchanges).copied().collect();
+    let mut wanted: Vec<_> = differences.iter().flat_map(|d| d.exchanges).copied().collect();
     wanted.sort_unstable();
     differed.sort_unstable();
     ensure!(differed == wanted, "{differed:?} and {wanted:?}");

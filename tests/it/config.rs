@@ -101,7 +101,8 @@ fn outcome(file: &Value, args: &[&str]) -> String {
 
 #[test]
 fn every_field_changes_a_role_and_its_flag_does_the_same() {
-    let base = json!({"gateway": {"domains": ["a.test"]}, "forks": {"sandbox": {"runtimeClass": "kata"}}});
+    let mut base = json!({"gateway": {"domains": ["a.test"]}, "forks": {"sandbox": {"runtimeClass": "kata"}}});
+    base["s3"]["bucket"] = json!("cold");
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let mut unseen = Vec::new();
     for name in fields() {

@@ -59,6 +59,7 @@ fn context(name: &str) -> Vec<(&'static str, Value)> {
             vec![("storage.class.create", json!(true)), ("storage.class.provisioner", json!("csi.example.com"))]
         }
         "network.serviceCidrs" | "proxy.noProxy" => vec![("proxy.https", json!("http://proxy.example.com:3128"))],
+        _ if name.starts_with("s3.") => vec![("s3.bucket", json!("cold")), ("s3.credsSecret", json!("s3"))],
         "forks.sandbox.image" => vec![("forks.sandbox.runtimeClass", json!("kata-clh"))],
         _ => Vec::new(),
     };
@@ -82,6 +83,7 @@ pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
         ("gateway.service.nodePort", ..) => json!(30_001),
         (_, _, Some("authorities")) => json!(super::rendering::authority()),
         (_, _, Some("proxy")) => json!("http://other.example.com:3128"),
+        (_, _, Some("url")) => json!("https://other.example.com"),
         (_, _, Some("registry")) => json!("mirror.example.com"),
         (_, _, Some("tolerations")) => json!([{"key": "a", "operator": "Exists"}]),
         (_, Type::Bool, _) => json!(spec.default != json!(true)),
@@ -151,7 +153,7 @@ fn outcome(project: &BuildProject) -> String {
     let seconds = (0..20).map(|n| Timestamp::from_second(1_767_225_600 + n * 120).unwrap());
     let wants: Vec<_> = seconds.map(|now| format!("{:?}", lifecycle::want(project, &settings, now))).collect();
     let wants = (wants, bko_farm_core::clones::numbers(project).count());
-    let told = without_effect(&project.spec);
+    let told = without_effect(&project.spec, &settings);
     json!([resources.stateful_set, resources.service, wants, told]).to_string()
 }
 

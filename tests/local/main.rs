@@ -10,6 +10,7 @@ mod cgroups;
 mod clients;
 mod clock;
 mod clones;
+mod cold_cache;
 mod disk;
 mod faults;
 mod fetch;
@@ -44,6 +45,7 @@ impl bko_testkit::Tier for Machine {
     const NAME: &'static str = "local";
     const PROGRAMS: &'static [&'static str] = &[
         "docker-registry",
+        "versitygw",
         "buildkitd",
         "buildctl",
         "buildx",
@@ -80,6 +82,9 @@ fn tests() -> Vec<Test<Machine>> {
         test!(clients::a_registry_without_tls_or_with_an_authority_of_its_own_is_told_and_then_used),
         test!(clients::a_password_in_a_malformed_url_is_kept_nowhere),
         test!(clones::a_saturated_project_builds_on_copies_of_its_cache).limit(Duration::from_secs(300)),
+        test!(cold_cache::a_cold_daemon_builds_from_what_another_exported).limit(Duration::from_secs(300)),
+        test!(cold_cache::builds_succeed_when_the_bucket_is_slow_forbidden_or_away).limit(Duration::from_secs(300)),
+        test!(cold_cache::lifecycle_rules_are_signed_and_written_once).limit(Duration::from_secs(300)),
         test!(lifecycle::two_first_routes_start_one_daemon),
         test!(lifecycle::an_idle_daemon_goes_to_zero_and_a_dial_wakes_it),
         test!(lifecycle::a_build_that_nobody_registered_keeps_its_daemon),

@@ -11,6 +11,7 @@ use bko_core::certificate::derived::ClientPair;
 use bko_core::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::{BuildProject, BuildProjectSpec, SecurityProfile};
 use bko_farm_core::clones::{self, Load};
+use bko_farm_core::cold_cache::{ColdCache, Purpose};
 use bko_farm_core::events::DaemonEvent;
 use bko_farm_core::health::DaemonState;
 use bko_farm_core::install::caches;
@@ -382,6 +383,10 @@ impl Provisioner for Farm {
 
     async fn client_pair(&self, key: &ProjectKey) -> Result<Option<ClientPair>, ProvisionError> {
         super::seeds::client_pair(&self.view, key, &self.settings).await
+    }
+
+    async fn cold_cache(&self, key: &ProjectKey, purpose: Purpose) -> Option<ColdCache> {
+        super::export_grant::offer(&self.view, &self.writer, &self.settings, key, purpose).await
     }
 
     fn namespace(&self) -> &str {

@@ -33,7 +33,7 @@ impl Controller {
         let facts = Facts { replicas, daemon: &daemon, roll_held, base: fault.as_ref(), volume: volume.as_ref() };
         let generation = valid.project.metadata.generation.unwrap_or(0);
         let report = Report::new(facts, endpoint(&valid.key, &self.settings), generation)
-            .with_fields_without_effect(&without_effect(valid.spec));
+            .with_fields_without_effect(&without_effect(valid.spec, &self.settings));
         let report = report.queued(self.ticket(valid.project));
         let before = self.view.project(key).map(|p| p.status_or_default()).unwrap_or_default();
         let moments = events::told_by(&before, &report);

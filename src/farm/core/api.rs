@@ -92,7 +92,7 @@ pub struct BuildProjectSpec {
     #[serde(default, skip_serializing_if = "is_zero")]
     #[schemars(range(min = 0, max = 64))]
     pub fanout: i32,
-    /// Without effect in this version: no build exports to a cold cache.
+    /// When builds export to the cold cache, if the farm has one. With never, they do not import either.
     #[serde(default)]
     pub s3_cache_policy: S3CachePolicy,
     /// How the daemon is confined.
@@ -176,7 +176,7 @@ pub struct BuildProjectStatus {
     /// The daemon's ticket, while it waits in the cold-start queue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue: Option<Ticket>,
-    /// Left by the reference; never written in this version.
+    /// When a build was last told to export to the cold cache.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_cache_export_grant: Option<Time>,
     /// The builds that ended last, newest first, as BuildKit's history tells them.

@@ -10,10 +10,11 @@ use include_dir::include_dir;
 use crate::formats::FORMATS;
 
 /// The farm's folders.
-pub static FOLDERS: [Folder; 9] = [
+pub static FOLDERS: [Folder; 10] = [
     ("certs", include_dir!("$CARGO_MANIFEST_DIR/../../../certs")),
     ("manifests/auth", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/auth")),
     ("manifests/certificates", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/certificates")),
+    ("manifests/cold-cache", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/cold-cache")),
     ("manifests/crd", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/crd")),
     ("manifests/gateway", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/gateway")),
     ("manifests/network-policies", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/network-policies")),

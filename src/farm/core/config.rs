@@ -51,6 +51,7 @@ groups! {
         cache: Cache,
         certs: Certs,
         proxy: Proxy,
+        s3: S3,
         projects: Projects,
         forks: Forks,
         adaptive_idle: AdaptiveIdle,
@@ -72,6 +73,14 @@ groups! {
     Cache { kind: CacheKind, size_gi: i32, storage_class: String }
     Certs { daemon_secret_name: String, layout: CertsLayout }
     Proxy { http: String, https: String, no_proxy: Vec<String> }
+    S3 {
+        bucket: String,
+        region: String,
+        endpoint: String,
+        creds_secret: String,
+        #[serde(with = "duration")]
+        cache_export_interval: Duration,
+    }
     Projects { idle_seconds: u32, max_per_repository: u16 }
     Forks { idle_seconds: u32, sandbox: Sandbox }
     Sandbox { runtime_class: String, image: String }

@@ -3,6 +3,7 @@
 use bko_core::value::{Format, Rule};
 use serde_json::{Map, Value};
 
+use crate::cold_cache;
 use crate::defaults::ProjectDefaults;
 use crate::identity::allowlist::Pattern;
 use crate::identity::authorities;
@@ -17,6 +18,8 @@ pub const FORMATS: &[Format] = &[
     }),
     Format::text("event", "an event such as issue_comment", |text| check_event(text).map(|()| true)),
     Format::text("authorities", AUTHORITIES, certificates),
+    Format::text("s3-name", "a name of a bucket or region", |text| cold_cache::name(text).map(|_| true)),
+    Format::text("url", "a URL", |text| cold_cache::url(text).map(|_| true)),
     Format { name: "providers", rule: Rule::List(providers) },
     Format { name: "domains", rule: Rule::List(domains) },
     Format { name: "rules", rule: Rule::List(rules) },

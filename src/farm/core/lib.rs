@@ -12,6 +12,7 @@
 //! | [`health`], [`availability`], [`status`], [`status_ops`], [`events`] | what is reported of it |
 //! | [`clones`] | further daemons of a saturated project |
 //! | [`queue`] | which daemon starts next |
+//! | [`cold_cache`] | who reads and writes the bucket |
 //! | [`provisioner`] | the trait between the routing API and both kinds of farm |
 //! | [`install`] | the farm as the installer sees it |
 
@@ -21,6 +22,7 @@ pub mod availability;
 pub mod build;
 pub mod bundle;
 pub mod clones;
+pub mod cold_cache;
 pub mod config;
 pub mod defaults;
 pub mod event_hints;

@@ -14,6 +14,7 @@ use async_trait::async_trait;
 use bko_core::certificate::derived::ClientPair;
 
 use crate::clones::Load;
+use crate::cold_cache::{ColdCache, Purpose};
 use crate::key::{Project, ProjectKey};
 use crate::queue::Position;
 use project::{Detail, Owner, Page, Selection};
@@ -207,6 +208,12 @@ pub trait Provisioner: Send + Sync + 'static {
     /// A client certificate for exactly this ready daemon; `None` if it accepts the shared one.
     async fn client_pair(&self, _key: &ProjectKey) -> Result<Option<ClientPair>, ProvisionError> {
         Ok(None)
+    }
+
+    /// The daemon's cold cache, if it has one. It never fails a call: a build whose export grant cannot be stored
+    /// only imports.
+    async fn cold_cache(&self, _key: &ProjectKey, _purpose: Purpose) -> Option<ColdCache> {
+        None
     }
 
     /// The namespace that the daemon lives in, as `/route` reports it.

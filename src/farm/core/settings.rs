@@ -7,7 +7,7 @@ use bko_core::arch::Arch;
 use bko_core::clock::Clock;
 
 pub use crate::config::CacheKind;
-use crate::config::{CertsLayout, FarmConfig, Identity, Proxy};
+use crate::config::{CertsLayout, FarmConfig, Identity, Proxy, S3};
 use crate::defaults::ProjectDefaults;
 use crate::scheduling::Scheduling;
 
@@ -34,6 +34,8 @@ pub struct Settings {
     pub companion_architectures: Vec<Arch>,
     /// Variables by which daemons find their proxies.
     pub proxy: Vec<(String, String)>,
+    /// The bucket of the cold cache, if there is one.
+    pub cold_cache: Option<S3>,
     /// Authorities in PEM that daemons believe of registries beside the public ones; none when empty.
     pub registry_ca: String,
     /// Secret with `ca.pem`, `cert.pem`, `key.pem` of the daemons.
@@ -103,6 +105,7 @@ impl From<&FarmConfig> for Settings {
             companion: some(&config.image),
             companion_architectures: config.images.architectures.clone(),
             proxy: variables(&config.proxy),
+            cold_cache: (!config.s3.bucket.is_empty()).then(|| config.s3.clone()),
             registry_ca: String::new(),
             certs_secret: certs.daemon_secret_name.clone(),
             cert_manager_certs: certs.layout == CertsLayout::Tls,

@@ -7,6 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::api::{BuildProject, BuildProjectStatus, CacheRoom, EndedBuild, Gate, InflightEntry, LAST_BUILDS};
 use crate::clones;
+use crate::cold_cache;
 use crate::lifecycle::{self, Want};
 use crate::roll::{self, Cause, Roll, RollFacts};
 use crate::settings::Settings;
@@ -37,6 +38,8 @@ pub enum Operation {
     },
     /// Somebody asked for the daemon without a build.
     Touch,
+    /// A build asks for this interval's export to the cold cache. It has it if the outcome is `Done`.
+    GrantExport,
     /// A client dialled the daemon through the gateway.
     Wake,
     /// What the reconcile observed.
@@ -122,6 +125,13 @@ pub fn apply(project: &mut BuildProject, operation: &Operation, settings: &Setti
         Operation::Touch => {
             status(project).last_build_time = Some(Time(whole_second(now)));
             Outcome::Done
+        }
+        Operation::GrantExport => {
+            if cold_cache::grant(project, settings, now) {
+                Outcome::Done
+            } else {
+                Outcome::Nothing
+            }
         }
         Operation::Wake => wake(project, settings, now),
         Operation::Report(report) => {

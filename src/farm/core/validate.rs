@@ -68,12 +68,12 @@ pub fn servable(arch: Arch, settings: &Settings) -> Result<(), Invalid> {
 
 /// Fields of a project that are set, and that this version does not act on. They are accepted
 /// because objects of the reference have them.
-pub fn without_effect(spec: &BuildProjectSpec) -> Vec<&'static str> {
+pub fn without_effect(spec: &BuildProjectSpec, settings: &Settings) -> Vec<&'static str> {
     let told = [
         ("snapshotEverySec", spec.snapshot_every_sec != 0),
         ("fanout", spec.fanout != 0 && !crate::clones::can_have_clones(&spec.key)),
-        // `never` matches the actual behaviour, and `cadence` is the default of every object.
-        ("s3CachePolicy", spec.s3_cache_policy == S3CachePolicy::Always),
+        // Without a bucket `never` matches the actual behaviour, and `cadence` is the default of every object.
+        ("s3CachePolicy", spec.s3_cache_policy == S3CachePolicy::Always && settings.cold_cache.is_none()),
     ];
     told.into_iter().filter(|(_, said)| *said).map(|(field, _)| field).collect()
 }

@@ -15,6 +15,7 @@ use bko_farm_core::names::DAEMON_PORT;
 use bko_farm_core::settings::Settings;
 use clap::Args;
 
+use super::bucket::BucketArgs;
 use super::layout::LayoutError;
 use super::storage::Kind;
 use super::{environment, runtime};
@@ -105,6 +106,9 @@ pub struct UpArgs {
     /// When daemons go.
     #[command(flatten)]
     pub life: LifeArgs,
+    /// The cold cache.
+    #[command(flatten)]
+    pub bucket: BucketArgs,
     /// Flags of the routing API.
     #[command(flatten)]
     pub route: RouteArgs,
@@ -227,6 +231,7 @@ impl UpArgs {
         let LifeArgs { idle_seconds, fork_idle_seconds, .. } = self.life;
         Settings {
             namespace: "local".to_owned(),
+            cold_cache: self.bucket.config(),
             port,
             cache_volume_gi: self.daemons.cache_volume_gi,
             idle: seconds(idle_seconds),

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use bko_farm_core::build::config::{Base, buildkitd_toml};
 use bko_farm_core::build::room::{Room, gib};
+use bko_farm_core::cold_cache;
 use sha2::{Digest, Sha256};
 use toml::{Table, Value};
 
@@ -40,6 +41,8 @@ pub struct Common {
     pub port: u16,
     /// Variables for all daemons. Each daemon's own are added after them.
     pub environment: Vec<(String, OsString)>,
+    /// Variables with the credentials of the cold cache. Forks and clones do not get them.
+    pub bucket: Vec<(String, OsString)>,
     /// `PATH` of daemons: theirs first, then this process's.
     pub path: OsString,
     /// Name of the user that runs them, where it is known.
@@ -74,6 +77,9 @@ impl Common {
         words.push("--config".into());
         words.push(self.layout.configuration(key).into());
         let mut environment = self.environment.clone();
+        if key.parse().is_ok_and(|key| cold_cache::is_entitled(&key)) {
+            environment.extend(self.bucket.iter().cloned());
+        }
         environment.push(("PATH".to_owned(), self.path.clone()));
         if self.programs.rootlesskit.is_some() {
             // runc keeps its state here when it knows that it is not the real root.
@@ -193,6 +199,7 @@ mod tests {
             disk: 1 << 40,
             port: 1235,
             environment: vec![],
+            bucket: vec![],
             path: "/usr/bin".into(),
             user: Some("ci".into()),
             steps: Steps {

@@ -8,6 +8,7 @@ use async_trait::async_trait;
 use bko_core::arch::Arch;
 use bko_farm_core::api::{BuildProjectSpec, S3CachePolicy, SecurityProfile, Tier};
 use bko_farm_core::clones::{self, Load};
+use bko_farm_core::cold_cache::{self, ColdCache, Export, Purpose};
 use bko_farm_core::health::DaemonState;
 use bko_farm_core::key::{Project, ProjectKey, RepositoryIds};
 use bko_farm_core::observation::{CompanionReport, Link};
@@ -260,6 +261,15 @@ impl Provisioner for Farm {
 
     fn endpoint(&self, key: &ProjectKey) -> String {
         self.core.endpoint(key)
+    }
+
+    async fn cold_cache(&self, key: &ProjectKey, purpose: Purpose) -> Option<ColdCache> {
+        let record = self.core.index.get(key.as_str());
+        let project = record.as_ref().map(|record| &record.project);
+        let (s3, export) = cold_cache::decide(key, project, purpose, &self.core.settings, Timestamp::now())?;
+        let granted = export == Export::IfGranted
+            && matches!(self.submit(key, Change::Apply(Operation::GrantExport)).await, Ok(Outcome::Done));
+        Some(ColdCache::new(s3, key, granted || export == Export::Yes))
     }
 
     fn namespace(&self) -> &str {

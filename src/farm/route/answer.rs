@@ -5,6 +5,7 @@ use std::time::Duration;
 use axum::http::{HeaderName, HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use bko_core::certificate::derived::ClientPair;
+use bko_farm_core::cold_cache::ColdCache;
 use bko_farm_core::identity::TokenRefusal;
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::provisioner::{BuildId, ProvisionError, TenancyReason};
@@ -69,6 +70,10 @@ pub(super) struct Endpoint<'a> {
     #[serde(rename = "clientKey", skip_serializing_if = "Option::is_none")]
     #[schema(required = false, nullable = false)]
     client_key: Option<String>,
+    /// The project's cold cache. Absent without a bucket, and for forks and clones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(required = false, nullable = false)]
+    cache: Option<ColdCache>,
 }
 
 impl HttpAnswer {
@@ -79,11 +84,20 @@ impl HttpAnswer {
         endpoint: String,
         namespace: &str,
         pair: Option<ClientPair>,
+        cache: Option<ColdCache>,
         verdict: &'static str,
     ) -> Result<Self, HttpRefusal> {
         let (client_cert, client_key) = pair.map(|pair| (pair.cert, pair.key)).unzip();
-        let body =
-            Endpoint { key, build_id: Some(build.reveal()), endpoint, namespace, ready: true, client_cert, client_key };
+        let body = Endpoint {
+            key,
+            build_id: Some(build.reveal()),
+            endpoint,
+            namespace,
+            ready: true,
+            client_cert,
+            client_key,
+            cache,
+        };
         Self::json(StatusCode::OK, &body, verdict)
     }
 
@@ -93,8 +107,10 @@ impl HttpAnswer {
         endpoint: String,
         namespace: &str,
         ready: bool,
+        cache: Option<ColdCache>,
     ) -> Result<Self, HttpRefusal> {
-        let body = Endpoint { key, build_id: None, endpoint, namespace, ready, client_cert: None, client_key: None };
+        let body =
+            Endpoint { key, build_id: None, endpoint, namespace, ready, client_cert: None, client_key: None, cache };
         Self::json(StatusCode::ACCEPTED, &body, "prewarmed")
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use axum::extract::{Request, State};
 use axum::http::{HeaderMap, Method};
 use axum::response::Response;
+use bko_farm_core::cold_cache::Purpose;
 use bko_farm_core::identity::Verified;
 use bko_farm_core::key::{Project, ProjectKey};
 use bko_farm_core::provisioner::{BuildId, ProvisionError, Released};
@@ -60,7 +61,9 @@ impl Shared {
         let (endpoint, namespace) = (self.provisioner.endpoint(&key), self.provisioner.namespace());
         let pair = self.provisioner.client_pair(&key).await;
         let pair = pair.map_err(|error| HttpRefusal::provisioning("issue client certificate", error))?;
-        let answer = HttpAnswer::routed(&key, entry.build(), endpoint, namespace, pair, outcome.as_str())?;
+        // This comes last, so that a route that fails does not use up the export grant.
+        let cache = self.provisioner.cold_cache(&key, Purpose::Build).await;
+        let answer = HttpAnswer::routed(&key, entry.build(), endpoint, namespace, pair, cache, outcome.as_str())?;
         timer.succeed(outcome);
         entry.keep();
         Ok(answer)
@@ -120,7 +123,8 @@ impl Shared {
         };
         let key = timeout_at(deadline, prewarmed).await.map_err(|_| HttpRefusal::out_of_time("ensure project"))??;
         let (endpoint, namespace) = (self.provisioner.endpoint(&key), self.provisioner.namespace());
-        HttpAnswer::prewarmed(&key, endpoint, namespace, self.provisioner.ready(&key))
+        let cache = self.provisioner.cold_cache(&key, Purpose::Prewarm).await;
+        HttpAnswer::prewarmed(&key, endpoint, namespace, self.provisioner.ready(&key), cache)
     }
 
     /// Who may have a daemon, and which: identify → rate → method → decode →

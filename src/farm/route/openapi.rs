@@ -78,6 +78,7 @@ fn components(open: bool) -> utoipa::openapi::Components {
     let mut schemas = Vec::new();
     Page::schemas(&mut schemas);
     Detail::schemas(&mut schemas);
+    Routed::schemas(&mut schemas);
     let components = ComponentsBuilder::new()
         .schemas_from_iter(schemas)
         .schema(Page::name(), Page::schema())

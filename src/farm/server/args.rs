@@ -8,6 +8,7 @@ use bko_core::arch::Arch;
 use bko_core::dns;
 use bko_core::names::{dns_label, domain_or_nothing};
 use bko_core::value::syntax::is_quantity;
+use bko_farm_core::cold_cache;
 use bko_farm_core::config::{CacheKind, CertsLayout, DataPath, FarmConfig, help};
 use bko_farm_core::defaults::{DefaultsFault, ProjectDefaults};
 use bko_farm_core::identity::authorities;
@@ -63,6 +64,17 @@ pub struct FarmArgs {
     /// File of authorities in PEM that daemons believe of registries beside the public ones; read once
     #[arg(long, value_name = "FILE")]
     pub registry_ca_file: Option<PathBuf>,
+    #[arg(long, value_name = "NAME", value_parser = name_or_nothing, help = help("s3.bucket"))]
+    s3_bucket: Option<String>,
+    #[arg(long, value_name = "NAME", value_parser = cold_cache::name, help = help("s3.region"))]
+    s3_region: Option<String>,
+    #[arg(long, value_name = "URL", value_parser = cold_cache::url, help = help("s3.endpoint"))]
+    s3_endpoint: Option<String>,
+    #[arg(long, value_name = "NAME", value_parser = name_or_nothing, help = help("s3.credsSecret"))]
+    s3_creds_secret: Option<String>,
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration,
+          help = help("s3.cacheExportInterval"))]
+    s3_cache_export_interval: Option<Duration>,
     #[arg(long, value_name = "NAME", help = help("certs.daemonSecretName"))]
     daemon_certs_secret: Option<String>,
     /// Whether that Secret is cert-manager's, with ca.crt, tls.crt and tls.key [value: certs.layout]
@@ -120,6 +132,10 @@ fn object_name(s: &str) -> Result<String, &'static str> {
 
 fn quantity_or_nothing(s: &str) -> Result<String, &'static str> {
     if s.is_empty() || is_quantity(s) { Ok(s.to_owned()) } else { Err("must be a quantity such as 500m or 2Gi") }
+}
+
+fn name_or_nothing(s: &str) -> Result<String, String> {
+    if s.is_empty() { Ok(String::new()) } else { cold_cache::name(s) }
 }
 
 fn architecture(s: &str) -> Result<Arch, &'static str> {
@@ -218,6 +234,11 @@ impl FarmArgs {
         set(&mut config.images.architectures, &self.companion_architectures);
         set(&mut config.proxy.http, &self.daemon_http_proxy);
         set(&mut config.proxy.https, &self.daemon_https_proxy);
+        set(&mut config.s3.bucket, &self.s3_bucket);
+        set(&mut config.s3.region, &self.s3_region);
+        set(&mut config.s3.endpoint, &self.s3_endpoint);
+        set(&mut config.s3.creds_secret, &self.s3_creds_secret);
+        set(&mut config.s3.cache_export_interval, &self.s3_cache_export_interval);
         set(&mut config.certs.daemon_secret_name, &self.daemon_certs_secret);
         set(&mut config.identity.data_path, &self.data_path);
         set(&mut config.identity.certificate_lifetime, &self.client_certificate_lifetime);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bko_farm::route::{Config, GivenToken, RouteArgs, Secret, Timeouts};
 use bko_testkit::differences::DIFFERENCES;
 use bko_testkit::issuer::Recorded;
-use bko_testkit::replay::{self, Exchange, GROUPS, Subject, WITHOUT};
+use bko_testkit::replay::{self, Exchange, GROUPS, S3_GROUPS, Subject};
 use clap::Parser;
 
 use super::Server;
@@ -86,17 +86,17 @@ async fn every_recorded_exchange_comes_out_the_same_or_differs_as_wanted() {
     assert!(differed.iter().eq(wanted.iter().copied()), "{differed:?} and {wanted:?}");
 }
 
-/// What is not replayed is known, and the page tells it.
+/// What only `tests/cluster/wire.rs` replays is known, and the page tells it.
 #[test]
 fn every_recorded_group_is_replayed_or_named_with_its_reason() {
     let recorded = replay::recorded();
-    let known: std::collections::BTreeSet<&str> = GROUPS.into_iter().chain(WITHOUT).collect();
+    let known: std::collections::BTreeSet<&str> = GROUPS.into_iter().chain(S3_GROUPS).collect();
     assert!(recorded.keys().map(String::as_str).eq(known.iter().copied()), "{recorded:?}");
-    let left_out: usize = WITHOUT.iter().map(|group| recorded[*group]).sum();
+    let left_out: usize = S3_GROUPS.iter().map(|group| recorded[*group]).sum();
     let all: usize = recorded.values().sum();
     let page = include_str!("../../../docs/compatibility.md");
     assert!(page.contains(&format!("{left_out} of the {all} exchanges")), "{left_out} of {all}");
-    assert!(WITHOUT.iter().all(|group| page.contains(&format!("`{group}`"))), "{WITHOUT:?}");
+    assert!(S3_GROUPS.iter().all(|group| page.contains(&format!("`{group}`"))), "{S3_GROUPS:?}");
 }
 
 #[test]

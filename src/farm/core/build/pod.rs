@@ -8,9 +8,9 @@ mod companion;
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::core::v1::{
-    Container, ContainerPort, DownwardAPIVolumeFile, DownwardAPIVolumeSource, EmptyDirVolumeSource, EnvVar, ExecAction,
-    KeyToPath, LocalObjectReference, ObjectFieldSelector, PersistentVolumeClaimVolumeSource, PodSpec, PodTemplateSpec,
-    Probe, ResourceRequirements, SecretVolumeSource, Volume, VolumeMount,
+    Container, ContainerPort, DownwardAPIVolumeFile, DownwardAPIVolumeSource, EmptyDirVolumeSource, EnvFromSource,
+    EnvVar, ExecAction, KeyToPath, LocalObjectReference, ObjectFieldSelector, PersistentVolumeClaimVolumeSource,
+    PodSpec, PodTemplateSpec, Probe, ResourceRequirements, SecretEnvSource, SecretVolumeSource, Volume, VolumeMount,
 };
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -20,6 +20,7 @@ use super::profile::Confinement;
 use super::room::Room;
 use super::{UNTRUSTED, labels};
 use crate::api::Tier;
+use crate::cold_cache::{self, NO_METADATA};
 use crate::settings::{CacheKind, Settings};
 use crate::validate::Valid;
 pub use companion::{COMPANION, COMPANION_PORT};
@@ -124,11 +125,14 @@ fn daemon(project: &Valid<'_>, settings: &Settings, confinement: Confinement<'_>
         ([probe(1, 5, 120), probe(5, 5, 3), probe(30, 10, 6)], None)
     };
     let [startup, readiness, liveness] = probes;
+    let bucket = bucket_credentials(project, settings);
+    let no_metadata = bucket.as_ref().map(|_| variable(NO_METADATA.0, NO_METADATA.1));
     Container {
         name: "buildkitd".to_owned(),
         image: Some(confinement.image(settings)),
         args: Some(arguments(settings.port).into_iter().chain(confinement.arguments()).collect()),
-        env: Some(variables(settings)),
+        env: Some(variables(settings).into_iter().chain(no_metadata).collect()),
+        env_from: bucket.map(|source| vec![source]),
         ports: Some(vec![ContainerPort {
             name: Some("buildkit".to_owned()),
             container_port: i32::from(settings.port),
@@ -146,6 +150,13 @@ fn daemon(project: &Valid<'_>, settings: &Settings, confinement: Confinement<'_>
         security_context: Some(confinement.container_security()),
         ..Container::default()
     }
+}
+
+/// The Secret is optional: without it a daemon loses its cold cache, and still builds.
+fn bucket_credentials(project: &Valid<'_>, settings: &Settings) -> Option<EnvFromSource> {
+    let name = &cold_cache::bucket(&project.key, project.spec.s3_cache_policy, settings)?.creds_secret;
+    let secret = SecretEnvSource { name: name.clone(), optional: Some(true) };
+    (!name.is_empty()).then(|| EnvFromSource { secret_ref: Some(secret), ..EnvFromSource::default() })
 }
 
 fn variables(settings: &Settings) -> Vec<EnvVar> {

@@ -37,7 +37,7 @@ fn daemon_image(chart: &Chart) -> Option<Value> {
 type Rule = (&'static str, &'static str, fn(&Value) -> Option<Value>);
 
 /// Equivalent values. A name also covers the values nested below it.
-const RULES: [Rule; 51] = [
+const RULES: [Rule; 59] = [
     ("adaptiveIdle.maxSeconds", "adaptiveIdle.maxSeconds", same),
     ("api.rateBurst", "api.rateBurst", same),
     ("api.rateLimit", "api.rateLimit", same),
@@ -83,6 +83,14 @@ const RULES: [Rule; 51] = [
     ("resources.limits.memory", "server.resources.limits.memory", text),
     ("resources.requests.cpu", "server.resources.requests.cpu", text),
     ("resources.requests.memory", "server.resources.requests.memory", text),
+    ("s3.bucket", "s3.bucket", filled),
+    ("s3.cacheExportInterval", "s3.cacheExportInterval", text),
+    ("s3.credsSecret", "s3.credsSecret", filled),
+    ("s3.endpoint", "s3.endpoint", filled),
+    ("s3.lifecycle.abortMultipartDays", "s3.lifecycle.abortMultipartDays", number),
+    ("s3.lifecycle.enabled", "s3.lifecycle.enabled", same),
+    ("s3.lifecycle.expireDays", "s3.lifecycle.expireDays", number),
+    ("s3.region", "s3.region", filled),
     ("sandbox.buildkitImage", "forks.sandbox.image", same),
     ("sandbox.runtimeClass", "forks.sandbox.runtimeClass", same),
     ("service.type", "server.service.type", same),
@@ -328,9 +336,10 @@ mod tests {
                     "imagePullSecrets": ["pull", "other"],
                     "registries.http": ["mirror:5000"],
                     "registries.mirrors": {"docker.io": ["mirror:5000"]},
+                    "s3.bucket": "b",
                     "server.replicas": 3,
                 },
-                "left": ["gateway.image.tag", "mirror.enabled", "oidc.providers", "s3.accessKey", "s3.bucket"],
+                "left": ["gateway.image.tag", "mirror.enabled", "oidc.providers", "s3.accessKey"],
             })
         );
         assert_eq!(mapped(json!(null)), json!({"auth.open": true}), "a chart as it is has an open API");

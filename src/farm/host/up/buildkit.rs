@@ -36,10 +36,11 @@ pub(super) async fn common(
     let folders = folders.chain(["/usr/sbin", "/sbin"].map(PathBuf::from));
     let path = std::env::join_paths(folders).unwrap_or_else(|_| args.daemons.path.clone());
     let disk = disk::total(&layout.caches()).map_err(|error| UpError::System("measure the disk", error))?;
-    let environment = environment::of_this_process(&args.daemons.daemon_env);
+    let mut environment = environment::of_this_process(&args.daemons.daemon_env);
+    let bucket = args.bucket.credentials(&mut environment);
     let steps = steps::find(args, &programs, &base, &user)?;
     let (layout, port) = (layout.clone(), args.daemons.daemon_port);
-    let common = Common { layout, programs, base, disk, port, environment, path, user: user.name, steps };
+    let common = Common { layout, programs, base, disk, port, environment, bucket, path, user: user.name, steps };
     steps::check(&common).await?;
     Ok(common)
 }

@@ -1,0 +1,195 @@
+//! The cold cache in an S3 bucket: who reads it, who writes it, and who holds its credentials.
+//!
+//! In: the settings, a project and the time. Out: what a client is told, and export grants. IO: none. Servers never
+//! contact the bucket; BuildKit does.
+
+pub mod expiry;
+pub mod signature;
+
+use bko_core::dns;
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde::Serialize;
+use utoipa::ToSchema;
+
+use crate::api::{BuildProject, S3CachePolicy};
+use crate::config::S3;
+use crate::key::ProjectKey;
+use crate::settings::Settings;
+
+/// Keeps the AWS SDK from waiting for a metadata service that daemons cannot reach.
+pub const NO_METADATA: (&str, &str) = ("AWS_EC2_METADATA_DISABLED", "true");
+
+/// A project's cache in a bucket. It holds no credentials: the daemon has them.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ColdCache {
+    /// Always `s3`.
+    #[serde(rename = "type")]
+    pub kind: String,
+    /// The bucket.
+    pub bucket: String,
+    /// Its region.
+    pub region: String,
+    /// Its server, addressed in path style. Absent for AWS.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub endpoint_url: String,
+    /// The cache's name within the bucket.
+    pub name: String,
+    /// Present if this build only imports.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skip_export: bool,
+}
+
+/// Why a client asks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// A build begins.
+    Build,
+    /// A daemon is woken. No build may follow, so this takes no grant.
+    Prewarm,
+}
+
+/// Whether a build exports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Export {
+    /// It does.
+    Yes,
+    /// It only imports.
+    No,
+    /// It does if it wins the grant in the project's status.
+    IfGranted,
+}
+
+/// Whether this daemon may hold the bucket's credentials. Forks and clones may not.
+pub fn is_entitled(key: &ProjectKey) -> bool {
+    !key.is_fork() && key.clone_of().is_none()
+}
+
+/// The bucket that a daemon uses, if any.
+pub fn bucket<'a>(key: &ProjectKey, policy: S3CachePolicy, settings: &'a Settings) -> Option<&'a S3> {
+    settings.cold_cache.as_ref().filter(|_| is_entitled(key) && policy != S3CachePolicy::Never)
+}
+
+/// The bucket for a call, and whether it exports. A project that cannot be read imports and exports: a spare export
+/// costs less than a cold build.
+pub fn decide<'a>(
+    key: &ProjectKey,
+    project: Option<&BuildProject>,
+    purpose: Purpose,
+    settings: &'a Settings,
+    now: Timestamp,
+) -> Option<(&'a S3, Export)> {
+    let policy = project.map(|project| project.spec.s3_cache_policy).unwrap_or_default();
+    let s3 = bucket(key, policy, settings)?;
+    let export = match project {
+        _ if policy == S3CachePolicy::Always => Export::Yes,
+        _ if purpose == Purpose::Prewarm => Export::No,
+        _ if s3.cache_export_interval.is_zero() => Export::Yes,
+        Some(project) if is_due(project, s3, now) => Export::IfGranted,
+        Some(_) => Export::No,
+        None => Export::Yes,
+    };
+    Some((s3, export))
+}
+
+/// Takes this interval's export, unless another build has it.
+pub fn grant(project: &mut BuildProject, settings: &Settings, now: Timestamp) -> bool {
+    let due = settings.cold_cache.as_ref().is_some_and(|s3| is_due(project, s3, now));
+    if due {
+        project.status.get_or_insert_default().last_cache_export_grant = Some(Time(now));
+    }
+    due
+}
+
+/// The distance counts in both directions, so that a grant from a clock far ahead does not stop exports.
+fn is_due(project: &BuildProject, s3: &S3, now: Timestamp) -> bool {
+    let last = project.status.as_ref().and_then(|status| status.last_cache_export_grant.as_ref());
+    last.is_none_or(|last| now.duration_since(last.0).unsigned_abs() >= s3.cache_export_interval)
+}
+
+impl ColdCache {
+    /// The cache of a project.
+    pub fn new(s3: &S3, key: &ProjectKey, exports: bool) -> Self {
+        Self {
+            kind: "s3".to_owned(),
+            bucket: s3.bucket.clone(),
+            region: s3.region.clone(),
+            endpoint_url: s3.endpoint.clone(),
+            name: key.to_string(),
+            skip_export: !exports,
+        }
+    }
+}
+
+/// Reads the name of a bucket or a region. Clients put it into a comma-separated option.
+///
+/// # Errors
+/// It is empty or has another character.
+pub fn name(text: &str) -> Result<String, String> {
+    let valid = !text.is_empty() && text.bytes().all(is_plain);
+    if valid { Ok(text.to_owned()) } else { Err("want a name of letters, digits, \"-\", \"_\" and \".\"".to_owned()) }
+}
+
+/// Reads the URL of a server; empty means the default.
+///
+/// # Errors
+/// It is no plain HTTP or HTTPS URL. The error does not repeat it.
+pub fn url(text: &str) -> Result<String, String> {
+    let valid = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://")).is_some_and(|rest| {
+        let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
+        let (host, port) = authority.rsplit_once(':').unwrap_or((authority, "443"));
+        let named = dns::is_name(host) && port.parse::<u16>().is_ok();
+        (named || authority.parse::<std::net::SocketAddr>().is_ok()) && path.bytes().all(|b| b == b'/' || is_plain(b))
+    });
+    if valid || text.is_empty() {
+        return Ok(text.to_owned());
+    }
+    Err("want a URL such as https://host.example.com, in lower case, without user, password and query".to_owned())
+}
+
+fn is_plain(byte: u8) -> bool {
+    byte.is_ascii_alphanumeric() || b"-_.".contains(&byte)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::config::FarmConfig;
+
+    const KEY: &str = "p41bd34a2227aca39";
+
+    fn settings() -> Settings {
+        Settings::from(&"s3: {bucket: b, cacheExportInterval: 100s}".parse::<FarmConfig>().unwrap())
+    }
+
+    #[test]
+    fn one_export_is_granted_per_interval() {
+        let spec = serde_json::from_value(json!({"key": KEY, "repo": "a/b/c", "arch": "amd64"})).unwrap();
+        let mut project = BuildProject::new(KEY, spec);
+        for (second, want) in [(1000, true), (1000, false), (990, false), (1099, false), (1100, true), (5, true)] {
+            assert_eq!(grant(&mut project, &settings(), Timestamp::from_second(second).unwrap()), want, "{second}");
+        }
+    }
+
+    #[test]
+    fn an_unread_project_fails_open_but_never_for_forks_or_clones() {
+        let (key, settings): (ProjectKey, _) = (KEY.parse().unwrap(), settings());
+        let export = |key| decide(&key, None, Purpose::Build, &settings, Timestamp::UNIX_EPOCH).map(|found| found.1);
+        let keys = [key.fork(), key.fork_of(7.try_into().unwrap()), key.clone_number(1), key];
+        assert_eq!(keys.map(export), [None, None, None, Some(Export::Yes)]);
+    }
+
+    #[test]
+    fn names_and_urls_cannot_carry_options_or_passwords() {
+        for good in ["", "https://s3.example.com/", "http://10.0.0.1:9000", "http://[::1]:9000", "https://a.test/s3"] {
+            assert!(url(good).is_ok(), "{good}");
+        }
+        for bad in ["s3.example.com", "https://u:p@a.test", "https://a.test/,name=x", "https://a.test?x", "http://"] {
+            assert!(url(bad).is_err(), "{bad}");
+        }
+        assert!(name("cold-cache").is_ok() && name("a,name=x").is_err() && name("").is_err());
+    }
+}

@@ -1,0 +1,58 @@
+//! The cold cache of one host: its flags, and the credentials that daemons get for it. IO: reads the environment.
+
+use std::ffi::OsString;
+
+use bko_farm_core::cold_cache::{self, NO_METADATA};
+use bko_farm_core::config::{FarmConfig, S3, description};
+use clap::Args;
+
+use super::environment;
+
+/// The variables that lead to the bucket. The first two are required.
+const VARIABLES: [&str; 4] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN", "AWS_CA_BUNDLE"];
+
+/// Flags of the cold cache.
+#[derive(Clone, Debug, Args)]
+#[command(next_help_heading = "Cold cache")]
+pub struct BucketArgs {
+    /// S3 bucket of the cold cache; its credentials come from AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+    #[arg(long, value_name = "NAME", value_parser = cold_cache::name)]
+    s3_bucket: Option<String>,
+    #[arg(long, value_name = "NAME", requires = "s3_bucket", value_parser = cold_cache::name,
+          default_value_t = FarmConfig::defaults().s3.region.clone(), help = description("s3.region"))]
+    s3_region: String,
+    #[arg(long, value_name = "URL", requires = "s3_bucket", value_parser = cold_cache::url,
+          help = description("s3.endpoint"))]
+    s3_endpoint: Option<String>,
+    #[arg(long, value_name = "DURATION", requires = "s3_bucket", help = description("s3.cacheExportInterval"),
+          default_value_t = FarmConfig::defaults().s3.cache_export_interval.into())]
+    s3_cache_export_interval: humantime::Duration,
+}
+
+impl BucketArgs {
+    /// The bucket, if one is named.
+    pub fn config(&self) -> Option<S3> {
+        Some(S3 {
+            bucket: self.s3_bucket.clone()?,
+            region: self.s3_region.clone(),
+            endpoint: self.s3_endpoint.clone().unwrap_or_default(),
+            creds_secret: String::new(),
+            cache_export_interval: *self.s3_cache_export_interval,
+        })
+    }
+
+    /// The variables for daemons that use the bucket. They are removed from `shared`, which forks get too.
+    pub fn credentials(&self, shared: &mut Vec<(String, OsString)>) -> Vec<(String, OsString)> {
+        if self.s3_bucket.is_none() {
+            return Vec::new();
+        }
+        shared.retain(|(name, _)| !VARIABLES.contains(&name.as_str()));
+        let mut own = environment::of_this_process(&VARIABLES.map(str::to_owned));
+        own.retain(|(name, value)| VARIABLES.contains(&name.as_str()) && !value.is_empty());
+        if let Some(missing) = VARIABLES[..2].iter().find(|wanted| !own.iter().any(|(name, _)| name == *wanted)) {
+            tracing::warn!("--s3-bucket has no credentials: set {missing} in the environment of `up`");
+        }
+        own.push((NO_METADATA.0.to_owned(), NO_METADATA.1.into()));
+        own
+    }
+}

@@ -1,0 +1,132 @@
+//! A real S3 server, versitygw, behind a relay that injects faults.
+//!
+//! versitygw checks the signature of a lifecycle request and then answers 501. The relay can store the rules in its
+//! place.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use http_body_util::{BodyExt as _, Full};
+use hyper::body::{Bytes, Incoming};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response, StatusCode};
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinHandle;
+
+use crate::host::ROOM;
+use crate::process::Process;
+use crate::tools::Tools;
+
+/// The one bucket.
+pub const BUCKET: &str = "cold-cache";
+
+/// The variables that open it.
+pub const CREDENTIALS: [(&str, &str); 2] = [("AWS_ACCESS_KEY_ID", "farm"), ("AWS_SECRET_ACCESS_KEY", "bucket-hush")];
+
+/// What the relay does.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Mode {
+    /// It passes everything on.
+    #[default]
+    Plain,
+    /// It also stores lifecycle rules.
+    Lifecycle,
+    /// It holds each request for a second.
+    Slow,
+    /// It spoils each signature, so that the server answers 403.
+    Forbidden,
+}
+
+#[derive(Default)]
+struct State {
+    mode: Mode,
+    rules: Vec<String>,
+}
+
+/// A running server.
+pub struct S3 {
+    pub address: SocketAddr,
+    /// The folder that holds the bucket's objects.
+    pub objects: PathBuf,
+    state: Arc<Mutex<State>>,
+    server: Process,
+    relay: JoinHandle<()>,
+}
+
+impl S3 {
+    /// Starts one on an address of the sandbox.
+    pub async fn start(tools: &Tools, ip: &str) -> anyhow::Result<Self> {
+        static NEXT: AtomicU16 = AtomicU16::new(19_000);
+        let port = NEXT.fetch_add(2, Ordering::Relaxed);
+        let (root, behind) = (PathBuf::from(format!("{ROOM}/s3-{port}")), SocketAddr::from(([127, 0, 0, 1], port + 1)));
+        std::fs::create_dir_all(root.join(BUCKET))?;
+        let mut command = tools.command("versitygw");
+        command.args(["--access", CREDENTIALS[0].1, "--secret", CREDENTIALS[1].1, "--port", &behind.to_string()]);
+        command.arg("posix").arg(&root);
+        let server = Process::spawn("versitygw", command)?;
+        server.wait_until(Duration::from_secs(60), async move || TcpStream::connect(behind).await.is_ok()).await?;
+        let (listener, state) = (TcpListener::bind((ip, port)).await?, Arc::<Mutex<State>>::default());
+        let (address, shared) = (listener.local_addr()?, state.clone());
+        let relay = tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                let state = shared.clone();
+                let service = service_fn(move |request| relay(request, behind, state.clone()));
+                tokio::spawn(http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service));
+            }
+        });
+        Ok(Self { address, objects: root.join(BUCKET), state, server, relay })
+    }
+
+    /// Changes how the next requests are treated.
+    pub fn set(&self, mode: Mode) {
+        self.state.lock().unwrap().mode = mode;
+    }
+
+    /// Every lifecycle configuration that was written.
+    pub fn rules(&self) -> Vec<String> {
+        self.state.lock().unwrap().rules.clone()
+    }
+}
+
+impl Drop for S3 {
+    fn drop(&mut self) {
+        self.relay.abort();
+        let _ = self.server.kill();
+    }
+}
+
+async fn relay(
+    request: Request<Incoming>,
+    behind: SocketAddr,
+    state: Arc<Mutex<State>>,
+) -> anyhow::Result<Response<Full<Bytes>>> {
+    let mode = state.lock().unwrap().mode;
+    let (mut head, body) = request.into_parts();
+    let (sent, method) = (body.collect().await?.to_bytes(), head.method.clone());
+    let spoiled = if mode == Mode::Forbidden { "x" } else { "" };
+    head.uri = format!("http://{behind}{}{spoiled}", head.uri).parse()?;
+    if mode == Mode::Slow {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+    let client = Client::builder(TokioExecutor::new()).build_http();
+    let (head, body) = client.request(Request::from_parts(head, Full::new(sent.clone()))).await?.into_parts();
+    if mode != Mode::Lifecycle || head.status != StatusCode::NOT_IMPLEMENTED {
+        return Ok(Response::from_parts(head, Full::new(body.collect().await?.to_bytes())));
+    }
+    let mut state = state.lock().unwrap();
+    if method == Method::PUT {
+        state.rules.push(String::from_utf8(sent.to_vec())?);
+    }
+    Ok(match state.rules.last() {
+        Some(rules) => Response::new(rules.clone().into()),
+        None => {
+            Response::builder().status(404).body("<Error><Code>NoSuchLifecycleConfiguration</Code></Error>".into())?
+        }
+    })
+}

@@ -1,0 +1,103 @@
+//! The cold cache, with real daemons and a real S3 server.
+
+use std::path::Path;
+use std::process::Command;
+use std::sync::Arc;
+
+use anyhow::ensure;
+use bko_testkit::host::{self, Farm, PROGRAMS, Who};
+use bko_testkit::process;
+use bko_testkit::s3::{BUCKET, CREDENTIALS, Mode, S3};
+
+use crate::Machine;
+
+const REPO: &str = "github.com/acme/shop";
+const EXPORT: &str = "exporting cache to Amazon S3";
+
+fn bucket_flags(s3: &S3) -> [String; 2] {
+    [format!("--s3-bucket={BUCKET}"), format!("--s3-endpoint=http://{}", s3.address)]
+}
+
+async fn up(machine: &Machine, s3: &S3, more: &[&str]) -> anyhow::Result<Farm> {
+    let ([bucket, endpoint], port) = (bucket_flags(s3), format!("--host-port={}", s3.address.port()));
+    let mut farm = Farm::new(&machine.tools, Who::Root, &[&[bucket.as_str(), &endpoint, &port], more].concat())?;
+    farm.set_env(&CREDENTIALS.map(|(name, value)| (name, Path::new(value))));
+    farm.start().await?;
+    Ok(farm)
+}
+
+/// Builds a step that writes a random word. Returns the word and what was printed.
+async fn build(farm: &Farm, name: &str, flag: &str) -> anyhow::Result<(String, String)> {
+    let context = host::context(&format!("s3-{name}"), 0.0)?;
+    let step = format!(r#"RUN ["/busybox", "sh", "-c", "/busybox cat /proc/sys/kernel/random/uuid >/word # {name}"]"#);
+    std::fs::write(context.join("Dockerfile"), format!("FROM scratch\nCOPY busybox /busybox\n{step}\n"))?;
+    let out = tempfile::tempdir()?;
+    let mut command = farm.prepared("build", &["--repo", REPO, "--progress=plain", flag]);
+    command.env("BUILDX_CONFIG", farm.state.with_extension("buildx"));
+    command.arg(format!("--output=type=local,dest={}", out.path().display())).arg(context);
+    let printed = process::combined_output(command).await?;
+    Ok((std::fs::read_to_string(out.path().join("word"))?, printed))
+}
+
+pub(crate) async fn a_cold_daemon_builds_from_what_another_exported(machine: Arc<Machine>) -> anyhow::Result<()> {
+    let s3 = S3::start(&machine.tools, "127.0.0.1").await?;
+    let mut first = up(&machine, &s3, &[]).await?;
+    let (word, printed) = build(&first, "shared", "--builder=buildctl").await?;
+    ensure!(printed.contains(EXPORT) && s3.objects.join("manifests").exists(), "{printed}");
+    let (_, printed) = build(&first, "shared", "--builder=buildctl").await?;
+    ensure!(printed.contains("importing cache manifest") && !printed.contains(EXPORT), "{printed}");
+    first.stop().await?;
+
+    let mut second = up(&machine, &s3, &["--allow-unisolated-forks", "--daemon-env=AWS_SECRET_ACCESS_KEY"]).await?;
+    let (own, printed) = build(&second, "shared", "--untrusted").await?;
+    ensure!(own != word && !printed.contains("importing cache manifest"), "a fork read the bucket:\n{printed}");
+    let (again, printed) = build(&second, "shared", "--builder=buildx").await?;
+    ensure!(again == word, "the step ran again:\n{printed}");
+    let daemons = second.daemons();
+    ensure!(daemons.len() == 2, "{daemons:?}");
+    for (pid, key) in daemons {
+        let holds = std::fs::read_to_string(format!("/proc/{pid}/environ"))?.contains(CREDENTIALS[1].1);
+        ensure!(holds != key.starts_with("fork"), "{key} holds the credentials: {holds}");
+    }
+    ensure!(!(second.said() + &printed).contains(CREDENTIALS[1].1));
+    second.stop().await
+}
+
+pub(crate) async fn builds_succeed_when_the_bucket_is_slow_forbidden_or_away(
+    machine: Arc<Machine>,
+) -> anyhow::Result<()> {
+    let s3 = S3::start(&machine.tools, "127.0.0.1").await?;
+    let mut farm = up(&machine, &s3, &["--s3-cache-export-interval=0"]).await?;
+    s3.set(Mode::Slow);
+    let (_, printed) = build(&farm, "slow", "--builder=buildctl").await?;
+    ensure!(s3.objects.join("manifests").exists(), "{printed}");
+    s3.set(Mode::Forbidden);
+    let (_, printed) = build(&farm, "forbidden", "--builder=buildx").await?;
+    ensure!(printed.contains(EXPORT) && printed.contains("StatusCode: 403"), "{printed}");
+    drop(s3);
+    let (_, printed) = build(&farm, "away", "--builder=buildctl").await?;
+    ensure!(printed.contains(EXPORT) && printed.contains("request send failed"), "{printed}");
+    farm.stop().await
+}
+
+pub(crate) async fn lifecycle_rules_are_signed_and_written_once(machine: Arc<Machine>) -> anyhow::Result<()> {
+    let s3 = S3::start(&machine.tools, "127.0.0.1").await?;
+    let right = CREDENTIALS[1].1;
+    for (mode, secret, code, want) in [
+        (Mode::Plain, right, 1, "this server has no lifecycle rules"),
+        (Mode::Lifecycle, "", 2, "AWS_SECRET_ACCESS_KEY is not set"),
+        (Mode::Lifecycle, "wrong-hush", 1, "403 SignatureDoesNotMatch"),
+        (Mode::Lifecycle, right, 0, "configured: caches expire after 60 days"),
+        (Mode::Lifecycle, right, 0, "unchanged"),
+    ] {
+        s3.set(mode);
+        let mut command = Command::new(Path::new(PROGRAMS).join("bko-install"));
+        command.arg("s3-lifecycle").args(bucket_flags(&s3)).env_clear().envs(CREDENTIALS).env(CREDENTIALS[1].0, secret);
+        let output = tokio::process::Command::from(command).output().await?;
+        let said = String::from_utf8([output.stdout, output.stderr].concat())?;
+        ensure!(output.status.code() == Some(code) && said.contains(want) && !said.contains("hush"), "{want}: {said}");
+    }
+    let rules = s3.rules();
+    ensure!(rules.len() == 1 && rules[0].contains("<DaysAfterInitiation>7<"), "{rules:?}");
+    Ok(())
+}

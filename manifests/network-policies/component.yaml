@@ -16,7 +16,7 @@ values:
   networkPolicy.forkEgressStrict:
     type: bool
     default: true
-    description: Whether daemons of untrusted builds reach nothing but DNS and extraEgress
+    description: Whether daemons of untrusted builds reach nothing but DNS, the bundled mirror and extraEgress
   networkPolicy.clientNamespaces:
     type: list
     items: string

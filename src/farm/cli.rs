@@ -8,6 +8,7 @@ pub mod companion;
 pub mod credentials;
 pub mod host;
 pub mod key;
+pub mod pause;
 pub mod ps;
 pub mod s3_lifecycle;
 pub mod server;
@@ -69,6 +70,9 @@ pub enum Command {
     Ps(Box<ps::PsArgs>),
     /// Print the project key of a repository; needs no cluster
     Key(key::KeyArgs),
+    /// Do nothing until a signal comes
+    #[command(hide = true)]
+    Pause,
     /// Around daemons and their steps on this host
     #[command(subcommand, hide = true)]
     Step(step::StepCommand),
@@ -93,6 +97,7 @@ impl Run for Command {
             Self::Companion(command) => companion::run(*command, global),
             Self::Ps(args) => ps::run(*args, global),
             Self::Key(args) => key::run(args, global),
+            Self::Pause => pause::run(),
             Self::Step(command) => step::run(command),
         })
     }

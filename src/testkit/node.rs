@@ -62,6 +62,7 @@ impl Tier for Node {
         "ctr",
         "runc",
         "docker-registry",
+        "versitygw",
         "nft",
         "iptables",
         "conntrack",

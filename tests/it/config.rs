@@ -106,6 +106,7 @@ fn every_field_changes_a_role_and_its_flag_does_the_same() {
     let text = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
     let mut unseen = Vec::new();
     for name in fields() {
+        base["mirror"]["enabled"] = json!(name != "mirror.enabled");
         let other = super::effects::other(&name, declaration(&name).unwrap());
         let value = if name == "api.rateLimit" { json!(0) } else { other };
         let given = if name == "certs.layout" { "true".to_owned() } else { text(value.get(0).unwrap_or(&value)) };

@@ -59,6 +59,8 @@ fn context(name: &str) -> Vec<(&'static str, Value)> {
             vec![("storage.class.create", json!(true)), ("storage.class.provisioner", json!("csi.example.com"))]
         }
         "network.serviceCidrs" | "proxy.noProxy" => vec![("proxy.https", json!("http://proxy.example.com:3128"))],
+        "warmPool.requests.cpu" | "warmPool.requests.memory" => vec![("warmPool.replicas", json!(1))],
+        _ if name.starts_with("mirror.") && name != "mirror.enabled" => vec![("mirror.enabled", json!(true))],
         _ if name.starts_with("s3.") => vec![("s3.bucket", json!("cold")), ("s3.credsSecret", json!("s3"))],
         "forks.sandbox.image" => vec![("forks.sandbox.runtimeClass", json!("kata-clh"))],
         _ => Vec::new(),

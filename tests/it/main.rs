@@ -29,6 +29,7 @@ mod key_command;
 mod keys;
 mod kube_errors;
 mod metrics;
+mod mirror;
 mod named;
 mod ownership;
 mod plans;

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]
 
 mod builds;
+mod cold_start;
 mod credentials;
 mod farm;
 mod gate;
@@ -43,6 +44,9 @@ fn tests() -> Vec<Test<Node>> {
         test!(gate::the_gateway_serves_the_api_and_is_not_missed).serial().limit(Duration::from_secs(240)),
         test!(identity::each_daemon_has_clients_of_its_own).serial().limit(Duration::from_secs(600)),
         test!(lifetime::from_an_export_to_a_removal).serial().limit(Duration::from_secs(420)),
+        test!(cold_start::a_daemon_takes_a_placeholders_room_and_pulls_from_the_mirror)
+            .serial()
+            .limit(Duration::from_secs(600)),
         test!(farm::the_main_job).limit(Duration::from_secs(420)),
     ]
 }

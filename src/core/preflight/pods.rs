@@ -67,7 +67,13 @@ pub fn trials(rendered: &Rendered) -> Vec<DryRunPod> {
         let template = ["/spec/template", "/spec/jobTemplate/spec/template"].iter().find_map(|at| body.pointer(at))?;
         template.get("spec")?;
         let namespace = id.namespace.clone()?;
-        Some(DryRunPod { what: id.to_string(), namespace, pod: pod(&id.name, template), class: WORKLOAD })
+        let mut pod = pod(&id.name, template);
+        // A priority class that comes with the installation may not exist yet.
+        let class = &template["spec"]["priorityClassName"];
+        if rendered.objects.iter().any(|object| object.id.kind == "PriorityClass" && *class == object.id.name) {
+            pod["spec"].as_object_mut()?.remove("priorityClassName");
+        }
+        Some(DryRunPod { what: id.to_string(), namespace, pod, class: WORKLOAD })
     };
     rendered.objects.iter().filter_map(|object| trial(&object.id, &object.body)).collect()
 }

@@ -10,17 +10,19 @@ use include_dir::include_dir;
 use crate::formats::FORMATS;
 
 /// The farm's folders.
-pub static FOLDERS: [Folder; 10] = [
+pub static FOLDERS: [Folder; 12] = [
     ("certs", include_dir!("$CARGO_MANIFEST_DIR/../../../certs")),
     ("manifests/auth", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/auth")),
     ("manifests/certificates", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/certificates")),
     ("manifests/cold-cache", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/cold-cache")),
     ("manifests/crd", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/crd")),
     ("manifests/gateway", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/gateway")),
+    ("manifests/mirror", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/mirror")),
     ("manifests/network-policies", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/network-policies")),
     ("manifests/rbac", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/rbac")),
     ("manifests/server", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/server")),
     ("manifests/storage", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/storage")),
+    ("manifests/warm-pool", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/warm-pool")),
 ];
 
 /// The bundle of an executable that has no other family.

@@ -52,6 +52,7 @@ groups! {
         certs: Certs,
         proxy: Proxy,
         s3: S3,
+        mirror: Mirror,
         projects: Projects,
         forks: Forks,
         adaptive_idle: AdaptiveIdle,
@@ -73,6 +74,7 @@ groups! {
     Cache { kind: CacheKind, size_gi: i32, storage_class: String }
     Certs { daemon_secret_name: String, layout: CertsLayout }
     Proxy { http: String, https: String, no_proxy: Vec<String> }
+    Mirror { enabled: bool, registry: String }
     S3 {
         bucket: String,
         region: String,

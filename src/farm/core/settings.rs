@@ -36,6 +36,8 @@ pub struct Settings {
     pub proxy: Vec<(String, String)>,
     /// The bucket of the cold cache, if there is one.
     pub cold_cache: Option<S3>,
+    /// The registry that the bundled mirror serves, if there is one.
+    pub mirrored: Option<String>,
     /// Authorities in PEM that daemons believe of registries beside the public ones; none when empty.
     pub registry_ca: String,
     /// Secret with `ca.pem`, `cert.pem`, `key.pem` of the daemons.
@@ -106,6 +108,7 @@ impl From<&FarmConfig> for Settings {
             companion_architectures: config.images.architectures.clone(),
             proxy: variables(&config.proxy),
             cold_cache: (!config.s3.bucket.is_empty()).then(|| config.s3.clone()),
+            mirrored: some(&config.mirror.registry).filter(|_| config.mirror.enabled),
             registry_ca: String::new(),
             certs_secret: certs.daemon_secret_name.clone(),
             cert_manager_certs: certs.layout == CertsLayout::Tls,

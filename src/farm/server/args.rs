@@ -75,6 +75,11 @@ pub struct FarmArgs {
     #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration,
           help = help("s3.cacheExportInterval"))]
     s3_cache_export_interval: Option<Duration>,
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+          action = clap::ArgAction::Set, help = help("mirror.enabled"))]
+    mirror: Option<bool>,
+    #[arg(long, value_name = "REGISTRY", help = help("mirror.registry"))]
+    mirror_registry: Option<String>,
     #[arg(long, value_name = "NAME", help = help("certs.daemonSecretName"))]
     daemon_certs_secret: Option<String>,
     /// Whether that Secret is cert-manager's, with ca.crt, tls.crt and tls.key [value: certs.layout]
@@ -239,6 +244,8 @@ impl FarmArgs {
         set(&mut config.s3.endpoint, &self.s3_endpoint);
         set(&mut config.s3.creds_secret, &self.s3_creds_secret);
         set(&mut config.s3.cache_export_interval, &self.s3_cache_export_interval);
+        set(&mut config.mirror.enabled, &self.mirror);
+        set(&mut config.mirror.registry, &self.mirror_registry);
         set(&mut config.certs.daemon_secret_name, &self.daemon_certs_secret);
         set(&mut config.identity.data_path, &self.data_path);
         set(&mut config.identity.certificate_lifetime, &self.client_certificate_lifetime);

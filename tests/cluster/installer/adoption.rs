@@ -64,6 +64,7 @@ async fn service(farm: &Farm, name: &str) -> anyhow::Result<Value> {
 /// Owns the cluster. Everything that the chart can be told, in a release of another name.
 pub(crate) async fn a_release_with_everything_set_goes_on_as_it_was(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = Farm::new(Arc::clone(&cluster), "everything");
+    let _mirror = FakeKubelet::start(farm.client(), &farm.names.builds, Duration::ZERO);
     farm.bring_cert_manager().await?;
     let rules = json!([{"repo": "github.com/acme/*", "name": "api-*", "arch": "amd64", "tier": "hot"}]);
     let config = json!({
@@ -98,6 +99,7 @@ pub(crate) async fn a_release_with_everything_set_goes_on_as_it_was(cluster: Arc
     let args = arguments(&server(&farm).await?);
     let values = server_config(&farm).await?;
     assert_eq!(values["certs"]["layout"], "tls");
+    assert_eq!(values["mirror"]["enabled"], true);
     assert_eq!(values["daemon"]["image"], "moby/buildkit:v0.31.1-rootless");
     assert_eq!(values["auth"]["open"], false);
     assert!(!args.iter().any(|arg| arg.starts_with("--auth-open") || arg.starts_with("--renew")), "{args:?}");

@@ -4,6 +4,7 @@
 use toml::{Table, Value};
 
 use super::room::Room;
+use crate::settings::Settings;
 
 /// Settings of the worker that older daemons know for the same thing.
 const REPLACED: [&str; 4] = ["gckeepstorage", "reservedSpace", "maxUsedSpace", "minFreeSpace"];
@@ -50,6 +51,34 @@ impl Base {
             Some("keep") => Ok(Self { table, keep_gc: true }),
             Some(other) => Err(BaseError::Gc(other.to_owned())),
         }
+    }
+
+    /// This configuration with the bundled mirror, if there is one, ahead of the user's own mirrors.
+    #[must_use]
+    pub fn with_mirror(&self, settings: &Settings) -> Self {
+        let mut base = self.clone();
+        let Some(registry) = &settings.mirrored else { return base };
+        let host = format!("buildkit-operator-mirror.{}.svc:5000", settings.namespace);
+        if let Some(own) = base.registry(&host) {
+            own.insert("http".to_owned(), Value::Boolean(true));
+        }
+        let mirrors = base.registry(registry).map(|table| table.entry("mirrors").or_insert(Value::Array(Vec::new())));
+        if let Some(mirrors) = mirrors.and_then(Value::as_array_mut) {
+            mirrors.retain(|mirror| mirror.as_str() != Some(host.as_str()));
+            mirrors.insert(0, Value::String(host));
+        }
+        base
+    }
+
+    fn registry(&mut self, name: &str) -> Option<&mut Table> {
+        let empty = || Value::Table(Table::new());
+        self.table
+            .entry("registry")
+            .or_insert_with(empty)
+            .as_table_mut()?
+            .entry(name)
+            .or_insert_with(empty)
+            .as_table_mut()
     }
 
     /// Whether it lets steps ask for the network that the daemon has.

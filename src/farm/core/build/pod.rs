@@ -56,7 +56,7 @@ pub fn template(project: &Valid<'_>, settings: &Settings, base: &Base, room: Roo
     if project.key.is_fork() {
         labels.insert(UNTRUSTED.to_owned(), "true".to_owned());
     }
-    let toml = config::buildkitd_toml(base, room);
+    let toml = config::buildkitd_toml(&base.with_mirror(settings), room);
     let companion = settings.companion.as_deref();
     let told =
         companion::CompanionSettings { drain_seconds: drain_seconds(settings), snapshotters: &base.snapshotters() };

@@ -37,7 +37,7 @@ fn daemon_image(chart: &Chart) -> Option<Value> {
 type Rule = (&'static str, &'static str, fn(&Value) -> Option<Value>);
 
 /// Equivalent values. A name also covers the values nested below it.
-const RULES: [Rule; 59] = [
+const RULES: [Rule; 68] = [
     ("adaptiveIdle.maxSeconds", "adaptiveIdle.maxSeconds", same),
     ("api.rateBurst", "api.rateBurst", same),
     ("api.rateLimit", "api.rateLimit", same),
@@ -67,6 +67,15 @@ const RULES: [Rule; 59] = [
     ("imagePullSecrets", "imagePullSecrets", names),
     ("maxBuildSeconds", "maxBuildSeconds", same),
     ("maxColdStarts", "maxColdStarts", same),
+    ("mirror.enabled", "mirror.enabled", same),
+    ("mirror.image", "mirror.image", filled),
+    ("mirror.resources.limits.cpu", "mirror.resources.limits.cpu", text),
+    ("mirror.resources.limits.memory", "mirror.resources.limits.memory", text),
+    ("mirror.resources.requests.cpu", "mirror.resources.requests.cpu", text),
+    ("mirror.resources.requests.memory", "mirror.resources.requests.memory", text),
+    ("mirror.storage", "mirror.storage", text),
+    ("mirror.storageClass", "mirror.storageClass", filled),
+    ("mirror.upstream", "mirror.upstream", filled),
     ("namespaces.builds", "namespaces.builds", filled),
     ("namespaces.operator", "namespaces.operator", filled),
     ("networkPolicy.enabled", "networkPolicy.enabled", same),
@@ -334,12 +343,13 @@ mod tests {
                     "gateway.externalPort": 443,
                     "gateway.resources.limits.cpu": "1",
                     "imagePullSecrets": ["pull", "other"],
+                    "mirror.enabled": true,
                     "registries.http": ["mirror:5000"],
                     "registries.mirrors": {"docker.io": ["mirror:5000"]},
                     "s3.bucket": "b",
                     "server.replicas": 3,
                 },
-                "left": ["gateway.image.tag", "mirror.enabled", "oidc.providers", "s3.accessKey"],
+                "left": ["gateway.image.tag", "oidc.providers", "s3.accessKey"],
             })
         );
         assert_eq!(mapped(json!(null)), json!({"auth.open": true}), "a chart as it is has an open API");

@@ -1,0 +1,24 @@
+description: Placeholder pods that hold room on nodes until a daemon needs it
+family: farm
+runlevel: rc4
+needs: [namespaces]
+enabled: warmPool.replicas
+images: [image]
+policy:
+  # A placeholder that waits for a node is doing its job.
+  readiness:
+    - {group: apps, kind: Deployment, optional: true}
+values:
+  warmPool.replicas:
+    type: int
+    min: 0
+    default: 0
+    description: Number of placeholder pods; 0 means no warm pool
+  warmPool.requests.cpu:
+    type: quantity
+    default: "1"
+    description: CPU that each placeholder holds
+  warmPool.requests.memory:
+    type: quantity
+    default: 2Gi
+    description: Memory that each placeholder holds

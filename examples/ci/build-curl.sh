@@ -60,6 +60,7 @@ said() {
 }
 untrusted=$(said UNTRUSTED)
 warm=$(said WAIT_WARM)
+[ "$(said TUNNEL)" = false ] || fail "BUILDKIT_OPERATOR_TUNNEL is for \`bko-install build\`"
 
 arch=$(given ARCH)
 arch=${arch#linux/}

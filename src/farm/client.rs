@@ -22,6 +22,7 @@ mod retry;
 mod session;
 mod tls;
 mod token;
+mod tunnel;
 
 pub use api::{Api, ApiError, BaseUrl, Cache, ParseBaseUrl, RouteRequest, Routed};
 pub use certificates::{Certificates, CertificatesError, Given, Paths, Private, authority, pem};
@@ -34,3 +35,4 @@ pub use progress::ProgressPrinter;
 pub use session::{Build, run};
 pub use tls::{TlsError, api_trust, check, check_pair};
 pub use token::{Mint, Shown, Token, TokenError, TokenSource};
+pub use tunnel::{Tunnel, TunnelError};

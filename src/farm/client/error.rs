@@ -9,6 +9,7 @@ use super::certificates::CertificatesError;
 use super::dial::DialError;
 use super::execute::ExecuteError;
 use super::tls::TlsError;
+use super::tunnel::TunnelError;
 
 /// Why there was no build.
 #[derive(Debug, thiserror::Error)]
@@ -42,6 +43,9 @@ pub enum BuildError {
         /// The cause.
         source: DialError,
     },
+    /// The proxy does not lead to the daemon.
+    #[error("cannot open a tunnel to the daemon")]
+    Tunnel(#[source] TunnelError),
     /// The builder cannot do that.
     #[error(transparent)]
     Unsupported(#[from] Unsupported),

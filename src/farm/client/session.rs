@@ -20,6 +20,7 @@ use super::gateway::GatewayOverride;
 use super::output::{self, Progress};
 use super::progress::ProgressPrinter;
 use super::retry::{Next, RetryState, reason};
+use super::tunnel::Tunnel;
 use super::{leftovers, results, tls};
 use crate::environment::Surroundings;
 
@@ -50,6 +51,8 @@ pub struct Build {
     pub builder: Builder,
     /// Overrides for the daemon address in a routing answer.
     pub gateway: GatewayOverride,
+    /// The proxy that daemons are reached through.
+    pub tunnel: Option<Tunnel>,
     /// How long a daemon may take to wake.
     pub route_wait: Duration,
     /// The timeout of one call of the routing API; `route_wait` by default.
@@ -197,7 +200,10 @@ impl Build {
             let own = self.certificate_of(&routed, &format!("route-{repeated}-{index}"))?;
             let tls = tls::daemon_trust(own.as_ref().unwrap_or(&self.certificates)).map_err(BuildError::Tls)?;
             let endpoint = Endpoint::parse(&routed.endpoint).ok_or(BuildError::Endpoint(routed.endpoint))?;
-            let endpoint = self.gateway.place(endpoint);
+            let mut endpoint = self.gateway.place(endpoint);
+            if let Some(tunnel) = &self.tunnel {
+                endpoint = tunnel.open(endpoint).await.map_err(BuildError::Tunnel)?;
+            }
             let what = format!("connecting to {}", endpoint.host);
             narrator
                 .wait(&what, dial::probe(&endpoint, &tls))

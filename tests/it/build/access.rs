@@ -159,7 +159,9 @@ async fn proxy() -> (SocketAddr, Heads) {
                 let target = text.split(' ').nth(1).unwrap();
                 let connects = text.starts_with("CONNECT ");
                 let authority = target.trim_start_matches("http://").split('/').next().unwrap().to_owned();
-                let mut server = TcpStream::connect(authority.replace("localhost", "127.0.0.1")).await.unwrap();
+                // It knows every name, as one of this machine.
+                let port = authority.rsplit(':').next().unwrap();
+                let mut server = TcpStream::connect(format!("127.0.0.1:{port}")).await.unwrap();
                 if connects {
                     client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.unwrap();
                 } else {
@@ -193,5 +195,31 @@ async fn proxies_of_the_environment_are_used() {
     command.env("http_proxy", format!("http://{address}")).env("no_proxy", "127.0.0.1");
     ends_with(0, command).await;
     assert!(heads.lock().unwrap().is_empty());
+    farm.is_clean();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tunnel_reaches_a_daemon_that_only_the_proxy_can_find() {
+    let farm = Farm::start().await;
+    let build = |builder: &str, variable: &str, proxy: &str| {
+        let mut command = farm.build(&["--builder", builder]);
+        command.env_remove("BUILDKIT_OPERATOR_GATEWAY_IP").env("BUILDKIT_OPERATOR_TUNNEL", "1").env(variable, proxy);
+        command
+    };
+    for (builder, variable) in [("buildx", "BUILDKIT_OPERATOR_HTTP_PROXY"), ("buildctl", "https_proxy")] {
+        let (address, heads) = proxy().await;
+        let mut command = build(builder, variable, &address.to_string());
+        command.env("http_proxy", format!("http://{address}"));
+        ends_with(0, command).await;
+        let heads = heads.lock().unwrap().clone();
+        let tunnels = heads.iter().filter(|head| head.starts_with("CONNECT buildkitd-")).count();
+        assert!(heads[0].contains("/prewarm") && tunnels >= 2, "{heads:?}");
+    }
+    for (proxy, code, want) in
+        [("http://u:hush@127.0.0.1:1", 1, "cannot open a tunnel"), ("ftp://u:hush@h", 2, "want HOST")]
+    {
+        let said = ends_with(code, build("buildctl", "BUILDKIT_OPERATOR_HTTP_PROXY", proxy)).await;
+        assert!(said.contains(want) && !said.contains("hush"), "{said}");
+    }
     farm.is_clean();
 }

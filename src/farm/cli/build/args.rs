@@ -168,6 +168,12 @@ pub(crate) struct RouteArgs {
     /// Request the build only once the daemon is ready; use this behind a proxy that cuts slow answers
     #[arg(long, env = "BUILDKIT_OPERATOR_WAIT_WARM", value_parser = yes_or_no)]
     pub(super) wait_warm: bool,
+    /// Reach the daemon through an HTTP proxy; implies --wait-warm, and 40 s for --api-timeout
+    #[arg(long, env = "BUILDKIT_OPERATOR_TUNNEL", value_parser = yes_or_no)]
+    pub(super) tunnel: bool,
+    /// Proxy of --tunnel [default: that of https_proxy and no_proxy]
+    #[arg(long, env = "BUILDKIT_OPERATOR_HTTP_PROXY", value_name = "HOST:PORT", hide_env_values = true)]
+    pub(super) tunnel_proxy: Option<String>,
     /// How long one call of the routing API may take before it is retried [default: as long as
     /// --route-wait; 10 s to release a build]
     #[arg(long, env = "BUILDKIT_OPERATOR_API_TIMEOUT", value_name = "DURATION", value_parser = call)]

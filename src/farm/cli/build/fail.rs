@@ -82,6 +82,7 @@ fn hint(error: &BuildError, shown: Shown, local: Option<&Info>) -> Option<String
         BuildError::NoCertificate(_) => {
             "set BUILDKIT_OPERATOR_CERT and _KEY: `bko-install credentials` prints them".into()
         }
+        BuildError::Tunnel(_) => "the proxy must allow CONNECT to the gateway's port; many allow only 443".into(),
         BuildError::Tls(_) => RENEW.into(),
         BuildError::Unsupported(error) => instead(error).into(),
         _ => return None,

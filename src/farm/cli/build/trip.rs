@@ -23,6 +23,7 @@ use crate::cli::{host, key};
 use crate::client::builder::{Builder, Commands, Job, Node};
 use crate::client::{
     self, Api, Build, Certificates, Endpoint, ExecuteError, Given, Paths, Private, ProgressPrinter, RouteRequest,
+    Tunnel,
 };
 use crate::environment::Surroundings;
 use crate::host::control::Info;
@@ -91,6 +92,7 @@ impl Trip<'_> {
         let nodes: Vec<_> = requests.iter().map(|request| node(request, "tcp://daemon:1234")).collect();
         let builder = builder().await?;
         commands(&builder, &job, &nodes, &certificates.paths, self.global).await?;
+        let tunnel = self.route.tunnel.then(|| Tunnel::new(value(self.route.tunnel_proxy.as_ref())));
         Ok(Build {
             api,
             requests,
@@ -100,8 +102,9 @@ impl Trip<'_> {
             builder,
             gateway: self.access.api.gateway(self.access.gateway_port.flatten()),
             route_wait: self.route.route_wait,
-            api_timeout: self.route.api_timeout.flatten(),
-            wait_warm: self.route.wait_warm,
+            api_timeout: self.route.api_timeout.flatten().or(self.route.tunnel.then_some(Tunnel::API_TIMEOUT)),
+            wait_warm: self.route.wait_warm || self.route.tunnel,
+            tunnel: tunnel.transpose().map_err(|error| Failure::new(Code::Usage, error))?,
             retries: self.run.retries,
             digest_file: cargo.digest_file,
             surroundings: surroundings(self.global),

@@ -1,0 +1,92 @@
+//! Reaches a daemon through an HTTP proxy, which buildx cannot do by itself.
+//!
+//! In: a daemon's endpoint. Out: one on loopback that leads there. IO: a listener, and one CONNECT per connection.
+//! TLS stays between builder and daemon.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bko_engine::http::{HttpError, proxied};
+use http::Uri;
+use hyper_util::client::proxy::matcher::Matcher;
+use tokio::net::TcpListener;
+use tokio::time::timeout;
+
+use super::dial::Endpoint;
+
+const CONNECT: Duration = Duration::from_secs(30);
+
+/// The proxy that daemons are reached through.
+pub struct Tunnel(Arc<Matcher>);
+
+/// The proxy's address may hold a password.
+impl std::fmt::Debug for Tunnel {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Tunnel(…)")
+    }
+}
+
+/// Why there is no tunnel.
+#[derive(Debug, thiserror::Error)]
+pub enum TunnelError {
+    /// The proxy's address is none.
+    #[error("--tunnel-proxy: want HOST:PORT or http://USER:PASSWORD@HOST:PORT")]
+    Address,
+    /// The proxy is not there, or refuses.
+    #[error(transparent)]
+    Proxy(HttpError),
+    /// The proxy is silent.
+    #[error("the proxy does not answer")]
+    Silent,
+    /// There is no port for the builder.
+    #[error("cannot listen on loopback")]
+    Listen(#[source] std::io::Error),
+}
+
+impl Tunnel {
+    /// Proxies cut answers that take longer than about this.
+    pub const API_TIMEOUT: Duration = Duration::from_secs(40);
+
+    /// Through this proxy, or else the one that the environment names for HTTPS.
+    ///
+    /// # Errors
+    /// [`TunnelError::Address`].
+    pub fn new(proxy: Option<&str>) -> Result<Self, TunnelError> {
+        let Some(proxy) = proxy else { return Ok(Self(Arc::new(Matcher::from_env()))) };
+        let matcher = Matcher::builder().https(proxy.to_owned()).build();
+        let found = matcher.intercept(&Uri::from_static("https://example.org"));
+        let usable = found.is_some_and(|proxy| proxy.uri().scheme_str() == Some("http"));
+        if usable { Ok(Self(Arc::new(matcher))) } else { Err(TunnelError::Address) }
+    }
+
+    /// Opens the way until the process ends. An endpoint that no proxy is named for stays as it is.
+    pub(super) async fn open(&self, endpoint: Endpoint) -> Result<Endpoint, TunnelError> {
+        let url = endpoint.url().replacen("tcp", "https", 1);
+        let target: Uri = url.parse().map_err(|_| TunnelError::Proxy(HttpError::Url(url.clone())))?;
+        // The first connection is made here, where a refusal can be reported.
+        let first = timeout(CONNECT, proxied(&self.0, &target)).await.map_err(|_| TunnelError::Silent)?;
+        let mut first = first.map_err(TunnelError::Proxy)?;
+        if first.is_none() {
+            return Ok(endpoint);
+        }
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await.map_err(TunnelError::Listen)?;
+        let local: SocketAddr = listener.local_addr().map_err(TunnelError::Listen)?;
+        let proxies = Arc::clone(&self.0);
+        tokio::spawn(async move {
+            while let Ok((mut near, _)) = listener.accept().await {
+                let (open, proxies, target) = (first.take(), Arc::clone(&proxies), target.clone());
+                // On any failure the builder sees its connection close, and reports that.
+                tokio::spawn(async move {
+                    let mut far = match open {
+                        Some(far) => far,
+                        None => timeout(CONNECT, proxied(&proxies, &target)).await.ok()?.ok()??,
+                    };
+                    near.set_nodelay(true).ok()?;
+                    tokio::io::copy_bidirectional(&mut near, &mut far).await.ok()
+                });
+            }
+        });
+        Ok(Endpoint { port: local.port(), address: Some(local.ip()), ..endpoint })
+    }
+}

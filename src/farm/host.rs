@@ -35,6 +35,7 @@ pub mod layout;
 pub mod lock;
 pub mod log;
 pub mod mounts;
+mod pause;
 pub mod process;
 pub mod procfs;
 pub mod programs;

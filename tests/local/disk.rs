@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use bko_testkit::host::{Farm, Routed, Who, printed};
 use bko_testkit::repetitions;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
 use crate::Machine;
@@ -59,6 +60,24 @@ async fn build(farm: &Farm, repo: &str, name: &str, mb: u64) -> anyhow::Result<R
     Ok(routed)
 }
 
+/// Keeps a daemon from answering for four seconds, from when the disk is about to need a prune.
+async fn stall(farm: &Farm, key: &str) -> anyhow::Result<()> {
+    let signal = |signal| {
+        let own = farm.daemons().into_iter().filter(|(_, of)| of == key);
+        own.filter_map(|(pid, _)| Pid::from_raw(pid.try_into().ok()?)).try_for_each(|pid| kill_process(pid, signal))
+    };
+    loop {
+        // Sleep first: the route of the build blocks this task.
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        if free(&farm.state)? < 400 * MB {
+            break;
+        }
+    }
+    signal(Signal::STOP)?;
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    Ok(signal(Signal::CONT)?)
+}
+
 /// No build fails for room that idle caches hold: neither what two projects
 /// write in turn, each nearly the whole disk, nor what comes faster than any
 /// room could be made ahead.
@@ -80,6 +99,10 @@ pub(crate) async fn idle_caches_make_room_on_a_small_disk(machine: Arc<Machine>)
     }
     ensure!(farm.said().matches("the disk is nearly full: pruned").count() > 2, "{}", farm.said());
     eprintln!("{builds} builds of 900 MB on a disk of 1.2 GB in {} s", begun.elapsed().as_secs());
+    // A prune that takes longer than the next build needs to fill the disk.
+    let slow = build(&farm, "github.com/acme/three", "small-disk-slow", 300).await?;
+    let fast = build(&farm, "github.com/acme/one", "small-disk-fast", 900);
+    tokio::try_join!(stall(&farm, &slow.key), fast)?;
     farm.stop().await?;
     // A cache whose daemon is at zero goes, too. A project keeps the idle time that it began with.
     farm.set_flags(&["--cache-volume-gi=1", "--idle-seconds=1", "--adaptive-idle-max-seconds=0"]);

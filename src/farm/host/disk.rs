@@ -23,6 +23,7 @@ use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::budget::ready;
+use super::pause;
 use super::record::StoredProject;
 use super::shared::HostState;
 use super::writer::Change;
@@ -53,8 +54,11 @@ const SPENT: Duration = Duration::from_secs(30);
 /// reports the end a moment after the client.
 const ENDING: Duration = Duration::from_secs(2);
 
+/// How long an idle cache is asked again. BuildKit releases a build's layers some time after its end.
+const RELEASED: Duration = Duration::from_secs(10);
+
 /// Pause after no cache could make room.
-const NOTHING: Duration = Duration::from_secs(2);
+const NOTHING: Duration = Duration::from_millis(250);
 
 /// The disk, and what was tried on it.
 #[derive(Debug)]
@@ -152,6 +156,7 @@ pub fn total(folder: &Path) -> io::Result<u64> {
 
 /// Watches the disk until the farm ends.
 pub async fn watch(core: Arc<HostState>) {
+    pause::resume(core.index.all().iter().filter_map(|record| record.process));
     let mut pause = LOOK.0;
     while core.cutting.run_until_cancelled(sleep(pause)).await.is_some() {
         let Ok(volume) = core.disk.measure().await else {
@@ -194,15 +199,14 @@ pub async fn before_build(core: &HostState, key: &str) -> Result<(), Full> {
 /// Has caches make room until there is enough. False when there is too little, and none can give more.
 async fn make_room(core: &HostState, own: Option<&str>) -> bool {
     let mut spent = core.disk.spent.lock().await;
-    let begun = Instant::now();
+    let (begun, mut paused) = (Instant::now(), None);
     loop {
         let Ok(volume) = core.disk.measure().await else { return false };
         let caches: Vec<_> = core.index.all().iter().map(|record| cache(core, record, &spent, own)).collect();
         let building = own.is_some() || caches.iter().any(|cache| cache.busy);
         let Some(short) = shortage(&volume, building) else { return true };
-        let used: HashMap<_, _> = caches.iter().map(|cache| (cache.key.clone(), cache.used)).collect();
         let ending = caches.iter().any(|cache| cache.ending) && begun.elapsed() < ENDING;
-        let Some(step) = next(caches, &volume, short, ending) else {
+        let Some(step) = next(caches.clone(), &volume, short, ending) else {
             if ending {
                 sleep(LOOK.0 / 2).await;
                 continue;
@@ -211,28 +215,40 @@ async fn make_room(core: &HostState, own: Option<&str>) -> bool {
             return false;
         };
         let (Step::Ask(key) | Step::Wake(key) | Step::Remove(key)) = &step;
+        let Some(chosen) = caches.iter().find(|cache| cache.key == *key) else { return false };
+        // A cache that was exhausted before, and not used since, is unlikely to give more.
+        let promising = !chosen.busy && spent.get(key).is_none_or(|(used, _)| *used != chosen.used);
+        if promising && volume.bytes_available < plan::HURRY && paused.is_none() {
+            let busy = caches.iter().filter(|cache| cache.busy && !cache.ending);
+            paused = Some(pause::steps_of(busy.filter_map(|cache| core.index.get(&cache.key)?.process)));
+        }
         let free = match short {
             Shortage::Bytes(free) => Some(free),
             Shortage::Inodes => None,
         };
-        let given = match take(core, &step, free).await {
-            Ok(Freed { bytes, said }) => {
+        let (given, has_more) = match take(core, &step, free).await {
+            Ok(Freed { bytes, left, said }) => {
                 tracing::info!(
                     project.key = key,
                     disk.free = size(volume.bytes_available),
                     "the disk is nearly full: {said}"
                 );
-                bytes
+                (bytes, left >= LITTLE)
             }
             Err(error) => {
                 tracing::warn!(project.key = key, error, "a cache could not make room on the disk");
-                0
+                (0, !plan::is_full(&volume))
             }
         };
         // Builds keep writing, so do not wait after a prune that freed next to nothing.
         let wait = if given < LITTLE { Duration::ZERO } else { REMOVED };
-        if !enough(core, building, wait).await {
-            spent.insert(key.clone(), (used.get(key).copied().flatten(), Instant::now()));
+        if enough(core, building, wait).await {
+            return true;
+        }
+        if promising && has_more && begun.elapsed() < RELEASED {
+            sleep(NOTHING).await;
+        } else {
+            spent.insert(key.clone(), (chosen.used, Instant::now()));
         }
     }
 }
@@ -278,6 +294,8 @@ fn cache(
 /// The result of a step.
 struct Freed {
     bytes: u64,
+    /// Bytes that the cache still holds.
+    left: u64,
     said: String,
 }
 
@@ -310,10 +328,12 @@ async fn ask(core: &HostState, key: &str, free: Option<u64>) -> Result<Freed, St
         pruned = daemon.prune(free, PRUNE).await;
     }
     let pruned = pruned.map_err(|error| error.to_string())?;
-    if let Ok(Some(left)) = daemon.cache(PRUNE).await {
-        note(core, key, left.bytes).await;
+    let left = daemon.cache(PRUNE).await.ok().flatten().map(|left| left.bytes);
+    if let Some(left) = left {
+        note(core, key, left).await;
     }
-    Ok(Freed { bytes: pruned.bytes, said: format!("pruned {} of a cache that is not in use", size(pruned.bytes)) })
+    let said = format!("pruned {} of a cache that is not in use", size(pruned.bytes));
+    Ok(Freed { bytes: pruned.bytes, left: left.unwrap_or(0), said })
 }
 
 /// Removes the cache of a daemon at zero whole, unless that is about to start.
@@ -324,7 +344,7 @@ async fn remove(core: &HostState, key: &str) -> Result<Freed, String> {
     removed.map_err(|error| super::supervisor::chain(&error))?;
     note(core, key, 0).await;
     // The freed size is unknown, but the cache did exist.
-    Ok(Freed { bytes: LITTLE, said: "removed the cache of a daemon at zero".to_owned() })
+    Ok(Freed { bytes: LITTLE, left: 0, said: "removed the cache of a daemon at zero".to_owned() })
 }
 
 /// Notes what a cache holds by now.

@@ -102,6 +102,11 @@ impl Process {
         self.id
     }
 
+    /// Sends a signal to this process alone.
+    pub fn signal(&self, signal: Signal) {
+        let _ = pidfd_send_signal(self.handle.get_ref(), signal);
+    }
+
     /// Returns when it has ended. May be dropped and called again.
     pub async fn ended(&mut self) -> Exit {
         if let Some(child) = &mut self.child {
@@ -114,7 +119,7 @@ impl Process {
     /// Asks it to end, and after `grace` ends it with all that it has started.
     /// Returns once it has ended.
     pub async fn stop(&mut self, grace: Duration) -> Exit {
-        let _ = pidfd_send_signal(self.handle.get_ref(), Signal::TERM);
+        self.signal(Signal::TERM);
         if let Ok(exit) = timeout(grace, self.ended()).await {
             self.clear().await;
             return exit;
@@ -131,10 +136,10 @@ impl Process {
         if let Some(group) = pid(self.id.pid) {
             let _ = kill_process_group(group, Signal::KILL);
         }
-        let _ = pidfd_send_signal(self.handle.get_ref(), Signal::KILL);
+        self.signal(Signal::KILL);
         let exit = self.ended().await;
         for mut member in family {
-            let _ = pidfd_send_signal(member.handle.get_ref(), Signal::KILL);
+            member.signal(Signal::KILL);
             // Wait, so that the next user of the cache has it alone.
             let _ = timeout(FAMILY, member.ended()).await;
         }

@@ -30,8 +30,8 @@ impl Marks {
 /// With less free space, a daemon at zero is not started to prune its cache: starting needs space too.
 const START: u64 = 64 << 20;
 
-/// With less free, builds may have filled the disk by the time that a daemon at zero is up.
-const HURRY: u64 = 1 << 30;
+/// With less free, builds may fill the disk before a prune ends or a daemon at zero is up.
+pub const HURRY: u64 = 1 << 30;
 
 /// From this share on inodes run out. BuildKit does not know which cache has how many.
 const INODES: f64 = 0.95;

@@ -6,6 +6,7 @@
 
 pub mod accept;
 pub mod admin;
+pub mod cluster_time;
 pub mod crowd;
 pub mod descriptors;
 pub mod http;

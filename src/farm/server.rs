@@ -24,7 +24,7 @@ use bko_engine::runtime::internal::{self, InternalToken};
 use bko_engine::runtime::listen::ListenAddress;
 use bko_engine::runtime::shutdown::{Shutdown, on_signal};
 use bko_engine::runtime::tls::TlsError;
-use bko_engine::runtime::{descriptors, lease};
+use bko_engine::runtime::{cluster_time, descriptors, lease};
 use bko_farm_core::config::{DataPath, FarmConfig};
 use bko_farm_core::names::LEASE;
 use bko_farm_core::settings::Settings;
@@ -236,7 +236,7 @@ fn told(args: &ServerArgs) -> Result<GatewayConfig, ServerSetupError> {
 /// When an address cannot be bound.
 pub async fn run(plan: ServerSetup, client: Client) -> Result<(), ServerError> {
     descriptors::raise();
-    let ServerSetup { roles, args, config, settings, route, gateway } = plan;
+    let ServerSetup { roles, args, config, mut settings, route, gateway } = plan;
     let (shutdown, readiness, tasks) = (Shutdown::default(), Readiness::default(), TaskTracker::new());
     let mut registry = Registry::default();
     if let Some(issuers) = route.as_ref().and_then(|route| route.auth.issuers.as_ref()) {
@@ -253,6 +253,7 @@ pub async fn run(plan: ServerSetup, client: Client) -> Result<(), ServerError> {
     let mut internal = axum::Router::new();
     let mut own_writer = None;
     if roles.contains(&Role::Controller) || roles.contains(&Role::Route) {
+        Arc::make_mut(&mut settings).clock = cluster_time::follow(client.clone()).await;
         let view = Caches::start(&client, &settings, &args.farm.buildkitd_configmap, &shutdown.closing);
         let writer = Writer::new(client.clone(), view.clone(), settings.clone());
         let daemons = DaemonMetrics::register(&mut registry);

@@ -70,7 +70,8 @@ impl Server {
         let [api, admin] = [(); 2].map(|()| SocketAddr::from(([127, 0, 0, 1], PORT.fetch_add(1, Ordering::Relaxed))));
         let log = format!("/run/bko/logs/server-{}.log", api.port());
         let output = std::fs::File::create(&log)?;
-        let mut command = Command::new(executable::executable()?);
+        let other = env.iter().find(|(name, _)| *name == "BKO_EXECUTABLE");
+        let mut command = Command::new(other.map_or_else(executable::executable, |(_, path)| Ok(path.into()))?);
         command
             .arg("server")
             .args(["--kubeconfig", &kubeconfig.display().to_string(), "--roles", "controller,route"])

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]
 
 mod adopted;
+mod clocks;
 mod clones;
 mod cold_cache;
 mod conformance;
@@ -154,6 +155,8 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(projects::what_cannot_take_effect_is_refused_with_its_reason),
         test!(projects::daemons_of_every_profile_are_accepted),
         test!(lifecycle::an_eviction_is_refused_during_a_build_and_granted_after),
+        test!(clocks::replicas_that_are_hours_apart_agree).limit(Duration::from_secs(150)),
+        test!(clocks::a_time_in_the_future_holds_no_daemon),
         test!(lifecycle::builds_in_a_row_share_one_budget),
         test!(lifecycle::a_quota_fails_the_route_with_its_reason).limit(Duration::from_secs(150)),
         test!(lifecycle::a_claim_that_cannot_be_bound_fails_the_route),

@@ -24,7 +24,6 @@ use bko_farm_core::settings::Settings;
 use bko_farm_core::status_ops::{Operation, Outcome};
 use bko_farm_core::tenancy::{self, OWNER_ID, REPOSITORY_ID, TenancyRefusal};
 use bko_farm_core::validate::servable;
-use jiff::Timestamp;
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::runtime::events::Recorder;
 use kube::{Api, Client, Resource, ResourceExt};
@@ -398,7 +397,7 @@ impl Provisioner for Farm {
     }
 
     fn projects(&self, selection: &Selection<'_>) -> Page {
-        let now = Timestamp::now();
+        let now = self.settings.clock.now();
         let mut taken = self.view.projects().state();
         taken.retain(|p| {
             let key = p.metadata.name.as_deref().unwrap_or_default();
@@ -420,7 +419,7 @@ impl Provisioner for Farm {
         let (endpoint, ready) = self.state(&found);
         let told = self.figures.of(key.as_str());
         let known = Known { project: &found, ready, told: told.as_deref() };
-        Some(project::detail(known, endpoint, &self.settings, Timestamp::now()))
+        Some(project::detail(known, endpoint, &self.settings, self.settings.clock.now()))
     }
 }
 

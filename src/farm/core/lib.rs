@@ -28,6 +28,7 @@ pub mod defaults;
 pub mod event_hints;
 pub mod events;
 pub mod formats;
+pub mod future_times;
 pub mod health;
 pub mod identity;
 pub mod install;

@@ -8,6 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use crate::api::{BuildProject, BuildProjectStatus, CacheRoom, EndedBuild, Gate, InflightEntry, LAST_BUILDS};
 use crate::clones;
 use crate::cold_cache;
+use crate::future_times;
 use crate::lifecycle::{self, Want};
 use crate::roll::{self, Cause, Roll, RollFacts};
 use crate::settings::Settings;
@@ -137,6 +138,7 @@ pub fn apply(project: &mut BuildProject, operation: &Operation, settings: &Setti
         Operation::Report(report) => {
             let max_build = settings.max_build;
             let status = status(project);
+            future_times::reset(status, future_times::TOLERANCE, now);
             status.wake_until = status.wake_until.take().filter(|until| now < until.0);
             status.inflight.retain(|entry| lifecycle::age(entry.since.0, now) <= max_build);
             report.apply(status, now);

@@ -1,9 +1,10 @@
 //! What is kept of a project. Pure.
 
 use std::net::Ipv4Addr;
+use std::time::Duration;
 
 use bko_farm_core::api::{BuildProject, BuildProjectSpec};
-use bko_farm_core::lifecycle::WAKE;
+use bko_farm_core::future_times;
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::{Deserialize, Serialize};
@@ -46,12 +47,7 @@ impl StoredProject {
         let past = |time: &mut Time| time.0 = time.0.min(now);
         record.project.metadata.creation_timestamp.iter_mut().for_each(past);
         if let Some(status) = &mut record.project.status {
-            status.last_build_time.iter_mut().for_each(past);
-            status.recent_build_times.iter_mut().for_each(past);
-            status.last_cache_export_grant.iter_mut().for_each(past);
-            status.inflight.iter_mut().for_each(|entry| past(&mut entry.since));
-            // This time belongs in the future, but no later than a dial now would set it.
-            status.wake_until.iter_mut().for_each(|until| until.0 = until.0.min(now + WAKE));
+            future_times::reset(status, Duration::ZERO, now);
         }
         (record != *self).then_some(record)
     }

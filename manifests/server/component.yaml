@@ -199,6 +199,11 @@ values:
     optional: true
     default: ""
     description: Memory that each daemon asks for; empty means 512Mi, or 1Gi for a hot project
+  daemon.maxIdleMemory:
+    type: quantity
+    optional: true
+    default: 2Gi
+    description: Resident memory of buildkitd above which an idle daemon is restarted; empty or 0 means never
   daemon.unschedulableWaitSeconds:
     type: int
     min: 0

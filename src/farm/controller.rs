@@ -36,6 +36,7 @@ use bko_farm_core::config::DataPath;
 use bko_farm_core::events::DaemonEvent;
 use bko_farm_core::pass::{self, Creation, Observed, Step};
 use bko_farm_core::queue::Queue;
+use bko_farm_core::recycle;
 use bko_farm_core::settings::Settings;
 use bko_farm_core::status_ops::{Closing, Operation};
 use bko_farm_core::validate::{Invalid, Valid, servable, validate};
@@ -275,7 +276,8 @@ impl Controller {
         mut observed: Observed<'a>,
         resources: Resources,
     ) -> Result<Option<Scaled>, ReconcileError> {
-        let Resources { stateful_set, service } = resources;
+        let Resources { mut stateful_set, service } = resources;
+        recycle::stamp(&mut stateful_set, self.view.certificates().map(|current| current.digest).as_deref());
         for step in pass::decide_service(&observed) {
             self.apply_service(&valid.key, &service, step).await?;
             // The StatefulSet may have changed during that write.

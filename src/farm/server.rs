@@ -4,9 +4,9 @@
 
 mod api;
 pub mod args;
+mod certificates;
 pub mod directory;
 mod gateway_role;
-mod names;
 pub mod peers;
 mod renewal;
 pub mod wake;
@@ -257,7 +257,7 @@ pub async fn run(plan: ServerSetup, client: Client) -> Result<(), ServerError> {
         let view = Caches::start(&client, &settings, &args.farm.buildkitd_configmap, &shutdown.closing);
         let writer = Writer::new(client.clone(), view.clone(), settings.clone());
         let daemons = DaemonMetrics::register(&mut registry);
-        let figures = CompanionPoller::start(view.clone(), daemons, shutdown.leaving.clone());
+        let figures = CompanionPoller::start(view.clone(), daemons.clone(), shutdown.leaving.clone());
         view.seeds.locate(&client, &args.pod_namespace, &settings);
         if settings.identity.data_path == DataPath::Project {
             readiness.set("seed", false);
@@ -269,10 +269,8 @@ pub async fn run(plan: ServerSetup, client: Client) -> Result<(), ServerError> {
         tasks.spawn(synced(view.clone(), readiness.clone(), shutdown.closing.clone()));
         internal = internal.merge(wake::router(writer.clone()));
         own_writer = Some(writer.clone());
-        let (looking, told) = (client.clone(), settings.clone());
-        tasks.spawn(
-            shutdown.leaving.clone().run_until_cancelled_owned(async move { names::look(looking, &told).await }),
-        );
+        let following = certificates::follow(client.clone(), settings.clone(), view.clone(), daemons);
+        tasks.spawn(shutdown.leaving.clone().run_until_cancelled_owned(following));
         if let Some(api) = api {
             let wait = api.config.route_wait;
             let farm = Farm::new(client.clone(), view.clone(), writer.clone(), figures.clone(), settings.clone(), wait);

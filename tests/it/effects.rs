@@ -303,7 +303,7 @@ const NEEDED: [(&str, &str, &str, &str); 37] = [
     ("endpointslices", "watch", "farm/controller/gateways.rs", "watcher(api"),
     ("configmaps", "list", "farm/controller/caches/follow.rs", "Api::<ConfigMap>"),
     ("configmaps", "watch", "farm/controller/caches/follow.rs", "Api::<ConfigMap>"),
-    ("secrets", "get", "farm/server/names.rs", "api.get(secret)"),
+    ("secrets", "get", "farm/server/certificates.rs", "api.get(secret)"),
     ("secrets", "patch", "farm/server/renewal.rs", "ensure(&cluster"),
     ("events", "list", "farm/controller/caches/follow.rs", "Api::<ClusterEvent>"),
     ("events", "watch", "farm/controller/caches/follow.rs", "Api::<ClusterEvent>"),

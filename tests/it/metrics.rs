@@ -71,7 +71,11 @@ async fn the_page_names_every_metric_of_every_role() {
         page.split("\n## ").skip(1).map(|section| section.split_once('\n').unwrap()).collect();
     type Register = fn(&mut Registry);
     let roles: [(&str, Register); 6] = [
-        ("Daemons", |registry| DaemonMetrics::register(registry).tell("p1", Some(1))),
+        ("Daemons", |registry| {
+            let metrics = DaemonMetrics::register(registry);
+            metrics.tell("p1", Some(1));
+            metrics.expires("ca", 1);
+        }),
         ("Controller", |registry| ControllerMetrics::default().register(registry)),
         ("Routing API", |registry| drop(route::Metrics::register(registry))),
         ("Identity providers", identities),

@@ -7,6 +7,7 @@ mod daemon;
 mod killed;
 mod leader;
 mod limits;
+mod recycling;
 pub(crate) mod servers;
 pub(crate) mod upgrades;
 
@@ -52,6 +53,14 @@ pub(crate) async fn nothing_takes_a_daemon_from_a_running_build(node: Arc<Node>)
 pub(crate) async fn the_installer_takes_no_daemon_from_a_running_build(node: Arc<Node>) -> anyhow::Result<()> {
     let farm = Installation::install(&node).await?;
     told("another image and back", upgrades::another_image_and_back(&farm)).await
+}
+
+pub(crate) async fn daemons_are_recycled_between_builds(node: Arc<Node>) -> anyhow::Result<()> {
+    let farm = Installation::install(&node).await?;
+    upgrades::init(&farm, &["--set=daemon.maxIdleMemory=1Mi"]).await?;
+    let outcome = told("a rotation", recycling::for_certificates_and_memory(&farm)).await;
+    upgrades::init(&farm, &["--set=daemon.maxIdleMemory=2Gi"]).await?;
+    outcome
 }
 
 /// Both majors of Helm manage their fields in ways of their own.

@@ -38,6 +38,7 @@ fn tests() -> Vec<Test<Node>> {
             .serial()
             .limit(Duration::from_secs(900)),
         test!(builds::the_installer_takes_no_daemon_from_a_running_build).serial().limit(Duration::from_secs(420)),
+        test!(builds::daemons_are_recycled_between_builds).serial().limit(Duration::from_secs(600)),
         test!(builds::a_release_of_helm_is_taken_over_under_a_build).serial().limit(Duration::from_secs(900)),
         test!(credentials::a_ci_needs_nothing_but_the_credentials).serial().limit(Duration::from_secs(300)),
         test!(gate::what_is_dialled_wakes).serial().limit(Duration::from_secs(420)),

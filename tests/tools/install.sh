@@ -51,6 +51,7 @@ xfsprogs mkfs.xfs
 e2fsprogs mkfs.ext4
 bsdutils script
 systemd systemd-analyze
+openssl openssl
 zsh zsh
 fish fish
 groff-base groff

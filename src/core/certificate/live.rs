@@ -158,6 +158,12 @@ impl LiveCertificate {
         own.issuer().as_raw() == issuer.subject().as_raw() && own.verify_signature(Some(issuer.public_key())).is_ok()
     }
 
+    /// When the last of the trusted authorities expires.
+    pub fn trusted_until(&self) -> Timestamp {
+        let ends = self.trusted.iter().filter_map(parse).map(|x509| timestamp(x509.validity().not_after.timestamp()));
+        ends.max().unwrap_or(self.not_after)
+    }
+
     /// Whether it covers a DNS name, itself or by a wildcard of its parent.
     pub fn covers(&self, name: &str) -> bool {
         let wildcard = name.split_once('.').map(|(_, parent)| format!("*.{parent}"));

@@ -15,11 +15,12 @@ use bko_core::clock::Clock;
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::availability::{self, FaultId, Step, owned_by_other_uid};
 use bko_farm_core::build::config::{Base, BaseError};
-use bko_farm_core::build::room;
+use bko_farm_core::build::{PROJECT_KEY, room};
 use bko_farm_core::event_hints::EventHints;
 use bko_farm_core::health::{DaemonFault, DaemonState};
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::pass;
+use bko_farm_core::recycle::Certificates;
 use bko_farm_core::settings::Settings;
 use bko_farm_core::validate::Valid;
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -59,6 +60,7 @@ pub struct Caches {
     filled: watch::Sender<bool>,
     /// The user's configuration for all daemons, and the error in its newest version, if any.
     base: Mutex<(Base, Option<BaseError>)>,
+    certificates: watch::Sender<Option<Certificates>>,
 }
 
 impl Caches {
@@ -86,6 +88,7 @@ impl Caches {
             triggers: Mutex::default(),
             filled: watch::Sender::new(false),
             base: Mutex::default(),
+            certificates: watch::Sender::default(),
         });
         let (configured, first_look) = oneshot::channel();
         tokio::spawn(view.clone().follow_base(client.clone(), config_map.to_owned(), configured, shutdown.clone()));
@@ -196,6 +199,18 @@ impl Caches {
     /// The newest readable configuration for all daemons, and the error in a newer one, if any.
     pub fn base(&self) -> (Base, Option<BaseError>) {
         self.base.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// The certificates that a daemon gets if it starts now, if they are known.
+    pub fn certificates(&self) -> Option<Certificates> {
+        self.certificates.borrow().clone()
+    }
+
+    /// Takes new certificates, and has every running daemon looked at.
+    pub fn set_certificates(&self, certificates: Certificates) {
+        self.certificates.send_replace(Some(certificates));
+        let pods = self.pods();
+        pods.iter().filter_map(|pod| pod.labels().get(PROJECT_KEY)).for_each(|key| self.notify(key));
     }
 
     /// Wakes the tasks that wait for changes to a key.

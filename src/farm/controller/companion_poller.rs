@@ -12,6 +12,7 @@ use bko_farm_core::build::PROJECT_KEY;
 use bko_farm_core::build::pod::COMPANION_PORT;
 use bko_farm_core::observation::{Build, CompanionReport, Identity};
 use bko_farm_core::provisioner::project::{BuildKit, CacheRoom};
+use bko_farm_core::recycle::SETTLED;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
@@ -50,6 +51,8 @@ struct Daemon {
     pod: String,
     asked: Instant,
     asking: bool,
+    /// Whether it has built, and not within [`SETTLED`].
+    settled: bool,
 }
 
 /// What all companions said last, by project key.
@@ -77,6 +80,15 @@ impl CompanionPoller {
     /// What the companion of a project's daemon said last; `None` at zero.
     pub fn of(&self, key: &str) -> Option<Arc<CompanionReport>> {
         self.daemons().get(key).map(|daemon| daemon.told.clone())
+    }
+
+    /// The memory of the daemon in this pod, once it has settled after a build.
+    pub fn settled_memory(&self, key: &str, pod: &Pod) -> Option<u64> {
+        let daemons = self.daemons();
+        let daemon = daemons.get(key).filter(|daemon| pod.metadata.uid.as_ref() == Some(&daemon.pod))?;
+        // The history outlives a pod.
+        let has_built = daemon.told.finished.first()?.completed? >= pod.creation_timestamp()?.0;
+        daemon.told.memory_bytes.filter(|_| daemon.settled && has_built)
     }
 
     /// Polls a daemon now, even if it is not due.
@@ -144,6 +156,8 @@ impl CompanionPoller {
             ask::<Builds>(address, "/builds", None, DEADLINE),
             ask::<CacheRoom>(address, "/usage", None, DEADLINE),
         );
+        let idle = builds.as_ref().ok().and_then(|builds| builds.idle_ms);
+        let settled = idle.is_some_and(|ms| Duration::from_millis(ms) >= SETTLED);
         let news = {
             let mut daemons = self.daemons();
             // Ignore the answer of a pod that is gone.
@@ -152,7 +166,8 @@ impl CompanionPoller {
             let news = next.finished != daemon.told.finished || next.cache_reset != daemon.told.cache_reset;
             self.metrics.tell(key, next.active.as_ref().map(Vec::len));
             (daemon.told, daemon.asking, daemon.asked) = (Arc::new(next), false, Instant::now());
-            news
+            let was_settled = std::mem::replace(&mut daemon.settled, settled);
+            news || (settled && !was_settled)
         };
         if news {
             self.view.nudge(key);
@@ -171,7 +186,7 @@ fn begin(daemons: &mut HashMap<String, Daemon>, key: &str, pod: &str) {
 
 impl Daemon {
     fn new(pod: &str) -> Self {
-        Self { told: Arc::default(), pod: pod.to_owned(), asked: Instant::now(), asking: false }
+        Self { told: Arc::default(), pod: pod.to_owned(), asked: Instant::now(), asking: false, settled: false }
     }
 }
 
@@ -185,6 +200,7 @@ fn watched(pod: &Arc<Pod>) -> Option<(String, IpAddr)> {
 #[serde(rename_all = "camelCase", default)]
 struct Builds {
     daemon: String,
+    idle_ms: Option<u64>,
     identity: Identity,
     active: Vec<Build>,
     finished: Vec<Build>,

@@ -136,6 +136,7 @@ pub struct ProjectLabel {
 /// Metrics of daemons, as their companions report them. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct DaemonMetrics {
+    expiry: Family<[(&'static str, &'static str); 1], Gauge>,
     /// Builds that BuildKit runs.
     pub active_builds: Family<ProjectLabel, Gauge>,
 }
@@ -144,9 +145,16 @@ impl DaemonMetrics {
     /// Makes the metrics and registers them.
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();
+        let help = "Seconds until a certificate of the daemons expires";
+        registry.register("buildkit_operator_cert_expiry_seconds", help, metrics.expiry.clone());
         let help = "Builds that BuildKit runs on the project's daemon";
         registry.register("buildkit_operator_daemon_active_builds", help, metrics.active_builds.clone());
         metrics
+    }
+
+    /// Sets the seconds that a certificate has left.
+    pub fn expires(&self, certificate: &'static str, seconds: i64) {
+        self.expiry.get_or_create(&[("certificate", certificate)]).set(seconds);
     }
 
     /// Sets a daemon's number of running builds; `None` if it is unknown.

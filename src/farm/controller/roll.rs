@@ -5,8 +5,10 @@ use std::time::Duration;
 use bko_core::names::CONTROLLER_MANAGER;
 use bko_farm_core::build::ROLL_HELD_SINCE;
 use bko_farm_core::events::DaemonEvent;
+use bko_farm_core::health::DaemonState;
 use bko_farm_core::pass;
-use bko_farm_core::roll::{self, Cause, Roll, RollFacts};
+use bko_farm_core::recycle::{self, Recycle};
+use bko_farm_core::roll::{self, Roll, RollFacts};
 use bko_farm_core::status_ops::Closing;
 use bko_farm_core::validate::Valid;
 use jiff::Timestamp;
@@ -27,14 +29,17 @@ impl Controller {
         desired: &StatefulSet,
         now: Timestamp,
     ) -> Result<Scaled, ReconcileError> {
-        let seen = pass::roll_facts(valid.project, live, desired, &self.view.daemon(&valid.key), now);
+        let daemon = self.view.daemon(&valid.key);
+        // Until the daemon is ready, the caches may still show its previous pod.
+        let recycle = self.recycle(valid).filter(|_| daemon == DaemonState::Ready);
+        let seen = RollFacts { recycle, ..pass::roll_facts(valid.project, live, desired, &daemon, now) };
         let decision = roll::decide(valid.project, seen, &self.settings, now);
         self.note_hold(valid, live, seen, decision, now).await?;
         match decision {
             Roll::No(again) => Ok(Scaled { replicas: 1, again }),
             Roll::Hold(left) => Ok(Scaled { replicas: 1, again: Some(left + Duration::from_millis(50)) }),
             Roll::Now(cause) => {
-                let closing = if cause == Cause::Idle { Closing::Roll(seen) } else { Closing::Force(seen) };
+                let closing = if cause.is_forced() { Closing::Force(seen) } else { Closing::Roll(seen) };
                 let scaled = self.take_down(valid, desired, closing).await?;
                 if scaled.replicas == 0 {
                     self.notifier.publish(valid.project, DaemonEvent::Rolled(cause));
@@ -42,6 +47,14 @@ impl Controller {
                 Ok(scaled)
             }
         }
+    }
+
+    fn recycle(&self, valid: &Valid<'_>) -> Option<Recycle> {
+        let pod = self.view.pod(&valid.key)?;
+        if self.view.certificates().is_some_and(|current| current.are_newer_than(&pod)) {
+            return Some(Recycle::Certificates);
+        }
+        recycle::for_memory(self.figures.settled_memory(valid.key.as_str(), &pod), self.settings.max_idle_memory)
     }
 
     /// Writes down since when a roll is held: on the object, so that the next

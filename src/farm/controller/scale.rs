@@ -14,9 +14,9 @@ use std::time::Duration;
 use bko_farm_core::activity::{ActiveReason, Activity, QUIET, unused};
 use bko_farm_core::api::Gate;
 use bko_farm_core::build::{self, GATE_EPOCH, ROLL_HELD_SINCE, TEMPLATE_HASH, stamp};
-use bko_farm_core::lifecycle;
 use bko_farm_core::status_ops::{Closing, Operation, Outcome};
 use bko_farm_core::validate::Valid;
+use bko_farm_core::{lifecycle, recycle};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt;
 use tokio::time::{Instant, sleep};
@@ -334,5 +334,6 @@ fn set_replicas(live: &mut StatefulSet, desired: &StatefulSet, replicas: i32, ep
     live.annotations_mut().remove(ROLL_HELD_SINCE);
     if replicas > 0 && !goes_on {
         stamp(live, epoch);
+        recycle::stamp(live, recycle::stamped(desired));
     }
 }

@@ -69,7 +69,7 @@ groups! {
     }
     Namespaces { builds: String }
     Images { architectures: Vec<Arch> }
-    Daemon { image: String, port: u16, requests: Requests, scheduling: Scheduling, unschedulable_wait_seconds: u32 }
+    Daemon { image: String, port: u16, requests: Requests, max_idle_memory: String, scheduling: Scheduling, unschedulable_wait_seconds: u32 }
     Requests { cpu: String, memory: String }
     Cache { kind: CacheKind, size_gi: i32, storage_class: String }
     Certs { daemon_secret_name: String, layout: CertsLayout }

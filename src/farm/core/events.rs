@@ -77,7 +77,7 @@ impl DaemonEvent {
                 (EventType::Normal, "RollHeld", "Roll", note.to_owned())
             }
             Self::Rolled(cause) => {
-                let type_ = if *cause == Cause::Idle { EventType::Normal } else { EventType::Warning };
+                let type_ = if cause.is_forced() { EventType::Warning } else { EventType::Normal };
                 (type_, "Rolled", "Roll", format!("the daemon is made anew: {cause}"))
             }
             Self::Failed(fault) => (EventType::Warning, fault.reason, "Observe", fault.message.clone()),

@@ -8,7 +8,7 @@
 //! | [`config`], [`settings`], [`defaults`] | how the farm is configured |
 //! | [`key`], [`identity`], [`tenancy`], [`sni`] | who asks, and for which daemon |
 //! | [`api`], [`validate`], [`build`] | a project → its objects |
-//! | [`lifecycle`], [`pass`], [`roll`], [`activity`] | when a daemon runs, rolls and stops |
+//! | [`lifecycle`], [`pass`], [`roll`], [`recycle`], [`activity`] | when a daemon runs, rolls and stops |
 //! | [`health`], [`availability`], [`status`], [`status_ops`], [`events`] | what is reported of it |
 //! | [`clones`] | further daemons of a saturated project |
 //! | [`queue`] | which daemon starts next |
@@ -40,6 +40,7 @@ pub mod pass;
 pub mod project;
 pub mod provisioner;
 pub mod queue;
+pub mod recycle;
 pub mod roll;
 pub mod rootless_advice;
 pub mod scheduling;

@@ -121,6 +121,7 @@ pub fn roll_facts(
         outdated: is_outdated(live, desired),
         held_since: live.annotations().get(ROLL_HELD_SINCE).and_then(|since| since.parse().ok()),
         failed_since: matches!(daemon, DaemonState::Failed(_)).then(since),
+        recycle: None,
     }
 }
 

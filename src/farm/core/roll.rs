@@ -4,7 +4,7 @@
 //! A changed template waits for the builds in flight. When it has waited for
 //! as long as a build may take, it waits only until no build is younger than
 //! an hour: a forced roll never cuts a younger one. A broken daemon runs no
-//! builds, so it is rolled at once.
+//! builds, so it is rolled at once. A [`Recycle`] waits for every build.
 
 use std::fmt;
 use std::time::Duration;
@@ -13,6 +13,7 @@ use jiff::Timestamp;
 
 use crate::api::{BuildProject, Tier};
 use crate::lifecycle::{age, live_entries};
+use crate::recycle::Recycle;
 use crate::settings::Settings;
 
 /// A hot daemon takes a changed template after this long without a build.
@@ -34,6 +35,8 @@ pub struct RollFacts {
     pub held_since: Option<Timestamp>,
     /// Since when it has failed; see [`super::health::DaemonState::Failed`].
     pub failed_since: Option<Timestamp>,
+    /// Why it should restart as soon as no build is in flight.
+    pub recycle: Option<Recycle>,
 }
 
 /// What becomes of it.
@@ -56,6 +59,15 @@ pub enum Cause {
     Overdue,
     /// It is broken.
     Broken,
+    /// It is recycled, and no build is in flight.
+    Recycle(Recycle),
+}
+
+impl Cause {
+    /// Whether the daemon goes down whatever runs there.
+    pub fn is_forced(self) -> bool {
+        matches!(self, Self::Overdue | Self::Broken)
+    }
 }
 
 impl fmt::Display for Cause {
@@ -64,6 +76,8 @@ impl fmt::Display for Cause {
             Self::Idle => "its template changed and no build is in flight",
             Self::Overdue => "its template changed and has waited for as long as a build may take",
             Self::Broken => "it is broken",
+            Self::Recycle(Recycle::Certificates) => "its certificates changed and no build is in flight",
+            Self::Recycle(Recycle::Memory) => "it is idle and holds more memory than its bound",
         })
     }
 }
@@ -74,10 +88,15 @@ pub fn decide(project: &BuildProject, seen: RollFacts, settings: &Settings, now:
         let left = BROKEN_BOUNCE.saturating_sub(age(since, now));
         return if seen.outdated || left.is_zero() { Roll::Now(Cause::Broken) } else { Roll::No(Some(left)) };
     }
+    let status = project.status_or_default();
+    if let Some(reason) = seen.recycle
+        && live_entries(&status, settings.max_build, now).next().is_none()
+    {
+        return Roll::Now(Cause::Recycle(reason));
+    }
     if !seen.outdated {
         return Roll::No(None);
     }
-    let status = project.status_or_default();
     let held = seen.held_since.map_or(Duration::ZERO, |since| age(since, now));
     let overdue = settings.max_build.saturating_sub(held);
     let youngest = live_entries(&status, settings.max_build, now).map(|entry| age(entry.since.0, now)).min();
@@ -118,7 +137,10 @@ mod tests {
         let (changed, secs) = (RollFacts { outdated: true, ..RollFacts::default() }, Duration::from_secs);
         let held = RollFacts { held_since: Some(at(0)), ..changed };
         let broken = RollFacts { failed_since: Some(at(0)), ..RollFacts::default() };
+        let large = RollFacts { recycle: Some(Recycle::Memory), ..RollFacts::default() };
         for (name, project, seen, now, roll) in [
+            ("recycled when idle", hot(&[], Some(0)), large, 1, Roll::Now(Cause::Recycle(Recycle::Memory))),
+            ("never recycled under a build", hot(&[0], Some(0)), large, 7200, Roll::No(None)),
             ("nothing changed", project("p1", &[0], Some(0)), RollFacts::default(), 9000, Roll::No(None)),
             ("warm without builds: at zero", project("p1", &[], Some(0)), changed, 100, Roll::No(None)),
             ("hot, used lately", hot(&[], Some(0)), changed, 100, Roll::No(Some(secs(500)))),
@@ -158,7 +180,7 @@ mod tests {
             let mut project = project("p1", &inflight, inflight.iter().max().copied());
             project.spec.tier = if tier_hot { Tier::Hot } else { Tier::Warm };
             let held = held.filter(|since| *since <= now);
-            let seen = RollFacts { outdated: true, held_since: held.map(at), failed_since: None };
+            let seen = RollFacts { outdated: true, held_since: held.map(at), ..RollFacts::default() };
             let status = project.status_or_default();
             let live: Vec<_> = live_entries(&status, settings.max_build, at(now)).collect();
             match decide(&project, seen, &settings, at(now)) {

@@ -28,6 +28,8 @@ pub struct Settings {
     pub cpu_request: Option<String>,
     /// Memory that it asks for; by tier when absent.
     pub memory_request: Option<String>,
+    /// Bytes of memory above which an idle daemon is recycled; never when absent.
+    pub max_idle_memory: Option<u64>,
     /// Image of the companion beside each daemon; none runs when absent.
     pub companion: Option<String>,
     /// Architectures of that image; any when empty.
@@ -103,6 +105,7 @@ impl From<&FarmConfig> for Settings {
                 .map(|runtime_class| Sandbox { runtime_class, image: some(&forks.sandbox.image) }),
             cpu_request: some(&daemon.requests.cpu),
             memory_request: some(&daemon.requests.memory),
+            max_idle_memory: crate::build::room::quantity(&daemon.max_idle_memory).filter(|bytes| *bytes > 0),
             scheduling: daemon.scheduling.clone(),
             companion: some(&config.image),
             companion_architectures: config.images.architectures.clone(),

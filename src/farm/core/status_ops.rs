@@ -81,7 +81,9 @@ impl Closing {
     pub fn holds(self, project: &BuildProject, settings: &Settings, now: Timestamp) -> bool {
         match self {
             Self::Idle => lifecycle::want(project, settings, now) == Want::Zero,
-            Self::Roll(seen) => roll::decide(project, seen, settings, now) == Roll::Now(Cause::Idle),
+            Self::Roll(seen) => {
+                matches!(roll::decide(project, seen, settings, now), Roll::Now(cause) if !cause.is_forced())
+            }
             Self::Force(seen) => {
                 matches!(roll::decide(project, seen, settings, now), Roll::Now(Cause::Overdue | Cause::Broken))
             }

@@ -163,7 +163,7 @@ impl Supervisor {
         }
         let seen = self.seen(record, now);
         let roll = match roll::decide(&record.project, seen, &self.core.settings, now) {
-            Roll::Now(Cause::Idle) => return self.take_down(record, Closing::Roll(seen)).await,
+            Roll::Now(Cause::Idle | Cause::Recycle(_)) => return self.take_down(record, Closing::Roll(seen)).await,
             Roll::Now(Cause::Overdue | Cause::Broken) => return self.take_down(record, Closing::Force(seen)).await,
             Roll::Hold(left) => Some(left),
             Roll::No(left) => left,
@@ -190,7 +190,7 @@ impl Supervisor {
             .is_some();
         let held = (outdated && live).then(|| self.held_since.unwrap_or(now));
         self.held_since = held;
-        RollFacts { outdated, held_since: held, failed_since: None }
+        RollFacts { outdated, held_since: held, failed_since: None, recycle: None }
     }
 
     /// At zero, and nothing wants it.

@@ -70,7 +70,7 @@ pub(crate) async fn from_an_earlier_executable(node: Arc<Node>) -> anyhow::Resul
     same_pod(farm, &idle, &idle_pod).await
 }
 
-async fn init(farm: &Installation<'_>, more: &[&str]) -> anyhow::Result<String> {
+pub(super) async fn init(farm: &Installation<'_>, more: &[&str]) -> anyhow::Result<String> {
     let mut init = bko(farm.node, &["cluster", "init"])?;
     init.args(FLAGS).args(more);
     process::combined_output(init).await

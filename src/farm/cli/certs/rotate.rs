@@ -7,7 +7,7 @@ use anyhow::anyhow;
 use bko_core::certificate::derived::Seed;
 use bko_core::certificate::issue::{LiveSecrets, dry_run_issue};
 use bko_core::certificate::rotate::{self, Stage};
-use bko_core::certificate::{self, CertificateSpec, Decision, Role, SecretData, Usage};
+use bko_core::certificate::{self, CertificateSpec, Decision, LiveCertificate, Role, SecretData, Usage};
 use bko_core::manifest::Declarations;
 use bko_core::names::OPERATOR_NAMESPACE;
 use bko_engine::cli::exit::{Code, Failure};
@@ -17,6 +17,7 @@ use bko_engine::cluster::client::plain;
 use bko_engine::install::secrets::{How, ensure, look, write_authority};
 use bko_engine::install::{InstallError, permissions};
 use bko_farm_core::build::trust;
+use bko_farm_core::recycle::Certificates;
 use clap::Args;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
@@ -107,7 +108,7 @@ async fn step(
         }
         Stage::Trust { since } | Stage::Sign { since } if args.go_on || due(since) => {
             if !args.force {
-                check_guards(&ignorant(cluster, declared, &Seed::all(data), since).await?, since, now)?;
+                check_guards(&ignorant(cluster, declared, &Seed::all(data), &live, since).await?, since, now)?;
             }
             rotate::go_on(data, now).map_err(refused)?
         }
@@ -139,6 +140,7 @@ async fn ignorant(
     cluster: &Cluster,
     declared: &Declarations,
     seeds: &[Seed],
+    live: &LiveSecrets,
     since: Timestamp,
 ) -> Result<Vec<String>, Failure> {
     let serves = |spec: &&CertificateSpec| {
@@ -148,7 +150,10 @@ async fn ignorant(
     let pods: Api<Pod> = Api::namespaced(cluster.client(), &spec.namespace);
     let of_daemons = ListParams::default().labels("app.kubernetes.io/component=buildkitd");
     let known = since.saturating_add(SHOWN).unwrap_or(since);
-    let old = |pod: &Pod| pod.creation_timestamp().is_none_or(|created| created.0 < known);
+    let secret = live.get(&(spec.namespace.clone(), spec.secret.clone()));
+    let leaf = secret.and_then(|secret| LiveCertificate::read_leaf(&secret.data).ok());
+    let current = leaf.map(|leaf| Certificates { since: known, ..Certificates::from(&leaf) });
+    let old = |pod: &Pod| current.as_ref().is_none_or(|current| current.are_newer_than(pod));
     // A pod that was deleted by hand comes back with the client authorities of its old template.
     let old = |pod: &Pod| old(pod) || trust::lags(seeds, &pod.metadata);
     let all = pods.list(&of_daemons).await.map_err(|error| plain(&error))?;
@@ -165,14 +170,12 @@ fn check_guards(daemons: &[String], since: Timestamp, now: Timestamp) -> Result<
         return Ok(());
     }
     let error = anyhow!(
-        "{} started before {known} and still use the earlier ca.pem: {}",
+        "{} started with the earlier ca.pem: {}",
         if daemons.len() == 1 { "1 daemon was".to_owned() } else { format!("{} daemons were", daemons.len()) },
         daemons.join(", ")
     );
-    Err(Failure::new(Code::Refused, error).hint(
-        "wait until they have gone to zero, or delete their pods when nobody builds; builds on them would fail with \
-         --force",
-    ))
+    Err(Failure::new(Code::Refused, error)
+        .hint("the controller restarts each when its builds have ended; with --force, builds on them would fail"))
 }
 
 fn refused(error: rotate::StepError) -> Failure {

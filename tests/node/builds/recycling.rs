@@ -1,0 +1,85 @@
+//! Daemons restart for new certificates and for their memory, but never under a build.
+
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use bko_testkit::installation::{BUILDS, Installation, Route, bko};
+use bko_testkit::process;
+use k8s_openapi::api::core::v1::{Pod, Secret};
+use kube::api::{DeleteParams, Patch, PatchParams};
+use kube::runtime::wait::await_condition;
+use kube::{Api, ResourceExt};
+use serde_json::json;
+
+use super::{SOON, daemon, lasting, pod_name, pods, projects, same_pod};
+
+/// The farm's bound of memory is below what any daemon has.
+pub(super) async fn for_certificates_and_memory(farm: &Installation<'_>) -> anyhow::Result<()> {
+    let ((busy, busy_pod), (idle, idle_pod)) = tokio::try_join!(hot(farm, "rotated-busy"), hot(farm, "rotated-idle"))?;
+    let build = farm.begin(&busy.endpoint, "rotated", lasting(180, 45)).await?;
+    farm.complete(&idle).await?;
+    let old = presented(farm, &idle).await?;
+    for command in [&["certs", "rotate"][..], &["certs", "issue", "--renew=daemon"]] {
+        process::combined_output(bko(farm.node, command)?).await?;
+    }
+    let rotated = Instant::now();
+    let secret = Api::<Secret>::namespaced(farm.node.client(), BUILDS).get("buildkit-daemon-certs").await?;
+    let new = String::from_utf8(secret.data.and_then(|mut data| data.remove("cert.pem")).context("no cert.pem")?.0)?;
+    let new = new.trim();
+    ensure!(!old.contains(new), "the certificate is the same");
+
+    let of_busy = async {
+        build.succeeds("a rotation").await?;
+        same_pod(farm, &busy, &busy_pod).await?;
+        farm.complete(&busy).await?;
+        replaced(farm, &busy, &busy_pod).await?;
+        let (again, _) = daemon(farm, "rotated-busy").await?;
+        ensure!(presented(farm, &again).await?.contains(new), "the drained daemon has the old certificate");
+        farm.complete(&again).await
+    };
+    let of_idle = async {
+        replaced(farm, &idle, &idle_pod).await?;
+        let (again, pod) = daemon(farm, "rotated-idle").await?;
+        ensure!(presented(farm, &again).await?.contains(new), "the idle daemon has the old certificate");
+        eprintln!("an idle daemon had the new certificate after {:.0?}", rotated.elapsed());
+        farm.begin(&again.endpoint, "large", 0).await?.succeeds("nothing").await?;
+        farm.complete(&again).await?;
+        replaced(farm, &idle, &pod).await.context("above its bound of memory")?;
+        let (again, _) = daemon(farm, "rotated-idle").await?;
+        let (code, printed) = farm.build(&again.endpoint, "large", 0)?.ends().await?;
+        ensure!(code == Some(0) && !printed.contains("begun large"), "the cache was lost:\n{printed}");
+        farm.complete(&again).await
+    };
+    tokio::try_join!(of_busy, of_idle)?;
+    for route in [busy, idle] {
+        projects(farm).delete(&route.key, &DeleteParams::default()).await?;
+    }
+    process::combined_output(bko(farm.node, &["certs", "rotate", "--abort"])?).await.map(drop)
+}
+
+/// A daemon that never goes to zero by itself.
+async fn hot(farm: &Installation<'_>, repo: &str) -> anyhow::Result<(Route, String)> {
+    let (route, uid) = daemon(farm, repo).await?;
+    projects(farm).patch(&route.key, &PatchParams::default(), &Patch::Merge(json!({"spec": {"tier": "hot"}}))).await?;
+    Ok((route, uid))
+}
+
+async fn replaced(farm: &Installation<'_>, route: &Route, uid: &str) -> anyhow::Result<()> {
+    let other = |pod: Option<&Pod>| pod.is_some_and(|pod| pod.uid().as_deref() != Some(uid));
+    let name = pod_name(route);
+    let limit = SOON + Duration::from_secs(120);
+    tokio::time::timeout(limit, await_condition(pods(farm), &name, other)).await.context("it is not recycled")??;
+    Ok(())
+}
+
+/// What OpenSSL prints of the daemon's certificate.
+async fn presented(farm: &Installation<'_>, route: &Route) -> anyhow::Result<String> {
+    let mut dial = Command::new("openssl");
+    dial.args(["s_client", "-alpn", "h2", "-connect", route.endpoint.trim_start_matches("tcp://")]);
+    dial.args(["-cert", "cert.pem", "-key", "key.pem"]).current_dir(&farm.certificates);
+    let output = tokio::process::Command::from(dial).stdin(std::process::Stdio::null()).output().await?;
+    let printed = String::from_utf8_lossy(&output.stdout).into_owned();
+    ensure!(printed.contains("BEGIN CERTIFICATE"), "{}", String::from_utf8_lossy(&output.stderr));
+    Ok(printed)
+}

@@ -34,7 +34,8 @@ ended() { # NAME PROCESS: waits for a lane, and shows what it printed
 lane simulation nice -n 19 env "$@"
 lane cluster cargo test --locked --test cluster
 lane node cargo test --locked --test node
-cargo test --locked --no-fail-fast --lib --test it --test local || failed+=("lib, it or local")
+cargo test --locked --no-fail-fast --lib --test it --test local 2>&1 | tee "$logs/host.log" ||
+    failed+=("lib, it or local")
 cargo test --locked --doc || failed+=("documentation examples")
 ended cluster "${lanes[1]}"
 ended node "${lanes[2]}"
@@ -43,6 +44,10 @@ ended simulation "${lanes[0]}"
 cargo test --locked --test sandbox || failed+=(sandbox)
 
 if [ ${#failed[@]} -gt 0 ]; then
+    # Once more, where a shortened log still shows it.
+    for name in host cluster node simulation; do
+        grep -A 20 '^---- ' "$logs/$name.log" | cut -c 1-400 >&2 || true
+    done
     printf 'error: these failed: %s\n' "$(IFS=';'; echo "${failed[*]}")" >&2
     exit 1
 fi

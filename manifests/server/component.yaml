@@ -215,6 +215,56 @@ values:
     min: 0
     default: 300
     description: Idle seconds until the daemon of untrusted builds is removed with its cache
+  snapshots.class:
+    type: string
+    format: name
+    optional: true
+    default: ""
+    description: VolumeSnapshotClass of the caches' snapshots; empty takes none
+  snapshots.keep:
+    type: int
+    min: 1
+    default: 3
+    description: Ready snapshots that each project keeps
+  snapshots.everySeconds:
+    type: int
+    min: 0
+    default: 0
+    description: Least seconds between the snapshots of a new project; 0 takes none
+  snapshots.seedForks:
+    type: bool
+    default: true
+    description: Whether a fork begins from its project's last snapshot, which lets untrusted builds read that cache
+  autoGrow.thresholdPct:
+    type: int
+    min: 0
+    max: 100
+    default: 80
+    description: Usage in percent at which a cache's volume grows; 0 switches that off
+  autoGrow.factor:
+    type: string
+    format: factor
+    default: "1.5"
+    description: Factor by which a volume grows for its usage
+  autoGrow.maxGi:
+    type: int
+    min: 1
+    default: 240
+    description: Size in GiB up to which a volume grows for its usage
+  sweep.mode:
+    type: enum
+    choices: ["off", report, copies, delete]
+    default: copies
+    description: What happens to caches without a project; copies deletes those of forks and clones, and reports the others
+  sweep.every:
+    type: duration
+    min: 1
+    default: 15m
+    description: Time between two sweeps; a cache must lack its project in two in a row
+  sweep.minAge:
+    type: duration
+    default: 10m
+    description: Age below which the sweeper spares a claim
   cache.storageClass:
     type: string
     format: name

@@ -21,7 +21,10 @@ mod report;
 mod roll;
 pub mod scale;
 pub mod seeds;
+mod snapshots;
 pub mod sources;
+mod sweeper;
+mod volume;
 pub mod writer;
 
 use std::convert::Infallible;
@@ -38,6 +41,7 @@ use bko_farm_core::pass::{self, Creation, Observed, Step};
 use bko_farm_core::queue::Queue;
 use bko_farm_core::recycle;
 use bko_farm_core::settings::Settings;
+use bko_farm_core::snapshot;
 use bko_farm_core::status_ops::{Closing, Operation};
 use bko_farm_core::validate::{Invalid, Valid, servable, validate};
 use futures::StreamExt;
@@ -46,7 +50,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use kube::api::{DeleteParams, PostParams, Preconditions};
+use kube::api::{DeleteParams, DynamicObject, PostParams, Preconditions};
 use kube::runtime::controller::{Action, Config, applier};
 use kube::{Api, Client, ResourceExt};
 use tokio::sync::{Semaphore, watch};
@@ -74,6 +78,8 @@ pub struct Controller {
     slices: Api<EndpointSlice>,
     projects: Api<BuildProject>,
     claims: Api<PersistentVolumeClaim>,
+    snapshots: Api<DynamicObject>,
+    refusals: volume::Refusals,
     budgets: Api<PodDisruptionBudget>,
     notifier: Notifier,
     memory: Mutex<Dedup>,
@@ -156,6 +162,8 @@ impl Controller {
             slices: Api::namespaced(client.clone(), &namespace),
             projects: Api::namespaced(client.clone(), &namespace),
             claims: Api::namespaced(client.clone(), &namespace),
+            snapshots: Api::namespaced_with(client.clone(), &namespace, &snapshot::object::resource()),
+            refusals: volume::Refusals::default(),
             budgets: Api::namespaced(client.clone(), &namespace),
             notifier: Notifier::start(client),
             memory: Mutex::default(),
@@ -191,6 +199,7 @@ impl Controller {
             let mut results =
                 Box::pin(applier(|p, c| Box::pin(reconcile(p, c)), retry, self.clone(), store, queue, config));
             let mut lost = leading.clone();
+            let mut sweeping = Box::pin(self.sweep());
             loop {
                 tokio::select! {
                     biased;
@@ -198,9 +207,11 @@ impl Controller {
                     Ok(_) = lost.wait_for(|leads| !*leads) => break,
                     _ = ticks.tick() => self.hand_out_slots(),
                     result = results.next() => if result.is_none() { break },
+                    () = &mut sweeping => break,
                 }
             }
             self.drop_queue();
+            self.count_sweep(0, None);
         }
     }
 
@@ -246,9 +257,10 @@ async fn reconcile(project: Arc<BuildProject>, ctx: Arc<Controller>) -> Result<A
     let Some(scaled) = ctx.apply(&valid, observed, resources).await? else { return Ok(Action::await_change()) };
     let now = ctx.settings.clock.now();
     let budget = ctx.keep_budget(&valid, scaled.replicas, now).await;
+    let volume = ctx.keep_volume(&valid).await;
     let tolerate_for = ctx.report(&valid, scaled.replicas, fault).await?;
     let clones = ctx.fan_out(&valid).await?;
-    let again = [pass::next_change(&project, &ctx.settings, now), scaled.again, budget, tolerate_for, clones];
+    let again = [pass::next_change(&project, &ctx.settings, now), scaled.again, budget, volume, tolerate_for, clones];
     Ok(again.into_iter().flatten().min().map_or_else(Action::await_change, Action::requeue))
 }
 
@@ -285,6 +297,9 @@ impl Controller {
         }
         let now = self.settings.clock.now();
         let step = pass::decide(&observed, &stateful_set, &self.settings, now);
+        if let (Step::Revive(_), Some(left)) = (step, self.stays_paused(valid, now)) {
+            return Ok(Some(Scaled { replicas: 0, again: Some(left) }));
+        }
         if self.must_queue(valid, step).await? {
             return Ok(Some(Scaled::to(0)));
         }
@@ -324,7 +339,8 @@ impl Controller {
             return Ok(rolled);
         }
         let unused = self.expire_unused(valid).await?;
-        Ok(Scaled { again: rolled.again.into_iter().chain(unused).min(), ..rolled })
+        let kept = Scaled { again: rolled.again.into_iter().chain(unused).min(), ..rolled };
+        self.pause_if_due(valid, desired, kept).await
     }
 
     async fn revive(
@@ -351,6 +367,7 @@ impl Controller {
         if let Some(epoch) = creation.stamp {
             build::stamp(&mut set, epoch);
         }
+        self.fit_to_snapshot(valid, &mut set);
         let created = self.sets.create(&post_params(), &set).await;
         let is_new = created.is_ok();
         exists(created).map_err(Self::error("create", format!("StatefulSet {name}")))?;

@@ -277,6 +277,9 @@ pub async fn run(plan: ServerSetup, client: Client) -> Result<(), ServerError> {
             api.serve(Arc::new(farm), &mut registry, &tasks, &shutdown);
         }
         if roles.contains(&Role::Controller) {
+            if settings.auto_grow.threshold_pct > 0 && settings.companion.is_none() {
+                tracing::warn!("volumes do not grow by their usage: --companion=false leaves nothing to measure it");
+            }
             let metrics = Arc::new(ControllerMetrics::default());
             metrics.register(&mut registry);
             let leading = elect(&client, &args, &shutdown, &tasks)?;

@@ -15,6 +15,7 @@ pub struct Builds(Arc<Mutex<ScriptedBuilds>>);
 #[derive(Default)]
 struct ScriptedBuilds {
     active: Vec<&'static str>,
+    used_gi: Option<u64>,
     /// Newest first.
     finished: Vec<Value>,
 }
@@ -23,6 +24,15 @@ impl Builds {
     /// These run from now on.
     pub fn set(&self, references: &[&'static str]) {
         self.lock().active = references.to_vec();
+    }
+
+    /// So many of the cache's 60 GiB are used from now on.
+    pub fn fill(&self, gi: u64) {
+        self.lock().used_gi = Some(gi);
+    }
+
+    fn usage(&self) -> Value {
+        json!({"bytesUsed": self.lock().used_gi.unwrap_or(3) << 30, "bytesTotal": 60_u64 << 30, "inodeRatio": 0.1})
     }
 
     /// One has ended, after all others.
@@ -58,10 +68,10 @@ impl Companion {
     /// Listens at a played pod's address.
     pub async fn start(address: &str, builds: Builds) -> anyhow::Result<Self> {
         let listener = TcpListener::bind((address, 8080)).await?;
-        let usage = json!({"bytesUsed": 3_u64 << 30, "bytesTotal": 60_u64 << 30, "inodeRatio": 0.1});
+        let cache = builds.clone();
         let app = Router::new()
             .route("/builds", get(move || async move { Json(builds.told()) }))
-            .route("/usage", get(move || async move { Json(usage) }));
+            .route("/usage", get(move || async move { Json(cache.usage()) }));
         Ok(Self(tokio::spawn(async move {
             let _ = axum::serve(listener, app).await;
         })))

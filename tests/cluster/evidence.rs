@@ -209,7 +209,7 @@ pub(crate) async fn a_cache_that_asks_for_more_is_kept_within_its_volume_and_say
     let capacity = 4 << 30;
     ensure!(floor < ceiling && ceiling <= capacity - margin, "{floor} {ceiling} {margin} of {capacity}");
     ensure!([floor, ceiling, margin] == before, "the daemon was made anew for nothing");
-    // Less than the volume has is its project's own choice.
+    // Asking for no more than the volume has ends the complaint.
     projects.patch(KEY, &PatchParams::default(), &Patch::Merge(json!({"spec": {"cacheVolumeGi": 2}}))).await?;
     let mended = |p: &BuildProject| {
         p.status_or_default().conditions.iter().any(|c| c.type_ == "Degraded" && c.status == "False")

@@ -21,6 +21,7 @@ mod service_accounts;
 mod toy;
 mod unregistered_builds;
 mod view;
+mod volumes;
 mod wake;
 mod wire;
 
@@ -124,6 +125,7 @@ fn tests() -> Vec<Test<Cluster>> {
             .serial()
             .limit(Duration::from_secs(180)),
         test!(installer::running_builds_and_finalizers_are_told_before_anything_is_removed).serial(),
+        test!(volumes::sweeper::a_crd_that_is_deleted_and_back_costs_no_cache).serial().limit(Duration::from_secs(400)),
         test!(installer::a_helm_installation_is_adopted_with_its_daemons_and_caches).serial(),
         test!(installer::the_controller_of_another_release_ends_when_ours_is_ready).serial(),
         test!(installer::a_release_with_everything_set_goes_on_as_it_was).serial(),
@@ -164,6 +166,10 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(evidence::a_claim_that_was_made_anew_is_not_blamed_for_the_last).limit(Duration::from_secs(180)),
         test!(evidence::builds_wait_for_a_full_node_as_long_as_they_may),
         test!(evidence::a_cache_that_asks_for_more_is_kept_within_its_volume_and_says_so),
+        test!(volumes::growth::a_volume_grows_by_usage_by_field_and_by_hand).limit(Duration::from_secs(400)),
+        test!(volumes::growth::what_is_switched_off_is_told),
+        test!(volumes::snapshots::snapshots_begin_when_their_crd_is_there).limit(Duration::from_secs(400)),
+        test!(volumes::sweeper::orphans_are_swept_unless_there_are_many).limit(Duration::from_secs(400)),
         test!(lifecycle::a_pod_that_no_node_takes_fails_the_route_unless_a_node_is_coming),
         test!(lifecycle::a_volume_that_another_node_holds_fails_the_route_until_it_is_free),
         test!(lifecycle::an_image_that_is_missing_fails_the_route_and_a_slow_registry_does_not),

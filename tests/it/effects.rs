@@ -16,6 +16,7 @@ use bko_farm_core::build::build;
 use bko_farm_core::build::config::Base;
 use bko_farm_core::lifecycle;
 use bko_farm_core::settings::Settings;
+use bko_farm_core::snapshot;
 use bko_farm_core::validate::{validate, without_effect};
 use bko_install::PLATFORM;
 use jiff::Timestamp;
@@ -81,6 +82,7 @@ pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
         ("daemon.scheduling", ..) => json!({"nodeSelector": {"a": "b"}}),
         ("registries.mirrors", ..) => json!({"docker.io": ["mirror.example.com"]}),
         ("oidc.repoAllowlist", ..) => json!(["github.com/acme/*"]),
+        ("autoGrow.factor", ..) => json!("2"),
         ("proxy.noProxy", ..) => json!(["intern.example.com"]),
         ("gateway.service.nodePort", ..) => json!(30_001),
         (_, _, Some("authorities")) => json!(super::rendering::authority()),
@@ -156,7 +158,8 @@ fn outcome(project: &BuildProject) -> String {
     let wants: Vec<_> = seconds.map(|now| format!("{:?}", lifecycle::want(project, &settings, now))).collect();
     let wants = (wants, bko_farm_core::clones::numbers(project).count());
     let told = without_effect(&project.spec, &settings);
-    json!([resources.stateful_set, resources.service, wants, told]).to_string()
+    let snapshots = (snapshot::interval(project), snapshot::object::request(&valid, "class"));
+    json!([resources.stateful_set, resources.service, snapshots, wants, told]).to_string()
 }
 
 #[test]
@@ -168,7 +171,7 @@ fn every_field_of_a_project_does_something_or_a_condition_says_that_it_does_not(
         "key": "p41bd34a2227aca38", "repo": "github.com/acme/other", "name": "web", "target": "release", "arch": "arm64",
         "storageClass": "fast", "cacheVolumeGi": 61, "tier": "hot", "idleTimeoutSec": 60, "snapshotEverySec": 60,
         "restoreFromSnapshot": "snap", "fanout": 2, "s3CachePolicy": "always", "securityProfile": "userns",
-        "resources": {"requests": {"cpu": "3"}},
+        "resources": {"requests": {"cpu": "3"}}, "deleteSnapshotsWithProject": true,
     });
     let changed: BTreeSet<&str> = changes.as_object().unwrap().keys().map(String::as_str).collect();
     assert_eq!(changed, fields, "each field of the schema has another value here");
@@ -271,7 +274,7 @@ fn whatever_flags_are_parsed_into_is_read_by_a_role() {
 }
 
 /// A verb that the server's Roles grant, and the code that needs it.
-const NEEDED: [(&str, &str, &str, &str); 37] = [
+const NEEDED: [(&str, &str, &str, &str); 43] = [
     ("buildprojects", "get", "farm/controller/writer.rs", "self.api.get_opt("),
     ("buildprojects", "list", "farm/controller/caches/follow.rs", "Api::<BuildProject>"),
     ("buildprojects", "watch", "farm/controller/caches/follow.rs", "Api::<BuildProject>"),
@@ -293,6 +296,12 @@ const NEEDED: [(&str, &str, &str, &str); 37] = [
     ("persistentvolumeclaims", "list", "farm/controller/caches/follow.rs", "Api::<K>"),
     ("persistentvolumeclaims", "watch", "farm/controller/caches/follow.rs", "Api::<K>"),
     ("persistentvolumeclaims", "delete", "farm/controller.rs", "self.claims.delete("),
+    ("persistentvolumeclaims", "patch", "farm/controller/volume.rs", "self.claims.patch("),
+    ("volumesnapshots", "list", "farm/controller/caches/snapshots.rs", "watcher(api"),
+    ("volumesnapshots", "watch", "farm/controller/caches/snapshots.rs", "watcher(api"),
+    ("volumesnapshots", "create", "farm/controller/snapshots.rs", "self.snapshots.create("),
+    ("volumesnapshots", "patch", "farm/controller/snapshots.rs", "self.snapshots.patch("),
+    ("volumesnapshots", "delete", "farm/controller/snapshots.rs", "self.snapshots.delete("),
     ("poddisruptionbudgets", "list", "farm/controller/caches/follow.rs", "Api::<K>"),
     ("poddisruptionbudgets", "watch", "farm/controller/caches/follow.rs", "Api::<K>"),
     ("poddisruptionbudgets", "create", "farm/controller/disruption_budget.rs", "self.budgets.create("),
@@ -322,7 +331,8 @@ const LEASES: [(&str, &str); 5] = [
 
 #[test]
 fn the_server_may_do_what_its_code_does_and_nothing_else() {
-    let request = Request::named("default", "registry.example.com/bko-install:1");
+    let mut request = Request::named("default", "registry.example.com/bko-install:1");
+    request.set.push("snapshots.class=csi".to_owned());
     let bundle = PLATFORM.bundle().unwrap();
     let (profile, values) = profile::resolve(bundle, &request).unwrap();
     let rendered = manifest::render(bundle, &profile, &values).unwrap();

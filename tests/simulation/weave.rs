@@ -15,15 +15,19 @@ const CORE: &[&str] = &[
     "build",
     "event_hints",
     "events",
+    "growth",
     "health",
     "lifecycle",
     "pass",
     "project",
     "roll",
+    "snapshot",
     "status",
     "status_ops",
+    "sweep",
     "tenancy",
     "validate",
+    "volume",
 ];
 
 fn main() {

@@ -5,6 +5,7 @@
 #![expect(clippy::disallowed_methods, reason = "shell: notes when faults are first seen")]
 
 mod follow;
+pub mod snapshots;
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -52,6 +53,7 @@ pub struct Caches {
     claims: Store<PersistentVolumeClaim>,
     /// How long a pod may wait where no node can ever take it.
     unschedulable: Duration,
+    snapshots: Mutex<Result<snapshots::ByKey, snapshots::Unknown>>,
     hints: Mutex<HashMap<String, EventHints>>,
     /// The last fault of each daemon, and when it was first seen.
     faults: Mutex<HashMap<String, (FaultId, Instant)>>,
@@ -75,6 +77,7 @@ impl Caches {
             unschedulable: settings.unschedulable,
             clock: settings.clock.clone(),
             seeds: super::seeds::Seeds::default(),
+            snapshots: Mutex::new(Err(snapshots::Unknown::Unread)),
             hints: Mutex::default(),
             faults: Mutex::default(),
             projects: writer.as_reader(),
@@ -100,6 +103,9 @@ impl Caches {
         tokio::spawn(view.clone().follow(client.clone(), budgets, shutdown.clone()));
         tokio::spawn(view.clone().follow(client.clone(), claims, shutdown.clone()));
         tokio::spawn(view.clone().follow_events(client.clone(), shutdown.clone()));
+        if !settings.snapshots.class.is_empty() {
+            tokio::spawn(view.clone().follow_snapshots(client.clone(), shutdown.clone()));
+        }
         view
     }
 
@@ -156,6 +162,11 @@ impl Caches {
     /// The claim of the daemon's cache.
     pub fn claim(&self, key: &ProjectKey) -> Option<Arc<PersistentVolumeClaim>> {
         self.claims.get(&ObjectRef::new(&key.cache_claim()).within(&self.namespace))
+    }
+
+    /// All claims of the namespace.
+    pub fn claims(&self) -> Vec<Arc<PersistentVolumeClaim>> {
+        self.claims.state()
     }
 
     /// What the volume of the daemon's cache has, in bytes; what was asked for while it is being made.

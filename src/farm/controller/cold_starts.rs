@@ -115,6 +115,7 @@ impl Controller {
     fn wanted(&self, project: &BuildProject) -> Option<ProjectKey> {
         let wanted = lifecycle::want(project, &self.settings, self.settings.clock.now()).replicas() > 0;
         let valid = validate(project).ok()?;
+        let wanted = wanted && self.stays_paused(&valid, self.settings.clock.now()).is_none();
         (wanted && servable(valid.spec.arch, &self.settings).is_ok()).then_some(valid.key)
     }
 

@@ -1,6 +1,7 @@
 //! Metrics of the controller, under the reference's names.
 
 use bko_farm_core::activity::ActiveReason;
+use bko_farm_core::sweep::Brake;
 use prometheus_client::encoding::{EncodeLabelSet, EncodeLabelValue};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -59,11 +60,26 @@ pub struct DeferralLabels {
     pub by: Holder,
 }
 
+/// Labels of the sweeper's brakes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+pub struct BrakeLabels {
+    /// One of [`Brake::REASONS`].
+    pub reason: &'static str,
+}
+
 /// Metrics of the controller.
 #[derive(Debug, Default)]
 pub struct Metrics {
     /// Daemons that went to or left zero.
     pub scale_events: Family<ScaleLabels, Counter>,
+    /// Snapshots that were requested.
+    pub snapshots: Counter,
+    /// Caches without a project at the last sweep.
+    pub orphans: Gauge,
+    /// Claims that the sweeper deleted.
+    pub swept: Counter,
+    /// The brake that stopped the last sweep.
+    pub sweep_stopped: Family<BrakeLabels, Gauge>,
     /// Daemons whose changed template waits for builds.
     pub rolls_held: Gauge,
     /// Daemons that hold a slot of the cold-start queue.
@@ -88,6 +104,17 @@ impl Metrics {
         for by in [Holder::builds, Holder::stream, Holder::silence] {
             drop(self.deferrals.get_or_create(&DeferralLabels { by }));
         }
+        for reason in Brake::REASONS {
+            drop(self.sweep_stopped.get_or_create(&BrakeLabels { reason }));
+        }
+        registry.register("buildkit_operator_snapshots", "Snapshots that were requested", self.snapshots.clone());
+        registry.register("buildkit_operator_orphaned_caches", "Caches without a project", self.orphans.clone());
+        registry.register("buildkit_operator_swept_caches", "Claims that the sweeper deleted", self.swept.clone());
+        registry.register(
+            "buildkit_operator_sweep_stopped",
+            "Whether this brake stopped the last sweep",
+            self.sweep_stopped.clone(),
+        );
         registry.register(
             "buildkit_operator_scale_events",
             "Daemons that went to or left zero",

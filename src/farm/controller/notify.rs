@@ -35,8 +35,13 @@ impl Notifier {
 
     /// Queues an Event about a project.
     pub(super) fn publish(&self, project: &BuildProject, daemon_event: DaemonEvent) {
+        self.publish_about(project.object_ref(&()), daemon_event);
+    }
+
+    /// Queues an Event about any object.
+    pub(super) fn publish_about(&self, about: ObjectReference, daemon_event: DaemonEvent) {
         // A full queue means that the API server does not answer, which is reported elsewhere.
-        let _ = self.0.try_send((project.object_ref(&()), daemon_event));
+        let _ = self.0.try_send((about, daemon_event));
     }
 }
 

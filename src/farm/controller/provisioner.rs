@@ -21,6 +21,7 @@ use bko_farm_core::provisioner::project::{Detail, Owner, Page, Selection};
 use bko_farm_core::provisioner::{BuildId, ProvisionError, Provisioner, Released};
 use bko_farm_core::queue::{self, Position};
 use bko_farm_core::settings::Settings;
+use bko_farm_core::snapshot;
 use bko_farm_core::status_ops::{Operation, Outcome};
 use bko_farm_core::tenancy::{self, OWNER_ID, REPOSITORY_ID, TenancyRefusal};
 use bko_farm_core::validate::servable;
@@ -120,6 +121,12 @@ impl Farm {
         let _making = self.reserve(project, key)?;
         let mut object = BuildProject::new(key.as_str(), self.spec(project, key));
         object.metadata.annotations = project.ids.as_ref().map(|ids| tenancy::annotations(ids).collect());
+        // A claim that outlived its project is newer than any snapshot of it.
+        if key.is_fork() || self.view.claim(key).is_none_or(|claim| claim.metadata.deletion_timestamp.is_some()) {
+            let canonical = project.canonical_key();
+            let snapshots = self.view.snapshots(canonical.as_str()).unwrap_or_default();
+            snapshot::seed(&mut object, self.view.project(canonical.as_str()).as_deref(), &snapshots, &self.settings);
+        }
         let params = PostParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PostParams::default() };
         let deadline = Instant::now() + self.budget;
         let mut pause = Duration::from_millis(25);
@@ -247,7 +254,8 @@ impl Farm {
             idle_timeout_sec: seed
                 .idle_timeout_sec
                 .unwrap_or_else(|| i32::try_from(idle.as_secs()).unwrap_or(i32::MAX)),
-            snapshot_every_sec: 0,
+            snapshot_every_sec: if key.is_fork() { 0 } else { self.settings.snapshots.every_seconds },
+            delete_snapshots_with_project: false,
             restore_from_snapshot: None,
             fanout: 0,
             s3_cache_policy: seed.s3_cache.unwrap_or_default(),

@@ -11,6 +11,7 @@ use bko_farm_core::provisioner::project::CacheRoom;
 use bko_farm_core::status::{Facts, Report, Undersized};
 use bko_farm_core::status_ops::{Ended, Operation};
 use bko_farm_core::validate::{Invalid, Valid, without_effect};
+use bko_farm_core::volume::cannot_grow;
 use kube::ResourceExt;
 use kube::runtime::controller::Action;
 
@@ -30,6 +31,7 @@ impl Controller {
         let daemon = self.view.daemon(&valid.key);
         let roll_held = self.memory().holds(key);
         let volume = Undersized::of(&valid.key, valid.spec.cache_volume_gi, self.view.capacity(&valid.key));
+        let volume = volume.filter(|_| self.view.project(key).is_some_and(|project| cannot_grow(&project)));
         let facts = Facts { replicas, daemon: &daemon, roll_held, base: fault.as_ref(), volume: volume.as_ref() };
         let generation = valid.project.metadata.generation.unwrap_or(0);
         let report = Report::new(facts, endpoint(&valid.key, &self.settings), generation)

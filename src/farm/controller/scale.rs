@@ -131,6 +131,16 @@ impl Controller {
         Ok(Scaled::to(0))
     }
 
+    /// Takes an idle daemon down that is still wanted. A later pass brings it back.
+    pub(super) async fn pause(&self, valid: &Valid<'_>, desired: &StatefulSet) -> Result<Scaled, ReconcileError> {
+        let scaled = self.take_down(valid, desired, Closing::Pause).await?;
+        if scaled.replicas == 0 {
+            let key = valid.key.as_str();
+            self.writer.submit(key, Operation::Paused { epoch: self.epoch(key) }, STATUS_BUDGET).await?;
+        }
+        Ok(scaled)
+    }
+
     fn deferred(&self, key: &str, why: &ActiveReason) -> Scaled {
         self.metrics.deferrals.get_or_create(&DeferralLabels { by: Holder::from(why) }).inc();
         if self.activity.is_news(key, why) {

@@ -70,7 +70,7 @@ pub struct BuildProjectSpec {
     /// StorageClass of the cache volume, at creation only; the cluster's default when absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_class: Option<String>,
-    /// Size of the cache volume, in GiB.
+    /// Size of the cache volume, in GiB. The volume grows to it, and never shrinks.
     #[serde(default = "default_cache_volume_gi")]
     #[schemars(range(min = 1, max = 65536))]
     pub cache_volume_gi: i32,
@@ -81,10 +81,13 @@ pub struct BuildProjectSpec {
     #[serde(default = "default_idle_timeout_sec")]
     #[schemars(range(min = 0))]
     pub idle_timeout_sec: i32,
-    /// Without effect in this version: no snapshots are taken.
+    /// Least seconds between two snapshots of the cache; 0 takes none.
     #[serde(default, skip_serializing_if = "is_zero")]
     #[schemars(range(min = 0))]
     pub snapshot_every_sec: i32,
+    /// Whether all snapshots are deleted with the project. Otherwise the last one is kept.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub delete_snapshots_with_project: bool,
     /// VolumeSnapshot that the cache volume is made from, at creation only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_from_snapshot: Option<String>,
@@ -160,9 +163,12 @@ pub struct BuildProjectStatus {
     /// quarter of an hour the oldest give way first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recent_build_times: Vec<Time>,
-    /// Left by the reference; never written in this version.
+    /// The newest VolumeSnapshot of the cache that is ready to use.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub last_snapshot: String,
+    /// When the idle daemon was last restarted for a snapshot or a resize.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_pause: Option<Pause>,
     /// Builds that hold the daemon, one entry each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 2000), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["id"]))]
@@ -265,6 +271,15 @@ impl Gate {
     fn is_initial(&self) -> bool {
         *self == Self::default()
     }
+}
+
+/// A restart of an idle daemon for the sake of its volume.
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize, JsonSchema)]
+pub struct Pause {
+    /// The epoch of the closed gate.
+    pub epoch: i64,
+    /// When the daemon went down.
+    pub since: Time,
 }
 
 /// Where a daemon is in its life.

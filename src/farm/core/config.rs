@@ -49,6 +49,9 @@ groups! {
         image_pull_secrets: Vec<String>,
         daemon: Daemon,
         cache: Cache,
+        snapshots: Snapshots,
+        auto_grow: AutoGrow,
+        sweep: Sweep,
         certs: Certs,
         proxy: Proxy,
         s3: S3,
@@ -72,6 +75,15 @@ groups! {
     Daemon { image: String, port: u16, requests: Requests, max_idle_memory: String, scheduling: Scheduling, unschedulable_wait_seconds: u32 }
     Requests { cpu: String, memory: String }
     Cache { kind: CacheKind, size_gi: i32, storage_class: String }
+    Snapshots { class: String, keep: usize, every_seconds: i32, seed_forks: bool }
+    AutoGrow { threshold_pct: u8, factor: String, max_gi: i32 }
+    Sweep {
+        mode: SweepMode,
+        #[serde(with = "duration")]
+        every: Duration,
+        #[serde(with = "duration")]
+        min_age: Duration,
+    }
     Certs { daemon_secret_name: String, layout: CertsLayout }
     Proxy { http: String, https: String, no_proxy: Vec<String> }
     Mirror { enabled: bool, registry: String }
@@ -134,6 +146,20 @@ pub enum DataPath {
     Shared,
     /// Only those that /route has made for it.
     Project,
+}
+
+/// What happens to caches without a project.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize, clap::ValueEnum)]
+#[serde(rename_all = "camelCase")]
+pub enum SweepMode {
+    /// Nothing looks for them.
+    Off,
+    /// They are reported.
+    Report,
+    /// Those of forks and clones are deleted, the others reported.
+    Copies,
+    /// They are deleted.
+    Delete,
 }
 
 /// How the Secret of the daemons' certificate names its keys.

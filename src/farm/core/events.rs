@@ -28,6 +28,8 @@ pub enum DaemonEvent {
     Ended(End),
     /// BuildKit replaced a broken database.
     CacheLost,
+    /// Something happened to a volume or its snapshots: type, reason and note.
+    Volume(EventType, &'static str, String),
     /// An idle fork was deleted with its cache.
     Reaped,
     /// The clone with this key was made.
@@ -91,6 +93,7 @@ impl DaemonEvent {
                             what it had cached is lost";
                 (EventType::Warning, "CacheLost", "Observe", note.to_owned())
             }
+            Self::Volume(type_, reason, note) => (*type_, *reason, "Maintain", note.clone()),
             Self::Denied(denied) => {
                 let reason = if denied.why == TenancyReason::OtherIds { "RepositoryChanged" } else { "KeyContested" };
                 (EventType::Warning, reason, "Route", denied.message.clone())

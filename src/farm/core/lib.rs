@@ -13,6 +13,7 @@
 //! | [`clones`] | further daemons of a saturated project |
 //! | [`queue`] | which daemon starts next |
 //! | [`cold_cache`] | who reads and writes the bucket |
+//! | [`snapshot`], [`growth`], [`sweep`], [`volume`] | what happens to its cache's volume |
 //! | [`provisioner`] | the trait between the routing API and both kinds of farm |
 //! | [`install`] | the farm as the installer sees it |
 
@@ -29,6 +30,7 @@ pub mod event_hints;
 pub mod events;
 pub mod formats;
 pub mod future_times;
+pub mod growth;
 pub mod health;
 pub mod identity;
 pub mod install;
@@ -45,12 +47,15 @@ pub mod roll;
 pub mod rootless_advice;
 pub mod scheduling;
 pub mod settings;
+pub mod snapshot;
 pub mod sni;
 pub mod status;
 pub mod status_ops;
+pub mod sweep;
 pub mod tenancy;
 pub mod unplaced;
 pub mod validate;
+pub mod volume;
 
 // The derives of `kube-derive` name these through `kube`, which would bring its client into this crate.
 extern crate self as kube;

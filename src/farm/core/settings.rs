@@ -7,7 +7,7 @@ use bko_core::arch::Arch;
 use bko_core::clock::Clock;
 
 pub use crate::config::CacheKind;
-use crate::config::{CertsLayout, FarmConfig, Identity, Proxy, S3};
+use crate::config::{AutoGrow, CertsLayout, FarmConfig, Identity, Proxy, S3, Snapshots, Sweep};
 use crate::defaults::ProjectDefaults;
 use crate::scheduling::Scheduling;
 
@@ -54,6 +54,12 @@ pub struct Settings {
     pub cache_kind: CacheKind,
     /// Cache size stamped on new projects, in GiB.
     pub cache_volume_gi: i32,
+    /// How snapshots are taken and kept; none are without a class.
+    pub snapshots: Snapshots,
+    /// When a volume grows by itself.
+    pub auto_grow: AutoGrow,
+    /// What happens to caches without a project.
+    pub sweep: Sweep,
     /// Idle timeout stamped on new projects.
     pub idle: Duration,
     /// What new projects begin with instead, by rules.
@@ -119,6 +125,9 @@ impl From<&FarmConfig> for Settings {
             storage_class: some(&cache.storage_class),
             cache_kind: cache.kind,
             cache_volume_gi: cache.size_gi,
+            snapshots: config.snapshots.clone(),
+            auto_grow: config.auto_grow.clone(),
+            sweep: config.sweep.clone(),
             idle: seconds(projects.idle_seconds),
             project_defaults: ProjectDefaults::default(),
             pull_secrets: config.image_pull_secrets.clone(),

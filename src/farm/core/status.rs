@@ -67,8 +67,8 @@ pub struct Facts<'a> {
     pub volume: Option<&'a Undersized>,
 }
 
-/// A cache's volume that has less than its project asks for. Its file system
-/// does not grow: the cache is kept within what it has.
+/// A cache's volume that has less than its project asks for, and cannot
+/// grow: the cache is kept within what it has.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Undersized {
     claim: String,
@@ -89,8 +89,8 @@ impl std::fmt::Display for Undersized {
         let Self { claim, asked, has } = self;
         write!(
             f,
-            "cacheVolumeGi asks for {}, and the volume of claim {claim} has {}: volumes do not grow yet, so the cache is \
-             kept within what it has; for a larger one delete the project and this claim, and with them its cache",
+            "cacheVolumeGi asks for {}, and the volume of claim {claim} has {}: it cannot grow, so the cache is \
+             kept within what it has; the condition VolumeResizing says why",
             size(*asked),
             size(*has)
         )
@@ -178,7 +178,7 @@ impl Report {
 }
 
 impl UndatedCondition {
-    fn apply(&self, conditions: &mut Vec<Condition>, generation: i64, now: Timestamp) {
+    pub(crate) fn apply(&self, conditions: &mut Vec<Condition>, generation: i64, now: Timestamp) {
         let state = if self.holds { "True" } else { "False" };
         let old = conditions.iter().position(|c| c.type_ == self.type_);
         let since = old.map(|i| &conditions[i]).filter(|c| c.status == state).map_or_else(

@@ -5,7 +5,7 @@
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use crate::api::{BuildProject, BuildProjectStatus, CacheRoom, EndedBuild, Gate, InflightEntry, LAST_BUILDS};
+use crate::api::{BuildProject, BuildProjectStatus, CacheRoom, EndedBuild, Gate, InflightEntry, LAST_BUILDS, Pause};
 use crate::clones;
 use crate::cold_cache;
 use crate::future_times;
@@ -13,6 +13,7 @@ use crate::lifecycle::{self, Want};
 use crate::roll::{self, Cause, Roll, RollFacts};
 use crate::settings::Settings;
 use crate::status::Report;
+use crate::volume::{self, VolumeReport};
 
 /// One operation.
 #[derive(Clone, Debug)]
@@ -47,6 +48,13 @@ pub enum Operation {
     Report(Box<Report>),
     /// What the daemon's history says of builds that ended.
     Ended(Box<Ended>),
+    /// What the reconcile observed of the volume or its snapshots.
+    Volume(Box<VolumeReport>),
+    /// The daemon went down for the sake of its volume.
+    Paused {
+        /// The epoch of its closed gate.
+        epoch: i64,
+    },
     /// The daemon is about to be taken down.
     CloseGate(Closing),
     /// The daemon may be used again, if this closing of its gate is the last.
@@ -74,6 +82,8 @@ pub enum Closing {
     Roll(RollFacts),
     /// It is made anew whatever runs there: it is broken, or long overdue.
     Force(RollFacts),
+    /// Its volume needs a restart, and no build is in flight.
+    Pause,
 }
 
 impl Closing {
@@ -84,6 +94,7 @@ impl Closing {
             Self::Roll(seen) => {
                 matches!(roll::decide(project, seen, settings, now), Roll::Now(cause) if !cause.is_forced())
             }
+            Self::Pause => volume::is_idle(project, settings, now),
             Self::Force(seen) => {
                 matches!(roll::decide(project, seen, settings, now), Roll::Now(Cause::Overdue | Cause::Broken))
             }
@@ -147,6 +158,14 @@ pub fn apply(project: &mut BuildProject, operation: &Operation, settings: &Setti
             Outcome::Done
         }
         Operation::Ended(ended) => remember_builds(status(project), ended),
+        Operation::Volume(report) => {
+            report.apply(status(project), now);
+            Outcome::Done
+        }
+        Operation::Paused { epoch } => {
+            status(project).last_pause = Some(Pause { epoch: *epoch, since: Time(whole_second(now)) });
+            Outcome::Done
+        }
         Operation::CloseGate(closing) => close(project, *closing, settings, now),
         Operation::OpenGate { epoch } => match &mut status(project).gate {
             // A delayed writer may find the gate closed again, under a later epoch.

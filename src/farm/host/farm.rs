@@ -153,6 +153,7 @@ impl Farm {
             } else {
                 i32::try_from(self.terms.snapshot_every).unwrap_or(i32::MAX)
             },
+            delete_snapshots_with_project: true,
             restore_from_snapshot: None,
             fanout: 0,
             s3_cache_policy: S3CachePolicy::default(),

@@ -9,7 +9,7 @@ use bko_core::dns;
 use bko_core::names::{dns_label, domain_or_nothing};
 use bko_core::value::syntax::is_quantity;
 use bko_farm_core::cold_cache;
-use bko_farm_core::config::{CacheKind, CertsLayout, DataPath, FarmConfig, help};
+use bko_farm_core::config::{CacheKind, CertsLayout, DataPath, FarmConfig, SweepMode, help};
 use bko_farm_core::defaults::{DefaultsFault, ProjectDefaults};
 use bko_farm_core::identity::authorities;
 use bko_farm_core::scheduling::Scheduling;
@@ -102,6 +102,30 @@ pub struct FarmArgs {
     cache_kind: Option<CacheKind>,
     #[arg(long, value_name = "GIB", value_parser = clap::value_parser!(i32).range(1..), help = help("cache.sizeGi"))]
     cache_volume_gi: Option<i32>,
+    #[arg(long, value_name = "NAME", help = help("snapshots.class"))]
+    snapshot_class: Option<String>,
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..),
+          help = help("snapshots.keep"))]
+    keep_snapshots: Option<u16>,
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(i32).range(0..),
+          help = help("snapshots.everySeconds"))]
+    snapshot_every_seconds: Option<i32>,
+    #[arg(long, value_name = "BOOL", help = help("snapshots.seedForks"))]
+    seed_forks: Option<bool>,
+    #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(0..=100),
+          help = help("autoGrow.thresholdPct"))]
+    auto_grow_threshold_pct: Option<u8>,
+    #[arg(long, value_name = "FACTOR", value_parser = factor, help = help("autoGrow.factor"))]
+    auto_grow_factor: Option<String>,
+    #[arg(long, value_name = "GIB", value_parser = clap::value_parser!(i32).range(1..),
+          help = help("autoGrow.maxGi"))]
+    auto_grow_max_gi: Option<i32>,
+    #[arg(long, value_name = "MODE", value_enum, help = help("sweep.mode"))]
+    sweep: Option<SweepMode>,
+    #[arg(long, value_name = "DURATION", value_parser = interval, help = help("sweep.every"))]
+    sweep_every: Option<Duration>,
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration, help = help("sweep.minAge"))]
+    sweep_min_age: Option<Duration>,
     #[arg(long, value_name = "SECONDS", help = help("projects.idleSeconds"))]
     idle_seconds: Option<u32>,
     /// File of rules that say otherwise for some new projects, in YAML or JSON: tier, idleTimeoutSec, cacheVolumeGi,
@@ -141,6 +165,16 @@ fn quantity_or_nothing(s: &str) -> Result<String, &'static str> {
 
 fn name_or_nothing(s: &str) -> Result<String, String> {
     if s.is_empty() { Ok(String::new()) } else { cold_cache::name(s) }
+}
+
+/// The reference takes 1 or less for its default.
+fn factor(s: &str) -> Result<String, &'static str> {
+    let valid = bko_farm_core::growth::percent(s).is_some() || s.parse::<f64>().is_ok_and(|factor| factor <= 1.0);
+    if valid { Ok(s.to_owned()) } else { Err("must be a number from 1.01 to 10") }
+}
+
+fn interval(s: &str) -> Result<Duration, &'static str> {
+    humantime::parse_duration(s).ok().filter(|every| every.as_secs() > 0).ok_or("must be a duration of at least 1s")
 }
 
 fn architecture(s: &str) -> Result<Arch, &'static str> {
@@ -253,6 +287,16 @@ impl FarmArgs {
         set(&mut config.cache.storage_class, &self.default_storage_class);
         set(&mut config.cache.kind, &self.cache_kind);
         set(&mut config.cache.size_gi, &self.cache_volume_gi);
+        set(&mut config.snapshots.class, &self.snapshot_class);
+        set(&mut config.snapshots.keep, &self.keep_snapshots.map(usize::from));
+        set(&mut config.snapshots.every_seconds, &self.snapshot_every_seconds);
+        set(&mut config.snapshots.seed_forks, &self.seed_forks);
+        set(&mut config.auto_grow.threshold_pct, &self.auto_grow_threshold_pct);
+        set(&mut config.auto_grow.factor, &self.auto_grow_factor);
+        set(&mut config.auto_grow.max_gi, &self.auto_grow_max_gi);
+        set(&mut config.sweep.mode, &self.sweep);
+        set(&mut config.sweep.every, &self.sweep_every);
+        set(&mut config.sweep.min_age, &self.sweep_min_age);
         set(&mut config.projects.idle_seconds, &self.idle_seconds);
         set(&mut config.forks.idle_seconds, &self.fork_idle_seconds);
         set(&mut config.adaptive_idle.max_seconds, &self.adaptive_idle_max_seconds);

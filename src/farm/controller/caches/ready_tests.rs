@@ -36,6 +36,7 @@ impl Filled {
         writer.apply_watcher_event(&Event::Apply(owner));
         let view = Caches {
             seeds: Default::default(),
+            snapshots: Mutex::new(Err(super::snapshots::Unknown::Unread)),
             clock: Clock::default(),
             namespace: NAMESPACE.to_owned(),
             projects: writer.as_reader(),

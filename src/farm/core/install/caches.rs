@@ -28,7 +28,7 @@ pub fn findings(projects: &[BuildProject], namespace: &str) -> Vec<Finding> {
         found.push(check::CACHES.warn(list("nearly full", told, full.len()), hint));
     }
     if !small.is_empty() {
-        let hint = "ask for what the volume has, or delete project and claim, and with them the cache";
+        let hint = "allow expansion in the StorageClass, or ask for what the volume has";
         found.push(check::CACHES.warn(list("smaller than asked for", small.iter().copied(), small.len()), hint));
     }
     if found.is_empty() && !projects.is_empty() {

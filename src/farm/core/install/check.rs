@@ -4,7 +4,7 @@ use bko_core::preflight::Check;
 
 /// Where caches are kept.
 pub const STORAGE_CLASS: Check = Check::new(30, "storage-class");
-/// Whether caches can be enlarged by hand.
+/// Whether caches can be enlarged.
 pub const VOLUME_EXPANSION: Check = Check::new(40, "volume-expansion");
 /// Whether caches can be made from snapshots.
 pub const SNAPSHOTS: Check = Check::new(50, "snapshots");

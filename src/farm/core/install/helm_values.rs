@@ -37,12 +37,15 @@ fn daemon_image(chart: &Chart) -> Option<Value> {
 type Rule = (&'static str, &'static str, fn(&Value) -> Option<Value>);
 
 /// Equivalent values. A name also covers the values nested below it.
-const RULES: [Rule; 68] = [
+const RULES: [Rule; 73] = [
     ("adaptiveIdle.maxSeconds", "adaptiveIdle.maxSeconds", same),
     ("api.rateBurst", "api.rateBurst", same),
     ("api.rateLimit", "api.rateLimit", same),
     ("api.requireBuildId", "api.requireBuildId", same),
     ("auth.tokenSecret", "auth.tokenSecret", filled),
+    ("autoGrow.factor", "autoGrow.factor", text),
+    ("autoGrow.maxGi", "autoGrow.maxGi", same),
+    ("autoGrow.thresholdPct", "autoGrow.thresholdPct", same),
     ("buildkit.image", "daemon.image", filled),
     ("buildkit.port", "daemon.port", same),
     ("certs.clientSecretName", "certs.clientSecretName", filled),
@@ -105,6 +108,8 @@ const RULES: [Rule; 68] = [
     ("service.type", "server.service.type", same),
     ("service.annotations", "server.service.annotations", same),
     ("service.loadBalancerSourceRanges", "server.service.loadBalancerSourceRanges", same),
+    ("snapshotClassName", "snapshots.class", same),
+    ("snapshots.keep", "snapshots.keep", same),
     ("tolerations", "server.tolerations", same),
 ];
 

@@ -62,7 +62,7 @@ pub(super) fn requirements(rendered: &Rendered) -> Requirements {
 
 pub(super) fn check(rendered: &Rendered, observed: &Observed) -> Vec<Finding> {
     let Some(settings) = daemon::settings(rendered) else { return Vec::new() };
-    let mut findings = volumes(rendered, observed, CacheStorage::of(&settings));
+    let mut findings = volumes(rendered, observed, &settings);
     findings.extend(risks::access(rendered));
     findings.extend(settings.sandbox.as_ref().map(|sandbox| match observed.list(&RUNTIME.path()) {
         Listed::Items(live) => {
@@ -82,7 +82,8 @@ pub(super) fn check(rendered: &Rendered, observed: &Observed) -> Vec<Finding> {
     findings
 }
 
-fn volumes(rendered: &Rendered, observed: &Observed, caches: CacheStorage<'_>) -> Vec<Finding> {
+fn volumes(rendered: &Rendered, observed: &Observed, settings: &Settings) -> Vec<Finding> {
+    let (caches, class) = (CacheStorage::of(settings), &settings.snapshots.class);
     if caches == CacheStorage::Ephemeral {
         return storage::classes(caches, &[]);
     }
@@ -91,8 +92,10 @@ fn volumes(rendered: &Rendered, observed: &Observed, caches: CacheStorage<'_>) -
         Listed::Forbidden | Listed::Unserved => vec![check::STORAGE_CLASS.unseen(&STORAGE.listing())],
     };
     findings.extend(match observed.list(&SNAPSHOT.path()) {
-        Listed::Items(live) => storage::snapshots(caches, Some(&with_ours(live, rendered, "VolumeSnapshotClass"))),
-        Listed::Unserved => storage::snapshots(caches, None),
+        Listed::Items(live) => {
+            storage::snapshots(caches, class, Some(&with_ours(live, rendered, "VolumeSnapshotClass")))
+        }
+        Listed::Unserved => storage::snapshots(caches, class, None),
         Listed::Forbidden => Some(check::SNAPSHOTS.unseen(&SNAPSHOT.listing())),
     });
     findings

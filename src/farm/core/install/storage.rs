@@ -95,14 +95,10 @@ pub(super) fn classes(caches: CacheStorage<'_>, classes: &[Value]) -> Vec<Findin
         findings.push(check::STORAGE_CLASS.ok(format!("caches are of class \"{}\" ({provisioner})", name(class))));
     }
     findings.push(if class["allowVolumeExpansion"] == Value::Bool(true) {
-        check::VOLUME_EXPANSION
-            .ok(format!("claims of class \"{}\" can be enlarged, by hand: nothing here enlarges them", name(class)))
+        check::VOLUME_EXPANSION.ok(format!("claims of class \"{}\" can be enlarged", name(class)))
     } else {
         check::VOLUME_EXPANSION.warn(
-            format!(
-                "claims of class \"{}\" cannot be enlarged, not even by hand: a cache keeps its first size",
-                name(class)
-            ),
+            format!("claims of class \"{}\" cannot be enlarged: a cache keeps its first size", name(class)),
             "choose a class with allowVolumeExpansion: true, or caches that are large enough from the start",
         )
     });
@@ -110,11 +106,11 @@ pub(super) fn classes(caches: CacheStorage<'_>, classes: &[Value]) -> Vec<Findin
 }
 
 /// What is found of snapshots: the classes, or nothing when the kind is not served.
-pub(super) fn snapshots(caches: CacheStorage<'_>, classes: Option<&[Value]>) -> Option<Finding> {
+pub(super) fn snapshots(caches: CacheStorage<'_>, wanted: &str, classes: Option<&[Value]>) -> Option<Finding> {
     if caches == CacheStorage::Ephemeral {
         return None;
     }
-    let lost = "projects with restoreFromSnapshot will not work";
+    let lost = "snapshotEverySec and restoreFromSnapshot will not work";
     Some(match classes {
         None => check::SNAPSHOTS.warn(
             format!("VolumeSnapshots are not served: {lost}"),
@@ -124,10 +120,14 @@ pub(super) fn snapshots(caches: CacheStorage<'_>, classes: Option<&[Value]>) -> 
             format!("there is no VolumeSnapshotClass: {lost}"),
             "make one for the driver of the StorageClass, if caches shall be made from snapshots",
         ),
+        Some(classes) if !wanted.is_empty() && classes.iter().all(|class| name(class) != wanted) => check::SNAPSHOTS
+            .warn(
+                format!("there is no VolumeSnapshotClass \"{wanted}\": no snapshot will become ready"),
+                "make it, or name another in snapshots.class",
+            ),
         Some(classes) => {
             let names: Vec<&str> = classes.iter().map(name).collect();
-            check::SNAPSHOTS
-                .ok(format!("caches can be made from snapshots, of class {}; nothing here takes any", names.join(", ")))
+            check::SNAPSHOTS.ok(format!("caches can be made from snapshots, of class {}", names.join(", ")))
         }
     })
 }
@@ -178,10 +178,12 @@ mod tests {
 
     #[test]
     fn snapshots_are_looked_for_where_there_are_volumes() {
-        let verdict = |classes| snapshots(CacheStorage::Claims(None), classes).unwrap().verdict;
+        let verdict = |classes| snapshots(CacheStorage::Claims(None), "s", classes).unwrap().verdict;
         assert_eq!(verdict(None), CheckStatus::Warn);
         assert_eq!(verdict(Some(&[])), CheckStatus::Warn);
         assert_eq!(verdict(Some(&[json!({"metadata": {"name": "s"}})])), CheckStatus::Ok);
-        assert_eq!(snapshots(CacheStorage::Ephemeral, None), None);
+        let other = [json!({"metadata": {"name": "t"}})];
+        assert_eq!(snapshots(CacheStorage::Claims(None), "s", Some(&other)).unwrap().verdict, CheckStatus::Warn);
+        assert_eq!(snapshots(CacheStorage::Ephemeral, "", None), None);
     }
 }

@@ -168,7 +168,7 @@ pub struct Detail {
     pub idle_seconds: u64,
     /// Size that was asked for the cache volume, in GiB.
     pub cache_volume_gi: u32,
-    /// Name of the newest snapshot that the reference has left.
+    /// Name of the newest snapshot that is ready to use.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_snapshot: Option<String>,
     /// What serves; absent at zero.

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bko_farm_core::activity::{ActiveReason, Activity, Answers, PollHistory, QUIET, judge, unused};
 use bko_farm_core::provisioner::project::CacheRoom;
 use bko_farm_core::status_ops::{Closing, Operation, Outcome};
-use bko_farm_core::{api, lifecycle};
+use bko_farm_core::{api, lifecycle, snapshot};
 use jiff::Timestamp;
 
 use super::{Next, Supervisor};
@@ -251,13 +251,12 @@ impl Supervisor {
     /// Takes a snapshot of the cache at rest, if one is due, and removes those beyond the count.
     async fn snapshot(&self, record: &StoredProject) {
         let (core, key) = (&self.core, self.key.as_str());
-        let every = Duration::from_secs(u64::try_from(record.project.spec.snapshot_every_sec).unwrap_or(0));
-        if every.is_zero() || self.key.is_fork() || core.draining.is_cancelled() {
+        if snapshot::interval(&record.project).is_none() || core.draining.is_cancelled() {
             return;
         }
         let now = Timestamp::now();
         let newest = core.storage.snapshots(key).pop().and_then(|name| Timestamp::from_second(name.parse().ok()?).ok());
-        if newest.is_some_and(|newest| newest <= now && lifecycle::age(newest, now) < every) {
+        if snapshot::snapshot_due(&record.project, newest, now) != Some(Duration::ZERO) {
             return;
         }
         // The name must sort last even if the clock was set back.

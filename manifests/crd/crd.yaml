@@ -52,11 +52,14 @@ spec:
                       rule: "self == oldSelf"
                 cacheVolumeGi:
                   default: 60
-                  description: "Size of the cache volume, in GiB."
+                  description: "Size of the cache volume, in GiB. The volume grows to it, and never shrinks."
                   format: "int32"
                   maximum: 65536
                   minimum: 1
                   type: "integer"
+                deleteSnapshotsWithProject:
+                  description: "Whether all snapshots are deleted with the project. Otherwise the last one is kept."
+                  type: "boolean"
                 fanout:
                   description: "Number of clones, which take the builds beyond 64 in flight."
                   format: "int32"
@@ -118,7 +121,7 @@ spec:
                   type: "string"
                 s3CachePolicy:
                   default: "cadence"
-                  description: "Without effect in this version: no build exports to a cold cache."
+                  description: "When builds export to the cold cache, if the farm has one. With never, they do not import either."
                   enum:
                     - "cadence"
                     - "always"
@@ -133,7 +136,7 @@ spec:
                     - "privileged"
                   type: "string"
                 snapshotEverySec:
-                  description: "Without effect in this version: no snapshots are taken."
+                  description: "Least seconds between two snapshots of the cache; 0 takes none."
                   format: "int32"
                   minimum: 0
                   type: "integer"
@@ -304,12 +307,28 @@ spec:
                   maxItems: 5
                   type: "array"
                 lastCacheExportGrant:
-                  description: "Left by the reference; never written in this version."
+                  description: "When a build was last told to export to the cold cache."
                   format: "date-time"
                   nullable: true
                   type: "string"
+                lastPause:
+                  description: "When the idle daemon was last restarted for a snapshot or a resize."
+                  nullable: true
+                  properties:
+                    epoch:
+                      description: "The epoch of the closed gate."
+                      format: "int64"
+                      type: "integer"
+                    since:
+                      description: "When the daemon went down."
+                      format: "date-time"
+                      type: "string"
+                  required:
+                    - "epoch"
+                    - "since"
+                  type: "object"
                 lastSnapshot:
-                  description: "Left by the reference; never written in this version."
+                  description: "The newest VolumeSnapshot of the cache that is ready to use."
                   type: "string"
                 phase:
                   description: "Where a daemon is in its life."

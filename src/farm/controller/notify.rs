@@ -22,8 +22,12 @@ impl Notifier {
     pub(super) fn start(client: Client) -> Self {
         let (sender, mut receiver) = mpsc::channel::<(ObjectReference, DaemonEvent)>(QUEUE);
         tokio::spawn(async move {
-            let recorder = Recorder::new(client, CONTROLLER_MANAGER.into());
+            let fresh = || Recorder::new(client.clone(), CONTROLLER_MANAGER.into());
+            let shared = fresh();
             while let Some((about, daemon_event)) = receiver.recv().await {
+                // A recorder folds Events of one reason into a series with the first note. The notes
+                // about volumes differ: each names its snapshot, size or brake.
+                let recorder = if matches!(daemon_event, DaemonEvent::Volume(..)) { &fresh() } else { &shared };
                 if let Err(error) = recorder.publish(&event(&daemon_event), &about).await {
                     let key = about.name.as_deref().unwrap_or_default();
                     tracing::warn!(project.key = key, ?daemon_event, %error, "an event was not published");

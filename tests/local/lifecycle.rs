@@ -34,6 +34,20 @@ pub(crate) async fn two_first_routes_start_one_daemon(machine: Arc<Machine>) -> 
     Ok(())
 }
 
+pub(crate) async fn daemons_start_one_after_the_other_with_one_slot(machine: Arc<Machine>) -> anyhow::Result<()> {
+    let mut farm = Farm::up(&machine.tools, Who::Root, &["--max-cold-starts=1"]).await?;
+    std::thread::scope(|scope| {
+        let routes = ["acme/a", "acme/b", "acme/c"].map(|repo| scope.spawn(|| farm.route(repo)));
+        routes.into_iter().try_for_each(|route| route.join().unwrap().map(drop))
+    })?;
+    let steps = ["starting the daemon", "the daemon is ready"];
+    farm.until("all are logged", SOON, |farm| Ok(farm.said().matches(steps[1]).count() == 3)).await?;
+    let said = farm.said();
+    let logged = said.lines().filter_map(|line| steps.into_iter().find(|step| line.contains(step)));
+    ensure!(logged.eq(steps.repeat(3)), "{said}");
+    Ok(())
+}
+
 pub(crate) async fn an_idle_daemon_goes_to_zero_and_a_dial_wakes_it(machine: Arc<Machine>) -> anyhow::Result<()> {
     let mut farm = Farm::up(&machine.tools, Who::Root, &HASTY).await?;
     let routed = farm.route(REPO)?;

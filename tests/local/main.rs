@@ -86,6 +86,7 @@ fn tests() -> Vec<Test<Machine>> {
         test!(cold_cache::builds_succeed_when_the_bucket_is_slow_forbidden_or_away).limit(Duration::from_secs(300)),
         test!(cold_cache::lifecycle_rules_are_signed_and_written_once).limit(Duration::from_secs(300)),
         test!(lifecycle::two_first_routes_start_one_daemon),
+        test!(lifecycle::daemons_start_one_after_the_other_with_one_slot),
         test!(lifecycle::an_idle_daemon_goes_to_zero_and_a_dial_wakes_it),
         test!(lifecycle::a_build_that_nobody_registered_keeps_its_daemon),
         test!(lifecycle::ctrl_c_lets_builds_end_first),

@@ -56,6 +56,7 @@ impl Supervisor {
         if record.project.status_or_default().gate.closed {
             self.open_gate().await?;
         }
+        tracing::info!(project.key = self.key.as_str(), "starting the daemon");
         let began = instant();
         self.state = DaemonState::Starting("waiting for the daemon to be ready".to_owned());
         self.publish(record, Some(self.live()), Announced::Away);

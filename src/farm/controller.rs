@@ -206,7 +206,10 @@ impl Controller {
                     () = shutdown.cancelled() => return,
                     Ok(_) = lost.wait_for(|leads| !*leads) => break,
                     _ = ticks.tick() => self.hand_out_slots(),
-                    result = results.next() => if result.is_none() { break },
+                    result = results.next() => match result {
+                        Some(result) => _ = self.metrics.reconciles.inc_by(result.is_ok().into()),
+                        None => break,
+                    },
                     () = &mut sweeping => break,
                 }
             }

@@ -8,6 +8,7 @@
 //! | [`route`] | the routing API |
 //! | [`gateway`] | accept, peek, dial, relay |
 //! | [`controller`] | projects → daemons in a cluster |
+//! | [`packed`] | watched objects in little memory |
 //! | [`companion`] | the sidecar of a daemon |
 //! | [`server`] | the roles in a cluster, composed |
 //! | [`host`] | the same farm on one host |
@@ -21,6 +22,7 @@ pub mod controller;
 pub mod environment;
 pub mod gateway;
 pub mod host;
+pub mod packed;
 pub mod probe;
 pub mod route;
 pub mod server;

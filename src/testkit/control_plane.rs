@@ -15,7 +15,7 @@ use crate::process::Process;
 use crate::tools::Tools;
 use crate::{ADDRESS, ROOT, cluster};
 
-const ETCD: &str = "http://127.0.0.1:2379";
+pub const ETCD: &str = "http://127.0.0.1:2379";
 const ETCD_PEER: &str = "http://127.0.0.1:2380";
 
 /// The programs that a control plane needs.

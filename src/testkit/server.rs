@@ -91,7 +91,7 @@ impl Server {
         let token = env.iter().find(|(name, _)| name.ends_with("AUTH_TOKEN")).map(|(_, token)| (*token).to_owned());
         let http = Client::builder(TokioExecutor::new()).build_http();
         let mut server = Self { child, api, admin, http, token };
-        for _ in 0..1000 {
+        for _ in 0..6000 {
             if process::answers(&format!("http://{admin}/readyz")).await {
                 return Ok(server);
             }
@@ -154,6 +154,11 @@ impl Server {
         let text = process::get(&format!("http://{}/metrics", self.admin)).await?;
         let line = text.lines().find_map(|line| line.strip_prefix(series));
         Ok(line.unwrap_or(" 0").trim().parse()?)
+    }
+
+    /// One of its files under `/proc`.
+    pub fn procfs(&self, file: &str) -> anyhow::Result<String> {
+        Ok(std::fs::read_to_string(format!("/proc/{}/{file}", self.child.id().context("it has ended")?))?)
     }
 
     /// Ends it as a cluster would, and waits for its end.

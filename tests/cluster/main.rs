@@ -17,6 +17,7 @@ mod model_conformance;
 mod projects;
 mod queue;
 mod routes;
+mod scale;
 mod service_accounts;
 mod toy;
 mod unregistered_builds;
@@ -144,6 +145,7 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(clones::builds_beyond_the_mark_go_to_clones_and_busy_clones_stay).limit(Duration::from_secs(300)),
         test!(clones::a_clone_begins_from_the_last_snapshot_and_follows_its_project).limit(Duration::from_secs(180)),
         test!(routes::a_steady_farm_causes_no_writes),
+        test!(scale::a_restart_over_many_projects_at_zero_writes_nothing).limit(Duration::from_secs(300)),
         test!(routes::a_follower_takes_over),
         test!(queue::cap_and_order_hold_over_three_replicas_and_the_death_of_the_leader)
             .limit(Duration::from_secs(600)),

@@ -36,6 +36,8 @@ use tokio::sync::{Notify, mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::companion_poller::Companion;
+use crate::packed::Packed;
 pub(crate) use follow::next;
 
 /// The caches. Shared by all roles of a process.
@@ -46,11 +48,11 @@ pub struct Caches {
     namespace: String,
     writer: Mutex<Writer<BuildProject>>,
     projects: Store<BuildProject>,
-    sets: Store<StatefulSet>,
-    services: Store<Service>,
-    pods: Store<Pod>,
-    budgets: Store<PodDisruptionBudget>,
-    claims: Store<PersistentVolumeClaim>,
+    sets: Packed<StatefulSet>,
+    services: Packed<Service>,
+    pods: Packed<Pod, Option<Arc<Companion>>>,
+    budgets: Packed<PodDisruptionBudget>,
+    claims: Packed<PersistentVolumeClaim>,
     /// How long a pod may wait where no node can ever take it.
     unschedulable: Duration,
     snapshots: Mutex<Result<snapshots::ByKey, snapshots::Unknown>>,
@@ -68,9 +70,6 @@ pub struct Caches {
 impl Caches {
     /// Starts the watches; they end with `shutdown`.
     pub fn start(client: &Client, settings: &Settings, config_map: &str, shutdown: &CancellationToken) -> Arc<Self> {
-        let (sets, services, pods, budgets) =
-            (Writer::default(), Writer::default(), Writer::default(), Writer::default());
-        let claims = Writer::default();
         let writer = Writer::<BuildProject>::default();
         let view = Arc::new(Self {
             namespace: settings.namespace.clone(),
@@ -82,11 +81,11 @@ impl Caches {
             faults: Mutex::default(),
             projects: writer.as_reader(),
             writer: Mutex::new(writer),
-            sets: sets.as_reader(),
-            services: services.as_reader(),
-            pods: pods.as_reader(),
-            budgets: budgets.as_reader(),
-            claims: claims.as_reader(),
+            sets: Packed::default(),
+            services: Packed::default(),
+            pods: Packed::noting(Companion::of),
+            budgets: Packed::default(),
+            claims: Packed::default(),
             waiters: Mutex::default(),
             triggers: Mutex::default(),
             filled: watch::Sender::new(false),
@@ -97,11 +96,11 @@ impl Caches {
         tokio::spawn(view.clone().follow_base(client.clone(), config_map.to_owned(), configured, shutdown.clone()));
         tokio::spawn(view.clone().fill(first_look));
         tokio::spawn(view.clone().follow_projects(client.clone(), shutdown.clone()));
-        tokio::spawn(view.clone().follow(client.clone(), sets, shutdown.clone()));
-        tokio::spawn(view.clone().follow(client.clone(), services, shutdown.clone()));
-        tokio::spawn(view.clone().follow(client.clone(), pods, shutdown.clone()));
-        tokio::spawn(view.clone().follow(client.clone(), budgets, shutdown.clone()));
-        tokio::spawn(view.clone().follow(client.clone(), claims, shutdown.clone()));
+        tokio::spawn(view.clone().follow(client.clone(), view.sets.clone(), shutdown.clone()));
+        tokio::spawn(view.clone().follow(client.clone(), view.services.clone(), shutdown.clone()));
+        tokio::spawn(view.clone().follow(client.clone(), view.pods.clone(), shutdown.clone()));
+        tokio::spawn(view.clone().follow(client.clone(), view.budgets.clone(), shutdown.clone()));
+        tokio::spawn(view.clone().follow(client.clone(), view.claims.clone(), shutdown.clone()));
         tokio::spawn(view.clone().follow_events(client.clone(), shutdown.clone()));
         if !settings.snapshots.class.is_empty() {
             tokio::spawn(view.clone().follow_snapshots(client.clone(), shutdown.clone()));
@@ -165,8 +164,8 @@ impl Caches {
     }
 
     /// All claims of the namespace.
-    pub fn claims(&self) -> Vec<Arc<PersistentVolumeClaim>> {
-        self.claims.state()
+    pub fn claims(&self) -> &Packed<PersistentVolumeClaim> {
+        &self.claims
     }
 
     /// What the volume of the daemon's cache has, in bytes; what was asked for while it is being made.
@@ -174,9 +173,9 @@ impl Caches {
         room::capacity(&*self.claim(key)?)
     }
 
-    /// The pods of all daemons.
-    pub fn pods(&self) -> Vec<Arc<Pod>> {
-        self.pods.state()
+    /// The companions of all running daemons.
+    pub(super) fn companions(&self) -> Vec<Arc<Companion>> {
+        self.pods.notes().into_iter().flatten().collect()
     }
 
     /// The daemon's disruption budget, if it is this project's.
@@ -185,9 +184,9 @@ impl Caches {
     }
 
     /// Ignores objects of an earlier project of the same name: they are deleted with it.
-    fn own<K>(&self, store: &Store<K>, key: &ProjectKey, project: &ObjectMeta) -> Option<Arc<K>>
+    fn own<K>(&self, store: &Packed<K>, key: &ProjectKey, project: &ObjectMeta) -> Option<Arc<K>>
     where
-        K: Resource<Scope = k8s_openapi::NamespaceResourceScope> + Clone + 'static,
+        K: Resource<Scope = k8s_openapi::NamespaceResourceScope> + serde::Serialize + serde::de::DeserializeOwned,
         K::DynamicType: Default + Eq + Hash + Clone,
     {
         let found = store.get(&ObjectRef::new(&key.daemon()).within(&self.namespace));
@@ -195,7 +194,8 @@ impl Caches {
     }
 
     /// Stores a copy that a write returned, unless a newer one is known.
-    pub fn publish(&self, project: BuildProject) {
+    pub fn publish(&self, mut project: BuildProject) {
+        project.metadata.managed_fields = None;
         let name = project.name_any();
         {
             let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
@@ -220,8 +220,7 @@ impl Caches {
     /// Takes new certificates, and has every running daemon looked at.
     pub fn set_certificates(&self, certificates: Certificates) {
         self.certificates.send_replace(Some(certificates));
-        let pods = self.pods();
-        pods.iter().filter_map(|pod| pod.labels().get(PROJECT_KEY)).for_each(|key| self.notify(key));
+        self.pods.iter().filter_map(|pod| pod.labels().get(PROJECT_KEY).cloned()).for_each(|key| self.notify(&key));
     }
 
     /// Wakes the tasks that wait for changes to a key.

@@ -93,11 +93,9 @@ impl CompanionPoller {
 
     /// Polls a daemon now, even if it is not due.
     pub async fn look(&self, key: &str) {
-        let pods = self.view.pods();
-        let found = pods.iter().find_map(|pod| watched(pod).filter(|(known, _)| known == key).zip(pod.uid()));
-        if let Some(((key, address), pod)) = found {
-            begin(&mut self.daemons(), &key, &pod);
-            self.ask(&key, &pod, address).await;
+        if let Some(found) = self.view.companions().iter().find(|companion| companion.key == key) {
+            begin(&mut self.daemons(), key, &found.pod);
+            self.ask(key, &found.pod, found.address).await;
         }
     }
 
@@ -110,11 +108,11 @@ impl CompanionPoller {
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
-            for (key, pod, address) in self.due() {
+            for due in self.due() {
                 let Ok(turn) = self.turns.clone().acquire_owned().await else { return };
                 let figures = self.clone();
                 tokio::spawn(async move {
-                    figures.ask(&key, &pod, address).await;
+                    figures.ask(&due.key, &due.pod, due.address).await;
                     drop(turn);
                 });
             }
@@ -122,10 +120,9 @@ impl CompanionPoller {
     }
 
     /// The daemons that are due for a poll. Forgets those that are gone.
-    fn due(&self) -> Vec<(String, String, IpAddr)> {
-        let pods = self.view.pods();
-        let running: Vec<_> = pods.iter().filter_map(|pod| Some((watched(pod)?, pod.uid()?))).collect();
-        let keys: HashSet<&str> = running.iter().map(|((key, _), _)| key.as_str()).collect();
+    fn due(&self) -> Vec<Arc<Companion>> {
+        let running = self.view.companions();
+        let keys: HashSet<&str> = running.iter().map(|companion| companion.key.as_str()).collect();
         let mut daemons = self.daemons();
         daemons.retain(|key, _| {
             let runs = keys.contains(key.as_str());
@@ -138,9 +135,9 @@ impl CompanionPoller {
             Some(daemon) if daemon.pod == *pod => !daemon.asking && daemon.asked.elapsed() >= self.pause(key, daemon),
             _ => true,
         };
-        let due: Vec<_> = running.iter().filter(|((key, _), pod)| is_due((key, pod))).cloned().collect();
-        due.iter().for_each(|((key, _), pod)| begin(&mut daemons, key, pod));
-        due.into_iter().map(|((key, address), pod)| (key, pod, address)).collect()
+        let due: Vec<_> = running.into_iter().filter(|companion| is_due((&companion.key, &companion.pod))).collect();
+        due.iter().for_each(|companion| begin(&mut daemons, &companion.key, &companion.pod));
+        due
     }
 
     fn pause(&self, key: &str, daemon: &Daemon) -> Duration {
@@ -190,9 +187,22 @@ impl Daemon {
     }
 }
 
-/// Key and address of a daemon that runs beside a companion.
-fn watched(pod: &Arc<Pod>) -> Option<(String, IpAddr)> {
-    Some((pod.labels().get(PROJECT_KEY)?.clone(), companion_of(pod)?))
+/// The companion of a running daemon.
+pub(super) struct Companion {
+    key: String,
+    /// The uid of its pod.
+    pod: String,
+    address: IpAddr,
+}
+
+impl Companion {
+    pub(super) fn of(pod: &Pod) -> Option<Arc<Self>> {
+        Some(Arc::new(Self {
+            key: pod.labels().get(PROJECT_KEY)?.clone(),
+            pod: pod.uid()?,
+            address: companion_of(pod)?,
+        }))
+    }
 }
 
 /// What the companion's `/builds` says.

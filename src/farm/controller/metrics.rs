@@ -90,6 +90,8 @@ pub struct Metrics {
     pub oom_kills: Counter,
     /// Scale-downs that were deferred because of unregistered activity.
     pub deferrals: Family<DeferralLabels, Counter>,
+    /// Reconciles that succeeded.
+    pub reconciles: Counter,
     /// Reconciles that failed and are tried again.
     pub reconcile_errors: Counter,
 }
@@ -145,6 +147,7 @@ impl Metrics {
             "Scale-downs put off because something holds the daemon that no entry stands for",
             self.deferrals.clone(),
         );
+        registry.register("buildkit_operator_reconciles", "Reconciles that succeeded", self.reconciles.clone());
         registry.register(
             "buildkit_operator_reconcile_errors",
             "Reconciles that failed and are tried again",

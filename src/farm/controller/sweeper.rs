@@ -11,7 +11,7 @@ use bko_farm_core::snapshot::Snapshot;
 use bko_farm_core::sweep::{self, Brake, Cache, Plan};
 use bko_farm_core::volume::key_of_claim;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
-use kube::api::{DeleteParams, ListParams, Preconditions};
+use kube::api::{DeleteParams, ListParams, ObjectMeta, Preconditions};
 use kube::{Resource, ResourceExt};
 
 use super::metrics::BrakeLabels;
@@ -34,6 +34,10 @@ impl Controller {
     }
 
     async fn sweep_once(&self, before: Result<Plan, Brake>) -> Result<Plan, Brake> {
+        if self.all_have_projects() {
+            self.count_sweep(0, None);
+            return Ok(Plan::default());
+        }
         let claims = self.cache_claims();
         let caches = self.caches(&claims);
         let orphans: Vec<&Cache> = caches.iter().filter(|cache| self.view.project(&cache.key).is_none()).collect();
@@ -62,12 +66,22 @@ impl Controller {
         outcome
     }
 
+    /// The usual case, which names show without unpacking a claim.
+    fn all_have_projects(&self) -> bool {
+        let known = |key: &str| self.view.project(key).is_some();
+        self.view.claims().names().iter().filter_map(|name| key_of_claim(name)).all(known)
+            && self.view.keys_with_snapshots().iter().all(|key| known(key))
+    }
+
     /// Claims that have both the name and the label of a cache. No other claim is ours to delete.
     fn cache_claims(&self) -> Claims {
-        let keyed = self.view.claims().into_iter().filter_map(|claim| {
+        let keyed = self.view.claims().iter().filter_map(|claim| {
             let key = claim.labels().get(PROJECT_KEY)?.clone();
             let ours = key_of_claim(&claim.name_any()) == Some(key.as_str());
-            (ours && claim.metadata.deletion_timestamp.is_none()).then_some((key, claim))
+            // There may be thousands, and a sweep needs only their identity and age.
+            let metadata = ObjectMeta { labels: None, annotations: None, ..claim.metadata.clone() };
+            let claim = PersistentVolumeClaim { metadata, spec: None, status: None };
+            (ours && claim.metadata.deletion_timestamp.is_none()).then(|| (key, Arc::new(claim)))
         });
         keyed.collect()
     }

@@ -1,6 +1,6 @@
 //! The watches that keep the caches.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::hash::Hash;
 use std::sync::{Arc, PoisonError};
@@ -13,14 +13,18 @@ use bko_farm_core::names::DAEMON_PREFIX;
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::{ConfigMap, Event as ClusterEvent};
 use kube::runtime::WatchStreamExt;
-use kube::runtime::reflector::store::Writer;
 use kube::runtime::watcher::{self, Event, watch_object, watcher};
 use kube::{Api, Client, Resource, ResourceExt};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::Caches;
+use crate::packed::{Lean, Packed};
+
+/// Objects in one page of a list. A page is parsed whole, and the allocator keeps that memory.
+const PAGE: u32 = 25;
 
 impl Caches {
     pub(super) async fn follow_base(
@@ -66,17 +70,26 @@ impl Caches {
 
     pub(super) async fn follow_projects(self: Arc<Self>, client: Client, shutdown: CancellationToken) {
         let api = Api::<BuildProject>::namespaced(client, &self.namespace);
-        let mut events = Box::pin(watcher(api, watcher::Config::default()).default_backoff());
+        let events = watcher(api, watcher::Config::default().page_size(2 * PAGE)).default_backoff();
+        // Absent, not empty: an empty list in a write would reset it.
+        let mut events = Box::pin(events.modify(|project| project.metadata.managed_fields = None));
+        let all = || self.projects.state().into_iter().map(|project| project.name_any());
         while let Some(event) = next(&mut events, "BuildProject", &shutdown).await {
-            let name = match &event {
-                Event::Apply(p) | Event::InitApply(p) | Event::Delete(p) => Some(p.name_any()),
-                Event::Init | Event::InitDone => None,
+            // The store shows a list only when it is complete.
+            let listed = matches!(event, Event::InitDone);
+            let mut changed: BTreeSet<_> = match &event {
+                Event::Apply(p) | Event::Delete(p) => [p.name_any()].into(),
+                Event::Init | Event::InitApply(_) => BTreeSet::new(),
+                Event::InitDone => all().collect(),
             };
             {
                 let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
                 writer.apply_watcher_event(&self.newest(event));
             }
-            if let Some(name) = name {
+            if listed {
+                changed.extend(all());
+            }
+            for name in changed {
                 if self.project(&name).is_none() {
                     self.forget(&name);
                 }
@@ -102,7 +115,7 @@ impl Caches {
     /// Without permission to read Events only some reasons are missing.
     pub(super) async fn follow_events(self: Arc<Self>, client: Client, shutdown: CancellationToken) {
         let api = Api::<ClusterEvent>::namespaced(client, &self.namespace);
-        let config = watcher::Config::default().fields(event_hints::SELECTOR);
+        let config = watcher::Config::default().fields(event_hints::SELECTOR).page_size(4 * PAGE);
         let mut events = Box::pin(watcher(api, config).default_backoff());
         while let Some(event) = next(&mut events, "Event", &shutdown).await {
             let (Event::Apply(said) | Event::InitApply(said) | Event::Delete(said)) = &event else { continue };
@@ -123,37 +136,33 @@ impl Caches {
         }
     }
 
-    pub(super) async fn follow<K>(self: Arc<Self>, client: Client, mut writer: Writer<K>, shutdown: CancellationToken)
-    where
+    pub(super) async fn follow<K, N: Clone>(
+        self: Arc<Self>,
+        client: Client,
+        store: Packed<K, N>,
+        shutdown: CancellationToken,
+    ) where
         K: Resource<Scope = k8s_openapi::NamespaceResourceScope>
             + Clone
             + Debug
+            + Serialize
             + DeserializeOwned
             + Send
             + Sync
             + 'static,
         K::DynamicType: Default + Eq + Hash + Clone,
     {
-        let api = Api::<K>::namespaced(client, &self.namespace);
+        let api = Api::<Lean<K>>::namespaced(client, &self.namespace);
         let kind = K::kind(&K::DynamicType::default()).into_owned();
-        let config = watcher::Config::default();
+        let config = watcher::Config::default().page_size(PAGE);
         // The claim of an adopted cache may lack our labels.
         let config = if kind == CLAIM { config } else { config.labels(DAEMON_SELECTOR) };
-        let stream = watcher(api, config).default_backoff().modify(|object| {
-            // Large and never read. Absent, not empty: an empty list in a write would reset it.
-            object.meta_mut().managed_fields = None;
-        });
-        let mut events = Box::pin(stream);
+        let mut events = Box::pin(watcher(api, config).default_backoff());
         while let Some(event) = next(&mut events, &kind, &shutdown).await {
-            let key = match &event {
-                Event::Apply(o) | Event::InitApply(o) | Event::Delete(o) => {
-                    o.labels().get(PROJECT_KEY).cloned().or_else(|| of_claim(&o.name_any()))
+            for object in store.apply(Lean::plain(event)) {
+                if let Some(key) = object.labels().get(PROJECT_KEY).cloned().or_else(|| of_claim(&object.name_any())) {
+                    self.notify(&key);
                 }
-                Event::Init | Event::InitDone => None,
-            };
-            writer.apply_watcher_event(&event);
-            if let Some(key) = key {
-                self.notify(&key);
             }
         }
     }

@@ -13,9 +13,6 @@ const NAMESPACE: &str = "builds";
 /// A view whose caches are filled by hand.
 struct Filled {
     view: Caches,
-    sets: Writer<StatefulSet>,
-    services: Writer<Service>,
-    pods: Writer<Pod>,
 }
 
 fn object<K: DeserializeOwned>(name: &str, owner: &str, mut value: Value) -> K {
@@ -27,9 +24,7 @@ fn object<K: DeserializeOwned>(name: &str, owner: &str, mut value: Value) -> K {
 
 impl Filled {
     fn new(uid: &str) -> Self {
-        let (sets, services, pods) = (Writer::default(), Writer::default(), Writer::default());
-        let (mut writer, budgets) = (Writer::<BuildProject>::default(), Writer::<PodDisruptionBudget>::default());
-        let claims = Writer::<PersistentVolumeClaim>::default();
+        let mut writer = Writer::<BuildProject>::default();
         let mut owner = project(KEY, &[], None);
         owner.metadata.namespace = Some(NAMESPACE.to_owned());
         owner.metadata.uid = Some(uid.to_owned());
@@ -41,11 +36,11 @@ impl Filled {
             namespace: NAMESPACE.to_owned(),
             projects: writer.as_reader(),
             writer: Mutex::new(writer),
-            sets: sets.as_reader(),
-            services: services.as_reader(),
-            pods: pods.as_reader(),
-            budgets: budgets.as_reader(),
-            claims: claims.as_reader(),
+            sets: Packed::default(),
+            services: Packed::default(),
+            pods: Packed::noting(Companion::of),
+            budgets: Packed::default(),
+            claims: Packed::default(),
             unschedulable: Duration::from_secs(8),
             hints: Mutex::default(),
             faults: Mutex::default(),
@@ -54,7 +49,7 @@ impl Filled {
             filled: watch::Sender::new(true),
             base: Mutex::default(),
         };
-        Self { view, sets, services, pods }
+        Self { view }
     }
 
     fn set(&mut self, owner: &str) -> String {
@@ -62,19 +57,19 @@ impl Filled {
             "status": {"replicas": 1, "observedGeneration": 1, "updateRevision": "r"}});
         let set: StatefulSet = object(&daemon().daemon(), owner, value);
         let uid = set.metadata.uid.clone().unwrap();
-        self.sets.apply_watcher_event(&Event::Apply(set));
+        self.view.sets.apply(Event::Apply(set));
         uid
     }
 
     fn service(&mut self, owner: &str, selector: Value) {
         let service = object(&daemon().daemon(), owner, json!({"spec": {"selector": selector}}));
-        self.services.apply_watcher_event(&Event::Apply(service));
+        self.view.services.apply(Event::Apply(service));
     }
 
     fn pod(&mut self, owner: &str) {
         let ready = json!({"conditions": [{"type": "Ready", "status": "True"}]});
         let pod = object(&format!("{}-0", daemon().daemon()), owner, json!({"status": ready}));
-        self.pods.apply_watcher_event(&Event::Apply(pod));
+        self.view.pods.apply(Event::Apply(pod));
     }
 
     fn waits_for(&self, what: &str) -> bool {

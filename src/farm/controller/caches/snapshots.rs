@@ -46,7 +46,7 @@ impl Caches {
 
     pub(super) async fn follow_snapshots(self: Arc<Self>, client: Client, shutdown: CancellationToken) {
         let api = Api::<DynamicObject>::namespaced_with(client, &self.namespace, &object::resource());
-        let watch = || Box::pin(watcher(api.clone(), watcher::Config::default()).default_backoff());
+        let watch = || Box::pin(watcher(api.clone(), watcher::Config::default().page_size(100)).default_backoff());
         let (mut events, mut listed) = (watch(), ByKey::new());
         while let Some(Some(event)) = shutdown.run_until_cancelled(events.next()).await {
             match event {

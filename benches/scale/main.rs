@@ -1,0 +1,150 @@
+//! Thousands of projects on a real API server with played pods. Each run measures one part on a
+//! fresh cluster, and prints rows for `docs/performance.md`.
+
+#![expect(clippy::disallowed_methods, reason = "a benchmark measures time")]
+#![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]
+
+mod routes;
+mod zero;
+
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use bko_farm_core::api::BuildProject;
+use bko_farm_core::build::config::Base;
+use bko_farm_core::build::{self, Resources};
+use bko_farm_core::key::{Project, ProjectKey};
+use bko_farm_core::settings::Settings;
+use bko_farm_core::validate::validate;
+use bko_testkit::Cluster;
+use bko_testkit::fake_kubelet::FakeKubelet;
+use bko_testkit::server::{self, Server};
+use clap::{Parser, Subcommand};
+use k8s_openapi::NamespaceResourceScope;
+use kube::{Api, Resource};
+use tokio::time::sleep;
+
+#[derive(Parser)]
+struct Args {
+    #[command(subcommand)]
+    part: Part,
+    /// Cargo passes this
+    #[arg(long = "bench", global = true, hide = true)]
+    _bench: bool,
+}
+
+#[derive(Subcommand)]
+enum Part {
+    /// Resync, memory and writes with this many projects at zero
+    Zero {
+        /// In ascending order
+        #[arg(required = true)]
+        projects: Vec<usize>,
+        /// Seconds for which writes are counted at the last size
+        #[arg(long, default_value_t = 2)]
+        quiet: u64,
+    },
+    /// Routes to this many new projects at once; then resync and memory with their pods
+    Cold { keys: usize },
+    /// A bare loop that creates the objects of `cold`
+    Bare { keys: usize },
+    /// Pairs of /route and /complete on one warm project, and on this many
+    Route {
+        keys: usize,
+        /// Length of each closed loop
+        #[arg(long, default_value_t = 6)]
+        seconds: u64,
+    },
+}
+
+const RESYNC: &str = "| projects | resync, s | CPU, s | memory, MiB | of it not mapped from files | peak |";
+const LIMIT: Duration = Duration::from_secs(900);
+
+struct Bench {
+    cluster: Arc<Cluster>,
+    /// As the server has them.
+    settings: Settings,
+    play: FakeKubelet,
+}
+
+impl Bench {
+    async fn server(&self, more: &[&str]) -> anyhow::Result<Server> {
+        let namespace = &self.settings.namespace;
+        let place = ["--namespace", namespace, "--pod-namespace", namespace, "--leader-elect=false"];
+        let limits = ["--api-rate-limit=0", "--api-max-conns=0", "--max-cold-starts=10000", "--route-wait=15m"];
+        Server::start(&self.cluster, &[&place[..], &limits, more].concat()).await
+    }
+
+    fn api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(&self) -> Api<K> {
+        Api::namespaced(self.cluster.client(), &self.settings.namespace)
+    }
+
+    fn objects(&self, project: &BuildProject) -> anyhow::Result<Resources> {
+        Ok(build::build(&validate(project)?, &self.settings, &Base::default(), None))
+    }
+
+    /// Starts a server, and returns a [`RESYNC`] row once it has reconciled every project and then run for `quiet`.
+    async fn resync(&self, projects: usize, quiet: Duration) -> anyhow::Result<String> {
+        let begun = Instant::now();
+        let server = self.server(&[]).await?;
+        while server.metric("buildkit_operator_reconciles_total").await? < projects as f64 {
+            ensure!(begun.elapsed() < LIMIT, "not every project was reconciled");
+            sleep(Duration::from_millis(20)).await;
+        }
+        let took = begun.elapsed().as_secs_f64();
+        // utime and stime, in hundredths of a second.
+        let ticks: f64 = server.procfs("stat")?.split(' ').skip(13).take(2).flat_map(str::parse::<f64>).sum();
+        sleep(quiet).await;
+        let (all, own, peak) = (mib(&server, "VmRSS:")?, mib(&server, "RssAnon:")?, mib(&server, "VmHWM:")?);
+        server.kill().await?;
+        Ok(format!("| {projects} | {took:.2} | {:.2} | {all:.1} | {own:.1} | {peak:.1} |", ticks / 100.0))
+    }
+}
+
+fn mib(server: &Server, field: &str) -> anyhow::Result<f64> {
+    let status = server.procfs("status")?;
+    let line = status.lines().find_map(|line| line.strip_prefix(field)).context("no such figure")?;
+    Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? / 1024.0)
+}
+
+fn repo(n: usize) -> String {
+    format!("github.com/acme/r{n:05}")
+}
+
+fn key(n: usize) -> ProjectKey {
+    Project::new(&repo(n), "", "", "amd64", false).unwrap().key()
+}
+
+fn head(columns: &str) {
+    println!("\n{columns}\n|{}", "---|".repeat(columns.matches('|').count() - 1));
+}
+
+async fn measure(cluster: Arc<Cluster>, part: Part) -> anyhow::Result<()> {
+    server::define(&cluster).await?;
+    let namespaces = cluster.namespaces("bench");
+    namespaces.create(&cluster.client()).await?;
+    let play = FakeKubelet::start(cluster.client(), &namespaces.builds, Duration::ZERO);
+    let companion = Some("bko-install:test".to_owned());
+    let bench =
+        Bench { cluster, play, settings: Settings { namespace: namespaces.builds, companion, ..Settings::default() } };
+    match part {
+        Part::Zero { projects, quiet } => zero::measure(&bench, &projects, Duration::from_secs(quiet)).await,
+        Part::Cold { keys } => routes::cold(&bench, keys).await,
+        Part::Bare { keys } => routes::bare(&bench, keys).await,
+        Part::Route { keys, seconds } => routes::warm(&bench, keys, Duration::from_secs(seconds)).await,
+    }
+}
+
+fn main() -> ExitCode {
+    let part = Args::parse().part;
+    bko_engine::runtime::descriptors::raise();
+    bko_testkit::enter::<Cluster>(|cluster, runtime| match runtime.block_on(measure(cluster, part)) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("error: {error:#}");
+            ExitCode::FAILURE
+        }
+    })
+}

@@ -1,0 +1,142 @@
+//! Projects at zero. One is really routed and goes idle. The others are copies of its project,
+//! StatefulSet, Service and claim, written straight into etcd: the API server would take many minutes.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, ensure};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use bko_core::names::CONTROLLER_MANAGER;
+use bko_farm_core::api::{BuildProject, Phase};
+use bko_farm_core::names::GROUP;
+use bko_testkit::control_plane::ETCD;
+use bko_testkit::server;
+use futures::{StreamExt, TryStreamExt, stream};
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::TokioExecutor;
+use jiff::Timestamp;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Service};
+use serde_json::json;
+use sha2::{Digest, Sha256};
+use tokio::time::sleep;
+
+use crate::{Bench, RESYNC, head, key, repo};
+
+/// etcd takes 128 operations in one transaction.
+const BATCH: usize = 25;
+
+pub(crate) async fn measure(bench: &Bench, sizes: &[usize], quiet: Duration) -> anyhow::Result<()> {
+    let original = &Original::make(bench).await?;
+    // It would write a revision and endpoints for each copy.
+    bench.cluster.control_plane().controller_manager.kill()?;
+    head(&format!("{RESYNC} watched, s | writes | set-up, s |"));
+    let mut there = 1;
+    for size in sizes {
+        ensure!(*size >= there, "give the sizes in ascending order");
+        let begun = Instant::now();
+        stream::iter(there..*size)
+            .chunks(BATCH)
+            .map(Ok)
+            .try_for_each_concurrent(2, |batch| original.copy(batch))
+            .await?;
+        there = *size;
+        until_served(bench, there - 1).await?;
+        let (set_up, since) = (begun.elapsed().as_secs(), Timestamp::now());
+        let quiet = if Some(size) == sizes.last() { quiet } else { Duration::from_secs(2) };
+        let row = bench.resync(*size, quiet).await?;
+        let writes = bench.cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
+        println!("{row} {} | {} | {set_up} |", quiet.as_secs(), writes.len());
+        ensure!(writes.is_empty(), "the first write: {:?}", writes.first());
+    }
+    Ok(())
+}
+
+/// Waits until the API server's own caches have the last copy.
+async fn until_served(bench: &Bench, n: usize) -> anyhow::Result<()> {
+    let (key, cached, begun) = (key(n), kube::api::GetParams::any(), Instant::now());
+    while bench.api::<BuildProject>().get_with(key.as_str(), &cached).await.is_err()
+        || bench.api::<StatefulSet>().get_with(&key.daemon(), &cached).await.is_err()
+        || bench.api::<Service>().get_with(&key.daemon(), &cached).await.is_err()
+        || bench.api::<PersistentVolumeClaim>().get_with(&key.cache_claim(), &cached).await.is_err()
+    {
+        ensure!(begun.elapsed() < Duration::from_secs(120), "the API server does not serve the copies");
+        sleep(Duration::from_millis(200)).await;
+    }
+    sleep(Duration::from_secs(2)).await;
+    Ok(())
+}
+
+/// The objects of project 0.
+struct Original {
+    /// Keys and values for etcd: fixed text, alternating with the index of something that differs in a copy.
+    records: Vec<[Vec<String>; 2]>,
+    /// The pod template, split at the project's key.
+    template: Vec<String>,
+}
+
+impl Original {
+    async fn make(bench: &Bench) -> anyhow::Result<Self> {
+        let (key, namespace) = (key(0), &bench.settings.namespace);
+        let server = bench.server(&["--idle-seconds=1"]).await?;
+        let build = server.route(&repo(0)).await?;
+        server.complete(&build).await?;
+        let idle = |project: &BuildProject| project.status_or_default().phase == Some(Phase::Idle);
+        let project = server::until(&bench.cluster, namespace, key.as_str(), "idle", idle).await?;
+        sleep(Duration::from_secs(1)).await;
+        server.kill().await?;
+        let template = serde_json::to_string(&bench.objects(&project)?.stateful_set.spec.unwrap().template)?;
+        let mut service = json!(bench.api::<Service>().get(&key.daemon()).await?);
+        // Copies cannot share an address.
+        (service["spec"]["clusterIP"], service["spec"]["clusterIPs"]) = (json!("None"), json!(["None"]));
+        let objects = [
+            (format!("{GROUP}/buildprojects"), json!(project)),
+            ("statefulsets".into(), json!(bench.api::<StatefulSet>().get(&key.daemon()).await?)),
+            ("services/specs".into(), service),
+            (
+                "persistentvolumeclaims".into(),
+                json!(bench.api::<PersistentVolumeClaim>().get(&key.cache_claim()).await?),
+            ),
+        ];
+        let mut varying = vec![key.to_string(), repo(0), digest(&template, 8)];
+        varying.extend(objects.iter().map(|(_, object)| object["metadata"]["uid"].as_str().unwrap().to_owned()));
+        let split = |text: String| -> Vec<String> {
+            let marked = varying.iter().enumerate().fold(text, |text, (i, old)| text.replace(old, &format!("\0{i}\0")));
+            marked.split('\0').map(str::to_owned).collect()
+        };
+        let mut records = Vec::new();
+        for (folder, mut object) in objects {
+            object["metadata"].as_object_mut().unwrap().remove("resourceVersion");
+            let name = object["metadata"]["name"].as_str().context("no name")?;
+            records.push([split(format!("/registry/{folder}/{namespace}/{name}")), split(object.to_string())]);
+        }
+        Ok(Self { records, template: template.split(key.as_str()).map(str::to_owned).collect() })
+    }
+
+    async fn copy(&self, numbers: Vec<usize>) -> anyhow::Result<()> {
+        let mut puts = Vec::new();
+        for n in numbers {
+            let key = key(n).to_string();
+            let hash = digest(&self.template.join(&key), 8);
+            let mut varying = vec![key, repo(n), hash];
+            varying.extend((0..self.records.len()).map(|object| digest(&format!("uid {n} {object}"), 18)));
+            let fill = |parts: &[String]| {
+                let part = |i: usize| {
+                    if i.is_multiple_of(2) { &parts[i] } else { &varying[parts[i].parse::<usize>().unwrap()] }
+                };
+                BASE64_STANDARD.encode((0..parts.len()).map(|i| part(i).as_str()).collect::<String>())
+            };
+            for [key, value] in &self.records {
+                puts.push(format!(r#"{{"requestPut":{{"key":"{}","value":"{}"}}}}"#, fill(key), fill(value)));
+            }
+        }
+        let request =
+            http::Request::post(format!("{ETCD}/v3/kv/txn")).body(format!(r#"{{"success":[{}]}}"#, puts.join(",")))?;
+        let status = Client::builder(TokioExecutor::new()).build_http().request(request).await?.status();
+        ensure!(status.is_success(), "etcd answered {status}");
+        Ok(())
+    }
+}
+
+fn digest(text: &str, bytes: usize) -> String {
+    hex::encode(&Sha256::digest(text)[..bytes])
+}

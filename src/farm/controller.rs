@@ -257,12 +257,15 @@ async fn reconcile(project: Arc<BuildProject>, ctx: Arc<Controller>) -> Result<A
         }
         build::trust::confine(&mut resources.stateful_set, &project.metadata, &seeds).map_err(ReconcileError::Trust)?;
     }
-    let Some(scaled) = ctx.apply(&valid, observed, resources).await? else { return Ok(Action::await_change()) };
+    // These futures are large. Boxed, they take no memory while a pass waits for its report.
+    let Some(scaled) = Box::pin(ctx.apply(&valid, observed, resources)).await? else {
+        return Ok(Action::await_change());
+    };
     let now = ctx.settings.clock.now();
     let budget = ctx.keep_budget(&valid, scaled.replicas, now).await;
-    let volume = ctx.keep_volume(&valid).await;
+    let volume = Box::pin(ctx.keep_volume(&valid)).await;
     let tolerate_for = ctx.report(&valid, scaled.replicas, fault).await?;
-    let clones = ctx.fan_out(&valid).await?;
+    let clones = Box::pin(ctx.fan_out(&valid)).await?;
     let again = [pass::next_change(&project, &ctx.settings, now), scaled.again, budget, volume, tolerate_for, clones];
     Ok(again.into_iter().flatten().min().map_or_else(Action::await_change, Action::requeue))
 }

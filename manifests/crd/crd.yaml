@@ -183,6 +183,47 @@ spec:
                     - "bytesTotal"
                     - "bytesUsed"
                   type: "object"
+                callers:
+                  description: "Who had routes in flight lately; builds are attributed by it."
+                  items:
+                    description: "A period in which one caller had routes in flight."
+                    properties:
+                      by:
+                        description: "The caller; absent where the periods of several were merged."
+                        nullable: true
+                        properties:
+                          provider:
+                            description: "The identity provider's type, such as `github`; or `bearer`, `admin` or `open`."
+                            type: "string"
+                          subject:
+                            description: "The verified claim `sub`."
+                            type: "string"
+                        required:
+                          - "provider"
+                        type: "object"
+                      first:
+                        description: "Time of the first route."
+                        format: "date-time"
+                        type: "string"
+                      last:
+                        description: "Time of the last route."
+                        format: "date-time"
+                        type: "string"
+                      until:
+                        description: "When all routes of that time were released."
+                        format: "date-time"
+                        nullable: true
+                        type: "string"
+                      waitedMs:
+                        description: "How long the first route waited for the daemon; absent while it waits."
+                        format: "int64"
+                        nullable: true
+                        type: "integer"
+                    required:
+                      - "first"
+                      - "last"
+                    type: "object"
+                  type: "array"
                 conditions:
                   description: "Standard conditions; `Ready` is always there."
                   items:
@@ -270,6 +311,19 @@ spec:
                   items:
                     description: "A build that ended."
                     properties:
+                      by:
+                        description: "Who routed it; absent when nobody did, or when several callers could have."
+                        nullable: true
+                        properties:
+                          provider:
+                            description: "The identity provider's type, such as `github`; or `bearer`, `admin` or `open`."
+                            type: "string"
+                          subject:
+                            description: "The verified claim `sub`."
+                            type: "string"
+                        required:
+                          - "provider"
+                        type: "object"
                       completed:
                         description: "When it ended."
                         format: "date-time"
@@ -277,6 +331,101 @@ spec:
                       error:
                         description: "How it failed: `exit code: 137`, or the name of a status code; empty when it did not."
                         type: "string"
+                      insight:
+                        description: "What the cache saved; absent when the build's status stream could not be read."
+                        nullable: true
+                        properties:
+                          avoidedMs:
+                            default: 0
+                            description: "Total duration of the cached and shared steps, had this build run them."
+                            format: "int64"
+                            type: "integer"
+                          cached:
+                            default: 0
+                            description: "Steps that came from the cache."
+                            format: "int32"
+                            type: "integer"
+                          canceled:
+                            default: 0
+                            description: "Steps that were interrupted."
+                            format: "int32"
+                            type: "integer"
+                          coveragePercent:
+                            description: "Cached steps whose usual duration is known. The others save nothing in these figures."
+                            format: "int32"
+                            nullable: true
+                            type: "integer"
+                          executed:
+                            default: 0
+                            description: "Steps that ran and succeeded."
+                            format: "int32"
+                            type: "integer"
+                          executedMs:
+                            default: 0
+                            description: "Total duration of the executed and failed steps."
+                            format: "int64"
+                            type: "integer"
+                          failed:
+                            default: 0
+                            description: "Steps that failed."
+                            format: "int32"
+                            type: "integer"
+                          hitPercent:
+                            description: "Cached steps out of the cached, executed, shared and failed ones."
+                            format: "int32"
+                            nullable: true
+                            type: "integer"
+                          misses:
+                            description: "The first three steps that missed the cache."
+                            items:
+                              description: "Why a step missed the cache."
+                              properties:
+                                input:
+                                  description: "With `Input`, the first input that missed."
+                                  nullable: true
+                                  type: "string"
+                                reason:
+                                  description: "`NoCache`, `FirstBuild`, `NewStep`, `Content`, `Input` or `Evicted`."
+                                  type: "string"
+                                step:
+                                  description: "Its position and instruction, without its command."
+                                  nullable: true
+                                  type: "string"
+                              required:
+                                - "reason"
+                              type: "object"
+                            type: "array"
+                          overheadMs:
+                            default: 0
+                            description: "Time spent on importing and exporting cache."
+                            format: "int64"
+                            type: "integer"
+                          peakMemoryBytes:
+                            description: "Highest sampled memory of the daemon and all its steps during the build, without the page cache."
+                            format: "int64"
+                            nullable: true
+                            type: "integer"
+                          savedMs:
+                            default: 0
+                            description: "How much shorter the critical path was than without a cache, less overhead and wait. It can be negative."
+                            format: "int64"
+                            type: "integer"
+                          shared:
+                            default: 0
+                            description: "Steps that an overlapping build ran for this one."
+                            format: "int32"
+                            type: "integer"
+                          skipped:
+                            default: 0
+                            description: "Steps that never started."
+                            format: "int32"
+                            type: "integer"
+                          waitedMs:
+                            default: 0
+                            description: "Time that the route waited for the daemon."
+                            format: "int64"
+                            type: "integer"
+                        type: "object"
                       ref:
                         description: "BuildKit's id of the build."
                         type: "string"

@@ -16,6 +16,7 @@
 //! | [`daemon`] | a client of BuildKit's Control API |
 //! | [`observer`] | the task that asks it, and publishes what it learns |
 //! | [`follow`] | one stream for each running build |
+//! | `appraiser` | what the cache saved each finished build |
 //! | [`watch`] | the gate, the observation and the drain that joins them |
 //! | [`upkeep`], [`memory`] | measures, and prunes |
 //! | [`http`], [`metrics`] | read only, for probes, the controller and Prometheus |
@@ -23,6 +24,7 @@
 //! | [`handover`] | the startup probe that shows us the daemon's memory |
 //! | [`hook`] | the `preStop` hook of the daemon's container |
 
+mod appraiser;
 pub mod control;
 pub mod daemon;
 pub mod drain;
@@ -36,6 +38,7 @@ pub mod observer;
 pub mod progress;
 pub mod prune;
 pub mod reserve;
+mod savings;
 pub mod upkeep;
 pub mod watch;
 
@@ -175,7 +178,8 @@ fn begin(args: CompanionArgs, budget: Duration, closing: CancellationToken) -> R
     let daemon = Daemon::new(args.buildkit_addr.clone());
     let counters = Counters::default();
     let done_file = Some(args.drain_done_file).filter(|file| !file.is_empty()).map(PathBuf::from);
-    let (watch, observer) = Watch::new(daemon.clone(), counters.clone(), done_file);
+    let (watch, mut observer) = Watch::new(daemon.clone(), counters.clone(), done_file);
+    observer.cache_dir = Some(args.cache_dir.clone());
     let (publish, samples) = tokio::sync::watch::channel(None);
     let mut registry = Registry::default();
     counters.register(&mut registry);

@@ -24,6 +24,7 @@ mod failures;
 mod families;
 mod gateway;
 mod image;
+mod insight;
 mod install;
 mod key_command;
 mod keys;

@@ -79,6 +79,12 @@ pub(crate) async fn a_job_builds_with_its_identity_and_nothing_else(machine: Arc
     let page = jobs.farm.projects()?;
     let repos: Vec<_> = page.projects.iter().map(|project| (project.repo.as_str(), project.in_flight.count)).collect();
     ensure!(repos == [("github.com/acme/shop", 0)], "{repos:?}");
+    let key = &page.projects[0].key;
+    jobs.farm
+        .until("the build is told", Duration::from_secs(60), |farm| Ok(!farm.project(key)?.builds.is_empty()))
+        .await?;
+    let by = json!(jobs.farm.project(key)?.builds[0].by);
+    ensure!(by == json!({"provider": "github", "subject": jobs.issuer.claims(&json!({}))["sub"]}), "{by}");
 
     for (claims, words, hint) in [
         (json!({"aud": "another"}), "audience", "--oidc-audience"),

@@ -15,6 +15,7 @@ mod disk;
 mod faults;
 mod fetch;
 mod identities;
+mod insight;
 mod killed;
 mod lifecycle;
 mod mounts;
@@ -76,6 +77,8 @@ fn tests() -> Vec<Test<Machine>> {
         test!(builds::an_ordinary_user_runs_a_farm),
         test!(builds::names_below_a_domain_lead_there_too),
         test!(builds::untrusted_builds_are_refused_unless_they_are_allowed),
+        test!(insight::builds_by_buildctl_tell_what_the_cache_saved).limit(Duration::from_secs(400)),
+        test!(insight::builds_by_buildx_tell_what_the_cache_saved).limit(Duration::from_secs(400)),
         test!(clients::bake_and_compose_build_on_the_daemon_of_the_project),
         // Others have builders of their own meanwhile.
         test!(clients::no_builder_is_left_that_wakes_a_daemon).serial(),

@@ -30,6 +30,7 @@ pub(crate) async fn the_main_job(node: Arc<Node>) -> anyhow::Result<()> {
     a_second_init_writes_nothing(&farm).await?;
     every_check_passes(&farm).await?;
     let route = builds_are_warm_the_second_time(&farm).await?;
+    the_status_tells_what_the_cache_saved(&farm, &route).await?;
     spellings_share_a_daemon_and_targets_do_not(&farm, &route).await?;
     a_fork_has_its_own(&farm, &route).await?;
     idle_goes_to_zero_and_comes_back_warm(&farm, route).await?;
@@ -79,6 +80,21 @@ async fn every_check_passes(farm: &Installation<'_>) -> anyhow::Result<()> {
         let found = of(name);
         ensure!(!found.is_empty() && found.iter().all(|finding| finding["verdict"] == "ok"), "{name}: {found:#?}");
     }
+    Ok(())
+}
+
+async fn the_status_tells_what_the_cache_saved(farm: &Installation<'_>, route: &Route) -> anyhow::Result<()> {
+    // Memory is sampled, so it takes a build that lasts.
+    farm.begin(&route.endpoint, "sampled", 6).await?.succeeds("nothing").await?;
+    let projects = Api::<BuildProject>::namespaced(farm.node.client(), BUILDS);
+    let noted = |project: Option<&BuildProject>| project.is_some_and(|p| p.status_or_default().last_builds.len() >= 4);
+    let project = tokio::time::timeout(SOON, await_condition(projects, &route.key, noted)).await??;
+    let builds = json!(project.context("no project")?.status_or_default().last_builds);
+    let (warm, cold) = (&builds[1]["insight"], &builds[3]["insight"]);
+    ensure!(cold["hitPercent"] == 0 && cold["waitedMs"].as_i64() > Some(0), "{builds:#}");
+    ensure!(builds[0]["insight"]["peakMemoryBytes"].as_i64() > Some(1 << 20), "{builds:#}");
+    ensure!(warm["hitPercent"] == 100 && warm["avoidedMs"] == cold["executedMs"], "{builds:#}");
+    ensure!(builds[0]["by"] == json!({"provider": "bearer"}), "{builds:#}");
     Ok(())
 }
 

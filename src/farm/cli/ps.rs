@@ -7,6 +7,7 @@
 pub(super) mod changes;
 mod source;
 pub(super) mod table;
+mod worth;
 
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;

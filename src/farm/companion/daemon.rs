@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use bko_farm_core::insight::Vertex;
 use bko_farm_core::observation::{Build, Identity};
 use bollard_buildkit_proto::google::protobuf::Timestamp as ProtoTimestamp;
 use bollard_buildkit_proto::moby::buildkit::v1::control_client::ControlClient;
@@ -23,7 +24,6 @@ use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Code, Status};
 
 use super::memory::Files;
-use super::progress::Vertex;
 
 /// How many finished builds are requested, and kept if the daemon sends more.
 const HISTORY: usize = 50;
@@ -189,7 +189,7 @@ impl Daemon {
         .await
     }
 
-    /// Reports the vertex updates of a running build until it ends.
+    /// Reports the vertex updates of a build until it ends. Those of a finished build are replayed.
     ///
     /// # Errors
     /// When the daemon goes away, or refuses.
@@ -343,7 +343,9 @@ fn vertex(vertex: ProtoVertex) -> Vertex {
         name: vertex.name,
         cached: vertex.cached,
         started: vertex.started.and_then(timestamp),
-        completed: vertex.completed.is_some(),
+        completed: vertex.completed.and_then(timestamp),
+        inputs: vertex.inputs,
+        error: vertex.error,
     }
 }
 
@@ -371,6 +373,8 @@ fn build(record: BuildHistoryRecord) -> Build {
         steps_completed: count(record.num_completed_steps),
         error: record.error.map(|status| outward(status.code, &status.message)),
         step: None,
+        insight: None,
+        no_cache: record.frontend_attrs.get("no-cache").cloned(),
     }
 }
 

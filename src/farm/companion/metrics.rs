@@ -14,6 +14,7 @@ use tokio::sync::watch;
 
 use super::daemon::Pruned;
 use super::prune::Reason;
+use super::savings::Savings;
 use super::upkeep::Sample;
 use super::watch::Watch;
 
@@ -46,6 +47,7 @@ pub struct Counters {
     builds: Family<ResultLabel, Counter>,
     steps: Family<CachedLabel, Counter>,
     durations: Histogram,
+    savings: Savings,
     prunes: Family<ReasonLabel, Counter>,
     pruned_bytes: Counter,
 }
@@ -61,6 +63,7 @@ impl Default for Counters {
             builds: Family::default(),
             steps,
             durations: Histogram::new(BUILD_SECONDS),
+            savings: Savings::default(),
             prunes: Family::default(),
             pruned_bytes: Counter::default(),
         }
@@ -74,6 +77,7 @@ impl Counters {
         let help = "Steps of the builds that ended, by whether the cache answered them";
         registry.register("build_steps", help, self.steps.clone());
         registry.register("build_duration_seconds", "Duration of the builds that ended", self.durations.clone());
+        self.savings.register(registry);
         let registry = registry.sub_registry_with_prefix("companion");
         registry.register("builds", "Builds that ended", self.builds.clone());
         registry.register("prunes", "Prunes of the cache for want of room", self.prunes.clone());
@@ -82,6 +86,7 @@ impl Counters {
 
     /// Counts a build that ended.
     pub fn ended(&self, build: &Build) {
+        self.savings.add(build);
         let result = if build.error.is_none() { "ok" } else { "error" };
         self.builds.get_or_create(&ResultLabel { result }).inc();
         let executed = build.steps_total.saturating_sub(build.steps_cached);

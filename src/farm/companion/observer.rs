@@ -3,6 +3,7 @@
 //! never wait for the daemon.
 #![expect(clippy::disallowed_methods, reason = "shell: observations have times")]
 
+use std::path::PathBuf;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use jiff::Timestamp;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::appraiser::Appraiser;
 use super::daemon::{AskDaemon, Builds, Daemon};
 use super::follow::Followers;
 use super::metrics::Counters;
@@ -72,12 +74,15 @@ pub struct Observer {
     pub observation: watch::Sender<DaemonObservation>,
     /// Where ended builds are counted.
     pub counters: Counters,
+    /// The daemon's cache, where step durations are kept. Without it builds get no insight.
+    pub cache_dir: Option<PathBuf>,
 }
 
 impl Observer {
     /// Watches for ever.
     pub async fn run(self) {
         let mut followers = Followers::new(self.daemon.clone());
+        let mut appraiser = self.cache_dir.as_deref().map(|folder| Appraiser::start(self.daemon.clone(), folder));
         let mut gate = self.gate.subscribe();
         let mut history_at: Option<Uptime> = None;
         loop {
@@ -85,7 +90,7 @@ impl Observer {
             // A drain also depends on builds that ended a moment ago.
             let due = history_at.is_none_or(|at| asked.saturating_sub(at) >= HISTORY_EVERY);
             let history = due || *gate.borrow_and_update() != Gate::Open;
-            match self.look(asked, history, &mut followers).await {
+            match self.look(asked, history, &mut followers, appraiser.as_mut()).await {
                 PollReply::WithHistory => history_at = Some(asked),
                 // The history will not shrink soon.
                 PollReply::TooMuch => history_at = Some(asked + HISTORY_TOO_LARGE),
@@ -99,7 +104,13 @@ impl Observer {
     }
 
     /// Polls once, and returns what the answer contained.
-    async fn look(&self, asked: Uptime, history: bool, followers: &mut Followers) -> PollReply {
+    async fn look(
+        &self,
+        asked: Uptime,
+        history: bool,
+        followers: &mut Followers,
+        appraiser: Option<&mut Appraiser>,
+    ) -> PollReply {
         let before = self.observation.borrow().clone();
         let mut question = pin!(self.ask(&before, history));
         let answer = match timeout(LATE, &mut question).await {
@@ -114,7 +125,11 @@ impl Observer {
             Ok((mut answer, told)) => {
                 followers.complete(&mut answer.active);
                 let process = answer.process;
-                self.publish(before.answered(answer, asked, now, Timestamp::now()));
+                let mut next = before.answered(answer, asked, now, Timestamp::now());
+                if let Some(appraiser) = appraiser {
+                    appraiser.complete(&mut next, told == PollReply::WithHistory).await;
+                }
+                self.publish(next);
                 self.gate.send_if_modified(|gate| {
                     let seen = gate.seen(process);
                     std::mem::replace(gate, seen) != seen

@@ -3,44 +3,11 @@
 
 use std::collections::HashMap;
 
+use bko_farm_core::insight::{Vertex, label};
 use jiff::Timestamp;
 
 /// The most vertices tracked per build. Later ones are not counted.
 const VERTICES: usize = 10_000;
-
-/// Longest label of a step, in characters.
-const LABEL: usize = 100;
-
-/// The instructions of a Dockerfile that make steps.
-const INSTRUCTIONS: [&str; 9] = ["RUN", "COPY", "ADD", "FROM", "WORKDIR", "ONBUILD", "USER", "HEALTHCHECK", "VOLUME"];
-
-/// Name prefixes of BuildKit's own steps. The rest of a name may come from the user.
-const OWN: [&str; 9] = [
-    "exporting to",
-    "exporting cache",
-    "exporting layers",
-    "exporting",
-    "importing cache manifest",
-    "pushing",
-    "sending tarball",
-    "inferring cache",
-    "resolve image config",
-];
-
-/// One vertex, as BuildKit tells it whenever it changes.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Vertex {
-    /// Identifies the vertex.
-    pub digest: String,
-    /// What BuildKit calls it: its command, and so perhaps a secret.
-    pub name: String,
-    /// Whether the cache answers it.
-    pub cached: bool,
-    /// When it began.
-    pub started: Option<Timestamp>,
-    /// Whether it is done.
-    pub completed: bool,
-}
 
 /// One running build.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -65,9 +32,9 @@ impl Progress {
         }
         let state = self.vertices.entry(vertex.digest).or_default();
         self.cached += u32::from(vertex.cached && !state.cached);
-        self.completed += u32::from(vertex.completed && !state.completed);
+        self.completed += u32::from(vertex.completed.is_some() && !state.completed);
         state.cached |= vertex.cached;
-        state.completed |= vertex.completed;
+        state.completed |= vertex.completed.is_some();
         let running = vertex.started.filter(|_| !state.completed);
         state.running = running.map(|started| (started, label(&vertex.name)));
     }
@@ -94,32 +61,20 @@ impl Progress {
     }
 }
 
-/// A step without its command, which may hold secrets: its place and its instruction, as in
-/// `[build 2/5] RUN`. `None` where neither can be separated from the user's text.
-fn label(name: &str) -> Option<String> {
-    if let Some(own) = OWN.into_iter().find(|own| name.starts_with(own)) {
-        return Some(own.to_owned());
-    }
-    let (place, rest) = name.strip_prefix('[')?.split_once("] ")?;
-    if place == "internal" {
-        return Some("[internal]".to_owned());
-    }
-    let (_, number) = place.rsplit_once(' ').unwrap_or(("", place));
-    let is_number = number
-        .split_once('/')
-        .is_some_and(|(i, n)| [i, n].iter().all(|part| !part.is_empty() && part.bytes().all(|b| b.is_ascii_digit())));
-    let word = rest.split_whitespace().next()?;
-    let instruction = INSTRUCTIONS.into_iter().find(|instruction| *instruction == word)?;
-    (is_number && place.chars().count() <= LABEL).then(|| format!("[{place}] {instruction}"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn vertex(digest: &str, name: &str, started: Option<i64>, cached: bool, completed: bool) -> Vertex {
         let started = started.map(|s| Timestamp::from_second(s).unwrap());
-        Vertex { digest: digest.into(), name: name.into(), cached, started, completed }
+        Vertex {
+            digest: digest.into(),
+            name: name.into(),
+            cached,
+            started,
+            completed: completed.then_some(Timestamp::MAX),
+            ..Vertex::default()
+        }
     }
 
     #[test]

@@ -45,7 +45,7 @@ impl Watch {
         let clock = Clock::start();
         let (gate, _) = watch::channel(Gate::default());
         let (publish, observation) = watch::channel(DaemonObservation::default());
-        let observer = Observer { daemon, clock, gate: gate.clone(), observation: publish, counters };
+        let observer = Observer { daemon, clock, gate: gate.clone(), observation: publish, counters, cache_dir: None };
         (Self { clock, gate, observation, done_file }, observer)
     }
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 use bko_engine::runtime::internal::ask;
 use bko_farm_core::build::PROJECT_KEY;
 use bko_farm_core::build::pod::COMPANION_PORT;
+use bko_farm_core::insight::{MISSES, Miss};
 use bko_farm_core::observation::{Build, CompanionReport, Identity};
 use bko_farm_core::provisioner::project::{BuildKit, CacheRoom};
 use bko_farm_core::recycle::SETTLED;
@@ -239,7 +240,13 @@ fn after(before: &CompanionReport, builds: Option<Builds>, usage: Option<CacheRo
     }
 }
 
-fn clipped(build: Build) -> Build {
+fn clipped(mut build: Build) -> Build {
+    if let Some(insight) = &mut build.insight {
+        let misses = insight.misses.iter().take(MISSES).cloned();
+        let short =
+            |miss: Miss| Miss { step: miss.step.map(clip), reason: clip(miss.reason), input: miss.input.map(clip) };
+        insight.misses = misses.map(short).collect();
+    }
     Build { reference: clip(build.reference), error: build.error.map(clip), step: build.step.map(clip), ..build }
 }
 

@@ -294,14 +294,14 @@ impl Provisioner for Farm {
     }
 
     async fn begin(&self, key: &ProjectKey, build: &BuildId) -> Result<(), ProvisionError> {
-        match self.submit(key, Operation::Begin { id: build.digest() }).await? {
+        match self.submit(key, Operation::Begin { id: build.digest() }.by(build.caller())).await? {
             Outcome::Saturated(inflight) => Err(ProvisionError::Saturated { inflight }),
             _ => Ok(()),
         }
     }
 
     async fn begin_unsaturated(&self, key: &ProjectKey, build: &BuildId) -> Result<(), ProvisionError> {
-        match self.submit(key, Operation::BeginUnsaturated { id: build.digest() }).await? {
+        match self.submit(key, Operation::BeginUnsaturated { id: build.digest() }.by(build.caller())).await? {
             Outcome::Saturated(inflight) => Err(ProvisionError::Saturated { inflight }),
             _ => Ok(()),
         }

@@ -10,6 +10,9 @@ use kube_derive::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::callers::{Caller, Period};
+use crate::insight::Insight;
+
 /// Ended builds that a status remembers.
 pub const LAST_BUILDS: usize = 5;
 
@@ -189,6 +192,9 @@ pub struct BuildProjectStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 5))]
     pub last_builds: Vec<EndedBuild>,
+    /// Who had routes in flight lately; builds are attributed by it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub callers: Vec<Period>,
     /// Room on the cache volume when the last build ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cache: Option<CacheRoom>,
@@ -225,6 +231,12 @@ pub struct EndedBuild {
     /// How it failed: `exit code: 137`, or the name of a status code; empty when it did not.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub error: String,
+    /// What the cache saved; absent when the build's status stream could not be read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub insight: Option<Box<Insight>>,
+    /// Who routed it; absent when nobody did, or when several callers could have.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by: Option<Caller>,
 }
 
 /// Room on a cache volume.

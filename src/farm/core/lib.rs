@@ -14,6 +14,7 @@
 //! | [`queue`] | which daemon starts next |
 //! | [`cold_cache`] | who reads and writes the bucket |
 //! | [`snapshot`], [`growth`], [`sweep`], [`volume`] | what happens to its cache's volume |
+//! | [`insight`], [`callers`] | what the cache saved a build, and who built |
 //! | [`provisioner`] | the trait between the routing API and both kinds of farm |
 //! | [`install`] | the farm as the installer sees it |
 
@@ -22,6 +23,7 @@ pub mod api;
 pub mod availability;
 pub mod build;
 pub mod bundle;
+pub mod callers;
 pub mod clones;
 pub mod cold_cache;
 pub mod config;
@@ -33,6 +35,7 @@ pub mod future_times;
 pub mod growth;
 pub mod health;
 pub mod identity;
+pub mod insight;
 pub mod install;
 pub mod key;
 pub mod lifecycle;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::insight::Insight;
 use crate::provisioner::project::{BuildKit, CacheRoom};
 
 /// A point on the monotonic clock: time since the process began.
@@ -34,6 +35,12 @@ pub struct Build {
     pub error: Option<String>,
     /// The longest-running step of a running build, without its command.
     pub step: Option<String>,
+    /// What the cache saved; absent when the build's status stream could not be read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub insight: Option<Box<Insight>>,
+    /// The comma-separated stages that were built without the cache; empty for all of them.
+    #[serde(skip)]
+    pub no_cache: Option<String>,
 }
 
 /// Identifies the daemon on the socket.

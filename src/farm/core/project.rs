@@ -8,6 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube_core::ResourceExt;
 
 use crate::api::{self, BuildProject, BuildProjectStatus, EndedBuild, SecurityProfile, Tier};
+use crate::callers;
 use crate::lifecycle::{self, Want};
 use crate::names::DAEMON_PREFIX;
 use crate::observation::{Build, CompanionReport};
@@ -183,20 +184,17 @@ pub(crate) fn room(room: api::CacheRoom) -> CacheRoom {
 /// Finished builds from the companion and from the status, newest first.
 fn ended(status: &BuildProjectStatus, told: Option<&CompanionReport>) -> Vec<FinishedBuild> {
     let told = told.iter().flat_map(|told| &told.finished);
-    let mut builds: Vec<FinishedBuild> = told.filter_map(finished).collect();
-    for build in &status.last_builds {
-        if !builds.iter().any(|known| known.reference == build.reference) {
-            builds.extend(remembered(build));
-        }
-    }
+    let noted = &status.last_builds;
+    let others = told.filter(|build| noted.iter().all(|known| known.reference != build.reference));
+    let others = others.filter_map(remember).filter_map(|build| {
+        // The callers of older builds may be forgotten in part.
+        let is_new = noted.last().is_none_or(|oldest| oldest.completed.0 < build.completed.0);
+        remembered(&if is_new { callers::attribute(&status.callers, build) } else { build })
+    });
+    let mut builds: Vec<FinishedBuild> = noted.iter().filter_map(remembered).chain(others).collect();
     builds.sort_by_key(|build| Reverse(build.completed));
     builds.truncate(BUILDS);
     builds
-}
-
-fn finished(build: &Build) -> Option<FinishedBuild> {
-    let (reference, error) = (build.reference.clone(), build.error.clone());
-    FinishedBuild::new(reference, build.started, build.completed, steps(build), error)
 }
 
 fn remembered(build: &EndedBuild) -> Option<FinishedBuild> {
@@ -208,7 +206,8 @@ fn remembered(build: &EndedBuild) -> Option<FinishedBuild> {
     };
     let error = Some(build.error.clone()).filter(|error| !error.is_empty());
     let started = build.started.as_ref().map(|time| time.0);
-    FinishedBuild::new(build.reference.clone(), started, Some(build.completed.0), steps, error)
+    let plain = FinishedBuild::new(build.reference.clone(), started, Some(build.completed.0), steps, error)?;
+    Some(FinishedBuild { insight: build.insight.clone(), by: build.by.clone(), ..plain })
 }
 
 /// An ended build as the object remembers it; `None` for one that runs.
@@ -222,12 +221,14 @@ pub fn remember(build: &Build) -> Option<EndedBuild> {
         steps_cached: count(build.steps_cached),
         steps_completed: count(build.steps_completed),
         error: build.error.clone().unwrap_or_default(),
+        insight: build.insight.clone(),
+        by: None,
     })
 }
 
 /// Rounds to the stored precision. Otherwise the value would differ after every read and be written
 /// again.
-fn micro(time: Timestamp) -> MicroTime {
+pub(crate) fn micro(time: Timestamp) -> MicroTime {
     let down = TimestampRound::new().smallest(Unit::Microsecond).mode(RoundMode::Floor);
     time.round(down).unwrap_or(time).into()
 }

@@ -13,6 +13,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bko_core::certificate::derived::ClientPair;
 
+use crate::callers::Caller;
 use crate::clones::Load;
 use crate::cold_cache::{ColdCache, Purpose};
 use crate::key::{Project, ProjectKey};
@@ -21,8 +22,15 @@ use project::{Detail, Owner, Page, Selection};
 
 /// One build, as its client holds it: 16 lower-case hex digits. Only its hash
 /// is ever stored, so that a reader of the store can release nothing.
-#[derive(Clone, PartialEq, Eq)]
-pub struct BuildId(String);
+#[derive(Clone, Eq)]
+pub struct BuildId(String, Option<Caller>);
+
+/// Whoever releases a build names the same one as the caller that it was drawn for.
+impl PartialEq for BuildId {
+    fn eq(&self, other: &Self) -> bool {
+        self.0 == other.0
+    }
+}
 
 /// Not 16 hex digits.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
@@ -38,7 +46,7 @@ impl BuildId {
     pub fn random() -> Result<Self, getrandom::Error> {
         let mut bytes = [0; 8];
         getrandom::fill(&mut bytes)?;
-        Ok(Self(hex::encode(bytes)))
+        Ok(Self(hex::encode(bytes), None))
     }
 
     /// What the client sent. Upper case is well formed but names no entry.
@@ -47,10 +55,21 @@ impl BuildId {
     /// [`MalformedBuildId`] unless it is 16 hex digits.
     pub fn parse(s: &str) -> Result<Self, MalformedBuildId> {
         if s.len() == 16 && s.bytes().all(|b| b.is_ascii_hexdigit()) {
-            Ok(Self(s.to_owned()))
+            Ok(Self(s.to_owned(), None))
         } else {
             Err(MalformedBuildId)
         }
+    }
+
+    /// Notes who gets this identifier.
+    #[must_use]
+    pub fn drawn_for(self, caller: Caller) -> Self {
+        Self(self.0, Some(caller))
+    }
+
+    /// Who it was drawn for.
+    pub fn caller(&self) -> Option<&Caller> {
+        self.1.as_ref()
     }
 
     /// The identifier itself, for the client's answer only.

@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::api::{BuildProject, BuildProjectStatus, CacheRoom, EndedBuild, Gate, InflightEntry, LAST_BUILDS, Pause};
+use crate::callers::{self, Caller};
 use crate::clones;
 use crate::cold_cache;
 use crate::future_times;
@@ -28,6 +29,8 @@ pub enum Operation {
         /// Digest of the build's identifier.
         id: String,
     },
+    /// An operation that begins a build, and who asked for it.
+    By(Box<Operation>, Caller),
     /// A build was released; without a digest, the oldest one.
     End {
         /// Digest of the build's identifier.
@@ -62,6 +65,17 @@ pub enum Operation {
         /// The epoch under which it was closed.
         epoch: i64,
     },
+}
+
+impl Operation {
+    /// Adds the caller, if it is known.
+    #[must_use]
+    pub fn by(self, caller: Option<&Caller>) -> Self {
+        match caller {
+            Some(caller) => Self::By(Box::new(self), caller.clone()),
+            None => self,
+        }
+    }
 }
 
 /// Builds that ended, and the room on the cache volume then.
@@ -128,6 +142,15 @@ pub fn apply(project: &mut BuildProject, operation: &Operation, settings: &Setti
         Operation::BeginUnsaturated { id } => {
             saturated(project, id, settings, now).unwrap_or_else(|| begin(project, id, settings, now))
         }
+        Operation::By(begin, caller) => {
+            let before = status(project).inflight.last().map(|entry| entry.id.clone());
+            let outcome = apply(project, begin, settings, now);
+            let added = status(project).inflight.last().filter(|entry| Some(&entry.id) != before.as_ref());
+            if let Some(since) = added.map(|entry| entry.since.0) {
+                callers::note(status(project), caller, since);
+            }
+            outcome
+        }
         Operation::End { id: Some(id) } => end(status(project), |entries| entries.iter().position(|e| &e.id == id)),
         Operation::End { id: None } => end(status(project), oldest),
         Operation::Expire { ids } => {
@@ -174,6 +197,7 @@ pub fn apply(project: &mut BuildProject, operation: &Operation, settings: &Setti
         },
     };
     let status = status(project);
+    callers::settle(status, now);
     status.inflight_builds = i32::try_from(status.inflight.len()).unwrap_or(i32::MAX);
     outcome
 }
@@ -214,7 +238,8 @@ fn saturated(project: &BuildProject, id: &str, settings: &Settings, now: Timesta
 fn remember_builds(status: &mut BuildProjectStatus, ended: &Ended) -> Outcome {
     let known = |builds: &[EndedBuild], build: &EndedBuild| builds.iter().any(|b| b.reference == build.reference);
     let mut builds = status.last_builds.clone();
-    builds.extend(ended.builds.iter().filter(|build| !known(&status.last_builds, build)).cloned());
+    let new = ended.builds.iter().filter(|build| !known(&status.last_builds, build));
+    builds.extend(new.map(|build| callers::attribute(&status.callers, build.clone())));
     builds.sort_by_key(|build| std::cmp::Reverse(build.completed.0));
     builds.truncate(LAST_BUILDS);
     if builds.iter().all(|build| known(&status.last_builds, build)) {
@@ -379,6 +404,8 @@ mod tests {
             steps_cached: 1,
             steps_completed: 3,
             error: String::new(),
+            insight: None,
+            by: None,
         };
         let ended = |builds: Vec<EndedBuild>, used| {
             Operation::Ended(Box::new(Ended { builds, cache: Some(CacheRoom { bytes_used: used, bytes_total: 9 }) }))

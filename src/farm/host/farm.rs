@@ -186,11 +186,11 @@ impl Provisioner for Farm {
     }
 
     async fn begin(&self, key: &ProjectKey, build: &BuildId) -> Result<(), ProvisionError> {
-        self.register(key, Operation::Begin { id: build.digest() }).await
+        self.register(key, Operation::Begin { id: build.digest() }.by(build.caller())).await
     }
 
     async fn begin_unsaturated(&self, key: &ProjectKey, build: &BuildId) -> Result<(), ProvisionError> {
-        self.register(key, Operation::BeginUnsaturated { id: build.digest() }).await
+        self.register(key, Operation::BeginUnsaturated { id: build.digest() }.by(build.caller())).await
     }
 
     fn clones(&self, key: &ProjectKey) -> Vec<Load> {

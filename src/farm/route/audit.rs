@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use axum::response::{IntoResponse, Response};
+use bko_farm_core::callers::Caller;
 use bko_farm_core::identity::{TokenRefusal, Verified};
 use bko_farm_core::key::{Project, ProjectKey};
 use tokio::time::Instant;
@@ -72,6 +73,14 @@ impl Call {
     pub(super) fn by(&mut self, identity: &Identity) {
         self.who = identity.as_str();
         self.verified = identity.verified().cloned();
+    }
+
+    /// The caller as a project's status names it.
+    pub(super) fn caller(&self) -> Caller {
+        match &self.verified {
+            Some(who) => Caller::new(&who.provider, &who.subject),
+            None => Caller::new(self.who, ""),
+        }
     }
 
     /// Why it has no identity.

@@ -148,6 +148,8 @@ mod tests {
             duration_ms: None,
             steps: None,
             error: None,
+            insight: None,
+            by: None,
         };
         // One build began and ended between two polls. Two others ended before it.
         let after = Summary { last_build: Some(last), ..warm() };

@@ -8,6 +8,8 @@ use bko_farm_core::clones;
 use bko_farm_core::provisioner::project::{ActiveBuild, FinishedBuild, KeptBy, Phase, Summary};
 use jiff::Timestamp;
 
+use super::worth::worth;
+
 /// From this width on, the table has more columns.
 const WIDE: u16 = 110;
 
@@ -134,9 +136,9 @@ fn builds(project: &Summary) -> String {
 
 /// How many steps of the last build the cache answered; or that it failed.
 fn cached(build: &FinishedBuild) -> Cell {
-    match (&build.error, build.steps) {
+    match (&build.error, build.hit()) {
         (Some(_), _) => Cell("failed".to_owned(), RED),
-        (None, Some(steps)) => Cell(format!("{}/{}", steps.cached, steps.total), PLAIN),
+        (None, Some((cached, all))) => Cell(format!("{cached}/{all}"), PLAIN),
         (None, None) => Cell(none(), PLAIN),
     }
 }
@@ -155,7 +157,8 @@ fn notes(project: &Summary, now: Timestamp) -> Vec<Cell> {
     let reason = project.reason.as_ref().filter(|_| matches!(project.phase, Phase::Failed | Phase::Scaling));
     let colour = if project.phase == Phase::Failed { RED } else { DIM };
     let reason = reason.map(|reason| Cell(printable(reason), colour));
-    builds.chain(reason).collect()
+    let last = project.last_build.as_ref().and_then(worth).map(|worth| Cell(format!("last: {worth}"), DIM));
+    builds.chain(reason).chain(last).collect()
 }
 
 /// One build that runs.
@@ -183,8 +186,11 @@ pub(crate) fn finished(build: &FinishedBuild) -> String {
     if let Some(ms) = build.duration_ms {
         let _ = write!(text, " in {}", took(ms));
     }
-    if let Some(steps) = build.steps {
-        let _ = write!(text, ", {} of {} steps cached", steps.cached, steps.total);
+    if let Some((cached, all)) = build.hit() {
+        let _ = write!(text, ", {cached} of {all} steps cached");
+    }
+    if let Some(worth) = worth(build) {
+        let _ = write!(text, ", {worth}");
     }
     text
 }
@@ -275,7 +281,7 @@ fn span(seconds: u64) -> String {
 }
 
 /// How long a build took: to a tenth of a second where that says something.
-fn took(ms: u64) -> String {
+pub(super) fn took(ms: u64) -> String {
     if ms < 10_000 { format!("{}.{}s", ms / 1000, ms % 1000 / 100) } else { span(ms / 1000) }
 }
 
@@ -334,6 +340,8 @@ pub(crate) mod tests {
             duration_ms: Some(ms),
             steps: Some(Steps { total: 12, cached: 8, completed: 12 }),
             error: error.map(str::to_owned),
+            insight: None,
+            by: None,
         }
     }
 

@@ -129,9 +129,9 @@ fn totals(projects: &[Summary]) -> String {
     let up = projects.iter().filter(|project| project.phase != Phase::Idle).count();
     let builds: usize = projects.iter().filter_map(|project| project.active_builds.as_ref()).map(Vec::len).sum();
     let bytes: u64 = projects.iter().filter_map(|project| project.cache).map(|cache| cache.bytes_used).sum();
-    let steps = projects.iter().filter_map(|project| project.last_build.as_ref()?.steps);
+    let steps = projects.iter().filter_map(|project| project.last_build.as_ref()?.hit());
     let (cached, all) =
-        steps.fold((0, 0), |(cached, all), steps| (cached + u64::from(steps.cached), all + u64::from(steps.total)));
+        steps.fold((0, 0), |(cached, all), steps| (cached + u64::from(steps.0), all + u64::from(steps.1)));
     let many = |count: usize, what: &str| format!("{count} {what}{}", if count == 1 { "" } else { "s" });
     let mut text = format!("{}, {up} up, {} running", many(projects.len(), "project"), many(builds, "build"));
     if bytes > 0 {

@@ -8,7 +8,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
+use crate::callers::Caller;
 use crate::clones::order;
+use crate::insight::Insight;
 use crate::key::{ProjectKey, Repo, RepositoryIds};
 
 /// Where a daemon is in its life.
@@ -239,6 +241,12 @@ pub struct FinishedBuild {
     /// How it failed: `exit code: 137`, or the name of a status code.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
+    /// What the cache saved; absent when the build's status stream could not be read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub insight: Option<Box<Insight>>,
+    /// Who routed it; absent when nobody did, or when several callers could have.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub by: Option<Caller>,
 }
 
 /// Room on a cache volume.
@@ -340,7 +348,18 @@ impl FinishedBuild {
             duration_ms: duration.and_then(|ms| u64::try_from(ms).ok()),
             steps: steps.known(),
             error,
+            insight: None,
+            by: None,
         })
+    }
+
+    /// Cached steps and all steps. Without an insight these are BuildKit's counts, which include its own vertices.
+    pub fn hit(&self) -> Option<(u32, u32)> {
+        let counts = match &self.insight {
+            Some(insight) => (insight.cached.unsigned_abs(), insight.steps().unsigned_abs()),
+            None => self.steps.map(|steps| (steps.cached, steps.total))?,
+        };
+        (counts.1 > 0).then_some(counts)
     }
 }
 

@@ -39,6 +39,7 @@ pub(super) struct Running {
 impl Running {
     pub(super) fn new(
         core: &HostState,
+        key: &str,
         process: Process,
         daemon: Daemon,
         fingerprint: String,
@@ -51,6 +52,7 @@ impl Running {
             gate: watch::Sender::new(Gate::Open),
             observation: publish,
             counters: core.counters.clone(),
+            cache_dir: Some(core.common.layout.cache(key)),
         };
         let observer = tokio::spawn(observer.run());
         Self {

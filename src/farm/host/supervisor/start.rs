@@ -139,7 +139,7 @@ impl Supervisor {
             exit = process.ended() => said(format!("buildkitd {exit}")),
             () = core.cutting.cancelled() => "the farm is ending".to_owned(),
             serving = serving => match serving {
-                Ok(()) => return Ok(Running::new(core, process, client, fingerprint, cache)),
+                Ok(()) => return Ok(Running::new(core, key, process, client, fingerprint, cache)),
                 Err(_) => said(format!("buildkitd did not serve within {} s", START.as_secs())),
             },
         };
@@ -233,7 +233,7 @@ impl Supervisor {
             process.kill().await;
             return;
         }
-        let mut running = Running::new(core, process, client.clone(), fingerprint, cache);
+        let mut running = Running::new(core, key, process, client.clone(), fingerprint, cache);
         // One that was cut half-way through its start may never serve.
         let serving = tokio::select! {
             _ = running.process.ended() => false,

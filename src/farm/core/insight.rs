@@ -1,0 +1,196 @@
+//! What the cache saved one build. `docs/insight.md` defines the formulas.
+//!
+//! In: the build's status [`Stream`], and the [`Timings`] of earlier builds. Out: an [`Insight`]. No IO.
+
+mod name;
+mod stream;
+mod timings;
+
+use std::collections::HashMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use sha2::{Digest as _, Sha256};
+use utoipa::ToSchema;
+
+use crate::observation::Build;
+use name::Kind;
+pub use name::label;
+use stream::{Node, State, union};
+pub use stream::{Stream, Vertex};
+pub use timings::Timings;
+
+/// How many misses of a build are explained.
+pub const MISSES: usize = 3;
+
+/// What the cache saved one build. Only steps count, not BuildKit's own vertices.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, ToSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Insight {
+    /// Steps that came from the cache.
+    pub cached: i32,
+    /// Steps that ran and succeeded.
+    pub executed: i32,
+    /// Steps that an overlapping build ran for this one.
+    pub shared: i32,
+    /// Steps that failed.
+    pub failed: i32,
+    /// Steps that were interrupted.
+    pub canceled: i32,
+    /// Steps that never started.
+    pub skipped: i32,
+    /// Cached steps out of the cached, executed, shared and failed ones.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hit_percent: Option<i32>,
+    /// Cached steps whose usual duration is known. The others save nothing in these figures.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub coverage_percent: Option<i32>,
+    /// Total duration of the executed and failed steps.
+    pub executed_ms: i64,
+    /// Total duration of the cached and shared steps, had this build run them.
+    pub avoided_ms: i64,
+    /// Time spent on importing and exporting cache.
+    pub overhead_ms: i64,
+    /// Time that the route waited for the daemon.
+    pub waited_ms: i64,
+    /// How much shorter the critical path was than without a cache, less overhead and wait. It can be negative.
+    pub saved_ms: i64,
+    /// The first three steps that missed the cache.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub misses: Vec<Miss>,
+    /// Highest sampled memory of the daemon and all its steps during the build, without the page cache.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub peak_memory_bytes: Option<i64>,
+}
+
+/// Why a step missed the cache.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, ToSchema)]
+pub struct Miss {
+    /// Its position and instruction, without its command.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step: Option<String>,
+    /// `NoCache`, `FirstBuild`, `NewStep`, `Content`, `Input` or `Evicted`.
+    pub reason: String,
+    /// With `Input`, the first input that missed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub input: Option<String>,
+}
+
+impl Insight {
+    /// The steps that the hit rate is a share of.
+    pub fn steps(&self) -> i32 {
+        [self.executed, self.shared, self.failed].into_iter().fold(self.cached, i32::saturating_add)
+    }
+
+    /// Charges the wait of the route, which the daemon cannot know.
+    pub fn charge_wait(&mut self, waited_ms: i64) {
+        self.waited_ms = waited_ms;
+        self.saved_ms = self.saved_ms.saturating_sub(waited_ms);
+    }
+}
+
+/// A vertex, judged. Durations are microseconds.
+struct Judged<'a> {
+    node: &'a Node,
+    /// Identifies it across builds. BuildKit's digests change with each session.
+    key: String,
+    state: State,
+    took: i64,
+    /// Its duration in earlier builds.
+    usual: Option<i64>,
+    /// The longest path that ends with it, as it was and without a cache.
+    actual: i64,
+    cold: i64,
+    miss: Option<Miss>,
+}
+
+/// Judges a build that has ended, and adds its executed steps to the timings. Returns `None` for
+/// a stream that is empty or too large.
+pub fn appraise(build: &Build, stream: Stream, timings: &mut Timings) -> Option<Insight> {
+    let began = build.started?.as_microsecond();
+    let nodes = stream.resolve()?;
+    let first_build = timings.is_empty() && !nodes.iter().any(|node| node.name.kind == Kind::Step && node.cached);
+    let context = Context { began, no_cache: build.no_cache.as_deref(), first_build, timings };
+    let mut judged: HashMap<&str, Judged<'_>> = HashMap::new();
+    for node in &nodes {
+        let inputs: Vec<_> = node.inputs.iter().filter_map(|input| judged.get(input.as_str())).collect();
+        let next = context.judge(node, &inputs);
+        judged.insert(&node.digest, next);
+    }
+    let steps = nodes.iter().filter(|node| node.name.kind == Kind::Step);
+    let mut steps: Vec<_> = steps.filter_map(|node| judged.get(node.digest.as_str())).collect();
+    steps.sort_by_key(|step| step.node.started());
+    for step in steps.iter().filter(|step| step.state == State::Executed) {
+        timings.record(&step.key, step.node.completed(), step.took);
+    }
+    timings.trim(began);
+    let transfers = nodes.iter().filter(|node| node.name.kind == Kind::CacheTransfer);
+    Some(sum(&steps, union(transfers.flat_map(Node::spans))))
+}
+
+struct Context<'a> {
+    began: i64,
+    no_cache: Option<&'a str>,
+    first_build: bool,
+    timings: &'a Timings,
+}
+
+impl Context<'_> {
+    fn judge<'n>(&self, node: &'n Node, inputs: &[&Judged<'_>]) -> Judged<'n> {
+        let hash = Sha256::new_with_prefix(node.name.unnumbered);
+        let hash = inputs.iter().fold(hash, |hash, input| hash.chain_update(&input.key));
+        let key = hex::encode(&hash.finalize()[..16]);
+        // Overlapping builds see a vertex with the same digest as their own. It ran only once.
+        let anothers = node.started() < Some(self.began) || self.timings.has_run(&key, node.completed());
+        let state = match node.state() {
+            State::Executed if anothers => State::Shared,
+            state => state,
+        };
+        let (took, usual) = (union(node.spans()), self.timings.usual(&key, self.began));
+        let (actual, cold) = if state == State::Cached { (0, usual.unwrap_or(0)) } else { (took, took) };
+        let actual = actual.saturating_add(inputs.iter().map(|input| input.actual).max().unwrap_or(0));
+        let cold = cold.saturating_add(inputs.iter().map(|input| input.cold).max().unwrap_or(0));
+        let missed = node.name.kind == Kind::Step && matches!(state, State::Executed | State::Failed | State::Shared);
+        let miss = missed.then(|| self.miss(node, usual.is_some(), inputs));
+        Judged { node, key, state, took, usual, actual, cold, miss }
+    }
+
+    fn miss(&self, node: &Node, seen: bool, inputs: &[&Judged<'_>]) -> Miss {
+        let (reason, input) = match inputs.iter().find_map(|input| input.miss.as_ref()) {
+            _ if self.no_cache.is_some_and(|stages| node.name.is_in(stages)) => ("NoCache", None),
+            _ if self.first_build => ("FirstBuild", None),
+            _ if !seen => ("NewStep", None),
+            _ if node.name.copies() => ("Content", None),
+            Some(input) => ("Input", input.step.clone()),
+            None => ("Evicted", None),
+        };
+        Miss { step: node.name.label.clone(), reason: reason.to_owned(), input }
+    }
+}
+
+fn sum(steps: &[&Judged<'_>], overhead: i64) -> Insight {
+    let of = |state: State| steps.iter().filter(move |step| step.state == state);
+    let narrow = |count: usize| i32::try_from(count).unwrap_or(i32::MAX);
+    let count = |state| narrow(of(state).count());
+    let took = |state| of(state).map(|step| step.took);
+    let usual = || of(State::Cached).filter_map(|step| step.usual);
+    // Paths end in steps: an export has no inputs, and a long one would hide every saving.
+    let cold = steps.iter().map(|step| step.cold).max().unwrap_or(0);
+    let actual = steps.iter().map(|step| step.actual).max().unwrap_or(0);
+    let insight = Insight {
+        cached: count(State::Cached),
+        executed: count(State::Executed),
+        shared: count(State::Shared),
+        failed: count(State::Failed),
+        canceled: count(State::Canceled),
+        skipped: count(State::Skipped),
+        coverage_percent: (100 * narrow(usual().count())).checked_div(count(State::Cached)),
+        executed_ms: took(State::Executed).chain(took(State::Failed)).fold(0, i64::saturating_add) / 1000,
+        avoided_ms: usual().chain(took(State::Shared)).fold(0, i64::saturating_add) / 1000,
+        overhead_ms: overhead / 1000,
+        saved_ms: cold.saturating_sub(actual) / 1000 - overhead / 1000,
+        misses: steps.iter().filter_map(|step| step.miss.clone()).take(MISSES).collect(),
+        ..Insight::default()
+    };
+    Insight { hit_percent: (100 * insight.cached).checked_div(insight.steps()), ..insight }
+}

@@ -1,0 +1,100 @@
+//! What the name of a vertex says. The name itself is not kept, because it may hold a secret. Pure.
+
+use sha2::{Digest as _, Sha256};
+
+/// Longest label of a step, in characters.
+const LABEL: usize = 100;
+
+/// The instructions of a Dockerfile that make steps.
+const INSTRUCTIONS: [&str; 9] = ["RUN", "COPY", "ADD", "FROM", "WORKDIR", "ONBUILD", "USER", "HEALTHCHECK", "VOLUME"];
+
+/// Name prefixes of BuildKit's own steps. The rest of a name may come from the user.
+const OWN: [&str; 9] = [
+    "exporting to",
+    "exporting cache",
+    "exporting layers",
+    "exporting",
+    "importing cache manifest",
+    "pushing",
+    "sending tarball",
+    "inferring cache",
+    "resolve image config",
+];
+
+/// Prefixes of vertices that move cache to or from another place.
+const TRANSFERS: [&str; 3] = ["importing cache", "exporting cache", "preparing layers for inline cache"];
+
+/// Prefixes of exports, and of sources such as a frontend's image.
+const OTHERS: [&str; 6] = ["exporting ", "resolve image config", "docker-image://", "local://", "[auth]", "[context "];
+
+/// How a vertex counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// Work that a cache can save.
+    Step,
+    /// Work that a cache costs.
+    CacheTransfer,
+    /// An internal vertex, a base image or an export.
+    Other,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Name {
+    pub(super) kind: Kind,
+    /// Hash of the whole name.
+    pub(super) exact: [u8; 32],
+    /// Hash of the name without `i/n`, which changes when another step is added.
+    pub(super) unnumbered: [u8; 32],
+    pub(super) label: Option<String>,
+}
+
+impl Name {
+    pub(super) fn new(name: &str) -> Self {
+        let (place, command) = name.strip_prefix('[').and_then(|rest| rest.split_once("] ")).unwrap_or(("", name));
+        let mut words: Vec<_> = place.split_whitespace().collect();
+        let begins = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
+        let kind = if begins(&TRANSFERS) {
+            Kind::CacheTransfer
+        } else if begins(&OTHERS) || words.last() == Some(&"internal") || command.starts_with("FROM ") {
+            Kind::Other
+        } else {
+            Kind::Step
+        };
+        words.pop_if(|word| is_position(word));
+        let unnumbered = Sha256::digest(format!("[{}] {command}", words.join(" "))).into();
+        Self { kind, exact: Sha256::digest(name).into(), unnumbered, label: label(name) }
+    }
+
+    pub(super) fn copies(&self) -> bool {
+        self.label.as_ref().is_some_and(|label| label.ends_with("] COPY") || label.ends_with("] ADD"))
+    }
+
+    /// Whether the step belongs to one of these comma-separated stages. An empty list means all.
+    pub(super) fn is_in(&self, stages: &str) -> bool {
+        let place = self.label.as_deref().and_then(|label| label.strip_prefix('[')?.split(']').next());
+        let stage = place.and_then(|place| place.split_whitespace().nth_back(1));
+        // A Dockerfile with a single stage does not name it.
+        stages.is_empty() || stage.is_none_or(|stage| stages.split(',').any(|name| name.eq_ignore_ascii_case(stage)))
+    }
+}
+
+fn is_position(word: &str) -> bool {
+    let is_number = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+    word.split_once('/').is_some_and(|(i, n)| is_number(i) && is_number(n))
+}
+
+/// A step without its command, which may hold secrets: its place and its instruction, as in
+/// `[build 2/5] RUN`. `None` where neither can be separated from the user's text.
+pub fn label(name: &str) -> Option<String> {
+    if let Some(own) = OWN.into_iter().find(|own| name.starts_with(own)) {
+        return Some(own.to_owned());
+    }
+    let (place, rest) = name.strip_prefix('[')?.split_once("] ")?;
+    if place == "internal" {
+        return Some("[internal]".to_owned());
+    }
+    let (_, number) = place.rsplit_once(' ').unwrap_or(("", place));
+    let word = rest.split_whitespace().next()?;
+    let instruction = INSTRUCTIONS.into_iter().find(|instruction| *instruction == word)?;
+    (is_position(number) && place.chars().count() <= LABEL).then(|| format!("[{place}] {instruction}"))
+}

@@ -1,0 +1,186 @@
+//! The formulas of what a cache saved, on recorded and on constructed streams; and who built.
+#![allow(clippy::unwrap_used, reason = "helpers of tests, outside of #[test] functions")]
+
+use bko_farm_core::api::{BuildProject, Phase};
+use bko_farm_core::callers::{Caller, attribute};
+use bko_farm_core::insight::{Insight, Stream, Timings, Vertex, appraise};
+use bko_farm_core::observation::Build;
+use bko_farm_core::project::remember;
+use bko_farm_core::settings::Settings;
+use bko_farm_core::status_ops::{Operation, apply};
+use jiff::Timestamp;
+use serde_json::{Value, from_value, json};
+
+fn at(ms: i64) -> Timestamp {
+    Timestamp::from_millisecond(ms).unwrap()
+}
+
+fn judge_build(timings: &mut Timings, build: &Build, events: Vec<Vertex>) -> Option<Insight> {
+    let mut stream = Stream::default();
+    events.into_iter().for_each(|event| stream.update(event));
+    appraise(build, stream, timings)
+}
+
+fn judge(timings: &mut Timings, began: i64, events: Vec<Vertex>) -> Insight {
+    judge_build(timings, &Build { started: Some(at(began)), ..Build::default() }, events).unwrap()
+}
+
+fn announced(digest: &str, name: &str, inputs: &[&str]) -> Vertex {
+    let inputs = inputs.iter().map(|input| (*input).to_owned()).collect();
+    Vertex { digest: digest.into(), name: name.into(), inputs, ..Vertex::default() }
+}
+
+fn ran(vertex: &Vertex, from: i64, to: i64) -> Vertex {
+    Vertex { started: Some(at(from)), completed: Some(at(to)), ..vertex.clone() }
+}
+
+fn cached(vertex: &Vertex, time: i64) -> Vertex {
+    Vertex { cached: true, ..ran(vertex, time, time) }
+}
+
+fn reasons(insight: &Insight) -> Vec<&str> {
+    insight.misses.iter().map(|miss| miss.reason.as_str()).collect()
+}
+
+#[test]
+fn recorded_streams_give_their_figures() {
+    let vectors: Value = serde_json::from_str(include_str!("../vectors/insight-vectors.json")).unwrap();
+    let event = |vertex: &Value| Vertex {
+        digest: vertex["digest"].as_str().unwrap().into(),
+        name: vertex["name"].as_str().unwrap().into(),
+        cached: vertex["cached"] == true,
+        started: vertex["started_ms"].as_i64().map(at),
+        completed: vertex["completed_ms"].as_i64().map(at),
+        inputs: from_value(vertex["inputs"].clone()).unwrap(),
+        error: vertex["error"].as_str().unwrap_or_default().into(),
+    };
+    let beyond: [(_, &[&str]); 4] = [
+        (None, &["FirstBuild"; 3]),
+        (Some(100), &[]),
+        (Some(100), &["Content", "Input", "Content"]),
+        (Some(0), &["NewStep"]),
+    ];
+    let mut timings = Timings::default();
+    for (index, (coverage, misses)) in beyond.into_iter().enumerate() {
+        let build = &vectors["builds"][index];
+        let events = build["vertices"].as_array().unwrap().iter().map(event).collect();
+        let got = judge(&mut timings, build["vertices"][0]["started_ms"].as_i64().unwrap(), events);
+        let seconds = |ms: i64| ms as f64 / 1000.0;
+        let figures = json!({
+            "cached": got.cached, "executed": got.executed + got.failed, "shared": got.shared, "failed": got.failed,
+            "skipped": got.skipped, "hit": f64::from(got.hit_percent.unwrap()) / 100.0,
+            "work_executed_s": seconds(got.executed_ms), "work_avoided_s": seconds(got.avoided_ms),
+            "gross_saved_s": seconds(got.saved_ms),
+        });
+        for (name, value) in figures.as_object().unwrap() {
+            assert_eq!(*value, build["expected"][name], "{name} of {}", build["build"]);
+        }
+        assert_eq!((got.coverage_percent, &reasons(&got)[..]), (coverage, misses));
+        assert!(!json!([got, timings]).to_string().contains("busybox"), "a command is kept");
+    }
+}
+
+#[test]
+fn parallel_steps_save_the_longer_one_and_cache_transfers_cost() {
+    let (a, b) = (announced("a", "[a 1/1] RUN a", &[]), announced("b", "[b 1/1] RUN b", &[]));
+    let mut timings = Timings::default();
+    judge(&mut timings, 0, vec![ran(&a, 0, 200), ran(&a, 100, 300), ran(&b, 0, 500)]);
+    let mut events = vec![cached(&a, 1000), cached(&announced("c", "[b  1/12] RUN b", &[]), 1000)];
+    for (name, from, to) in [
+        ("importing cache manifest from x", 1000, 1400),
+        ("exporting cache to registry", 1300, 1700),
+        ("exporting to image", 1000, 9000),
+        ("[linux/arm64 internal] load metadata for x", 1000, 1100),
+        ("resolve image config for docker-image://docker.io/docker/dockerfile:1", 1000, 1100),
+        ("[c 1/2] FROM x", 1000, 1100),
+    ] {
+        events.push(ran(&announced(name, name, &[]), from, to));
+    }
+    let got = judge(&mut timings, 1000, events);
+    assert_eq!((got.hit_percent, got.avoided_ms, got.overhead_ms, got.saved_ms), (Some(100), 800, 700, -200));
+}
+
+#[test]
+fn the_usual_duration_is_the_median_of_five_earlier_runs_of_90_days() {
+    let (step, mut timings) = (announced("a", "[app 1/1] RUN a", &[]), Timings::default());
+    for (began, took) in [(0, 900), (1000, 10), (2000, 50), (3000, 20), (4000, 800), (5000, 30)] {
+        judge(&mut timings, began, vec![ran(&step, began, began + took)]);
+    }
+    for (began, avoided) in [(6000, 30), (1500, 455), (91 * 86_400_000, 0)] {
+        assert_eq!(judge(&mut timings.clone(), began, vec![cached(&step, began)]).avoided_ms, avoided);
+    }
+    for (stages, reason) in
+        [(None, "Evicted"), (Some(""), "NoCache"), (Some("x,app"), "NoCache"), (Some("x"), "Evicted")]
+    {
+        let build = Build { started: Some(at(7000)), no_cache: stages.map(str::to_owned), ..Build::default() };
+        let got = judge_build(&mut timings.clone(), &build, vec![ran(&step, 7000, 7001)]).unwrap();
+        assert_eq!(reasons(&got), [reason], "{stages:?}");
+    }
+}
+
+#[test]
+fn work_of_an_overlapping_build_counts_once() {
+    let own = [
+        announced("a", "[1/3] RUN make", &[]),
+        announced("b", "[2/3] RUN make", &["a"]),
+        announced("c", "[3/3] RUN make", &["b"]),
+    ];
+    let others = [announced("y", "[2/3] RUN make", &["x"]), announced("z", "[3/3] RUN make", &["y"])];
+    let failing = |error: &str| Vertex { error: error.into(), ..ran(&own[1], 2, 3) };
+    for (case, events, counts) in [
+        ("the end is shared", vec![cached(&others[0], 1), ran(&others[1], 1, 9)], [2, 0, 1, 0, 0, 0]),
+        ("the middle is", vec![ran(&others[0], 1, 5), cached(&own[1], 5), ran(&own[2], 5, 9)], [1, 1, 1, 0, 0, 0]),
+        ("a command is repeated", vec![ran(&own[0], 1, 2), failing("exit code: 1")], [0, 1, 0, 1, 0, 1]),
+        ("it is interrupted", vec![ran(&own[0], 1, 2), failing("context canceled")], [0, 1, 0, 0, 1, 1]),
+    ] {
+        let got = judge(&mut Timings::default(), 0, [own.to_vec(), events].concat());
+        assert_eq!([got.cached, got.executed, got.shared, got.failed, got.canceled, got.skipped], counts, "{case}");
+    }
+    let mut timings = Timings::default();
+    let shared = [5, 0, 1].map(|began| judge(&mut timings, began, vec![ran(&own[0], 2, 9)]).shared);
+    assert_eq!(shared, [1, 0, 1], "three builds see one vertex under the same digest");
+}
+
+#[test]
+fn a_huge_or_circular_graph_is_bounded() {
+    let ring = |n: i64| -> Vec<Vertex> {
+        (0..n).map(|i| ran(&announced(&i.to_string(), "x", &[&((i + 1) % n).to_string()]), i, i + 1)).collect()
+    };
+    let (build, mut timings) = (Build { started: Some(at(0)), ..Build::default() }, Timings::default());
+    assert_eq!(judge_build(&mut timings, &build, ring(10_001)), None);
+    assert_eq!(judge(&mut timings, 0, ring(10_000)).executed, 10_000);
+    assert_eq!(json!(timings).as_object().unwrap().len(), 5000);
+}
+
+#[test]
+fn a_build_is_attributed_to_the_only_caller_in_flight_and_pays_its_wait() {
+    let settings = Settings::default();
+    let project = &mut BuildProject::new("p1", from_value(json!({"key": "p1", "arch": "amd64"})).unwrap());
+    let begin = |project: &mut BuildProject, who: &str, second: i64| {
+        let operation = Operation::Begin { id: second.to_string() }.by(Some(&Caller::new("github", who)));
+        apply(project, &operation, &settings, at(second * 1000));
+    };
+    let end = |project: &mut BuildProject, second: i64| {
+        apply(project, &Operation::End { id: None }, &settings, at(second * 1000));
+    };
+    let of = |project: &BuildProject, second: i64| {
+        let time = Some(at(second * 1000));
+        let build = Build { started: time, completed: time, insight: Some(Box::default()), ..Build::default() };
+        let build = attribute(&project.status_or_default().callers, remember(&build).unwrap());
+        format!("{} {}", build.by.map_or("nobody".to_owned(), |by| by.subject), build.insight.unwrap().saved_ms)
+    };
+    begin(project, "ann", 10);
+    project.status.as_mut().unwrap().phase = Some(Phase::Warm);
+    apply(project, &Operation::Touch, &settings, at(13_000));
+    begin(project, "bob", 20);
+    end(project, 30);
+    end(project, 40);
+    let told = [5, 15, 25, 35, 45].map(|second| of(project, second));
+    assert_eq!(told, ["nobody 0", "ann -3000", "nobody 0", "bob 0", "nobody 0"]);
+
+    (1000..1050).for_each(|second| begin(project, "matrix", second));
+    assert_eq!((project.status_or_default().callers.len(), of(project, 1050).as_str()), (1, "matrix 0"));
+    (1060..1080).for_each(|second| begin(project, &second.to_string(), second));
+    assert_eq!(project.status_or_default().callers.len(), 8);
+    assert!((1060..1090).all(|second| of(project, second) == "nobody 0"));
+}

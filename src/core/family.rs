@@ -121,9 +121,10 @@ pub fn formats(families: &[Family]) -> Vec<Format> {
 pub fn requirements(families: &[Family], rendered: &Rendered) -> Requirements {
     let mut all = Requirements::default();
     for family in families.iter().filter(|family| family.is_on(rendered)) {
-        let Requirements { pods, lists, permissions } = (family.requirements)(rendered);
+        let Requirements { pods, lists, permissions, kubelets } = (family.requirements)(rendered);
         all.pods.extend(pods);
         all.lists.extend(lists);
+        all.kubelets.extend(kubelets);
         all.permissions.extend(permissions);
     }
     all

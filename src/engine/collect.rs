@@ -8,11 +8,12 @@ mod permissions;
 mod trial;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bko_core::family;
 use bko_core::manifest::Rendered;
 use bko_core::preflight::access::{self, ExtraOperations, Purpose};
-use bko_core::preflight::requirements::{Listed, Observed, Requirements};
+use bko_core::preflight::requirements::{Kubelet, Listed, Observed, Requirements};
 use bko_core::preflight::{Check, Finding, Report, facilities, namespaces, schema};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::Value;
@@ -21,6 +22,9 @@ use tokio::sync::Semaphore;
 use crate::cluster::{ApiAnswer, Cluster, RequestError};
 pub use installed::certificates;
 pub use permissions::{known_plurals, needs, permissions, served_plurals};
+
+/// How long kubelets may take to show their configuration, all together.
+const KUBELETS: Duration = Duration::from_secs(20);
 
 /// A cluster asked by many at once, within the run's concurrency.
 struct Asker<'a> {
@@ -137,9 +141,30 @@ impl<'a> Asker<'a> {
     async fn families(&self) -> Result<Vec<Finding>, RequestError> {
         let paths = &self.requirements.lists;
         let answers = futures::future::try_join_all(paths.iter().map(|path| self.list(path))).await?;
-        let observed = Observed { namespaces: self.live.clone(), lists: paths.iter().cloned().zip(answers).collect() };
+        let lists = paths.iter().cloned().zip(answers).collect();
+        let mut observed = Observed { namespaces: self.live.clone(), lists, kubelets: Vec::new() };
+        if self.requirements.kubelets.iter().any(|needed| needed(self.rendered, &observed)) {
+            observed.kubelets = self.kubelets().await?;
+        }
         let on = self.cluster.families().iter().filter(|family| family.is_on(self.rendered));
         Ok(on.flat_map(|family| (family.check)(self.rendered, &observed)).collect())
+    }
+
+    /// Asks each kubelet once: a node that is down must not fail the checks.
+    async fn kubelets(&self) -> Result<Vec<Kubelet>, RequestError> {
+        let Listed::Items(nodes) = self.list("/api/v1/nodes").await? else { return Ok(Vec::new()) };
+        let asked = nodes.into_iter().map(|mut node| async move {
+            let node = node["metadata"].take();
+            let path = format!("/api/v1/nodes/{}/proxy/configz", node["name"].as_str().unwrap_or_default());
+            let config = async {
+                let _permit = self.permits.acquire().await;
+                let answer: Value = serde_json::from_str(&self.cluster.ask_through(&path).await.ok()?).ok()?;
+                answer.get("kubeletconfig").cloned()
+            };
+            let config = tokio::time::timeout(KUBELETS, config).await.ok().flatten();
+            Kubelet { node, config }
+        });
+        Ok(futures::future::join_all(asked).await)
     }
 
     async fn facilities(&self) -> Result<Vec<Finding>, RequestError> {

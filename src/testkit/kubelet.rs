@@ -64,6 +64,7 @@ fn configuration() -> serde_json::Value {
         "cgroupRoot": format!("/{}", sandbox::cgroup()),
         "cgroupDriver": "cgroupfs",
         "failCgroupV1": false,
+        "singleProcessOOMKill": true,
         "enforceNodeAllocatable": [],
         "failSwapOn": false,
         // The machine's disk is not the cluster's to guard.

@@ -80,6 +80,9 @@ async fn every_check_passes(farm: &Installation<'_>) -> anyhow::Result<()> {
         let found = of(name);
         ensure!(!found.is_empty() && found.iter().all(|finding| finding["verdict"] == "ok"), "{name}: {found:#?}");
     }
+    let limited = r#"--set=projects.defaults=[{"resources": {"limits": {"memory": "4Gi"}}}]"#;
+    let said = tokio::process::Command::from(bko(farm.node, &["cluster", "check", limited])?).output().await?;
+    ensure!(String::from_utf8_lossy(&said.stdout).contains("nodes have singleProcessOOMKill"), "{said:?}");
     Ok(())
 }
 

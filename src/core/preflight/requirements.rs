@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::access::Permission;
 use super::pods::DryRunPod;
+use crate::manifest::Rendered;
 
 /// What a family needs beyond its rendered objects.
 #[derive(Clone, Debug, Default)]
@@ -16,6 +17,17 @@ pub struct Requirements {
     pub lists: BTreeSet<String>,
     /// Permissions that its checks use. An installation is possible without them.
     pub permissions: Vec<Permission>,
+    /// Each says, once the lists are read, whether a check needs [`Observed::kubelets`].
+    pub kubelets: Vec<fn(&Rendered, &Observed) -> bool>,
+}
+
+/// A node and the configuration of its kubelet.
+#[derive(Clone, Debug)]
+pub struct Kubelet {
+    /// The node's metadata.
+    pub node: Value,
+    /// Absent when it cannot be read. That takes `get nodes/proxy`, which no printed role grants.
+    pub config: Option<Value>,
 }
 
 /// The answer to a list request.
@@ -36,6 +48,8 @@ pub struct Observed {
     pub namespaces: BTreeMap<String, Value>,
     /// The answers for [`Requirements::lists`], by path.
     pub lists: BTreeMap<String, Listed>,
+    /// The first 500 nodes; empty unless a check needs them.
+    pub kubelets: Vec<Kubelet>,
 }
 
 impl Observed {

@@ -53,6 +53,7 @@ pub(super) fn requirements(rendered: &Rendered) -> Requirements {
     let Some(settings) = daemon::settings(rendered) else { return needs };
     needs.pods = daemon::trials(&settings);
     needs.lists.insert(projects(&settings));
+    needs.kubelets.push(|rendered, observed| memory_limits(rendered, observed).is_some());
     if CacheStorage::of(&settings) != CacheStorage::Ephemeral {
         needs.lists.extend([STORAGE.path(), SNAPSHOT.path()]);
     }
@@ -71,15 +72,23 @@ pub(super) fn check(rendered: &Rendered, observed: &Observed) -> Vec<Finding> {
         Listed::Forbidden | Listed::Unserved => check::RUNTIME_CLASS.unseen(&RUNTIME.listing()),
     }));
     findings.extend(match observed.list(&projects(&settings)) {
-        Listed::Items(projects) => risks::memory_limits(rendered, projects),
-        Listed::Unserved => risks::memory_limits(rendered, &[]),
         Listed::Forbidden => Some(check::MEMORY_LIMITS.unseen(&format!("list buildprojects.{GROUP}"))),
+        _ => memory_limits(rendered, observed)
+            .map(|warning| risks::on_nodes(warning, &observed.kubelets, &settings.scheduling.node_selector)),
     });
     let namespace = observed.namespaces.get(&settings.namespace);
     if !namespace.is_some_and(namespaces::is_terminating) {
         findings.push(admission::pod_security(rendered, &settings.namespace, namespace));
     }
     findings
+}
+
+fn memory_limits(rendered: &Rendered, observed: &Observed) -> Option<Finding> {
+    match observed.list(&projects(&daemon::settings(rendered)?)) {
+        Listed::Items(projects) => risks::memory_limits(rendered, projects),
+        Listed::Unserved => risks::memory_limits(rendered, &[]),
+        Listed::Forbidden => None,
+    }
 }
 
 fn volumes(rendered: &Rendered, observed: &Observed, settings: &Settings) -> Vec<Finding> {

@@ -1,8 +1,11 @@
 //! Warns of settings that are allowed but risky: an open API, and memory limits that let one step
 //! kill its daemon. Pure.
 
+use std::collections::BTreeMap;
+
 use bko_core::manifest::Rendered;
 use bko_core::preflight::Finding;
+use bko_core::preflight::requirements::Kubelet;
 use serde_json::Value;
 
 use super::check;
@@ -32,19 +35,45 @@ pub(super) fn memory_limits(rendered: &Rendered, projects: &[Value]) -> Option<F
     let limited = |project: &&Value| !project["spec"]["resources"]["limits"]["memory"].is_null();
     let names = projects.iter().filter(limited).filter_map(|project| project["metadata"]["name"].as_str());
     let all: Vec<String> = rules.chain(names.map(|name| format!("BuildProject \"{name}\""))).collect();
-    let more = all.len().saturating_sub(SHOWN);
-    let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-    let shown = all.get(..SHOWN.min(all.len())).unwrap_or_default().join(", ");
+    let shown = some_of(&all);
     (!all.is_empty()).then(|| {
         check::MEMORY_LIMITS.warn(
             format!(
-                "{shown}{more} set a memory limit: on cgroup v2 a step that goes beyond it ends the daemon with all its \
+                "{shown} set a memory limit: on cgroup v2 a step that goes beyond it ends the daemon with all its \
                  builds"
             ),
-            "set singleProcessOOMKill: true in the kubelets' configuration (Kubernetes 1.32 or later), which cannot be \
-             looked up here, or leave the limit out",
+            "set singleProcessOOMKill: true in the kubelets' configuration (Kubernetes 1.32 or later), \
+             or leave the limit out",
         )
     })
+}
+
+/// Withdraws that warning if every node that the daemons' selector matches kills single processes.
+pub(super) fn on_nodes(warning: Finding, kubelets: &[Kubelet], selector: &BTreeMap<String, String>) -> Finding {
+    let selected = |kubelet: &&Kubelet| selector.iter().all(|(label, value)| kubelet.node["labels"][label] == *value);
+    let with = |setting: Option<bool>| -> Vec<String> {
+        let has = |kubelet: &&Kubelet| {
+            kubelet.config.as_ref().map(|config| config["singleProcessOOMKill"] == true) == setting
+        };
+        kubelets.iter().filter(selected).filter(has).map(|kubelet| kubelet.node["name"].to_string()).collect()
+    };
+    let (on, off, unknown) = (with(Some(true)), with(Some(false)), with(None));
+    let detail = if !off.is_empty() {
+        format!("singleProcessOOMKill is not set on {}", some_of(&off))
+    } else if !unknown.is_empty() {
+        format!("cannot read the kubelet's configuration on {} (get nodes/proxy)", some_of(&unknown))
+    } else if on.is_empty() {
+        return warning;
+    } else {
+        return check::MEMORY_LIMITS.ok("memory limits are set, and the daemons' nodes have singleProcessOOMKill");
+    };
+    Finding { message: format!("{}\n{detail}", warning.message), ..warning }
+}
+
+fn some_of(all: &[String]) -> String {
+    let (shown, more) = all.split_at(SHOWN.min(all.len()));
+    let shown = shown.join(", ");
+    if more.is_empty() { shown } else { format!("{shown} and {} more", more.len()) }
 }
 
 /// How many are named.
@@ -80,7 +109,7 @@ mod tests {
             layout: bko_core::certificate::Layout::Pem,
             generated: Vec::new(),
             expected: Vec::new(),
-            policies: std::collections::BTreeMap::default(),
+            policies: BTreeMap::default(),
         }
     }
 
@@ -94,6 +123,22 @@ mod tests {
         assert_eq!(verdict("auth: {open: true}"), Some(CheckStatus::Warn));
         assert_eq!(verdict("auth: {open: false}"), Some(CheckStatus::Ok));
         assert_eq!(access(&rendered("Deployment", json!({}))), None);
+    }
+
+    #[test]
+    fn a_limit_is_no_risk_where_single_processes_are_killed() {
+        let node = |pool: &str, config| Kubelet { node: json!({"name": "n", "labels": {"pool": pool}}), config };
+        let safe = node("builds", Some(json!({"singleProcessOOMKill": true})));
+        let selector = BTreeMap::from([("pool".to_owned(), "builds".to_owned())]);
+        for (kubelets, verdict, words) in [
+            (vec![safe.clone(), node("web", None)], CheckStatus::Ok, "have singleProcessOOMKill"),
+            (vec![safe.clone(), node("builds", Some(json!({})))], CheckStatus::Warn, "not set on \"n\""),
+            (vec![safe, node("builds", None)], CheckStatus::Warn, "nodes/proxy"),
+            (vec![], CheckStatus::Warn, "limited"),
+        ] {
+            let found = on_nodes(check::MEMORY_LIMITS.warn("limited", ""), &kubelets, &selector);
+            assert!(found.verdict == verdict && found.message.contains(words), "{found}");
+        }
     }
 
     #[test]

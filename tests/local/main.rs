@@ -18,6 +18,7 @@ mod identities;
 mod insight;
 mod killed;
 mod lifecycle;
+mod memory;
 mod mounts;
 mod neighbours;
 mod rows;
@@ -92,6 +93,7 @@ fn tests() -> Vec<Test<Machine>> {
         test!(lifecycle::daemons_start_one_after_the_other_with_one_slot),
         test!(lifecycle::an_idle_daemon_goes_to_zero_and_a_dial_wakes_it),
         test!(lifecycle::a_build_that_nobody_registered_keeps_its_daemon),
+        test!(memory::an_idle_daemon_above_its_bound_is_recycled_and_stays_warm).limit(Duration::from_secs(400)),
         test!(lifecycle::ctrl_c_lets_builds_end_first),
         test!(lifecycle::the_least_recently_used_cache_makes_room),
         test!(lifecycle::cut_builds_end_at_once_and_stay_away),

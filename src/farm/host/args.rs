@@ -198,6 +198,10 @@ pub struct LifeArgs {
     #[arg(long, value_name = "SECONDS", default_value_t = FarmConfig::defaults().adaptive_idle.max_seconds,
           help = description("adaptiveIdle.maxSeconds"))]
     pub adaptive_idle_max_seconds: u32,
+    /// The value `daemon.maxIdleMemory`.
+    #[arg(long, value_name = "QUANTITY", default_value = FarmConfig::defaults().daemon.max_idle_memory.as_str(),
+          value_parser = values::memory, help = description("daemon.maxIdleMemory"))]
+    pub max_idle_memory: u64,
     /// The value `maxBuildSeconds`.
     #[arg(long, value_name = "SECONDS", default_value_t = FarmConfig::defaults().max_build_seconds,
           value_parser = clap::value_parser!(u32).range(1..),
@@ -237,6 +241,7 @@ impl UpArgs {
             idle: seconds(idle_seconds),
             fork_idle: seconds(fork_idle_seconds),
             adaptive_idle_max: seconds(self.life.adaptive_idle_max_seconds),
+            max_idle_memory: Some(self.life.max_idle_memory).filter(|bytes| *bytes > 0),
             max_build: seconds(self.life.max_build_seconds),
             unused_entry: Some(seconds(self.life.unused_entry_seconds)).filter(|age| !age.is_zero()),
             max_inflight: self.life.max_inflight.into(),

@@ -19,6 +19,7 @@ use bko_farm_core::clones;
 use bko_farm_core::health::DaemonState;
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::lifecycle::{self, Want};
+use bko_farm_core::recycle;
 use bko_farm_core::roll::{self, Cause, Roll, RollFacts};
 use bko_farm_core::status::{Facts, Report};
 use bko_farm_core::status_ops::{Closing, Ended, Operation, Outcome};
@@ -173,7 +174,9 @@ impl Supervisor {
         self.note_builds().await?;
         self.report(1, seen.held_since.is_some()).await?;
         let change = lifecycle::next_change(&record.project, &self.core.settings, now);
-        Ok(Next::Wait([roll, unused, change, Some(UPKEEP)].into_iter().flatten().min()))
+        let settles = self.running.as_ref().and_then(|running| running.settles_in(self.core.now()));
+        let settles = settles.filter(|left| !left.is_zero());
+        Ok(Next::Wait([roll, unused, settles, change, Some(UPKEEP)].into_iter().flatten().min()))
     }
 
     /// Whether the daemon runs as it would be started now.
@@ -190,7 +193,9 @@ impl Supervisor {
             .is_some();
         let held = (outdated && live).then(|| self.held_since.unwrap_or(now));
         self.held_since = held;
-        RollFacts { outdated, held_since: held, failed_since: None, recycle: None }
+        let memory = self.running.as_ref().and_then(|running| running.settled_memory(self.core.now()));
+        let recycle = recycle::for_memory(memory, self.core.settings.max_idle_memory);
+        RollFacts { outdated, held_since: held, failed_since: None, recycle }
     }
 
     /// At zero, and nothing wants it.

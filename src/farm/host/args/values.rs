@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::str::FromStr;
 
 use bko_engine::runtime::listen::{ListenAddress, ParseListenAddress};
+use bko_farm_core::build::room::quantity;
 use bko_farm_core::names::DAEMON_PORT;
 use oci_client::Reference;
 
@@ -43,6 +44,11 @@ impl std::fmt::Display for Buildkit {
             Self::Image(image) => image.fmt(f),
         }
     }
+}
+
+/// Bytes of memory; 0 for an empty text.
+pub(super) fn memory(text: &str) -> Result<u64, &'static str> {
+    if matches!(text, "" | "0") { Ok(0) } else { quantity(text).ok_or("want a quantity such as 2Gi, or 0 for never") }
 }
 
 /// Where builds connect to.

@@ -76,7 +76,11 @@ impl Supervisor {
             }
         }
         self.stop(record).await?;
-        tracing::info!(project.key = self.key.as_str(), "scaled to zero");
+        if matches!(closing, Closing::Roll(seen) if seen.recycle.is_some()) {
+            tracing::info!(project.key = self.key.as_str(), "restarting an idle daemon above --max-idle-memory");
+        } else {
+            tracing::info!(project.key = self.key.as_str(), "scaled to zero");
+        }
         Ok(Next::Again)
     }
 

@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use bko_farm_core::api::EndedBuild;
-use bko_farm_core::observation::{DaemonObservation, Gate};
+use bko_farm_core::observation::{DaemonObservation, Gate, Uptime};
 use bko_farm_core::project::remember;
 use bko_farm_core::provisioner::project::CacheRoom;
+use bko_farm_core::recycle::SETTLED;
 use tokio::sync::{OwnedMutexGuard, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -78,6 +79,17 @@ impl Running {
         }
         self.noted = newest;
         Some(finished.iter().filter_map(remember).collect())
+    }
+
+    /// How long until its memory has settled after the last build; `None` if this process never built.
+    pub(super) fn settles_in(&self, now: Uptime) -> Option<Duration> {
+        let idle = now.saturating_sub(self.observation.borrow().last_activity?);
+        (idle < self.age()).then(|| SETTLED.saturating_sub(idle))
+    }
+
+    /// Its resident memory, once that has settled.
+    pub(super) fn settled_memory(&self, now: Uptime) -> Option<u64> {
+        self.settles_in(now).filter(Duration::is_zero).and_then(|_| self.daemon.memory_files().memory().resident)
     }
 
     /// For how long it has run, as far as this process knows.

@@ -48,6 +48,7 @@ impl Filled {
             triggers: Mutex::default(),
             filled: watch::Sender::new(true),
             base: Mutex::default(),
+            certificates: watch::Sender::default(),
         };
         Self { view }
     }

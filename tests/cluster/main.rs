@@ -58,6 +58,7 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(installer::the_server_renews_what_is_about_to_end),
         test!(installer::a_route_fits_its_daemon_at_every_stage_of_a_rotation).limit(Duration::from_secs(300)),
         test!(installer::a_busy_daemon_stays_reachable_when_the_data_path_changes).limit(Duration::from_secs(300)),
+        test!(installer::a_build_on_a_clone_gets_the_pair_of_that_clone),
         test!(installer::further_namespaces_get_certificates_that_the_server_renews),
         test!(installer::secrets_that_others_make_are_asked_for_with_the_command),
         test!(installer::cert_manager_is_waited_for).serial(),

@@ -1,6 +1,7 @@
 //! Client certificates beside the shared one, under the server's own account.
 
 use bko_core::certificate::LiveCertificate;
+use bko_farm_core::api::BuildProject;
 use bko_farm_core::build::trust;
 use bko_testkit::server::{KEY, REPO, Server};
 use k8s_openapi::api::rbac::v1::RoleBinding;
@@ -151,5 +152,23 @@ pub(crate) async fn a_busy_daemon_stays_reachable_when_the_data_path_changes(
         server.complete(&next).await?;
         farm.until_seeds(seeds).await?;
     }
+    Ok(())
+}
+
+pub(crate) async fn a_build_on_a_clone_gets_the_pair_of_that_clone(cluster: Arc<Cluster>) -> anyhow::Result<()> {
+    let farm = Farm::new(cluster, "clonepair");
+    farm.init(&["--set=gateway.domains=[]"]).await?.expect(0);
+    let _daemons = FakeKubelet::start(farm.client(), &farm.names.builds, Duration::ZERO);
+    let server = farm.serve(&["--data-path=project", "--max-inflight=1"]).await?;
+    let (own, clone) = (server.route(REPO).await?, format!("c1{KEY}"));
+    let projects = Api::<BuildProject>::namespaced(farm.client(), &farm.names.builds);
+    projects.patch(KEY, &PatchParams::default(), &Patch::Merge(json!({"spec": {"fanout": 1}}))).await?;
+    while server.get(&format!("/projects/{clone}")).await?.1["ready"] != true {
+        tokio::time::sleep(PAUSE).await;
+    }
+    let spilled = server.route(REPO).await?;
+    assert_eq!(spilled["key"], clone);
+    assert_eq!(farm.signer(&clone, &spilled).await?, Some(0));
+    assert_eq!((farm.signer(KEY, &spilled).await?, farm.signer(&clone, &own).await?), (None, None));
     Ok(())
 }

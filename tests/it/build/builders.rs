@@ -366,3 +366,22 @@ async fn a_dry_run_prints_what_would_be_run_and_calls_nobody() {
     }
     assert!(farm.memory.seen().calls.is_empty());
 }
+
+#[test]
+fn each_daemon_of_one_build_is_dialled_with_the_pair_of_its_route() {
+    use bko_farm::client::builder::{Builder, Job, Node, Spec};
+    use bko_farm::client::{Certificates, Endpoint, Private};
+    let [shared, amd, arm] =
+        [(); 3].map(|()| Certificates::authority_only("-----BEGIN X", &Private::new().unwrap()).unwrap());
+    let nodes = [("amd64", &amd), ("arm64", &arm)].map(|(arch, own)| Node {
+        arch: arch.into(),
+        endpoint: Endpoint::parse(&format!("tcp://{arch}:1")).unwrap(),
+        cache: None,
+        own: Some(own.clone()),
+    });
+    let commands = Builder::Buildx(vec![]).commands(&Job::Build(Spec::default()), &nodes, &shared.paths, "").unwrap();
+    for (index, own) in [amd, arm].iter().enumerate() {
+        let create = format!("{:?}", commands.create[index]);
+        assert!(create.contains(&format!("key={}", own.paths.key.display())), "{create}");
+    }
+}

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bko_core::names::CONTROLLER_MANAGER;
-use bko_farm_core::build::ROLL_HELD_SINCE;
+use bko_farm_core::build::{ROLL_HELD_SINCE, trust};
 use bko_farm_core::events::DaemonEvent;
 use bko_farm_core::health::DaemonState;
 use bko_farm_core::pass;
@@ -31,7 +31,7 @@ impl Controller {
     ) -> Result<Scaled, ReconcileError> {
         let daemon = self.view.daemon(&valid.key);
         // Until the daemon is ready, the caches may still show its previous pod.
-        let recycle = self.recycle(valid).filter(|_| daemon == DaemonState::Ready);
+        let recycle = self.recycle(valid, desired).filter(|_| daemon == DaemonState::Ready);
         let seen = RollFacts { recycle, ..pass::roll_facts(valid.project, live, desired, &daemon, now) };
         let decision = roll::decide(valid.project, seen, &self.settings, now);
         self.note_hold(valid, live, seen, decision, now).await?;
@@ -49,9 +49,11 @@ impl Controller {
         }
     }
 
-    fn recycle(&self, valid: &Valid<'_>) -> Option<Recycle> {
+    fn recycle(&self, valid: &Valid<'_>, desired: &StatefulSet) -> Option<Recycle> {
         let pod = self.view.pod(&valid.key)?;
-        if self.view.certificates().is_some_and(|current| current.are_newer_than(&pod)) {
+        if self.view.certificates().is_some_and(|current| current.are_newer_than(&pod))
+            || trust::differs(&pod.metadata, desired)
+        {
             return Some(Recycle::Certificates);
         }
         recycle::for_memory(self.figures.settled_memory(valid.key.as_str(), &pod), self.settings.max_idle_memory)

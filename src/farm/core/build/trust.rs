@@ -46,12 +46,9 @@ pub fn lags(seeds: &[Seed], pod: &ObjectMeta) -> bool {
     signer(seeds, pod).is_some() && trusted(pod) != Some(ids(seeds).as_str())
 }
 
-/// Whether two versions of a daemon accept different clients.
-pub fn differs(live: &StatefulSet, desired: &StatefulSet) -> bool {
-    fn of(set: &StatefulSet) -> Option<&str> {
-        trusted(set.spec.as_ref()?.template.metadata.as_ref()?)
-    }
-    of(live) != of(desired)
+/// Whether a pod accepts other clients than it should.
+pub fn differs(pod: &ObjectMeta, desired: &StatefulSet) -> bool {
+    trusted(pod) != desired.spec.as_ref().and_then(|spec| trusted(spec.template.metadata.as_ref()?))
 }
 
 /// Makes a daemon trust its project's authorities instead of the shared one.

@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use bko_farm_core::api::CacheRoom;
 use bko_farm_core::build::room::size;
-use bko_farm_core::lifecycle;
+use bko_farm_core::{lifecycle, queue};
 use jiff::Timestamp;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
@@ -219,7 +219,7 @@ async fn make_room(core: &HostState, own: Option<&str>) -> bool {
         // A cache that was exhausted before, and not used since, is unlikely to give more.
         let promising = !chosen.busy && spent.get(key).is_none_or(|(used, _)| *used != chosen.used);
         if promising && volume.bytes_available < plan::HURRY && paused.is_none() {
-            let busy = caches.iter().filter(|cache| cache.busy && !cache.ending);
+            let busy = caches.iter().filter(|cache| cache.busy);
             paused = Some(pause::steps_of(busy.filter_map(|cache| core.index.get(&cache.key)?.process)));
         }
         let free = match short {
@@ -313,6 +313,10 @@ async fn take(core: &HostState, step: &Step, free: Option<u64>) -> Result<Freed,
             let woken = async { woken.and(ready(core, key).await) }.await;
             match woken {
                 Ok(()) => ask(core, key, free).await,
+                // It may only be waiting in the cold-start queue.
+                Err(why) if core.index.get(key).is_some_and(|record| queue::ticket(&record.project).is_some()) => {
+                    Err(why)
+                }
                 Err(why) => remove(core, key).await.map_err(|error| format!("{why}; {error}")),
             }
         }

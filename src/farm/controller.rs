@@ -91,6 +91,7 @@ pub struct Controller {
     activity: Arc<ActivityPoller>,
     figures: Arc<CompanionPoller>,
     going_down: Semaphore,
+    restarting: Semaphore,
 }
 
 /// The sources of information about daemon activity.
@@ -173,6 +174,7 @@ impl Controller {
             begun: settings.clock.now(),
             activity,
             figures,
+            restarting: Semaphore::new(settings.max_cold_starts.get().div_ceil(2).min(GOING_DOWN)),
             going_down: Semaphore::new(GOING_DOWN),
             settings,
         })

@@ -13,6 +13,7 @@ use bko_farm_core::pass::Step;
 use bko_farm_core::queue::{self, Queue};
 use bko_farm_core::validate::{Valid, servable, validate};
 use k8s_openapi::api::apps::v1::StatefulSet;
+use tokio::sync::SemaphorePermit;
 
 use super::writer::passes;
 use super::{Controller, ReconcileError};
@@ -33,7 +34,9 @@ impl Controller {
         for project in &projects {
             let Some(key) = self.wanted(project) else { continue };
             match (self.runs(&key, project), queue::ticket(project)) {
-                (true, _) if self.is_starting(&key) => restored.restore_slot(key.as_str(), self.origin.elapsed()),
+                (true, _) if self.is_starting(&key) && !self.is_overdue(&key) => {
+                    restored.restore_slot(key.as_str(), self.origin.elapsed())
+                }
                 (true, _) => {}
                 (false, Some(ticket)) => restored.restore_ticket(key.as_str(), &project.spec.repo, ticket),
                 (false, None) => restored.join(key.as_str(), &project.spec.repo),
@@ -107,6 +110,11 @@ impl Controller {
         queue.ticket(key).or(queue::ticket(project).filter(|_| queue.has_slot(key)))
     }
 
+    /// A turn to restart an idle daemon. Nobody waits for that, so it gives way to queued daemons.
+    pub(super) fn restart_turn(&self) -> Option<SemaphorePermit<'_>> {
+        self.restarting.try_acquire().ok().filter(|_| self.queue().waiting() == 0)
+    }
+
     fn queue(&self) -> MutexGuard<'_, Queue> {
         self.cold_starts.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -121,6 +129,13 @@ impl Controller {
 
     fn runs(&self, key: &ProjectKey, project: &BuildProject) -> bool {
         self.view.stateful_set(key, &project.metadata).is_some_and(|set| asks_for_pod(&set))
+    }
+
+    /// Whether its pod is so old that it lost its slot under an earlier leader.
+    fn is_overdue(&self, key: &ProjectKey) -> bool {
+        let pod = self.view.pod(key).filter(|pod| pod.metadata.deletion_timestamp.is_none());
+        let created = pod.and_then(|pod| pod.metadata.creation_timestamp.clone());
+        created.is_some_and(|created| lifecycle::age(created.0, self.settings.clock.now()) > 2 * queue::SLOT_LIMIT)
     }
 
     fn is_starting(&self, key: &ProjectKey) -> bool {

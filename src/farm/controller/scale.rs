@@ -14,6 +14,7 @@ use std::time::Duration;
 use bko_farm_core::activity::{ActiveReason, Activity, QUIET, unused};
 use bko_farm_core::api::Gate;
 use bko_farm_core::build::{self, GATE_EPOCH, ROLL_HELD_SINCE, TEMPLATE_HASH, stamp};
+use bko_farm_core::roll::RollFacts;
 use bko_farm_core::status_ops::{Closing, Operation, Outcome};
 use bko_farm_core::validate::Valid;
 use bko_farm_core::{lifecycle, recycle};
@@ -81,6 +82,13 @@ impl Controller {
         let (key, name) = (valid.key.as_str(), valid.key.daemon());
         // Daemons that come up must not wait behind many that go down.
         let Ok(_turn) = self.going_down.try_acquire() else { return Ok(Scaled::kept(NEXT_TURN)) };
+        let _restart = match closing {
+            Closing::Roll(RollFacts { recycle: Some(_), .. }) | Closing::Pause => match self.restart_turn() {
+                None => return Ok(Scaled::kept(NEXT_TURN)),
+                turn => turn,
+            },
+            _ => None,
+        };
         let get = async || self.sets.get(&name).await.map_err(Self::error("get", format!("StatefulSet {name}")));
         // A forced roll ignores running builds. A broken daemon would not answer anyway.
         let forced = matches!(closing, Closing::Force(_));

@@ -56,6 +56,8 @@ impl Controller {
         {
             return Some(Recycle::Certificates);
         }
+        // Without a volume, a restart would lose the cache.
+        self.view.claim(&valid.key)?;
         recycle::for_memory(self.figures.settled_memory(valid.key.as_str(), &pod), self.settings.max_idle_memory)
     }
 

@@ -32,6 +32,7 @@ use serde_json::json;
 use tokio::time::{Instant, timeout_at};
 
 use super::caches::Caches;
+use super::caches::snapshots::Unknown;
 use super::companion_poller::CompanionPoller;
 use super::writer::{WriteError, Writer, describe, passes};
 
@@ -116,6 +117,19 @@ impl Farm {
         })
     }
 
+    /// Waits a moment for a new replica's first list: a project that begins empty stays so.
+    async fn snapshots(&self, key: &ProjectKey) -> Vec<snapshot::Snapshot> {
+        let deadline = Instant::now() + self.budget.min(Duration::from_secs(10));
+        loop {
+            match self.view.snapshots(key.as_str()) {
+                Err(Unknown::Unread) if !self.settings.snapshots.class.is_empty() && Instant::now() < deadline => {
+                    tokio::time::sleep(Duration::from_millis(100)).await;
+                }
+                known => return known.unwrap_or_default(),
+            }
+        }
+    }
+
     /// Creates the project, unless somebody else just has; returns what there is.
     async fn create(&self, project: &Project, key: &ProjectKey) -> Result<Arc<BuildProject>, ProvisionError> {
         let _making = self.reserve(project, key)?;
@@ -124,7 +138,7 @@ impl Farm {
         // A claim that outlived its project is newer than any snapshot of it.
         if key.is_fork() || self.view.claim(key).is_none_or(|claim| claim.metadata.deletion_timestamp.is_some()) {
             let canonical = project.canonical_key();
-            let snapshots = self.view.snapshots(canonical.as_str()).unwrap_or_default();
+            let snapshots = self.snapshots(&canonical).await;
             snapshot::seed(&mut object, self.view.project(canonical.as_str()).as_deref(), &snapshots, &self.settings);
         }
         let params = PostParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PostParams::default() };

@@ -171,7 +171,10 @@ impl Controller {
     /// snapshot was pruned meanwhile, would never be bound.
     pub(super) fn fit_to_snapshot(&self, valid: &Valid<'_>, set: &mut StatefulSet) -> Option<()> {
         let name = valid.spec.restore_from_snapshot.as_ref().filter(|_| volume::is_copy(valid.key.as_str()))?;
-        let all = self.view.snapshots(name.strip_prefix("snap-")?.split_once('-')?.0).ok()?;
+        let all = match self.view.snapshots(name.strip_prefix("snap-")?.split_once('-')?.0) {
+            Err(Unknown::Unserved) => Vec::new(),
+            all => all.ok()?,
+        };
         let claim = set.spec.as_mut()?.volume_claim_templates.as_mut()?.first_mut()?.spec.as_mut()?;
         match all.iter().find(|snapshot| snapshot.name == *name) {
             Some(source) => {

@@ -165,6 +165,10 @@ pub fn seed(new: &mut BuildProject, parent: Option<&BuildProject>, snapshots: &[
     if let Some(source) = source {
         new.spec.restore_from_snapshot = Some(source.name.clone());
         new.spec.cache_volume_gi = new.spec.cache_volume_gi.max(source.size_gi);
+        // A caller without ids must not free the cache for another repository of the same name.
+        for (name, id) in source.ids.iter().flat_map(crate::tenancy::annotations) {
+            new.metadata.annotations.get_or_insert_default().entry(name).or_insert(id);
+        }
     }
 }
 
@@ -252,5 +256,9 @@ mod tests {
             seed(&mut new, None, &[left], &Settings::default());
             assert_eq!((new.spec.cache_volume_gi, new.spec.restore_from_snapshot.is_some()), (gi, gi == 90));
         }
+        let mut unpinned = project("p1", &[], None);
+        let left = Snapshot { ids: ids("1"), storage_class: Some(String::new()), ..ready(1, 0) };
+        seed(&mut unpinned, None, &[left], &Settings::default());
+        assert_eq!(tenancy::pinned(&unpinned.metadata), ids("1"), "the pin comes back with the cache");
     }
 }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use bko_core::network::ParseNetwork;
-use bko_farm_core::config::{FarmConfig, help};
+use bko_farm_core::config::{DataPath, FarmConfig, help};
 use bko_farm_core::identity::config::{self, ConfigFault, Sources};
 use bko_farm_core::settings::Settings;
 use clap::Args;
@@ -78,6 +78,9 @@ pub struct RouteArgs {
 /// Why flags make no routing API.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
+    /// An open API would issue client certificates.
+    #[error("identity.dataPath project with --auth-open would hand client certificates to anybody: close the API")]
+    OpenIssuer,
     /// Nobody may call, or anybody despite identities.
     #[error(transparent)]
     Auth(AuthError),
@@ -164,6 +167,9 @@ fn auth(args: RouteArgs, farm: &FarmConfig) -> Result<Auth, ConfigError> {
         args.admin_token.clone(),
         args.auth_open.unwrap_or(farm.auth.open),
     );
+    if open && farm.identity.data_path == DataPath::Project {
+        return Err(ConfigError::OpenIssuer);
+    }
     let providers = config::Config::read(sources(args, farm)?).map_err(ConfigError::Oidc)?;
     let issuers = providers.map(|providers| Issuers::new(providers, ca_file.as_deref(), Timing::default()));
     let issuers = issuers.transpose().map_err(ConfigError::Roots)?;

@@ -11,7 +11,6 @@ const ROWS: &str = include_str!("../../docs/reference/compatibility-rows.md");
 const PAGE: &str = include_str!("../../docs/compatibility.md");
 
 struct Row<'a> {
-    here: &'a str,
     state: &'a str,
     tests: &'a str,
 }
@@ -23,7 +22,7 @@ fn rows() -> BTreeMap<&'static str, Row<'static>> {
         let cells: Vec<&str> = line.trim_matches('|').split(" | ").map(|cell| cell.trim_matches([' ', '|'])).collect();
         let [name, reference, here, state, tests] = cells[..] else { panic!("five cells: {line}") };
         assert!(!reference.is_empty() && !here.is_empty(), "{line}");
-        assert!(rows.insert(name, Row { here, state, tests }).is_none(), "{name} is there twice");
+        assert!(rows.insert(name, Row { state, tests }).is_none(), "{name} is there twice");
     }
     rows
 }
@@ -41,12 +40,8 @@ fn every_row_is_there_once() {
 fn a_row_says_what_it_is_and_names_tests_that_run() {
     let mut faults = Vec::new();
     let mut unproved = 0;
-    for (name, Row { here, state, tests }) in rows() {
-        let said = here.to_lowercase();
-        let waits = ["not built", "wait", "without effect", "accepted"].iter().any(|word| said.contains(word));
+    for (name, Row { state, tests }) in rows() {
         match state {
-            "waits" if tests == "–" && waits => {}
-            "waits" => faults.push(format!("{name} waits: it must say so, and names no test")),
             "same" | "differs" if tests.starts_with("none: ") => unproved += 1,
             "same" | "differs" => {
                 let named: Vec<&str> = named::names(tests).collect();

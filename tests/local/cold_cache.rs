@@ -89,10 +89,12 @@ pub(crate) async fn lifecycle_rules_are_signed_and_written_once(machine: Arc<Mac
         (Mode::Lifecycle, "wrong-hush", 1, "403 SignatureDoesNotMatch"),
         (Mode::Lifecycle, right, 0, "configured: caches expire after 60 days"),
         (Mode::Lifecycle, right, 0, "unchanged"),
+        (Mode::Lifecycle, right, 0, "\"expireDays\""),
     ] {
         s3.set(mode);
         let mut command = Command::new(Path::new(PROGRAMS).join("bko-install"));
         command.arg("s3-lifecycle").args(bucket_flags(&s3)).env_clear().envs(CREDENTIALS).env(CREDENTIALS[1].0, secret);
+        command.args(want.starts_with('"').then_some("--output=json"));
         let output = tokio::process::Command::from(command).output().await?;
         let said = String::from_utf8([output.stdout, output.stderr].concat())?;
         ensure!(output.status.code() == Some(code) && said.contains(want) && !said.contains("hush"), "{want}: {said}");

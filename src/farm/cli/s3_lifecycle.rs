@@ -11,7 +11,7 @@ use anyhow::{Context as _, anyhow};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bko_engine::cli::exit::{Code, Failure};
-use bko_engine::cli::{block_on, report};
+use bko_engine::cli::{Output, OutputArgs, block_on, report};
 use bko_engine::http::{Http, Response};
 use bko_farm_core::cold_cache;
 use bko_farm_core::cold_cache::expiry::{Expiry, error_code};
@@ -48,6 +48,17 @@ pub struct LifecycleArgs {
           default_value_t = days("s3.lifecycle.abortMultipartDays"),
           help = description("s3.lifecycle.abortMultipartDays"))]
     abort_multipart_days: u32,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+/// The result, for programs.
+#[derive(serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Applied<'a> {
+    bucket: &'a str,
+    change: &'a str,
+    expire_days: u32,
 }
 
 fn days(value: &str) -> u32 {
@@ -75,6 +86,9 @@ pub fn run(args: &LifecycleArgs) -> Result<(), Failure> {
         signer: Signer { key_id: &key_id, secret: &secret, region: &args.s3_region },
     };
     let change = block_on(bucket.apply(Expiry { days: args.expire_days, abort_days: args.abort_multipart_days }))?;
+    if matches!(args.output.output, Output::Json) {
+        return report::print_json(&Applied { bucket: &args.s3_bucket, change, expire_days: args.expire_days });
+    }
     report::print(&format!("bucket \"{}\" {change}: caches expire after {} days\n", args.s3_bucket, args.expire_days))
 }
 

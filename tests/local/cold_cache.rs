@@ -1,5 +1,6 @@
 //! The cold cache, with real daemons and a real S3 server.
 
+use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
@@ -39,6 +40,21 @@ async fn build(farm: &Farm, name: &str, flag: &str) -> anyhow::Result<(String, S
     Ok((std::fs::read_to_string(out.path().join("word"))?, printed))
 }
 
+/// Builds with the example for CI systems that have only curl and buildx.
+async fn build_by_script(farm: &Farm) -> anyhow::Result<String> {
+    let home = farm.state.with_extension("ci");
+    std::fs::create_dir_all(&home)?;
+    std::fs::write(home.join("docker"), "#!/bin/sh\nexec \"$@\"\n")?;
+    std::fs::set_permissions(home.join("docker"), std::fs::Permissions::from_mode(0o755))?;
+    let mut command = Command::new("sh");
+    command.args(["examples/ci/build-curl.sh", "--progress=plain"]).arg(host::context("s3-script", 0.0)?);
+    command.env_clear().env("HOME", &home).env("PATH", format!("{}:{PROGRAMS}:/usr/bin:/bin", home.display()));
+    command.env("BUILDKIT_OPERATOR_BUILDD_URL", format!("http://127.0.0.1:{}", farm.ports.api));
+    command.env("BUILDKIT_OPERATOR_TOKEN", std::fs::read_to_string(farm.state.join("token"))?);
+    command.env("BUILDKIT_OPERATOR_CLIENT_CERTS", farm.state.join("certs/client")).env("BUILDKIT_OPERATOR_REPO", REPO);
+    process::combined_output(command).await
+}
+
 pub(crate) async fn a_cold_daemon_builds_from_what_another_exported(machine: Arc<Machine>) -> anyhow::Result<()> {
     let s3 = S3::start(&machine.tools, "127.0.0.1").await?;
     let mut first = up(&machine, &s3, &[]).await?;
@@ -72,7 +88,8 @@ pub(crate) async fn builds_succeed_when_the_bucket_is_slow_forbidden_or_away(
     let (_, printed) = build(&farm, "slow", "--builder=buildctl").await?;
     ensure!(s3.objects.join("manifests").exists(), "{printed}");
     s3.set(Mode::Forbidden);
-    let (_, printed) = build(&farm, "forbidden", "--builder=buildx").await?;
+    let printed = build_by_script(&farm).await?;
+    ensure!(printed.contains("importing cache manifest"), "{printed}");
     ensure!(printed.contains(EXPORT) && printed.contains("StatusCode: 403"), "{printed}");
     drop(s3);
     let (_, printed) = build(&farm, "away", "--builder=buildctl").await?;

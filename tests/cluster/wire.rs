@@ -73,7 +73,13 @@ pub(crate) async fn every_recorded_exchange_comes_out_the_same(cluster: Arc<Clus
         let group = replay::group(name);
         let mut recorded = group[0].server.clone();
         let issuer = issuer::Recorded::of(&mut recorded.env).await;
-        let flags: Vec<_> = recorded.flags.iter().map(String::as_str).chain(["--pod-namespace=default"]).collect();
+        // With an election, each server would wait for the Lease of the one that was killed before it.
+        let flags: Vec<_> = recorded
+            .flags
+            .iter()
+            .map(String::as_str)
+            .chain(["--pod-namespace=default", "--leader-elect=false"])
+            .collect();
         let env: Vec<_> = recorded.env.iter().map(|(k, v)| (k.as_str(), v.as_str().unwrap_or_default())).collect();
         let server = Server::with(&cluster, &flags, &env).await?;
         let subject = Recorded { cluster: &cluster, play: &play, address: server.api, issuer };

@@ -130,6 +130,9 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(volumes::sweeper::a_crd_that_is_deleted_and_back_costs_no_cache).serial().limit(Duration::from_secs(400)),
         test!(installer::a_helm_installation_is_adopted_with_its_daemons_and_caches).serial(),
         test!(installer::the_controller_of_another_release_ends_when_ours_is_ready).serial(),
+        test!(installer::the_mirror_of_a_release_is_taken_over_with_its_volume)
+            .serial()
+            .limit(Duration::from_secs(180)),
         test!(installer::a_release_with_everything_set_goes_on_as_it_was).serial(),
         test!(installer::live_objects_that_our_definition_refuses_are_told_before_anything_is_written).serial(),
         test!(installer::the_lead_passes_to_ours_before_success_is_told).serial(),

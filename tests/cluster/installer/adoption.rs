@@ -131,6 +131,26 @@ pub(crate) async fn a_release_with_everything_set_goes_on_as_it_was(cluster: Arc
     farm.take_cert_manager_away().await
 }
 
+/// Owns the cluster. In a release of the usual name, the chart's mirror has the name of ours.
+pub(crate) async fn the_mirror_of_a_release_is_taken_over_with_its_volume(cluster: Arc<Cluster>) -> anyhow::Result<()> {
+    let farm = Farm::new(Arc::clone(&cluster), "mirrored");
+    let _mirror = FakeKubelet::start(farm.client(), &farm.names.builds, Duration::ZERO);
+    farm.bring_cert_manager().await?;
+    let config = json!({"certManager": {"enabled": true}, "mirror": {"enabled": true, "image": "registry:2"}});
+    Release { helm: Helm::Updates, name: "buildkit-operator", config, more: true, tier: "warm" }.install(&farm).await?;
+    let get = async |output: &str| {
+        kubectl(&farm, &["get", "deployment,pvc", "buildkit-operator-mirror", "-n", &farm.names.builds, output], "")
+            .await
+    };
+    let uids = "--output=jsonpath={.items[*].metadata.uid}";
+    let before = get(uids).await?;
+    farm.init(&["--adopt"]).await?.expect(0);
+    assert_eq!(get(uids).await?, before);
+    assert_eq!(get("--output=jsonpath={.items[0].spec.template.spec.securityContext.runAsNonRoot}").await?, "true");
+    farm.run("plan", &[]).await?.expect(0);
+    farm.take_cert_manager_away().await
+}
+
 /// Owns the cluster. What the reference's looser definition had let pass would
 /// make every write to it fail, of its status too.
 pub(crate) async fn live_objects_that_our_definition_refuses_are_told_before_anything_is_written(

@@ -89,7 +89,7 @@ pub(crate) async fn fields_without_effect_are_named_by_a_condition(cluster: Arc<
     };
     let told = server::until(&cluster, &farm.namespace, "pidle", "told of", |p| message(p).is_some()).await?;
     let told = message(&told).unwrap_or_default();
-    ensure!(told == "spec.fanout, spec.s3CachePolicy: accepted, and without effect in this version", "{told}");
+    ensure!(told == "spec.fanout, spec.s3CachePolicy: accepted, and without effect on this project", "{told}");
     // One that says nothing of the kind has no such condition, and it goes with its reason.
     let reported = |p: &BuildProject| !p.status_or_default().conditions.is_empty();
     let plain = server::until(&cluster, &farm.namespace, "pplain", "reported on", reported).await?;

@@ -127,8 +127,8 @@ impl Report {
     pub fn with_fields_without_effect(mut self, fields: &[&str]) -> Self {
         if !fields.is_empty() {
             let named: Vec<String> = fields.iter().map(|field| format!("spec.{field}")).collect();
-            let message = format!("{}: accepted, and without effect in this version", named.join(", "));
-            self.conditions.push(verdict(FIELDS_WITHOUT_EFFECT, true, "NotBuilt", &message));
+            let message = format!("{}: accepted, and without effect on this project", named.join(", "));
+            self.conditions.push(verdict(FIELDS_WITHOUT_EFFECT, true, "NotApplicable", &message));
         }
         self
     }
@@ -316,7 +316,7 @@ mod tests {
         let at = |second| Timestamp::from_second(second).unwrap();
         report().with_fields_without_effect(&["fanout", "snapshotEverySec"]).apply(&mut status, at(1));
         let told = status.conditions.iter().find(|c| c.type_ == FIELDS_WITHOUT_EFFECT).unwrap();
-        assert_eq!(told.message, "spec.fanout, spec.snapshotEverySec: accepted, and without effect in this version");
+        assert_eq!(told.message, "spec.fanout, spec.snapshotEverySec: accepted, and without effect on this project");
         assert_eq!(told.status, "True");
         report().with_fields_without_effect(&[]).apply(&mut status, at(2));
         assert!(status.conditions.iter().all(|c| c.type_ != FIELDS_WITHOUT_EFFECT), "{:?}", status.conditions);

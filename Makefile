@@ -65,6 +65,8 @@ test test-full: compiled
 
 # With SEED, one history is printed: of the product, or of a broken variant of it.
 simulation: export BKO_SEED = $(SEED)
+simulation: export BKO_SEEDS = $(SEEDS)
+simulation: export BKO_THEME = $(THEME)
 simulation: export BKO_MUTANT = $(MUTANT)
 simulation:
 	@$(SIMULATE) --quiet --test $(if $(MUTANT),mutants,simulation)

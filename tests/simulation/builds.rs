@@ -6,6 +6,7 @@ use std::time::Duration;
 /// All builds that were answered.
 #[derive(Debug, Default)]
 pub(crate) struct Builds {
+    numbered: usize,
     answered: Vec<Build>,
     /// By the pod: until when builds run there that went past the gate.
     direct: HashMap<String, u64>,
@@ -37,6 +38,12 @@ impl Build {
 }
 
 impl Builds {
+    /// The number of a new build.
+    pub(crate) fn number(&mut self) -> usize {
+        self.numbered += 1;
+        self.numbered
+    }
+
     /// A build was answered that was asked for at `asked`.
     pub(crate) fn answered(
         &mut self,

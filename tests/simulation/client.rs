@@ -25,10 +25,22 @@ pub(crate) struct ServerAnswer {
     pub(crate) body: Value,
 }
 
+/// A build that has its endpoint.
+pub(crate) struct Routed {
+    number: usize,
+    pub(crate) key: String,
+    id: String,
+}
+
+/// The body of a route.
+pub(crate) fn request(repository: &str, name: &str, untrusted: bool) -> Value {
+    json!({"repo": format!("https://github.com/acme/{repository}"), "name": name, "arch": "amd64", "untrusted": untrusted})
+}
+
 /// One job, from its route to its end.
-pub(crate) async fn job(world: Arc<World>, servers: Servers, number: usize, request: Value) {
-    let who = format!("build {number}");
-    let Some((key, id)) = route(&world, &servers, number, &request).await else { return };
+pub(crate) async fn job(world: Arc<World>, servers: Servers, request: Value) {
+    let Some(build) = route(&world, &servers, &request).await else { return };
+    let (number, who) = (build.number, format!("build {}", build.number));
     if world.percent(10) {
         world.state().builds.over(number);
         world.say(&who, "vanishes");
@@ -45,18 +57,25 @@ pub(crate) async fn job(world: Arc<World>, servers: Servers, number: usize, requ
         world.say(&who, "vanishes after its build");
         return;
     }
+    complete(&world, &servers, &build).await;
+}
+
+/// Ends a build and releases it.
+pub(crate) async fn complete(world: &World, servers: &Servers, Routed { number, key, id }: &Routed) {
+    let who = format!("build {number}");
+    world.state().builds.over(*number);
     world.say(&who, "completes");
     // A stray name releases nothing.
     if world.percent(10) {
         let stray = json!({"key": key, "buildId": "0123456789abcdef"});
-        call(&world, &servers, &who, "/complete", &stray).await;
+        call(world, servers, &who, "/complete", &stray).await;
     }
     let body = json!({"key": key, "buildId": id});
     for _ in 0..5 {
-        match call(&world, &servers, &who, "/complete", &body).await {
+        match call(world, servers, &who, "/complete", &body).await {
             Some(ServerAnswer { status: 204, .. }) => {
-                let digest = BuildId::parse(&id).unwrap().digest();
-                check::released(&mut world.state(), &who, &key, &digest);
+                let digest = BuildId::parse(id).unwrap().digest();
+                check::released(&mut world.state(), &who, key, &digest);
                 world.reached("entry released");
                 return;
             }
@@ -65,13 +84,9 @@ pub(crate) async fn job(world: Arc<World>, servers: Servers, number: usize, requ
     }
 }
 
-/// Routes a build; its key and identifier, once it has an endpoint.
-pub(crate) async fn route(
-    world: &Arc<World>,
-    servers: &Servers,
-    number: usize,
-    request: &Value,
-) -> Option<(String, String)> {
+/// Routes a build, and returns it once it has an endpoint.
+pub(crate) async fn route(world: &World, servers: &Servers, request: &Value) -> Option<Routed> {
+    let number = world.state().builds.number();
     let who = format!("build {number}");
     for _ in 0..4 {
         let asked = world.ms();
@@ -83,7 +98,7 @@ pub(crate) async fn route(
             let pod = check::answered(&mut state, &who, &key, &digest)?;
             state.say(&who, format_args!("builds on {key} in {pod}"));
             state.builds.answered(number, &key, digest, pod, asked, world.temper.max_build());
-            return Some((key, id));
+            return Some(Routed { number, key, id });
         }
         world.pause(200, 5_000).await;
     }
@@ -106,7 +121,8 @@ pub(crate) async fn call(
         return None;
     }
     let server = &serving[usize::try_from(world.below(serving.len() as u64)).unwrap()];
-    let patience = if world.percent(10) { world.below(5_000) } else { 90_000 };
+    let stormy = world.state().stormy;
+    let patience = if stormy && world.percent(10) { world.below(5_000) } else { 90_000 };
     world.say(who, format_args!("{path} {} at {}", body["repo"], server.node.name));
     let request = Request::post(path).body(Body::from(body.to_string())).unwrap();
     let exchange = async {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bko_simulation::{Id, KINDS, Kind, Model, ModelRefusal, Now, Stored, text};
@@ -14,6 +14,8 @@ use tokio::time::Instant;
 
 use crate::builds::Builds;
 use crate::seeds::Counts;
+use crate::theme::Theme;
+use crate::trap::Trap;
 
 /// The true time at which every simulation begins.
 const EPOCH: i64 = 1_800_000_000;
@@ -47,6 +49,8 @@ pub(crate) const STATES: &[&str] = &[
     "scale-down lost",
     "scale-down whose reply was lost",
     "scale-down refused for a conflict",
+    "request held back",
+    "route by a server whose watches stood still",
     "watch ended",
     "watch seconds behind",
     "crash",
@@ -69,6 +73,7 @@ pub(crate) struct World {
     /// Wakes when daemons may be concerned.
     pub(crate) cluster: Notify,
     begin: Instant,
+    pub(crate) theme: Theme,
     pub(crate) temper: Temper,
 }
 
@@ -79,6 +84,9 @@ pub(crate) struct State {
     pub(crate) builds: Builds,
     pub(crate) max_build: Duration,
     pub(crate) violation: Option<String>,
+    /// Wakes at a violation.
+    pub(crate) violated: Arc<Notify>,
+    pub(crate) trap: Option<Trap>,
     /// Whether faults happen.
     pub(crate) stormy: bool,
     /// Writes of servers that changed something, leases aside.
@@ -100,8 +108,7 @@ pub(crate) struct Temper {
     pub(crate) lost: u8,
     /// A watch that ends, or lags by seconds.
     pub(crate) watch: u8,
-    /// Whether builds are untrusted. One project a world: the order in which
-    /// several are reconciled is not decided by the seed.
+    /// Whether builds are untrusted, in a world of one project.
     pub(crate) fork: bool,
     /// Whether nodes' clocks jump.
     pub(crate) jumps: bool,
@@ -128,14 +135,15 @@ pub(crate) struct Trace {
 impl World {
     pub(crate) fn new(seed: u64, readable: bool) -> Self {
         let mut chance = fastrand::Rng::with_seed(seed);
+        let theme = Theme::of(seed);
+        let stormy = !matches!(theme, Theme::Plot(..));
         let temper = Temper {
             slow: chance.u8(0..15),
             lost: chance.u8(0..8),
             watch: chance.u8(0..30),
             fork: chance.u8(0..4) == 0,
-            jumps: chance.bool(),
-            // One takes as long as twenty others.
-            long: chance.u8(0..100) < 3,
+            jumps: chance.bool() && stormy,
+            long: matches!(theme, Theme::Hours),
             rolls: chance.u8(0..4) == 0,
         };
         let rolls = temper.long || temper.rolls;
@@ -147,7 +155,9 @@ impl World {
             builds: Builds::default(),
             max_build: temper.max_build(),
             violation: None,
-            stormy: true,
+            violated: Arc::default(),
+            trap: None,
+            stormy,
             writes: 0,
             trace,
             reached: Counts::new(),
@@ -159,6 +169,7 @@ impl World {
             changed: [const { Notify::const_new() }; KINDS],
             cluster: Notify::new(),
             begin: Instant::now(),
+            theme,
             temper,
         }
     }
@@ -206,7 +217,7 @@ impl World {
             }
             drop(state);
             self.changed(id.0).notify_waiters();
-            if matches!(id.0, Kind::Project | Kind::StatefulSet | Kind::Service | Kind::Pod | Kind::Budget) {
+            if !matches!(id.0, Kind::Lease | Kind::Event) {
                 self.cluster.notify_waiters();
             }
         } else if who != CLUSTER && matches!(&result, Err(refused) if refused.code == 409) {
@@ -240,8 +251,14 @@ impl World {
         self.state().say(who, what);
     }
 
-    pub(crate) fn violation(&self) -> Option<String> {
-        self.state().violation.clone()
+    /// One of the items, if there is any.
+    pub(crate) fn pick<T: Clone>(&self, items: &[T]) -> Option<T> {
+        self.state().chance.choice(items).cloned()
+    }
+
+    /// The names of all objects of a kind.
+    pub(crate) fn names(&self, kind: Kind) -> Vec<String> {
+        self.state().model.list(kind).map(|(name, _)| name.to_owned()).collect()
     }
 
     pub(crate) fn violate(&self, what: impl Display) {
@@ -284,11 +301,17 @@ impl State {
         let what = what.to_string();
         self.say("INVARIANT", &what);
         self.violation.get_or_insert(what);
+        self.violated.notify_one();
+    }
+
+    /// An object; null when there is none.
+    pub(crate) fn object(&self, kind: Kind, name: &str) -> &Value {
+        self.model.get(kind, name).map_or(&Value::Null, |stored| &stored.value)
     }
 
     /// A project's status.
     pub(crate) fn status(&self, key: &str) -> &Value {
-        self.model.get(Kind::Project, key).map_or(&Value::Null, |stored| &stored.value["status"])
+        &self.object(Kind::Project, key)["status"]
     }
 
     /// Somebody else than the farm kills a pod.

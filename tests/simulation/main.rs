@@ -3,6 +3,7 @@
 //! time. Each seed is one history; the same seed is always the same history.
 //!
 //! `make simulation SEED=<seed>` plays one seed and prints what happened.
+//! `make simulation THEME=<name> SEEDS=<count>` plays some seeds of one kind of world.
 
 #![expect(clippy::disallowed_methods, reason = "tests read clocks and the environment")]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout, reason = "tests")]
@@ -12,10 +13,15 @@ mod check;
 mod client;
 mod cluster;
 mod context;
+mod entropy;
 mod network;
+mod node;
+mod plot;
 mod replica;
 mod scenario;
 mod seeds;
+mod theme;
+mod trap;
 
 /// The code under test. `mutants.rs` has a breakable copy in its place.
 #[expect(clippy::single_component_path_imports, reason = "they are reached through this module")]
@@ -27,6 +33,7 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use libtest_mimic::{Arguments, Failed, Trial};
+use theme::Theme;
 
 fn main() -> ExitCode {
     if let Some(seed) = seeds::named("BKO_SEED") {
@@ -41,24 +48,32 @@ fn main() -> ExitCode {
 
 /// And what is to be tried is tried: no invariant is checked in vain.
 fn invariants_hold() -> Result<(), Failed> {
-    let (begin, count) = (Instant::now(), seeds::repetitions(100_000));
-    let played = seeds::play(count);
-    if let Some(failure) = played.failure {
-        let seeds::Failure { seed, violation } = failure;
-        return Err(format!("seed {seed}: {violation}\n\nto read it: make simulation SEED={seed}").into());
+    let (begin, all) = (Instant::now(), chosen().unwrap_or_else(|| (0..seeds::repetitions(100_000)).collect()));
+    let played = seeds::play(&all, 10);
+    if let Some(first) = played.failures.first() {
+        let failures: Vec<_> = played.failures.iter().map(ToString::to_string).collect();
+        return Err(format!("{}\n\nto read one: make simulation SEED={}", failures.join("\n"), first.seed).into());
     }
-    println!("\n{count} seeds in {:.0} s, with", begin.elapsed().as_secs_f64());
+    println!("\n{} seeds in {:.0} s, with", all.len(), begin.elapsed().as_secs_f64());
     for what in context::STATES {
         println!("{:>9}  {what}", played.reached.get(what).copied().unwrap_or(0));
     }
     match context::STATES.iter().find(|what| !played.reached.contains_key(*what)) {
-        None => Ok(()),
-        Some(never) => Err(format!("never reached: {never}").into()),
+        Some(never) if chosen().is_none() => Err(format!("never reached: {never}").into()),
+        _ => Ok(()),
     }
 }
 
+/// The seeds that the environment asks for, if it does.
+fn chosen() -> Option<Vec<u64>> {
+    let (theme, count) = (seeds::named("BKO_THEME"), seeds::named("BKO_SEEDS"));
+    theme.as_ref().or(count.as_ref())?;
+    let count = count.map_or(100, |count| count.parse().expect("BKO_SEEDS is a number"));
+    Some(Theme::seeds(&theme.unwrap_or_default(), count))
+}
+
 fn histories_repeat() -> Result<(), Failed> {
-    for seed in 0..100 {
+    for seed in chosen().unwrap_or_else(|| Theme::seeds("", 100)) {
         let [first, second] = [(); 2].map(|()| scenario::play(seed, false).digest);
         if first != second {
             return Err(format!("seed {seed} tells two histories").into());

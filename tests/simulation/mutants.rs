@@ -13,10 +13,15 @@ mod check;
 mod client;
 mod cluster;
 mod context;
+mod entropy;
 mod network;
+mod node;
+mod plot;
 mod replica;
 mod scenario;
 mod seeds;
+mod theme;
+mod trap;
 
 /// The copy.
 #[allow(warnings, clippy::all, clippy::pedantic, reason = "generated; its original is checked")]
@@ -43,6 +48,7 @@ use std::process::ExitCode;
 
 use libtest_mimic::{Arguments, Failed, Trial};
 use product::VARIANTS;
+use theme::Theme;
 
 fn main() -> ExitCode {
     if let (Some(name), Some(seed)) = (seeds::named("BKO_MUTANT"), seeds::named("BKO_SEED")) {
@@ -70,12 +76,14 @@ fn is_caught(number: usize) -> Result<(), Failed> {
         return Err("its passage in the sources has changed".into());
     }
     mutant::set(number);
-    const LIMIT: u64 = 10_000;
-    match seeds::play(LIMIT).failure {
+    const LIMIT: usize = 2_000;
+    let limit = seeds::named("BKO_SEEDS").map_or(LIMIT, |count| count.parse().expect("BKO_SEEDS is a number"));
+    let all = Theme::seeds(product::THEMES[number], limit);
+    match seeds::play(&all, 1).failures.first() {
         Some(failure) => {
-            println!("caught by seed {}: {}", failure.seed, failure.violation);
+            println!("caught at try {} by {failure}", all.partition_point(|seed| *seed <= failure.seed));
             Ok(())
         }
-        None => Err(format!("not caught by {LIMIT} seeds").into()),
+        None => Err(format!("not caught by {limit} seeds").into()),
     }
 }

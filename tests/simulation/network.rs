@@ -2,8 +2,7 @@
 //! delays, losses, refusals, and watches that lag or end.
 
 use std::pin::{Pin, pin};
-use std::sync::atomic::{AtomicI64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -13,74 +12,10 @@ use futures::stream;
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::BodyExt;
 use serde_json::{Value, json};
-use tokio::sync::Notify;
 
 use crate::context::World;
-
-/// The machine that a replica runs on.
-#[derive(Debug)]
-pub(crate) struct Node {
-    pub(crate) name: String,
-    /// How wrong its wall clock is.
-    pub(crate) offset_ms: AtomicI64,
-    condition: Mutex<Condition>,
-    changed: Notify,
-}
-
-/// Whether bytes pass.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Condition {
-    Up,
-    /// Nothing passes for now.
-    Frozen,
-    /// The process is gone; what it has sent is on its way.
-    Dead,
-}
-
-impl Node {
-    pub(crate) fn new(name: String, offset_ms: i64) -> Self {
-        Self {
-            name,
-            offset_ms: AtomicI64::new(offset_ms),
-            condition: Mutex::new(Condition::Up),
-            changed: Notify::new(),
-        }
-    }
-
-    pub(crate) fn set(&self, condition: Condition) {
-        *self.condition.lock().unwrap() = condition;
-        self.changed.notify_waiters();
-    }
-
-    pub(crate) fn condition(&self) -> Condition {
-        *self.condition.lock().unwrap()
-    }
-
-    /// Returns when bytes pass; never, once the process is gone.
-    async fn passable(&self) {
-        self.is(Condition::Up).await;
-    }
-
-    /// Returns when the process is gone.
-    pub(crate) async fn died(&self) {
-        self.is(Condition::Dead).await;
-    }
-
-    async fn is(&self, wanted: Condition) {
-        loop {
-            let mut changed = pin!(self.changed.notified());
-            changed.as_mut().enable();
-            if self.condition() == wanted {
-                return;
-            }
-            changed.await;
-        }
-    }
-
-    pub(crate) fn offset(&self) -> i64 {
-        self.offset_ms.load(Ordering::Relaxed)
-    }
-}
+use crate::node::Node;
+use crate::trap::{Sent, Trap};
 
 /// One replica's connection.
 #[derive(Clone)]
@@ -120,7 +55,14 @@ impl Link {
         let (head, body) = request.into_parts();
         let body = body.collect().await?.to_bytes();
         self.node.passable().await;
-        let fate = self.fate();
+        let trap = self.world.state().trap.take_if(|trap| {
+            let body = serde_json::from_slice(&body).unwrap_or_default();
+            (trap.bait)(&Sent { method: &head.method, path: head.uri.path(), body: &body })
+        });
+        if let Some(trap) = trap {
+            return self.held(trap, head, body).await;
+        }
+        let fate = self.fate(&head.uri, &body);
         self.delay().await;
         match fate {
             Fate::RequestLost => {
@@ -136,9 +78,6 @@ impl Link {
             Fate::Fine | Fate::ReplyLost => {}
         }
         let reply = self.serve(&head.method, &head.uri, &body);
-        if reply.status() == StatusCode::CONFLICT && scales_down(&head.uri, &body) {
-            self.world.reached("scale-down refused for a conflict");
-        }
         if fate == Fate::ReplyLost {
             let scale_down = scales_down(&head.uri, &body);
             self.world.reached(if scale_down { "scale-down whose reply was lost" } else { "reply lost" });
@@ -151,14 +90,27 @@ impl Link {
         Ok(reply)
     }
 
+    /// The request arrives when the plot says so, even if its sender has given it up.
+    async fn held(self, trap: Trap, head: http::request::Parts, body: Bytes) -> Reply {
+        self.world.say(&self.node.name, format_args!("request held back: {} {}", head.method, path(&head.uri)));
+        self.world.reached("request held back");
+        let (link, freezes, released) = (self.clone(), trap.freezes, trap.spring(&self.node));
+        let arrived = tokio::spawn(async move {
+            released.await?;
+            Reply::Ok(link.serve(&head.method, &head.uri, &body))
+        });
+        if freezes { arrived.await? } else { self.lost().await }
+    }
+
     async fn lost(&self) -> Reply {
         self.node.passable().await;
         Err("connection reset by peer".into())
     }
 
-    fn fate(&self) -> Fate {
+    fn fate(&self, uri: &http::Uri, body: &Bytes) -> Fate {
         let mut state = self.world.state();
-        let lost = self.world.temper.lost;
+        // Few of these are sent in a storm, and much depends on them.
+        let lost = self.world.temper.lost * if scales_down(uri, body) { 5 } else { 1 };
         if !state.stormy || state.chance.u8(0..100) >= lost {
             return Fate::Fine;
         }
@@ -230,6 +182,9 @@ impl Link {
             }
             other => panic!("the model knows no {other:?}"),
         };
+        if answer.as_ref().is_err_and(|refused| refused.code == 409) && scales_down(uri, body) {
+            self.world.reached("scale-down refused for a conflict");
+        }
         answer.map_or_else(refusal, |stored| found(&stored))
     }
 
@@ -294,7 +249,7 @@ impl Follow {
             (ends, event.at + self.behind_ms + state.chance.u64(1..20))
         };
         tokio::time::sleep(Duration::from_millis(arrives.saturating_sub(world.ms()))).await;
-        node.passable().await;
+        node.hears_of(self.kind).await;
         if ends {
             return None;
         }

@@ -20,7 +20,8 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::context::World;
-use crate::network::{Condition, Link, Node};
+use crate::network::Link;
+use crate::node::{Condition, Node};
 
 /// Idle time after which a daemon goes to zero.
 pub(crate) const IDLE: Duration = Duration::from_secs(30);

@@ -1,24 +1,22 @@
 //! One simulation, from its seed: a storm of builds and faults, then calm.
 
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, Once};
 use std::time::Duration;
 
 use bko_simulation::Kind;
 use serde_json::{Value, json};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::client::{self, Servers};
-use crate::cluster;
 use crate::context::{CLUSTER, World};
-use crate::network::{Condition, Node};
+use crate::node::{Condition, Node};
 use crate::replica::{IDLE, Replica};
 use crate::seeds::Counts;
+use crate::theme::Theme;
+use crate::{cluster, entropy};
 
 /// Where the daemons' configuration is.
 const CONFIG: &str = "buildkitd-config";
-
-/// The number of the build that is routed when all is over.
-const LAST: usize = 9_999;
 
 /// What came of a seed.
 pub(crate) struct Outcome {
@@ -30,14 +28,26 @@ pub(crate) struct Outcome {
 
 /// Plays one seed.
 pub(crate) fn play(seed: u64, readable: bool) -> Outcome {
-    fastrand::seed(seed);
+    warm_up();
+    entropy::seeded(seed, || history(seed, readable)).unwrap_or_else(|_| panic!("seed {seed} panicked"))
+}
+
+/// Plays a history that does not count. What a process sets up once makes hash maps too, and would
+/// shift the keys of those that follow.
+pub(crate) fn warm_up() {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| drop(entropy::seeded(0, || history(Theme::seeds("gate", 1)[0], false))));
+}
+
+fn history(seed: u64, readable: bool) -> Outcome {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_time().start_paused(true).build().unwrap();
     runtime.block_on(async {
         let world = Arc::new(World::new(seed, readable));
         let story = Scenario::new(&world);
+        let violated = Arc::clone(&world.state().violated);
         tokio::select! {
             biased;
-            () = violated(&world) => {}
+            () = violated.notified() => {}
             () = story.tell() => {}
         }
         let mut state = world.state();
@@ -49,16 +59,9 @@ pub(crate) fn play(seed: u64, readable: bool) -> Outcome {
     })
 }
 
-/// Looks once in a simulated second whether anything went wrong.
-async fn violated(world: &World) {
-    while world.violation().is_none() {
-        sleep(Duration::from_secs(1)).await;
-    }
-}
-
-struct Scenario {
-    world: Arc<World>,
-    servers: Servers,
+pub(crate) struct Scenario {
+    pub(crate) world: Arc<World>,
+    pub(crate) servers: Servers,
     max_inflight: usize,
     /// Processes that were ever started.
     started: Mutex<u64>,
@@ -66,7 +69,8 @@ struct Scenario {
 
 impl Scenario {
     fn new(world: &Arc<World>) -> Self {
-        let max_inflight = if world.percent(20) { 3 } else { 2000 };
+        let stormy = world.state().stormy;
+        let max_inflight = if stormy && world.percent(20) { 3 } else { 2000 };
         Self { world: Arc::clone(world), servers: Servers::default(), max_inflight, started: Mutex::default() }
     }
 
@@ -77,10 +81,18 @@ impl Scenario {
             let offset = self.skew();
             self.start(Arc::new(Node::new(format!("server {index}"), offset)));
         }
-        let jobs = self.storm().await;
-        self.calm().await;
-        for job in jobs {
-            let _ = job.await;
+        if let Theme::Plot(plot, round) = world.theme {
+            // By then one of them leads.
+            sleep(Duration::from_secs(1)).await;
+            if timeout(Duration::from_secs(3600), (plot.tell)(self, round)).await.is_err() {
+                world.violate("the plot does not come to its end");
+            }
+        } else {
+            let jobs = self.storm().await;
+            self.calm().await;
+            for job in jobs {
+                job.await.unwrap();
+            }
         }
         self.settle().await;
     }
@@ -108,9 +120,11 @@ impl Scenario {
                 let most = if world.percent(50) { 32_000 } else { 60_000 };
                 world.pause(22_000, most).await;
             }
+            // A burst is for one project, or for many.
+            let same = world.percent(50).then(|| self.request());
             for _ in 0..burst {
-                let (number, request) = (jobs.len(), self.request());
-                jobs.push(tokio::spawn(client::job(Arc::clone(world), Arc::clone(&self.servers), number, request)));
+                let request = same.clone().unwrap_or_else(|| self.request());
+                jobs.push(tokio::spawn(client::job(Arc::clone(world), Arc::clone(&self.servers), request)));
             }
         }
         jobs
@@ -153,7 +167,7 @@ impl Scenario {
                 self.at_rest(&mut state, &name, &project);
             }
         }
-        if client::route(world, &self.servers, LAST, &self.request()).await.is_none() {
+        if client::route(world, &self.servers, &self.request()).await.is_none() {
             world.violate("a route in calm weather is not answered");
         }
     }
@@ -176,7 +190,12 @@ impl Scenario {
     }
 
     fn request(&self) -> Value {
-        json!({"repo": "https://github.com/acme/shop", "arch": "amd64", "untrusted": self.world.temper.fork})
+        let several = [("shop", "", false), ("shop", "", true), ("shop", "api", false), ("blog", "", false)];
+        let (repository, name, untrusted) = match self.world.theme {
+            Theme::Several => self.world.pick(&several).unwrap(),
+            _ => ("shop", "", self.world.temper.fork),
+        };
+        client::request(repository, name, untrusted)
     }
 
     /// An administrator changes the configuration of all daemons.
@@ -194,8 +213,7 @@ impl Scenario {
 
     fn set_tier(&self, tier: &str) {
         let world = &self.world;
-        let keys: Vec<String> = world.state().model.list(Kind::Project).map(|(name, _)| name.to_owned()).collect();
-        for key in keys {
+        for key in world.names(Kind::Project) {
             let _ = world.change(CLUSTER, "set the tier of", &(Kind::Project, key.clone()), &mut |model| {
                 model.merge(Kind::Project, &key, &json!({"spec": {"tier": tier}}))
             });
@@ -269,11 +287,8 @@ impl Scenario {
                 server.node.offset_ms.store(offset, std::sync::atomic::Ordering::Relaxed);
             }
             _ => {
-                let keys: Vec<String> =
-                    world.state().model.list(Kind::Project).map(|(name, _)| name.to_owned()).collect();
-                if !keys.is_empty() {
-                    let key = &keys[usize::try_from(world.below(keys.len() as u64)).unwrap()];
-                    cluster::kill(world, key);
+                if let Some(key) = world.pick(&world.names(Kind::Project)) {
+                    cluster::kill(world, &key);
                 }
             }
         }

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::num::NonZero;
 use std::process::ExitCode;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::thread;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::{fmt, thread};
 
 use crate::scenario;
+use crate::theme::Theme;
 
 /// A history is mostly JSON that is made and dropped.
 #[global_allocator]
@@ -23,42 +24,48 @@ pub(crate) struct Failure {
     pub(crate) violation: String,
 }
 
+impl fmt::Display for Failure {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "seed {} ({}): {}", self.seed, Theme::of(self.seed).name(), self.violation)
+    }
+}
+
 /// What came of many seeds.
 #[derive(Debug, Default)]
 pub(crate) struct Played {
-    pub(crate) failure: Option<Failure>,
+    /// By seed.
+    pub(crate) failures: Vec<Failure>,
     pub(crate) reached: Counts,
 }
 
-/// Plays seeds from 0 on until one fails.
-pub(crate) fn play(count: u64) -> Played {
-    let (next, found, played) = (AtomicU64::new(0), AtomicBool::new(false), Mutex::new(Played::default()));
+/// Plays the seeds in their order, until `enough` have failed.
+pub(crate) fn play(seeds: &[u64], enough: usize) -> Played {
+    let (next, played) = (AtomicUsize::new(0), Mutex::new(Played::default()));
     thread::scope(|scope| {
         for _ in 0..thread::available_parallelism().map_or(1, NonZero::get) {
             scope.spawn(|| {
-                while !found.load(Ordering::Relaxed) {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= count {
-                        return;
-                    }
+                while let Some(&seed) = seeds.get(next.fetch_add(1, Ordering::Relaxed)) {
                     let outcome = scenario::play(seed, false);
                     let mut played = played.lock().unwrap();
                     for (what, times) in outcome.reached {
                         *played.reached.entry(what).or_default() += times;
                     }
-                    if let Some(violation) = outcome.violation {
-                        found.store(true, Ordering::Relaxed);
-                        played.failure.get_or_insert(Failure { seed, violation });
+                    played.failures.extend(outcome.violation.map(|violation| Failure { seed, violation }));
+                    if played.failures.len() >= enough {
+                        return;
                     }
                 }
             });
         }
     });
-    played.into_inner().unwrap()
+    let mut played = played.into_inner().unwrap();
+    played.failures.sort_by_key(|failure| failure.seed);
+    played
 }
 
 /// Plays one seed, and prints what happens.
 pub(crate) fn replay(seed: u64) -> ExitCode {
+    scenario::warm_up();
     tracing_subscriber::fmt().without_time().with_ansi(false).with_max_level(tracing::Level::INFO).init();
     let outcome = scenario::play(seed, true);
     for (what, times) in outcome.reached {
@@ -67,7 +74,7 @@ pub(crate) fn replay(seed: u64) -> ExitCode {
     match outcome.violation {
         None => ExitCode::SUCCESS,
         Some(violation) => {
-            println!("seed {seed}: {violation}");
+            println!("{}", Failure { seed, violation });
             ExitCode::FAILURE
         }
     }

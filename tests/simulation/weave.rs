@@ -43,6 +43,7 @@ fn main() {
 struct Variant<'a> {
     name: &'a str,
     file: &'a str,
+    theme: Option<&'a str>,
     find: Vec<&'a str>,
     replace: Vec<&'a str>,
 }
@@ -56,6 +57,8 @@ fn parse(text: &str) -> Vec<Variant<'_>> {
         let Some(last) = variants.last_mut() else { continue };
         if let Some(file) = line.strip_prefix("@ ") {
             last.file = file;
+        } else if let Some(theme) = line.strip_prefix("! ") {
+            last.theme = Some(theme);
         } else if let Some(find) = line.strip_prefix('-') {
             last.find.push(find);
         } else if let Some(replace) = line.strip_prefix('+') {
@@ -88,6 +91,8 @@ fn weave(variants: &str) {
          pub mod bko_engine {{ pub mod runtime {{ pub use ::bko_engine::runtime::*;\n{lease}}} }}\n"
     );
     let _ = writeln!(text, "pub const VARIANTS: &[&str] = &{names:?};\npub const UNWOVEN: &[&str] = &{unwoven:?};");
+    let themes: Vec<&str> = variants.iter().map(|variant| variant.theme.unwrap_or("one-project")).collect();
+    let _ = writeln!(text, "pub const THEMES: &[&str] = &{themes:?};");
     let out = env::var("OUT_DIR").unwrap_or_default();
     if let Err(error) = fs::write(Path::new(&out).join("product.rs"), text) {
         println!("cargo::error=write product.rs: {error}");

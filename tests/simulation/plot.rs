@@ -1,0 +1,107 @@
+//! Plots: short histories in calm weather with one aimed fault.
+//!
+//! Some defences matter only when a certain request or watch is late by a whole life of a daemon.
+//! A storm almost never brings that about. A plot does, and the seed still draws every delay.
+
+mod gate;
+
+use std::pin::pin;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use bko_simulation::Kind;
+use futures::future::LocalBoxFuture;
+use serde_json::Value;
+use tokio::time::{sleep, timeout};
+
+use crate::client::{self, Routed, Servers};
+use crate::context::State;
+use crate::node::Condition;
+use crate::replica::Replica;
+use crate::scenario::Scenario;
+
+/// A named history. `tell` gets the number of the round, by which it goes through its cases.
+pub(crate) struct Plot {
+    pub(crate) name: &'static str,
+    pub(crate) tell: fn(&Scenario, u64) -> LocalBoxFuture<'_, ()>,
+}
+
+pub(crate) const PLOTS: &[Plot] = &[
+    Plot { name: "gate-late-down", tell: |story, round| Box::pin(gate::late_down(story, round)) },
+    Plot { name: "gate-late-up", tell: |story, round| Box::pin(gate::late_up(story, round)) },
+    Plot { name: "gate-old-copies", tell: |story, round| Box::pin(gate::old_copies(story, round, false)) },
+    Plot { name: "gate-old-fork", tell: |story, round| Box::pin(gate::old_copies(story, round, true)) },
+];
+
+/// The case of a round, and whether the sender of a held request freezes.
+fn case<T: Copy>(cases: &[T], round: u64) -> (T, bool) {
+    let round = usize::try_from(round).unwrap();
+    (cases[round % cases.len()], (round / cases.len()).is_multiple_of(2))
+}
+
+impl Scenario {
+    /// Waits until the world is as described. It must come to that within ten minutes.
+    async fn until(&self, what: &str, holds: impl Fn(&State) -> bool) {
+        let waiting = async {
+            loop {
+                let mut changed = pin!(self.world.cluster.notified());
+                changed.as_mut().enable();
+                if holds(&self.world.state()) {
+                    return;
+                }
+                changed.await;
+            }
+        };
+        if timeout(Duration::from_secs(600), waiting).await.is_err() {
+            self.fail(&format!("waited in vain until {what}")).await
+        }
+    }
+
+    /// Ends the history with a violation.
+    async fn fail<T>(&self, what: &str) -> T {
+        self.world.violate(what);
+        std::future::pending().await
+    }
+
+    async fn until_at_zero(&self, key: &str) {
+        let pod = format!("buildkitd-{key}-0");
+        self.until("the idle daemon's pod is gone", |state| state.model.get(Kind::Pod, &pod).is_none()).await;
+        sleep(Duration::from_secs(1)).await;
+    }
+
+    /// A server that can be reached, and does not lead if there is such a one.
+    fn follower(&self) -> Arc<Replica> {
+        let servers = self.servers.lock().unwrap();
+        let reachable = servers.iter().filter(|server| server.node.condition() == Condition::Up);
+        Arc::clone(reachable.min_by_key(|server| *server.leading.borrow()).unwrap())
+    }
+
+    /// Begins a build through the [`follower`](Self::follower).
+    async fn begin(&self, request: &Value) -> Routed {
+        self.begin_at(self.follower(), request).await
+    }
+
+    async fn begin_at(&self, server: Arc<Replica>, request: &Value) -> Routed {
+        match client::route(&self.world, &only(server), request).await {
+            Some(build) => build,
+            None => self.fail("a route in calm weather is not answered").await,
+        }
+    }
+
+    /// Ends a build, and returns its key.
+    async fn end(&self, build: Routed) -> String {
+        client::complete(&self.world, &only(self.follower()), &build).await;
+        build.key
+    }
+
+    /// One whole build. Returns its key.
+    async fn build(&self, request: &Value) -> String {
+        let build = self.begin(request).await;
+        self.world.pause(100, 3_000).await;
+        self.end(build).await
+    }
+}
+
+fn only(server: Arc<Replica>) -> Servers {
+    Arc::new(Mutex::new(vec![server]))
+}

@@ -1,0 +1,88 @@
+//! Plots against the gate: writes and watches that are late by a whole stop or start of a daemon.
+
+use bko_simulation::Kind;
+use serde_json::json;
+
+use super::case;
+use crate::client::request;
+use crate::cluster::is_shut;
+use crate::scenario::Scenario;
+use crate::trap::{Bait, Late, Trap};
+
+/// A write that takes an idle daemon down arrives while the next build runs.
+pub(super) async fn late_down(story: &Scenario, round: u64) {
+    let writes: [(Bait, bool); 4] = [
+        (|sent| sent.is("PUT", Kind::Project) && sent.body["status"]["gate"]["closed"] == true, false),
+        (|sent| sent.is("PATCH", Kind::Service) && is_shut(sent.body), false),
+        (|sent| sent.is("PUT", Kind::StatefulSet) && sent.body["spec"]["replicas"] == 0, false),
+        (|sent| sent.is("DELETE", Kind::Project), true),
+    ];
+    let ((bait, fork), freezes) = case(&writes, round);
+    let request = request("shop", "", fork);
+    story.build(&request).await;
+    let late = Trap::set(&story.world, bait, freezes).await;
+    let build = story.begin(&request).await;
+    changes_nothing(story, &build.key, late).await;
+    story.end(build).await;
+}
+
+/// A write that brings a daemon back arrives when it is at zero again.
+pub(super) async fn late_up(story: &Scenario, round: u64) {
+    let writes: [Bait; 3] = [
+        |sent| sent.is("PUT", Kind::Project) && sent.body["status"]["gate"]["epoch"] == 2,
+        |sent| sent.is("PATCH", Kind::Service) && !is_shut(sent.body),
+        |sent| sent.is("PUT", Kind::StatefulSet) && sent.body["spec"]["replicas"] == 1,
+    ];
+    let ((bait, freezes), request) = (case(&writes, round), request("shop", "", false));
+    let key = story.build(&request).await;
+    story.until_at_zero(&key).await;
+    let late = Trap::set(&story.world, bait, freezes);
+    story.build(&request).await;
+    story.until_at_zero(&key).await;
+    changes_nothing(story, &key, late.await).await;
+}
+
+async fn changes_nothing(story: &Scenario, key: &str, late: Late) {
+    let look = || {
+        let (state, name) = (story.world.state(), format!("buildkitd-{key}"));
+        json!({
+            "gate": state.status(key)["gate"],
+            "replicas": state.object(Kind::StatefulSet, &name)["spec"]["replicas"],
+            "shut": is_shut(state.object(Kind::Service, &name)),
+        })
+    };
+    let before = look();
+    late.arrive().await;
+    let after = look();
+    if before != after {
+        story.world.violate(format_args!("a late write changed {key} from {before} to {after}"));
+    }
+}
+
+/// Some watches of a server stand still while a daemon goes to zero, or a fork is reaped. Then that
+/// server routes a build.
+pub(super) async fn old_copies(story: &Scenario, round: u64, fork: bool) {
+    let watches: [&[Kind]; 7] = [
+        &[Kind::Pod, Kind::StatefulSet, Kind::Service],
+        &[Kind::Pod],
+        &[Kind::Pod, Kind::StatefulSet],
+        &[Kind::Pod, Kind::Service],
+        &[Kind::StatefulSet],
+        &[Kind::Service],
+        &[Kind::Project, Kind::Pod, Kind::StatefulSet, Kind::Service],
+    ];
+    let (request, server) = (request("shop", "", fork), story.follower());
+    let key = story.build(&request).await;
+    server.node.stall(case(&watches, round).0);
+    story.until_at_zero(&key).await;
+    if fork {
+        story.until("the fork is reaped", |state| state.model.get(Kind::Project, &key).is_none()).await;
+    }
+    let catch_up = async {
+        story.world.pause(5_000, 20_000).await;
+        server.node.stall(&[]);
+    };
+    let (build, ()) = tokio::join!(story.begin(&request), catch_up);
+    story.world.reached("route by a server whose watches stood still");
+    story.end(build).await;
+}

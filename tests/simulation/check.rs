@@ -1,5 +1,7 @@
 //! What must hold after every step.
 
+pub(crate) mod volumes;
+
 use std::time::Duration;
 
 use bko_simulation::{Change, Id, Kind, text};
@@ -15,6 +17,8 @@ const GATE_EPOCH: &str = "/metadata/annotations/buildkit-operator.socialgouv.git
 /// Annotation that says since when a changed template waits for builds.
 const ROLL_HELD_SINCE: &str = "/metadata/annotations/buildkit-operator.socialgouv.github.io~1roll-held-since";
 
+const RETIRING: &str = "buildkit-operator.socialgouv.github.io/retiring";
+
 const SLACK: Duration = Duration::from_millis(SLACK_MS);
 
 /// An object was written.
@@ -23,6 +27,33 @@ pub(crate) fn written(state: &mut State, who: &str, id: &Id, old: Option<&Value>
         Kind::StatefulSet if who != CLUSTER => set_written(state, id, old, new),
         Kind::Service if who != CLUSTER => service_written(state, id, old, new),
         Kind::Project => project_written(state, who, id, old, new),
+        _ => {}
+    }
+    match (id.0, old, new) {
+        _ if who == CLUSTER => {}
+        (Kind::Claim, Some(old), Some(new)) => volumes::claim_written(state, &id.1, old, new),
+        (Kind::Snapshot, _, Some(new)) => volumes::snapshot_written(state, &id.1, new),
+        (Kind::Project, Some(old), Some(new)) => {
+            volumes::project_written(state, &id.1, old, new);
+            standing_written(state, &id.1, old, new);
+        }
+        _ => {}
+    }
+}
+
+/// Whether a key is neither a fork's nor a clone's.
+pub(crate) fn is_canonical(key: &str) -> bool {
+    key.starts_with('p')
+}
+
+fn standing_written(state: &mut State, key: &str, old: &Value, new: &Value) {
+    if old["status"]["queue"].is_null() && !new["status"]["queue"].is_null() {
+        state.reached("daemon in the queue");
+    }
+    let retires = |clone: &Value| !clone["metadata"]["annotations"][RETIRING].is_null();
+    match (retires(old), retires(new)) {
+        (true, false) => state.violate(format_args!("clone {key} came back from retiring")),
+        (false, true) if new["status"]["inflight"].is_array() => state.reached("clone retired under a build"),
         _ => {}
     }
 }
@@ -136,7 +167,12 @@ fn gate_written(state: &mut State, who: &str, id: &Id, old: Option<&Value>, new:
         state.reached("gate closed");
     }
     match old {
-        Some(_) if !there && who != CLUSTER => state.reached("fork reaped"),
+        Some(_) if !there && who != CLUSTER => match &id.1 {
+            key if is_canonical(key) => state.violate(format_args!("project {key} was deleted by a server")),
+            key if key.starts_with("fork") => state.reached("fork reaped"),
+            _ => state.reached("clone reaped"),
+        },
+        None if !id.1.starts_with("fork") => {}
         None if state.model.log.iter().any(|event| event.id == *id && event.change == Change::Deleted) => {
             state.reached("fork came again")
         }
@@ -150,6 +186,19 @@ pub(crate) fn pod_taken(state: &mut State, pod: &Value) {
     let cut = state.builds.live(state.model.now.ms).find(|build| build.pod == uid).map(|build| build.number);
     if let Some(build) = cut {
         state.violate(format_args!("pod {} was taken away under build {build}", text(pod, "/metadata/name")));
+    }
+}
+
+/// A build goes to a daemon of its own project, and to a fork exactly if it is untrusted.
+pub(crate) fn placed(state: &mut State, who: &str, key: &str, request: &Value) {
+    let project = state.object(Kind::Project, key);
+    let own = text(request, "/repo").strip_prefix("https://") == Some(text(project, "/spec/repo"))
+        && text(request, "/name") == text(project, "/spec/name");
+    if !own || request["untrusted"] != key.starts_with("fork") {
+        state.violate(format_args!("{who} asked for {request} and was sent to {key}"));
+    }
+    if key.starts_with('c') {
+        state.reached("build on a clone");
     }
 }
 
@@ -175,4 +224,30 @@ pub(crate) fn released(state: &mut State, who: &str, key: &str, digest: &str) {
     if entries.iter().any(|entry| entry["id"] == digest) {
         state.violate(format_args!("{who} was told of its release, but its entry is still there"));
     }
+}
+
+/// Nothing has happened for minutes, and no project is hot or asks for clones.
+pub(crate) fn at_rest(state: &mut State) {
+    let wrong = state.model.list(Kind::Project).find_map(|(key, stored)| {
+        let checks = [daemon_at_rest, volumes::size_at_rest, volumes::snapshots_at_rest];
+        checks.iter().find_map(|check| check(state, key, &stored.value)).map(|what| format!("project {key} {what}"))
+    });
+    if let Some(wrong) = wrong {
+        state.violate(wrong);
+    }
+}
+
+fn daemon_at_rest(state: &State, key: &str, project: &Value) -> Option<String> {
+    let what = if project["status"]["inflight"].as_array().is_some_and(|entries| !entries.is_empty()) {
+        "holds entries for ever"
+    } else if state.object(Kind::StatefulSet, &format!("buildkitd-{key}"))["spec"]["replicas"] != 0 {
+        "is not at zero, though nothing wants it"
+    } else if !project["status"]["queue"].is_null() {
+        "keeps its place in the queue for ever"
+    } else if !is_canonical(key) {
+        "is never reaped"
+    } else {
+        return None;
+    };
+    Some(what.to_owned())
 }

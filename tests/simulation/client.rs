@@ -29,6 +29,8 @@ pub(crate) struct ServerAnswer {
 pub(crate) struct Routed {
     number: usize,
     pub(crate) key: String,
+    /// The key that it sends to `/complete`.
+    pub(crate) completes_as: String,
     id: String,
 }
 
@@ -61,7 +63,7 @@ pub(crate) async fn job(world: Arc<World>, servers: Servers, request: Value) {
 }
 
 /// Ends a build and releases it.
-pub(crate) async fn complete(world: &World, servers: &Servers, Routed { number, key, id }: &Routed) {
+pub(crate) async fn complete(world: &World, servers: &Servers, Routed { number, key, completes_as, id }: &Routed) {
     let who = format!("build {number}");
     world.state().builds.over(*number);
     world.say(&who, "completes");
@@ -70,7 +72,7 @@ pub(crate) async fn complete(world: &World, servers: &Servers, Routed { number, 
         let stray = json!({"key": key, "buildId": "0123456789abcdef"});
         call(world, servers, &who, "/complete", &stray).await;
     }
-    let body = json!({"key": key, "buildId": id});
+    let body = json!({"key": completes_as, "buildId": id});
     for _ in 0..5 {
         match call(world, servers, &who, "/complete", &body).await {
             Some(ServerAnswer { status: 204, .. }) => {
@@ -95,10 +97,11 @@ pub(crate) async fn route(world: &World, servers: &Servers, request: &Value) -> 
             let (key, id) = (body["key"].as_str()?.to_owned(), body["buildId"].as_str()?.to_owned());
             let digest = BuildId::parse(&id).unwrap().digest();
             let mut state = world.state();
+            check::placed(&mut state, &who, &key, request);
             let pod = check::answered(&mut state, &who, &key, &digest)?;
             state.say(&who, format_args!("builds on {key} in {pod}"));
             state.builds.answered(number, &key, digest, pod, asked, world.temper.max_build());
-            return Some(Routed { number, key, id });
+            return Some(Routed { number, completes_as: key.clone(), key, id });
         }
         world.pause(200, 5_000).await;
     }

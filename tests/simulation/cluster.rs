@@ -5,12 +5,13 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_simulation::{Kind, Preconditions, text};
+use bko_simulation::{Change, Id, Kind, Preconditions, text};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::check;
 use crate::context::{CLUSTER, World};
+use crate::theme::Theme;
+use crate::{check, storage};
 
 /// Runs all of them.
 pub(crate) async fn run(world: Arc<World>) {
@@ -18,17 +19,22 @@ pub(crate) async fn run(world: Arc<World>) {
     loop {
         let mut changed = pin!(world.cluster.notified());
         changed.as_mut().enable();
-        let events: Vec<(Kind, String)> = {
+        let events: Vec<(Id, Change)> = {
             let state = world.state();
-            let new = state.model.log[seen..].iter().map(|event| event.id.clone()).collect();
+            let new = state.model.log[seen..].iter().map(|event| (event.id.clone(), event.change)).collect();
             seen = state.model.log.len();
             new
         };
-        for (kind, name) in events {
+        for ((kind, name), change) in events {
             let set = match kind {
                 Kind::StatefulSet | Kind::Service | Kind::Budget => name,
                 Kind::Pod => name.trim_end_matches("-0").to_owned(),
                 Kind::Project => format!("buildkitd-{name}"),
+                Kind::Claim => format!("buildkitd-{}", storage::key_of(&name)),
+                Kind::Snapshot if change == Change::Added => {
+                    tokio::spawn(storage::snapshot(Arc::clone(&world), name));
+                    continue;
+                }
                 _ => continue,
             };
             tokio::spawn(look(Arc::clone(&world), set));
@@ -48,7 +54,8 @@ async fn look(world: Arc<World>, set: String) {
 
 /// One step towards what the StatefulSet asks for; false when there is none.
 fn step(world: &Arc<World>, name: &str) -> bool {
-    if collect(world, name) {
+    let key = name.trim_start_matches("buildkitd-");
+    if collect_clone(world, key) || collect(world, name) || storage::step(world, key) {
         return true;
     }
     let pod_name = format!("{name}-0");
@@ -67,7 +74,7 @@ fn step(world: &Arc<World>, name: &str) -> bool {
         pod["metadata"]["labels"]["controller-revision-hash"] != revision || owner(pod) != text(&set, "/metadata/uid")
     };
     match pod {
-        None if wanted => bring(world, &pod_name, &set, &revision),
+        None if wanted && storage::mount(world, key, &set) => bring(world, &pod_name, &set, &revision),
         Some(pod) if (!wanted || outdated(&pod)) && take(world, &pod_name, &pod) => return true,
         _ => {}
     }
@@ -95,7 +102,24 @@ fn collect(world: &Arc<World>, name: &str) -> bool {
     !garbage.is_empty()
 }
 
-fn owner(object: &Value) -> &str {
+/// A clone goes with its project.
+fn collect_clone(world: &World, key: &str) -> bool {
+    let Some(clone) = world.get(Kind::Project, key).filter(|_| key.starts_with('c')) else { return false };
+    let project = world.get(Kind::Project, text(&clone, "/metadata/ownerReferences/0/name")).unwrap_or_default();
+    let stray = owner(&clone) != text(&project, "/metadata/uid");
+    if stray {
+        world.delete(Kind::Project, key);
+    }
+    stray
+}
+
+/// How an object names the StatefulSet that owns it.
+pub(crate) fn reference(set: &Value) -> Value {
+    json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": set["metadata"]["name"],
+        "uid": set["metadata"]["uid"], "controller": true})
+}
+
+pub(crate) fn owner(object: &Value) -> &str {
     text(object, "/metadata/ownerReferences/0/uid")
 }
 
@@ -133,6 +157,7 @@ fn report(world: &World, name: &str, set: &Value, revision: &str) -> bool {
     status["updateRevision"] = revision.into();
     let ready = world.state().serving(name.trim_start_matches("buildkitd-")).is_some();
     status["readyReplicas"] = u8::from(ready).into();
+    status["replicas"] = u8::from(world.get(Kind::Pod, &format!("{name}-0")).is_some()).into();
     if status == set["status"] {
         return false;
     }
@@ -199,9 +224,7 @@ fn end(world: &Arc<World>, name: &str, pod: &Value) {
 fn bring(world: &Arc<World>, name: &str, set: &Value, revision: &str) {
     let mut labels = set["spec"]["template"]["metadata"]["labels"].clone();
     labels["controller-revision-hash"] = revision.into();
-    let owner = json!({"apiVersion": "apps/v1", "kind": "StatefulSet", "name": set["metadata"]["name"],
-        "uid": set["metadata"]["uid"], "controller": true});
-    let metadata = json!({"name": name, "labels": labels, "ownerReferences": [owner]});
+    let metadata = json!({"name": name, "labels": labels, "ownerReferences": [reference(set)]});
     let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata,
         "spec": {"containers": []}});
     let id = (Kind::Pod, name.to_owned());
@@ -209,8 +232,10 @@ fn bring(world: &Arc<World>, name: &str, set: &Value, revision: &str) {
     let Ok(created) = created else { return };
     let (world, uid) = (Arc::clone(world), text(&created.value, "/metadata/uid").to_owned());
     tokio::spawn(async move {
-        let slow = world.percent(5);
+        // A plot counts on a start that is shorter than the idle time.
+        let slow = !matches!(world.theme, Theme::Plot(..)) && world.percent(5);
         let ms = 100 + world.below(if slow { 20_000 } else { 2_000 });
+        let ms = world.state().start_ms.unwrap_or(ms);
         sleep(Duration::from_millis(ms)).await;
         let ready = json!({"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}});
         let _ = world.change(CLUSTER, "ready", &id, &mut |model| {

@@ -13,7 +13,9 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::builds::Builds;
+use crate::replica::FEW_INFLIGHT;
 use crate::seeds::Counts;
+use crate::storage::{Driver, Growth};
 use crate::theme::Theme;
 use crate::trap::Trap;
 
@@ -22,48 +24,6 @@ const EPOCH: i64 = 1_800_000_000;
 
 /// Who StatefulSet controller, kubelet and garbage collector are.
 pub(crate) const CLUSTER: &str = "cluster";
-
-/// What a simulation must reach, or it would check nothing there.
-pub(crate) const STATES: &[&str] = &[
-    "gate closed",
-    "gate opened again, the daemon as it was",
-    "Service shut",
-    "Service opened again",
-    "daemon at zero",
-    "daemon brought back",
-    "roll held",
-    "roll between builds",
-    "forced roll",
-    "forced roll that cut a build",
-    "template taken at zero",
-    "fork reaped",
-    "fork came again",
-    "entry released",
-    "entry expired",
-    "build refused at the limit",
-    "write refused for a conflict",
-    "request lost",
-    "reply lost",
-    "request refused by a fault",
-    "request that took seconds",
-    "scale-down lost",
-    "scale-down whose reply was lost",
-    "scale-down refused for a conflict",
-    "request held back",
-    "route by a server whose watches stood still",
-    "watch ended",
-    "watch seconds behind",
-    "crash",
-    "crash of a leader while a gate is closed",
-    "freeze",
-    "freeze of a leader while a gate is closed",
-    "lease given back",
-    "change of the leader",
-    "change of the leader while a gate is closed",
-    "clock jump",
-    "pod killed by others",
-    "pod that waits for a build it was not told of",
-];
 
 pub(crate) struct World {
     state: Mutex<State>,
@@ -87,6 +47,9 @@ pub(crate) struct State {
     /// Wakes at a violation.
     pub(crate) violated: Arc<Notify>,
     pub(crate) trap: Option<Trap>,
+    pub(crate) driver: Driver,
+    /// How long pods take to start, if a plot says so.
+    pub(crate) start_ms: Option<u64>,
     /// Whether faults happen.
     pub(crate) stormy: bool,
     /// Writes of servers that changed something, leases aside.
@@ -116,6 +79,14 @@ pub(crate) struct Temper {
     pub(crate) long: bool,
     /// Whether daemons get a changed template.
     pub(crate) rolls: bool,
+    /// Whether there are claims, a snapshot class and a sweeper that deletes.
+    pub(crate) volumes: bool,
+    /// Whether new projects ask for snapshots.
+    pub(crate) snapshots: bool,
+    /// Builds at which a daemon is saturated and takes no more.
+    pub(crate) max_inflight: usize,
+    /// Daemons that may start at once.
+    pub(crate) slots: usize,
 }
 
 impl Temper {
@@ -137,6 +108,7 @@ impl World {
         let mut chance = fastrand::Rng::with_seed(seed);
         let theme = Theme::of(seed);
         let stormy = !matches!(theme, Theme::Plot(..));
+        let several = matches!(theme, Theme::Several);
         let temper = Temper {
             slow: chance.u8(0..15),
             lost: chance.u8(0..8),
@@ -145,10 +117,15 @@ impl World {
             jumps: chance.bool() && stormy,
             long: matches!(theme, Theme::Hours),
             rolls: chance.u8(0..4) == 0,
+            volumes: several || !stormy,
+            snapshots: several && chance.u8(0..4) > 0,
+            max_inflight: if !stormy || chance.u8(0..5) < if several { 4 } else { 1 } { FEW_INFLIGHT } else { 2000 },
+            slots: if stormy { chance.usize(1..=2) } else { 1 },
         };
         let rolls = temper.long || temper.rolls;
         let temper = Temper { rolls, ..temper };
         let trace = Trace { readable, digest: 0xcbf2_9ce4_8422_2325 };
+        let growth = chance.choice([Growth::Online, Growth::Offline, Growth::Refused]).filter(|_| stormy);
         let state = State {
             model: Model::default(),
             chance,
@@ -157,6 +134,8 @@ impl World {
             violation: None,
             violated: Arc::default(),
             trap: None,
+            driver: Driver { growth: growth.unwrap_or_default(), ..Driver::default() },
+            start_ms: None,
             stormy,
             writes: 0,
             trace,
@@ -254,6 +233,10 @@ impl World {
     /// One of the items, if there is any.
     pub(crate) fn pick<T: Clone>(&self, items: &[T]) -> Option<T> {
         self.state().chance.choice(items).cloned()
+    }
+
+    pub(crate) fn get(&self, kind: Kind, name: &str) -> Option<Arc<Value>> {
+        self.state().model.get(kind, name).map(|stored| stored.value.clone())
     }
 
     /// The names of all objects of a kind.

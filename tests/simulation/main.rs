@@ -8,6 +8,7 @@
 #![expect(clippy::disallowed_methods, reason = "tests read clocks and the environment")]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout, reason = "tests")]
 
+mod admin;
 mod builds;
 mod check;
 mod client;
@@ -20,6 +21,8 @@ mod plot;
 mod replica;
 mod scenario;
 mod seeds;
+mod states;
+mod storage;
 mod theme;
 mod trap;
 
@@ -55,10 +58,10 @@ fn invariants_hold() -> Result<(), Failed> {
         return Err(format!("{}\n\nto read one: make simulation SEED={}", failures.join("\n"), first.seed).into());
     }
     println!("\n{} seeds in {:.0} s, with", all.len(), begin.elapsed().as_secs_f64());
-    for what in context::STATES {
+    for what in states::STATES {
         println!("{:>9}  {what}", played.reached.get(what).copied().unwrap_or(0));
     }
-    match context::STATES.iter().find(|what| !played.reached.contains_key(*what)) {
+    match states::STATES.iter().find(|what| !played.reached.contains_key(*what)) {
         Some(never) if chosen().is_none() => Err(format!("never reached: {never}").into()),
         _ => Ok(()),
     }

@@ -17,6 +17,7 @@ pub enum Kind {
     Pod,
     ConfigMap,
     Claim,
+    Snapshot,
     Lease,
     Budget,
     Slice,
@@ -33,6 +34,7 @@ impl Kind {
             "pods" => Self::Pod,
             "configmaps" => Self::ConfigMap,
             "persistentvolumeclaims" => Self::Claim,
+            "volumesnapshots" => Self::Snapshot,
             "leases" => Self::Lease,
             "poddisruptionbudgets" => Self::Budget,
             "endpointslices" => Self::Slice,
@@ -49,6 +51,7 @@ impl Kind {
             Self::Pod => "pods",
             Self::ConfigMap => "configmaps",
             Self::Claim => "persistentvolumeclaims",
+            Self::Snapshot => "volumesnapshots",
             Self::Lease => "leases",
             Self::Budget => "poddisruptionbudgets",
             Self::Slice => "endpointslices",
@@ -65,6 +68,7 @@ impl Kind {
             Self::Pod => ("v1", "Pod"),
             Self::ConfigMap => ("v1", "ConfigMap"),
             Self::Claim => ("v1", "PersistentVolumeClaim"),
+            Self::Snapshot => ("snapshot.storage.k8s.io/v1", "VolumeSnapshot"),
             Self::Lease => ("coordination.k8s.io/v1", "Lease"),
             Self::Budget => ("policy/v1", "PodDisruptionBudget"),
             Self::Slice => ("discovery.k8s.io/v1", "EndpointSlice"),
@@ -73,7 +77,7 @@ impl Kind {
     }
 
     fn has_status(self) -> bool {
-        matches!(self, Self::Project | Self::StatefulSet | Self::Service | Self::Pod | Self::Claim | Self::Budget)
+        !matches!(self, Self::ConfigMap | Self::Lease | Self::Slice | Self::Event)
     }
 
     fn has_generation(self) -> bool {
@@ -87,7 +91,7 @@ impl Kind {
 
     /// Whether a replacement may leave out the version that it replaces.
     fn unconditional(self) -> bool {
-        !matches!(self, Self::Project | Self::Lease)
+        !matches!(self, Self::Project | Self::Snapshot | Self::Lease)
     }
 }
 
@@ -238,9 +242,6 @@ impl Model {
         let old = self.get(kind, name).ok_or(NOT_FOUND)?.clone();
         let mut next = (*old.value).clone();
         merge(&mut next, patch);
-        if text(&next, "/metadata/resourceVersion") != text(&old.value, "/metadata/resourceVersion") {
-            return Err(CONFLICT);
-        }
         self.replace(kind, name, next)
     }
 
@@ -253,10 +254,14 @@ impl Model {
             return Err(CONFLICT);
         }
         let mut value = (*stored.value).clone();
+        let protected = value["metadata"]["finalizers"].is_array();
         // A pod ends when its kubelet says so.
-        if kind == Kind::Pod && value["metadata"]["deletionTimestamp"].is_null() {
+        if (protected || kind == Kind::Pod) && value["metadata"]["deletionTimestamp"].is_null() {
             object(&mut value, "metadata").insert("deletionTimestamp".into(), self.now.text.clone().into());
             return Ok(self.store(id, value, Change::Modified));
+        }
+        if protected {
+            return Ok(stored.clone());
         }
         self.objects.remove(&id);
         self.version += 1;

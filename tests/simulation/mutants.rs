@@ -8,6 +8,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout, reason = "tests")]
 #![allow(dead_code, reason = "some of the simulation is for its other user")]
 
+mod admin;
 mod builds;
 mod check;
 mod client;
@@ -20,6 +21,8 @@ mod plot;
 mod replica;
 mod scenario;
 mod seeds;
+mod states;
+mod storage;
 mod theme;
 mod trap;
 

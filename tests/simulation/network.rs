@@ -15,7 +15,8 @@ use serde_json::{Value, json};
 
 use crate::context::World;
 use crate::node::Node;
-use crate::trap::{Sent, Trap};
+use crate::storage;
+use crate::trap::{Hold, Sent, Trap};
 
 /// One replica's connection.
 #[derive(Clone)]
@@ -94,12 +95,13 @@ impl Link {
     async fn held(self, trap: Trap, head: http::request::Parts, body: Bytes) -> Reply {
         self.world.say(&self.node.name, format_args!("request held back: {} {}", head.method, path(&head.uri)));
         self.world.reached("request held back");
-        let (link, freezes, released) = (self.clone(), trap.freezes, trap.spring(&self.node));
+        let (link, hold, released) = (self.clone(), trap.hold, trap.spring(&self.node));
+        let early = (hold == Hold::Reply).then(|| self.serve(&head.method, &head.uri, &body));
         let arrived = tokio::spawn(async move {
             released.await?;
-            Reply::Ok(link.serve(&head.method, &head.uri, &body))
+            Reply::Ok(early.unwrap_or_else(|| link.serve(&head.method, &head.uri, &body)))
         });
-        if freezes { arrived.await? } else { self.lost().await }
+        if hold == Hold::Reset { self.lost().await } else { arrived.await? }
     }
 
     async fn lost(&self) -> Reply {
@@ -169,6 +171,12 @@ impl Link {
                 let id = (kind, (*name).to_owned());
                 self.world
                     .change(who, "write the status of", &id, &mut |model| model.replace_status(kind, name, &parsed))
+            }
+            ("PATCH", ..)
+                if kind == Kind::Claim
+                    && let Err(refused) = storage::admit(&self.world) =>
+            {
+                Err(refused)
             }
             ("PATCH", Some(name), None) => {
                 let id = (kind, (*name).to_owned());

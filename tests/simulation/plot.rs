@@ -3,8 +3,12 @@
 //! Some defences matter only when a certain request or watch is late by a whole life of a daemon.
 //! A storm almost never brings that about. A plot does, and the seed still draws every delay.
 
+mod clones;
 mod gate;
+mod queue;
+mod volumes;
 
+use std::fmt::Display;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -19,6 +23,7 @@ use crate::context::State;
 use crate::node::Condition;
 use crate::replica::Replica;
 use crate::scenario::Scenario;
+use crate::trap::Hold;
 
 /// A named history. `tell` gets the number of the round, by which it goes through its cases.
 pub(crate) struct Plot {
@@ -31,12 +36,26 @@ pub(crate) const PLOTS: &[Plot] = &[
     Plot { name: "gate-late-up", tell: |story, round| Box::pin(gate::late_up(story, round)) },
     Plot { name: "gate-old-copies", tell: |story, round| Box::pin(gate::old_copies(story, round, false)) },
     Plot { name: "gate-old-fork", tell: |story, round| Box::pin(gate::old_copies(story, round, true)) },
+    Plot { name: "late-reply", tell: |story, _| Box::pin(gate::late_reply(story)) },
+    Plot { name: "clones-spread", tell: |story, _| Box::pin(clones::spread(story)) },
+    Plot { name: "clones-again", tell: |story, round| Box::pin(clones::again(story, round)) },
+    Plot { name: "snapshot-restore", tell: |story, round| Box::pin(volumes::restore(story, round)) },
+    Plot { name: "snapshot-in-use", tell: |story, round| Box::pin(volumes::in_use(story, round)) },
+    Plot { name: "growth-late", tell: |story, round| Box::pin(volumes::late_growth(story, round)) },
+    Plot { name: "growth-hard", tell: |story, round| Box::pin(volumes::hard_growth(story, round)) },
+    Plot { name: "sweep", tell: |story, round| Box::pin(volumes::sweep(story, round)) },
+    Plot { name: "queue-order", tell: |story, round| Box::pin(queue::order(story, round)) },
+    Plot { name: "queue-stuck", tell: |story, _| Box::pin(queue::stuck(story)) },
 ];
 
-/// The case of a round, and whether the sender of a held request freezes.
-fn case<T: Copy>(cases: &[T], round: u64) -> (T, bool) {
+/// The case of a round, and how a request is held in it.
+fn case<T: Copy>(cases: &[T], round: u64) -> (T, Hold) {
     let round = usize::try_from(round).unwrap();
-    (cases[round % cases.len()], (round / cases.len()).is_multiple_of(2))
+    (cases[round % cases.len()], [Hold::Freeze, Hold::Reset][round / cases.len() % 2])
+}
+
+async fn seconds(count: u64) {
+    sleep(Duration::from_secs(count)).await;
 }
 
 impl Scenario {
@@ -66,7 +85,27 @@ impl Scenario {
     async fn until_at_zero(&self, key: &str) {
         let pod = format!("buildkitd-{key}-0");
         self.until("the idle daemon's pod is gone", |state| state.model.get(Kind::Pod, &pod).is_none()).await;
-        sleep(Duration::from_secs(1)).await;
+        seconds(1).await;
+    }
+
+    async fn until_serving(&self, key: &str) {
+        self.until(&format!("{key} serves"), |state| state.serving(key).is_some()).await;
+        seconds(1).await;
+    }
+
+    async fn until_gone(&self, key: &str) {
+        self.until(&format!("{key} is reaped"), |state| state.model.get(Kind::Project, key).is_none()).await;
+        seconds(1).await;
+    }
+
+    fn require(&self, holds: bool, otherwise: impl Display) {
+        if !holds {
+            self.world.violate(otherwise);
+        }
+    }
+
+    fn leader(&self) -> Arc<Replica> {
+        Arc::clone(self.servers.lock().unwrap().iter().find(|server| *server.leading.borrow()).unwrap())
     }
 
     /// A server that can be reached, and does not lead if there is such a one.

@@ -15,16 +15,24 @@ use crate::product::bko_farm::controller::{Controller, Pollers};
 use crate::product::bko_farm_core::settings::Settings;
 use bko_core::clock::Clock;
 use bko_farm::route::{self, Auth, Config, RateLimit, Router, TrustedProxies};
+use bko_farm_core::config::{Snapshots, Sweep, SweepMode};
 use prometheus_client::registry::Registry;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::context::World;
+use crate::context::{Temper, World};
 use crate::network::Link;
 use crate::node::{Condition, Node};
 
 /// Idle time after which a daemon goes to zero.
 pub(crate) const IDLE: Duration = Duration::from_secs(30);
+
+/// A limit of builds in flight that a burst reaches.
+pub(crate) const FEW_INFLIGHT: usize = 3;
+
+pub(crate) const KEEP_SNAPSHOTS: usize = 2;
+pub(crate) const SWEEP_EVERY: Duration = Duration::from_secs(30);
+pub(crate) const SWEEP_MIN_AGE: Duration = Duration::from_secs(120);
 
 /// The whole time that one route may take.
 const ROUTE_WAIT: Duration = Duration::from_secs(60);
@@ -45,7 +53,6 @@ impl Replica {
         world: &Arc<World>,
         node: Arc<Node>,
         identity: String,
-        max_inflight: usize,
         observe: impl FnMut(bool) + Send + 'static,
     ) -> Self {
         let link = Link { world: Arc::clone(world), node: Arc::clone(&node) };
@@ -54,15 +61,7 @@ impl Replica {
             let (world, node) = (Arc::clone(world), Arc::clone(&node));
             Clock::new(move || world.wall(node.offset()))
         };
-        let settings = Arc::new(Settings {
-            idle: IDLE,
-            fork_idle: IDLE / 2,
-            adaptive_idle_max: Duration::ZERO,
-            max_build: world.temper.max_build(),
-            max_inflight,
-            clock: clock.clone(),
-            ..Settings::default()
-        });
+        let settings = Arc::new(settings(&world.temper, clock.clone()));
         let (leaving, closing) = (CancellationToken::new(), CancellationToken::new());
         let view = Caches::start(&client, &settings, "buildkitd-config", &closing);
         let writer = Writer::new(client.clone(), view.clone(), settings.clone());
@@ -111,6 +110,26 @@ impl Replica {
         tokio::time::sleep(Duration::from_secs(15)).await;
         self.crash();
     }
+}
+
+fn settings(temper: &Temper, clock: Clock) -> Settings {
+    let mut settings = Settings {
+        idle: IDLE,
+        fork_idle: IDLE / 2,
+        adaptive_idle_max: Duration::ZERO,
+        max_build: temper.max_build(),
+        max_inflight: temper.max_inflight,
+        max_cold_starts: temper.slots.try_into().unwrap(),
+        clock,
+        ..Settings::default()
+    };
+    if temper.volumes {
+        let every_seconds = if temper.snapshots { 20 } else { 0 };
+        settings.snapshots =
+            Snapshots { class: "csi".to_owned(), keep: KEEP_SNAPSHOTS, every_seconds, seed_forks: true };
+        settings.sweep = Sweep { mode: SweepMode::Delete, every: SWEEP_EVERY, min_age: SWEEP_MIN_AGE };
+    }
+    settings
 }
 
 /// Tells the controller whether it leads, and the observer. A watch channel wakes

@@ -8,12 +8,12 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use crate::client::{self, Servers};
-use crate::context::{CLUSTER, World};
+use crate::context::World;
 use crate::node::{Condition, Node};
 use crate::replica::{IDLE, Replica};
 use crate::seeds::Counts;
 use crate::theme::Theme;
-use crate::{cluster, entropy};
+use crate::{check, cluster, entropy};
 
 /// Where the daemons' configuration is.
 const CONFIG: &str = "buildkitd-config";
@@ -62,16 +62,13 @@ fn history(seed: u64, readable: bool) -> Outcome {
 pub(crate) struct Scenario {
     pub(crate) world: Arc<World>,
     pub(crate) servers: Servers,
-    max_inflight: usize,
     /// Processes that were ever started.
     started: Mutex<u64>,
 }
 
 impl Scenario {
     fn new(world: &Arc<World>) -> Self {
-        let stormy = world.state().stormy;
-        let max_inflight = if stormy && world.percent(20) { 3 } else { 2000 };
-        Self { world: Arc::clone(world), servers: Servers::default(), max_inflight, started: Mutex::default() }
+        Self { world: Arc::clone(world), servers: Servers::default(), started: Mutex::default() }
     }
 
     async fn tell(&self) {
@@ -87,6 +84,7 @@ impl Scenario {
             if timeout(Duration::from_secs(3600), (plot.tell)(self, round)).await.is_err() {
                 world.violate("the plot does not come to its end");
             }
+            self.cool();
         } else {
             let jobs = self.storm().await;
             self.calm().await;
@@ -102,6 +100,11 @@ impl Scenario {
         let world = &self.world;
         let mut jobs = Vec::new();
         let changes = if world.temper.rolls { world.below(6) } else { u64::MAX };
+        let several = matches!(world.theme, Theme::Several);
+        // Among few caches one orphan is enough to stop the sweeper.
+        if several && world.percent(30) {
+            (0..2).for_each(|number| drop(world.dormant(number)));
+        }
         for round in 0..8 + world.below(16) {
             world.pause(10, if world.temper.long { 800_000 } else { 8_000 }).await;
             if round == changes {
@@ -109,6 +112,9 @@ impl Scenario {
             }
             if world.percent(25) {
                 self.mishap().await;
+            }
+            if several && world.percent(40) {
+                world.administer();
             }
             // Bursts, and pauses in which daemons go to zero.
             let burst = if world.percent(20) { 5 } else { 1 };
@@ -133,7 +139,7 @@ impl Scenario {
     /// Everything that stands in the way ends.
     async fn calm(&self) {
         self.world.state().stormy = false;
-        self.set_tier("warm");
+        self.cool();
         self.world.say("", "the storm is over");
         let servers = self.servers.lock().unwrap().clone();
         for server in servers {
@@ -152,7 +158,8 @@ impl Scenario {
         while self.entries() > 0 && tokio::time::Instant::now() < patience {
             sleep(Duration::from_secs(20)).await;
         }
-        sleep(IDLE + Duration::from_secs(90)).await;
+        // Snapshots and sweeps follow when the daemons are at zero.
+        sleep(IDLE + Duration::from_secs(if world.temper.volumes { 180 } else { 90 })).await;
         let writes = world.state().writes;
         sleep(Duration::from_secs(60)).await;
         {
@@ -161,11 +168,7 @@ impl Scenario {
             if more > 0 {
                 state.violate(format_args!("{more} writes in a minute in which nothing happened"));
             }
-            let projects: Vec<_> =
-                state.model.list(Kind::Project).map(|(name, p)| (name.to_owned(), p.value.clone())).collect();
-            for (name, project) in projects {
-                self.at_rest(&mut state, &name, &project);
-            }
+            check::at_rest(&mut state);
         }
         if client::route(world, &self.servers, &self.request()).await.is_none() {
             world.violate("a route in calm weather is not answered");
@@ -177,16 +180,6 @@ impl Scenario {
         let state = self.world.state();
         let inflight = |project: &Value| project["status"]["inflight"].as_array().map_or(0, Vec::len);
         state.model.list(Kind::Project).map(|(_, project)| inflight(&project.value)).sum()
-    }
-
-    fn at_rest(&self, state: &mut crate::context::State, name: &str, project: &Value) {
-        if let Some(entries) = project["status"]["inflight"].as_array().filter(|entries| !entries.is_empty()) {
-            state.violate(format_args!("project {name} holds {} entries for ever", entries.len()));
-        }
-        let set = state.model.get(Kind::StatefulSet, &format!("buildkitd-{name}"));
-        if set.is_none_or(|set| set.value["spec"]["replicas"] != 0) {
-            state.violate(format_args!("project {name} is not at zero, though nothing wants it"));
-        }
     }
 
     fn request(&self) -> Value {
@@ -202,21 +195,22 @@ impl Scenario {
     fn change_template(&self) {
         let world = &self.world;
         let map = json!({"metadata": {"name": CONFIG}, "data": {"buildkitd.toml": "debug = true"}});
-        let _ = world.change(CLUSTER, "configure", &(Kind::ConfigMap, CONFIG.to_owned()), &mut |model| {
-            model.create(Kind::ConfigMap, map.clone())
-        });
+        world.create(Kind::ConfigMap, map);
         // A daemon that is always on has no other time to take it.
         if world.percent(30) {
-            self.set_tier("hot");
+            self.edit_all(&json!({"tier": "hot"}));
         }
     }
 
-    fn set_tier(&self, tier: &str) {
-        let world = &self.world;
-        for key in world.names(Kind::Project) {
-            let _ = world.change(CLUSTER, "set the tier of", &(Kind::Project, key.clone()), &mut |model| {
-                model.merge(Kind::Project, &key, &json!({"spec": {"tier": tier}}))
-            });
+    /// No project asks for a daemon by its specification any more.
+    fn cool(&self) {
+        self.edit_all(&json!({"tier": "warm", "fanout": null}));
+    }
+
+    /// Clones are left to their project.
+    fn edit_all(&self, spec: &Value) {
+        for key in self.world.names(Kind::Project).iter().filter(|key| !key.starts_with('c')) {
+            self.world.edit(Kind::Project, key, spec.clone());
         }
     }
 
@@ -323,7 +317,7 @@ impl Scenario {
         *started += 1;
         let identity = format!("{} process {started}", node.name);
         let observe = self.leadership(node.name.clone());
-        Replica::start(&self.world, node, identity, self.max_inflight, observe)
+        Replica::start(&self.world, node, identity, observe)
     }
 
     /// At most one process may believe that it leads.
@@ -338,6 +332,10 @@ impl Scenario {
             world.reached("change of the leader");
             if world.state().closed() {
                 world.reached("change of the leader while a gate is closed");
+            }
+            if world.state().model.list(Kind::Project).any(|(_, project)| project.value["status"]["queue"].is_object())
+            {
+                world.reached("change of the leader while daemons queue");
             }
             let alive = |server: &&Arc<Replica>| server.node.condition() != Condition::Dead;
             let leaders = servers.lock().unwrap().iter().filter(alive).filter(|s| *s.leading.borrow()).count();

@@ -26,11 +26,21 @@ impl Sent<'_> {
 /// Which request is held.
 pub(crate) type Bait = fn(&Sent<'_>) -> bool;
 
+/// What is held, and what becomes of the sender.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Hold {
+    /// The request. The sender freezes until it arrives.
+    Freeze,
+    /// The request. The sender's connection is reset, and it goes on.
+    Reset,
+    /// The reply. The request takes effect at once.
+    Reply,
+}
+
 /// Waits in the network for the first request that fits.
 pub(crate) struct Trap {
     pub(crate) bait: Bait,
-    /// Whether the sender freezes until its request arrives. Otherwise its connection is reset, and it goes on.
-    pub(crate) freezes: bool,
+    pub(crate) hold: Hold,
     sprung: oneshot::Sender<Late>,
 }
 
@@ -42,15 +52,15 @@ pub(crate) struct Late {
 
 impl Trap {
     /// Sets a trap at once. The future ends when it has sprung.
-    pub(crate) fn set(world: &World, bait: Bait, freezes: bool) -> impl Future<Output = Late> + use<> {
+    pub(crate) fn set(world: &World, bait: Bait, hold: Hold) -> impl Future<Output = Late> + use<> {
         let (sprung, late) = oneshot::channel();
-        world.state().trap = Some(Self { bait, freezes, sprung });
+        world.state().trap = Some(Self { bait, hold, sprung });
         async { late.await.unwrap() }
     }
 
     /// Takes a request of `sender`. The receiver says when it goes on.
     pub(crate) fn spring(self, sender: &Arc<Node>) -> oneshot::Receiver<()> {
-        if self.freezes {
+        if self.hold == Hold::Freeze {
             sender.set(Condition::Frozen);
         }
         let (release, released) = oneshot::channel();

@@ -3,11 +3,11 @@
 use bko_simulation::Kind;
 use serde_json::json;
 
-use super::case;
-use crate::client::request;
+use super::{case, only, seconds};
+use crate::client::{call, request, route};
 use crate::cluster::is_shut;
 use crate::scenario::Scenario;
-use crate::trap::{Bait, Late, Trap};
+use crate::trap::{Bait, Hold, Late, Trap};
 
 /// A write that takes an idle daemon down arrives while the next build runs.
 pub(super) async fn late_down(story: &Scenario, round: u64) {
@@ -17,10 +17,10 @@ pub(super) async fn late_down(story: &Scenario, round: u64) {
         (|sent| sent.is("PUT", Kind::StatefulSet) && sent.body["spec"]["replicas"] == 0, false),
         (|sent| sent.is("DELETE", Kind::Project), true),
     ];
-    let ((bait, fork), freezes) = case(&writes, round);
+    let ((bait, fork), hold) = case(&writes, round);
     let request = request("shop", "", fork);
     story.build(&request).await;
-    let late = Trap::set(&story.world, bait, freezes).await;
+    let late = Trap::set(&story.world, bait, hold).await;
     let build = story.begin(&request).await;
     changes_nothing(story, &build.key, late).await;
     story.end(build).await;
@@ -33,10 +33,10 @@ pub(super) async fn late_up(story: &Scenario, round: u64) {
         |sent| sent.is("PATCH", Kind::Service) && !is_shut(sent.body),
         |sent| sent.is("PUT", Kind::StatefulSet) && sent.body["spec"]["replicas"] == 1,
     ];
-    let ((bait, freezes), request) = (case(&writes, round), request("shop", "", false));
+    let ((bait, hold), request) = (case(&writes, round), request("shop", "", false));
     let key = story.build(&request).await;
     story.until_at_zero(&key).await;
-    let late = Trap::set(&story.world, bait, freezes);
+    let late = Trap::set(&story.world, bait, hold);
     story.build(&request).await;
     story.until_at_zero(&key).await;
     changes_nothing(story, &key, late.await).await;
@@ -54,9 +54,7 @@ async fn changes_nothing(story: &Scenario, key: &str, late: Late) {
     let before = look();
     late.arrive().await;
     let after = look();
-    if before != after {
-        story.world.violate(format_args!("a late write changed {key} from {before} to {after}"));
-    }
+    story.require(before == after, format_args!("a late write changed {key} from {before} to {after}"));
 }
 
 /// Some watches of a server stand still while a daemon goes to zero, or a fork is reaped. Then that
@@ -76,13 +74,31 @@ pub(super) async fn old_copies(story: &Scenario, round: u64, fork: bool) {
     server.node.stall(case(&watches, round).0);
     story.until_at_zero(&key).await;
     if fork {
-        story.until("the fork is reaped", |state| state.model.get(Kind::Project, &key).is_none()).await;
+        story.until_gone(&key).await;
     }
     let catch_up = async {
         story.world.pause(5_000, 20_000).await;
         server.node.stall(&[]);
     };
-    let (build, ()) = tokio::join!(story.begin(&request), catch_up);
+    // A server that has not heard of a deletion may refuse until it does.
+    let servers = only(server.clone());
+    let (build, ()) = tokio::join!(route(&story.world, &servers, &request), catch_up);
+    let build = match build {
+        Some(build) => build,
+        None => story.begin(&request).await,
+    };
     story.world.reached("route by a server whose watches stood still");
     story.end(build).await;
+}
+
+/// The reply to a write of a fork reaches its server after the news that the fork was reaped.
+pub(super) async fn late_reply(story: &Scenario) {
+    let (world, request, server) = (&story.world, request("shop", "", true), only(story.follower()));
+    let key = story.build(&request).await;
+    seconds(2).await;
+    let late = Trap::set(world, |sent| sent.is("PUT", Kind::Project), Hold::Reply);
+    call(world, &server, "a client", "/prewarm", &request).await;
+    story.until_gone(&key).await;
+    late.await.arrive().await;
+    story.build(&request).await;
 }

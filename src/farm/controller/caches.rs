@@ -245,8 +245,8 @@ impl Caches {
     pub fn reconcile_queue(&self) -> mpsc::UnboundedReceiver<ObjectRef<BuildProject>> {
         let (sender, receiver) = mpsc::unbounded_channel();
         let mut triggers = self.triggers.lock().unwrap_or_else(PoisonError::into_inner);
-        for project in self.projects.state() {
-            let _ = sender.send(ObjectRef::from_obj(&*project));
+        for key in self.keys() {
+            let _ = sender.send(self.reference(&key));
         }
         *triggers = Some(sender);
         receiver
@@ -309,6 +309,13 @@ impl Caches {
 
     fn hints(&self) -> MutexGuard<'_, HashMap<String, EventHints>> {
         self.hints.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The keys of all projects. They are sorted because the store's order differs in every run.
+    fn keys(&self) -> Vec<String> {
+        let mut keys: Vec<_> = self.projects.state().iter().map(|project| project.name_any()).collect();
+        keys.sort_unstable();
+        keys
     }
 
     fn reference(&self, key: &str) -> ObjectRef<BuildProject> {

@@ -48,9 +48,7 @@ impl Caches {
             if let Some(first_look) = first_look.take() {
                 let _ = first_look.send(());
             }
-            for project in self.projects.state() {
-                self.notify(&project.name_any());
-            }
+            self.keys().iter().for_each(|key| self.notify(key));
         }
     }
 

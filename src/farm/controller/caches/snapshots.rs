@@ -9,7 +9,7 @@ use futures::StreamExt;
 use kube::api::DynamicObject;
 use kube::runtime::WatchStreamExt;
 use kube::runtime::watcher::{self, Event, watcher};
-use kube::{Api, Client, ResourceExt};
+use kube::{Api, Client};
 use tokio_util::sync::CancellationToken;
 
 use super::Caches;
@@ -74,9 +74,7 @@ impl Caches {
 
     fn replace_snapshots(&self, all: Result<ByKey, Unknown>) {
         *self.by_key() = all;
-        for project in self.projects().state() {
-            self.notify(&project.name_any());
-        }
+        self.keys().iter().for_each(|key| self.notify(key));
     }
 
     fn note_snapshot(&self, object: &DynamicObject, exists: bool) {

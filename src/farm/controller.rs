@@ -400,6 +400,9 @@ impl Controller {
             }),
             ..DeleteParams::default()
         };
+        // If this deletion is delayed, the name may belong to the claim of a successor by then.
+        let uid = self.view.claim(&valid.key).and_then(|claim| claim.uid());
+        let same_claim = DeleteParams::default().preconditions(Preconditions { uid, resource_version: None });
         match self.projects.delete(name, &params).await {
             Ok(_) => {}
             Err(error) if is_conflict(&error) => return Ok(false),
@@ -407,8 +410,8 @@ impl Controller {
             Err(error) => return Err(Self::error("delete", format!("BuildProject {name}"))(error)),
         }
         let claim = valid.key.cache_claim();
-        match self.claims.delete(&claim, &DeleteParams::default()).await {
-            Err(error) if !is_missing(&error) => {
+        match self.claims.delete(&claim, &same_claim).await {
+            Err(error) if !is_missing(&error) && !is_conflict(&error) => {
                 Err(Self::error("delete", format!("PersistentVolumeClaim {claim}"))(error))
             }
             _ => {

@@ -218,7 +218,7 @@ impl Link {
             let state = self.world.state();
             state.model.log.partition_point(|event| event.version <= from)
         };
-        let follow = Follow { link: self.clone(), kind, only, next: begin, behind_ms: 0 };
+        let follow = Follow { link: self.clone(), kind, only, next: begin, behind_ms: 0, catches_up_to: 0 };
         Response::new(Body::from_stream(stream::unfold(follow, Follow::line)))
     }
 }
@@ -231,6 +231,8 @@ struct Follow {
     next: usize,
     /// How far behind the truth it is at present.
     behind_ms: u64,
+    /// Up to this version, events that piled up in a stall come one by one.
+    catches_up_to: u64,
 }
 
 impl Follow {
@@ -257,7 +259,13 @@ impl Follow {
             (ends, event.at + self.behind_ms + state.chance.u64(1..20))
         };
         tokio::time::sleep(Duration::from_millis(arrives.saturating_sub(world.ms()))).await;
-        node.hears_of(self.kind).await;
+        if node.is_stalled(self.kind) {
+            node.hears_of(self.kind).await;
+            self.catches_up_to = world.state().model.version();
+        } else if event.version <= self.catches_up_to {
+            world.pause(1, 20).await;
+        }
+        node.passable().await;
         if ends {
             return None;
         }

@@ -51,6 +51,10 @@ impl Node {
         self.changed.notify_waiters();
     }
 
+    pub(crate) fn is_stalled(&self, kind: Kind) -> bool {
+        self.stalled.lock().unwrap().contains(&kind)
+    }
+
     pub(crate) fn condition(&self) -> Condition {
         *self.condition.lock().unwrap()
     }
@@ -62,7 +66,7 @@ impl Node {
 
     /// Returns when the watch of a kind brings events.
     pub(crate) async fn hears_of(&self, kind: Kind) {
-        self.until(|| self.condition() == Condition::Up && !self.stalled.lock().unwrap().contains(&kind)).await;
+        self.until(|| !self.is_stalled(kind)).await;
     }
 
     /// Returns when the process is gone.

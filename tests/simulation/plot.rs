@@ -37,6 +37,7 @@ pub(crate) const PLOTS: &[Plot] = &[
     Plot { name: "gate-old-copies", tell: |story, round| Box::pin(gate::old_copies(story, round, false)) },
     Plot { name: "gate-old-fork", tell: |story, round| Box::pin(gate::old_copies(story, round, true)) },
     Plot { name: "late-reply", tell: |story, _| Box::pin(gate::late_reply(story)) },
+    Plot { name: "late-news", tell: |story, _| Box::pin(gate::late_news(story)) },
     Plot { name: "clones-spread", tell: |story, _| Box::pin(clones::spread(story)) },
     Plot { name: "clones-again", tell: |story, round| Box::pin(clones::again(story, round)) },
     Plot { name: "snapshot-restore", tell: |story, round| Box::pin(volumes::restore(story, round)) },

@@ -9,6 +9,7 @@ pub mod snapshots;
 
 use std::collections::HashMap;
 use std::hash::Hash;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
@@ -61,6 +62,8 @@ pub struct Caches {
     faults: Mutex<HashMap<String, (FaultId, Instant)>>,
     waiters: Mutex<HashMap<String, Weak<Notify>>>,
     triggers: Mutex<Option<mpsc::UnboundedSender<ObjectRef<BuildProject>>>>,
+    /// The version at which the watch last showed the deletion of a project.
+    last_deletion: AtomicU64,
     filled: watch::Sender<bool>,
     /// The user's configuration for all daemons, and the error in its newest version, if any.
     base: Mutex<(Base, Option<BaseError>)>,
@@ -88,6 +91,7 @@ impl Caches {
             claims: Packed::default(),
             waiters: Mutex::default(),
             triggers: Mutex::default(),
+            last_deletion: AtomicU64::new(0),
             filled: watch::Sender::new(false),
             base: Mutex::default(),
             certificates: watch::Sender::default(),
@@ -199,7 +203,10 @@ impl Caches {
         let name = project.name_any();
         {
             let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
-            if self.project(&name).is_some_and(|known| known.version() >= project.version()) {
+            // The watch has shown every copy older than that deletion. If the project is unknown all
+            // the same, it is gone, and no event would remove it again.
+            let deleted = self.last_deletion.load(Ordering::Relaxed);
+            if self.project(&name).map_or(deleted, |known| known.version()) >= project.version() {
                 return;
             }
             writer.apply_watcher_event(&Event::Apply(project));

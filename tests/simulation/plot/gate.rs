@@ -102,3 +102,21 @@ pub(super) async fn late_reply(story: &Scenario) {
     late.await.arrive().await;
     story.build(&request).await;
 }
+
+/// A server hears of the life of a reaped fork while it routes a build to the next one.
+pub(super) async fn late_news(story: &Scenario) {
+    let (request, leader, server) = (request("shop", "", true), story.leader(), story.follower());
+    let build = story.begin(&request).await;
+    server.node.stall(&[Kind::Project, Kind::Pod, Kind::StatefulSet, Kind::Service]);
+    story.until_gone(&story.end(build).await).await;
+    story.world.state().start_ms = Some(20_000);
+    call(&story.world, &only(leader), "a client", "/prewarm", &request).await;
+    let catch_up = async {
+        seconds(2).await;
+        server.node.stall(&[Kind::Pod, Kind::StatefulSet, Kind::Service]);
+        seconds(2).await;
+        server.node.stall(&[]);
+    };
+    let (build, ()) = tokio::join!(story.begin(&request), catch_up);
+    story.end(build).await;
+}

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::hash::Hash;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
 
 use bko_farm_core::api::BuildProject;
@@ -97,16 +98,25 @@ impl Caches {
     }
 
     /// Replaces a watched object with the cached copy if that is newer: the answer to a write may
-    /// overtake the watch.
+    /// overtake the watch, even by the deletion of a project and the creation of the next.
     fn newest(&self, event: Event<BuildProject>) -> Event<BuildProject> {
         let newer = |p: &BuildProject| {
             let known = self.project(&p.name_any())?;
-            (known.metadata.uid == p.metadata.uid && known.version() > p.version()).then(|| (*known).clone())
+            (known.version() > p.version()).then(|| (*known).clone())
         };
         match event {
             Event::Apply(p) => Event::Apply(newer(&p).unwrap_or(p)),
-            Event::InitApply(p) => Event::InitApply(newer(&p).unwrap_or(p)),
-            other => other,
+            Event::Delete(p) => {
+                self.last_deletion.store(p.version(), Ordering::Relaxed);
+                newer(&p).filter(|known| known.uid() != p.uid()).map_or(Event::Delete(p), Event::Apply)
+            }
+            // A new list may be of a restored cluster, whose versions are lower.
+            Event::Init => {
+                self.last_deletion.store(0, Ordering::Relaxed);
+                Event::Init
+            }
+            Event::InitApply(p) => Event::InitApply(newer(&p).filter(|known| known.uid() == p.uid()).unwrap_or(p)),
+            Event::InitDone => Event::InitDone,
         }
     }
 

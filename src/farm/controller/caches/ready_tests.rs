@@ -46,6 +46,7 @@ impl Filled {
             faults: Mutex::default(),
             waiters: Mutex::default(),
             triggers: Mutex::default(),
+            last_deletion: AtomicU64::new(0),
             filled: watch::Sender::new(true),
             base: Mutex::default(),
             certificates: watch::Sender::default(),

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use axum::routing::get;
 use axum::{Json, Router};
+use bko_core::names::CONTROLLER_MANAGER;
 use bko_engine::runtime::internal::guarded;
 use bko_farm::gateway::streams::PATH;
 use bko_farm_core::activity::Summary;
@@ -54,8 +55,10 @@ pub(crate) async fn a_build_that_nobody_registered_keeps_its_daemon(cluster: Arc
     let since = Timestamp::now();
     held(&cluster, &farm, "a build").await?;
     ensure!(server.metric("buildkit_operator_scale_down_deferrals_total{by=\"builds\"}").await? >= 1.0);
-    let writes = cluster.audit().writes_by("bko-install", since).await?;
-    let writes: Vec<_> = writes.iter().filter(|w| w.namespace == farm.namespace).collect();
+    let writes = cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
+    // The Event and the disruption budget of the build before may still be under way.
+    let of_gate = |resource: &str| ["buildprojects/status", "statefulsets", "services"].contains(&resource);
+    let writes: Vec<_> = writes.iter().filter(|w| w.namespace == farm.namespace && of_gate(&w.resource)).collect();
     ensure!(writes.is_empty(), "to look again costs writes: {writes:?}");
     farm.play.builds().set(&[]);
     goes_idle(&cluster, &farm).await

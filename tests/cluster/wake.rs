@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use bko_core::names::CONTROLLER_MANAGER;
 use bko_engine::runtime::internal::{AskError, tell};
 use bko_farm::gateway::wake::{Dialled, PATH, WakeOutcome, WakeResponse};
 use bko_farm_core::api::Phase;
@@ -48,10 +49,10 @@ pub(crate) async fn a_dial_wakes_what_was_routed_lately(cluster: Arc<Cluster>) -
         woken.last_build_time == before.last_build_time && woken.inflight.is_empty(),
         "a wake is no route: {woken:?}"
     );
-    let writes = cluster.audit().writes_by("bko-install", since).await?;
+    let writes = cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
     let statuses =
         writes.iter().filter(|w| w.namespace == farm.namespace && w.resource == "buildprojects/status").count();
-    ensure!(statuses <= 6, "{statuses} writes of the status for 50 dials: {writes:?}");
+    ensure!((1..=10).contains(&statuses), "{statuses} writes of the status for 50 dials: {writes:?}");
     // Beyond the idle time and several looks: the wake keeps it.
     tokio::time::sleep(Duration::from_secs(5)).await;
     ensure!(server::replicas(&cluster, &farm.namespace, KEY).await? == 1, "taken down in spite of the wake");

@@ -39,6 +39,8 @@ pub struct FarmArgs {
     daemon_cpu_request: Option<String>,
     #[arg(long, value_name = "QUANTITY", value_parser = quantity_or_nothing, help = help("daemon.requests.memory"))]
     daemon_memory_request: Option<String>,
+    #[arg(long, value_name = "QUANTITY", value_parser = quantity_or_nothing, help = help("daemon.maxIdleMemory"))]
+    max_idle_memory: Option<String>,
     #[arg(long, value_name = "SECONDS", help = help("daemon.unschedulableWaitSeconds"))]
     unschedulable_wait_seconds: Option<u32>,
     /// Whether a companion runs beside each daemon; without it nothing knows of builds that nobody registered
@@ -268,6 +270,7 @@ impl FarmArgs {
         set(&mut config.daemon.scheduling, &self.daemon_scheduling);
         set(&mut config.daemon.requests.cpu, &self.daemon_cpu_request);
         set(&mut config.daemon.requests.memory, &self.daemon_memory_request);
+        set(&mut config.daemon.max_idle_memory, &self.max_idle_memory);
         set(&mut config.daemon.unschedulable_wait_seconds, &self.unschedulable_wait_seconds);
         set(&mut config.image, &self.companion_image);
         set(&mut config.images.architectures, &self.companion_architectures);

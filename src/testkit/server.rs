@@ -89,7 +89,8 @@ impl Server {
         }
         let child = tokio::process::Command::from(command).kill_on_drop(true).spawn()?;
         let token = env.iter().find(|(name, _)| name.ends_with("AUTH_TOKEN")).map(|(_, token)| (*token).to_owned());
-        let http = Client::builder(TokioExecutor::new()).build_http();
+        // In a burst, the pool keeps connections that it never used. The server closes those after 5 s.
+        let http = Client::builder(TokioExecutor::new()).pool_idle_timeout(Duration::from_secs(1)).build_http();
         let mut server = Self { child, api, admin, http, token };
         for _ in 0..6000 {
             if process::answers(&format!("http://{admin}/readyz")).await {

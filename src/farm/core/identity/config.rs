@@ -92,6 +92,10 @@ impl Config {
             Err((index, what)) => return fault(&place, format!("providers[{index}].{what}")),
         };
         let (place, patterns): (_, Vec<String>) = match given(sources.repo_allowlist) {
+            // For example "$A,$B" with both unset. An empty list would allow everybody.
+            Some(text) if words(&text).is_empty() => {
+                return fault(ALLOWLIST, "names no repository; write \"*\" to allow all".to_owned());
+            }
             Some(text) => (ALLOWLIST.to_owned(), words(&text)),
             None => (file_place, file.repo_allowlist),
         };
@@ -277,6 +281,7 @@ repoAllowlist: [github.com/acme/*]
                 "--oidc-config \"oidc.yaml\": providers[1].issuer: \"https://token.actions.githubusercontent.com\" is that \
                  of providers[0] too",
             ),
+            (Sources { repo_allowlist: some(" , "), ..sources(FILE) }, ALLOWLIST),
             (sources("repoAllowlist: [a/b]"), "--oidc-config \"oidc.yaml\": repoAllowlist: restricts"),
             (
                 sources("{providers: [{type: github}], repoAllowlist: ['a*']}"),

@@ -12,6 +12,7 @@ values:
   warmPool.replicas:
     type: int
     min: 0
+    max: 10000
     default: 0
     description: Number of placeholder pods; 0 means no warm pool
   warmPool.requests.cpu:

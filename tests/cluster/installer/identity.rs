@@ -59,6 +59,16 @@ impl Farm {
         Server::through(&kubeconfig, &[&flags[..], more].concat(), &[]).await
     }
 
+    /// An uninstall counts the builds of all namespaces, so none may stay for later tests.
+    async fn remove_projects(&self) -> anyhow::Result<()> {
+        let projects = Api::<BuildProject>::namespaced(self.client(), &self.names.builds);
+        while !projects.list(&Default::default()).await?.items.is_empty() {
+            projects.delete_collection(&Default::default(), &Default::default()).await?;
+            tokio::time::sleep(Duration::from_millis(500)).await;
+        }
+        Ok(())
+    }
+
     async fn pod_of(&self, key: &str) -> anyhow::Result<Option<Pod>> {
         Ok(Api::<Pod>::namespaced(self.client(), &self.names.builds).get_opt(&format!("buildkitd-{key}-0")).await?)
     }
@@ -129,7 +139,7 @@ pub(crate) async fn a_route_fits_its_daemon_at_every_stage_of_a_rotation(cluster
     assert_eq!((farm.signer(KEY, &second).await?, farm.signer(KEY, &third).await?), (None, Some(0)));
     farm.certs(&["rotate", "--continue", "--force"]).await?.expect(0).says("no rotation is under way");
     assert_eq!(signer().await?, 0);
-    Ok(())
+    farm.remove_projects().await
 }
 
 pub(crate) async fn a_busy_daemon_stays_reachable_when_the_data_path_changes(
@@ -152,7 +162,7 @@ pub(crate) async fn a_busy_daemon_stays_reachable_when_the_data_path_changes(
         server.complete(&next).await?;
         farm.until_seeds(seeds).await?;
     }
-    Ok(())
+    farm.remove_projects().await
 }
 
 pub(crate) async fn a_build_on_a_clone_gets_the_pair_of_that_clone(cluster: Arc<Cluster>) -> anyhow::Result<()> {
@@ -170,5 +180,5 @@ pub(crate) async fn a_build_on_a_clone_gets_the_pair_of_that_clone(cluster: Arc<
     assert_eq!(spilled["key"], clone);
     assert_eq!(farm.signer(&clone, &spilled).await?, Some(0));
     assert_eq!((farm.signer(KEY, &spilled).await?, farm.signer(&clone, &own).await?), (None, None));
-    Ok(())
+    farm.remove_projects().await
 }

@@ -10,9 +10,9 @@ use position::Positions;
 
 /// One document of a file.
 #[derive(Clone, Debug)]
-pub(crate) struct Document {
+pub struct Document {
     /// What it holds.
-    pub(crate) value: Value,
+    pub value: Value,
     /// Lines within the file that come before it.
     offset: usize,
     positions: Positions,
@@ -20,13 +20,13 @@ pub(crate) struct Document {
 
 impl Document {
     /// The line, within the whole file, of a node or of its nearest ancestor.
-    pub(crate) fn line<S: AsRef<str>>(&self, path: &[S]) -> usize {
+    pub fn line<S: AsRef<str>>(&self, path: &[S]) -> usize {
         self.offset + self.positions.line(path)
     }
 }
 
 /// All documents of a text; empty ones are left out. Reports at most one fault per document.
-pub(crate) fn parse(place: &str, text: &str) -> (Vec<Document>, Vec<Fault>) {
+pub fn parse(place: &str, text: &str) -> (Vec<Document>, Vec<Fault>) {
     let mut documents = Vec::new();
     let mut faults = Vec::new();
     for (offset, text) in split(text) {
@@ -40,7 +40,7 @@ pub(crate) fn parse(place: &str, text: &str) -> (Vec<Document>, Vec<Fault>) {
 }
 
 /// A file of one document; an empty file is an empty mapping.
-pub(crate) fn parse_mapping(place: &str, text: &str) -> Result<(Map<String, Value>, Document), Fault> {
+pub fn parse_mapping(place: &str, text: &str) -> Result<(Map<String, Value>, Document), Fault> {
     let (mut documents, faults) = parse(place, text);
     if let Some(fault) = faults.into_iter().next() {
         return Err(fault);
@@ -72,7 +72,7 @@ pub fn parse_value(text: &str) -> Result<Value, String> {
 }
 
 /// What kind of value it is, for messages about a text that may be anything.
-pub(crate) fn kind_of(value: &Value) -> &'static str {
+pub fn kind_of(value: &Value) -> &'static str {
     match value {
         Value::Null => "null",
         Value::Bool(_) => "a boolean",

@@ -2,7 +2,9 @@
 #![expect(clippy::print_stdout, reason = "cargo reads what a build script prints")]
 
 fn main() {
-    for folder in ["manifests", "certs"] {
+    // Only the farm's own, so that a change to another family's manifests compiles nothing here.
+    let embedded = include_str!("bundle.rs").lines().filter(|line| line.contains("include_dir!("));
+    for folder in embedded.filter_map(|line| line.split('"').nth(1)) {
         println!("cargo::rerun-if-changed=../../../{folder}");
     }
 }

@@ -1,0 +1,1 @@
+//! Git, and pull requests at GitHub, GitLab and Gitea.

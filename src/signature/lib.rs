@@ -1,0 +1,1 @@
+//! Signatures of OCI artefacts, as cosign makes and verifies them.

@@ -1,0 +1,1 @@
+//! Pods, Jobs, CronJobs and Deployments as values, and what came of them.

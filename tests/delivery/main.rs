@@ -1,0 +1,11 @@
+//! Delivery on a real API server, where no pod runs.
+
+#![allow(clippy::disallowed_methods, reason = "tests read clocks, files and the environment")]
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]
+
+use std::process::ExitCode;
+
+fn main() -> ExitCode {
+    let mut tests = Vec::new();
+    bko_testkit::run::<bko_testkit::Cluster>(tests)
+}

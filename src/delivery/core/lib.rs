@@ -1,1 +1,12 @@
 //! The decisions of delivery.
+//!
+//! In: packages, custom resources and what was observed, as values. Out: values. IO: none.
+
+// The derives of `kube-derive` name this through `kube`, which would bring its client into this crate.
+extern crate self as kube;
+use kube_core as core;
+
+pub mod api;
+pub mod config;
+pub mod install;
+pub mod rights;

@@ -1,0 +1,114 @@
+//! `ClickHouseMigration` and `PostgresMigration`. No controller serves them, so they are not installed.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use kube_derive::CustomResource;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{DURATION, NameRef};
+
+/// One step of the schema of a ClickHouse database.
+#[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[kube(group = "datakit.infoblox.dev", version = "v1alpha1", derive = "PartialEq", derive = "Default")]
+#[kube(kind = "ClickHouseMigration", namespaced, status = "MigrationStatus")]
+#[serde(rename_all = "camelCase")]
+#[kube(printcolumn = r#"{"name":"Store","type":"string","jsonPath":".spec.store"}"#)]
+#[kube(printcolumn = r#"{"name":"Database","type":"string","jsonPath":".spec.database"}"#)]
+#[kube(printcolumn = r#"{"name":"Order","type":"integer","jsonPath":".spec.order"}"#)]
+#[kube(printcolumn = r#"{"name":"Applied","type":"boolean","jsonPath":".status.applied"}"#)]
+#[kube(printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#)]
+pub struct ClickHouseMigrationSpec {
+    /// What both engines share.
+    #[serde(flatten)]
+    pub migration: Migration,
+    /// The ClickHouse cluster whose hosts all get it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<String>,
+}
+
+/// One step of the schema of a PostgreSQL database.
+#[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[kube(group = "datakit.infoblox.dev", version = "v1alpha1", derive = "PartialEq", derive = "Default")]
+#[kube(kind = "PostgresMigration", namespaced, status = "MigrationStatus")]
+#[serde(rename_all = "camelCase")]
+#[kube(printcolumn = r#"{"name":"Store","type":"string","jsonPath":".spec.store"}"#)]
+#[kube(printcolumn = r#"{"name":"Database","type":"string","jsonPath":".spec.database"}"#)]
+#[kube(printcolumn = r#"{"name":"Order","type":"integer","jsonPath":".spec.order"}"#)]
+#[kube(printcolumn = r#"{"name":"Applied","type":"boolean","jsonPath":".status.applied"}"#)]
+#[kube(printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#)]
+pub struct PostgresMigrationSpec {
+    /// What both engines share.
+    #[serde(flatten)]
+    pub migration: Migration,
+}
+
+/// One step of a database's schema.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Migration {
+    /// Name of the Store. Never changes.
+    #[schemars(length(min = 1, max = 253))]
+    pub store: String,
+    /// Name of the database. Never changes.
+    #[schemars(length(min = 1, max = 253))]
+    pub database: String,
+    /// Lower orders run first. Never changes.
+    #[schemars(range(min = 0))]
+    pub order: i64,
+    /// The statements as one text.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sql: Option<String>,
+    /// The statements one by one, instead of `sql`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub statements: Vec<String>,
+    /// Sources of the `${VARIABLES}` in the statements.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub env_from: Vec<EnvFrom>,
+    /// How long it may take. Default: `10m`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(DURATION))]
+    pub timeout: Option<String>,
+}
+
+/// A Secret or a ConfigMap whose keys are variables.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct EnvFrom {
+    /// The Secret.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secret_ref: Option<NameRef>,
+    /// The ConfigMap.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub config_map_ref: Option<NameRef>,
+    /// Goes before each key.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub prefix: Option<String>,
+}
+
+/// How far a migration has come.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MigrationStatus {
+    /// Whether all statements have run.
+    #[serde(default)]
+    pub applied: bool,
+    /// When the last one ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub applied_at: Option<Time>,
+    /// SHA-256 of the text that ran.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub checksum: Option<String>,
+    /// How often it was begun.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub attempts: Option<i32>,
+    /// The statement that it has reached.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub statement: Option<i32>,
+    /// What holds, and why.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
+    /// The generation that this status describes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
+}

@@ -1,0 +1,75 @@
+//! What the server may do in the namespace of a cell.
+//!
+//! In: namespaces. Out: a Role and its binding. A test holds `manifests/delivery/cells.yaml.j2`
+//! equal to them. IO: none.
+
+use serde_json::{Value, json};
+
+use crate::api::MANAGER;
+
+/// Default namespace of the server.
+pub const NAMESPACE: &str = "bko-delivery";
+
+/// API group, resource and verbs.
+pub type Rule = (&'static str, &'static str, &'static [&'static str]);
+
+/// The rules of a cell's Role.
+pub const CELL: &[Rule] = &[
+    ("batch", "jobs", &["get", "list", "watch", "create", "update", "patch", "delete"]),
+    ("batch", "cronjobs", &["get", "list", "watch", "create", "update", "patch", "delete"]),
+    ("batch", "cronjobs/status", &["patch"]),
+    ("apps", "deployments", &["get", "list", "watch", "create", "update", "patch", "delete"]),
+    ("", "configmaps", &["get", "list", "watch", "create", "delete"]),
+    ("", "secrets", &["get", "list", "watch", "create", "delete"]),
+    ("", "pods", &["list", "watch"]),
+    ("", "serviceaccounts", &["get"]),
+    ("", "namespaces", &["get"]),
+    ("", "events", &["create"]),
+];
+
+/// Whether the server can work in a namespace.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Access {
+    /// It is not known yet.
+    Pending,
+    /// It has every right, and its caches are filled.
+    Granted,
+    /// It cannot. The text says why, and how to mend it.
+    Denied(String),
+}
+
+impl Access {
+    /// For a namespace that no Cell names.
+    pub fn no_cell(namespace: &str) -> Self {
+        Self::Denied(format!(
+            "no Cell has the namespace \"{namespace}\": set spec.cell, or make a Cell for it and apply what \
+             `bko-install cell rbac NAME` prints"
+        ))
+    }
+
+    /// For a cell whose namespace lacks these rights, such as `create jobs`.
+    pub fn lacking(cell: &str, namespace: &str, missing: &[String]) -> Self {
+        let all: usize = CELL.iter().map(|(_, _, verbs)| verbs.len()).sum();
+        let what = if missing.len() == all { "do anything".to_owned() } else { missing.join(", ") };
+        Self::Denied(format!(
+            "the controller may not {what} in namespace \"{namespace}\": run \
+             `bko-install cell rbac {cell} | kubectl apply -f -`"
+        ))
+    }
+}
+
+/// The Role and the RoleBinding that open `namespace` to the server that runs in the namespace `server`.
+pub fn grant(namespace: &str, server: &str) -> [Value; 2] {
+    let rule = |(group, resource, verbs): &Rule| json!({"apiGroups": [group], "resources": [resource], "verbs": verbs});
+    let rules: Vec<Value> = CELL.iter().map(rule).collect();
+    let name = "bko-delivery-cell";
+    let (version, metadata) = ("rbac.authorization.k8s.io/v1", json!({"name": name, "namespace": namespace}));
+    [
+        json!({"apiVersion": version, "kind": "Role", "metadata": metadata, "rules": rules}),
+        json!({
+            "apiVersion": version, "kind": "RoleBinding", "metadata": metadata,
+            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": name},
+            "subjects": [{"kind": "ServiceAccount", "name": MANAGER, "namespace": server}],
+        }),
+    ]
+}

@@ -1,1 +1,8 @@
-//! Delivery of data packages.
+//! Delivery of data packages: the verbs, and the server that runs packages in a cluster.
+//!
+//! In: the command line, registries, forges, the API server. Out: [`DELIVERY`]. What decides is in
+//! `bko_delivery_core`.
+
+pub use cli::DELIVERY;
+
+pub mod cli;

@@ -1,0 +1,35 @@
+//! The verbs and roles of delivery.
+
+pub mod cell;
+pub mod pkg;
+
+use std::process::ExitCode;
+
+use bko_delivery_core::install::FAMILY;
+use bko_engine::cli::platform::{Extension, Run, Verbs};
+use bko_engine::cli::{Global, exit};
+use clap::Subcommand;
+
+/// Delivery, as a part of an executable.
+pub const DELIVERY: Extension = Extension { verbs: Some(Verbs::of::<Command>()), ..Extension::new(FAMILY) };
+
+/// The verbs.
+#[derive(Debug, Subcommand)]
+#[command(defer = true)]
+pub enum Command {
+    /// Build, publish, promote and run data packages
+    #[command(subcommand)]
+    Pkg(pkg::PkgCommand),
+    /// Inspect the cells that packages run in
+    #[command(subcommand)]
+    Cell(cell::CellCommand),
+}
+
+impl Run for Command {
+    fn run(self, global: &Global) -> ExitCode {
+        exit::finish(match self {
+            Self::Pkg(command) => pkg::run(command, global),
+            Self::Cell(command) => cell::run(command, global),
+        })
+    }
+}

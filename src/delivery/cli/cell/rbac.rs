@@ -1,0 +1,73 @@
+//! `bko-install cell rbac`. It reads the cluster, and writes nothing to it.
+
+use anyhow::anyhow;
+use bko_core::emit::to_yaml;
+use bko_core::names::dns_label;
+use bko_delivery_core::api::{Cell, MANAGER};
+use bko_delivery_core::rights;
+use bko_engine::cli::connect::connect;
+use bko_engine::cli::exit::{Code, Failure};
+use bko_engine::cli::{Global, Output, OutputArgs, block_on, report};
+use bko_engine::cluster::client::plain;
+use clap::Args;
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
+use kube::{Api, Client};
+use serde_json::json;
+
+/// Flags of `cell rbac`.
+#[derive(Debug, Args)]
+pub struct RbacArgs {
+    /// Name of the Cell
+    name: String,
+    /// The cell's namespace [default: the one that the Cell names]
+    #[arg(long, short, value_parser = dns_label)]
+    namespace: Option<String>,
+    /// Namespace of the delivery server; with both flags no cluster is needed [default: the installed server's]
+    #[arg(long, value_name = "NAMESPACE", value_parser = dns_label)]
+    server_namespace: Option<String>,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+/// Runs the command.
+pub fn run(args: RbacArgs, global: &Global) -> Result<(), Failure> {
+    let RbacArgs { name, namespace, server_namespace, output } = args;
+    let server = match server_namespace {
+        Some(given) => given,
+        None => block_on(async { of_server(connect(global).await?).await })?,
+    };
+    let namespace = match namespace {
+        Some(given) => given,
+        None => block_on(async { of_cell(connect(global).await?, &name, &server).await })?,
+    };
+    let note = format!("cell \"{name}\": this lets its packages run pods and read Secrets in \"{namespace}\"");
+    report::message(global, &note);
+    let objects = rights::grant(&namespace, &server);
+    match output.output {
+        Output::Text => report::print(&objects.map(|object| to_yaml(&object)).join("---\n")),
+        Output::Json => report::print_json(&json!({"apiVersion": "v1", "kind": "List", "items": objects})),
+    }
+}
+
+/// Whoever wrote the Cell has chosen its namespace, and the output goes to `kubectl apply` unread.
+async fn of_cell(client: Client, name: &str, server: &str) -> Result<String, Failure> {
+    let Some(cell) = Api::<Cell>::all(client).get_opt(name).await.map_err(|error| plain(&error))? else {
+        return Err(Failure::from(anyhow!("there is no Cell \"{name}\"")).hint("create it, or give --namespace"));
+    };
+    let namespace = cell.spec.namespace;
+    if namespace.starts_with("kube-") || [server, bko_core::names::OPERATOR_NAMESPACE].contains(&namespace.as_str()) {
+        let error = anyhow!("Cell \"{name}\" names the namespace \"{namespace}\", which holds a control plane");
+        let hint = format!("give the cell a namespace of its own, or insist with --namespace {namespace}");
+        return Err(Failure::new(Code::Refused, error).hint(hint));
+    }
+    Ok(namespace)
+}
+
+async fn of_server(client: Client) -> Result<String, Failure> {
+    let failure = |error: anyhow::Error| Failure::from(error).hint("give --server-namespace");
+    let kind = ApiResource::from_gvk(&GroupVersionKind::gvk("rbac.authorization.k8s.io", "v1", "ClusterRoleBinding"));
+    let binding = Api::<DynamicObject>::all_with(client, &kind).get_opt(MANAGER).await;
+    let binding = binding.map_err(|error| failure(plain(&error)))?;
+    let namespace = binding.and_then(|binding| binding.data["subjects"][0]["namespace"].as_str().map(str::to_owned));
+    namespace.ok_or_else(|| failure(anyhow!("delivery is not installed in this cluster")))
+}

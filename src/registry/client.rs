@@ -1,0 +1,165 @@
+//! The client and its settings. IO: reads the system's certificate authorities and the proxy variables.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject as _;
+use rustls::{ClientConfig, RootCertStore};
+use url::Url;
+
+use crate::auth::Session;
+use crate::budget::{Backoff, Budget};
+use crate::reference::{canonical, is_loopback};
+use crate::transport::STALLED;
+use crate::{Credentials, Error, Repository};
+
+/// Idle hosts are forgotten beyond this number, since tenants can name any.
+const HOSTS: usize = 1024;
+
+/// How registries are reached. Proxies come from `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Settings {
+    /// Certificate authorities in PEM, trusted beside the system's and the public ones.
+    pub authorities: Vec<u8>,
+    /// Hosts that are asked without TLS. One on this machine falls back to that by itself.
+    pub plain_http: Vec<String>,
+    /// For a host, the `HOST[/PREFIX]` that are read first. Writes go to the host itself.
+    pub mirrors: BTreeMap<String, Vec<String>>,
+    /// Requests to one host at once.
+    pub concurrency: usize,
+    /// Requests to one host a second; 0 is no limit.
+    pub rate: u32,
+    /// How often a request is tried.
+    pub attempts: u32,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        let (authorities, plain_http, mirrors) = Default::default();
+        Self { authorities, plain_http, mirrors, concurrency: 8, rate: 0, attempts: 4 }
+    }
+}
+
+/// Talks to any number of registries for one user. Clones share connections, budgets and tokens.
+#[derive(Clone)]
+pub struct Client {
+    shared: Arc<Shared>,
+    pub(crate) session: Arc<Session>,
+    mirrored: bool,
+}
+
+struct Shared {
+    settings: Settings,
+    proxied: reqwest::Client,
+    direct: reqwest::Client,
+    hosts: Mutex<BTreeMap<String, Arc<Host>>>,
+}
+
+/// What is known of one registry.
+pub(crate) struct Host {
+    pub(crate) budget: Budget,
+    pub(crate) plain: AtomicBool,
+}
+
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Client").finish_non_exhaustive()
+    }
+}
+
+impl Client {
+    /// Makes a client. It connects when it is used.
+    ///
+    /// # Errors
+    /// An authority or a mirror is not valid.
+    pub fn new(settings: Settings, credentials: Credentials) -> Result<Self, Error> {
+        for mirror in settings.mirrors.values().flatten() {
+            Repository::under(mirror, "any")?;
+        }
+        let tls = tls_config(&settings.authorities)?;
+        let build = |builder: reqwest::ClientBuilder| {
+            builder
+                .tls_backend_preconfigured(tls.clone())
+                .user_agent(format!("bko-install/{}", bko_core::VERSION))
+                .redirect(reqwest::redirect::Policy::none())
+                .connect_timeout(STALLED / 2)
+                .build()
+                .map_err(|error| Error::Configure(format!("cannot set up HTTP: {error}")))
+        };
+        let (proxied, direct) = (build(reqwest::Client::builder())?, build(reqwest::Client::builder().no_proxy())?);
+        let shared = Arc::new(Shared { settings, proxied, direct, hosts: Mutex::default() });
+        Ok(Self { shared, session: Arc::new(Session::new(credentials)), mirrored: true })
+    }
+
+    /// A client for another user, with the same connections and budgets.
+    #[must_use]
+    pub fn with_credentials(&self, credentials: Credentials) -> Self {
+        Self { session: Arc::new(Session::new(credentials)), ..self.clone() }
+    }
+
+    /// A client that ignores mirrors, for a read that a write depends on.
+    #[must_use]
+    pub fn origin(&self) -> Self {
+        Self { mirrored: false, ..self.clone() }
+    }
+
+    /// Where a repository is read before its own registry is asked.
+    pub fn mirrors(&self, repository: &Repository) -> Vec<Repository> {
+        let all = self.settings().mirrors.iter();
+        let own = all.filter(|(host, _)| self.mirrored && canonical(host) == repository.host());
+        own.flat_map(|(_, mirrors)| mirrors).filter_map(|at| Repository::under(at, repository.path()).ok()).collect()
+    }
+
+    pub(crate) fn settings(&self) -> &Settings {
+        &self.shared.settings
+    }
+
+    pub(crate) fn backoff(&self) -> Backoff {
+        Backoff::new(self.settings().attempts)
+    }
+
+    pub(crate) fn http(&self, url: &Url) -> &reqwest::Client {
+        if url.host_str().is_some_and(is_loopback) { &self.shared.direct } else { &self.shared.proxied }
+    }
+
+    pub(crate) fn is_declared_plain(&self, name: &str) -> bool {
+        self.settings().plain_http.iter().any(|host| canonical(host) == name)
+    }
+
+    pub(crate) fn host(&self, name: &str) -> Arc<Host> {
+        let mut hosts = lock(&self.shared.hosts);
+        if hosts.len() > HOSTS {
+            hosts.retain(|_, host| !host.budget.is_idle());
+        }
+        let Settings { concurrency, rate, .. } = *self.settings();
+        let new = || Host { budget: Budget::new(concurrency, rate), plain: self.is_declared_plain(name).into() };
+        hosts.entry(name.to_owned()).or_insert_with(|| Arc::new(new())).clone()
+    }
+}
+
+/// TLS that trusts the system's authorities, the public ones, and those in `authorities` (PEM; may be empty).
+///
+/// # Errors
+/// `authorities` is not empty and holds no certificate, or a broken one.
+pub fn tls_config(authorities: &[u8]) -> Result<ClientConfig, Error> {
+    let invalid = || Error::Configure("the certificate authorities are not valid: want certificates in PEM".into());
+    let mut roots = RootCertStore::empty();
+    for certificate in CertificateDer::pem_slice_iter(authorities) {
+        roots.add(certificate.map_err(|_| invalid())?).map_err(|_| invalid())?;
+    }
+    if roots.is_empty() && !authorities.trim_ascii().is_empty() {
+        return Err(invalid());
+    }
+    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    roots.add_parsable_certificates(webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter().cloned());
+    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let builder = builder.with_safe_default_protocol_versions().map_err(|e| Error::Configure(e.to_string()))?;
+    Ok(builder.with_root_certificates(roots).with_no_client_auth())
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -61,7 +61,7 @@ impl Tools {
     }
 }
 
-fn cache() -> anyhow::Result<PathBuf> {
+pub(crate) fn cache() -> anyhow::Result<PathBuf> {
     if let Some(cache) = std::env::var_os("BKO_CACHE") {
         return Ok(cache.into());
     }
@@ -69,7 +69,7 @@ fn cache() -> anyhow::Result<PathBuf> {
     Ok(home.join(".cache/bko"))
 }
 
-fn folders(cache: &Path) -> Vec<PathBuf> {
+pub(crate) fn folders(cache: &Path) -> Vec<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let assets = std::env::var_os("KUBEBUILDER_ASSETS").map(PathBuf::from);
     let mut folders: Vec<_> = assets.into_iter().chain([cache.join("bin")]).collect();

@@ -2,6 +2,7 @@
 
 pub mod cell;
 pub mod pkg;
+pub mod registry;
 
 use std::process::ExitCode;
 

@@ -1,0 +1,49 @@
+//! `bko-install pkg copy`.
+
+use bko_engine::cli::exit::Failure;
+use bko_engine::cli::{Global, Output, OutputArgs, block_on, report};
+use bko_registry::Reference;
+use clap::Args;
+use serde::Serialize;
+
+use crate::cli::registry::{self, RegistryArgs};
+
+/// Copy a package with its signatures to another repository; the digest stays the same
+#[derive(Debug, Args)]
+pub struct CopyArgs {
+    /// What to copy: REPOSITORY:VERSION or REPOSITORY@DIGEST
+    source: String,
+    /// Where to: a repository, which gets the source's tag, or REPOSITORY:TAG
+    target: String,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    registry: RegistryArgs,
+}
+
+#[derive(Serialize)]
+struct Report {
+    reference: String,
+    digest: String,
+    attachments: usize,
+}
+
+/// Runs the command.
+pub fn run(args: CopyArgs, global: &Global) -> Result<(), Failure> {
+    let (source, mut target) = (reference(&args.source)?, reference(&args.target)?);
+    target.tag = target.tag.or_else(|| source.tag.clone());
+    let client = args.registry.client()?;
+    let copied = block_on(async { client.copy(&source, &target).await.map_err(registry::failure) })?;
+    let (digest, attachments) = (copied.digest.to_string(), copied.attachments);
+    target.digest = Some(copied.digest);
+    if args.output.output == Output::Json {
+        return report::print_json(&Report { reference: target.to_string(), digest, attachments });
+    }
+    report::message(global, &format!("signatures and other attachments: {attachments}"));
+    report::print(&format!("{target}\n"))
+}
+
+/// A version's `+` is `_` in its tag.
+fn reference(text: &str) -> Result<Reference, Failure> {
+    text.replace('+', "_").parse::<Reference>().map_err(|error| registry::failure(error.into()))
+}

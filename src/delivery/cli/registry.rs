@@ -1,0 +1,106 @@
+//! The flags of every verb that talks to a registry.
+//!
+//! In: flags and `DK_REGISTRY_TOKEN`. Out: a client. IO: reads the file of authorities.
+#![expect(clippy::disallowed_methods, reason = "shell: a token has no flag, so that it is in no argument list")]
+
+use std::path::PathBuf;
+
+use anyhow::{Context as _, bail};
+use bko_engine::cli::exit::{Code, Failure};
+use bko_registry::{Client, Credentials, Error, Repository, Settings};
+use clap::Args;
+
+const TOKEN: &str = "DK_REGISTRY_TOKEN";
+const HEADING: &str = "Registry options";
+
+/// Our own secrets, which a credential helper does not get.
+const HIDDEN: [&str; 3] = [TOKEN, "COSIGN_PASSWORD", "BUILDKIT_OPERATOR_TOKEN"];
+
+/// How registries are reached.
+#[derive(Args, Clone, Debug)]
+pub struct RegistryArgs {
+    /// The registry of your packages; only its host gets $DK_REGISTRY_TOKEN
+    #[arg(long, env = "DK_REGISTRY", value_name = "HOST[/PREFIX]", help_heading = HEADING)]
+    pub registry: Option<String>,
+    /// The user whose password or token is in $DK_REGISTRY_TOKEN
+    #[arg(long, env = "DK_REGISTRY_USER", value_name = "NAME", help_heading = HEADING)]
+    registry_user: Option<String>,
+    /// Folder of Docker's config.json, for logins and credential helpers [default: ~/.docker]
+    #[arg(long, env = "DOCKER_CONFIG", value_name = "DIR", help_heading = HEADING)]
+    docker_config: Option<PathBuf>,
+    /// Certificate authorities to trust beside the system's, in PEM
+    #[arg(long, env = "DK_REGISTRY_CA", value_name = "FILE", help_heading = HEADING)]
+    registry_ca: Option<PathBuf>,
+    /// Talk to this registry without TLS; may be repeated
+    #[arg(long, env = "DK_PLAIN_HTTP", value_name = "HOST", value_delimiter = ',', help_heading = HEADING)]
+    plain_http: Vec<String>,
+    /// Read from a mirror first; may be repeated
+    #[arg(long, value_name = "HOST=MIRROR", value_parser = mirror, help_heading = HEADING)]
+    registry_mirror: Vec<(String, String)>,
+    /// Requests to one registry at once
+    #[arg(long, value_name = "N", default_value = "8", help_heading = HEADING)]
+    registry_concurrency: std::num::NonZeroUsize,
+    /// Requests to one registry a second; 0 is no limit
+    #[arg(long, value_name = "N", default_value_t = 0, help_heading = HEADING)]
+    registry_rate: u32,
+}
+
+impl RegistryArgs {
+    /// The client that the flags describe.
+    ///
+    /// # Errors
+    /// The authorities cannot be read, or a login is not complete.
+    pub fn client(&self) -> anyhow::Result<Client> {
+        let mut settings = Settings {
+            plain_http: self.plain_http.clone(),
+            concurrency: self.registry_concurrency.get(),
+            rate: self.registry_rate,
+            ..Settings::default()
+        };
+        if let Some(file) = &self.registry_ca {
+            settings.authorities =
+                std::fs::read(file).with_context(|| format!("cannot read --registry-ca {file:?}"))?;
+        }
+        for (host, mirror) in &self.registry_mirror {
+            settings.mirrors.entry(host.clone()).or_default().push(mirror.clone());
+        }
+        let folder = self.docker_config.clone().or_else(|| Some(std::env::home_dir()?.join(".docker")));
+        let file = folder.map(|folder| folder.join("config.json"));
+        Ok(Client::new(settings, self.login()?.or_docker(file, HIDDEN.map(Into::into).into()))?)
+    }
+
+    fn login(&self) -> anyhow::Result<Credentials> {
+        let token = std::env::var(TOKEN).unwrap_or_default();
+        match (
+            self.registry.as_deref(),
+            self.registry_user.as_deref().unwrap_or_default(),
+            token.trim_end_matches('\n'),
+        ) {
+            (_, "", "") => Ok(Credentials::default()),
+            (_, "", _) => bail!("{TOKEN} is set, but not whose it is: set DK_REGISTRY_USER"),
+            (_, _, "") => bail!("a registry user is named, but {TOKEN} is not set"),
+            (None, ..) => bail!("{TOKEN} is set, but not which registry may get it: set DK_REGISTRY"),
+            (Some(registry), user, token) => {
+                Ok(Credentials::basic(Repository::under(registry, "any")?.host(), user, token))
+            }
+        }
+    }
+}
+
+fn mirror(text: &str) -> Result<(String, String), String> {
+    let (host, mirror) = text.split_once('=').filter(|(host, _)| !host.contains('/')).ok_or("want HOST=MIRROR")?;
+    for registry in [host, mirror] {
+        Repository::under(registry, "any").map_err(|error| error.to_string())?;
+    }
+    Ok((host.to_owned(), mirror.to_owned()))
+}
+
+/// A registry's error with its exit code and hint.
+pub fn failure(error: Error) -> Failure {
+    let code = match error {
+        Error::Taken { .. } => Code::Refused,
+        Error::Name(_) => Code::Usage,
+        _ => Code::Failed,
+    };
+    Failure { code, hint: error.hint(), error: Some(error.into()) }
+}

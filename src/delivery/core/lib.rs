@@ -9,4 +9,6 @@ use kube_core as core;
 pub mod api;
 pub mod config;
 pub mod install;
+pub mod manifest;
+pub mod package;
 pub mod rights;

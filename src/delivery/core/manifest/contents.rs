@@ -1,0 +1,117 @@
+//! Reads the manifests of a package that anybody may have made. Pure.
+
+use bko_core::fault::Fault;
+use bko_core::{printable, yaml};
+use serde_json::Value;
+
+use super::{Connector, DataSet, Files, Migration, ROOT, Transform, kind_at};
+
+/// The largest manifest file, in bytes.
+const MAX_FILE: usize = 1 << 20;
+/// The most memory for all manifests. YAML aliases make small files large, and the parser limits only each file.
+const MAX_WEIGHT: usize = 16 << 20;
+/// The most data sets, and the most inputs and outputs. Each of one is compared with each of the other.
+const MAX_DATASETS: usize = 2000;
+
+/// The manifests of a package.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Contents {
+    /// From `dk.yaml`.
+    pub transform: Transform,
+    /// From `dataset/`.
+    pub datasets: Vec<DataSet>,
+    /// From `connector/`.
+    pub connectors: Vec<Connector>,
+    /// From `migrations/`, in the order of execution.
+    pub migrations: Vec<Migration>,
+}
+
+impl Contents {
+    /// Reads the manifests among files. Unknown fields pass.
+    ///
+    /// # Errors
+    /// The first file that is malformed or too large.
+    pub fn read(files: &Files) -> Result<Self, Fault> {
+        let mut contents = Self { migrations: Migration::all(files), ..Self::default() };
+        let (mut total, mut transforms) = (0, 0);
+        for (path, bytes) in files {
+            let Some(kind) = kind_at(path).filter(|kind| *kind != "Store") else { continue };
+            for value in values(path, bytes)? {
+                total += weight(&value);
+                if total > MAX_WEIGHT {
+                    return Err(Fault::of(path, "the manifests take more than 16 MiB when parsed; split the package"));
+                }
+                transforms += usize::from(path == ROOT);
+                contents.add(kind, value).map_err(|message| Fault::of(path, printable::line(&message, 300)))?;
+            }
+        }
+        if transforms != 1 {
+            return Err(Fault::of(ROOT, format!("want one Transform, found {transforms}")));
+        }
+        let spec = &contents.transform.spec;
+        if contents.datasets.len().max(spec.inputs.len() + spec.outputs.len()) > MAX_DATASETS {
+            return Err(Fault::of(ROOT, format!("more than {MAX_DATASETS} data sets; split the package")));
+        }
+        Ok(contents)
+    }
+
+    /// Adds a document that must be of a kind.
+    pub(super) fn add(&mut self, kind: &str, mut value: Value) -> Result<(), String> {
+        if value["kind"] != kind {
+            return Err(format!("kind: want {kind}"));
+        }
+        normalize(&mut value);
+        let added = match kind {
+            "DataSet" => serde_json::from_value(value).map(|dataset| self.datasets.push(dataset)),
+            "Connector" => serde_json::from_value(value).map(|connector| self.connectors.push(connector)),
+            _ => serde_json::from_value(value).map(|transform| self.transform = transform),
+        };
+        added.map_err(|error| error.to_string())
+    }
+}
+
+/// The documents of a file that are not empty.
+pub(super) fn values(path: &str, bytes: &[u8]) -> Result<Vec<Value>, Fault> {
+    if bytes.len() > MAX_FILE {
+        return Err(Fault::of(path, "a manifest file may have 1 MiB at most; split it"));
+    }
+    let text = str::from_utf8(bytes).map_err(|_| Fault::of(path, "the file is not UTF-8"))?;
+    let documents = yaml::documents::<Value>(text.trim_start_matches('\u{feff}')).into_iter();
+    documents.filter(|value| !matches!(value, Ok(Value::Null))).collect::<Result<_, _>>().map_err(|error| Fault {
+        place: path.to_owned(),
+        line: error.line(),
+        message: printable::line(&error.to_string(), 300),
+    })
+}
+
+/// Drops empty fields, and turns `port: 5432` and `cpu: 0.5` into the strings that the types want.
+pub(super) fn normalize(document: &mut Value) {
+    drop_nulls(document);
+    for pointer in ["/spec/connection", "/spec/resources"] {
+        let fields = document.pointer_mut(pointer).and_then(Value::as_object_mut).into_iter().flatten();
+        for (_, value) in fields.filter(|(_, value)| value.is_number() || value.is_boolean()) {
+            *value = value.to_string().into();
+        }
+    }
+}
+
+fn drop_nulls(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            fields.retain(|_, value| !value.is_null());
+            fields.values_mut().for_each(drop_nulls);
+        }
+        Value::Array(items) => items.iter_mut().for_each(drop_nulls),
+        _ => {}
+    }
+}
+
+/// Roughly the bytes that a value takes in memory.
+fn weight(value: &Value) -> usize {
+    64 + match value {
+        Value::String(text) => text.len(),
+        Value::Array(items) => items.iter().map(weight).sum(),
+        Value::Object(fields) => fields.iter().map(|(key, value)| key.len() + weight(value)).sum(),
+        _ => 0,
+    }
+}

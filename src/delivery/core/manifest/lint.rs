@@ -1,0 +1,118 @@
+//! Finds all faults in the manifests of a source folder. Pure.
+
+use std::collections::BTreeMap;
+
+use bko_core::fault::Fault;
+use serde_json::Value;
+
+use super::document::Document;
+use super::{Contents, Files, Migration, ROOT, Store, contents, kind_at, references, rules, schema};
+
+/// What lint found.
+#[derive(Debug, Default)]
+pub struct Report {
+    /// What prevents a build.
+    pub faults: Vec<Fault>,
+    /// What the author should know.
+    pub warnings: Vec<Fault>,
+    /// The manifests. They hold placeholders if there are faults.
+    pub linted: Linted,
+}
+
+/// What a build needs of the manifests.
+#[derive(Debug, Default)]
+pub struct Linted {
+    /// The manifests.
+    pub contents: Contents,
+    /// The image that runs, with its variables. A semantic package has none.
+    pub image: Option<String>,
+}
+
+/// Manifests, and in the same order the documents that they came from.
+#[derive(Default)]
+pub(super) struct Parsed {
+    pub(super) contents: Contents,
+    pub(super) stores: Vec<Store>,
+    /// Kinds with a file that could not be parsed. It may define any name.
+    pub(super) incomplete: Vec<&'static str>,
+    documents: Vec<Document>,
+}
+
+/// Checks the files of the manifest layer and of `store/`. `is_zone` knows the time zones.
+pub fn lint(files: &Files, is_zone: &dyn Fn(&str) -> bool) -> Report {
+    let mut report = Report::default();
+    let mut parsed = Parsed::of(files, &mut report.faults);
+    rules::check(&parsed, files, is_zone);
+    references::check(&parsed);
+    parsed.contents.migrations = references::migrations(&parsed, Migration::all(files), &mut report.faults);
+    for path in files.keys().filter(|path| Migration::is_expected(path) && Migration::at(path).is_none()) {
+        report.faults.push(Fault::of(path, "want migrations/<store>/<database>/<order>[_name].sql"));
+    }
+    if !parsed.contents.migrations.is_empty() {
+        let message = "the controller applies no migrations yet, and does not run a package that has some";
+        report.warnings.push(Fault::of("migrations", message));
+    }
+    let image = references::image(&parsed);
+    for document in parsed.documents {
+        report.faults.extend(document.faults.into_inner());
+        report.warnings.extend(document.warnings.into_inner());
+    }
+    if report.faults.is_empty() {
+        // What passes here must pass the limits of every reader.
+        report.faults.extend(Contents::read(files).err());
+    }
+    report.faults.sort();
+    Report { linted: Linted { contents: parsed.contents, image }, ..report }
+}
+
+impl Parsed {
+    fn of(files: &Files, faults: &mut Vec<Fault>) -> Self {
+        let (mut parsed, mut schemas) = (Self::default(), BTreeMap::new());
+        for (path, bytes) in files {
+            let Some(kind) = kind_at(path) else { continue };
+            let schema = schemas.entry(kind).or_insert_with(|| schema::of_kind(kind));
+            if let Err(fault) = parsed.add_file(path, bytes, kind, schema) {
+                faults.push(fault);
+                parsed.incomplete.push(kind);
+            }
+        }
+        parsed
+    }
+
+    fn add_file(&mut self, path: &str, bytes: &[u8], kind: &'static str, schema: &Value) -> Result<(), Fault> {
+        contents::values(path, bytes)?;
+        let text = String::from_utf8_lossy(bytes);
+        let (documents, faults) = bko_core::document::parse(path, text.trim_start_matches('\u{feff}'));
+        faults.into_iter().next().map_or(Ok(()), Err)?;
+        if path == ROOT && documents.len() != 1 {
+            return Err(Fault::of(ROOT, format!("want one Transform, found {} documents", documents.len())));
+        }
+        for mut parsed in documents {
+            let mut value = parsed.value.take();
+            if value["kind"].as_str().is_some_and(|found| found != kind) {
+                return Err(Fault::at(path, parsed.line(&["kind"]), format!("kind: want {kind} in this file")));
+            }
+            let document = Document::new(path, kind, parsed);
+            contents::normalize(&mut value);
+            schema::conform(&mut value, schema, "", &document);
+            let added = match kind {
+                "Store" => serde_json::from_value(value)
+                    .map(|store| self.stores.push(store))
+                    .map_err(|error| error.to_string()),
+                _ => self.contents.add(kind, value),
+            };
+            added.map_err(|message| Fault::of(path, message))?;
+            self.documents.push(document);
+        }
+        Ok(())
+    }
+
+    pub(super) fn documents(&self, kind: &'static str) -> impl Iterator<Item = &Document> {
+        self.documents.iter().filter(move |document| document.kind == kind)
+    }
+
+    /// The document of the Transform, if it could be parsed.
+    pub(super) fn root(&self) -> Option<&Document> {
+        self.documents("Transform").next()
+    }
+}

@@ -9,6 +9,8 @@ use kube_core as core;
 pub mod api;
 pub mod config;
 pub mod install;
+pub mod lineage;
 pub mod manifest;
 pub mod package;
 pub mod rights;
+pub mod stores;

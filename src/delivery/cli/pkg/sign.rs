@@ -1,0 +1,114 @@
+//! `bko-install pkg sign`. IO: the key's file, `COSIGN_PASSWORD`, the registry.
+#![expect(clippy::disallowed_methods, reason = "shell: a password has no flag, so that it is in no argument list")]
+
+use std::path::{Path, PathBuf};
+
+use anyhow::anyhow;
+use bko_engine::cli::exit::{Code, Failure};
+use bko_engine::cli::{Global, Output, OutputArgs, block_on, report};
+use bko_registry::{Client, Digest, Reference};
+use bko_signature::{Form, KeyError, SignError, Signer, SigningKey};
+use clap::{Args, ValueEnum};
+use serde::Serialize;
+
+use crate::cli::registry::{self, RegistryArgs};
+
+/// Sign a package with a key, in a form that cosign verifies
+#[derive(Debug, Args)]
+pub struct SignArgs {
+    /// What to sign: REPOSITORY@DIGEST, or REPOSITORY:VERSION
+    reference: String,
+    /// An ECDSA P-256 private key: PKCS#8, or cosign.key with its password in $COSIGN_PASSWORD
+    #[arg(long, value_name = "FILE", allow_hyphen_values = true)]
+    key: PathBuf,
+    /// How the signature is stored
+    #[arg(long, value_enum, default_value = "bundle")]
+    form: FormArg,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    registry: RegistryArgs,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum FormArg {
+    /// A Sigstore bundle that refers to the package, as cosign 3 writes it
+    Bundle,
+    /// The tag sha256-HEX.sig, as cosign 2 writes it
+    Sig,
+}
+
+#[derive(Serialize)]
+struct Report {
+    reference: String,
+    digest: Digest,
+    signer: Signer,
+    form: Form,
+    changed: bool,
+}
+
+/// Runs the command.
+pub fn run(args: SignArgs, global: &Global) -> Result<(), Failure> {
+    let (named, key, client) = (reference(&args.reference)?, key(&args.key)?, args.registry.client()?.origin());
+    let form = match args.form {
+        FormArg::Bundle => Form::Bundle,
+        FormArg::Sig => Form::Tag,
+    };
+    let (digest, changed) = block_on(async {
+        let digest = digest(&client, &named).await?;
+        match bko_signature::sign(&client, &named.repository, &digest, &key, form).await {
+            Ok(changed) => Ok((digest, changed)),
+            Err(SignError::Registry(error)) => Err(registry::failure(error)),
+            Err(error) => Err(error.into()),
+        }
+    })?;
+    if named.digest.is_none() {
+        report::message(global, "warning: a tag can move; sign the digest that `pkg push` printed");
+    }
+    let (reference, signer) = (named.repository.at(&digest).to_string(), key.signer());
+    if args.output.output == Output::Json {
+        return report::print_json(&Report { reference, digest, signer, form, changed });
+    }
+    report::message(global, &format!("{} by {signer} ({form})", if changed { "signed" } else { "already signed" }));
+    report::print(&format!("{reference}\n"))
+}
+
+fn key(file: &Path) -> Result<SigningKey, Failure> {
+    let password = std::env::var_os("COSIGN_PASSWORD").unwrap_or_default();
+    SigningKey::from_pem(&read("--key", file)?, password.as_encoded_bytes()).map_err(|error| {
+        let hint = match error {
+            KeyError::Password => "set COSIGN_PASSWORD to the key's password",
+            KeyError::Format => "name the private key; `openssl pkey -in FILE` converts other formats to PKCS#8",
+            KeyError::Encryption | KeyError::Algorithm => "`cosign generate-key-pair` makes a suitable key",
+        };
+        Failure::new(Code::Usage, anyhow!("cannot use --key {file:?}: {error}")).hint(hint)
+    })
+}
+
+/// The text of the file that a flag names.
+pub(super) fn read(flag: &str, file: &Path) -> Result<String, Failure> {
+    // A key in the place of its file's name must not reach the log.
+    let read = if file.to_string_lossy().contains("-----") {
+        Err(anyhow!("{flag} takes the name of a file, not its content"))
+    } else {
+        std::fs::read_to_string(file).map_err(|error| anyhow!("cannot read {flag} {file:?}: {error}"))
+    };
+    read.map_err(|error| Failure::new(Code::Usage, error))
+}
+
+/// A reference to one version. A version's `+` is `_` in its tag.
+pub(super) fn reference(text: &str) -> Result<Reference, Failure> {
+    let named = text.replace('+', "_").parse::<Reference>().map_err(|error| registry::failure(error.into()))?;
+    if named.tag.is_none() && named.digest.is_none() {
+        return Err(Failure::new(Code::Usage, anyhow!("{text:?} names no version")).hint("add @DIGEST or :VERSION"));
+    }
+    Ok(named)
+}
+
+/// The digest that is named, else the one that the tag has now.
+pub(super) async fn digest(client: &Client, named: &Reference) -> Result<Digest, Failure> {
+    match &named.digest {
+        Some(digest) => Ok(digest.clone()),
+        None => client.resolve(named).await.map_err(registry::failure),
+    }
+}

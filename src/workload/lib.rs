@@ -1,1 +1,19 @@
 //! Pods, Jobs, CronJobs and Deployments as values, and what came of them.
+//!
+//! In: what should run, or a live object. Out: specs, or an outcome. IO: none. No family is named here.
+//!
+//! | | |
+//! |---|---|
+//! | [`pod`] | one unprivileged container; why a pod does not run |
+//! | [`job`] | a run to its end, once or on a schedule; its outcome |
+//! | [`deployment`] | a service; the state of its rollout |
+
+pub mod deployment;
+pub mod job;
+pub mod pod;
+
+/// An object from the JSON that the API server would send.
+#[cfg(test)]
+fn parsed<T: serde::de::DeserializeOwned>(value: serde_json::Value) -> T {
+    serde_json::from_value(value).unwrap()
+}

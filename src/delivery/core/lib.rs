@@ -12,5 +12,6 @@ pub mod install;
 pub mod lineage;
 pub mod manifest;
 pub mod package;
+pub mod reconcile;
 pub mod rights;
 pub mod stores;

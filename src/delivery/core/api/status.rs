@@ -23,12 +23,21 @@ pub struct PackageDeploymentStatus {
     /// The namespace of its workload.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
+    /// Earlier namespaces in which something may be left.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_namespaces: Vec<String>,
     /// What the version was resolved to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resolved: Option<Resolved>,
     /// The last value of the run annotation that was served.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub run_request: Option<String>,
+    /// Name of the Job that the current spec asks for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revision: Option<String>,
+    /// When the newest scheduled run was started.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_schedule_time: Option<Time>,
     /// The newest run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_run: Option<Run>,
@@ -78,7 +87,7 @@ pub struct Resolved {
     pub generation: i64,
 }
 
-/// One run: one Job.
+/// One Job; or, without a UID, a streaming or semantic revision that became ready.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Run {

@@ -1,0 +1,103 @@
+//! What the controller does about one PackageDeployment.
+//!
+//! In: an [`Observed`]. Out: a [`Plan`], which is a status and the writes that may follow once that
+//! status is stored. IO: none. The phase is only a result, so a new spec acts in every phase.
+//!
+//! | | |
+//! |---|---|
+//! | [`observed`], [`plan`], [`verdict`] | what goes in and what comes out |
+//! | [`validate`], [`pull`], [`settings`] | whether and how the package may run |
+//! | [`build`] | the desired objects |
+//! | [`once`], [`scheduled`], [`streaming`], [`semantic`] | the next step of each kind of workload |
+//! | [`prune`] | what goes |
+//! | [`history`], [`status`], [`events`] | what is reported |
+
+pub mod build;
+pub mod events;
+pub mod history;
+pub mod observed;
+pub mod once;
+pub mod plan;
+pub mod prune;
+pub mod pull;
+pub mod scheduled;
+pub mod semantic;
+pub mod settings;
+pub mod status;
+pub mod streaming;
+pub mod validate;
+pub mod verdict;
+
+use self::build::Desired;
+use self::observed::Observed;
+use self::plan::{Object, Plan, Write};
+use self::settings::Settings;
+use self::verdict::Verdict;
+use crate::api::{Mode, condition};
+
+/// Decides one pass.
+pub fn decide(observed: &Observed) -> Plan {
+    let mut plan = Plan { status: observed.object.status.clone().unwrap_or_default(), ..Plan::default() };
+    history::follow(observed, &mut plan);
+    let verdict = match admit(observed, &mut plan) {
+        Ok(desired) => converge(&desired, &mut plan),
+        Err(verdict) => {
+            hold_back(observed, &mut plan);
+            verdict
+        }
+    };
+    history::trim(&mut plan.status);
+    status::conclude(observed, &verdict, &mut plan);
+    plan
+}
+
+/// Goes through everything that must hold before a workload is touched.
+fn admit<'a>(observed: &'a Observed, plan: &mut Plan) -> Result<Desired<'a>, Verdict> {
+    let namespace = observed.target.as_deref().map_err(Verdict::clone)?;
+    status::move_to(namespace, &mut plan.status);
+    let pulled = pull::admit(observed, plan)?;
+    let settings = Settings::merge(&observed.object, &pulled.package)?;
+    let stores = plan.require(condition::STORES_RESOLVED, validate::stores(observed));
+    plan.require(condition::MIGRATIONS_APPLIED, validate::migrations(&pulled.package))?;
+    stores?;
+    Ok(Desired { observed, namespace, pulled, settings })
+}
+
+/// All that is done for a spec that cannot be applied. What runs is left alone.
+fn hold_back(observed: &Observed, plan: &mut Plan) {
+    scheduled::suspend_if_asked(observed, plan);
+    once::drop_superseded(observed, plan);
+}
+
+fn converge(desired: &Desired<'_>, plan: &mut Plan) -> Verdict {
+    let step = match (desired.settings.mode, &desired.settings.schedule) {
+        (Mode::Batch, None) => once::converge(desired, plan),
+        (Mode::Batch, Some(schedule)) => scheduled::converge(desired, schedule, plan),
+        (Mode::Streaming, _) => streaming::converge(desired, plan),
+        (Mode::Semantic, _) => semantic::converge(desired, plan),
+    };
+    if step.is_ok() {
+        let exists = |name: &Option<String>| {
+            desired.observed.live.secrets.iter().any(|live| desired.is_here(live) && live.name == *name)
+        };
+        if let Some(secret) = desired.secret().filter(|secret| !exists(&secret.metadata.name)) {
+            plan.writes.insert(0, Write::Create(Object::Secret(secret.into())));
+        }
+        prune::decide(desired, plan);
+    } else {
+        hold_back(desired.observed, plan);
+    }
+    let (Ok(mut verdict) | Err(mut verdict)) = step;
+    if let Some(refusal) = desired.observed.refusal.as_ref().filter(|_| !plan.writes.is_empty()) {
+        verdict = refusal.clone();
+    }
+    let idle = desired.settings.without_effect(&desired.observed.object.spec);
+    if !idle.is_empty() {
+        verdict.message = format!("{}; without effect on this workload: {}", verdict.message, idle.join(", "));
+    }
+    plan.conditions.push((condition::WORKLOAD_READY, verdict.clone()));
+    verdict
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,114 @@
+//! What keeps a PackageDeployment from running.
+//!
+//! The CRD refuses most faults of a spec. An object that is older than its rules gets here all the same.
+
+use std::time::Duration;
+
+use bko_core::value::syntax::is_quantity;
+
+use super::observed::{Observed, annotated, name, namespace};
+use super::verdict::Verdict;
+use crate::api::{Cell, PackageDeployment, SchemaPolicy, annotation, reason};
+use crate::package::Package;
+
+/// The name is the value of a label.
+const LONGEST_NAME: usize = 63;
+/// The status repeats the request for every run.
+const LONGEST_REQUEST: usize = 128;
+
+/// The namespace that a valid object may run in. `cell` is the Cell that it names, if that exists.
+pub fn target(object: &PackageDeployment, cell: Option<&Cell>) -> Result<String, Verdict> {
+    refuse(&faults(object))?;
+    let own = namespace(&object.metadata);
+    match (given(&object.spec.cell), cell) {
+        (None, _) => Ok(own.to_owned()),
+        (Some(_), Some(cell)) if cell.spec.is_open_to(own) => Ok(cell.spec.namespace.clone()),
+        (Some(cell), Some(_)) => Err(Verdict::stalled(
+            "CellNotOpen",
+            format!("Cell {cell:?} is not open to namespace {own:?}: add the namespace to the Cell's spec.deployFrom"),
+        )),
+        (Some(cell), None) => Err(Verdict::waiting(
+            "CellNotFound",
+            format!("waiting for Cell {cell:?}, which does not exist: `bko-install cell list` shows the cells"),
+        )),
+    }
+}
+
+/// A text that is there and not empty. Charts write an empty text for an absent value.
+pub fn given(text: &Option<String>) -> Option<&str> {
+    text.as_deref().filter(|text| !text.is_empty())
+}
+
+/// One verdict for all faults, if there are any.
+pub fn refuse(faults: &[String]) -> Result<(), Verdict> {
+    if faults.is_empty() { Ok(()) } else { Err(Verdict::stalled(reason::VALIDATION_FAILED, faults.join("; "))) }
+}
+
+fn faults(object: &PackageDeployment) -> Vec<String> {
+    let (spec, mut faults) = (&object.spec, Vec::new());
+    if name(&object.metadata).len() > LONGEST_NAME {
+        faults.push(format!("metadata.name may have {LONGEST_NAME} characters at most"));
+    }
+    if annotated(&object.metadata, annotation::RUN).is_some_and(|request| request.len() > LONGEST_REQUEST) {
+        faults.push(format!("annotation {} may have {LONGEST_REQUEST} bytes at most", annotation::RUN));
+    }
+    faults.extend(given(&spec.timeout).and_then(|text| seconds("spec.timeout", text).err()));
+    for (field, probe) in [("livenessProbe", &spec.liveness_probe), ("readinessProbe", &spec.readiness_probe)] {
+        let Some(probe) = probe else { continue };
+        let handlers = [probe.http_get.is_some(), probe.exec.is_some(), probe.tcp_socket.is_some()];
+        if handlers.into_iter().filter(|given| *given).count() != 1 {
+            faults.push(format!("spec.{field} needs exactly one of httpGet, exec and tcpSocket"));
+        }
+    }
+    for (side, list) in spec.resources.iter().flat_map(|all| [("requests", &all.requests), ("limits", &all.limits)]) {
+        for (resource, text) in list.iter().flat_map(|list| [("cpu", &list.cpu), ("memory", &list.memory)]) {
+            faults.extend(
+                given(text).and_then(|text| quantity(&format!("spec.resources.{side}.{resource}"), text).err()),
+            );
+        }
+    }
+    if spec.schema_policy == Some(SchemaPolicy::Refuse) {
+        faults.push(
+            "spec.schemaPolicy \"refuse\" cannot be enforced, since this version reads no migrations: remove it".into(),
+        );
+    }
+    faults
+}
+
+/// A duration in seconds, rounded up.
+pub fn seconds(field: &str, text: &str) -> Result<i32, String> {
+    let whole = |duration: Duration| i32::try_from(duration.as_millis().div_ceil(1000)).ok();
+    let seconds = humantime::parse_duration(text).ok().and_then(whole).filter(|seconds| *seconds > 0);
+    seconds.ok_or_else(|| format!("{field} {text:?} is not a positive duration such as \"1h30m\""))
+}
+
+/// Checks a quantity.
+pub fn quantity(field: &str, text: &str) -> Result<(), String> {
+    if is_quantity(text) {
+        Ok(())
+    } else {
+        Err(format!("{field} {text:?} is not a quantity such as \"250m\" or \"512Mi\""))
+    }
+}
+
+/// Whether every store was found. A missing one may be part of the same commit, so nothing stalls.
+pub fn stores(observed: &Observed) -> Verdict {
+    match &observed.stores {
+        Ok(Some(_)) => Verdict::ready("StoresResolved", "every store was found"),
+        Ok(None) => Verdict::ready("NoStores", "no store is needed"),
+        Err(problem) => Verdict::waiting(problem.reason, problem.message.clone()),
+    }
+}
+
+/// Whether the package's migrations are applied. Nothing applies any, and code must not meet an older schema.
+pub fn migrations(package: &Package) -> Verdict {
+    let Some(first) = package.migrations.first() else {
+        return Verdict::ready("NoMigrations", "the package has no migrations");
+    };
+    let message = format!(
+        "the package has migrations (first: {:?}), and this version cannot apply them, so the package is not started: \
+         apply them yourself and push a version without migrations/",
+        first.path
+    );
+    Verdict::stalled("MigrationsNotSupported", message)
+}

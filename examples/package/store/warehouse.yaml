@@ -1,0 +1,13 @@
+# This file is not packaged. Each cell has its own Store of this name.
+apiVersion: datakit.infoblox.dev/v1alpha1
+kind: Store
+metadata:
+  name: warehouse
+spec:
+  connector: postgres
+  connection:
+    host: db.example.com
+    database: shop
+  secrets:
+    username: ${USERNAME}
+    password: ${PASSWORD}

@@ -6,3 +6,4 @@
 pub use cli::DELIVERY;
 
 pub mod cli;
+pub mod package;

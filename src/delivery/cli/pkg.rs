@@ -1,6 +1,12 @@
 //! `bko-install pkg`.
 
+pub mod build;
 pub mod copy;
+pub mod init;
+pub mod inspect;
+pub mod lint;
+pub mod pull;
+pub mod push;
 pub mod sign;
 pub mod verify;
 
@@ -11,6 +17,18 @@ use clap::Subcommand;
 /// Build, publish, promote and run data packages
 #[derive(Debug, Subcommand)]
 pub enum PkgCommand {
+    /// Create the files of a new package
+    Init(Box<init::InitArgs>),
+    /// Check a package's source and report all faults
+    Lint(Box<lint::LintArgs>),
+    /// Build a package into an OCI layout, without a network
+    Build(Box<build::BuildArgs>),
+    /// Build a package, pin its image and publish it under its version
+    Push(Box<push::PushArgs>),
+    /// Show a package, or list the versions in a repository
+    Inspect(Box<inspect::InspectArgs>),
+    /// Unpack a package into a folder
+    Pull(Box<pull::PullArgs>),
     /// Copy a package with its signatures to another repository; the digest stays the same
     Copy(Box<copy::CopyArgs>),
     /// Sign a package with a key, in a form that cosign verifies
@@ -22,6 +40,12 @@ pub enum PkgCommand {
 /// Runs the command.
 pub fn run(command: PkgCommand, global: &Global) -> Result<(), Failure> {
     match command {
+        PkgCommand::Init(args) => init::run(*args, global),
+        PkgCommand::Lint(args) => lint::run(*args, global),
+        PkgCommand::Build(args) => build::run(*args, global),
+        PkgCommand::Push(args) => push::run(*args, global),
+        PkgCommand::Inspect(args) => inspect::run(*args, global),
+        PkgCommand::Pull(args) => pull::run(*args, global),
         PkgCommand::Copy(args) => copy::run(*args, global),
         PkgCommand::Sign(args) => sign::run(*args, global),
         PkgCommand::Verify(args) => verify::run(*args, global),

@@ -27,7 +27,7 @@ pub struct RegistryArgs {
     registry_user: Option<String>,
     /// Folder of Docker's config.json, for logins and credential helpers [default: ~/.docker]
     #[arg(long, env = "DOCKER_CONFIG", value_name = "DIR", help_heading = HEADING)]
-    docker_config: Option<PathBuf>,
+    pub docker_config: Option<PathBuf>,
     /// Certificate authorities to trust beside the system's, in PEM
     #[arg(long, env = "DK_REGISTRY_CA", value_name = "FILE", help_heading = HEADING)]
     registry_ca: Option<PathBuf>,

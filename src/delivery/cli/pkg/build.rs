@@ -1,0 +1,170 @@
+//! `bko-install pkg build`, and the steps that `pkg push` shares with it.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context as _, anyhow, ensure};
+use bko_delivery_core::manifest::{self, Contents, Metadata};
+use bko_delivery_core::package::layer::Packed;
+use bko_delivery_core::package::{self, Image, Sealed, Stamp};
+use bko_engine::cli::exit::{Code, Failure};
+use bko_engine::cli::{Global, Output, OutputArgs, report};
+use bko_registry::Reference;
+use clap::Args;
+use jiff::Timestamp;
+use serde::Serialize;
+
+use crate::package::layout::{self, Layout};
+use crate::package::source::Source;
+
+/// Options of `pkg build`.
+#[derive(Debug, Args)]
+pub struct BuildArgs {
+    /// Folder with dk.yaml
+    #[arg(value_name = "DIR", default_value = ".")]
+    folder: PathBuf,
+    /// Folder for the OCI layout; replaces an earlier build there
+    #[arg(long, value_name = "DIR")]
+    layout: PathBuf,
+    /// What ${REGISTRY} stands for in the image's name
+    #[arg(long, env = "DK_REGISTRY", value_name = "HOST[/PREFIX]")]
+    registry: Option<String>,
+    #[command(flatten)]
+    source: SourceArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+// What enters a package beside its files.
+#[derive(Debug, Args)]
+pub(super) struct SourceArgs {
+    /// Version to build, instead of the one in dk.yaml
+    #[arg(long, value_name = "VERSION", value_parser = version)]
+    package_version: Option<String>,
+    /// Image to run, instead of the one in dk.yaml
+    #[arg(long, value_name = "REFERENCE")]
+    image: Option<String>,
+    /// Record the commit and its time, as Git has them for HEAD
+    #[arg(long, conflicts_with = "revision")]
+    git_stamp: bool,
+    /// Record this commit, where there is no Git
+    #[arg(long, value_name = "COMMIT")]
+    revision: Option<String>,
+    /// Record this time [default: the commit's with --git-stamp, else 0]
+    #[arg(long, env = "SOURCE_DATE_EPOCH", value_name = "SECONDS")]
+    source_date_epoch: Option<u32>,
+}
+
+/// A source without faults, and what the flags add to it.
+pub(super) struct Draft {
+    /// The image with its variables filled in.
+    pub(super) image: Option<Reference>,
+    source: Source,
+    contents: Contents,
+    stamp: Stamp,
+}
+
+#[derive(Serialize)]
+struct Built<'a> {
+    name: &'a str,
+    version: &'a str,
+    digest: &'a str,
+    image: Option<String>,
+}
+
+pub(super) fn run(args: BuildArgs, global: &Global) -> Result<(), Failure> {
+    let draft = args.source.draft(&args.folder, args.registry.as_deref().filter(|text| !text.is_empty()), global)?;
+    let replaced = layout::replaced(&args.layout).map_err(|error| usage(error).hint("choose another --layout"))?;
+    let image = draft.image.as_ref().map(ToString::to_string);
+    let sealed = draft.seal(image.as_deref(), &draft.pack(&args.layout)?)?;
+    let layout = Layout::create(&args.layout, sealed, &package::tag(draft.version()))?;
+    for stale in replaced.iter().filter(|path| !layout.paths().contains(path)) {
+        // A blob that stays only takes room.
+        let _ = std::fs::remove_file(stale);
+    }
+    let pinned = image.as_deref().and_then(Image::parse).map(|image| image.pinned());
+    if let (Some(image), None) = (image, &pinned) {
+        report::message(
+            global,
+            &format!("warning: image {image} is not pinned; `pkg push` pins it, which changes the digest"),
+        );
+    }
+    let digest = &layout.envelope.digest;
+    match args.output.output {
+        Output::Text => report::print(digest),
+        Output::Json => {
+            report::print_json(&Built { name: &draft.metadata().name, version: draft.version(), digest, image: pinned })
+        }
+    }
+}
+
+impl SourceArgs {
+    /// Whether a flag is given that only a source folder can follow.
+    pub(super) fn is_set(&self) -> bool {
+        self.package_version.is_some() || self.image.is_some() || self.revision.is_some() || self.git_stamp
+    }
+
+    pub(super) fn draft(&self, folder: &Path, registry: Option<&str>, global: &Global) -> Result<Draft, Failure> {
+        let mut source = Source::read(folder);
+        super::lint::accept(&source.report, global)?;
+        let manifest::Linted { mut contents, image } = std::mem::take(&mut source.report.linted);
+        if self.image.is_some() && image.is_none() {
+            return Err(usage(anyhow!("--image has no effect: a semantic package runs no image")));
+        }
+        if self.package_version.is_some() {
+            contents.transform.metadata.version.clone_from(&self.package_version);
+        }
+        let mut draft = Draft { image: None, source, contents, stamp: self.stamp(folder).map_err(usage)? };
+        if let Some(template) = self.image.as_ref().or(image.as_ref()) {
+            let filled = manifest::image::fill(template, draft.version(), registry);
+            let parsed = filled.and_then(|text| text.parse::<Reference>().map_err(|error| error.to_string()));
+            draft.image = Some(parsed.map_err(|message| usage(anyhow!("cannot name the image: {message}")))?);
+        }
+        Ok(draft)
+    }
+
+    fn stamp(&self, folder: &Path) -> anyhow::Result<Stamp> {
+        let (mut revision, mut seconds) = (self.revision.clone(), 0);
+        if self.git_stamp {
+            let changed = git(folder, &["status", "--porcelain", "--untracked-files=normal", "."])?;
+            ensure!(changed.is_empty(), "--git-stamp needs a clean folder; commit or remove these changes:\n{changed}");
+            revision = Some(git(folder, &["rev-parse", "HEAD"])?);
+            seconds = git(folder, &["log", "-1", "--no-show-signature", "--format=%ct"])?.parse()?;
+        }
+        Ok(Stamp { time: Timestamp::from_second(self.source_date_epoch.unwrap_or(seconds).into())?, revision })
+    }
+}
+
+impl Draft {
+    pub(super) fn metadata(&self) -> &Metadata {
+        &self.contents.transform.metadata
+    }
+
+    pub(super) fn version(&self) -> &str {
+        self.metadata().version.as_deref().unwrap_or_default()
+    }
+
+    pub(super) fn pack(&self, folder: &Path) -> anyhow::Result<[Packed; 2]> {
+        layout::prepare(folder)?;
+        self.source.pack(&self.stamp, folder)
+    }
+
+    pub(super) fn seal(&self, image: Option<&str>, layers: &[Packed; 2]) -> Result<Sealed, Failure> {
+        package::seal(&self.contents, image, &self.stamp, layers)
+            .map_err(|error| usage(error.into()).hint("list the files that the package does not need in .dkignore"))
+    }
+}
+
+pub(super) fn usage(error: anyhow::Error) -> Failure {
+    Failure::new(Code::Usage, error)
+}
+
+fn version(text: &str) -> Result<String, String> {
+    manifest::check_version(text).map(|()| text.to_owned())
+}
+
+fn git(folder: &Path, arguments: &[&str]) -> anyhow::Result<String> {
+    let output = Command::new("git").current_dir(folder).args(arguments).output().context("cannot run git")?;
+    ensure!(output.status.success(), "--git-stamp: {}", String::from_utf8_lossy(&output.stderr).trim());
+    Ok(String::from_utf8_lossy(&output.stdout).trim_end().to_owned())
+}

@@ -1,0 +1,70 @@
+//! `bko-install pkg lint`.
+
+use std::path::PathBuf;
+
+use bko_core::fault::{Fault, Faults};
+use bko_delivery_core::manifest::{self, Report};
+use bko_engine::cli::exit::{Code, Failure};
+use bko_engine::cli::{Global, Output, OutputArgs, report};
+use clap::Args;
+use serde::Serialize;
+
+use crate::package::source::Source;
+
+/// Options of `pkg lint`.
+#[derive(Debug, Args)]
+pub struct LintArgs {
+    /// Folder with dk.yaml
+    #[arg(value_name = "DIR", default_value = ".")]
+    folder: PathBuf,
+    /// Treat warnings as faults
+    #[arg(long)]
+    strict: bool,
+    /// Print the JSON Schema of the manifests, for editors
+    #[arg(long, conflicts_with_all = ["folder", "strict", "output"])]
+    schema: bool,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+#[derive(Serialize)]
+struct Finding<'a> {
+    severity: &'static str,
+    file: &'a str,
+    line: Option<usize>,
+    message: &'a str,
+}
+
+pub(super) fn run(args: LintArgs, global: &Global) -> Result<(), Failure> {
+    if args.schema {
+        return report::print(&format!("{:#}", manifest::schema()));
+    }
+    let mut found = Source::read(&args.folder).report;
+    if args.strict {
+        found.faults.append(&mut found.warnings);
+    }
+    if args.output.output == Output::Text {
+        accept(&found, global)?;
+        report::message(global, &format!("{}: no faults", found.linted.contents.transform.metadata.name));
+        return Ok(());
+    }
+    let mut findings = Vec::new();
+    for (severity, all) in [("error", &found.faults), ("warning", &found.warnings)] {
+        findings.extend(all.iter().map(|Fault { place, line, message }| Finding {
+            severity,
+            file: place,
+            line: *line,
+            message,
+        }));
+    }
+    report::print_json(&findings)?;
+    if found.faults.is_empty() { Ok(()) } else { Err(Failure::silent(Code::Usage)) }
+}
+
+/// Prints the warnings, and fails with the faults.
+pub(super) fn accept(found: &Report, global: &Global) -> Result<(), Failure> {
+    for warning in &found.warnings {
+        report::message(global, &format!("warning: {warning}"));
+    }
+    if found.faults.is_empty() { Ok(()) } else { Err(Failure::new(Code::Usage, Faults(found.faults.clone()))) }
+}

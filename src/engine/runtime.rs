@@ -1,5 +1,5 @@
 //! What every long-running role shares: admin listener, serving over HTTP, talk among our own
-//! processes, descriptors, lease, shutdown.
+//! processes, descriptors, lease, watches, work queue, shutdown.
 //!
 //! In: listen addresses, handlers and signals. Out: served connections, leadership and shutdown
 //! notices. IO: sockets, signals, certificate files and the Lease.
@@ -13,6 +13,8 @@ pub mod http;
 pub mod internal;
 pub mod lease;
 pub mod listen;
+pub mod queue;
 pub mod shutdown;
 pub mod source;
 pub mod tls;
+pub mod watches;

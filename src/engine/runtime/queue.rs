@@ -1,0 +1,153 @@
+//! A work queue for controllers: one pass per object at a time, and a bounded number at once.
+//!
+//! In: keys of objects. Out: calls of a function. IO: timers.
+#![expect(clippy::disallowed_methods, reason = "shell: passes are repeated by the monotonic clock")]
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt;
+use std::panic::AssertUnwindSafe;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use kube::core::ObjectMeta;
+use tokio::sync::Notify;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
+
+const FIRST_RETRY: Duration = Duration::from_millis(200);
+const LONGEST_RETRY: Duration = Duration::from_secs(60);
+
+/// Names an object of a known kind.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Key {
+    /// Its namespace; empty for a kind without one.
+    pub namespace: String,
+    /// Its name.
+    pub name: String,
+}
+
+impl Key {
+    /// The key of this name.
+    pub fn new(namespace: impl Into<String>, name: impl Into<String>) -> Self {
+        Self { namespace: namespace.into(), name: name.into() }
+    }
+
+    /// The key of an object.
+    pub fn of(metadata: &ObjectMeta) -> Self {
+        Self::new(metadata.namespace.clone().unwrap_or_default(), metadata.name.clone().unwrap_or_default())
+    }
+}
+
+impl fmt::Display for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.namespace.is_empty() { f.write_str(&self.name) } else { write!(f, "{}/{}", self.namespace, self.name) }
+    }
+}
+
+/// When an object needs its next pass, unless it is added before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Next {
+    /// Never.
+    Done,
+    /// After this time.
+    After(Duration),
+    /// After a pause that doubles with each failure in a row, up to a minute.
+    Retry,
+}
+
+/// Objects that need a pass.
+#[derive(Clone, Debug, Default)]
+pub struct Queue {
+    state: Arc<Mutex<State>>,
+    added: Arc<Notify>,
+}
+
+impl Queue {
+    /// Asks for a pass that begins after this call. Requests that wait are merged.
+    pub fn add(&self, key: Key) {
+        self.state().add(key);
+        self.added.notify_one();
+    }
+
+    /// Runs passes for ever, each as a task. A pass that panics is retried. Dropping the future
+    /// aborts the passes, and the queue cannot be run again.
+    pub async fn run(&self, concurrency: usize, work: &(dyn Fn(Key) -> BoxFuture<'static, Next> + Send + Sync)) {
+        let mut passes = JoinSet::new();
+        loop {
+            let due = self.state().add_due(Instant::now());
+            while passes.len() < concurrency {
+                let Some(key) = self.state().begin() else { break };
+                let pass = AssertUnwindSafe(work(key.clone())).catch_unwind();
+                passes.spawn(pass.map(|next| (key, next.unwrap_or(Next::Retry))));
+            }
+            tokio::select! {
+                biased;
+                Some(Ok((key, next))) = passes.join_next() => self.state().end(key, next, Instant::now()),
+                () = self.added.notified() => {}
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
+            }
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[derive(Debug, Default)]
+struct State {
+    wanted: BTreeSet<Key>,
+    running: BTreeSet<Key>,
+    /// What is wanted and not running, oldest first.
+    order: VecDeque<Key>,
+    timers: BTreeSet<(Instant, Key)>,
+    timer_of: BTreeMap<Key, Instant>,
+    pauses: BTreeMap<Key, Duration>,
+}
+
+impl State {
+    fn add(&mut self, key: Key) {
+        if let Some(at) = self.timer_of.remove(&key) {
+            self.timers.remove(&(at, key.clone()));
+        }
+        if self.wanted.insert(key.clone()) && !self.running.contains(&key) {
+            self.order.push_back(key);
+        }
+    }
+
+    /// Returns the next timer that is not due yet.
+    fn add_due(&mut self, now: Instant) -> Option<Instant> {
+        loop {
+            let (at, key) = self.timers.first()?;
+            if *at > now {
+                return Some(*at);
+            }
+            self.add(key.clone());
+        }
+    }
+
+    fn begin(&mut self) -> Option<Key> {
+        let key = self.order.pop_front()?;
+        self.wanted.remove(&key);
+        self.running.insert(key.clone());
+        Some(key)
+    }
+
+    fn end(&mut self, key: Key, next: Next, now: Instant) {
+        self.running.remove(&key);
+        let retry = self.pauses.remove(&key).map_or(FIRST_RETRY, |last| (last * 2).min(LONGEST_RETRY));
+        let pause = match next {
+            Next::Done => None,
+            Next::After(pause) => Some(pause),
+            Next::Retry => Some(*self.pauses.entry(key.clone()).or_insert(retry)),
+        };
+        if self.wanted.contains(&key) {
+            self.order.push_back(key);
+        } else if let Some(at) = pause.and_then(|pause| now.checked_add(pause)) {
+            self.timer_of.insert(key.clone(), at);
+            self.timers.insert((at, key));
+        }
+    }
+}

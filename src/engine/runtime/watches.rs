@@ -1,0 +1,313 @@
+//! Caches that watches keep, for the whole cluster or for namespaces that come and go.
+//!
+//! In: a kind and a selector. Out: its objects, and their changes. IO: lists and watches.
+//! Each object is decoded by itself, so one that cannot be read hides no other. Only [`Cache`] is
+//! generic: the watch is compiled once for all kinds.
+
+use std::any::Any;
+use std::collections::{BTreeMap, BTreeSet};
+use std::marker::PhantomData;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use futures::stream::BoxStream;
+use futures::{StreamExt as _, TryStreamExt as _, future};
+use kube::core::{ApiResource, DynamicObject, ObjectMeta, PartialObjectMeta};
+use kube::runtime::WatchStreamExt as _;
+use kube::runtime::watcher::{self, Event, watcher};
+use kube::{Api, Client, Resource};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::queue::Key;
+
+/// Objects in one page of a list. A page is parsed whole, and the allocator keeps that memory.
+const PAGE: u32 = 100;
+
+/// An object of which only the metadata is watched.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+pub struct Metadata {
+    /// Its metadata.
+    pub metadata: ObjectMeta,
+}
+
+/// What a cache holds.
+#[derive(Clone, Debug)]
+pub struct Source {
+    /// The kind.
+    pub resource: ApiResource,
+    /// A label selector.
+    pub labels: Option<String>,
+    /// The label by which [`Cache::indexed`] finds objects.
+    pub index: Option<&'static str>,
+    /// Whether the API server is asked for [`Metadata`] alone.
+    pub metadata_only: bool,
+    /// Drops what is not to be kept. By default that is `managedFields`.
+    pub trim: fn(&mut ObjectMeta),
+}
+
+impl Source {
+    /// All objects of a kind, whole.
+    pub fn of<K: Resource<DynamicType = ()>>() -> Self {
+        let trim = |metadata: &mut ObjectMeta| metadata.managed_fields = None;
+        Self { resource: ApiResource::erase::<K>(&()), labels: None, index: None, metadata_only: false, trim }
+    }
+}
+
+/// What a watch reports of itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Signal {
+    /// The first list is in the cache. It comes once.
+    Filled,
+    /// The API server has answered 403. The watch keeps trying.
+    Forbidden,
+}
+
+/// A watch. It runs while it is polled. When it is dropped, its objects leave the cache unannounced.
+pub type Watch = BoxStream<'static, Signal>;
+
+/// The watched objects of one kind. Lists are sorted by namespace and name.
+pub struct Cache<K> {
+    shared: Arc<Shared>,
+    kind: PhantomData<fn() -> K>,
+}
+
+impl<K> Clone for Cache<K> {
+    fn clone(&self) -> Self {
+        Self { shared: Arc::clone(&self.shared), kind: PhantomData }
+    }
+}
+
+impl<K: DeserializeOwned + Send + Sync + 'static> Cache<K> {
+    /// An empty cache.
+    pub fn new(source: Source) -> Self {
+        // From bytes, as the client reads answers: the kind's parser is then compiled once.
+        let decode: Decode = |bytes| Ok(Arc::new(serde_json::from_slice::<K>(bytes)?));
+        let shared = Shared { source, decode, namespaces: Mutex::default(), listeners: Mutex::default() };
+        Self { shared: Arc::new(shared), kind: PhantomData }
+    }
+}
+
+impl<K: Send + Sync + 'static> Cache<K> {
+    /// Watches one namespace, or the whole cluster. Watches of one cache must not overlap.
+    pub fn watch(&self, client: &Client, namespace: Option<&str>) -> Watch {
+        Writer::start(&self.shared, client.clone(), namespace)
+    }
+
+    /// One object. The namespace is empty for a kind without one.
+    pub fn get(&self, namespace: &str, name: &str) -> Option<Arc<K>> {
+        lock(&self.shared.namespaces).get(namespace)?.objects.get(name)?.typed()
+    }
+
+    /// The objects of a namespace.
+    pub fn list(&self, namespace: &str) -> Vec<Arc<K>> {
+        let namespaces = lock(&self.shared.namespaces);
+        namespaces.get(namespace).into_iter().flat_map(|held| held.objects.values()).filter_map(Entry::typed).collect()
+    }
+
+    /// All objects.
+    pub fn all(&self) -> Vec<Arc<K>> {
+        lock(&self.shared.namespaces).values().flat_map(|held| held.objects.values()).filter_map(Entry::typed).collect()
+    }
+
+    /// The objects of a namespace whose label [`Source::index`] has this value.
+    pub fn indexed(&self, namespace: &str, value: &str) -> Vec<Arc<K>> {
+        let namespaces = lock(&self.shared.namespaces);
+        let Some(held) = namespaces.get(namespace) else { return Vec::new() };
+        let names = held.index.range((value.to_owned(), String::new())..).take_while(|(label, _)| label == value);
+        names.filter_map(|(_, name)| held.objects.get(name)?.typed()).collect()
+    }
+
+    /// Calls `listener` with the old and the new object after each later change. It may read caches.
+    pub fn on_change(&self, listener: impl Fn(Option<&K>, Option<&K>) + Send + Sync + 'static) {
+        lock(&self.shared.listeners).push(Arc::new(move |old, new| {
+            listener(old.and_then(|old| old.downcast_ref()), new.and_then(|new| new.downcast_ref()));
+        }));
+    }
+
+    /// Drops the listeners. One that holds the cache would else keep it for ever.
+    pub fn close(&self) {
+        let listeners = std::mem::take(&mut *lock(&self.shared.listeners));
+        drop(listeners);
+    }
+}
+
+type Object = dyn Any + Send + Sync;
+type Decode = fn(&[u8]) -> serde_json::Result<Arc<Object>>;
+type Listener = Arc<dyn Fn(Option<&Object>, Option<&Object>) + Send + Sync>;
+
+struct Shared {
+    source: Source,
+    decode: Decode,
+    namespaces: Mutex<BTreeMap<String, Namespace>>,
+    listeners: Mutex<Vec<Listener>>,
+}
+
+#[derive(Default)]
+struct Namespace {
+    objects: BTreeMap<String, Entry>,
+    /// Label value and name.
+    index: BTreeSet<(String, String)>,
+}
+
+#[derive(Clone)]
+struct Entry {
+    object: Arc<Object>,
+    /// UID and resource version.
+    version: (Option<String>, Option<String>),
+    label: Option<String>,
+}
+
+impl Entry {
+    fn typed<K: Send + Sync + 'static>(&self) -> Option<Arc<K>> {
+        Arc::clone(&self.object).downcast().ok()
+    }
+}
+
+impl Namespace {
+    fn replace(&mut self, name: String, new: Option<Entry>) -> Option<Entry> {
+        let old = self.objects.remove(&name);
+        if let Some(label) = old.as_ref().and_then(|old| old.label.clone()) {
+            self.index.remove(&(label, name.clone()));
+        }
+        if let Some(new) = new {
+            self.index.extend(new.label.clone().map(|label| (label, name.clone())));
+            self.objects.insert(name, new);
+        }
+        old
+    }
+}
+
+impl Shared {
+    fn read(&self, DynamicObject { mut metadata, mut data, .. }: DynamicObject) -> (Key, Option<Entry>) {
+        let key = Key::of(&metadata);
+        let version = (metadata.uid.clone(), metadata.resource_version.clone());
+        let known = lock(&self.namespaces).get(&key.namespace).and_then(|held| held.objects.get(&key.name).cloned());
+        if let Some(known) = known.filter(|known| known.version == version) {
+            return (key, Some(known));
+        }
+        let label = self.source.index.and_then(|name| metadata.labels.as_ref()?.get(name).cloned());
+        (self.source.trim)(&mut metadata);
+        data["metadata"] = json!(metadata);
+        match serde_json::to_vec(&data).and_then(|bytes| (self.decode)(&bytes)) {
+            Ok(object) => (key, Some(Entry { object, version, label })),
+            Err(error) => {
+                let kind = &self.source.resource.kind;
+                tracing::error!(object.kind = kind, object.name = %key, %error, "ignoring an unreadable object");
+                (key, None)
+            }
+        }
+    }
+
+    /// Makes all changes at once, then tells the listeners.
+    fn apply(&self, changes: Vec<(Key, Option<Entry>)>) {
+        let mut changed = Vec::new();
+        let mut namespaces = lock(&self.namespaces);
+        for (Key { namespace, name }, new) in changes {
+            let held = namespaces.entry(namespace.clone()).or_default();
+            let old = held.replace(name, new.clone());
+            if held.objects.is_empty() {
+                namespaces.remove(&namespace);
+            }
+            if old.as_ref().map(|old| &old.version) != new.as_ref().map(|new| &new.version) {
+                changed.push((old.map(|old| old.object), new.map(|new| new.object)));
+            }
+        }
+        drop(namespaces);
+        let listeners = lock(&self.listeners).clone();
+        for (old, new) in changed {
+            listeners.iter().for_each(|listener| listener(old.as_deref(), new.as_deref()));
+        }
+    }
+}
+
+/// Brings the events of one watch into a cache.
+struct Writer {
+    shared: Arc<Shared>,
+    namespace: Option<String>,
+    /// The list that is being read. The cache shows it when it is complete.
+    listed: BTreeMap<Key, Option<Entry>>,
+    is_filled: bool,
+}
+
+impl Writer {
+    fn start(shared: &Arc<Shared>, client: Client, namespace: Option<&str>) -> Watch {
+        let Source { resource, labels, metadata_only, .. } = &shared.source;
+        let config = watcher::Config { label_selector: labels.clone(), ..watcher::Config::default().page_size(PAGE) };
+        let events = match (metadata_only, namespace) {
+            (false, None) => watcher(Api::all_with(client, resource), config).boxed(),
+            (false, Some(name)) => watcher(Api::namespaced_with(client, name, resource), config).boxed(),
+            (true, None) => watcher(Api::all_with(client, resource), config).map_ok(widen).boxed(),
+            (true, Some(name)) => watcher(Api::namespaced_with(client, name, resource), config).map_ok(widen).boxed(),
+        };
+        let namespace = namespace.map(str::to_owned);
+        let mut writer = Self { shared: Arc::clone(shared), namespace, listed: BTreeMap::new(), is_filled: false };
+        events.default_backoff().filter_map(move |event| future::ready(writer.take(event))).boxed()
+    }
+
+    fn take(&mut self, event: Result<Event<DynamicObject>, watcher::Error>) -> Option<Signal> {
+        match event {
+            Ok(Event::Apply(object)) => self.shared.apply(vec![self.shared.read(object)]),
+            Ok(Event::Delete(object)) => self.shared.apply(vec![(Key::of(&object.metadata), None)]),
+            Ok(Event::Init) => self.listed.clear(),
+            Ok(Event::InitApply(object)) => self.listed.extend([self.shared.read(object)]),
+            Ok(Event::InitDone) => {
+                self.show_list();
+                return (!std::mem::replace(&mut self.is_filled, true)).then_some(Signal::Filled);
+            }
+            Err(error) => {
+                let (kind, namespace) = (&self.shared.source.resource.kind, self.namespace.as_deref());
+                tracing::warn!(object.kind = kind, object.namespace = namespace, %error, "watch failed, trying again");
+                return is_forbidden(&error).then_some(Signal::Forbidden);
+            }
+        }
+        None
+    }
+
+    /// What a new list lacks was deleted while the watch was broken.
+    fn show_list(&mut self) {
+        let mut changes = std::mem::take(&mut self.listed);
+        for (namespace, held) in lock(&self.shared.namespaces).iter().filter(|(name, _)| self.covers(name)) {
+            for name in held.objects.keys() {
+                changes.entry(Key::new(namespace, name)).or_default();
+            }
+        }
+        self.shared.apply(changes.into_iter().collect());
+    }
+
+    fn covers(&self, namespace: &str) -> bool {
+        self.namespace.as_deref().is_none_or(|own| own == namespace)
+    }
+}
+
+impl Drop for Writer {
+    fn drop(&mut self) {
+        lock(&self.shared.namespaces).retain(|namespace, _| !self.covers(namespace));
+    }
+}
+
+fn widen(event: Event<PartialObjectMeta<DynamicObject>>) -> Event<DynamicObject> {
+    let whole = |metadata| DynamicObject { types: None, metadata, data: Value::Null };
+    match event {
+        Event::Apply(object) => Event::Apply(whole(object.metadata)),
+        Event::Delete(object) => Event::Delete(whole(object.metadata)),
+        Event::Init => Event::Init,
+        Event::InitApply(object) => Event::InitApply(whole(object.metadata)),
+        Event::InitDone => Event::InitDone,
+    }
+}
+
+fn is_forbidden(error: &watcher::Error) -> bool {
+    use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
+    match error {
+        InitialListFailed(kube::Error::Api(status))
+        | WatchStartFailed(kube::Error::Api(status))
+        | WatchFailed(kube::Error::Api(status)) => status.code == 403,
+        WatchError(status) => status.code == 403,
+        _ => false,
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -39,6 +39,18 @@ pub struct Family {
     pub data: Option<Data>,
     /// The Helm chart that `--adopt` takes over.
     pub predecessor: Option<Predecessor>,
+    /// Its controller, if that serves the whole cluster and not only the installation's namespaces.
+    pub controller: Option<Controller>,
+}
+
+/// A controller of custom resources in any namespace. Their [`Work`] is protected wherever it is.
+/// That work runs without the controller, so a rollback that keeps the family cuts nothing.
+#[derive(Clone, Copy, Debug)]
+pub struct Controller {
+    /// Its field manager. Its Leases keep no namespace from being removed.
+    pub manager: &'static str,
+    /// Its finalizer. Objects that have it go first, while the controller still has all that it needs.
+    pub finalizer: &'static str,
 }
 
 /// Work in progress. `--cut-PLURAL` consents to its end.
@@ -95,6 +107,7 @@ impl Family {
             work: None,
             data: None,
             predecessor: None,
+            controller: None,
         }
     }
 

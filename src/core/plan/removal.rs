@@ -103,7 +103,7 @@ pub const LAST: &str = "namespace of the record";
 
 /// Decides what goes and what stays.
 pub fn decide<'a>(observed: &Observed<'a>, options: Options<'_>) -> Step<'a> {
-    let Sorted { definitions, mut namespaces, rest, mut kept, tracked } = Sorted::new(observed.recorded);
+    let Sorted { definitions, mut namespaces, mut rest, mut kept, tracked } = Sorted::new(observed.recorded);
     if !tracked.is_empty() {
         return Step::Tracked(tracked);
     }
@@ -118,6 +118,8 @@ pub fn decide<'a>(observed: &Observed<'a>, options: Options<'_>) -> Step<'a> {
     };
 
     let instances: Vec<_> = instances.iter().map(|instance| instance.deletion.clone()).collect();
+    // A custom resource that was applied is deleted once.
+    rest.retain(|applied| instances.iter().all(|instance| instance.id != applied.id));
     let (going, staying): (Vec<_>, Vec<_>) = data.iter().partition(|data| data.consented || data.collected);
     kept.extend(staying.iter().map(|data| Kept { id: data.deletion.id.clone(), why: data.why_kept.clone() }));
     let gone = instances.iter().chain(&rest).chain(going.iter().map(|data| &data.deletion));

@@ -75,10 +75,13 @@ impl Cluster {
         let lists: Vec<_> = lists.buffer_unordered(self.limits.concurrency).try_collect().await?;
         let mut foreign = Vec::new();
         for (kind, objects) in lists {
+            // Such a controller also writes to what its users own, so only its Leases are ours.
+            let controllers = self.families.iter().filter_map(|one| one.controller).filter(|_| kind.kind == "Lease");
+            let managers: Vec<&str> = controllers.map(|controller| controller.manager).chain(MANAGERS).collect();
             for object in objects {
                 let name = object.metadata.name.clone().unwrap_or_default();
                 let id = ObjectId { namespace: Some(namespace.to_owned()), name, ..kind.clone() };
-                if !recorded.contains(&id.to_ref()) && orphan::is_foreign(&id, &object.metadata, &MANAGERS) {
+                if !recorded.contains(&id.to_ref()) && orphan::is_foreign(&id, &object.metadata, &managers) {
                     foreign.push(id);
                 }
             }

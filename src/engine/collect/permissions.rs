@@ -37,7 +37,8 @@ impl Asker<'_> {
         let plurals = known_plurals(self.cluster, self.rendered, extra.going.iter()).await;
         let leases = family::predecessors(self.cluster.families()).map(|old| old.lease).collect();
         let requirements = self.requirements.clone();
-        let mut known = Known { requirements, leases, missing: self.missing(), plurals, roles: Vec::new() };
+        let finalized = self.cluster.families().iter().filter_map(|one| one.controller.and(Some(one.group))).collect();
+        let mut known = Known { requirements, leases, finalized, missing: self.missing(), plurals, roles: Vec::new() };
         for object in self.rendered.objects.iter().filter(|object| access::is_role(&object.id)) {
             match self.cluster.get(&object.id).await {
                 Ok(live) => known.roles.extend(live),

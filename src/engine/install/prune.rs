@@ -30,6 +30,26 @@ pub(super) async fn pruned(
     Ok(Pruned::new(orphans))
 }
 
+/// Deletes the objects that a family's finalizer holds, if their definition is among `deletions`.
+/// Once the controller or its rights are gone, they would hold their definition and namespace for ever.
+pub(super) async fn finalize(cluster: &Cluster, deletions: &[Deletion]) -> Result<(), InstallError> {
+    for definition in deletions {
+        let family = cluster.families().iter().find(|family| super::work::defines(&definition.id, family.group));
+        let Some(controller) = family.and_then(|family| family.controller) else { continue };
+        let Some(live) = cluster.get(&definition.id).await.map_err(InstallError::Apply)? else { continue };
+        let mut held = Vec::new();
+        for (id, object) in cluster.instances(&live).await.map_err(InstallError::Apply)? {
+            if object.metadata.finalizers.iter().flatten().any(|name| name == controller.finalizer) {
+                held.push(Deletion::unrecorded(id, object.metadata.uid, &definition.component));
+            }
+        }
+        for some in held.chunks(cluster.concurrency()) {
+            prune(cluster, some, |_| {}).await?;
+        }
+    }
+    Ok(())
+}
+
 /// Deletes objects that belong together, and reports the step's start and end.
 pub(super) async fn step(
     cluster: &Cluster,

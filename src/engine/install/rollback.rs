@@ -66,7 +66,8 @@ impl Goal {
         let prepared = decide(cluster, &earlier, desired, Some(record), &DryRunCache::default()).await?;
         // Under an earlier controller a build may well go on; nobody has tried that one.
         if !prepared.plan.is_empty() {
-            work::refuse_if_running(cluster, cluster.families(), &installed, &wanted.options.scope.cut).await?;
+            let exposed: Vec<_> = cluster.families().iter().filter(|one| one.controller.is_none()).copied().collect();
+            work::refuse_if_running(cluster, &exposed, &installed, &wanted.options.scope.cut).await?;
         }
         Ok((earlier, prepared, revision.revision))
     }

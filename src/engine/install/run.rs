@@ -109,6 +109,7 @@ async fn apply_and_prune(
     record: &mut Record,
 ) -> Result<(), InstallError> {
     levels(cluster, plan, &wanted.rendered.policies, &mut Journal::of(record, &wanted.options)).await?;
+    prune::finalize(cluster, &plan.deletions).await?;
     prune::step(cluster, PRUNED, &plan.deletions, |id| record.removed(id)).await
 }
 

@@ -206,6 +206,9 @@ async fn remove(
 ) -> Result<(), InstallError> {
     let Removal { steps, record, last, .. } = removal;
     let countdown = super::failpoint::Countdown::new(stop_after);
+    for step in steps.iter() {
+        prune::finalize(cluster, &step.deletions).await?;
+    }
     for step in steps.iter().filter(|step| last.as_ref().is_none_or(|last| step.deletions != [last.clone()])) {
         if let Some(definition) = step.deletions.iter().find(|d| d.id.kind == "CustomResourceDefinition") {
             latecomers(cluster, &definition.id).await?;

@@ -26,9 +26,8 @@ pub(super) async fn refuse_if_running(
 ) -> Result<(), InstallError> {
     for family in families {
         let Some(work) = family.work.filter(|work| !cut.contains(work.plural)) else { continue };
-        let objects = running(cluster, installed, family.group, work)
-            .await
-            .map_err(|error| InstallError::Observe(vec![error]))?;
+        let objects =
+            running(cluster, installed, family, work).await.map_err(|error| InstallError::Observe(vec![error]))?;
         if !objects.is_empty() {
             return Err(InstallError::InUse { work: work.plural, objects });
         }
@@ -39,16 +38,17 @@ pub(super) async fn refuse_if_running(
 async fn running(
     cluster: &Cluster,
     installed: &[ObjectId],
-    group: &str,
+    family: &Family,
     work: Work,
 ) -> Result<Vec<String>, RequestError> {
     // A definition is the whole cluster's, and so are its objects.
     let namespaces: BTreeSet<_> = installed.iter().filter_map(|id| id.namespace.as_ref()).collect();
     let mut running = Vec::new();
-    for definition in installed.iter().filter(|id| defines(id, group)) {
+    for definition in installed.iter().filter(|id| defines(id, family.group)) {
         let Some(live) = cluster.get(definition).await? else { continue };
         for (id, object) in cluster.instances(&live).await? {
-            let ours = id.namespace.as_ref().is_some_and(|namespace| namespaces.contains(namespace));
+            let ours = family.controller.is_some()
+                || id.namespace.as_ref().is_some_and(|namespace| namespaces.contains(namespace));
             running.extend((ours && (work.is_running)(&object.data)).then(|| id.to_string()));
         }
     }
@@ -78,6 +78,6 @@ pub(super) async fn guard_removal(
     Ok(())
 }
 
-fn defines(id: &ObjectId, group: &str) -> bool {
+pub(super) fn defines(id: &ObjectId, group: &str) -> bool {
     id.kind == "CustomResourceDefinition" && id.name.split_once('.').is_some_and(|(_, rest)| rest == group)
 }

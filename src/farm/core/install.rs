@@ -42,6 +42,7 @@ pub const FAMILY: Family = Family {
         values: helm_values::map,
         open: |values| (values.get("auth.open") == Some(&Value::Bool(true))).then_some(helm_values::OPEN),
     }),
+    controller: None,
 };
 
 /// Whether builds are registered with a project.

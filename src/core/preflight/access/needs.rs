@@ -43,6 +43,8 @@ pub struct Known {
     pub requirements: Requirements,
     /// Leases that are shared with predecessors.
     pub leases: Vec<&'static str>,
+    /// API groups whose objects are deleted before their definition is pruned, because of finalizers.
+    pub finalized: Vec<&'static str>,
     /// Namespaces that do not exist yet: their objects are tried in [`STAND_IN`].
     pub missing: BTreeSet<String>,
     /// The plural names of resources.
@@ -54,7 +56,7 @@ pub struct Known {
 
 /// What an installation of these objects needs.
 pub fn install(rendered: &Rendered, known: &Known, extra: &ExtraOperations) -> Needs {
-    let Known { requirements, leases, missing, plurals, roles } = known;
+    let Known { requirements, leases, finalized, missing, plurals, roles } = known;
     let mut needs = Needs::default();
     let to = &mut needs.install;
     for id in identities(rendered) {
@@ -86,7 +88,7 @@ pub fn install(rendered: &Rendered, known: &Known, extra: &ExtraOperations) -> N
             add(&mut needs.checks, Some(&namespace), &Place::new("", resource), None, &["list"]);
         }
     }
-    beside(to, extra, plurals);
+    beside(to, extra, plurals, finalized);
     extra.releases.iter().for_each(|namespace| handover(to, namespace, leases));
     let ours = rendered.objects.iter().filter(|object| is_role(&object.id)).map(|object| &*object.body);
     needs.grants = grants(ours.chain(roles));
@@ -95,11 +97,14 @@ pub fn install(rendered: &Rendered, known: &Known, extra: &ExtraOperations) -> N
     needs
 }
 
-fn beside(to: &mut BTreeSet<Permission>, extra: &ExtraOperations, plurals: &Plurals) {
+fn beside(to: &mut BTreeSet<Permission>, extra: &ExtraOperations, plurals: &Plurals, finalized: &[&str]) {
     for id in &extra.going {
         removal(to, id, plurals);
         if let Some(instances) = instances(id) {
             add(to, None, &instances, None, &["list"]);
+            if finalized.contains(&instances.group.as_str()) {
+                add(to, None, &instances, None, &["watch", "delete"]);
+            }
         }
     }
     for id in &extra.migrated {

@@ -1,18 +1,26 @@
 //! The verbs and roles of delivery.
 
 pub mod cell;
+mod installed;
 pub mod pkg;
 pub mod registry;
+pub mod server;
 
 use std::process::ExitCode;
 
 use bko_delivery_core::install::FAMILY;
-use bko_engine::cli::platform::{Extension, Run, Verbs};
+use bko_engine::cli::platform::{Extension, Roles, Run, Verbs};
 use bko_engine::cli::{Global, exit};
 use clap::Subcommand;
 
 /// Delivery, as a part of an executable.
-pub const DELIVERY: Extension = Extension { verbs: Some(Verbs::of::<Command>()), ..Extension::new(FAMILY) };
+pub const DELIVERY: Extension = Extension {
+    verbs: Some(Verbs::of::<Command>()),
+    roles: Some(Roles::of::<server::ServerArgs>(&[server::PACKAGES])),
+    health: |cluster, rendered| Box::pin(installed::health(cluster, rendered)),
+    next_steps: |_, rendered, _| Box::pin(async { installed::next_steps(rendered) }),
+    ..Extension::new(FAMILY)
+};
 
 /// The verbs.
 #[derive(Debug, Subcommand)]

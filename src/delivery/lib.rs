@@ -5,5 +5,8 @@
 
 pub use cli::DELIVERY;
 
+pub mod access;
 pub mod cli;
 pub mod package;
+pub mod context;
+pub mod server;

@@ -1,17 +1,33 @@
-//! What the server may do in the namespace of a cell.
+//! What the server may do: in the cluster, in its own namespace, and in that of a cell.
 //!
-//! In: namespaces. Out: a Role and its binding. A test holds `manifests/delivery/cells.yaml.j2`
+//! In: namespaces. Out: a Role and its binding. A test holds the roles of `manifests/delivery`
 //! equal to them. IO: none.
 
 use serde_json::{Value, json};
 
-use crate::api::MANAGER;
+use crate::api::{GROUP, MANAGER};
 
 /// Default namespace of the server.
 pub const NAMESPACE: &str = "bko-delivery";
 
 /// API group, resource and verbs.
 pub type Rule = (&'static str, &'static str, &'static [&'static str]);
+
+/// The rules of the server's ClusterRole.
+pub const CLUSTER: &[Rule] = &[
+    (GROUP, "cells", &["list", "watch"]),
+    (GROUP, "cells/status", &["update", "patch"]),
+    (GROUP, "datasets", &["list", "watch"]),
+    (GROUP, "datasets/status", &["update", "patch"]),
+    (GROUP, "stores", &["list", "watch"]),
+    (GROUP, "stores/status", &["update", "patch"]),
+    (GROUP, "packagedeployments", &["get", "list", "watch", "patch"]),
+    (GROUP, "packagedeployments/status", &["update", "patch"]),
+    (GROUP, "packagedeployments/finalizers", &["update"]),
+];
+
+/// The rules of the Role in the server's own namespace, apart from its pull secrets.
+pub const OWN: &[Rule] = &[("coordination.k8s.io", "leases", &["get", "list", "watch", "create", "update"])];
 
 /// The rules of a cell's Role.
 pub const CELL: &[Rule] = &[

@@ -1,0 +1,3 @@
+description: The custom resources of delivery
+family: delivery
+runlevel: rc0

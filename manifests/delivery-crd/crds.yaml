@@ -1,0 +1,923 @@
+# Generated from src/delivery/core/api by a test.
+apiVersion: "apiextensions.k8s.io/v1"
+kind: "CustomResourceDefinition"
+metadata:
+  name: "cells.datakit.infoblox.dev"
+spec:
+  group: "datakit.infoblox.dev"
+  names:
+    kind: "Cell"
+    plural: "cells"
+    singular: "cell"
+  scope: "Cluster"
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: ".spec.namespace"
+          name: "Namespace"
+          type: "string"
+        - jsonPath: ".status.ready"
+          name: "Ready"
+          type: "boolean"
+        - jsonPath: ".status.storeCount"
+          name: "Stores"
+          type: "integer"
+        - jsonPath: ".status.packageCount"
+          name: "Packages"
+          type: "integer"
+        - jsonPath: ".metadata.creationTimestamp"
+          name: "Age"
+          type: "date"
+      name: "v1alpha1"
+      schema:
+        openAPIV3Schema:
+          description: "A namespace in which packages run, with its stores."
+          properties:
+            spec:
+              description: "A namespace in which packages run, with its stores."
+              properties:
+                deployFrom:
+                  description: "Namespaces whose PackageDeployments may target the cell, besides its own."
+                  items:
+                    type: "string"
+                  type: "array"
+                labels:
+                  additionalProperties:
+                    type: "string"
+                  description: "Describe the cell, for example its region."
+                  type: "object"
+                namespace:
+                  description: "Where its workloads and stores are."
+                  pattern: "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"
+                  type: "string"
+              required:
+                - "namespace"
+              type: "object"
+            status:
+              description: "The state of a cell."
+              properties:
+                conditions:
+                  description: "What holds, and why."
+                  items:
+                    description: "Condition contains details for one aspect of the current state of this API Resource."
+                    properties:
+                      lastTransitionTime:
+                        format: "date-time"
+                        type: "string"
+                      message:
+                        description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                        type: "string"
+                      observedGeneration:
+                        format: "int64"
+                        type: "integer"
+                      reason:
+                        type: "string"
+                      status:
+                        description: "status of the condition, one of True, False, Unknown."
+                        type: "string"
+                      type:
+                        description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                        type: "string"
+                    required:
+                      - "lastTransitionTime"
+                      - "message"
+                      - "reason"
+                      - "status"
+                      - "type"
+                    type: "object"
+                  type: "array"
+                observedGeneration:
+                  description: "The generation that this status describes."
+                  format: "int64"
+                  type: "integer"
+                packageCount:
+                  default: 0
+                  description: "PackageDeployments that target it."
+                  format: "int32"
+                  type: "integer"
+                ready:
+                  default: false
+                  description: "Whether packages can run in it."
+                  type: "boolean"
+                storeCount:
+                  default: 0
+                  description: "Stores in its namespace."
+                  format: "int32"
+                  type: "integer"
+              type: "object"
+              default:
+                observedGeneration: -1
+          required:
+            - "spec"
+          title: "Cell"
+          type: "object"
+      served: true
+      storage: true
+      subresources:
+        status: {}
+---
+apiVersion: "apiextensions.k8s.io/v1"
+kind: "CustomResourceDefinition"
+metadata:
+  name: "datasets.datakit.infoblox.dev"
+spec:
+  group: "datakit.infoblox.dev"
+  names:
+    kind: "DataSet"
+    plural: "datasets"
+    singular: "dataset"
+  scope: "Namespaced"
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: ".spec.store"
+          name: "Store"
+          type: "string"
+        - jsonPath: ".status.conditions[?(@.type=='Ready')].status"
+          name: "Ready"
+          type: "string"
+        - jsonPath: ".metadata.creationTimestamp"
+          name: "Age"
+          type: "date"
+      name: "v1alpha1"
+      schema:
+        openAPIV3Schema:
+          description: "A table, prefix or topic in a store."
+          properties:
+            spec:
+              description: "A table, prefix or topic in a store."
+              properties:
+                classification:
+                  description: "How sensitive data is."
+                  enum:
+                    - "public"
+                    - "internal"
+                    - "confidential"
+                    - "restricted"
+                  type: "string"
+                format:
+                  description: "Format of the data, for example `parquet`."
+                  type: "string"
+                prefix:
+                  description: "Its prefix, in a bucket."
+                  type: "string"
+                schema:
+                  description: "Its columns."
+                  items:
+                    description: "A column of a data set."
+                    properties:
+                      from:
+                        description: "The column that it derives from, as `dataset.column`."
+                        type: "string"
+                      name:
+                        description: "Its name."
+                        type: "string"
+                      pii:
+                        default: false
+                        description: "Whether it identifies a person."
+                        type: "boolean"
+                      type:
+                        description: "Its data type."
+                        type: "string"
+                    required:
+                      - "name"
+                      - "type"
+                    type: "object"
+                  type: "array"
+                schemaRef:
+                  description: "A schema that is kept elsewhere, instead of `schema`."
+                  type: "string"
+                store:
+                  description: "Name of the Store."
+                  minLength: 1
+                  type: "string"
+                table:
+                  description: "Its table, in a database."
+                  type: "string"
+                topic:
+                  description: "Its topic, in a broker."
+                  type: "string"
+              required:
+                - "store"
+              type: "object"
+              x-kubernetes-validations:
+                - message: "set exactly one of table, prefix, topic"
+                  rule: "[has(self.table), has(self.prefix), has(self.topic)].exists_one(present, present)"
+                - message: "set schema or schemaRef, not both"
+                  rule: "!(has(self.schema) && has(self.schemaRef))"
+            status:
+              description: "The state of a data set."
+              properties:
+                conditions:
+                  description: "What holds, and why."
+                  items:
+                    description: "Condition contains details for one aspect of the current state of this API Resource."
+                    properties:
+                      lastTransitionTime:
+                        format: "date-time"
+                        type: "string"
+                      message:
+                        description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                        type: "string"
+                      observedGeneration:
+                        format: "int64"
+                        type: "integer"
+                      reason:
+                        type: "string"
+                      status:
+                        description: "status of the condition, one of True, False, Unknown."
+                        type: "string"
+                      type:
+                        description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                        type: "string"
+                    required:
+                      - "lastTransitionTime"
+                      - "message"
+                      - "reason"
+                      - "status"
+                      - "type"
+                    type: "object"
+                  type: "array"
+                observedGeneration:
+                  description: "The generation that this status describes."
+                  format: "int64"
+                  type: "integer"
+              type: "object"
+              default:
+                observedGeneration: -1
+          required:
+            - "spec"
+          title: "DataSet"
+          type: "object"
+      served: true
+      storage: true
+      subresources:
+        status: {}
+---
+apiVersion: "apiextensions.k8s.io/v1"
+kind: "CustomResourceDefinition"
+metadata:
+  name: "packagedeployments.datakit.infoblox.dev"
+spec:
+  group: "datakit.infoblox.dev"
+  names:
+    kind: "PackageDeployment"
+    plural: "packagedeployments"
+    shortNames:
+      - "pkgd"
+      - "pd"
+    singular: "packagedeployment"
+  scope: "Namespaced"
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: ".spec.package.name"
+          name: "Package"
+          type: "string"
+        - jsonPath: ".spec.package.version"
+          name: "Version"
+          type: "string"
+        - jsonPath: ".status.phase"
+          name: "Status"
+          type: "string"
+        - jsonPath: ".metadata.creationTimestamp"
+          name: "Age"
+          type: "date"
+      name: "v1alpha1"
+      schema:
+        openAPIV3Schema:
+          description: "One version of a package, and how it runs."
+          properties:
+            spec:
+              description: "One version of a package, and how it runs."
+              properties:
+                backoffLimit:
+                  description: "Retries of a run. Default: 3."
+                  format: "int32"
+                  minimum: 0
+                  type: "integer"
+                cell:
+                  description: "The Cell that it runs in. Default: its own namespace."
+                  type: "string"
+                concurrencyPolicy:
+                  description: "What a new run does while another runs."
+                  enum:
+                    - "Forbid"
+                    - "Replace"
+                    - "Allow"
+                  type: "string"
+                historyLimit:
+                  description: "How many ended Jobs are kept."
+                  properties:
+                    failed:
+                      description: "Of those that failed. Default: 3."
+                      format: "int32"
+                      minimum: 0
+                      type: "integer"
+                    success:
+                      description: "Of those that succeeded. Default: 3."
+                      format: "int32"
+                      minimum: 0
+                      type: "integer"
+                  type: "object"
+                imagePullSecrets:
+                  description: "Secrets with which package and image are pulled."
+                  items:
+                    description: "An object in the same namespace."
+                    properties:
+                      name:
+                        description: "Its name."
+                        type: "string"
+                    type: "object"
+                  type: "array"
+                livenessProbe:
+                  description: "Ends a container that fails it."
+                  properties:
+                    exec:
+                      description: "A command must succeed."
+                      properties:
+                        command:
+                          description: "Program and arguments."
+                          items:
+                            type: "string"
+                          minItems: 1
+                          type: "array"
+                      required:
+                        - "command"
+                      type: "object"
+                    failureThreshold:
+                      description: "Failures in a row that fail. Default: 3."
+                      format: "int32"
+                      minimum: 1
+                      type: "integer"
+                    httpGet:
+                      description: "An HTTP request must succeed."
+                      properties:
+                        path:
+                          description: "Its path."
+                          type: "string"
+                        port:
+                          description: "Its port."
+                          format: "int32"
+                          maximum: 65535
+                          minimum: 1
+                          type: "integer"
+                        scheme:
+                          description: "`HTTP` or `HTTPS`."
+                          pattern: "^HTTPS?$"
+                          type: "string"
+                      required:
+                        - "port"
+                      type: "object"
+                    initialDelaySeconds:
+                      description: "Seconds before the first check."
+                      format: "int32"
+                      minimum: 0
+                      type: "integer"
+                    periodSeconds:
+                      description: "Seconds between checks. Default: 10."
+                      format: "int32"
+                      minimum: 1
+                      type: "integer"
+                    successThreshold:
+                      description: "Successes in a row that pass. Default: 1."
+                      format: "int32"
+                      minimum: 1
+                      type: "integer"
+                    tcpSocket:
+                      description: "A port must accept a connection."
+                      properties:
+                        port:
+                          description: "Its port."
+                          format: "int32"
+                          maximum: 65535
+                          minimum: 1
+                          type: "integer"
+                      required:
+                        - "port"
+                      type: "object"
+                    timeoutSeconds:
+                      description: "Seconds that a check may take. Default: 1."
+                      format: "int32"
+                      minimum: 1
+                      type: "integer"
+                  type: "object"
+                  x-kubernetes-validations:
+                    - message: "set exactly one of httpGet, exec, tcpSocket"
+                      rule: "[has(self.httpGet), has(self.exec), has(self.tcpSocket)].exists_one(present, present)"
+                mode:
+                  description: "How a package runs."
+                  enum:
+                    - "batch"
+                    - "streaming"
+                    - "semantic"
+                  type: "string"
+                nonRetryableExitCodes:
+                  description: "Exit codes that fail a run at once."
+                  items:
+                    format: "int32"
+                    maximum: 255
+                    minimum: 1
+                    type: "integer"
+                  maxItems: 255
+                  type: "array"
+                package:
+                  description: "The package."
+                  properties:
+                    digest:
+                      description: "The digest that runs, wherever the version's tag points."
+                      pattern: "^(sha256:[0-9a-f]{64})?$"
+                      type: "string"
+                    name:
+                      description: "Its name."
+                      minLength: 1
+                      type: "string"
+                    namespace:
+                      description: "Its namespace in the registry."
+                      type: "string"
+                    registry:
+                      description: "Host and path, for example `registry.example.com/data`."
+                      minLength: 1
+                      type: "string"
+                    version:
+                      description: "Its version."
+                      minLength: 1
+                      type: "string"
+                  required:
+                    - "name"
+                    - "registry"
+                    - "version"
+                  type: "object"
+                readinessProbe:
+                  description: "Says when a pod is ready."
+                  properties:
+                    exec:
+                      description: "A command must succeed."
+                      properties:
+                        command:
+                          description: "Program and arguments."
+                          items:
+                            type: "string"
+                          minItems: 1
+                          type: "array"
+                      required:
+                        - "command"
+                      type: "object"
+                    failureThreshold:
+                      description: "Failures in a row that fail. Default: 3."
+                      format: "int32"
+                      minimum: 1
+                      type: "integer"
+                    httpGet:
+                      description: "An HTTP request must succeed."
+                      properties:
+                        path:
+                          description: "Its path."
+                          type: "string"
+                        port:
+                          description: "Its port."
+                          format: "int32"
+                          maximum: 65535
+                          minimum: 1
+                          type: "integer"
+                        scheme:
+                          description: "`HTTP` or `HTTPS`."
+                          pattern: "^HTTPS?$"
+                          type: "string"
+                      required:
+                        - "port"
+                      type: "object"
+                    initialDelaySeconds:
+                      description: "Seconds before the first check."
+                      format: "int32"
+                      minimum: 0
+                      type: "integer"
+                    periodSeconds:
+                      description: "Seconds between checks. Default: 10."
+                      format: "int32"
+                      minimum: 1
+                      type: "integer"
+                    successThreshold:
+                      description: "Successes in a row that pass. Default: 1."
+                      format: "int32"
+                      minimum: 1
+                      type: "integer"
+                    tcpSocket:
+                      description: "A port must accept a connection."
+                      properties:
+                        port:
+                          description: "Its port."
+                          format: "int32"
+                          maximum: 65535
+                          minimum: 1
+                          type: "integer"
+                      required:
+                        - "port"
+                      type: "object"
+                    timeoutSeconds:
+                      description: "Seconds that a check may take. Default: 1."
+                      format: "int32"
+                      minimum: 1
+                      type: "integer"
+                  type: "object"
+                  x-kubernetes-validations:
+                    - message: "set exactly one of httpGet, exec, tcpSocket"
+                      rule: "[has(self.httpGet), has(self.exec), has(self.tcpSocket)].exists_one(present, present)"
+                replicas:
+                  description: "Pods of a streaming package. Default: the package's, then 1."
+                  format: "int32"
+                  minimum: 0
+                  type: "integer"
+                resources:
+                  description: "CPU and memory. Default: the package's."
+                  properties:
+                    limits:
+                      description: "What it may use at most."
+                      properties:
+                        cpu:
+                          description: "For example `250m`."
+                          maxLength: 32
+                          type: "string"
+                          x-kubernetes-validations:
+                            - message: "want a quantity, such as 250m or 512Mi"
+                              rule: "isQuantity(self) && !self.startsWith('-')"
+                        memory:
+                          description: "For example `512Mi`."
+                          maxLength: 32
+                          type: "string"
+                          x-kubernetes-validations:
+                            - message: "want a quantity, such as 250m or 512Mi"
+                              rule: "isQuantity(self) && !self.startsWith('-')"
+                      type: "object"
+                    requests:
+                      description: "What is reserved."
+                      properties:
+                        cpu:
+                          description: "For example `250m`."
+                          maxLength: 32
+                          type: "string"
+                          x-kubernetes-validations:
+                            - message: "want a quantity, such as 250m or 512Mi"
+                              rule: "isQuantity(self) && !self.startsWith('-')"
+                        memory:
+                          description: "For example `512Mi`."
+                          maxLength: 32
+                          type: "string"
+                          x-kubernetes-validations:
+                            - message: "want a quantity, such as 250m or 512Mi"
+                              rule: "isQuantity(self) && !self.startsWith('-')"
+                      type: "object"
+                  type: "object"
+                rollbackOnFailure:
+                  description: "Whether a failed rollout returns to the last good revision. Default: false."
+                  type: "boolean"
+                schedule:
+                  description: "When a batch package runs. Default: the package's, then once."
+                  properties:
+                    cron:
+                      description: "A cron expression of five fields."
+                      type: "string"
+                    suspend:
+                      description: "Whether no further run starts. Default: false."
+                      type: "boolean"
+                    timezone:
+                      description: "An IANA time zone. Default: `UTC`."
+                      type: "string"
+                  type: "object"
+                schemaPolicy:
+                  description: "What happens when a database has migrations that the package lacks."
+                  enum:
+                    - "allow-ahead"
+                    - "refuse"
+                  type: "string"
+                serviceAccountName:
+                  description: "Account of the pods. They get a token only if one is named."
+                  type: "string"
+                startingDeadlineSeconds:
+                  description: "How late a scheduled run may start. Default: 600."
+                  format: "int64"
+                  minimum: 0
+                  type: "integer"
+                strategy:
+                  description: "How pods are replaced."
+                  enum:
+                    - "RollingUpdate"
+                    - "Recreate"
+                  type: "string"
+                terminationGracePeriodSeconds:
+                  description: "Seconds from SIGTERM to SIGKILL. Default: 30."
+                  format: "int64"
+                  minimum: 0
+                  type: "integer"
+                timeout:
+                  description: "How long a run or a rollout may take, for example `1h30m`."
+                  pattern: "^([0-9]+(\\.[0-9]+)?(ms|s|m|h))+$"
+                  type: "string"
+              required:
+                - "package"
+              type: "object"
+            status:
+              description: "What runs, and what has run."
+              properties:
+                conditions:
+                  description: "What holds, and why."
+                  items:
+                    description: "Condition contains details for one aspect of the current state of this API Resource."
+                    properties:
+                      lastTransitionTime:
+                        format: "date-time"
+                        type: "string"
+                      message:
+                        description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                        type: "string"
+                      observedGeneration:
+                        format: "int64"
+                        type: "integer"
+                      reason:
+                        type: "string"
+                      status:
+                        description: "status of the condition, one of True, False, Unknown."
+                        type: "string"
+                      type:
+                        description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                        type: "string"
+                    required:
+                      - "lastTransitionTime"
+                      - "message"
+                      - "reason"
+                      - "status"
+                      - "type"
+                    type: "object"
+                  type: "array"
+                history:
+                  description: "The last runs, newest first."
+                  items:
+                    description: "One run: one Job."
+                    properties:
+                      completionTime:
+                        description: "When it ended."
+                        format: "date-time"
+                        type: "string"
+                      digest:
+                        description: "Digest of the package that ran."
+                        type: "string"
+                      exitCode:
+                        description: "Exit code of its last container."
+                        format: "int32"
+                        type: "integer"
+                      id:
+                        description: "Name of the Job."
+                        type: "string"
+                      message:
+                        description: "Why it failed."
+                        type: "string"
+                      recordsProcessed:
+                        description: "The `records` of its termination message."
+                        format: "int64"
+                        type: "integer"
+                      request:
+                        description: "The value of the run annotation that asked for it."
+                        type: "string"
+                      startTime:
+                        description: "When it started."
+                        format: "date-time"
+                        type: "string"
+                      status:
+                        default: "Running"
+                        description: "How it stands."
+                        enum:
+                          - "Running"
+                          - "Succeeded"
+                          - "Failed"
+                          - "Aborted"
+                        type: "string"
+                      uid:
+                        description: "UID of the Job."
+                        type: "string"
+                      version:
+                        description: "Version of the package that ran."
+                        type: "string"
+                    type: "object"
+                  type: "array"
+                lastRun:
+                  description: "The newest run."
+                  properties:
+                    completionTime:
+                      description: "When it ended."
+                      format: "date-time"
+                      type: "string"
+                    digest:
+                      description: "Digest of the package that ran."
+                      type: "string"
+                    exitCode:
+                      description: "Exit code of its last container."
+                      format: "int32"
+                      type: "integer"
+                    id:
+                      description: "Name of the Job."
+                      type: "string"
+                    message:
+                      description: "Why it failed."
+                      type: "string"
+                    recordsProcessed:
+                      description: "The `records` of its termination message."
+                      format: "int64"
+                      type: "integer"
+                    request:
+                      description: "The value of the run annotation that asked for it."
+                      type: "string"
+                    startTime:
+                      description: "When it started."
+                      format: "date-time"
+                      type: "string"
+                    status:
+                      default: "Running"
+                      description: "How it stands."
+                      enum:
+                        - "Running"
+                        - "Succeeded"
+                        - "Failed"
+                        - "Aborted"
+                      type: "string"
+                    uid:
+                      description: "UID of the Job."
+                      type: "string"
+                    version:
+                      description: "Version of the package that ran."
+                      type: "string"
+                  type: "object"
+                namespace:
+                  description: "The namespace of its workload."
+                  type: "string"
+                observedGeneration:
+                  description: "The generation that this status describes."
+                  format: "int64"
+                  type: "integer"
+                phase:
+                  description: "The state of a PackageDeployment in one word."
+                  enum:
+                    - "Pending"
+                    - "Pulling"
+                    - "Ready"
+                    - "Running"
+                    - "Completed"
+                    - "Failed"
+                  type: "string"
+                resolved:
+                  description: "What the version was resolved to."
+                  properties:
+                    at:
+                      description: "When it was resolved."
+                      format: "date-time"
+                      type: "string"
+                    digest:
+                      description: "Digest of the package."
+                      type: "string"
+                    generation:
+                      default: 0
+                      description: "The generation that it was resolved for."
+                      format: "int64"
+                      type: "integer"
+                    image:
+                      description: "The image that runs, by digest."
+                      type: "string"
+                    signer:
+                      description: "The key or identity whose signature was verified."
+                      type: "string"
+                    tag:
+                      description: "The version's tag."
+                      type: "string"
+                  required:
+                    - "digest"
+                  type: "object"
+                runRequest:
+                  description: "The last value of the run annotation that was served."
+                  type: "string"
+              type: "object"
+              default:
+                observedGeneration: -1
+          required:
+            - "spec"
+          title: "PackageDeployment"
+          type: "object"
+          x-kubernetes-validations:
+            - message: "with a schedule the name has at most 52 characters, as that of a CronJob"
+              rule: "!has(self.spec.schedule) || size(self.metadata.name) <= 52"
+      served: true
+      storage: true
+      subresources:
+        status: {}
+---
+apiVersion: "apiextensions.k8s.io/v1"
+kind: "CustomResourceDefinition"
+metadata:
+  name: "stores.datakit.infoblox.dev"
+spec:
+  group: "datakit.infoblox.dev"
+  names:
+    kind: "Store"
+    plural: "stores"
+    singular: "store"
+  scope: "Namespaced"
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: ".spec.connector"
+          name: "Connector"
+          type: "string"
+        - jsonPath: ".status.ready"
+          name: "Ready"
+          type: "boolean"
+        - jsonPath: ".metadata.creationTimestamp"
+          name: "Age"
+          type: "date"
+      name: "v1alpha1"
+      schema:
+        openAPIV3Schema:
+          description: "A database, bucket or broker, and how to connect to it."
+          properties:
+            spec:
+              description: "A database, bucket or broker, and how to connect to it."
+              properties:
+                connection:
+                  additionalProperties:
+                    type: "string"
+                  description: "Settings that are not secret, for example `host`."
+                  type: "object"
+                connector:
+                  description: "Its technology, for example `postgres`."
+                  minLength: 1
+                  type: "string"
+                connectorVersion:
+                  description: "Versions of the connector that it was written for."
+                  type: "string"
+                probe:
+                  description: "How a store is checked."
+                  enum:
+                    - "none"
+                    - "tcp"
+                    - "login"
+                  type: "string"
+                secretRef:
+                  description: "The store's Secret, in its namespace. Default: the one of the store's name."
+                  properties:
+                    name:
+                      description: "Its name."
+                      type: "string"
+                  type: "object"
+                secrets:
+                  additionalProperties:
+                    type: "string"
+                  description: "Secret settings. `${KEY}` stands for that key of the store's Secret."
+                  type: "object"
+              required:
+                - "connector"
+              type: "object"
+            status:
+              description: "The state of a store."
+              properties:
+                conditions:
+                  description: "What holds, and why."
+                  items:
+                    description: "Condition contains details for one aspect of the current state of this API Resource."
+                    properties:
+                      lastTransitionTime:
+                        format: "date-time"
+                        type: "string"
+                      message:
+                        description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                        type: "string"
+                      observedGeneration:
+                        format: "int64"
+                        type: "integer"
+                      reason:
+                        type: "string"
+                      status:
+                        description: "status of the condition, one of True, False, Unknown."
+                        type: "string"
+                      type:
+                        description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                        type: "string"
+                    required:
+                      - "lastTransitionTime"
+                      - "message"
+                      - "reason"
+                      - "status"
+                      - "type"
+                    type: "object"
+                  type: "array"
+                observedGeneration:
+                  description: "The generation that this status describes."
+                  format: "int64"
+                  type: "integer"
+                ready:
+                  default: false
+                  description: "Whether its settings are complete and its probe passes."
+                  type: "boolean"
+              type: "object"
+              default:
+                observedGeneration: -1
+          required:
+            - "spec"
+          title: "Store"
+          type: "object"
+      served: true
+      storage: true
+      subresources:
+        status: {}

@@ -1,0 +1,114 @@
+description: The server that runs data packages, and its rights
+family: delivery
+runlevel: rc3
+needs: [namespaces]
+images: [image]
+values:
+  delivery.enabled:
+    type: bool
+    default: false
+    description: Whether delivery of data packages is installed
+  delivery.namespace:
+    type: string
+    format: label
+    default: bko-delivery
+    description: Namespace of the delivery server
+  delivery.cells:
+    type: list
+    items: map
+    format: cells
+    default: []
+    description: Cells to make, each with name and namespace, and optionally deployFrom, labels, pullSecrets and signatures
+  delivery.signatures.mode:
+    type: enum
+    choices: ["off", warn, require]
+    default: "off"
+    description: What happens to a package without a trusted signature, in cells that have no policy of their own
+  delivery.signatures.keys:
+    type: list
+    items: string
+    default: []
+    description: Public keys in PEM whose signatures are trusted
+  delivery.signatures.identities:
+    type: list
+    items: map
+    default: []
+    description: Keyless signers that are trusted, each with issuer and subject
+  delivery.signatures.trustedRoot:
+    type: string
+    default: ""
+    description: Sigstore's trusted root as JSON text, for keyless signers
+  delivery.pullSecrets:
+    type: list
+    items: string
+    format: name
+    default: []
+    description: Secrets of the server's namespace with which it fetches packages for every cell; yours to make
+  delivery.registry.concurrency:
+    type: int
+    min: 1
+    max: 256
+    default: 8
+    description: Requests in flight to one registry
+  delivery.registry.rate:
+    type: int
+    min: 0
+    max: 100000
+    default: 0
+    description: Requests a second to one registry; 0 sets no limit
+  delivery.lineage.url:
+    type: string
+    format: lineage-url
+    default: ""
+    description: Base URL of the OpenLineage server that is told of runs; empty sends nothing
+  delivery.lineage.secret:
+    type: string
+    format: name
+    optional: true
+    default: ""
+    description: Secret of the server's namespace whose key "apiKey" is presented to that server; yours to make
+  delivery.generateKey:
+    type: bool
+    default: true
+    description: Whether the Secret bko-delivery-key is made when it is missing; if not, it is yours to make
+  delivery.concurrency:
+    type: int
+    min: 1
+    max: 256
+    default: 16
+    description: PackageDeployments that are reconciled at once
+  delivery.replicas:
+    type: int
+    min: 1
+    max: 5
+    default: 1
+    description: Pods of the delivery server; one leads, and the others stand by
+  delivery.resources.requests.cpu:
+    type: quantity
+    default: 50m
+    description: CPU that a pod of the delivery server reserves
+  delivery.resources.requests.memory:
+    type: quantity
+    default: 128Mi
+    description: Memory that it reserves
+  delivery.resources.limits.memory:
+    type: quantity
+    default: 1Gi
+    description: Memory that it may use at most
+  delivery.nodeSelector:
+    type: map
+    items: string
+    default: {}
+    description: Labels of the nodes that the delivery server runs on
+  delivery.tolerations:
+    type: list
+    items: map
+    format: tolerations
+    default: []
+    description: Taints that the delivery server tolerates
+generated:
+  - namespace: "{{ delivery.namespace }}"
+    secret: bko-delivery-key
+    key: key
+    bytes: 32
+    make: delivery.generateKey

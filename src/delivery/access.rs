@@ -1,0 +1,262 @@
+//! Finds out where the server has its rights, and watches exactly those namespaces.
+//!
+//! In: the Cells. Out: the [`Access`] of each cell's namespace. IO: access reviews, which store nothing.
+//! The server may not read bindings, and an open watch outlives its binding. So it has to ask.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bko_delivery_core::rights::{self, Access, Rule};
+use bko_engine::runtime::watches::Signal;
+use futures::future::{BoxFuture, join_all};
+use futures::stream::{FuturesUnordered, select_all};
+use futures::{FutureExt as _, StreamExt as _};
+use k8s_openapi::api::authorization::v1::{ResourceAttributes, SelfSubjectAccessReview};
+use kube::api::PostParams;
+use kube::{Api, Client};
+use tokio::sync::Notify;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use crate::context::Caches;
+
+/// The least time between two reviews of a namespace, and the pause after a failed request.
+const PAUSE: Duration = Duration::from_secs(1);
+/// Between two samples where a right is missing.
+const WHILE_DENIED: Duration = Duration::from_secs(2);
+/// Between two samples where none is.
+const WHILE_GRANTED: Duration = Duration::from_secs(30);
+/// Samples, each of one right, between two reviews of all rights.
+const SAMPLES: usize = 30;
+/// Requests in flight for one namespace.
+const AT_ONCE: usize = 4;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+
+type Listener = Arc<dyn Fn(&str) + Send + Sync>;
+
+/// The access to each namespace that is followed.
+#[derive(Default)]
+pub(crate) struct Grants {
+    namespaces: Mutex<BTreeMap<String, (Access, Arc<Notify>)>>,
+    listeners: Mutex<Vec<Listener>>,
+}
+
+impl Grants {
+    pub(crate) fn get(&self, namespace: &str) -> Option<Access> {
+        lock(&self.namespaces).get(namespace).map(|(access, _)| access.clone())
+    }
+
+    pub(crate) fn listen(&self, listener: Listener) {
+        lock(&self.listeners).push(listener);
+    }
+
+    pub(crate) fn recheck(&self, namespace: &str) {
+        if let Some((_, doubt)) = lock(&self.namespaces).get(namespace) {
+            doubt.notify_one();
+        }
+    }
+
+    pub(crate) fn close(&self) {
+        lock(&self.listeners).clear();
+    }
+
+    fn announce(&self, namespace: &str) {
+        let listeners = lock(&self.listeners).clone();
+        listeners.iter().for_each(|listener| listener(namespace));
+    }
+}
+
+/// Follows each namespace for as long as a Cell names it.
+pub(crate) async fn follow_cells(caches: &Caches, client: &Client) {
+    let changed = Arc::new(Notify::new());
+    let wake = Arc::clone(&changed);
+    caches.cells.on_change(move |_, _| wake.notify_one());
+    let mut followed = BTreeMap::<String, CancellationToken>::new();
+    let mut followers = FuturesUnordered::<BoxFuture<'_, String>>::new();
+    loop {
+        let wanted: BTreeSet<String> = caches.cells.all().iter().map(|cell| cell.spec.namespace.clone()).collect();
+        followed.iter().filter(|(namespace, _)| !wanted.contains(*namespace)).for_each(|(_, stop)| stop.cancel());
+        for namespace in wanted {
+            followed.entry(namespace.clone()).or_insert_with(|| {
+                let stop = CancellationToken::new();
+                followers.push(Follower { caches, client, namespace, doubt: Arc::default() }.run(stop.clone()).boxed());
+                stop
+            });
+        }
+        tokio::select! {
+            biased;
+            Some(namespace) = followers.next() => drop(followed.remove(&namespace)),
+            () = changed.notified() => {}
+        }
+    }
+}
+
+struct Follower<'a> {
+    caches: &'a Caches,
+    client: &'a Client,
+    namespace: String,
+    doubt: Arc<Notify>,
+}
+
+impl Follower<'_> {
+    async fn run(self, stop: CancellationToken) -> String {
+        stop.run_until_cancelled(self.follow()).await;
+        lock(&self.caches.grants.namespaces).remove(&self.namespace);
+        self.caches.grants.announce(&self.namespace);
+        self.namespace
+    }
+
+    async fn follow(&self) {
+        self.set(Access::Pending);
+        loop {
+            let mut missing = self.review().await;
+            if missing.is_empty() {
+                missing = self.watch().await;
+            }
+            let cell = self.caches.cell_at(&self.namespace).unwrap_or_default();
+            self.set(Access::lacking(&cell, &self.namespace, &names(&missing)));
+            self.await_doubt(missing[0], false, WHILE_DENIED).await;
+        }
+    }
+
+    /// Keeps the caches until a right is missing.
+    async fn watch(&self) -> Vec<Right> {
+        let mut watches = select_all(self.caches.watches(self.client, &self.namespace));
+        // Dropped before the watches, so that nobody takes the emptied caches for the truth.
+        let _withdraw = Withdraw(self);
+        let mut empty = watches.len();
+        let mut lost = self.await_loss().boxed();
+        loop {
+            tokio::select! {
+                biased;
+                missing = &mut lost => return missing,
+                Some(signal) = watches.next() => match signal {
+                    Signal::Forbidden => self.doubt.notify_one(),
+                    Signal::Filled if empty == 1 => self.set(Access::Granted),
+                    Signal::Filled => empty -= 1,
+                },
+            }
+        }
+    }
+
+    async fn await_loss(&self) -> Vec<Right> {
+        loop {
+            self.await_doubt(Right { group: "", resource: "secrets", verb: "watch" }, true, WHILE_GRANTED).await;
+            let missing = self.review().await;
+            if !missing.is_empty() {
+                return missing;
+            }
+        }
+    }
+
+    /// Returns when all rights should be reviewed again.
+    async fn await_doubt(&self, sample: Right, was_allowed: bool, every: Duration) {
+        sleep(PAUSE).await;
+        for _ in 0..SAMPLES {
+            let is_asked = timeout(every, self.doubt.notified()).await.is_ok();
+            if is_asked || sample.is_allowed(self.client, Some(&self.namespace)).await != was_allowed {
+                return;
+            }
+        }
+    }
+
+    async fn review(&self) -> Vec<Right> {
+        missing(self.client, Some(&self.namespace), rights::CELL).await
+    }
+
+    fn set(&self, access: Access) {
+        let grants = &self.caches.grants;
+        let old = lock(&grants.namespaces).insert(self.namespace.clone(), (access.clone(), Arc::clone(&self.doubt)));
+        match &access {
+            _ if old.is_some_and(|(old, _)| old == access) => return,
+            Access::Pending => return,
+            Access::Granted => tracing::info!(object.namespace = self.namespace, "watching a cell"),
+            Access::Denied(why) => tracing::warn!(object.namespace = self.namespace, why, "no access to a cell"),
+        }
+        grants.announce(&self.namespace);
+    }
+}
+
+struct Withdraw<'a>(&'a Follower<'a>);
+
+impl Drop for Withdraw<'_> {
+    fn drop(&mut self) {
+        self.0.set(Access::Pending);
+    }
+}
+
+/// Waits until the server has its ClusterRole and, if it is given a namespace, its Role there.
+pub(crate) async fn await_own_rights(client: &Client, namespace: Option<&str>) {
+    let mut told = Vec::new();
+    loop {
+        let mut lacking = missing(client, None, rights::CLUSTER).await;
+        if namespace.is_some() {
+            lacking.extend(missing(client, namespace, rights::OWN).await);
+        }
+        if lacking.is_empty() {
+            return;
+        }
+        if lacking != told {
+            let missing = names(&lacking).join(", ");
+            tracing::error!(missing, "the server lacks rights; `bko-install cluster init` restores its roles");
+            told = lacking;
+        }
+        sleep(WHILE_DENIED).await;
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Right {
+    group: &'static str,
+    resource: &'static str,
+    verb: &'static str,
+}
+
+impl Right {
+    /// Asks until the API server answers: an outage is no refusal.
+    fn is_allowed<'a>(self, client: &'a Client, namespace: Option<&'a str>) -> BoxFuture<'a, bool> {
+        let mut path = self.resource.split('/').map(str::to_owned);
+        let mut review = SelfSubjectAccessReview::default();
+        review.spec.resource_attributes = Some(ResourceAttributes {
+            namespace: namespace.map(str::to_owned),
+            group: Some(self.group.to_owned()),
+            resource: path.next(),
+            subresource: path.next(),
+            verb: Some(self.verb.to_owned()),
+            ..ResourceAttributes::default()
+        });
+        Box::pin(async move {
+            let (api, params) = (Api::<SelfSubjectAccessReview>::all(client.clone()), PostParams::default());
+            loop {
+                match timeout(REQUEST_TIMEOUT, api.create(&params, &review)).await {
+                    Ok(Ok(answer)) => return answer.status.is_some_and(|status| status.allowed),
+                    Ok(Err(error)) => tracing::warn!(%error, "access review failed, trying again"),
+                    Err(_) => tracing::warn!("access review timed out, trying again"),
+                }
+                sleep(PAUSE).await;
+            }
+        })
+    }
+}
+
+async fn missing(client: &Client, namespace: Option<&str>, rules: &'static [Rule]) -> Vec<Right> {
+    let (mut all, mut missing) = (Vec::new(), Vec::new());
+    for (group, resource, verbs) in rules {
+        all.extend(verbs.iter().map(|verb| Right { group, resource, verb }));
+    }
+    for some in all.chunks(AT_ONCE) {
+        let questions: Vec<_> = some.iter().map(|right| right.is_allowed(client, namespace)).collect();
+        let answers = join_all(questions).await;
+        missing.extend(some.iter().zip(answers).filter(|(_, allowed)| !allowed).map(|(right, _)| *right));
+    }
+    missing
+}
+
+fn names(rights: &[Right]) -> Vec<String> {
+    rights.iter().map(|right| format!("{} {}", right.verb, right.resource)).collect()
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

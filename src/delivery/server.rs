@@ -1,0 +1,135 @@
+//! The server: an admin listener, an election, and the controllers while this process leads.
+//!
+//! In: [`Setup`] and a client. Out: nothing. IO: the API server, the listener, signals.
+//! Caches and controllers live for one term, so a new leader starts from a fresh list.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bko_core::clock::Clock;
+use bko_delivery_core::config::Config;
+use bko_engine::runtime::admin::{self, Readiness};
+use bko_engine::runtime::lease;
+use bko_engine::runtime::shutdown::{self, Shutdown};
+use futures::future::{BoxFuture, join_all};
+use kube::Client;
+use prometheus_client::registry::Registry;
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
+
+use crate::access;
+use crate::context::{Caches, Context};
+
+/// The Lease of the role `packages`.
+pub const LEASE: &str = "bko-delivery-packages";
+
+/// What the server was started with.
+pub struct Setup {
+    /// Its configuration.
+    pub config: Config,
+    /// Its own namespace.
+    pub namespace: String,
+    /// The key of the keyed hash.
+    pub key: Vec<u8>,
+    /// Its name in the election. Without one it always leads.
+    pub identity: Option<String>,
+}
+
+/// What outlives a term as leader.
+#[derive(Clone)]
+pub struct Process {
+    /// The API server.
+    pub client: Client,
+    /// The configuration.
+    pub config: Arc<Config>,
+    /// The server's own namespace.
+    pub namespace: String,
+    /// The key of the keyed hash.
+    pub key: Arc<[u8]>,
+    /// The wall clock.
+    pub clock: Clock,
+}
+
+/// Why the server cannot run.
+#[derive(Debug, thiserror::Error)]
+pub enum ServeError {
+    /// No signal handler could be installed.
+    #[error("listen for signals")]
+    ListenForSignals(#[source] std::io::Error),
+}
+
+/// Runs until SIGTERM or Ctrl-C.
+///
+/// # Errors
+/// See [`ServeError`].
+pub async fn serve(setup: Setup, client: Client, listener: TcpListener) -> Result<(), ServeError> {
+    let Setup { config, namespace, key, identity } = setup;
+    let registry = Registry::default();
+    let process = Process { client, config: Arc::new(config), namespace, key: key.into(), clock: Clock::default() };
+
+    let (shutdown, readiness) = (Shutdown::default(), Readiness::default());
+    readiness.set("rights", false);
+    let closing = shutdown.closing.clone();
+    tokio::spawn(admin::serve(listener, Arc::new(registry), readiness.clone(), axum::Router::new(), closing));
+    let signals = shutdown::on_signal(shutdown.clone(), readiness.clone(), Duration::ZERO);
+    let work = async {
+        work(&process, identity, &readiness, shutdown.leaving).await;
+        Ok(())
+    };
+    tokio::try_join!(signals, work).map(drop).map_err(ServeError::ListenForSignals)
+}
+
+async fn work(process: &Process, identity: Option<String>, readiness: &Readiness, leaving: CancellationToken) {
+    let rights = access::await_own_rights(&process.client, identity.is_some().then_some(process.namespace.as_str()));
+    if leaving.run_until_cancelled(rights).await.is_none() {
+        return;
+    }
+    readiness.set("rights", true);
+    if let Some(identity) = identity {
+        let (namespace, clock) = (process.namespace.clone(), process.clock.clone());
+        lead(process, lease::Config { namespace, name: LEASE.to_owned(), identity, clock }, leaving).await;
+    } else {
+        leaving.run_until_cancelled(term(process, &controllers)).await;
+    }
+}
+
+/// Starts the controllers of one term. Each runs until it is dropped.
+pub type Controllers<'a> = &'a (dyn Fn(&Arc<Context>) -> Vec<BoxFuture<'static, ()>> + Sync);
+
+fn controllers(context: &Arc<Context>) -> Vec<BoxFuture<'static, ()>> {
+    Vec::new()
+}
+
+/// Takes part in the election until `leaving`, and runs the controllers while it leads.
+pub async fn lead(process: &Process, lease: lease::Config, leaving: CancellationToken) {
+    lead_with(process, lease, leaving, &controllers).await;
+}
+
+/// [`lead`] with other controllers.
+pub async fn lead_with(process: &Process, lease: lease::Config, leaving: CancellationToken, start: Controllers<'_>) {
+    let (sender, mut leading) = watch::channel(false);
+    let terms = async {
+        while leading.wait_for(|leads| *leads).await.is_ok() {
+            tokio::select! {
+                biased;
+                _ = leading.changed() => {}
+                () = term(process, start) => {}
+            }
+        }
+    };
+    futures::join!(lease::run(process.client.clone(), lease, sender, leaving), terms);
+}
+
+/// Fills new caches and runs the controllers over them, until it is dropped.
+pub fn term<'a>(process: &'a Process, start: Controllers<'a>) -> BoxFuture<'a, ()> {
+    Box::pin(async move {
+        let context = Arc::new(Context { process: process.clone(), caches: Caches::default() });
+        let control = async {
+            context.caches.filled().await;
+            tracing::info!("controllers start");
+            join_all(start(&context)).await;
+        };
+        futures::join!(context.caches.follow(&process.client), control);
+    })
+}

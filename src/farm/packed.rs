@@ -29,6 +29,7 @@ const RECENT: usize = 12;
 pub struct Packed<K, N = ()> {
     objects: Arc<Mutex<Objects<K, N>>>,
     note: fn(&K) -> N,
+    trim: fn(&mut K),
     listed: CancellationToken,
 }
 
@@ -57,7 +58,13 @@ impl<K: Resource + Serialize + DeserializeOwned, N: Clone> Packed<K, N> {
     /// An empty store that takes this note of each object.
     pub fn noting(note: fn(&K) -> N) -> Self {
         let objects = Objects { entries: BTreeMap::new(), recent: VecDeque::new(), dictionary: None };
-        Self { objects: Arc::new(Mutex::new(objects)), note, listed: CancellationToken::new() }
+        Self { objects: Arc::new(Mutex::new(objects)), note, trim: |_| (), listed: CancellationToken::new() }
+    }
+
+    /// Keeps only what `trim` leaves of each object.
+    #[must_use]
+    pub fn trimming(self, trim: fn(&mut K)) -> Self {
+        Self { trim, ..self }
     }
 
     /// Applies an event, and returns the objects that changed or went. A list takes effect object by
@@ -65,7 +72,8 @@ impl<K: Resource + Serialize + DeserializeOwned, N: Clone> Packed<K, N> {
     pub fn apply(&self, event: Event<K>) -> Vec<Arc<K>> {
         let mut objects = self.objects();
         match event {
-            Event::Apply(object) | Event::InitApply(object) => {
+            Event::Apply(mut object) | Event::InitApply(mut object) => {
+                (self.trim)(&mut object);
                 let (name, object) = (object.name_any(), Arc::new(object));
                 objects.take_recent(&name);
                 objects.entries.insert(name, Entry { bytes: None, note: (self.note)(&object), unconfirmed: false });

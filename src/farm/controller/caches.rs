@@ -84,7 +84,7 @@ impl Caches {
             faults: Mutex::default(),
             projects: writer.as_reader(),
             writer: Mutex::new(writer),
-            sets: Packed::default(),
+            sets: Packed::default().trimming(drop_pod_spec),
             services: Packed::default(),
             pods: Packed::noting(Companion::of),
             budgets: Packed::default(),
@@ -147,7 +147,7 @@ impl Caches {
         self.projects.clone()
     }
 
-    /// The daemon's StatefulSet, if it is this project's.
+    /// The daemon's StatefulSet without the spec of its pod, if it is this project's.
     pub fn stateful_set(&self, key: &ProjectKey, project: &ObjectMeta) -> Option<Arc<StatefulSet>> {
         self.own(&self.sets, key, project)
     }
@@ -343,6 +343,13 @@ impl Caches {
         if triggers.as_ref().is_some_and(|sender| sender.send(self.reference(key)).is_err()) {
             *triggers = None;
         }
+    }
+}
+
+/// The pod's spec is most of a StatefulSet, and decisions need only its hash.
+fn drop_pod_spec(set: &mut StatefulSet) {
+    if let Some(spec) = &mut set.spec {
+        spec.template.spec = None;
     }
 }
 

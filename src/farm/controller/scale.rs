@@ -274,11 +274,12 @@ impl Controller {
             set_replicas(&mut set, desired, 1, epoch);
             Ok(set)
         };
-        match self.replace(asked_for(live.clone())?).await {
-            Err(error) if error.is_overtaken() => {
-                let live = self.sets.get(&name).await.map_err(Self::error("get", format!("StatefulSet {name}")))?;
-                self.replace(asked_for(live)?).await
-            }
+        let get = async || self.sets.get(&name).await.map_err(Self::error("get", format!("StatefulSet {name}")));
+        // A copy from the cache lacks the pod's spec.
+        let is_whole = live.spec.as_ref().is_some_and(|spec| spec.template.spec.is_some());
+        let live = if is_whole { live.clone() } else { get().await? };
+        match self.replace(asked_for(live)?).await {
+            Err(error) if error.is_overtaken() => self.replace(asked_for(get().await?)?).await,
             replaced => replaced,
         }
     }

@@ -161,6 +161,28 @@ fn a_wrong_file_is_refused_with_the_name_of_its_field() {
 }
 
 #[test]
+fn resources_that_no_api_server_takes_are_refused() {
+    for (set, told) in [
+        ("mirror.resources.requests.memory=1Gi", r#"request "1Gi" is above the limit "512Mi""#),
+        ("mirror.resources.requests.cpu=1001m", "above the limit"),
+        ("mirror.resources.requests.cpu=1000m", "Ok"),
+        ("mirror.storage=0Gi", "size 0"),
+    ] {
+        let rendered = embedded("default", &["mirror.enabled=true", set]).unwrap();
+        let said =
+            (bko_farm::FARM.family.validate)(&rendered).map_or_else(|faults| faults.to_string(), |()| "Ok".into());
+        assert!(said.contains(told), "{set}: {said}");
+    }
+}
+
+#[test]
+fn an_open_api_issues_no_client_certificates() {
+    let config = "identity: {dataPath: project}".parse().unwrap();
+    let refused = flags(&["--auth-open"]).route.config(&config);
+    assert!(matches!(refused, Err(bko_farm::route::ConfigError::OpenIssuer)), "{refused:?}");
+}
+
+#[test]
 fn a_value_of_the_profile_reaches_the_daemon() {
     let settings = daemon::settings(&embedded("default", &["daemon.requests.cpu=333m"]).unwrap()).unwrap();
     let pod = &daemon::trials(&settings)[0].pod;

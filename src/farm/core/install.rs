@@ -9,11 +9,14 @@ pub mod daemon;
 pub mod dns;
 mod helm_values;
 pub mod preflight;
+mod resources;
 mod risks;
 pub mod server_config;
 mod storage;
 
 use bko_core::family::{Data, Family, Predecessor, Work};
+use bko_core::fault::Faults;
+use bko_core::manifest::Rendered;
 use serde_json::Value;
 
 use crate::names::{GROUP, LEASE};
@@ -25,7 +28,7 @@ pub const FAMILY: Family = Family {
     group: GROUP,
     folders: &bundle::FOLDERS,
     formats: formats::FORMATS,
-    validate: server_config::check,
+    validate,
     requirements: preflight::requirements,
     check: preflight::check,
     work: Some(Work { plural: "builds", is_running: has_builds }),
@@ -44,6 +47,12 @@ pub const FAMILY: Family = Family {
     }),
     controller: None,
 };
+
+fn validate(rendered: &Rendered) -> Result<(), Faults> {
+    let mut faults = server_config::check(rendered).err().map_or_else(Vec::new, |faults| faults.0);
+    faults.extend(rendered.objects.iter().flat_map(resources::faults));
+    if faults.is_empty() { Ok(()) } else { Err(Faults(faults)) }
+}
 
 /// Whether builds are registered with a project.
 fn has_builds(project: &Value) -> bool {

@@ -1,0 +1,34 @@
+//! Resources that every API server refuses. An export reaches no server that could say so. Pure.
+
+use bko_core::fault::Fault;
+use bko_core::object::Object;
+use serde_json::Value;
+
+use crate::build::room::quantity;
+
+/// Each request above its limit, and a claim of no size.
+pub(super) fn faults(object: &Object) -> Vec<Fault> {
+    let spec = &object.body["spec"];
+    let mut found = Vec::new();
+    for container in spec["template"]["spec"]["containers"].as_array().into_iter().flatten() {
+        for name in ["cpu", "memory"] {
+            let [request, limit] = ["requests", "limits"].map(|side| &container["resources"][side][name]);
+            if amount(request).zip(amount(limit)).is_some_and(|(request, limit)| request > limit) {
+                found.push(format!("the {name} request {request} is above the limit {limit}; raise the limit too"));
+            }
+        }
+    }
+    if amount(&spec["resources"]["requests"]["storage"]) == Some(0.0) {
+        found.push("a volume cannot have the size 0; give a size such as 20Gi".to_owned());
+    }
+    found.into_iter().map(|what| Fault::of(object.source.clone(), format!("{}: {what}", object.id))).collect()
+}
+
+/// A quantity in cores or bytes.
+fn amount(value: &Value) -> Option<f64> {
+    let Some(text) = value.as_str() else { return value.as_f64() };
+    match text.strip_suffix('m') {
+        Some(thousandths) => Some(thousandths.parse::<f64>().ok()? / 1000.0),
+        None => text.parse().ok().or_else(|| Some(quantity(text)? as f64)),
+    }
+}

@@ -13,6 +13,7 @@ use kube::api::{ListParams, PostParams};
 use serde_json::json;
 use tokio::time::sleep;
 
+use crate::connection::Connection;
 use crate::{Bench, LIMIT, RESYNC, head, key, mib, repo};
 
 const CLIENTS: usize = 64;
@@ -102,7 +103,7 @@ pub(crate) async fn warm(bench: &Bench, keys: usize, length: Duration) -> anyhow
 async fn pairs(server: &Server, build: Duration, project: impl Fn(usize) -> Option<usize>) -> anyhow::Result<String> {
     let (begun, next) = (Instant::now(), AtomicUsize::new(0));
     let clients = (0..CLIENTS).map(|_| async {
-        let mut times = Vec::new();
+        let (mut times, mut server) = (Vec::new(), Connection::open(server.api).await?);
         while let Some(n) = project(next.fetch_add(1, Ordering::Relaxed)) {
             let sent = Instant::now();
             let answer = server.route(&repo(n)).await?;

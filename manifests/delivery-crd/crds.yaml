@@ -646,10 +646,15 @@ spec:
                       - "type"
                     type: "object"
                   type: "array"
+                formerNamespaces:
+                  description: "Earlier namespaces in which something may be left."
+                  items:
+                    type: "string"
+                  type: "array"
                 history:
                   description: "The last runs, newest first."
                   items:
-                    description: "One run: one Job."
+                    description: "One Job; or, without a UID, a streaming or semantic revision that became ready."
                     properties:
                       completionTime:
                         description: "When it ended."
@@ -743,6 +748,10 @@ spec:
                       description: "Version of the package that ran."
                       type: "string"
                   type: "object"
+                lastScheduleTime:
+                  description: "When the newest scheduled run was started."
+                  format: "date-time"
+                  type: "string"
                 namespace:
                   description: "The namespace of its workload."
                   type: "string"
@@ -787,6 +796,9 @@ spec:
                   required:
                     - "digest"
                   type: "object"
+                revision:
+                  description: "Name of the Job that the current spec asks for."
+                  type: "string"
                 runRequest:
                   description: "The last value of the run annotation that was served."
                   type: "string"

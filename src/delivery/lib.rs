@@ -10,3 +10,4 @@ pub mod cli;
 pub mod package;
 pub mod context;
 pub mod server;
+pub mod resolver;

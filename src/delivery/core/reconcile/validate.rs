@@ -44,7 +44,8 @@ pub fn refuse(faults: &[String]) -> Result<(), Verdict> {
     if faults.is_empty() { Ok(()) } else { Err(Verdict::stalled(reason::VALIDATION_FAILED, faults.join("; "))) }
 }
 
-fn faults(object: &PackageDeployment) -> Vec<String> {
+/// What is wrong with a spec, whatever its package says.
+pub fn faults(object: &PackageDeployment) -> Vec<String> {
     let (spec, mut faults) = (&object.spec, Vec::new());
     if name(&object.metadata).len() > LONGEST_NAME {
         faults.push(format!("metadata.name may have {LONGEST_NAME} characters at most"));

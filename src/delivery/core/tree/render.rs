@@ -1,0 +1,162 @@
+//! `values.yaml` → the `PackageDeployment` beside it.
+//!
+//! A key of the values is a field of the spec. Other keys may belong to a chart, so they only cause a warning. IO: none.
+
+use bko_core::fault::{Fault, Faults};
+use bko_core::value::{did_you_mean, strict};
+use bko_core::{dns, emit, yaml};
+use serde_json::{Map, Value};
+
+use super::{Change, Files, Pin, Place, check, values};
+use crate::api::{API_VERSION, PackageDeploymentSpec, PackageRef, label};
+use crate::policy::Environment;
+
+const HEADER: &str = "# Rendered from values.yaml by `bko-install pkg`. Edit that file, not this one.\n";
+const KUSTOMIZATION: &str =
+    "apiVersion: kustomize.config.k8s.io/v1beta1\nkind: Kustomization\nresources:\n  - packagedeployment.yaml\n";
+
+/// What a place should hold.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Rendered {
+    /// The `PackageDeployment`.
+    pub object: Value,
+    /// The files that differ from it.
+    pub changes: Vec<Change>,
+    /// Keys that the object does not reflect.
+    pub warnings: Vec<Fault>,
+}
+
+/// The package's namespace, as the files of a place tell it.
+pub fn namespace(files: &Files) -> Option<String> {
+    let at = |text: &Option<String>, pointer| {
+        Some(yaml::from_str::<Value>(text.as_deref()?).ok()?.pointer(pointer)?.as_str()?.to_owned())
+    };
+    at(&files.values, "/namespace").or_else(|| at(&files.rendered, "/spec/package/namespace"))
+}
+
+/// Renders a place with the pin that it has, if it has one.
+pub fn again(environment: &Environment, place: &Place, files: &Files) -> Result<Option<Rendered>, Faults> {
+    let path = place.values();
+    let refuse = |message| Err(Faults(vec![Fault::of(&path, message)]));
+    match values::pin(&path, files.values.as_deref().unwrap_or_default()).map_err(|fault| Faults(vec![fault]))? {
+        _ if !dns::is_label(&place.package) => refuse("the name of its folder is not that of a package"),
+        None if files.rendered.is_some() => refuse("has no appVersion; to remove the package, delete its folder"),
+        None => Ok(None),
+        Some(Pin { digest: None, .. }) if environment.require_digest => {
+            refuse("has no digest, and requireDigest is set")
+        }
+        Some(pin) => render(environment, place, files, namespace(files).as_deref(), &pin).map(Some),
+    }
+}
+
+/// Pins a place and renders it. `namespace` is the package's.
+pub fn render(
+    environment: &Environment,
+    place: &Place,
+    files: &Files,
+    namespace: Option<&str>,
+    pin: &Pin,
+) -> Result<Rendered, Faults> {
+    let one = |fault| Faults(vec![fault]);
+    let path = place.values();
+    let text = values::with_pin(&path, files.values.as_deref().unwrap_or_default(), pin).map_err(one)?;
+    let package = PackageRef {
+        name: place.package.clone(),
+        namespace: namespace.map(str::to_owned),
+        version: pin.version.clone(),
+        registry: environment.registry.clone(),
+        digest: pin.digest.clone(),
+    };
+    let fixed = PackageDeploymentSpec { package, cell: Some(place.cell.clone()), ..Default::default() };
+    let fixed = serde_json::to_value(fixed).unwrap_or_default();
+    // Lines are those of the file as its author sees it.
+    let (_, document) = values::parse(&path, files.values.as_deref().unwrap_or_default()).map_err(one)?;
+    let at = |key: &str, message: String| Fault::at(&path, document.line(&[key]), message);
+    let (spec, warnings) = spec(&fixed, values::parse(&path, &text).map_err(one)?.0, &at)?;
+    let object = object(place, environment.cell(Some(&place.cell)).map_err(one)?.namespace(), spec);
+    let located = |message: &String| {
+        let message = message.trim_start_matches("spec.");
+        at(message.split([' ', '.', ':']).next().unwrap_or_default(), message.to_owned())
+    };
+    let faults: Vec<Fault> = check::faults(&object).iter().map(located).collect();
+    if !faults.is_empty() {
+        return Err(Faults(faults));
+    }
+    Ok(Rendered { changes: changes(place, files, text, &object), object, warnings })
+}
+
+fn changes(place: &Place, files: &Files, values: String, object: &Value) -> Vec<Change> {
+    // A formatter may have rewritten the file. That is no reason for a commit.
+    let current = files.rendered.clone().filter(|text| yaml::from_str::<Value>(text).is_ok_and(|old| old == *object));
+    let wanted = [
+        (place.values(), &files.values, values),
+        (place.rendered(), &files.rendered, current.unwrap_or_else(|| HEADER.to_owned() + &emit::to_yaml(object))),
+        (place.kustomization(), &files.kustomization, files.kustomization.clone().unwrap_or(KUSTOMIZATION.into())),
+    ];
+    let differing = wanted.into_iter().filter(|(_, before, after)| before.as_ref() != Some(after));
+    differing.map(|(path, before, after)| Change { path, before: before.clone(), after }).collect()
+}
+
+fn object(place: &Place, namespace: String, spec: Value) -> Value {
+    let labels = Value::from_iter([(label::PACKAGE, place.package.as_str()), (label::CELL, place.cell.as_str())]);
+    let metadata = Value::from_iter([
+        ("name", place.package.as_str().into()),
+        ("namespace", namespace.into()),
+        ("labels", labels),
+    ]);
+    Value::from_iter([
+        ("apiVersion", API_VERSION.into()),
+        ("kind", "PackageDeployment".into()),
+        ("metadata", metadata),
+        ("spec", spec),
+    ])
+}
+
+fn spec(
+    fixed: &Value,
+    given: Map<String, Value>,
+    at: &dyn Fn(&str, String) -> Fault,
+) -> Result<(Value, Vec<Fault>), Faults> {
+    let (mut spec, mut faults, mut warnings) = (fixed.clone(), Vec::new(), Vec::new());
+    for (key, value) in given.into_iter().filter(|(_, value)| !is_empty(value)) {
+        match (key.as_str(), fixed.get(&key).or(fixed["package"].get(&key))) {
+            (values::VERSION | values::DIGEST, _) => {}
+            (_, Some(decided)) if *decided == value => {}
+            (_, Some(decided)) => faults.push(at(&key, format!("{key}: the promotion sets {decided}; remove the key"))),
+            _ if check::fields().any(|field| field == key) => {
+                let mut alone = fixed.clone();
+                alone[&key] = in_full(&key, value);
+                match strict::read::<PackageDeploymentSpec>(&alone) {
+                    Ok(_) => spec[&key] = alone[&key].take(),
+                    Err(message) => faults.push(at(&key, message)),
+                }
+            }
+            _ => {
+                let near = did_you_mean(&key, check::fields());
+                warnings
+                    .push(at(&key, format!("{key:?} is no field of a PackageDeployment and is not rendered{near}")));
+            }
+        }
+    }
+    if faults.is_empty() { Ok((spec, warnings)) } else { Err(Faults(faults)) }
+}
+
+/// Charts write "not set" in these ways.
+fn is_empty(value: &Value) -> bool {
+    value.is_null()
+        || value == ""
+        || value.as_array().is_some_and(Vec::is_empty)
+        || value.as_object().is_some_and(Map::is_empty)
+}
+
+/// Spells out the short forms of charts: a schedule that is only a cron line, a quantity that is a number.
+fn in_full(key: &str, value: Value) -> Value {
+    match (key, value) {
+        ("schedule", cron @ Value::String(_)) => Value::from_iter([("cron", cron)]),
+        ("resources", Value::Number(number)) => number.to_string().into(),
+        ("resources", Value::Object(inner)) => {
+            inner.into_iter().map(|(name, value)| (name, in_full(key, value))).collect()
+        }
+        (_, value) => value,
+    }
+}

@@ -2,9 +2,11 @@
 
 pub mod build;
 pub mod copy;
+pub mod export;
 pub mod init;
 pub mod inspect;
 pub mod lint;
+pub mod promote;
 pub mod pull;
 pub mod push;
 pub mod sign;
@@ -35,6 +37,12 @@ pub enum PkgCommand {
     Sign(Box<sign::SignArgs>),
     /// Verify that a trusted key or identity has signed a package; exit 5 if none has
     Verify(Box<verify::VerifyArgs>),
+    /// Pin a package's digest in an environment, if its gates allow it
+    Promote(Box<promote::PromoteArgs>),
+    /// Return to an earlier digest; by default the last one that completed
+    Rollback(Box<promote::StepArgs>),
+    /// Print what brings an environment of the tree into its cluster
+    Export(Box<export::ExportArgs>),
 }
 
 /// Runs the command.
@@ -49,5 +57,8 @@ pub fn run(command: PkgCommand, global: &Global) -> Result<(), Failure> {
         PkgCommand::Copy(args) => copy::run(*args, global),
         PkgCommand::Sign(args) => sign::run(*args, global),
         PkgCommand::Verify(args) => verify::run(*args, global),
+        PkgCommand::Promote(args) => promote::promote(&args, global),
+        PkgCommand::Rollback(args) => promote::rollback(&args, global),
+        PkgCommand::Export(args) => export::run(&args, global),
     }
 }

@@ -1,0 +1,190 @@
+//! `bko-install pkg export`. IO: reads the tree; with `--render` it writes rendered files.
+
+use std::path::PathBuf;
+
+use anyhow::anyhow;
+use bko_core::emit;
+use bko_core::fault::{Fault, Faults};
+use bko_core::manifest::export::{Argo, Flux, FluxSource};
+use bko_core::names::dns_label;
+use bko_delivery_core::policy::{Cell, Environment};
+use bko_delivery_core::tree::{Place, cell_folder, export, render};
+use bko_engine::cli::exit::Failure;
+use bko_engine::cli::{Global, report};
+use bko_forge::files;
+use clap::{Args, ValueEnum};
+
+use super::promote::tree::Tree;
+use super::promote::usage;
+
+/// Print what brings an environment of the tree into its cluster
+#[derive(Debug, Args)]
+pub struct ExportArgs {
+    /// What to print
+    #[arg(long, value_enum, default_value_t = Format::Plain)]
+    format: Format,
+    /// The environment
+    #[arg(long)]
+    env: Option<String>,
+    /// Only this cell
+    #[arg(long, requires = "env")]
+    cell: Option<String>,
+    /// The folder that holds gitops/
+    #[arg(long, default_value = ".")]
+    dir: PathBuf,
+    /// Render each values.yaml that has changed, instead of failing
+    #[arg(long, requires = "env")]
+    render: bool,
+    /// Where that folder is within the repository, for flux and argocd [default: .]
+    #[arg(long)]
+    path: Option<String>,
+    /// Source of Flux that has the tree [default: GitRepository/flux-system]
+    #[arg(long, value_name = "KIND/[NAMESPACE/]NAME")]
+    flux_source: Option<FluxSource>,
+    /// Namespace of Flux's objects [default: flux-system]
+    #[arg(long, value_name = "NAME", value_parser = dns_label)]
+    flux_namespace: Option<String>,
+    /// URL of the repository that Argo CD reads; argocd needs it
+    #[arg(long, value_name = "URL", required_if_eq("format", "argocd"))]
+    repo: Option<String>,
+    /// Branch, tag or commit that Argo CD reads [default: HEAD]
+    #[arg(long)]
+    revision: Option<String>,
+    /// Namespace of Argo CD's applications [default: argocd]
+    #[arg(long, value_name = "NAME", value_parser = dns_label)]
+    argocd_namespace: Option<String>,
+    /// Project of Argo CD's applications [default: default]
+    #[arg(long, value_name = "NAME")]
+    argocd_project: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Format {
+    /// The Stores, DataSets and PackageDeployments themselves
+    Plain,
+    /// A Kustomization of Flux for each cell
+    Flux,
+    /// An Application of Argo CD for each cell
+    Argocd,
+    /// The health script for Argo CD, as a merge patch of its ConfigMap argocd-cm
+    ArgocdHealth,
+}
+
+/// Runs the command.
+pub fn run(args: &ExportArgs, global: &Global) -> Result<(), Failure> {
+    args.check()?;
+    if args.format == Format::ArgocdHealth {
+        return report::print(&export::argocd_health());
+    }
+    let name = args.env.as_deref().ok_or_else(|| usage(anyhow!("name the environment with --env")))?;
+    let tree = Tree { folder: &args.dir, commit: None };
+    let policy = tree.policy()?;
+    let environment = policy.environment(name).map_err(|fault| usage(anyhow!(fault)))?;
+    let cells = match args.cell.as_deref() {
+        None => &environment.cells[..],
+        named => std::slice::from_ref(environment.cell(named).map_err(|fault| usage(anyhow!(fault)))?),
+    };
+    let mut documents = Vec::new();
+    for cell in cells {
+        let objects = args.objects(&tree, environment, cell, global)?;
+        match args.format {
+            Format::Flux => documents.push(export::flux(name, cell, &args.flux()?)),
+            Format::Argocd => documents.push(export::argocd(name, cell, &args.argo())),
+            Format::Plain | Format::ArgocdHealth => documents.extend(objects),
+        }
+    }
+    if args.format == Format::Argocd {
+        report::message(global, "Argo CD also needs the health script, once: see --format argocd-health");
+    }
+    report::print(&documents.join("---\n"))
+}
+
+impl ExportArgs {
+    fn check(&self) -> Result<(), Failure> {
+        let (is_flux, is_argo) = (self.format == Format::Flux, self.format == Format::Argocd);
+        let flags = [
+            ("--env", self.env.is_some(), self.format != Format::ArgocdHealth),
+            ("--path", self.path.is_some(), is_flux || is_argo),
+            ("--flux-source", self.flux_source.is_some(), is_flux),
+            ("--flux-namespace", self.flux_namespace.is_some(), is_flux),
+            ("--repo", self.repo.is_some(), is_argo),
+            ("--revision", self.revision.is_some(), is_argo),
+            ("--argocd-namespace", self.argocd_namespace.is_some(), is_argo),
+            ("--argocd-project", self.argocd_project.is_some(), is_argo),
+        ];
+        if let Some((flag, ..)) = flags.iter().find(|(_, given, applies)| *given && !applies) {
+            return Err(usage(anyhow!("{flag} has no effect with this --format")));
+        }
+        if self.path.as_ref().is_some_and(|path| path.split('/').any(|step| step == "..")) {
+            return Err(usage(anyhow!("--path leads out of the repository")));
+        }
+        let url = self.repo.as_deref().and_then(|repo| url::Url::parse(repo).ok());
+        if url.is_some_and(|url| url.password().is_some() || (url.scheme() != "ssh" && !url.username().is_empty())) {
+            return Err(usage(anyhow!("--repo holds credentials")).hint("leave them out: Argo CD keeps its own"));
+        }
+        Ok(())
+    }
+
+    /// The objects of a cell as YAML. Fails unless the rendered files agree with their values.
+    fn objects(
+        &self,
+        tree: &Tree<'_>,
+        environment: &Environment,
+        cell: &Cell,
+        global: &Global,
+    ) -> Result<Vec<String>, Failure> {
+        let mut objects: Vec<String> = tree.stores(&environment.name, cell)?.iter().map(emit::to_yaml).collect();
+        let apps = cell_folder(&environment.name, &cell.name) + "/apps";
+        let (paths, mut faults, mut changes) = (files::list(&self.dir, &apps)?, Vec::new(), Vec::new());
+        for package in paths.iter().filter_map(|path| path[apps.len() + 1..].strip_suffix("/values.yaml")) {
+            let place = Place::new(&environment.name, &cell.name, package);
+            match render::again(environment, &place, &tree.files(&place)?) {
+                Ok(Some(rendered)) => {
+                    rendered
+                        .warnings
+                        .iter()
+                        .for_each(|warning| report::message(global, &format!("warning: {warning}")));
+                    objects.push(emit::to_yaml(&rendered.object));
+                    changes.extend(rendered.changes);
+                }
+                Ok(None) => {
+                    report::message(global, &format!("warning: {} has no appVersion; Flux fails on it", place.values()))
+                }
+                Err(Faults(found)) => faults.extend(found),
+            }
+        }
+        if !self.render {
+            faults.extend(changes.drain(..).map(|change| Fault::of(change.path, "is out of date; --render writes it")));
+        }
+        if !faults.is_empty() {
+            return Err(usage(Faults(faults)));
+        }
+        for change in changes {
+            files::write(&self.dir, &change.path, &change.after)?;
+            report::message(global, &format!("rendered {}", change.path));
+        }
+        Ok(objects)
+    }
+
+    fn flux(&self) -> Result<Flux, Failure> {
+        Ok(Flux {
+            source: self.flux_source.clone().unwrap_or("GitRepository/flux-system".parse()?),
+            namespace: or(&self.flux_namespace, "flux-system"),
+            path: or(&self.path, "."),
+        })
+    }
+
+    fn argo(&self) -> Argo {
+        Argo {
+            repository: or(&self.repo, ""),
+            revision: or(&self.revision, "HEAD"),
+            path: or(&self.path, "."),
+            namespace: or(&self.argocd_namespace, "argocd"),
+            project: or(&self.argocd_project, "default"),
+        }
+    }
+}
+
+fn or(flag: &Option<String>, default: &str) -> String {
+    flag.as_deref().unwrap_or(default).to_owned()
+}

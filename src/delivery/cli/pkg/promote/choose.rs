@@ -1,0 +1,200 @@
+//! Finds the digest that a command means, and fetches its package. A tag is resolved once.
+
+use anyhow::anyhow;
+use bko_delivery_core::package::{self, Package};
+use bko_delivery_core::policy::Policy;
+use bko_delivery_core::promotion::Promotion;
+use bko_delivery_core::promotion::gates::Refusal;
+use bko_delivery_core::promotion::history::{Past, pin_of};
+use bko_delivery_core::tree::{Pin, Place, render, values};
+use bko_engine::cli::exit::Failure;
+use bko_registry::{Digest, Repository};
+
+use super::args::Origin;
+use super::tree::{self, Tree};
+use super::{Session, Site, reason, refused, usage};
+use crate::cli::registry;
+
+/// A package that the environment's registry has.
+pub(super) struct Choice {
+    pub(super) promotion: Promotion,
+    pub(super) registry: String,
+    pub(super) namespace: Option<String>,
+    pub(super) repository: Repository,
+    pub(super) digest: Digest,
+    pub(super) package: Package,
+}
+
+impl Session<'_> {
+    pub(super) async fn site(
+        &self,
+        tree: &Tree<'_>,
+        policy: &Policy,
+        name: &str,
+        cell: Option<&str>,
+    ) -> Result<Site, Failure> {
+        let environment = policy.environment(name).map_err(|fault| usage(anyhow!(fault)))?.clone();
+        let cell = environment.cell(cell).map_err(|fault| usage(anyhow!(fault)))?.clone();
+        let place = Place::new(name, &cell.name, &self.args.package.name);
+        let files = tree.files(&place)?;
+        let live = if self.args.apply { self.live(&environment, &cell).await? } else { None };
+        let pin = match &files.values {
+            Some(text) if !self.args.apply => {
+                values::pin(&place.values(), text).map_err(|fault| usage(anyhow!(fault)))?
+            }
+            _ => live.as_ref().map(pin_of),
+        };
+        let namespace =
+            live.as_ref().and_then(|live| live.spec.package.namespace.clone()).or(render::namespace(&files));
+        Ok(Site { environment, cell, place, files, live, pin, namespace: namespace.filter(|name| !name.is_empty()) })
+    }
+
+    pub(super) async fn choose(&self, tree: &Tree<'_>, policy: &Policy, site: &Site) -> Result<Choice, Failure> {
+        let (recorded, inherited) = match self.origin {
+            None => (Some(self.earlier(tree, site).await?), None),
+            Some(Origin { from: Some(from), from_cell }) => {
+                let source = self.site(tree, policy, from, from_cell.as_deref()).await?;
+                (Some(taken(policy, &source, site)?), source.namespace)
+            }
+            Some(_) => (None, None),
+        };
+        let (name, registry) = (&site.place.package, site.environment.registry.clone());
+        let namespace = self.namespace(site, inherited)?;
+        let repository: Repository =
+            package::repository(&registry, namespace.as_deref(), name).parse().map_err(usage)?;
+        let (version, given) = match recorded {
+            Some(pin) => (Some(pin.version), pin.digest.map(|digest| digest.parse()).transpose().map_err(usage)?),
+            None => (self.args.version.clone(), self.args.digest.clone()),
+        };
+        let digest = match given.clone() {
+            Some(digest) => digest,
+            None => self.resolve(site, &repository, version.as_deref()).await?,
+        };
+        let package = self.fetch(&repository, &digest).await?;
+        if package.name() != name || version.is_some_and(|version| version != package.version()) {
+            return Err(closed(format!(
+                "{digest} is {} {}, not what was asked for",
+                package.name(),
+                package.version()
+            )));
+        }
+        if given.is_some() {
+            self.compare_tag(&repository, package.version(), &digest).await?;
+        }
+        let pin = Pin { version: package.version().to_owned(), digest: Some(digest.to_string()) };
+        let promotion =
+            Promotion { place: site.place.clone(), pin, previous: site.pin.clone(), rollback: self.origin.is_none() };
+        Ok(Choice { promotion, registry, namespace, repository, digest, package })
+    }
+
+    /// Packages of two teams may share a name. One must not replace the other.
+    fn namespace(&self, site: &Site, inherited: Option<String>) -> Result<Option<String>, Failure> {
+        match (self.args.package.namespace.clone().or(inherited), &site.namespace) {
+            (Some(wanted), Some(present)) if wanted != *present => {
+                let (place, name) = (&site.place, &site.place.package);
+                let error = anyhow!("{place} has {present}/{name}, which is another package than {wanted}/{name}");
+                Err(refused(error).hint("remove that one first, or choose another cell"))
+            }
+            (wanted, present) => Ok(wanted.or(present.clone())),
+        }
+    }
+
+    async fn resolve(&self, site: &Site, repository: &Repository, version: Option<&str>) -> Result<Digest, Failure> {
+        let version = version.ok_or_else(|| usage(anyhow!("say what to promote: a version, --digest or --from")))?;
+        if site.environment.require_digest {
+            let reason = format!("{} has requireDigest, so a version is not enough", site.environment.name);
+            return Err(closed(reason).hint("promote with --from or --digest"));
+        }
+        let digest = self.tagged(repository, version).await?.ok_or_else(|| absent(repository, version))?;
+        match site.pin.as_ref().filter(|pin| pin.version == version).and_then(|pin| pin.digest.as_deref()) {
+            Some(pinned) if pinned != digest.as_str() => {
+                Err(closed(moved(version, &digest, pinned)).hint("pass --digest if the new content is wanted"))
+            }
+            _ => Ok(digest),
+        }
+    }
+
+    /// A digest that has been in an environment stands. One that a push has just reported may have lost its tag in a race.
+    async fn compare_tag(&self, repository: &Repository, version: &str, digest: &Digest) -> Result<(), Failure> {
+        let Some(other) = self.tagged(repository, version).await?.filter(|tagged| tagged != digest) else {
+            return Ok(());
+        };
+        let moved = moved(version, &other, digest.as_str());
+        if self.origin.is_some_and(|origin| origin.from.is_none()) {
+            return Err(closed(moved).hint("another push has taken this version: push yours under a new one"));
+        }
+        self.warn(moved);
+        Ok(())
+    }
+
+    async fn tagged(&self, repository: &Repository, version: &str) -> Result<Option<Digest>, Failure> {
+        self.registry.find(&repository.tagged(&package::tag(version)).map_err(usage)?).await.map_err(registry::failure)
+    }
+
+    async fn fetch(&self, repository: &Repository, digest: &Digest) -> Result<Package, Failure> {
+        use crate::package::Error;
+        crate::package::fetch(&self.registry, &repository.at(digest)).await.map_err(|error| match error {
+            Error::Registry(error) if error.is_not_found() => absent(repository, digest.as_str()),
+            Error::Registry(error) => registry::failure(error),
+            other => closed(other.to_string()),
+        })
+    }
+
+    /// Where a rollback leads.
+    async fn earlier(&self, tree: &Tree<'_>, site: &Site) -> Result<Pin, Failure> {
+        let (past, place) = (self.past(tree, site).await, &site.place);
+        let found = match (self.args.version.as_deref(), self.args.digest.as_ref().map(Digest::as_str)) {
+            (None, None) => site.pin.as_ref().and_then(|current| past.before(current)),
+            (version, digest) => past.named(version, digest),
+        };
+        let pin = found.ok_or_else(|| {
+            refused(anyhow!("the history of {} in {place} has no such version to go back to", place.package))
+                .hint("name a version that has been there, fetch all of a shallow clone, or use `pkg promote`")
+        })?;
+        if !past.has_completed(&pin) {
+            self.warn(format!("no completed run of {} in {place} is known", pin.version));
+        }
+        Ok(pin)
+    }
+
+    /// A rollback is urgent, so either source is enough.
+    async fn past(&self, tree: &Tree<'_>, site: &Site) -> Past {
+        let (mut past, mut live) = (Past::default(), site.live.clone());
+        if !self.args.apply {
+            match tree::log(&self.git, tree.commit.map_or("HEAD", |(_, commit)| commit), &site.place) {
+                Ok(log) => past.log = log,
+                Err(error) => self.warn(format!("cannot read the history in Git: {error}")),
+            }
+        }
+        if !self.args.apply && self.context(&site.environment).is_some() {
+            match self.live(&site.environment, &site.cell).await {
+                Ok(found) => live = found,
+                Err(failure) => self.warn(format!("cannot read the history in the cluster: {}", reason(&failure))),
+            }
+        }
+        past.runs = live.and_then(|live| live.status).map(|status| status.history).unwrap_or_default();
+        past
+    }
+}
+
+fn taken(policy: &Policy, source: &Site, target: &Site) -> Result<Pin, Failure> {
+    let (from, to) = (&source.place, &target.place);
+    if from == to || policy.is_backwards(&from.environment, &to.environment) {
+        return Err(usage(anyhow!("{from} does not come before {to}")).hint("check --from and --to"));
+    }
+    let pin = source.pin.clone().filter(|pin| pin.digest.is_some());
+    pin.ok_or_else(|| closed(format!("{from} pins no digest of {}", from.package)).hint("promote it there first"))
+}
+
+fn moved(version: &str, tagged: &Digest, expected: &str) -> String {
+    format!("the tag of {version} points at {tagged}, not at {expected}")
+}
+
+fn absent(repository: &Repository, what: &str) -> Failure {
+    closed(format!("{repository} has no {what}"))
+        .hint("name the package as NAMESPACE/NAME; `pkg push` or `pkg copy` brings it into this registry")
+}
+
+fn closed(reason: String) -> Failure {
+    refused(Refusal { gate: "digest", reason })
+}

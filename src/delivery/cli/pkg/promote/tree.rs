@@ -1,0 +1,78 @@
+//! Reads the GitOps tree, from a folder or from a commit. Only the files that are asked for are read.
+
+use std::path::Path;
+
+use anyhow::anyhow;
+use bko_delivery_core::policy::{self, Cell, Policy};
+use bko_delivery_core::promotion::gates::store_objects;
+use bko_delivery_core::promotion::history::Merged;
+use bko_delivery_core::tree::{Files, Place, cell_folder, values};
+use bko_engine::cli::exit::Failure;
+use bko_forge::files;
+use bko_forge::git::{self, Git};
+use serde_json::Value;
+
+use super::usage;
+
+/// How many changes of one `values.yaml` are looked at.
+const CHANGES: usize = 100;
+
+pub(crate) struct Tree<'a> {
+    pub(crate) folder: &'a Path,
+    /// Read instead of the folder's files.
+    pub(crate) commit: Option<(&'a Git, &'a str)>,
+}
+
+impl Tree<'_> {
+    pub(crate) fn policy(&self) -> Result<Policy, Failure> {
+        let text = self.needed(policy::FILE);
+        let hint = "--dir names the folder that holds gitops/; docs/promotion.md describes the file";
+        Policy::parse(&text.map_err(|failure| failure.hint(hint))?).map_err(usage)
+    }
+
+    pub(crate) fn files(&self, place: &Place) -> Result<Files, Failure> {
+        Ok(Files {
+            values: self.read(&place.values())?,
+            rendered: self.read(&place.rendered())?,
+            kustomization: self.read(&place.kustomization())?,
+        })
+    }
+
+    /// The Stores and DataSets of a cell.
+    pub(crate) fn stores(&self, environment: &str, cell: &Cell) -> Result<Vec<Value>, Failure> {
+        let folder = cell_folder(environment, &cell.name) + "/stores";
+        let paths = match self.commit {
+            Some((git, commit)) => git.list(commit, &folder)?,
+            None => files::list(self.folder, &folder)?,
+        };
+        let mut objects = Vec::new();
+        for path in paths.iter().filter(|path| path.ends_with(".yaml") || path.ends_with(".yml")) {
+            objects.extend(store_objects(path, &self.needed(path)?, cell).map_err(usage)?);
+        }
+        Ok(objects)
+    }
+
+    pub(super) fn needed(&self, path: &str) -> Result<String, Failure> {
+        self.read(path)?.ok_or_else(|| match self.commit {
+            Some(_) => usage(anyhow!("the remote's branch has no {path}")),
+            None => usage(anyhow!("{:?} has no {path}", self.folder)),
+        })
+    }
+
+    fn read(&self, path: &str) -> Result<Option<String>, Failure> {
+        Ok(match self.commit {
+            Some((git, commit)) => git.read(commit, path)?,
+            None => files::read(self.folder, path)?,
+        })
+    }
+}
+
+/// What a place has pinned up to a commit, newest first. A file that was broken or absent pinned nothing.
+pub(super) fn log(git: &Git, commit: &str, place: &Place) -> Result<Vec<Merged>, git::Error> {
+    let path = place.values();
+    let merged = |change: git::Commit| {
+        let pin = git.read(&change.id, &path)?.and_then(|text| values::pin(&path, &text).ok()?);
+        Ok(Merged { pin, time: change.time })
+    };
+    git.changes(commit, &path, CHANGES)?.into_iter().map(merged).collect()
+}

@@ -9,6 +9,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, missing_docs, reason = "tests")]
 
 pub mod audit;
+pub mod clickhouse;
 pub mod cluster;
 pub mod companion;
 pub mod container_runtime;
@@ -25,10 +26,12 @@ pub mod installation;
 pub mod issuer;
 pub mod kubelet;
 mod layout;
+pub mod lineage;
 pub mod namespaces;
 pub mod network;
 pub mod node;
 pub mod pki;
+pub mod postgres;
 pub mod process;
 pub mod registration;
 pub mod registries;

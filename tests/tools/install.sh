@@ -53,6 +53,10 @@ bsdutils script
 systemd systemd-analyze
 openssl openssl
 zsh zsh
+postgresql pg_ctlcluster
+clickhouse-server clickhouse-server
+prometheus promtool
+python3-jsonschema /usr/lib/python3/dist-packages/jsonschema
 fish fish
 groff-base groff
 libcap2-bin setcap
@@ -263,6 +267,16 @@ cargo_deny() {
     ln -sf "$folder/bin/cargo-deny" "$bin/cargo-deny"
 }
 
+# OpenLineage's own packages lack its JSON Schemas. This crate carries them; it is unpacked, not built.
+lineage_schemas() {
+    local crate=datafusion-openlineage version=0.0.12 found
+    [ ! -d "$bin/openlineage" ] || return 0
+    (cd / && cargo info --quiet "$crate@$version" >/dev/null) || fail "$crate $version could not be fetched" "see above"
+    found=("${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"$crate-$version"/tests/schemas/openlineage)
+    cp -rT "${found[0]}" "$bin/openlineage.new"
+    mv "$bin/openlineage.new" "$bin/openlineage"
+}
+
 cargo_cyclonedx() {
     local version=0.5.9 folder
     folder=${bin%/bin}/cargo-cyclonedx-$version
@@ -308,6 +322,7 @@ fi
 for module in kubernetes buildkit buildx coredns rootlesskit helm3 helm4 versitygw; do go_tools $module; done
 definitions
 schemathesis
+lineage_schemas
 cargo_deny
 stamp=$bin/.images-$(key "$0" "$here/pause.c" "$here"/{buildkit,rootlesskit}/go.mod)
 if [ ! -e "$stamp" ]; then

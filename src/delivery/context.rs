@@ -89,6 +89,7 @@ pub struct Caches {
     /// All Secrets, with our own annotations only.
     pub secrets: Cache<Metadata>,
     pub(crate) grants: Grants,
+    pub(crate) store_secrets: crate::stores::Secrets,
     filled: CancellationToken,
 }
 
@@ -111,6 +112,7 @@ impl Default for Caches {
             config_maps: Cache::new(metadata(Source::of::<ConfigMap>())),
             secrets: Cache::new(Source { labels: None, ..metadata(Source::of::<Secret>()) }),
             grants: Grants::default(),
+            store_secrets: crate::stores::Secrets::default(),
             filled: CancellationToken::new(),
         }
     }

@@ -7,7 +7,8 @@ pub use cli::DELIVERY;
 
 pub mod access;
 pub mod cli;
-pub mod package;
 pub mod context;
+pub mod package;
 pub mod server;
 pub mod resolver;
+pub mod stores;

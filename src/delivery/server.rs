@@ -98,7 +98,7 @@ async fn work(process: &Process, identity: Option<String>, readiness: &Readiness
 pub type Controllers<'a> = &'a (dyn Fn(&Arc<Context>) -> Vec<BoxFuture<'static, ()>> + Sync);
 
 fn controllers(context: &Arc<Context>) -> Vec<BoxFuture<'static, ()>> {
-    Vec::new()
+    vec![crate::stores::run(context.clone())]
 }
 
 /// Takes part in the election until `leaving`, and runs the controllers while it leads.

@@ -1,0 +1,134 @@
+//! Stores in the cluster: their variables for a package, their probes, and the controllers of Store, DataSet and Cell.
+//!
+//! In: the caches. Out: variables and statuses. IO: Secrets by name, status writes, connections to stores.
+
+mod controllers;
+pub mod probe;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use bko_delivery_core::api::{Cell, DataSet, Store};
+use bko_delivery_core::package::Package;
+use bko_delivery_core::rights::Access;
+use bko_delivery_core::stores::status::ACCESS_DENIED;
+use bko_delivery_core::stores::{Catalog, Connection, Problem, SecretData, Variables, lookup, secret_name};
+pub use controllers::run;
+use k8s_openapi::api::core::v1::Secret;
+use kube::{Api, ResourceExt as _};
+use tokio::sync::OnceCell;
+
+use crate::context::{Caches, Context};
+
+/// The reason while the rights in a store's namespace are not known yet. It is no finding: write nothing.
+pub const ACCESS_PENDING: &str = "AccessPending";
+
+/// The stores of a package.
+#[derive(Debug)]
+pub struct Resolution {
+    /// Their variables, or the first gap.
+    pub variables: Result<Variables, Problem>,
+    /// The namespaces whose Stores, DataSets, Secrets and rights decide the result.
+    pub reads: BTreeSet<String>,
+}
+
+/// Resolves the stores of a package whose PackageDeployment is in `origin` and whose workload runs in `namespace`.
+///
+/// # Errors
+/// A Secret cannot be read.
+pub async fn resolve(
+    context: &Context,
+    origin: &str,
+    namespace: &str,
+    package: &Package,
+) -> Result<Resolution, kube::Error> {
+    let spec = &package.transform.spec;
+    let cells = spec.inputs.iter().chain(&spec.outputs).filter_map(|reference| reference.cell.as_deref());
+    let others = cells.filter_map(|name| context.caches.cell(name)).map(|cell| cell.spec.namespace.clone());
+    let reads = others.chain([namespace.to_owned()]).collect();
+    let links = match lookup(package, origin, namespace, &context.caches) {
+        Ok(links) => links,
+        Err(problem) => return Ok(Resolution { variables: Err(problem), reads }),
+    };
+    let mut variables = Variables::default();
+    for link in links {
+        match connection(context, &link.store).await? {
+            Ok(connection) => variables.add(&link.data_set.store, connection),
+            Err(problem) => return Ok(Resolution { variables: Err(problem.after(&link.chain)), reads }),
+        }
+    }
+    Ok(Resolution { variables: Ok(variables), reads })
+}
+
+/// Reads a store with its Secret.
+async fn connection(context: &Context, store: &Store) -> Result<Result<Connection, Problem>, kube::Error> {
+    let namespace = store.namespace().unwrap_or_default();
+    // Even a store without a Secret needs the rights: else writing a Cell would open the Stores of any namespace.
+    match context.caches.access(&namespace) {
+        Access::Granted => {}
+        Access::Denied(message) => return Ok(Err(Problem::new(ACCESS_DENIED, message))),
+        Access::Pending => {
+            return Ok(Err(Problem::new(ACCESS_PENDING, format!("checking the rights in {namespace:?}"))));
+        }
+    }
+    let Some(secret) = secret_name(store).and_then(|name| context.caches.secrets.get(&namespace, name)) else {
+        return Ok(Connection::new(store, None));
+    };
+    let (name, slot) =
+        (secret.metadata.name.as_deref().unwrap_or_default(), context.caches.store_secrets.slot(&secret.metadata));
+    let data = slot.get_or_try_init(|| read_secret(&context.client, &namespace, name)).await.inspect_err(|error| {
+        if matches!(error, kube::Error::Api(status) if status.code == 403) {
+            context.caches.recheck(&namespace);
+        }
+    })?;
+    Ok(Connection::new(store, data.as_ref()))
+}
+
+/// The data of a Secret, if it exists.
+pub(crate) async fn read_secret(
+    client: &kube::Client,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<SecretData>, kube::Error> {
+    let secret = Api::<Secret>::namespaced(client.clone(), namespace).get_opt(name).await?;
+    Ok(secret.map(|secret| secret.data.unwrap_or_default()))
+}
+
+type Slot = Arc<OnceCell<Option<SecretData>>>;
+
+/// The Secrets of stores, each read once for each version that the watch has shown. Two reads could overtake one
+/// another, and roll a Deployment back to the old password.
+#[derive(Clone, Default)]
+pub struct Secrets(Arc<Mutex<BTreeMap<[Option<String>; 2], Slot>>>);
+
+impl Secrets {
+    fn slot(&self, secret: &kube::core::ObjectMeta) -> Slot {
+        let mut slots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        slots.entry([secret.uid.clone(), secret.resource_version.clone()]).or_default().clone()
+    }
+
+    fn forget(&self, secret: &kube::core::ObjectMeta) {
+        let mut slots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        slots.remove(&[secret.uid.clone(), secret.resource_version.clone()]);
+    }
+}
+
+impl std::fmt::Debug for Secrets {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Secrets")
+    }
+}
+
+impl Catalog for Caches {
+    fn cell(&self, name: &str) -> Option<Arc<Cell>> {
+        self.cells.get("", name)
+    }
+
+    fn data_sets(&self, namespace: &str) -> Vec<Arc<DataSet>> {
+        self.data_sets.list(namespace)
+    }
+
+    fn store(&self, namespace: &str, name: &str) -> Option<Arc<Store>> {
+        self.stores.get(namespace, name)
+    }
+}

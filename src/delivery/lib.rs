@@ -9,6 +9,7 @@ pub mod access;
 pub mod cli;
 pub mod context;
 pub mod package;
-pub mod server;
+pub mod packages;
 pub mod resolver;
+pub mod server;
 pub mod stores;

@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::access;
 use crate::context::{Caches, Context};
+use crate::resolver::{Resolve, Resolver};
 
 /// The Lease of the role `packages`.
 pub const LEASE: &str = "bko-delivery-packages";
@@ -47,6 +48,8 @@ pub struct Process {
     pub namespace: String,
     /// The key of the keyed hash.
     pub key: Arc<[u8]>,
+    /// The registries.
+    pub resolver: Arc<dyn Resolve>,
     /// The wall clock.
     pub clock: Clock,
 }
@@ -54,6 +57,9 @@ pub struct Process {
 /// Why the server cannot run.
 #[derive(Debug, thiserror::Error)]
 pub enum ServeError {
+    /// A key, an authority or a mirror of the configuration is not valid.
+    #[error("configure registries and signatures")]
+    ConfigureResolver(#[source] anyhow::Error),
     /// No signal handler could be installed.
     #[error("listen for signals")]
     ListenForSignals(#[source] std::io::Error),
@@ -66,7 +72,10 @@ pub enum ServeError {
 pub async fn serve(setup: Setup, client: Client, listener: TcpListener) -> Result<(), ServeError> {
     let Setup { config, namespace, key, identity } = setup;
     let registry = Registry::default();
-    let process = Process { client, config: Arc::new(config), namespace, key: key.into(), clock: Clock::default() };
+    let config = Arc::new(config);
+    let resolver =
+        Arc::new(Resolver::new(client.clone(), config.clone(), &namespace).map_err(ServeError::ConfigureResolver)?);
+    let process = Process { client, config, resolver, namespace, key: key.into(), clock: Clock::default() };
 
     let (shutdown, readiness) = (Shutdown::default(), Readiness::default());
     readiness.set("rights", false);
@@ -98,7 +107,7 @@ async fn work(process: &Process, identity: Option<String>, readiness: &Readiness
 pub type Controllers<'a> = &'a (dyn Fn(&Arc<Context>) -> Vec<BoxFuture<'static, ()>> + Sync);
 
 fn controllers(context: &Arc<Context>) -> Vec<BoxFuture<'static, ()>> {
-    vec![crate::stores::run(context.clone())]
+    vec![crate::packages::run(context.clone(), context.resolver.clone()), crate::stores::run(context.clone())]
 }
 
 /// Takes part in the election until `leaving`, and runs the controllers while it leads.

@@ -1,0 +1,140 @@
+//! The controller of PackageDeployments: observe, decide, store the status, write.
+//!
+//! In: the caches and a resolver. Out: statuses, workloads and Events. IO: the API server.
+//! [`bko_delivery_core::reconcile`] decides. The status is stored before any workload is written, and only
+//! if the object has not changed. So what runs is recorded, and a pass on an old view writes nothing.
+
+pub mod api;
+pub mod apply;
+pub mod cleanup;
+pub mod observe;
+pub mod pulls;
+pub mod triggers;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bko_delivery_core::api::{PackageDeployment, PackageDeploymentStatus};
+use bko_delivery_core::reconcile::observed::Observed;
+use bko_delivery_core::reconcile::verdict::Verdict;
+use bko_delivery_core::reconcile::{decide, events};
+use bko_engine::runtime::queue::{Key, Next, Queue};
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use kube::Resource as _;
+
+use self::api::Error;
+use self::pulls::Pulls;
+use crate::context::Context;
+use crate::resolver::Resolve;
+
+/// What passes work with.
+pub struct Controller {
+    context: Arc<Context>,
+    queue: Queue,
+    pulls: Pulls,
+    levels: observe::Levels,
+    notes: Mutex<BTreeMap<Key, Notes>>,
+}
+
+/// What a pass leaves for the next. No guarantee rests on it.
+#[derive(Default)]
+struct Notes {
+    /// The resource version that our last write of the status has replaced.
+    replaced: Option<String>,
+    /// The generation of which a write was refused, and why.
+    refusal: Option<(Option<i64>, Verdict)>,
+    /// The namespaces whose rights, Stores and Secrets matter.
+    reads: BTreeSet<String>,
+}
+
+/// Reconciles until the future is dropped.
+pub fn run(context: Arc<Context>, resolver: Arc<dyn Resolve>) -> BoxFuture<'static, ()> {
+    let (queue, concurrency) = (Queue::default(), context.config.concurrency.max(1));
+    let pulls = Pulls::new(resolver, queue.clone());
+    let (levels, notes) = Default::default();
+    let controller = Arc::new(Controller { context, queue: queue.clone(), pulls, levels, notes });
+    Box::pin(async move {
+        triggers::register(&controller);
+        queue.run(concurrency, &move |key| Arc::clone(&controller).reconcile(key).boxed()).await;
+    })
+}
+
+impl Controller {
+    async fn reconcile(self: Arc<Self>, key: Key) -> Next {
+        match self.pass(&key).await {
+            Ok(again) => again.into_iter().chain(self.pulls.next_change(&key)).min().map_or(Next::Done, Next::After),
+            Err(Error::Overtaken) => Next::Retry,
+            Err(error) => {
+                tracing::warn!(object.kind = "PackageDeployment", object.name = %key, %error, "reconcile failed, trying again");
+                Next::Retry
+            }
+        }
+    }
+
+    /// Returns when time alone asks for the next pass.
+    async fn pass(&self, key: &Key) -> Result<Option<Duration>, Error> {
+        let cached = self.context.caches.packages.get(&key.namespace, &key.name);
+        self.sweep(key, cached.as_deref()).await?;
+        let Some(object) = cached.clone().filter(|object| object.metadata.deletion_timestamp.is_none()) else {
+            self.forget(key);
+            return self.finalize(cached.as_deref()).await.map(|()| None);
+        };
+        if self.note(key, |notes| notes.replaced == object.metadata.resource_version) {
+            // The watch is about to bring our own write.
+            return Ok(None);
+        }
+        let Some(mut observed) = self.observe(key, object).boxed().await? else { return Ok(None) };
+        if self.add_finalizer(&observed).await? {
+            return Ok(None);
+        }
+        let mut plan = decide(&observed);
+        if plan.irreversible {
+            self.look_again(&mut observed).boxed().await?;
+            plan = decide(&observed);
+        }
+        if observed.object.status.as_ref() != Some(&plan.status) {
+            self.report(key, &observed, &plan.status).boxed().await?;
+        } else if !plan.writes.is_empty() {
+            self.confirm(&observed.object).await?;
+        }
+        self.apply(key, &observed.object, &plan.writes).boxed().await?;
+        Ok(plan.again)
+    }
+
+    /// Stores a status, and tells what has changed.
+    async fn report(&self, key: &Key, observed: &Observed, status: &PackageDeploymentStatus) -> Result<(), Error> {
+        let before = &*observed.object;
+        let after = PackageDeployment { status: Some(status.clone()), ..before.clone() };
+        let stored = self.packages(&key.namespace).update_status(&after).await?;
+        if stored.resource_version != before.metadata.resource_version {
+            self.note(key, |notes| notes.replaced.clone_from(&before.metadata.resource_version));
+        }
+        for event in events::between(&before.status.clone().unwrap_or_default(), status) {
+            self.context.event(&before.object_ref(&()), event.warning, &event.reason, &event.message).await;
+        }
+        Ok(())
+    }
+
+    /// Fails unless the object is still as it was observed.
+    async fn confirm(&self, object: &PackageDeployment) -> Result<(), Error> {
+        let key = Key::of(&object.metadata);
+        let live = self.packages(&key.namespace).get(&key.name).await?;
+        let is_same = live.is_some_and(|live| live.resource_version == object.metadata.resource_version);
+        if is_same { Ok(()) } else { Err(Error::Overtaken) }
+    }
+
+    fn note<T>(&self, key: &Key, with: impl FnOnce(&mut Notes) -> T) -> T {
+        with(lock(&self.notes).entry(key.clone()).or_default())
+    }
+
+    fn forget(&self, key: &Key) {
+        lock(&self.notes).remove(key);
+        self.pulls.forget(key);
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

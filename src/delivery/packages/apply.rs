@@ -1,0 +1,87 @@
+//! Makes a plan's writes. A refusal is noted, and the next pass shows it as a condition.
+
+use bko_delivery_core::api::{PackageDeployment, label, reason};
+use bko_delivery_core::reconcile::observed::{labelled, name, namespace};
+use bko_delivery_core::reconcile::plan::{Object, Write};
+use bko_delivery_core::reconcile::semantic::ANNOUNCEMENT;
+use bko_delivery_core::reconcile::verdict::Verdict;
+use bko_engine::runtime::queue::Key;
+use jiff::Timestamp;
+use k8s_openapi::api::batch::v1::CronJob;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde_json::json;
+
+use super::Controller;
+use super::api::{Collection, Error};
+
+impl Controller {
+    pub(super) async fn apply(&self, key: &Key, object: &PackageDeployment, writes: &[Write]) -> Result<(), Error> {
+        for write in writes {
+            let Err(error) = self.write(write).await else { continue };
+            self.doubt(namespace(write.subject().2), &error);
+            if let Some(verdict) = refusal(write, &error) {
+                let noted = (object.metadata.generation, verdict);
+                let earlier = self.note(key, |notes| notes.refusal.replace(noted.clone()));
+                match earlier.filter(|earlier| earlier.0 == noted.0 && earlier.1.reason == noted.1.reason) {
+                    // Words that differ each time would change the status, and so retry without a pause.
+                    Some(earlier) => self.note(key, |notes| notes.refusal = Some(earlier)),
+                    None => self.queue.add(key.clone()),
+                }
+            }
+            return Err(error);
+        }
+        if self.note(key, |notes| notes.refusal.take()).is_some() {
+            self.queue.add(key.clone());
+        }
+        Ok(())
+    }
+
+    async fn write(&self, write: &Write) -> Result<(), Error> {
+        let (_, kind, metadata) = write.subject();
+        let objects = self.objects(kind, namespace(metadata));
+        match write {
+            Write::Create(object) => match objects.create(object).await {
+                Err(Error::Exists) => match objects.get(name(metadata)).await? {
+                    // The cache does not show an earlier pass's object yet.
+                    Some(live) if labelled(&live, label::OWNER) == labelled(metadata, label::OWNER) => Ok(()),
+                    Some(_) => Err(Error::Exists),
+                    None => Err(Error::Overtaken),
+                },
+                created => created,
+            },
+            Write::Update(object) => objects.update(name(metadata), object, false).await,
+            Write::Reschedule(cron_job, from) => reschedule(&objects, cron_job.clone(), *from).await,
+            Write::Announce(_, revision) => {
+                let fields = json!({"spec": {"template": {"metadata": {"annotations": {ANNOUNCEMENT: revision}}}}});
+                objects.patch(metadata, None, fields).await.map(drop)
+            }
+            Write::Delete(..) => objects.delete(metadata).await,
+        }
+    }
+}
+
+/// The dry run comes first: a schedule that is refused must not cost the old one a start.
+async fn reschedule(objects: &Collection<'_>, mut next: Box<CronJob>, from: Timestamp) -> Result<(), Error> {
+    objects.update(name(&next.metadata), &Object::CronJob(next.clone()), true).await?;
+    let told =
+        objects.patch(&next.metadata, Some("status"), json!({"status": {"lastScheduleTime": Time(from)}})).await?;
+    next.metadata.resource_version.clone_from(&told.resource_version);
+    objects.update(name(&told), &Object::CronJob(next), false).await
+}
+
+fn refusal(write: &Write, error: &Error) -> Option<Verdict> {
+    let (verb, kind, metadata) = write.subject();
+    let what = format!("cannot {verb} {kind:?} {:?} in namespace {:?}", name(metadata), namespace(metadata));
+    match error {
+        Error::Exists => {
+            let message =
+                format!("{what}: one exists that belongs to something else; remove it, or rename this object");
+            Some(Verdict::waiting("NameTaken", message))
+        }
+        Error::Refused { code: 400 | 422, message, .. } => {
+            Some(Verdict::stalled(reason::VALIDATION_FAILED, format!("{what}: {message}")))
+        }
+        Error::Refused { code: 404 | 429, .. } | Error::Overtaken | Error::Failed(_) => None,
+        Error::Refused { message, .. } => Some(Verdict::waiting("ApplyFailed", format!("{what}: {message}"))),
+    }
+}

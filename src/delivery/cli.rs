@@ -6,6 +6,7 @@ pub mod pkg;
 pub mod registry;
 pub mod server;
 
+use std::io::IsTerminal as _;
 use std::process::ExitCode;
 
 use bko_delivery_core::install::FAMILY;
@@ -41,4 +42,9 @@ impl Run for Command {
             Self::Cell(command) => cell::run(command, global),
         })
     }
+}
+
+/// The width of tables. Nothing is cut for a program that reads them.
+fn width() -> usize {
+    if std::io::stdout().is_terminal() { bko_engine::cli::screen::size().columns.into() } else { usize::MAX }
 }

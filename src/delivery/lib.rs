@@ -13,3 +13,5 @@ pub mod packages;
 pub mod resolver;
 pub mod server;
 pub mod stores;
+pub mod resolver;
+pub mod server;

@@ -2,14 +2,18 @@
 
 pub mod build;
 pub mod copy;
+mod deployed;
 pub mod export;
 pub mod init;
 pub mod inspect;
 pub mod lint;
+pub mod logs;
 pub mod promote;
 pub mod pull;
 pub mod push;
+pub mod run;
 pub mod sign;
+pub mod status;
 pub mod verify;
 
 use bko_engine::cli::Global;
@@ -43,6 +47,12 @@ pub enum PkgCommand {
     Rollback(Box<promote::StepArgs>),
     /// Print what brings an environment of the tree into its cluster
     Export(Box<export::ExportArgs>),
+    /// Show what is wanted in each cell, what runs there, and why not
+    Status(Box<status::StatusArgs>),
+    /// Start one run of a deployed batch package
+    Run(Box<run::RunArgs>),
+    /// Print the log of a run, or of a streaming package
+    Logs(Box<logs::LogsArgs>),
 }
 
 /// Runs the command.
@@ -60,5 +70,8 @@ pub fn run(command: PkgCommand, global: &Global) -> Result<(), Failure> {
         PkgCommand::Promote(args) => promote::promote(&args, global),
         PkgCommand::Rollback(args) => promote::rollback(&args, global),
         PkgCommand::Export(args) => export::run(&args, global),
+        PkgCommand::Status(args) => status::run(*args, global),
+        PkgCommand::Run(args) => run::run(*args, global),
+        PkgCommand::Logs(args) => logs::run(*args, global),
     }
 }

@@ -1,0 +1,107 @@
+//! `bko-install pkg status`: what is wanted where, what runs, and why not. IO: the terminal.
+
+#![expect(clippy::disallowed_methods, reason = "reads the tree, and tells ages at the time of asking")]
+
+mod survey;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::anyhow;
+use bko_core::names::dns_label;
+use bko_core::printable;
+use bko_delivery_core::overview::{self, Row, text};
+use bko_engine::cli::exit::Failure;
+use bko_engine::cli::screen::{self, Screen, TerminalArgs};
+use bko_engine::cli::{Global, Output, OutputArgs, block_on, report};
+use clap::Args;
+use jiff::Timestamp;
+
+use crate::cli::width;
+use survey::Survey;
+
+const EVERY: Duration = Duration::from_secs(2);
+
+/// Options of `pkg status`.
+#[derive(Debug, Args)]
+pub struct StatusArgs {
+    /// Only this package or PackageDeployment
+    package: Option<String>,
+    /// Compare the tree in DIR/gitops with the cluster of each environment [default: only read the current cluster]
+    #[arg(long)]
+    dir: Option<PathBuf>,
+    /// Only this environment of the tree
+    #[arg(long, requires = "dir")]
+    env: Option<String>,
+    /// Only this cell
+    #[arg(long)]
+    cell: Option<String>,
+    /// Only this namespace [default: all]
+    #[arg(long, short, value_parser = dns_label, conflicts_with = "dir")]
+    namespace: Option<String>,
+    /// Look every two seconds: redraw on a terminal, else print what changes
+    #[arg(long, short)]
+    watch: bool,
+    #[command(flatten)]
+    output: OutputArgs,
+    #[command(flatten)]
+    terminal: TerminalArgs,
+}
+
+pub(super) fn run(args: StatusArgs, global: &Global) -> Result<(), Failure> {
+    block_on(async {
+        let mut survey = Survey::new(&args, global);
+        let rows = survey.rows().await?;
+        match args.output.output {
+            _ if args.watch => return watch(&args, survey, rows, global).await,
+            Output::Json => report::print(&printable::json(&serde_json::to_string(&rows)?))?,
+            Output::Text => report::print(&page(&rows))?,
+        }
+        if survey.unread.is_empty() { Ok(()) } else { Err(anyhow!(survey.unread.join("\n")).into()) }
+    })
+}
+
+fn page(rows: &[Row]) -> String {
+    if rows.is_empty() { "no package was found".to_owned() } else { text::page(rows, Timestamp::now(), width()) }
+}
+
+async fn watch(args: &StatusArgs, mut survey: Survey<'_>, mut rows: Vec<Row>, global: &Global) -> Result<(), Failure> {
+    let screen = args.terminal.screen(global).filter(|_| args.output.output == Output::Text);
+    let (mut shown, mut said) = (Vec::new(), Vec::new());
+    loop {
+        for trouble in survey.unread.iter().filter(|trouble| !said.contains(*trouble)) {
+            let text = printable::printable(&format!("trying again: {trouble}"));
+            screen.as_ref().map_or_else(|| report::complain(&text), |screen| screen.say(&text));
+        }
+        match &screen {
+            Some(screen) => draw(screen, &rows),
+            None => tell(&overview::changes(&shown, &rows), args.output.output)?,
+        }
+        (shown, said) = (rows.clone(), survey.unread.clone());
+        tokio::time::sleep(EVERY).await;
+        match survey.rows().await {
+            Ok(fresh) => rows = fresh,
+            Err(failure) => survey.unread.push(survey::why(failure)),
+        }
+    }
+}
+
+fn draw(screen: &Screen, rows: &[Row]) {
+    let mut lines: Vec<String> = page(rows).lines().map(str::to_owned).collect();
+    let room = usize::from(screen::size().rows) - 1;
+    if lines.len() > room {
+        let more = lines.split_off(room - 1).len();
+        lines.push(format!("… and {more} more lines"));
+    }
+    screen.show(lines);
+}
+
+fn tell(changed: &[Row], output: Output) -> Result<(), Failure> {
+    match output {
+        Output::Text if changed.is_empty() => Ok(()),
+        Output::Text => report::print(&page(changed)),
+        Output::Json => {
+            changed.iter().try_for_each(|row| report::print(&printable::json(&serde_json::to_string(row)?)))
+        }
+    }
+}

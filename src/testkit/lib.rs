@@ -71,7 +71,11 @@ pub trait Tier: Send + Sync + Sized + 'static {
 
 /// The main function of a test binary.
 pub fn run<T: Tier>(tests: Vec<Test<T>>) -> ExitCode {
-    let arguments = Arguments::from_args();
+    run_with(Arguments::from_args(), tests)
+}
+
+/// The same, with other arguments than the command line's.
+pub fn run_with<T: Tier>(arguments: Arguments, tests: Vec<Test<T>>) -> ExitCode {
     let stage = Arc::new(OnceLock::new());
     let trials: Vec<Trial> = tests.into_iter().map(|test| test.into_trial(&stage)).collect();
     let selected = |trial: &Trial| !arguments.is_filtered_out(trial) && !arguments.is_ignored(trial);

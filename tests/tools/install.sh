@@ -139,6 +139,9 @@ github.com/argoproj/argo-cd/v3@v3.5.7 manifests/crds/application-crd.yaml
 github.com/cert-manager/cert-manager@v1.21.2 deploy/crds/cert-manager.io_certificates.yaml
 github.com/cert-manager/cert-manager@v1.21.2 deploy/crds/cert-manager.io_clusterissuers.yaml
 github.com/cert-manager/cert-manager@v1.21.2 deploy/crds/cert-manager.io_issuers.yaml'
+    for path in buckets externalartifacts gitrepositories helmcharts helmrepositories ocirepositories; do
+        list+=$'\n'"github.com/fluxcd/source-controller@v1.9.0 config/crd/bases/source.toolkit.fluxcd.io_$path.yaml"
+    done
     [ -e "$bin/crds/.$(key <<<"$list")" ] && return
     need_go
     say "fetching definitions of Flux, Argo CD and cert-manager"

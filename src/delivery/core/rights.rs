@@ -16,14 +16,13 @@ pub type Rule = (&'static str, &'static str, &'static [&'static str]);
 /// The rules of the server's ClusterRole.
 pub const CLUSTER: &[Rule] = &[
     (GROUP, "cells", &["list", "watch"]),
-    (GROUP, "cells/status", &["update", "patch"]),
+    (GROUP, "cells/status", &["update"]),
     (GROUP, "datasets", &["list", "watch"]),
-    (GROUP, "datasets/status", &["update", "patch"]),
+    (GROUP, "datasets/status", &["update"]),
     (GROUP, "stores", &["list", "watch"]),
-    (GROUP, "stores/status", &["update", "patch"]),
+    (GROUP, "stores/status", &["update"]),
     (GROUP, "packagedeployments", &["get", "list", "watch", "patch"]),
-    (GROUP, "packagedeployments/status", &["update", "patch"]),
-    (GROUP, "packagedeployments/finalizers", &["update"]),
+    (GROUP, "packagedeployments/status", &["update"]),
 ];
 
 /// The rules of the Role in the server's own namespace, apart from its pull secrets.
@@ -31,8 +30,8 @@ pub const OWN: &[Rule] = &[("coordination.k8s.io", "leases", &["get", "list", "w
 
 /// The rules of a cell's Role.
 pub const CELL: &[Rule] = &[
-    ("batch", "jobs", &["get", "list", "watch", "create", "update", "patch", "delete"]),
-    ("batch", "cronjobs", &["get", "list", "watch", "create", "update", "patch", "delete"]),
+    ("batch", "jobs", &["get", "list", "watch", "create", "update", "delete"]),
+    ("batch", "cronjobs", &["get", "list", "watch", "create", "update", "delete"]),
     ("batch", "cronjobs/status", &["patch"]),
     ("apps", "deployments", &["get", "list", "watch", "create", "update", "patch", "delete"]),
     ("", "configmaps", &["get", "list", "watch", "create", "delete"]),

@@ -80,7 +80,7 @@ pub struct Caches {
     pub cron_jobs: Cache<CronJob>,
     /// Our pods.
     pub pods: Cache<Pod>,
-    /// Our Deployments, with their `managedFields`.
+    /// Our Deployments.
     pub deployments: Cache<Deployment>,
     /// Deployments that follow a semantic package, indexed by its name.
     pub cubes: Cache<Deployment>,
@@ -107,7 +107,7 @@ impl Default for Caches {
             jobs: Cache::new(ours(Source::of::<Job>())),
             cron_jobs: Cache::new(ours(Source::of::<CronJob>())),
             pods: Cache::new(ours(Source::of::<Pod>())),
-            deployments: Cache::new(Source { trim: |_| {}, ..ours(Source::of::<Deployment>()) }),
+            deployments: Cache::new(ours(Source::of::<Deployment>())),
             cubes: Cache::new(cubes),
             config_maps: Cache::new(metadata(Source::of::<ConfigMap>())),
             secrets: Cache::new(Source { labels: None, ..metadata(Source::of::<Secret>()) }),

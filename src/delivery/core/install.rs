@@ -70,12 +70,15 @@ fn url(text: &str) -> Result<bool, String> {
     Err(format!("want {URL}, found something else (not shown: it may hold a password)"))
 }
 
-/// The phase alone would miss an old revision that runs on while a new one fails.
+/// The phase alone would miss an old revision that runs on while a new one waits or fails. For a Job the history
+/// tells. For a Deployment nothing does, so whatever has had an image and is no single run counts.
 fn is_running(object: &Value) -> bool {
     let status = &object["status"];
-    let items = |name: &str| status[name].as_array().into_iter().flatten();
-    status["phase"] == "Running"
-        || items("history").any(|run| run["status"] == "Running")
-        || items("conditions").any(|one| one["reason"] == crate::api::reason::DEPLOYMENT_RUNNING)
-        || (object["spec"]["mode"] == "streaming" && status["resolved"].is_object())
+    let has_job = status["history"].as_array().is_some_and(|runs| runs.iter().any(|run| run["status"] == "Running"));
+    let may_stream = status["resolved"]["image"].is_string() && status["revision"].is_null();
+    match status["phase"].as_str() {
+        Some("Running") => true,
+        Some("Ready" | "Completed") => has_job,
+        _ => has_job || may_stream,
+    }
 }

@@ -9,6 +9,7 @@ pub mod server;
 use std::io::IsTerminal as _;
 use std::process::ExitCode;
 
+use bko_core::family::Family;
 use bko_delivery_core::install::FAMILY;
 use bko_engine::cli::platform::{Extension, Roles, Run, Verbs};
 use bko_engine::cli::{Global, exit};
@@ -20,7 +21,7 @@ pub const DELIVERY: Extension = Extension {
     roles: Some(Roles::of::<server::ServerArgs>(&[server::PACKAGES])),
     health: |cluster, rendered| Box::pin(installed::health(cluster, rendered)),
     next_steps: |_, rendered, _| Box::pin(async { installed::next_steps(rendered) }),
-    ..Extension::new(FAMILY)
+    ..Extension::new(Family { validate: installed::validate, ..FAMILY })
 };
 
 /// The verbs.

@@ -14,6 +14,7 @@ use bko_delivery_core::package::Package;
 
 pub use bko_registry::Class;
 pub use registries::Resolver;
+pub(crate) use registries::trust;
 
 /// Reasons of a [`Failure`], as conditions and Events show them.
 pub mod reason {

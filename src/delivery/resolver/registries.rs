@@ -173,7 +173,7 @@ fn reference(request: &Request) -> Result<Reference, Error> {
     Ok(Reference { digest, ..request.repository.parse::<Repository>()?.tagged(&request.tag)? })
 }
 
-fn trust(signatures: &Signatures) -> anyhow::Result<Trust> {
+pub(crate) fn trust(signatures: &Signatures) -> anyhow::Result<Trust> {
     let mut trust = Trust::default();
     for (at, key) in signatures.keys.iter().enumerate() {
         trust.add_key(&format!("signatures.keys[{at}]"), key)?;

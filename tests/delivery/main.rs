@@ -3,13 +3,17 @@
 #![allow(clippy::disallowed_methods, reason = "tests read clocks, files and the environment")]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]
 
+mod access;
 mod fixture;
+mod install;
 mod kinds;
 
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
     let mut tests = Vec::new();
+    tests.extend(access::tests());
+    tests.extend(install::tests());
     tests.extend(kinds::tests());
     bko_testkit::run::<bko_testkit::Cluster>(tests)
 }

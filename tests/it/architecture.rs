@@ -34,6 +34,12 @@ fn a_member_depends_only_on_those_below_it() {
         ("src/engine", "bko-core"),
         ("src/farm/core", "bko-core"),
         ("src/farm", "bko-core bko-engine bko-farm-core"),
+        ("src/registry", "bko-core"),
+        ("src/signature", "bko-registry"),
+        ("src/forge", "bko-core"),
+        ("src/workload", "bko-core"),
+        ("src/delivery/core", "bko-core bko-workload"),
+        ("src/delivery", "bko-core bko-delivery-core bko-engine bko-forge bko-registry bko-signature bko-workload"),
     ] {
         let ours: Vec<String> = dependencies(member).into_iter().filter(|name| name.starts_with("bko-")).collect();
         assert_eq!(ours.join(" "), below, "{member}");
@@ -44,7 +50,7 @@ fn a_member_depends_only_on_those_below_it() {
 fn the_cores_depend_on_nothing_that_does_io() {
     let io = ["tokio", "kube", "axum", "hyper", "rustix", "socket2", "tracing"];
     assert!(io.iter().all(|name| dependencies("src/farm").contains(*name)));
-    for core in ["src/core", "src/farm/core"] {
+    for core in ["src/core", "src/farm/core", "src/workload", "src/delivery/core"] {
         let found: Vec<_> = dependencies(core).into_iter().filter(|name| io.contains(&name.as_str())).collect();
         assert!(found.is_empty(), "{core}: {found:?}");
     }

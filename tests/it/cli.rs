@@ -165,9 +165,10 @@ fn completions_are_generated_and_their_shells_can_read_them() {
 }
 
 /// Commands with another meaning of `--output`, or without results of their own, and why.
-const WITHOUT_OUTPUT: [(&str, &str); 9] = [
+const WITHOUT_OUTPUT: [(&str, &str); 10] = [
     ("bko-install up", "it runs; `--log-format json` is for programs"),
     ("bko-install logs", "prints what a daemon has said, as it said it"),
+    ("bko-install pkg logs", "prints what a pod has said, as it said it"),
     ("bko-install build", "the output is the builder's; `--output` is an export, as Docker's"),
     ("bko-install bake", "the output is the builder's"),
     ("bko-install image", "`--output` is the file; `--json` is for programs"),
@@ -200,8 +201,7 @@ fn every_command_that_prints_results_prints_them_as_json_too() {
     walk(&root, &mut found);
     assert!(found.len() >= 20, "{found:?}");
     for (name, _) in WITHOUT_OUTPUT {
-        let name = name.rsplit(' ').next().unwrap();
-        assert!(root.find_subcommand(name).is_some(), "{name}");
+        assert!(name.split(' ').skip(1).try_fold(&root, |verb, word| verb.find_subcommand(word)).is_some(), "{name}");
     }
 }
 

@@ -64,6 +64,9 @@ fn context(name: &str) -> Vec<(&'static str, Value)> {
         _ if name.starts_with("mirror.") && name != "mirror.enabled" => vec![("mirror.enabled", json!(true))],
         _ if name.starts_with("s3.") => vec![("s3.bucket", json!("cold")), ("s3.credsSecret", json!("s3"))],
         "forks.sandbox.image" => vec![("forks.sandbox.runtimeClass", json!("kata-clh"))],
+        _ if name.starts_with("delivery.") && name != "delivery.enabled" => {
+            vec![("delivery.enabled", json!(true)), ("delivery.lineage.url", json!("https://lineage.example.com"))]
+        }
         _ => Vec::new(),
     };
     std::iter::once(domain).chain(more).collect()
@@ -77,6 +80,8 @@ fn provider() -> Value {
 pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
     match (name, spec.kind, spec.format.as_deref()) {
         ("oidc.providers", ..) => provider(),
+        ("delivery.cells", ..) => json!([{"name": "c0", "namespace": "dk-c0"}]),
+        ("delivery.signatures.identities", ..) => json!([{"issuer": "https://a.example.com", "subject": "b"}]),
         ("projects.defaults", ..) => json!([{"tier": "hot"}]),
         ("networkPolicy.extraEgress", ..) => json!([{"to": [{"ipBlock": {"cidr": "192.0.2.0/24"}}]}]),
         ("daemon.scheduling", ..) => json!({"nodeSelector": {"a": "b"}}),
@@ -87,7 +92,7 @@ pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
         ("gateway.service.nodePort", ..) => json!(30_001),
         (_, _, Some("authorities")) => json!(super::rendering::authority()),
         (_, _, Some("proxy")) => json!("http://other.example.com:3128"),
-        (_, _, Some("url")) => json!("https://other.example.com"),
+        (_, _, Some("url" | "lineage-url")) => json!("https://other.example.com"),
         (_, _, Some("registry")) => json!("mirror.example.com"),
         (_, _, Some("tolerations")) => json!([{"key": "a", "operator": "Exists"}]),
         (_, Type::Bool, _) => json!(spec.default != json!(true)),
@@ -188,6 +193,10 @@ fn every_field_of_a_project_does_something_or_a_condition_says_that_it_does_not(
 
 /// The source of the package without comments and tests.
 fn source() -> Vec<(String, String)> {
+    source_of(&["src/core", "src/engine", "src/farm"])
+}
+
+fn source_of(members: &[&str]) -> Vec<(String, String)> {
     fn walk(path: &Path, all: &mut Vec<(String, String)>) {
         if path.is_dir() {
             std::fs::read_dir(path).unwrap().for_each(|entry| walk(&entry.unwrap().path(), all));
@@ -199,7 +208,7 @@ fn source() -> Vec<(String, String)> {
         }
     }
     let mut all = Vec::new();
-    for member in ["src/core", "src/engine", "src/farm"] {
+    for member in members {
         walk(Path::new(member), &mut all);
     }
     all
@@ -237,9 +246,9 @@ fn every_flag_is_read_by_somebody() {
     root.build();
     flags(&root, &mut all);
     // These are named by the family and read by their prefix; the tests of `uninstall` show their effect.
-    assert!(all.remove("cut-builds") && all.remove("delete-caches"));
+    assert!(all.remove("cut-builds") && all.remove("delete-caches") && all.remove("cut-packages"));
     assert!(all.len() > 100, "{}", all.len());
-    let source = source();
+    let source = [source(), source_of(&["src/delivery"])].concat();
     let read = |flag: &&String| source.iter().any(|(_, code)| reads(code, flag) || takes_apart(code, flag));
     let idle: Vec<_> = all.iter().filter(|flag| !read(flag)).collect();
     assert!(idle.is_empty(), "nobody reads these: {idle:?}");

@@ -7,7 +7,7 @@ use bko_core::manifest::{self, Rendered};
 use bko_core::profile::{self, Request};
 use bko_install::PLATFORM;
 
-fn rendered(profile: &str, set: Vec<String>) -> Rendered {
+pub(crate) fn rendered(profile: &str, set: Vec<String>) -> Rendered {
     let bundle = PLATFORM.bundle().unwrap();
     let (profile, values) = profile::resolve(bundle, &Request { set, ..Request::named(profile, "i:1") }).unwrap();
     manifest::render(bundle, &profile, &values).unwrap()

@@ -7,6 +7,7 @@ mod access;
 mod fixture;
 mod install;
 mod kinds;
+mod workloads;
 
 use std::process::ExitCode;
 
@@ -15,5 +16,6 @@ fn main() -> ExitCode {
     tests.extend(access::tests());
     tests.extend(install::tests());
     tests.extend(kinds::tests());
+    tests.extend(workloads::tests());
     bko_testkit::run::<bko_testkit::Cluster>(tests)
 }

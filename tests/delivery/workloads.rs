@@ -1,0 +1,37 @@
+//! The PackageDeployment controller, with a real registry and Kubernetes' own controllers. Tests play the kubelet.
+
+mod faults;
+mod refusals;
+mod runs;
+mod schedules;
+mod services;
+mod tenant;
+
+use std::time::Duration;
+
+use bko_testkit::{Cluster, Test, test};
+
+macro_rules! named {
+    ($function:path) => {
+        test(concat!("workloads::", stringify!($function)), $function).limit(Duration::from_secs(600))
+    };
+}
+
+pub(crate) fn tests() -> Vec<Test<Cluster>> {
+    vec![
+        named!(runs::a_revision_runs_once_however_its_job_goes),
+        named!(runs::a_new_spec_acts_in_every_phase),
+        named!(runs::a_rotated_store_serves_the_next_run),
+        named!(runs::a_package_moves_between_cells_and_leaves_nothing),
+        named!(runs::the_finalizer_outlives_neither_the_rights_nor_the_cell),
+        named!(schedules::a_change_neither_cuts_a_run_nor_catches_up),
+        named!(schedules::missed_starts_and_daylight_saving_time),
+        named!(services::a_failed_rollout_returns_and_scaling_is_left_alone),
+        named!(services::the_old_mode_goes_when_the_new_is_ready),
+        named!(refusals::bad_input_is_one_condition_and_one_warning),
+        named!(refusals::an_object_of_the_reference_is_served_and_no_workload_is_adopted),
+        named!(faults::a_kill_at_any_write_gives_one_run).serial(),
+        named!(faults::a_restart_writes_nothing_and_a_moved_tag_changes_nothing).serial(),
+        named!(faults::an_outage_touches_nothing_and_holds_nobody_up).serial(),
+    ]
+}

@@ -2,7 +2,8 @@
 # Installs what `make test` and `make demo` need, into ${BKO_CACHE:-~/.cache/bko}/bin:
 #
 #   1. Debian packages, when some are missing (as root, or by sudo without a password);
-#   2. Kubernetes, BuildKit, buildx, CoreDNS, rootlesskit, both majors of Helm and versitygw (S3),
+#   2. Kubernetes, BuildKit, buildx, CoreDNS, rootlesskit, both majors of Helm, versitygw (S3),
+#      oras, cosign, Gitea, two registries and two controllers of Flux,
 #      built with Go from the module proxy, as their go.mod beside this script pins them;
 #   3. image archives: pause, busybox, a registry, and the rootless BuildKit;
 #   4. definitions of Flux, Argo CD and cert-manager, from their modules;
@@ -46,6 +47,9 @@ nftables nft
 conntrack conntrack
 iproute2 ip
 docker-registry docker-registry
+skopeo skopeo
+time /usr/bin/time
+git git
 btrfs-progs mkfs.btrfs
 xfsprogs mkfs.xfs
 e2fsprogs mkfs.ext4
@@ -127,8 +131,25 @@ go_tools() {
     local out=$bin/
     # Both majors are called helm.
     case $module in helm*) out=$bin/$module ;; esac
-    (cd "$here/$module" && CGO_ENABLED=0 go build -trimpath -ldflags="$linker" -o "$out" "${wanted[@]}")
+    local cgo=(CGO_ENABLED=0) flags=()
+    case $module in
+    # These are large and never measured. Without optimisation they compile faster.
+    cosign | gitea | distribution | *-controller) flags=('-gcflags=all=-N -l -dwarf=false') ;;&
+    gitea) cgo=(CGO_ENABLED=1 CGO_CFLAGS=-O0) flags+=(-tags 'sqlite,sqlite_unlock_notify') ;;
+    referrers) flags=(-buildvcs=false) ;;
+    esac
+    (cd "$here/$module" && env "${cgo[@]}" go build -trimpath -ldflags="$linker" "${flags[@]}" -o "$out" "${wanted[@]}")
+    [ "$module" != gitea ] || gitea_assets
     touch "$stamp$suffix"
+}
+
+# Gitea reads its templates and texts from files. Its front end is not built.
+gitea_assets() {
+    local source
+    source=$(cd "$here/gitea" && go list -m -f '{{.Dir}}' code.gitea.io/gitea)
+    rm -rf "$bin/gitea-assets"
+    mkdir "$bin/gitea-assets"
+    cp -r --no-preserve=mode "$source"/{options,templates,public} "$bin/gitea-assets/"
 }
 
 # Of projects whose objects we write: what an API server knows of them.
@@ -323,6 +344,7 @@ if [ "$mode" = host ]; then
     exit
 fi
 for module in kubernetes buildkit buildx coredns rootlesskit helm3 helm4 versitygw; do go_tools $module; done
+for module in oras cosign gitea distribution referrers {source,kustomize}-controller; do go_tools "$module"; done
 definitions
 schemathesis
 lineage_schemas

@@ -2,6 +2,7 @@
 
 mod access;
 mod faults;
+mod verbs;
 
 use bko_registry::{Blob, Bytes, Class, Client, Descriptor, Digest, Error, Manifest, Published, Repository};
 use bko_registry::{Credentials, EMPTY_JSON, IMAGE_INDEX, IMAGE_MANIFEST, Settings};

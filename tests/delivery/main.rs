@@ -8,6 +8,10 @@ mod fixture;
 mod install;
 mod kinds;
 mod workloads;
+mod resolver;
+#[allow(dead_code, reason = "the tests of the verbs use the rest")]
+#[path = "../packages/support.rs"]
+mod support;
 
 use std::process::ExitCode;
 
@@ -17,5 +21,6 @@ fn main() -> ExitCode {
     tests.extend(install::tests());
     tests.extend(kinds::tests());
     tests.extend(workloads::tests());
+    tests.extend(resolver::tests());
     bko_testkit::run::<bko_testkit::Cluster>(tests)
 }

@@ -33,7 +33,7 @@ fn a_member_depends_only_on_those_below_it() {
         ("src/core", ""),
         ("src/engine", "bko-core"),
         ("src/farm/core", "bko-core"),
-        ("src/farm", "bko-core bko-engine bko-farm-core"),
+        ("src/farm", "bko-core bko-engine bko-farm-core bko-registry"),
         ("src/registry", "bko-core"),
         ("src/signature", "bko-registry"),
         ("src/forge", "bko-core"),

@@ -7,7 +7,7 @@ use std::str::FromStr;
 use bko_engine::runtime::listen::{ListenAddress, ParseListenAddress};
 use bko_farm_core::build::room::quantity;
 use bko_farm_core::names::DAEMON_PORT;
-use oci_client::Reference;
+use bko_registry::Reference;
 
 /// Where BuildKit comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]

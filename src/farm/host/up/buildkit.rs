@@ -72,7 +72,7 @@ async fn find_programs(
         let config = config.or_else(|| Some(args.state.home()?.join(".docker")));
         let (mirror, docker_config) =
             (args.daemons.buildkit_mirror.clone(), config.map(|folder| folder.join("config.json")));
-        let name = image.whole();
+        let name = image.to_string();
         let digest = fetch::fetch(&Source { image, mirror, docker_config }, &bin, progress).await?;
         tracing::info!(image.name = name, image.digest = digest, "using the BuildKit of an image");
     }

@@ -13,5 +13,3 @@ pub mod packages;
 pub mod resolver;
 pub mod server;
 pub mod stores;
-pub mod resolver;
-pub mod server;

@@ -156,7 +156,7 @@ impl Layout {
 
 impl Entry {
     fn of(text: &str, (key, start): (String, usize), event: &Event<'_>, span: Range<usize>) -> Self {
-        let at = span.start;
+        let at = text.len() - after_properties(&text[span.start..]).len();
         let written = |source: String| text[at..].starts_with(&source).then_some(at..at + source.len());
         let value = match event {
             Event::Alias(_) => Some(span),
@@ -171,4 +171,12 @@ impl Entry {
         let literal = if let Event::Scalar(value, ..) = event { Some(value.to_string()) } else { None };
         Self { key, start, value, literal }
     }
+}
+
+/// The span of a node begins with its anchor and its tag.
+fn after_properties(mut node: &str) -> &str {
+    while node.starts_with(['&', '!']) {
+        node = node.trim_start_matches(|c: char| !c.is_whitespace()).trim_start();
+    }
+    node
 }

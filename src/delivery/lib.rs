@@ -11,5 +11,7 @@ pub mod context;
 pub mod package;
 pub mod packages;
 pub mod resolver;
+pub mod resolver;
+pub mod server;
 pub mod server;
 pub mod stores;

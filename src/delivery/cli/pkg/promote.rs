@@ -175,13 +175,18 @@ impl Session<'_> {
         if self.args.apply {
             return self.apply(site, &plan.rendered.object).await;
         }
+        self.land(tree, &plan).await
+    }
+
+    /// Brings the changed files into the folder, the branch or a pull request.
+    async fn land(&self, tree: &Tree<'_>, plan: &Plan<'_>) -> Result<Attempt, Failure> {
         let mut written = plan.written();
         match (tree.commit, &self.forge) {
             _ if self.args.dry_run || !written.changed => {}
             (None, _) => self.write(&plan.rendered.changes)?,
-            (Some((_, base)), Some(forge)) => return self.propose(forge, base, &plan).await,
+            (Some((_, base)), Some(forge)) => return self.propose(forge, base, plan).await,
             (Some((_, base)), None) => {
-                let commit = self.commit(base, &plan)?;
+                let commit = self.commit(base, plan)?;
                 if let Pushed::Lost(said) =
                     self.git.push(&commit, &self.args.branch, None).await.map_err(git_failure)?
                 {

@@ -62,6 +62,8 @@ clickhouse-server clickhouse-server
 prometheus promtool
 python3-jsonschema /usr/lib/python3/dist-packages/jsonschema
 fish fish
+lua5.1 lua5.1
+openssh-client ssh-keygen
 groff-base groff
 libcap2-bin setcap
 util-linux unshare
@@ -301,6 +303,20 @@ lineage_schemas() {
     mv "$bin/openlineage.new" "$bin/openlineage"
 }
 
+# GitHub's description of its API, against which our requests are checked.
+github_openapi() {
+    local version=24.0.0 sum=947ca03fcac48ad091aced18dae7a94ad1a75ebcdfa5d6f82dd80b3711e37c8a scratch archive
+    [ ! -e "$bin/github-openapi-$version.json" ] || return 0
+    command -v npm >/dev/null || fail "npm is not installed" "install Node.js with npm"
+    say "fetching the OpenAPI description of GitHub"
+    scratch=$(mktemp -d -p "$bin")
+    archive=$scratch/$(cd "$scratch" && npm pack --loglevel=error --ignore-scripts "@octokit/openapi@$version")
+    sha256sum --check --quiet <<<"$sum  $archive"
+    tar --extract --file "$archive" --directory "$scratch" package/generated/api.github.com.json
+    mv "$scratch/package/generated/api.github.com.json" "$bin/github-openapi-$version.json"
+    rm -rf "$scratch"
+}
+
 cargo_cyclonedx() {
     local version=0.5.9 folder
     folder=${bin%/bin}/cargo-cyclonedx-$version
@@ -349,6 +365,7 @@ definitions
 schemathesis
 lineage_schemas
 cargo_deny
+github_openapi
 stamp=$bin/.images-$(key "$0" "$here/pause.c" "$here"/{buildkit,rootlesskit}/go.mod)
 if [ ! -e "$stamp" ]; then
     can_be_root || fail "making images with file capabilities needs root" "run: sudo BKO_CACHE=${bin%/bin} $here/install.sh"

@@ -1,0 +1,8 @@
+//! `pkg promote`, `rollback` and `export` against real Git, a real Gitea and real registries.
+
+mod folder;
+mod forges;
+mod git;
+mod gitea;
+mod tree;
+mod values;

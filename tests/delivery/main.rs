@@ -7,11 +7,12 @@ mod access;
 mod fixture;
 mod install;
 mod kinds;
-mod workloads;
+mod promotion;
 mod resolver;
 #[allow(dead_code, reason = "the tests of the verbs use the rest")]
 #[path = "../packages/support.rs"]
 mod support;
+mod workloads;
 
 use std::process::ExitCode;
 
@@ -20,6 +21,7 @@ fn main() -> ExitCode {
     tests.extend(access::tests());
     tests.extend(install::tests());
     tests.extend(kinds::tests());
+    tests.extend(promotion::tests());
     tests.extend(workloads::tests());
     tests.extend(resolver::tests());
     bko_testkit::run::<bko_testkit::Cluster>(tests)

@@ -11,7 +11,5 @@ pub mod context;
 pub mod package;
 pub mod packages;
 pub mod resolver;
-pub mod resolver;
-pub mod server;
 pub mod server;
 pub mod stores;

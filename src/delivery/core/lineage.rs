@@ -18,6 +18,11 @@ pub const NAME_ANNOTATION: &str = "datakit.infoblox.dev/lineage-name";
 
 const PRODUCER: &str = concat!("pkg:cargo/bko-install@", env!("CARGO_PKG_VERSION"));
 
+/// A run with more columns gets no facets of columns, so that one tenant cannot fill the queue with one event.
+const COLUMNS: usize = 5000;
+/// Each column repeats the name of its source.
+const LONGEST_NAME: usize = 512;
+
 /// A job and its data sets: what the events of one run share.
 #[derive(Clone, Debug, Serialize)]
 pub struct Subject {
@@ -157,7 +162,8 @@ impl Subject {
 }
 
 fn data_set(link: &Link, links: &[Link]) -> DataSet {
-    let (columns, mut facets) = (&link.data_set.schema, BTreeMap::new());
+    let fits = links.iter().map(|link| link.data_set.schema.len()).sum::<usize>() <= COLUMNS;
+    let (columns, mut facets) = (if fits { link.data_set.schema.as_slice() } else { &[] }, BTreeMap::new());
     if !columns.is_empty() {
         let fields = columns.iter().map(|column| Field { name: column.name.clone(), r#type: column.type_.clone() });
         facets.insert("schema", Content::Schema { fields: fields.collect() }.into());
@@ -179,15 +185,17 @@ fn name(Link { store, data_set, name, .. }: &Link) -> Name {
     let dialect = Dialect::of(&store.spec.connector);
     let own = format!("{0}.{1}/{0}", store.name_any(), store.namespace().unwrap_or_default());
     let scheme = if dialect == Dialect::Postgres { "postgres" } else { store.spec.connector.as_str() };
-    let given = store.annotations().get(NAME_ANNOTATION).filter(|given| given.len() <= 512 && !given.contains('@'));
+    let given =
+        store.annotations().get(NAME_ANNOTATION).filter(|given| given.len() <= LONGEST_NAME && !given.contains('@'));
     let (scheme, rest) = given.and_then(|given| given.split_once("://")).unwrap_or((scheme, &own));
     let (authority, database) = rest.split_once('/').unwrap_or((rest, &data_set.store));
     let location = [&data_set.table, &data_set.prefix, &data_set.topic].into_iter().flatten().next().unwrap_or(name);
+    let [scheme, location] = [scheme, location.as_str()].map(|text| &text[..text.floor_char_boundary(LONGEST_NAME)]);
     let name = match (dialect, location.split('.').count()) {
         (Dialect::Postgres, 1) => format!("{database}.public.{location}"),
         (Dialect::Postgres, 2) | (Dialect::MySql | Dialect::ClickHouse, 1) => format!("{database}.{location}"),
         (Dialect::S3, _) if location != "/" => location.trim_matches('/').to_owned(),
-        _ => location.clone(),
+        _ => location.to_owned(),
     };
     Name { namespace: format!("{scheme}://{authority}"), name }
 }

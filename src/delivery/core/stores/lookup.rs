@@ -12,6 +12,8 @@ use crate::package::Package;
 
 /// Inputs and outputs of one package, and the data sets that they select. Tags multiply them.
 const LINKS: usize = 1000;
+/// The size of their specs as JSON. A large one that is named many times must not fill the server's memory.
+const BYTES: usize = 4 << 20;
 
 /// The objects that a lookup reads.
 pub trait Catalog {
@@ -53,7 +55,7 @@ pub struct Link {
 /// The first gap, with the chain that leads to it; or two stores whose variables have one name.
 pub fn lookup(package: &Package, origin: &str, namespace: &str, catalog: &dyn Catalog) -> Result<Vec<Link>, Problem> {
     let spec = &package.transform.spec;
-    let mut links: Vec<Link> = Vec::new();
+    let (mut links, mut bytes) = (Vec::new(), 0);
     let sides = [(Direction::Input, "inputs", &spec.inputs), (Direction::Output, "outputs", &spec.outputs)];
     for (direction, field, references) in sides {
         for (index, reference) in references.iter().enumerate() {
@@ -72,10 +74,11 @@ pub fn lookup(package: &Package, origin: &str, namespace: &str, catalog: &dyn Ca
                 let store = catalog.store(&home, &data_set.store).ok_or_else(|| {
                     Problem::new(reason::STORE_NOT_FOUND, format!("{chain}: namespace {home:?} has no such Store"))
                 })?;
+                bytes += chain.len() + serde_json::to_vec(&data_set).map_or(0, |json| json.len());
                 links.push(Link { direction, name, data_set, store, chain });
             }
-            if links.len() > LINKS || links.iter().map(|link| link.data_set.schema.len()).sum::<usize>() > 100 * LINKS {
-                let most = format!("{start}: a package may use {LINKS} data sets and {} columns", 100 * LINKS);
+            if links.len() > LINKS || bytes > BYTES {
+                let most = format!("{start}: a package may use {LINKS} data sets of {} MiB in all", BYTES >> 20);
                 return Err(Problem::new("TooManyDataSets", most));
             }
         }

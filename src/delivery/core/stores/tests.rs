@@ -184,6 +184,15 @@ fn a_chain_ends_at_a_store_or_names_its_gap() {
 }
 
 #[test]
+fn a_large_data_set_cannot_be_multiplied() {
+    let mut package = package("dataset: own");
+    package.datasets[0].spec.table = Some("x".repeat(1 << 20));
+    assert!(lookup(&package, "dev", "dev", &Cells).is_ok());
+    package.transform.spec.inputs = vec![parse("dataset: own"); 900];
+    assert_eq!(lookup(&package, "dev", "dev", &Cells).err().unwrap().reason, "TooManyDataSets");
+}
+
+#[test]
 fn a_status_changes_only_with_its_verdict() {
     let mut store = store("x");
     for (verdict, types) in [

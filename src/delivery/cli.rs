@@ -5,6 +5,7 @@ mod installed;
 pub mod pkg;
 pub mod registry;
 pub mod server;
+pub mod store;
 
 use std::io::IsTerminal as _;
 use std::process::ExitCode;
@@ -34,6 +35,9 @@ pub enum Command {
     /// Inspect the cells that packages run in
     #[command(subcommand)]
     Cell(cell::CellCommand),
+    /// Check the stores that packages use
+    #[command(subcommand)]
+    Store(store::StoreCommand),
 }
 
 impl Run for Command {
@@ -41,6 +45,7 @@ impl Run for Command {
         exit::finish(match self {
             Self::Pkg(command) => pkg::run(command, global),
             Self::Cell(command) => cell::run(command, global),
+            Self::Store(command) => store::run(command, global),
         })
     }
 }

@@ -11,6 +11,7 @@ mod target;
 #[cfg(test)]
 pub(crate) mod tests;
 mod variables;
+pub mod view;
 
 pub use connection::{Connection, Dialect, TlsMode};
 pub use lookup::{Catalog, Direction, Link, lookup};

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use bko_delivery_core::api::{PackageDeployment, PackageDeploymentStatus};
 use bko_delivery_core::reconcile::observed::Observed;
+use bko_delivery_core::reconcile::pull::Pull;
 use bko_delivery_core::reconcile::verdict::Verdict;
 use bko_delivery_core::reconcile::{decide, events};
 use bko_engine::runtime::queue::{Key, Next, Queue};
@@ -63,7 +64,14 @@ pub fn run(context: Arc<Context>, resolver: Arc<dyn Resolve>) -> BoxFuture<'stat
 
 impl Controller {
     async fn reconcile(self: Arc<Self>, key: Key) -> Next {
-        match self.pass(&key).await {
+        let end = self.context.monitor.metrics.begin_pass();
+        let outcome = self.pass(&key).await;
+        end(match outcome {
+            Ok(_) => "success",
+            Err(Error::Overtaken) => "conflict",
+            Err(_) => "error",
+        });
+        match outcome {
             Ok(again) => again.into_iter().chain(self.pulls.next_change(&key)).min().map_or(Next::Done, Next::After),
             Err(Error::Overtaken) => Next::Retry,
             Err(error) => {
@@ -111,6 +119,8 @@ impl Controller {
         if stored.resource_version != before.metadata.resource_version {
             self.note(key, |notes| notes.replaced.clone_from(&before.metadata.resource_version));
         }
+        let package = if let Pull::Done(pulled) = &observed.pull { Some(&*pulled.package) } else { None };
+        self.context.status_stored(before, status, package);
         for event in events::between(&before.status.clone().unwrap_or_default(), status) {
             self.context.event(&before.object_ref(&()), event.warning, &event.reason, &event.message).await;
         }

@@ -20,6 +20,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::access;
 use crate::context::{Caches, Context};
+use crate::monitor::lineage::Lineage;
+use crate::monitor::{self, Monitor};
 use crate::resolver::{Resolve, Resolver};
 
 /// The Lease of the role `packages`.
@@ -35,6 +37,8 @@ pub struct Setup {
     pub key: Vec<u8>,
     /// Its name in the election. Without one it always leads.
     pub identity: Option<String>,
+    /// Where lineage goes, if anywhere.
+    pub lineage: Option<Lineage>,
 }
 
 /// What outlives a term as leader.
@@ -50,6 +54,8 @@ pub struct Process {
     pub key: Arc<[u8]>,
     /// The registries.
     pub resolver: Arc<dyn Resolve>,
+    /// Metrics and lineage.
+    pub monitor: Arc<Monitor>,
     /// The wall clock.
     pub clock: Clock,
 }
@@ -70,12 +76,14 @@ pub enum ServeError {
 /// # Errors
 /// See [`ServeError`].
 pub async fn serve(setup: Setup, client: Client, listener: TcpListener) -> Result<(), ServeError> {
-    let Setup { config, namespace, key, identity } = setup;
-    let registry = Registry::default();
+    let Setup { config, namespace, key, identity, lineage } = setup;
+    let mut registry = Registry::default();
+    let monitor = Arc::new(Monitor::register(&mut registry, lineage));
     let config = Arc::new(config);
     let resolver =
         Arc::new(Resolver::new(client.clone(), config.clone(), &namespace).map_err(ServeError::ConfigureResolver)?);
-    let process = Process { client, config, resolver, namespace, key: key.into(), clock: Clock::default() };
+    let resolver = monitor.metrics.measure(resolver);
+    let process = Process { client, config, resolver, monitor, namespace, key: key.into(), clock: Clock::default() };
 
     let (shutdown, readiness) = (Shutdown::default(), Readiness::default());
     readiness.set("rights", false);
@@ -84,6 +92,7 @@ pub async fn serve(setup: Setup, client: Client, listener: TcpListener) -> Resul
     let signals = shutdown::on_signal(shutdown.clone(), readiness.clone(), Duration::ZERO);
     let work = async {
         work(&process, identity, &readiness, shutdown.leaving).await;
+        process.monitor.flush().await;
         Ok(())
     };
     tokio::try_join!(signals, work).map(drop).map_err(ServeError::ListenForSignals)
@@ -107,6 +116,7 @@ async fn work(process: &Process, identity: Option<String>, readiness: &Readiness
 pub type Controllers<'a> = &'a (dyn Fn(&Arc<Context>) -> Vec<BoxFuture<'static, ()>> + Sync);
 
 fn controllers(context: &Arc<Context>) -> Vec<BoxFuture<'static, ()>> {
+    monitor::follow(context);
     vec![crate::packages::run(context.clone(), context.resolver.clone()), crate::stores::run(context.clone())]
 }
 

@@ -17,6 +17,7 @@ use bko_engine::cli::{Global, block_on};
 use bko_engine::runtime::listen::ListenAddress;
 use clap::Args;
 
+use crate::monitor::lineage::Lineage;
 use crate::server::{self, Setup};
 
 /// The role that runs packages.
@@ -47,6 +48,9 @@ pub struct ServerArgs {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           default_value_t = true, action = clap::ArgAction::Set)]
     leader_elect: bool,
+    /// Base URL of an OpenLineage server, unless the configuration names one; $OPENLINEAGE_API_KEY is its token
+    #[arg(long, value_name = "URL", env = "OPENLINEAGE_URL", hide_env_values = true)]
+    lineage_url: Option<String>,
     #[command(flatten)]
     log: LogArgs,
 }
@@ -76,7 +80,15 @@ impl ServerArgs {
         let key = std::fs::read(&self.key_file).with_context(flag)?;
         ensure!(key.len() >= SHORTEST_KEY, "{}: want at least {SHORTEST_KEY} bytes, found {}", flag(), key.len());
         let identity = self.leader_elect.then(identity).transpose()?;
-        Ok(Setup { config, namespace: self.namespace.clone(), key, identity })
+        let lineage = self.lineage(&config).transpose().context("configure lineage")?;
+        Ok(Setup { config, namespace: self.namespace.clone(), key, identity, lineage })
+    }
+
+    fn lineage(&self, config: &Config) -> Option<anyhow::Result<Lineage>> {
+        let url = [&config.lineage.url].into_iter().chain(&self.lineage_url).find(|url| !url.is_empty())?;
+        // No flag takes the token, because arguments are public.
+        let api_key = std::env::var("OPENLINEAGE_API_KEY").ok();
+        Some(Lineage::start(url, api_key.as_deref(), config.registries.ca_bundle.as_bytes()))
     }
 }
 

@@ -11,6 +11,7 @@ pub mod config;
 pub mod install;
 pub mod lineage;
 pub mod manifest;
+pub mod metrics;
 pub mod overview;
 pub mod package;
 pub mod policy;

@@ -25,6 +25,8 @@ impl ClickHouse {
         let http_port = NEXT.fetch_add(2, Ordering::Relaxed);
         let (https_port, folder) = (http_port + 1, format!("/run/clickhouse-{http_port}"));
         Authority::new(Path::new(&folder), "ca")?.sign("server", ("", "clickhouse"), &[ADDRESS])?;
+        // The server would expand a `${` in a plain password.
+        let hash = hex::encode(ring::digest::digest(&ring::digest::SHA256, password.as_bytes()));
         let config = format!(
             "<yandex>
                <logger><console>1</console><level>warning</level></logger>
@@ -38,7 +40,7 @@ impl ClickHouse {
                <path>{folder}/</path><mark_cache_size>1048576</mark_cache_size><timezone>UTC</timezone>
                <profiles><default/></profiles><quotas><default/></quotas>
                <users><default>
-                 <password><![CDATA[{password}]]></password>
+                 <password_sha256_hex>{hash}</password_sha256_hex>
                  <networks><ip>::/0</ip></networks><profile>default</profile><quota>default</quota>
                </default></users>
              </yandex>"

@@ -9,6 +9,7 @@ mod install;
 mod kinds;
 mod promotion;
 mod resolver;
+mod stores;
 #[allow(dead_code, reason = "the tests of the verbs use the rest")]
 #[path = "../packages/support.rs"]
 mod support;
@@ -21,6 +22,7 @@ fn main() -> ExitCode {
     tests.extend(access::tests());
     tests.extend(install::tests());
     tests.extend(kinds::tests());
+    tests.extend(stores::tests());
     tests.extend(promotion::tests());
     tests.extend(workloads::tests());
     tests.extend(resolver::tests());

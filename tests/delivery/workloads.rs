@@ -5,7 +5,7 @@ mod refusals;
 mod runs;
 mod schedules;
 mod services;
-mod tenant;
+pub(crate) mod tenant;
 
 use std::time::Duration;
 

@@ -12,9 +12,9 @@ use serde_json::{Value, json};
 
 use crate::fixture::{Delivery, eventually, resource};
 
-pub(super) const KIND: &str = "PackageDeployment";
+pub(crate) const KIND: &str = "PackageDeployment";
 /// A data set `orders` in the store `warehouse`.
-pub(super) const ORDERS: [(&str, &str); 2] = [
+pub(crate) const ORDERS: [(&str, &str); 2] = [
     (
         "dataset/orders.yaml",
         "apiVersion: datakit.infoblox.dev/v1alpha1\nkind: DataSet\nmetadata: {name: orders}\n\
@@ -27,10 +27,10 @@ pub(super) const ORDERS: [(&str, &str); 2] = [
     ),
 ];
 
-pub(super) struct Tenant {
+pub(crate) struct Tenant {
     delivery: Delivery,
     /// Of the cell, its namespace and its packages' namespace.
-    pub(super) name: &'static str,
+    pub(crate) name: &'static str,
 }
 
 impl Deref for Tenant {
@@ -41,31 +41,31 @@ impl Deref for Tenant {
     }
 }
 
-pub(super) fn registry() -> &'static Registry {
+pub(crate) fn registry() -> &'static Registry {
     Registry::shared(Kind::Referrers)
 }
 
-pub(super) fn text(value: &Value) -> &str {
+pub(crate) fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
 }
 
 impl Tenant {
-    pub(super) async fn shared(cluster: &Cluster, name: &'static str) -> Result<Self> {
+    pub(crate) async fn shared(cluster: &Cluster, name: &'static str) -> Result<Self> {
         Self::of(Delivery::shared(cluster).await?, name).await
     }
 
-    pub(super) async fn of(delivery: Delivery, name: &'static str) -> Result<Self> {
+    pub(crate) async fn of(delivery: Delivery, name: &'static str) -> Result<Self> {
         delivery.cell(name).await?;
         delivery.until("Cell", "", name, "ready", |cell| cell["status"]["ready"] == true).await?;
         Ok(Self { delivery, name })
     }
 
-    pub(super) fn repository(&self, name: &str) -> Result<Repository> {
+    pub(crate) fn repository(&self, name: &str) -> Result<Repository> {
         Ok(format!("{}/{}/{name}", registry().prefix(), self.name).parse()?)
     }
 
     /// Pushes an image without layers as `image:<user>`, and returns its reference by digest.
-    pub(super) async fn image(&self, user: &str) -> Result<String> {
+    pub(crate) async fn image(&self, user: &str) -> Result<String> {
         let (client, repository) = (registry().client(), self.repository("image")?);
         let bytes = json!({"os": "linux", "architecture": "amd64", "config": {"User": user}}).to_string();
         let config = Descriptor::of("application/vnd.oci.image.config.v1+json", bytes.as_bytes());
@@ -77,7 +77,7 @@ impl Tenant {
     }
 
     /// Pushes a version of the package `totals`, and returns its digest.
-    pub(super) async fn push(&self, version: &str, mut spec: Value, files: &[(&str, &str)]) -> Result<String> {
+    pub(crate) async fn push(&self, version: &str, mut spec: Value, files: &[(&str, &str)]) -> Result<String> {
         spec["runtime"] = "generic-go".into();
         if spec["image"].is_null() && spec["mode"] != "semantic" {
             spec["image"] = self.image("65532").await?.into();
@@ -97,7 +97,7 @@ impl Tenant {
     }
 
     /// A PackageDeployment of `totals`, unless the spec says otherwise.
-    pub(super) fn object(&self, name: &str, version: &str, mut spec: Value) -> Value {
+    pub(crate) fn object(&self, name: &str, version: &str, mut spec: Value) -> Value {
         let prefix = registry().prefix();
         for (field, value) in
             [("name", "totals"), ("namespace", self.name), ("version", version), ("registry", &prefix)]
@@ -109,12 +109,12 @@ impl Tenant {
         resource(KIND, name, spec)
     }
 
-    pub(super) async fn deploy(&self, name: &str, version: &str, spec: Value) -> Result<()> {
+    pub(crate) async fn deploy(&self, name: &str, version: &str, spec: Value) -> Result<()> {
         self.put(self.name, &self.object(name, version, spec)).await.map(drop)
     }
 
     /// Waits until `Ready` has this reason, and returns the object.
-    pub(super) async fn reaches(&self, name: &str, reason: &str) -> Result<Value> {
+    pub(crate) async fn reaches(&self, name: &str, reason: &str) -> Result<Value> {
         let wanted = |object: &Value| {
             object["status"]["observedGeneration"] == object["metadata"]["generation"]
                 && crate::fixture::condition(object, "Ready")["reason"] == reason
@@ -123,7 +123,7 @@ impl Tenant {
     }
 
     /// Waits until the history has runs in these states, newest first, and returns the newest.
-    pub(super) async fn has_run(&self, name: &str, states: &[&str]) -> Result<Value> {
+    pub(crate) async fn has_run(&self, name: &str, states: &[&str]) -> Result<Value> {
         let wanted = |object: &Value| {
             let runs = object["status"]["history"].as_array().into_iter().flatten();
             runs.map(|run| text(&run["status"])).eq(states.iter().copied())
@@ -131,7 +131,7 @@ impl Tenant {
         Ok(self.until(KIND, self.name, name, &format!("{states:?}"), wanted).await?["status"]["lastRun"].take())
     }
 
-    pub(super) async fn patch(&self, kind: &str, name: &str, fields: Value) -> Result<()> {
+    pub(crate) async fn patch(&self, kind: &str, name: &str, fields: Value) -> Result<()> {
         let (api, params, patch) = (self.objects(kind, self.name), PatchParams::default(), Patch::Merge(&fields));
         match fields.get("status") {
             Some(_) => api.patch_status(name, &params, &patch).await?,
@@ -140,7 +140,7 @@ impl Tenant {
         Ok(())
     }
 
-    pub(super) async fn request_run(&self, name: &str, request: Option<&str>) -> Result<()> {
+    pub(crate) async fn request_run(&self, name: &str, request: Option<&str>) -> Result<()> {
         self.patch(KIND, name, json!({"metadata": {"annotations": {"datakit.infoblox.dev/run": request}}})).await
     }
 
@@ -149,12 +149,12 @@ impl Tenant {
     }
 
     /// What was made for a PackageDeployment.
-    pub(super) async fn made(&self, kind: &str, name: &str) -> Result<Vec<Value>> {
+    pub(crate) async fn made(&self, kind: &str, name: &str) -> Result<Vec<Value>> {
         self.select(kind, ListParams::default().labels(&format!("{}={name}", label::DEPLOYMENT))).await
     }
 
     /// Waits until that is so many.
-    pub(super) async fn has(&self, count: usize, kind: &str, name: &str) -> Result<Vec<Value>> {
+    pub(crate) async fn has(&self, count: usize, kind: &str, name: &str) -> Result<Vec<Value>> {
         eventually(&format!("{count} of {kind} for {name}"), async || {
             let made = self.made(kind, name).await?;
             ensure!(made.len() == count, "there are {}", json!(made));
@@ -164,7 +164,7 @@ impl Tenant {
     }
 
     /// Waits for warnings of this reason, and counts them.
-    pub(super) async fn warnings(&self, name: &str, reason: &str) -> Result<usize> {
+    pub(crate) async fn warnings(&self, name: &str, reason: &str) -> Result<usize> {
         let fields = format!("involvedObject.kind={KIND},involvedObject.name={name},type=Warning,reason={reason}");
         eventually(&fields, async || {
             Some(self.select("Event", ListParams::default().fields(&fields)).await?.len())
@@ -175,7 +175,7 @@ impl Tenant {
     }
 
     /// Gives a status to a pending pod with these labels. `state` is its container's.
-    pub(super) async fn play(&self, labels: &str, phase: &str, state: Value) -> Result<()> {
+    pub(crate) async fn play(&self, labels: &str, phase: &str, state: Value) -> Result<()> {
         let ready = state.get("running").is_some();
         let status = json!({"status": {
             "phase": phase,
@@ -192,25 +192,25 @@ impl Tenant {
     }
 
     /// Ends the pod of a run, which reports 7 records.
-    pub(super) async fn exit(&self, run: &Value, code: i32) -> Result<()> {
+    pub(crate) async fn exit(&self, run: &Value, code: i32) -> Result<()> {
         let state = json!({"terminated": {"exitCode": code, "message": "{\"records\": 7}"}});
         self.play(&format!("job-name={}", text(&run["id"])), if code == 0 { "Succeeded" } else { "Failed" }, state)
             .await
     }
 
     /// Makes one pod of a streaming version ready.
-    pub(super) async fn serve(&self, version: &str) -> Result<()> {
+    pub(crate) async fn serve(&self, version: &str) -> Result<()> {
         self.play(&format!("{}={version},{}=streaming", label::VERSION, label::MODE), "Running", json!({"running": {}}))
             .await
     }
 }
 
 /// Gives a wrong write the time to happen. Load can only hide one.
-pub(super) async fn linger() {
+pub(crate) async fn linger() {
     tokio::time::sleep(std::time::Duration::from_secs(1)).await;
 }
 
 /// A schedule that is months away.
-pub(super) fn distant() -> String {
+pub(crate) fn distant() -> String {
     format!("0 0 1 {} *", (jiff::Timestamp::now().to_zoned(jiff::tz::TimeZone::UTC).month() + 5) % 12 + 1)
 }

@@ -148,10 +148,14 @@ impl Environment {
     fn place_faults(&self, earlier: &[Self]) -> Vec<String> {
         let plain = |c: char| c.is_ascii_alphanumeric() || "._-:/[]".contains(c);
         let is_registry = self.registry.chars().all(plain) && !self.registry.split('/').any(str::is_empty);
+        // Any other name would mean an account on Docker Hub, which anybody may own.
+        let has_host =
+            self.registry.split('/').next().is_some_and(|host| host == "localhost" || host.contains(['.', ':']));
         let mut faults = broken(&[
             (dns::is_label(&self.name), "name: want at most 63 of a-z, 0-9 and -"),
             (earlier.iter().all(|other| other.name != self.name), "name: another environment has it"),
             (is_registry, "registry: want HOST[/PREFIX], without scheme or credentials"),
+            (has_host || !is_registry, "registry: want a host with a dot or a port, such as registry:5000"),
         ]);
         let neighbours = earlier.iter().filter(|other| other.context.is_some() && other.context == self.context);
         for (index, cell) in self.cells.iter().enumerate() {
@@ -219,7 +223,7 @@ mod tests {
             ("signatures: {mode: warn, identities: [{issuer: a, subject: b}]}", "need each other"),
         ] {
             let text = format!(
-                "environments:\n- {{name: dev, registry: r, context: one}}\n- name: prod\n  registry: r\n  {field}"
+                "environments:\n- {{name: dev, registry: r.io, context: one}}\n- name: prod\n  registry: r.io\n  {field}"
             );
             let said = Policy::parse(&text).unwrap_err().to_string();
             assert!(said.starts_with("gitops/environments.yaml:5: ") && said.contains(want), "{field}: {said}");

@@ -128,3 +128,17 @@ fn the_commands_of_the_guide_work() {
     let values = |path: &str| tree.sh(&format!("git show origin/main:{}", path.replace("totals", "order-totals")));
     assert!(values(DEV).contains(&digests[1]) && values(PROD).contains(&digests[0]));
 }
+
+#[test]
+fn a_registry_without_a_host_is_not_taken_for_docker_hub() {
+    let tree = Tree::new("");
+    tree.pkg("init new --mode semantic").ok();
+    for registry in ["harbor/data", &format!("https://ada:{CANARY}@r.io")] {
+        for verb in ["push", "build --layout out"] {
+            tree.pkg(&format!("{verb} new --registry {registry}")).fails(2, &["DK_REGISTRY: want HOST"]);
+        }
+        tree.policy(registry, "");
+        tree.pkg("promote sales/totals 1.0.0 --to dev").fails(2, &["environments.yaml:2", "registry: want"]);
+    }
+    tree.pkg(&format!("inspect ada:{CANARY}@r.io")).fails(2, &["neither"]);
+}

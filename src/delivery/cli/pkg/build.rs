@@ -9,7 +9,7 @@ use bko_delivery_core::package::layer::Packed;
 use bko_delivery_core::package::{self, Image, Sealed, Stamp};
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::{Global, Output, OutputArgs, report};
-use bko_registry::Reference;
+use bko_registry::{Reference, Repository};
 use clap::Args;
 use jiff::Timestamp;
 use serde::Serialize;
@@ -73,7 +73,9 @@ struct Built<'a> {
 }
 
 pub(super) fn run(args: BuildArgs, global: &Global) -> Result<(), Failure> {
-    let draft = args.source.draft(&args.folder, args.registry.as_deref().filter(|text| !text.is_empty()), global)?;
+    let registry = args.registry.as_deref().filter(|text| !text.is_empty());
+    registry.map_or(Ok(()), check_registry)?;
+    let draft = args.source.draft(&args.folder, registry, global)?;
     let replaced = layout::replaced(&args.layout).map_err(|error| usage(error).hint("choose another --layout"))?;
     let image = draft.image.as_ref().map(ToString::to_string);
     let sealed = draft.seal(image.as_deref(), &draft.pack(&args.layout)?)?;
@@ -153,6 +155,14 @@ impl Draft {
         package::seal(&self.contents, image, &self.stamp, layers)
             .map_err(|error| usage(error.into()).hint("list the files that the package does not need in .dkignore"))
     }
+}
+
+/// A name without a host would mean an account on Docker Hub, which anybody may own.
+pub(super) fn check_registry(registry: &str) -> Result<(), Failure> {
+    Repository::under(registry, "any").map(drop).map_err(|_| {
+        usage(anyhow!("--registry or DK_REGISTRY: want HOST[/PREFIX] in lower case, without scheme or credentials"))
+            .hint("a host has a dot or a port, as in registry:5000 or docker.io/ACCOUNT")
+    })
 }
 
 pub(super) fn usage(error: anyhow::Error) -> Failure {

@@ -92,6 +92,8 @@ impl<'a> Location<'a> {
             return Ok(Self::Layout(Path::new(text)));
         }
         if text.starts_with(['.', '/']) || !text.contains('/') {
+            // What stands before an `@` may be a password.
+            let text = text.rsplit_once('@').map_or(text.to_owned(), |(_, rest)| format!("…@{rest}"));
             let error = anyhow!("{text:?} is neither an OCI layout nor a reference");
             return Err(
                 usage(error).hint("name HOST/NAMESPACE/NAME:VERSION, or the --layout of `bko-install pkg build`")

@@ -17,7 +17,7 @@ use bko_registry::{Client, Digest, Published, Reference, Repository};
 use clap::Args;
 use serde::Serialize;
 
-use super::build::{Draft, SourceArgs, usage};
+use super::build::{Draft, SourceArgs, check_registry, usage};
 use super::inspect::failure;
 use super::pull::until_stopped;
 use crate::cli::registry::{self, RegistryArgs};
@@ -68,6 +68,7 @@ struct Push<'a> {
 pub(super) fn run(args: PushArgs, global: &Global) -> Result<(), Failure> {
     let missing = || usage(anyhow!("no registry is given")).hint("pass --registry HOST[/PREFIX], or set DK_REGISTRY");
     let prefix = args.registry.registry.as_deref().filter(|text| !text.is_empty()).ok_or_else(missing)?;
+    check_registry(prefix)?;
     let scratch = tempfile::tempdir().context("cannot create a temporary folder")?;
     let pushed = block_on(async {
         let push = Push { args: &args, global, client: args.registry.client()?, prefix, scratch: scratch.path() };

@@ -142,3 +142,10 @@ fn a_registry_without_a_host_is_not_taken_for_docker_hub() {
     }
     tree.pkg(&format!("inspect ada:{CANARY}@r.io")).fails(2, &["neither"]);
 }
+
+#[test]
+fn a_copy_does_not_pass_for_the_package_of_another_namespace() {
+    let tree = Tree::new("");
+    tree.pkg(&format!("copy {0}/sales/totals:1.0.0 {0}/payroll/totals", registry())).ok();
+    tree.pkg("promote payroll/totals 1.0.0 --to dev").fails(5, &["is sales/totals, not payroll/totals"]);
+}

@@ -71,13 +71,7 @@ impl Session<'_> {
             None => self.resolve(site, &repository, version.as_deref()).await?,
         };
         let package = self.fetch(&repository, &digest).await?;
-        if package.name() != name || version.is_some_and(|version| version != package.version()) {
-            return Err(closed(format!(
-                "{digest} is {} {}, not what was asked for",
-                package.name(),
-                package.version()
-            )));
-        }
+        expect(&package, namespace.as_deref(), name, version.as_deref())?;
         if given.is_some() {
             self.compare_tag(&repository, package.version(), &digest).await?;
         }
@@ -174,6 +168,18 @@ impl Session<'_> {
         }
         past.runs = live.and_then(|live| live.status).map(|status| status.history).unwrap_or_default();
         past
+    }
+}
+
+/// A signature holds for every copy, so only the content tells whose package it is.
+fn expect(package: &Package, namespace: Option<&str>, name: &str, version: Option<&str>) -> Result<(), Failure> {
+    let digest = &package.digest;
+    if package.name() != name || version.is_some_and(|version| version != package.version()) {
+        return Err(closed(format!("{digest} is {} {}, not what was asked for", package.name(), package.version())));
+    }
+    match package.namespace().zip(namespace) {
+        Some((own, wanted)) if own != wanted => Err(closed(format!("{digest} is {own}/{name}, not {wanted}/{name}"))),
+        _ => Ok(()),
     }
 }
 

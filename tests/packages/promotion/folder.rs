@@ -5,7 +5,7 @@ use bko_testkit::registries::{Kind, Registry};
 use bko_testkit::service::program;
 
 use super::tree::{CANARY, DEV, DIGESTS, PROD, Tree, push, registry};
-use crate::support::{Source, bko, run};
+use crate::support::{HEAD, Source, bko, run};
 
 #[test]
 fn a_promotion_changes_two_lines_and_the_dry_run_is_that_diff() {
@@ -148,4 +148,24 @@ fn a_copy_does_not_pass_for_the_package_of_another_namespace() {
     let tree = Tree::new("");
     tree.pkg(&format!("copy {0}/sales/totals:1.0.0 {0}/payroll/totals", registry())).ok();
     tree.pkg("promote payroll/totals 1.0.0 --to dev").fails(5, &["is sales/totals, not payroll/totals"]);
+}
+
+#[test]
+fn a_malformed_store_and_an_object_without_values_are_faults() {
+    let (tree, promote) = (Tree::new(""), "promote sales/totals 1.0.0 --to dev");
+    let write = |kind: &str, spec: &str| {
+        let text = format!("{HEAD}kind: {kind}\nmetadata: {{name: more}}\nspec: {{{spec}}}\n");
+        tree.write(&format!("gitops/envs/dev/cells/c0/stores/{kind}.yaml"), &text);
+    };
+    for (field, said) in [("connection: {port: 5432}", "port: want a string"), ("prob: tcp", "prob: unknown field")] {
+        write("Store", &format!("connector: postgres, {field}"));
+        for line in [promote, "export --env dev"] {
+            tree.pkg(line).fails(2, &["Store.yaml:4", said]);
+        }
+    }
+    write("Store", "connector: postgres, secrets: {}, connection: null");
+    write("DataSet", "store: more, table: t, schema: [{name: a, type: int, pii: false}]");
+    tree.pkg(promote).ok();
+    tree.sh(&format!("rm {DEV}"));
+    tree.pkg("export --env dev").fails(2, &[DEV, "delete its folder"]);
 }

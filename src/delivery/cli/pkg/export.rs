@@ -1,5 +1,6 @@
 //! `bko-install pkg export`. IO: reads the tree; with `--render` it writes rendered files.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use anyhow::anyhow;
@@ -136,7 +137,7 @@ impl ExportArgs {
         let mut objects: Vec<String> = tree.stores(&environment.name, cell)?.iter().map(emit::to_yaml).collect();
         let apps = cell_folder(&environment.name, &cell.name) + "/apps";
         let (paths, mut faults, mut changes) = (files::list(&self.dir, &apps)?, Vec::new(), Vec::new());
-        for package in paths.iter().filter_map(|path| path[apps.len() + 1..].strip_suffix("/values.yaml")) {
+        for package in packages(&apps, &paths) {
             let place = Place::new(&environment.name, &cell.name, package);
             match render::again(environment, &place, &tree.files(&place)?) {
                 Ok(Some(rendered)) => {
@@ -183,6 +184,12 @@ impl ExportArgs {
             project: or(&self.argocd_project, "default"),
         }
     }
+}
+
+/// A rendered file counts without its values too: Flux and Argo CD apply it.
+fn packages<'a>(apps: &str, paths: &'a [String]) -> BTreeSet<&'a str> {
+    let files = paths.iter().filter_map(|path| path[apps.len() + 1..].rsplit_once('/'));
+    files.filter(|(_, file)| ["values.yaml", "packagedeployment.yaml"].contains(file)).map(|(name, _)| name).collect()
 }
 
 fn or(flag: &Option<String>, default: &str) -> String {

@@ -139,6 +139,12 @@ impl Git {
         self.log(&["--no-merges", &format!("{base}..{head}"), "--"])
     }
 
+    /// How many files of the whole repository a merge of `head` into `base` would change.
+    pub fn touched(&self, base: &str, head: &str) -> Result<usize, Error> {
+        let fork = self.line(&["merge-base", base, head])?;
+        Ok(self.run(&["diff-tree", "-r", "-z", "--name-only", &fork, head])?.matches('\0').count())
+    }
+
     fn log(&self, selection: &[&str]) -> Result<Vec<Commit>, Error> {
         // The user's configuration must neither add lines nor follow a file to the one that it was copied from.
         let log = ["-c", "log.follow=false", "log", "--no-show-signature", "--format=%H%x00%ct%x00%an%x00%s"];

@@ -47,6 +47,11 @@ fn one_request_stays_open(forge: &str, variable: &str, right: &str) {
     assert_eq!(writes(), before);
 
     let branch = request["head"].as_str().unwrap();
-    bob.sh(&format!("git fetch -q; git switch -q {branch}; git commit -q --allow-empty -m 'More memory'; git push -q"));
+    bob.sh(&format!("git fetch -q; git switch -qd origin/{branch}; touch smuggled; git add smuggled"));
+    bob.sh(&format!("git commit -q --amend --no-edit; git push -qf origin HEAD:{branch}"));
+    promote(CANARY, "2.0.0").fails(0, &["replaces"]);
+    assert_eq!(bob.sh(&format!("git fetch -q; git ls-tree --name-only origin/{branch}")), "gitops");
+
+    bob.sh(&format!("git switch -q {branch}; git commit -q --allow-empty -m 'More memory'; git push -q"));
     promote(CANARY, "3.0.0").fails(5, &["a commit of bob", "More memory"]);
 }

@@ -74,7 +74,9 @@ impl Session<'_> {
             );
             return Err(refused(error).hint("merge or close that request first"));
         }
-        let is_stale = !self.is_current(base, &head, plan)?;
+        // Anybody who can push a branch can give a commit our subject. What else it changes must not get our name.
+        let is_stale =
+            !self.is_current(base, &head, plan)? || self.git.touched(base, &head)? > plan.rendered.changes.len();
         if is_stale {
             let commit = self.commit(base, plan)?;
             if let Pushed::Lost(said) =

@@ -76,7 +76,8 @@ impl Copying<'_> {
                 self.tree(&client.manifest(&self.from.at(&child.digest)).await?, depth + 1).await?;
             }
             self.manifest(node).await?;
-            for referrer in client.referrers(self.from, digest).await? {
+            // A mirror may know only some of the signatures.
+            for referrer in client.origin().referrers(self.from, digest).await? {
                 // A referrers tag goes on listing what was deleted.
                 if let Some(referrer) = optional(client.manifest(&self.from.at(&referrer.digest)).await)? {
                     self.tree(&referrer, depth + 1).await?;
@@ -103,7 +104,9 @@ impl Copying<'_> {
 
     /// Each layer under such a tag is a signature. Those that only the target has are kept.
     async fn cosign_tag(&mut self, tag: &str) -> Result<(), Error> {
-        let Some(source) = optional(self.client.manifest(&self.from.tagged(tag)?).await)? else { return Ok(()) };
+        let Some(source) = optional(self.client.origin().manifest(&self.from.tagged(tag)?).await)? else {
+            return Ok(());
+        };
         let target = optional(self.client.origin().manifest(&self.to.tagged(tag)?).await)?;
         let mut theirs = target.map(|target| target.manifest.layers).unwrap_or_default();
         self.attachments += source.manifest.layers.len();

@@ -43,7 +43,14 @@ pub async fn verify(
     digest: &Digest,
     trust: &Trust,
 ) -> Result<Signed, VerifyError> {
-    Box::pin(Search::new(client, repository, digest, &[Form::Bundle, Form::Tag]).believed(trust)).await
+    let (origin, forms) = (client.origin(), [Form::Bundle, Form::Tag]);
+    match Box::pin(Search::new(client, repository, digest, &forms).believed(trust)).await {
+        // A mirror's list may be older than the signature.
+        Err(_) if !client.mirrors(repository).is_empty() => {
+            Box::pin(Search::new(&origin, repository, digest, &forms).believed(trust)).await
+        }
+        verdict => verdict,
+    }
 }
 
 /// Lists who claims to have signed `digest`. Nothing is verified.

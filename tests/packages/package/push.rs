@@ -165,3 +165,25 @@ fn of_pushes_that_all_found_the_tag_free_each_loser_knows() {
         loser.fails(5, &[winner.trim().split_once('@').unwrap().1]);
     }
 }
+
+#[test]
+fn a_stale_mirror_hides_no_signature() {
+    let host = Registry::shared(Kind::Referrers).host();
+    for form in ["bundle", "sig"] {
+        let source = Source::new(&format!("stale-{form}"), "1.0.0");
+        let reference = source.push(bko(), &host, &[]).reference;
+        let ok = |line: String| pkg(source.path(), &line).ok();
+        let sign = || {
+            let key = rcgen::KeyPair::generate().unwrap();
+            source.write("key", key.serialize_pem()).write("public", key.public_key_pem());
+            ok(format!("sign {reference} --key key --form {form}"));
+        };
+        sign();
+        ok(format!("copy {reference} {host}/mirror/sales/stale-{form}"));
+        sign();
+        let mirror = format!("--registry-mirror {host}={host}/mirror");
+        ok(format!("verify {reference} --key public {mirror}"));
+        ok(format!("copy {reference} {host}/fresh-{form} {mirror}"));
+        ok(format!("verify {host}/fresh-{form}:1.0.0 --key public"));
+    }
+}

@@ -1,20 +1,17 @@
-//! The client and its settings. IO: reads the system's certificate authorities and the proxy variables.
+//! The client and its settings. IO: reads the proxy variables.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject as _;
-use rustls::{ClientConfig, RootCertStore};
 use url::Url;
 
 use crate::auth::Session;
 use crate::budget::{Backoff, Budget};
 use crate::reference::{canonical, is_loopback};
 use crate::transport::STALLED;
-use crate::{Credentials, Error, Repository};
+use crate::{Credentials, Error, Repository, tls_config};
 
 /// Idle hosts are forgotten beyond this number, since tenants can name any.
 const HOSTS: usize = 1024;
@@ -138,26 +135,6 @@ impl Client {
         let new = || Host { budget: Budget::new(concurrency, rate), plain: self.is_declared_plain(name).into() };
         hosts.entry(name.to_owned()).or_insert_with(|| Arc::new(new())).clone()
     }
-}
-
-/// TLS that trusts the system's authorities, the public ones, and those in `authorities` (PEM; may be empty).
-///
-/// # Errors
-/// `authorities` is not empty and holds no certificate, or a broken one.
-pub fn tls_config(authorities: &[u8]) -> Result<ClientConfig, Error> {
-    let invalid = || Error::Configure("the certificate authorities are not valid: want certificates in PEM".into());
-    let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(authorities) {
-        roots.add(certificate.map_err(|_| invalid())?).map_err(|_| invalid())?;
-    }
-    if roots.is_empty() && !authorities.trim_ascii().is_empty() {
-        return Err(invalid());
-    }
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    roots.add_parsable_certificates(webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter().cloned());
-    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
-    let builder = builder.with_safe_default_protocol_versions().map_err(|e| Error::Configure(e.to_string()))?;
-    Ok(builder.with_root_certificates(roots).with_no_client_auth())
 }
 
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

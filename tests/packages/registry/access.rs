@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 
 use bko_testkit::http_proxy::{Fault, Seen};
 use bko_testkit::registries::{PASSWORD, USER};
+use bko_testkit::service::Service;
 
 use super::*;
 
@@ -95,4 +96,36 @@ async fn a_mirror_is_read_first_and_decides_no_write() {
     mirror.set(|_| answer(401, "www-authenticate", "Basic realm=\"r\""));
     assert_eq!(client.resolve(&at.tagged("1").unwrap()).await.unwrap(), Digest::of(&bytes));
     assert!(mirror.seen().iter().all(|seen| authorization(seen).is_empty()));
+}
+
+/// A registry whose certificate is its own authority, and that certificate.
+fn self_signed(name: &str, until: i32) -> (Service, String) {
+    let (key, mut wanted) =
+        (rcgen::KeyPair::generate().unwrap(), rcgen::CertificateParams::new([name.to_owned()]).unwrap());
+    wanted.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+    wanted.not_after = rcgen::date_time_ymd(until, 1, 1);
+    let (pem, mut service) =
+        (wanted.self_signed(&key).unwrap().pem(), Service::reserve([127, 0, 0, 1].into()).unwrap());
+    let both = service.write("tls.pem", &format!("{pem}{}", key.serialize_pem())).unwrap();
+    let http = format!("{{addr: '{}', tls: {{certificate: {both:?}, key: {both:?}}}}}", service.address());
+    let config = service.write("config.yaml", &format!("version: 0.1\nstorage: {{inmemory: {{}}}}\nhttp: {http}\n"));
+    service.start(program("docker-registry").arg("serve").arg(config.unwrap())).unwrap();
+    (service, pem)
+}
+
+#[tokio::test]
+async fn a_self_signed_registry_is_trusted_by_its_own_valid_certificate() {
+    let (good, old, other) =
+        (self_signed("127.0.0.1", 2999), self_signed("127.0.0.1", 2001), self_signed("r.io", 2999));
+    for (server, trusted, want) in [
+        (&good, &good, "404 Not Found"),
+        (&good, &other, "unknown authority"),
+        (&old, &old, "expired"),
+        (&other, &other, "not valid for name"),
+    ] {
+        let settings = Settings { authorities: trusted.1.clone().into(), ..Settings::default() };
+        let client = Client::new(settings, Credentials::default()).unwrap();
+        let error = client.resolve(&format!("{}/a:1", server.0.address()).parse().unwrap()).await.unwrap_err();
+        assert!(error.to_string().contains(want), "{want}: {error}");
+    }
 }

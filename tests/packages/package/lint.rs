@@ -117,3 +117,17 @@ fn cron_is_that_of_a_cron_job() {
         assert!(cron::check(bad).is_err(), "{bad}");
     }
 }
+
+#[test]
+fn a_field_that_looks_like_a_check_and_is_none_is_told() {
+    let source = Source::new("a", "1.0.0");
+    let connector = "kind: Connector\nmetadata: {name: a}\nspec: {type: a, connectionSchema: {host: {default: h}}}";
+    source.write("connector/a.yaml", format!("{HEAD}{connector}"));
+    shell(
+        source.path(),
+        "sed -i 's/dataset: orders/&, schema: s/; s/table: orders/&, schemaRef: s/' dk.yaml dataset/*",
+    );
+    let fields = ["dk.yaml:9: spec.inputs[0].schema", "spec.connectionSchema", "spec.schemaRef", "only a note"];
+    pkg(source.path(), "lint").fails(0, &fields);
+    pkg(source.path(), "lint --strict").fails(2, &fields);
+}

@@ -50,6 +50,9 @@ fn check_reference(parsed: &Parsed, reference: &DataSetRef, at: &str, root: &Doc
     root.require(reference.cell.as_deref().is_none_or(dns::is_label), &format!("{at}.cell"), rules::LABEL);
     let is_range = reference.version.as_deref().is_none_or(|range| transform::range(range).is_some());
     root.require(is_range, &version, "want a version or a range such as ^1.2.0");
+    if reference.schema.is_some() {
+        root.warn(&format!("{at}.schema"), rules::UNCHECKED);
+    }
     if reference.select(&parsed.contents.datasets).next().is_some() || parsed.incomplete.contains(&"DataSet") {
         return;
     }

@@ -11,6 +11,7 @@ use super::{ConnectorSpec, Files, Metadata, Transform, TransformSpec, TriggerPol
 use crate::api::{DataSetSpec, Mode};
 
 pub(super) const LABEL: &str = "want 1 to 63 of a-z, 0-9 and inner \"-\"";
+pub(super) const UNCHECKED: &str = "the field is only a note; nothing is checked against it";
 const NAME: &str = "want a name of a-z, 0-9 and inner \"-\" or \".\"";
 
 /// Checks a version, which becomes a tag and the value of a label.
@@ -141,6 +142,9 @@ fn dataset(spec: &DataSetSpec, document: &Document) {
     document.require(places == 1, "spec.table", "want exactly one of table, prefix and topic");
     let single = spec.schema.is_empty() || spec.schema_ref.is_none();
     document.require(single, "spec.schemaRef", "want schema or schemaRef, not both");
+    if spec.schema_ref.is_some() {
+        document.warn("spec.schemaRef", UNCHECKED);
+    }
     let mut names = BTreeSet::new();
     for (index, column) in spec.schema.iter().enumerate() {
         document.require(
@@ -158,6 +162,10 @@ fn connector(spec: &ConnectorSpec, document: &Document) {
     if let Some(plugin) = &spec.plugin {
         image_name(plugin.source.as_deref(), "spec.plugin.source", document);
         image_name(plugin.destination.as_deref(), "spec.plugin.destination", document);
+    }
+    if !spec.connection_schema.is_empty() {
+        document
+            .warn("spec.connectionSchema", "the field is only a note; stores get neither checks nor defaults from it");
     }
     if !spec.tools.is_empty() {
         document.warn("spec.tools", "bko-install does not run tools");

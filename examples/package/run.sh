@@ -2,9 +2,25 @@
 # Sums orders by day. Creates sample orders if there are none.
 set -eu
 
-# psql takes a DSN only as an argument, which the process list of the node shows.
-# In your own code, pass it from the environment to a database library.
-records=$(psql "$DK_STORE_DSN_WAREHOUSE" --no-psqlrc --quiet --tuples-only --no-align --set ON_ERROR_STOP=1 <<'SQL'
+# psql takes a DSN only as an argument, which the node's process list shows. So the password
+# moves from postgresql://USER:PASSWORD@HOST to the environment. A database library needs none of this.
+dsn=$DK_STORE_DSN_WAREHOUSE
+address=${dsn#*://}
+case ${address%%/*} in *:*@*)
+    login=${address%%@*}
+    dsn=postgresql://${login%%:*}@${address#*@}
+    rest=${login#*:}
+    export PGPASSWORD="${rest%%\%*}"
+    while [ "$rest" != "${rest#*%??}" ]; do
+        rest=${rest#*%}
+        # The dot keeps a line break.
+        byte=$(printf '%b.' "\\0$(printf %o "0x${rest%"${rest#??}"}")")
+        rest=${rest#??}
+        PGPASSWORD=$PGPASSWORD${byte%.}${rest%%\%*}
+    done
+esac
+
+records=$(psql "$dsn" --no-psqlrc --quiet --tuples-only --no-align --set ON_ERROR_STOP=1 <<'SQL'
 CREATE TABLE IF NOT EXISTS orders (id, day, cents) AS
     VALUES (1, date '2026-01-01', 1200), (2, date '2026-01-01', 800), (3, date '2026-01-02', 500);
 CREATE TABLE IF NOT EXISTS daily_totals (day date PRIMARY KEY, cents bigint NOT NULL);

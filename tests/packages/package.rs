@@ -60,3 +60,16 @@ async fn the_commands_of_the_guide_run() {
     std::fs::write(folder.path().join("order-totals/dk.yaml"), manifest).unwrap();
     pkg(folder.path(), "lint --strict order-totals").ok();
 }
+
+#[test]
+fn the_example_keeps_the_password_out_of_the_arguments() {
+    let folder = tempfile::tempdir().unwrap();
+    for (login, want) in
+        [("ada:a%40%2541%5C%C3%A9z%0A@", "ada@h:1/d a@%41\\éz\n"), ("ada:a@", "ada@h:1/d a"), ("", "h:1/d ")]
+    {
+        let script =
+            r#"psql() { printf %s "$1 ${PGPASSWORD-}" >seen; exit 1; }; . "$REPOSITORY/examples/package/run.sh""#;
+        let line = format!("DK_STORE_DSN_WAREHOUSE=postgresql://{login}h:1/d sh -c '{script}' || cat seen");
+        assert_eq!(shell(folder.path(), &line), format!("postgresql://{want}"));
+    }
+}

@@ -8,6 +8,7 @@ spec:
   connection:
     host: db.example.com
     database: shop
+    # The default sslmode, verify-full, needs PGSSLROOTCERT in the pod. See docs/stores.md.
   secrets:
     username: ${USERNAME}
     password: ${PASSWORD}

@@ -27,7 +27,7 @@ help:
 	@echo 'make simulation run the simulation; with SEED=n, print one history'
 	@echo 'make build      make the static executable $(EXECUTABLE)'
 	@echo 'make tools      install what tests need: Debian packages, Kubernetes, BuildKit'
-	@echo 'make bench      measure control plane, one host and installer, for docs/performance.md'
+	@echo 'make bench      measure control plane, one host, installer and delivery, for docs/performance.md'
 	@echo 'make lint       check format, lints, licences and documentation'
 	@echo 'make audit      check dependencies against the advisories of RustSec (fetches them)'
 	@echo 'make sbom       write $(SBOM): what the executable is made of, as CycloneDX'
@@ -94,6 +94,7 @@ demo-cluster:
 # The program that measures is not what is measured: any profile will do.
 bench: tools build
 	cargo bench --locked --profile dev --bench control_plane --bench one_host --bench installer
+	cargo bench --locked --profile dev --bench packages --bench promotion
 	for part in 'zero 1000 5000 10000 --quiet 600' 'bare 1000' 'cold 1000' 'route 300'; do \
 		cargo bench --locked --profile dev --bench scale -- $$part || exit; \
 	done

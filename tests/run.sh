@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs all tests, in four lanes beside each other. Three of them mostly
+# Runs all tests, in five lanes beside each other. Four of them mostly
 # wait. The simulation needs a processor, so it gives way. A lane that fails ends no other.
 #
 #   tests/run.sh FOLDER-OF-LOGS CARGO-TEST-OF-THE-SIMULATION…
@@ -34,18 +34,20 @@ ended() { # NAME PROCESS: waits for a lane, and shows what it printed
 lane simulation nice -n 19 env "$@"
 lane cluster cargo test --locked --test cluster
 lane node cargo test --locked --test node
+lane delivery cargo test --locked --no-fail-fast --test packages --test delivery --test delivery_node
 cargo test --locked --no-fail-fast --lib --test it --test local 2>&1 | tee "$logs/host.log" ||
     failed+=("lib, it or local")
 cargo test --locked --doc || failed+=("documentation examples")
 ended cluster "${lanes[1]}"
 ended node "${lanes[2]}"
+ended delivery "${lanes[3]}"
 ended simulation "${lanes[0]}"
 # What tests have left behind shows when none runs.
 cargo test --locked --test sandbox || failed+=(sandbox)
 
 if [ ${#failed[@]} -gt 0 ]; then
     # Once more, where a shortened log still shows it.
-    for name in host cluster node simulation; do
+    for name in host cluster node delivery simulation; do
         grep -A 20 '^---- ' "$logs/$name.log" | cut -c 1-400 >&2 || true
     done
     printf 'error: these failed: %s\n' "$(IFS=';'; echo "${failed[*]}")" >&2

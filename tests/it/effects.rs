@@ -223,9 +223,9 @@ fn reads(code: &str, field: &str) -> bool {
     })
 }
 
-/// Whether it is taken out of its struct by a pattern: `let Args { field, .. } = args`.
+/// Whether it is taken out of its struct by a pattern: `let Args { field, .. } = args`, or an arm of a `match`.
 fn takes_apart(code: &str, field: &str) -> bool {
-    code.match_indices("} =").any(|(end, _)| {
+    code.match_indices("} =").chain(code.match_indices("}) =>")).any(|(end, _)| {
         let start = code[..end].rfind('{').unwrap_or(0);
         code[start + 1..end].split(',').any(|part| part.split(':').next().is_some_and(|name| name.trim() == field))
     })

@@ -640,10 +640,11 @@ fn every_declared_value_is_used() {
     read.extend(bundle.certificates.iter().map(|(_, text)| text.as_str()));
     for component in bundle.components.values() {
         read.extend(component.files.iter().map(|(_, text)| text.as_str()));
+        read.extend(component.switch().map(|switch| format!(" {switch} ")));
         read.extend(component.enabled.as_deref());
         for generated in &component.generated {
             read.extend([generated.namespace.as_str(), &generated.secret]);
-            read.extend([&generated.when, &generated.make].into_iter().flatten().map(String::as_str));
+            read.extend([&generated.when, &generated.make].into_iter().flatten().map(|text| format!(" {text} ")));
         }
     }
     for name in bundle.values.keys() {

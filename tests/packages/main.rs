@@ -6,4 +6,5 @@
 mod package;
 mod promotion;
 mod registry;
+mod signatures;
 mod support;

@@ -7,6 +7,7 @@ mod access;
 mod fixture;
 mod install;
 mod kinds;
+mod model;
 mod promotion;
 mod resolver;
 mod stores;
@@ -26,5 +27,6 @@ fn main() -> ExitCode {
     tests.extend(promotion::tests());
     tests.extend(workloads::tests());
     tests.extend(resolver::tests());
+    tests.extend(model::tests());
     bko_testkit::run::<bko_testkit::Cluster>(tests)
 }

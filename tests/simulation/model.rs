@@ -2,101 +2,15 @@
 //! that watches read. Values in, values out; no time, no randomness.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, missing_docs, reason = "tests")]
 
+mod kind;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::body::Bytes;
 use serde_json::{Map, Value, json};
 
-/// The kinds that the control plane uses.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Kind {
-    Project,
-    StatefulSet,
-    Service,
-    Pod,
-    ConfigMap,
-    Claim,
-    Snapshot,
-    Lease,
-    Budget,
-    Slice,
-    Event,
-}
-
-impl Kind {
-    /// From the plural in a path.
-    pub fn from_plural(plural: &str) -> Option<Self> {
-        Some(match plural {
-            "buildprojects" => Self::Project,
-            "statefulsets" => Self::StatefulSet,
-            "services" => Self::Service,
-            "pods" => Self::Pod,
-            "configmaps" => Self::ConfigMap,
-            "persistentvolumeclaims" => Self::Claim,
-            "volumesnapshots" => Self::Snapshot,
-            "leases" => Self::Lease,
-            "poddisruptionbudgets" => Self::Budget,
-            "endpointslices" => Self::Slice,
-            "events" => Self::Event,
-            _ => return None,
-        })
-    }
-
-    pub fn plural(self) -> &'static str {
-        match self {
-            Self::Project => "buildprojects",
-            Self::StatefulSet => "statefulsets",
-            Self::Service => "services",
-            Self::Pod => "pods",
-            Self::ConfigMap => "configmaps",
-            Self::Claim => "persistentvolumeclaims",
-            Self::Snapshot => "volumesnapshots",
-            Self::Lease => "leases",
-            Self::Budget => "poddisruptionbudgets",
-            Self::Slice => "endpointslices",
-            Self::Event => "events",
-        }
-    }
-
-    /// Kind and version, for lists.
-    pub fn type_meta(self) -> (&'static str, &'static str) {
-        match self {
-            Self::Project => ("buildkit-operator.socialgouv.github.io/v1alpha1", "BuildProject"),
-            Self::StatefulSet => ("apps/v1", "StatefulSet"),
-            Self::Service => ("v1", "Service"),
-            Self::Pod => ("v1", "Pod"),
-            Self::ConfigMap => ("v1", "ConfigMap"),
-            Self::Claim => ("v1", "PersistentVolumeClaim"),
-            Self::Snapshot => ("snapshot.storage.k8s.io/v1", "VolumeSnapshot"),
-            Self::Lease => ("coordination.k8s.io/v1", "Lease"),
-            Self::Budget => ("policy/v1", "PodDisruptionBudget"),
-            Self::Slice => ("discovery.k8s.io/v1", "EndpointSlice"),
-            Self::Event => ("events.k8s.io/v1", "Event"),
-        }
-    }
-
-    fn has_status(self) -> bool {
-        !matches!(self, Self::ConfigMap | Self::Lease | Self::Slice | Self::Event)
-    }
-
-    fn has_generation(self) -> bool {
-        matches!(self, Self::Project | Self::StatefulSet | Self::Budget)
-    }
-
-    /// Whether to replace what is not there is to create it.
-    fn comes_by_replacement(self) -> bool {
-        matches!(self, Self::Service | Self::Lease)
-    }
-
-    /// Whether a replacement may leave out the version that it replaces.
-    fn unconditional(self) -> bool {
-        !matches!(self, Self::Project | Self::Snapshot | Self::Lease)
-    }
-}
-
-/// How many there are.
-pub const KINDS: usize = Kind::Event as usize + 1;
+pub use kind::{KINDS, Kind};
 
 /// Which object.
 pub type Id = (Kind, String);
@@ -142,12 +56,13 @@ pub struct Stored {
 /// Where everything is, unless it says otherwise.
 const NAMESPACE: &str = "buildkit-builds";
 
-/// The server's memory. One namespace.
+/// The server's memory. One namespace, unless it is made by [`Model::with_namespaces`].
 #[derive(Debug, Default)]
 pub struct Model {
     objects: BTreeMap<Id, Stored>,
     version: u64,
     born: u64,
+    has_namespaces: bool,
     pub log: Vec<Event>,
     /// What time it is, set by the owner before every request.
     pub now: Now,
@@ -168,9 +83,50 @@ pub struct Preconditions {
     pub version: Option<String>,
 }
 
+/// A request that writes.
+#[derive(Clone, Copy, Debug)]
+pub struct Write<'a> {
+    pub method: &'a str,
+    pub kind: Kind,
+    pub name: &'a str,
+    /// Whether it goes to the status subresource.
+    pub status: bool,
+    pub dry_run: bool,
+    pub body: &'a Value,
+}
+
 type ModelResult = Result<Stored, ModelRefusal>;
 
 impl Model {
+    /// A server whose objects are named `namespace/name`.
+    pub fn with_namespaces() -> Self {
+        Self { has_namespaces: true, ..Self::default() }
+    }
+
+    pub fn write(&mut self, write: Write<'_>) -> ModelResult {
+        let Write { method, kind, name, status, dry_run, body } = write;
+        if dry_run {
+            let mut copy = Self { objects: self.objects.clone(), log: Vec::new(), now: self.now.clone(), ..*self };
+            return copy.write(Write { dry_run: false, ..write });
+        }
+        match (method, status) {
+            ("POST", false) => self.create(kind, body.clone()),
+            ("PUT", false) => self.replace(kind, name, body.clone()),
+            ("PUT", true) => self.replace_status(kind, name, body),
+            ("PATCH", false) => self.merge(kind, name, body),
+            ("PATCH", true) => {
+                let mut next = (*self.get(kind, name).ok_or(NOT_FOUND)?.value).clone();
+                merge(&mut next, body);
+                self.replace_status(kind, name, &next)
+            }
+            ("DELETE", false) => {
+                let wanted = |field| body["preconditions"][field].as_str().map(str::to_owned);
+                self.delete(kind, name, &Preconditions { uid: wanted("uid"), version: wanted("resourceVersion") })
+            }
+            other => panic!("the model knows no {other:?}"),
+        }
+    }
+
     pub fn version(&self) -> u64 {
         self.version
     }
@@ -184,7 +140,7 @@ impl Model {
     }
 
     pub fn create(&mut self, kind: Kind, mut value: Value) -> ModelResult {
-        let name = text(&value, "/metadata/name").to_owned();
+        let name = if self.has_namespaces { qualified(&value) } else { text(&value, "/metadata/name").to_owned() };
         let id = (kind, name);
         if self.objects.contains_key(&id) {
             return Err(EXISTS);
@@ -194,7 +150,9 @@ impl Model {
         }
         self.born += 1;
         let metadata = object(&mut value, "metadata");
-        metadata.entry("namespace").or_insert_with(|| NAMESPACE.into());
+        if kind != Kind::Cell {
+            metadata.entry("namespace").or_insert_with(|| NAMESPACE.into());
+        }
         metadata.insert("uid".into(), format!("uid-{}", self.born).into());
         metadata.insert("creationTimestamp".into(), self.now.text.clone().into());
         if kind.has_generation() {
@@ -218,13 +176,21 @@ impl Model {
             return self.create(kind, value);
         }
         let old = self.check(kind, name, &value)?;
+        if kind.forbids(&old.value, &value) {
+            return Err(INVALID);
+        }
         keep_identity(&old.value, &mut value);
         if kind.has_status() {
             copy(&old.value, &mut value, "status");
         }
-        if kind.has_generation() && old.value["spec"] != value["spec"] {
-            let generation = old.value["metadata"]["generation"].as_i64().unwrap_or(0);
-            object(&mut value, "metadata").insert("generation".into(), (generation + 1).into());
+        if kind.advances(&old.value, &value) {
+            advance(&mut value);
+        }
+        if kind.is_of_delivery() && value["metadata"]["finalizers"][0].is_null() {
+            object(&mut value, "metadata").remove("finalizers");
+            if !value["metadata"]["deletionTimestamp"].is_null() {
+                return Ok(self.remove((kind, name.to_owned()), (*old.value).clone()));
+            }
         }
         Ok(self.update((kind, name.to_owned()), &old, value))
     }
@@ -258,15 +224,22 @@ impl Model {
         // A pod ends when its kubelet says so.
         if (protected || kind == Kind::Pod) && value["metadata"]["deletionTimestamp"].is_null() {
             object(&mut value, "metadata").insert("deletionTimestamp".into(), self.now.text.clone().into());
+            if kind.is_of_delivery() {
+                advance(&mut value);
+            }
             return Ok(self.store(id, value, Change::Modified));
         }
         if protected {
             return Ok(stored.clone());
         }
+        Ok(self.remove(id, value))
+    }
+
+    fn remove(&mut self, id: Id, mut value: Value) -> Stored {
         self.objects.remove(&id);
         self.version += 1;
         object(&mut value, "metadata").insert("resourceVersion".into(), self.version.to_string().into());
-        Ok(self.record(id, value, Change::Deleted))
+        self.record(id, value, Change::Deleted)
     }
 
     /// The object that a write is about, if the write is about this copy of it.
@@ -310,6 +283,11 @@ pub fn text<'a>(value: &'a Value, path: &str) -> &'a str {
     value.pointer(path).and_then(Value::as_str).unwrap_or_default()
 }
 
+/// An object's `namespace/name`.
+pub fn qualified(value: &Value) -> String {
+    format!("{}/{}", text(value, "/metadata/namespace"), text(value, "/metadata/name"))
+}
+
 /// How people name an object.
 pub fn describe((kind, name): &Id) -> String {
     match kind {
@@ -317,6 +295,10 @@ pub fn describe((kind, name): &Id) -> String {
         Kind::Event => kind.plural().to_owned(),
         _ => format!("{}/{name}", kind.plural()),
     }
+}
+
+fn advance(value: &mut Value) {
+    value["metadata"]["generation"] = (value["metadata"]["generation"].as_i64().unwrap_or(0) + 1).into();
 }
 
 fn object<'a>(value: &'a mut Value, field: &str) -> &'a mut Map<String, Value> {

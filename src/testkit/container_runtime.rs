@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Mutex;
-use std::time::Duration;
 
 use anyhow::Context;
 use serde_json::json;
@@ -11,7 +10,7 @@ use tokio::net::UnixStream;
 use tokio::task::JoinHandle;
 
 use crate::image::{Archive, references};
-use crate::process::{Process, output};
+use crate::process::{Process, START, output};
 use crate::tools::Tools;
 use crate::{ROOT, registry};
 
@@ -61,7 +60,7 @@ impl ContainerRuntime {
         command.args(["--config", "/run/bko/containerd/config.toml"]);
         let process = Process::spawn("containerd", command)?;
         let listens = async || UnixStream::connect(SOCKET).await.is_ok();
-        process.wait_until(Duration::from_secs(20), listens).await?;
+        process.wait_until(START, listens).await?;
         let control = PathBuf::from(tools.command("ctr").get_program());
         let runtime = Self { process, control, importing: Mutex::default() };
         runtime.import(&tools.file("pause.tar")).await?;

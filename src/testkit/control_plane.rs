@@ -2,7 +2,6 @@
 
 use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::Context;
 use http::Request;
@@ -11,7 +10,7 @@ use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Api, Client, Config};
 
 use crate::pki::{Authority, service_account_keys};
-use crate::process::Process;
+use crate::process::{Process, START};
 use crate::tools::Tools;
 use crate::{ADDRESS, ROOT, cluster};
 
@@ -44,13 +43,13 @@ pub async fn start(tools: &Tools, controllers: &str) -> anyhow::Result<(ControlP
     let etcd = Process::spawn("etcd", etcd(tools))?;
     certificates()?;
     let client = client(Path::new(cluster::KUBECONFIG)).await?;
-    etcd.wait_until(Duration::from_secs(20), async || super::process::answers(&format!("{ETCD}/health")).await).await?;
+    etcd.wait_until(START, async || super::process::answers(&format!("{ETCD}/health")).await).await?;
     std::fs::write(format!("{ROOT}/audit.yaml"), AUDIT_POLICY)?;
     let api_server = Process::spawn("kube-apiserver", api_server(tools))?;
-    api_server.wait_until(Duration::from_secs(60), async || is_ready(&client).await).await?;
+    api_server.wait_until(START, async || is_ready(&client).await).await?;
     let controller_manager = Process::spawn("kube-controller-manager", controller_manager(tools, controllers))?;
     let accounts: Api<ServiceAccount> = Api::namespaced(client.clone(), "default");
-    controller_manager.wait_until(Duration::from_secs(30), async || accounts.get("default").await.is_ok()).await?;
+    controller_manager.wait_until(START, async || accounts.get("default").await.is_ok()).await?;
     Ok((ControlPlane { etcd, api_server, controller_manager }, client))
 }
 

@@ -1,12 +1,10 @@
 //! The kubelet.
 
-use std::time::Duration;
-
 use k8s_openapi::api::core::v1::Node;
 use kube::{Api, Client};
 use serde_json::json;
 
-use crate::process::Process;
+use crate::process::{Process, START};
 use crate::tools::Tools;
 use crate::{ADDRESS, ROOT, container_runtime, node, sandbox};
 
@@ -30,7 +28,7 @@ pub async fn start(tools: &Tools, client: Client) -> anyhow::Result<Kubelet> {
     ]);
     let kubelet = Process::spawn("kubelet", command)?;
     let nodes: Api<Node> = Api::all(client);
-    kubelet.wait_until(Duration::from_secs(60), async || is_ready(&nodes).await).await?;
+    kubelet.wait_until(START, async || is_ready(&nodes).await).await?;
     Ok(kubelet)
 }
 

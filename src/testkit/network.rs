@@ -1,18 +1,14 @@
 //! Services: kube-proxy and cluster DNS.
 
-use std::time::Duration;
-
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::PostParams;
 use kube::{Api, Client};
 use serde_json::json;
 
-use crate::process::{Process, answers};
+use crate::process::{Process, START, answers};
 use crate::tools::Tools;
 use crate::{ADDRESS, ROOT, node};
-
-const LIMIT: Duration = Duration::from_secs(30);
 
 /// Starts kube-proxy and CoreDNS, and returns when both serve.
 ///
@@ -21,8 +17,8 @@ const LIMIT: Duration = Duration::from_secs(30);
 pub async fn start(tools: &Tools, client: Client) -> anyhow::Result<(Process, Process)> {
     create_dns_service(client).await?;
     let (proxy, dns) = (start_proxy(tools)?, start_dns(tools)?);
-    proxy.wait_until(LIMIT, async || answers("http://127.0.0.1:10256/healthz").await).await?;
-    dns.wait_until(LIMIT, async || answers("http://127.0.0.1:8181/ready").await).await?;
+    proxy.wait_until(START, async || answers("http://127.0.0.1:10256/healthz").await).await?;
+    dns.wait_until(START, async || answers("http://127.0.0.1:8181/ready").await).await?;
     Ok((proxy, dns))
 }
 

@@ -15,6 +15,9 @@ use hyper_util::rt::TokioExecutor;
 
 use crate::ROOT;
 
+/// How long a program may take to start. Several clusters start at once, on few processors.
+pub(crate) const START: Duration = Duration::from_secs(180);
+
 /// How often a program is asked whether it is ready.
 const INTERVAL: Duration = Duration::from_millis(20);
 

@@ -1,8 +1,6 @@
 //! A container registry on the node's address.
 
-use std::time::Duration;
-
-use crate::process::{Process, answers};
+use crate::process::{Process, START, answers};
 use crate::tools::Tools;
 
 /// The same from tests, node and pods.
@@ -25,6 +23,6 @@ pub async fn start(tools: &Tools) -> anyhow::Result<Process> {
     let mut command = tools.command("docker-registry");
     command.args(["serve", config]);
     let registry = Process::spawn("registry", command)?;
-    registry.wait_until(Duration::from_secs(10), async || answers(&format!("http://{ADDRESS}/v2/")).await).await?;
+    registry.wait_until(START, async || answers(&format!("http://{ADDRESS}/v2/")).await).await?;
     Ok(registry)
 }

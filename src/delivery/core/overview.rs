@@ -146,3 +146,6 @@ pub fn changes(before: &[Row], after: &[Row]) -> Vec<Row> {
     changed.extend(old.into_values().map(gone));
     changed
 }
+
+#[cfg(test)]
+mod tests;

@@ -19,6 +19,7 @@ macro_rules! named {
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
+        named!(runs::a_refused_job_replaces_no_run),
         named!(runs::a_revision_runs_once_however_its_job_goes),
         named!(runs::a_new_spec_acts_in_every_phase),
         named!(runs::a_rotated_store_serves_the_next_run),

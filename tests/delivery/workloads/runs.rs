@@ -2,12 +2,13 @@
 
 use std::sync::Arc;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use bko_testkit::Cluster;
+use kube::api::PostParams;
 use serde_json::{Value, json};
 
 use super::tenant::{KIND, ORDERS, Tenant, distant, linger, text};
-use crate::fixture::{condition, resource};
+use crate::fixture::{condition, eventually, resource};
 
 pub(super) async fn a_revision_runs_once_however_its_job_goes(cluster: Arc<Cluster>) -> Result<()> {
     let tenant = Tenant::shared(&cluster, "w-once").await?;
@@ -151,4 +152,41 @@ pub(super) async fn the_finalizer_outlives_neither_the_rights_nor_the_cell(clust
     away.objects("Namespace", "").delete(away.name, &Default::default()).await?;
     away.until("RoleBinding", away.name, "bko-delivery-cell", "gone", Value::is_null).await?;
     home.remove(KIND, home.name, "b").await
+}
+
+pub(super) async fn a_refused_job_replaces_no_run(cluster: Arc<Cluster>) -> Result<()> {
+    let tenant = Tenant::shared(&cluster, "w-replace").await?;
+    tenant.push("1.0.0", json!({}), &[]).await?;
+    tenant.deploy("a", "1.0.0", json!({})).await?;
+    let first = tenant.reaches("a", "JobRunning").await?["status"]["lastRun"]["uid"].take();
+    let resources = json!({"requests": {"cpu": "2"}, "limits": {"cpu": "1"}});
+    tenant.deploy("a", "1.0.0", json!({"concurrencyPolicy": "Replace", "resources": resources})).await?;
+    tenant.reaches("a", "ValidationFailed").await?;
+    assert_eq!(json!(tenant.made("Job", "a").await?)[0]["metadata"]["uid"], first);
+
+    forbid_jobs(&tenant).await?;
+    tenant.deploy("a", "1.0.0", json!({"concurrencyPolicy": "Replace"})).await?;
+    let refused = tenant.reaches("a", "ApplyFailed").await?;
+    assert!(text(&condition(&refused, "Reconciling")["message"]).contains("quota: full"), "{refused}");
+    assert_eq!(tenant.warnings("a", "ApplyFailed").await?, 1);
+    assert_eq!(json!(tenant.made("Job", "a").await?)[0]["metadata"]["uid"], first);
+    tenant.remove("ResourceQuota", tenant.name, "full").await?;
+    tenant.has_run("a", &["Running", "Aborted"]).await.map(drop)
+}
+
+/// Makes the quota `full`, and waits until the API server enforces it.
+async fn forbid_jobs(tenant: &Tenant) -> Result<()> {
+    let none = json!({"count/jobs.batch": "0", "count/secrets": "0"});
+    let quota =
+        json!({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "full"}, "spec": {"hard": none}});
+    tenant.put(tenant.name, &quota).await?;
+    tenant.patch("ResourceQuota", "full", json!({"status": {"hard": none, "used": none}})).await?;
+    let trial = serde_json::from_value(json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "trial"}}))?;
+    let dry = PostParams { dry_run: true, field_manager: None };
+    eventually("the quota holds", async || {
+        let answer = tenant.objects("Secret", tenant.name).create(&dry, &trial).await;
+        ensure!(answer.is_err_and(|error| error.to_string().contains("quota: full")));
+        Ok(())
+    })
+    .await
 }

@@ -72,7 +72,10 @@ pub fn start(desired: &Desired<'_>, spec: JobSpec, plan: &mut Plan) -> Result<Ru
             history::record(desired.observed, job, plan)
         }
         (None, None) => {
-            make_way(desired, plan)?;
+            // A run is replaced only by a Job that the API server has accepted.
+            if desired.observed.object.spec.concurrency_policy != Some(ConcurrencyPolicy::Replace) {
+                make_way(desired, plan)?;
+            }
             plan.writes.push(Write::Create(Object::Job(held(desired, &id, spec).into())));
             return Err(starting(&id));
         }

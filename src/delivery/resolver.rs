@@ -44,6 +44,8 @@ pub trait Resolve: Send + Sync {
 pub struct Request {
     /// `HOST/PATH`.
     pub repository: String,
+    /// The package's own namespace, if the object names one.
+    pub team: Option<String>,
     /// The version as a tag.
     pub tag: String,
     /// With a digest, the tag is only compared.

@@ -19,6 +19,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(resolver::each_link_of_the_chain_of_credentials_serves),
         test!(resolver::a_tag_is_read_once_and_a_digest_wins),
+        test!(resolver::a_tag_cannot_bring_another_package),
         test!(resolver::each_cell_believes_its_own_keys),
         test!(resolver::an_image_is_no_package_but_tells_its_user),
     ]
@@ -115,6 +116,33 @@ async fn a_tag_is_read_once_and_a_digest_wins(cluster: Arc<Cluster>) -> Result<(
     fails(resolver.resolve(&request).await, Class::Permanent, reason::PULL_FAILED, "the download is not");
     proxy.set(|_| Fault::Disconnect);
     fails(resolver.resolve(&request).await, Class::Passing, reason::PULL_FAILED, "cannot reach");
+    Ok(())
+}
+
+async fn a_tag_cannot_bring_another_package(cluster: Arc<Cluster>) -> Result<()> {
+    let (registry, resolver) = (Registry::shared(Kind::Referrers), resolver(&cluster, json!({}))?);
+    let (digest, request) = push(&Source::new("swapped", "1.0.0"), registry, &registry.prefix());
+    let (client, home) = (registry.client(), request.repository.parse::<Repository>()?);
+    let manifest = client.manifest(&home.at(&digest.parse()?)).await?;
+    let tagged = |tag: &str| Request { tag: tag.into(), ..request.clone() };
+    for (request, is_it) in [
+        (tagged("v1.0.0"), true),
+        (tagged("stable"), true),
+        (tagged("2.0.0"), false),
+        (Request { repository: request.repository.replace("swapped", "unswapped"), ..request.clone() }, false),
+        (Request { team: Some("others".into()), ..request.clone() }, false),
+    ] {
+        // This registry shares blobs between its repositories.
+        client
+            .put_manifest(&request.repository.parse()?, Some(&request.tag), IMAGE_MANIFEST, manifest.bytes.clone())
+            .await?;
+        let result = resolver.resolve(&request).await;
+        if is_it {
+            assert_eq!(result.unwrap().package.digest, digest);
+        } else {
+            fails(result, Class::Permanent, reason::INVALID_PACKAGE, "swapped\" in version \"1.0.0\"");
+        }
+    }
     Ok(())
 }
 

@@ -102,6 +102,7 @@ impl Entry {
     fn new(object: &PackageDeployment, namespace: &str, now: Instant) -> Self {
         let request = Request {
             repository: pull::repository(object),
+            team: validate::given(&object.spec.package.namespace).map(str::to_owned),
             tag: package::tag(&object.spec.package.version),
             digest: pull::pinned(object).map(str::to_owned),
             namespace: namespace.to_owned(),

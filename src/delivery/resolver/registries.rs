@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use async_trait::async_trait;
 use bko_core::printable;
 use bko_delivery_core::config::{Config, SignatureMode, Signatures};
-use bko_delivery_core::package::Package;
+use bko_delivery_core::package::{Package, repository, tag, versions};
 use bko_registry::{Client, Credentials, Digest, Error, Reference, Repository, Settings};
 use bko_signature::{Trust, VerifyError};
 use serde_json::Value;
@@ -77,6 +77,9 @@ impl Resolver {
         let tag_moved = tagged.filter(|tagged| *tagged != digest).map(|tagged| tagged.to_string());
         let verification = self.verify(&client, &request.namespace, &wanted.repository, &digest).await?;
         let package = self.fetch(&client, &wanted.repository.at(&digest)).await?;
+        if wanted.digest.is_none() {
+            identify(request, &package)?;
+        }
         Ok((Resolved { package, verification, tag_moved, image_user: None }, chain))
     }
 
@@ -171,6 +174,28 @@ impl Resolve for Resolver {
 fn reference(request: &Request) -> Result<Reference, Error> {
     let digest = request.digest.as_deref().map(str::parse).transpose()?;
     Ok(Reference { digest, ..request.repository.parse::<Repository>()?.tagged(&request.tag)? })
+}
+
+/// A signature covers a digest and no tag. Whoever may push could else put any signed package in another's place.
+fn identify(request: &Request, package: &Package) -> Result<(), Failure> {
+    let path = repository("", package.namespace(), package.name());
+    let is_of_team = request.team.is_none() || request.team.as_deref() == package.namespace();
+    let asked = request.tag.trim_start_matches('v');
+    // A tag such as `stable` promises no version.
+    let is_version =
+        asked == tag(package.version().trim_start_matches('v')) || versions(&[asked.to_owned()]).is_empty();
+    if request.repository.ends_with(&path) && is_of_team && is_version {
+        return Ok(());
+    }
+    let message = format!(
+        "\"{}:{}\" holds another package, {:?} in version {:?}: \
+         find out who set the tag, and set spec.package.digest to what should run",
+        request.repository,
+        request.tag,
+        &path[1..],
+        package.version()
+    );
+    Err(Failure::new(Class::Permanent, reason::INVALID_PACKAGE, printable::line(&message, 1000)))
 }
 
 pub(crate) fn trust(signatures: &Signatures) -> anyhow::Result<Trust> {

@@ -25,6 +25,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         named!(runs::a_rotated_store_serves_the_next_run),
         named!(runs::a_package_moves_between_cells_and_leaves_nothing),
         named!(runs::the_finalizer_outlives_neither_the_rights_nor_the_cell),
+        named!(schedules::suspend_acts_although_the_rest_is_refused),
         named!(schedules::a_change_neither_cuts_a_run_nor_catches_up),
         named!(schedules::missed_starts_and_daylight_saving_time),
         named!(services::a_failed_rollout_returns_and_scaling_is_left_alone),

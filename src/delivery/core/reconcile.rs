@@ -90,6 +90,7 @@ fn converge(desired: &Desired<'_>, plan: &mut Plan) -> Verdict {
     let (Ok(mut verdict) | Err(mut verdict)) = step;
     if let Some(refusal) = desired.observed.refusal.as_ref().filter(|_| !plan.writes.is_empty()) {
         verdict = refusal.clone();
+        scheduled::suspend_first(desired.observed, plan);
     }
     let idle = desired.settings.without_effect(&desired.observed.object.spec);
     if !idle.is_empty() {

@@ -8,7 +8,7 @@ use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan as _, Zoned};
 use serde_json::json;
 
-use super::tenant::{Tenant, linger, text};
+use super::tenant::{Tenant, distant, linger, text};
 
 async fn last_scheduled(tenant: &Tenant, name: &str, at: Timestamp) -> Result<()> {
     tenant.reaches(name, "Scheduled").await?;
@@ -99,4 +99,14 @@ pub(super) async fn missed_starts_and_daylight_saving_time(cluster: Arc<Cluster>
         assert_eq!(tenant.made("Job", name).await?.len(), 1, "{name}");
     }
     Ok(())
+}
+
+pub(super) async fn suspend_acts_although_the_rest_is_refused(cluster: Arc<Cluster>) -> Result<()> {
+    let tenant = Tenant::shared(&cluster, "w-brake").await?;
+    tenant.push("1.0.0", json!({}), &[]).await?;
+    tenant.deploy("a", "1.0.0", json!({"schedule": {"cron": distant()}})).await?;
+    tenant.reaches("a", "Scheduled").await?;
+    tenant.deploy("a", "1.0.0", json!({"schedule": {"cron": "61 * * * *", "suspend": true}})).await?;
+    tenant.until("CronJob", tenant.name, "a", "suspended", |live| live["spec"]["suspend"] == true).await?;
+    tenant.reaches("a", "ValidationFailed").await.map(drop)
 }

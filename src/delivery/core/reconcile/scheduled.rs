@@ -99,6 +99,15 @@ pub fn suspend_if_asked(observed: &Observed, plan: &mut Plan) {
     }
 }
 
+/// Lets `suspend` through alone, after the API server has refused what came with it.
+pub fn suspend_first(observed: &Observed, plan: &mut Plan) {
+    let refused = std::mem::take(&mut plan.writes);
+    suspend_if_asked(observed, plan);
+    if plan.writes.is_empty() {
+        plan.writes = refused;
+    }
+}
+
 /// Makes a CronJob start no more Jobs.
 pub fn suspend(live: &CronJob, plan: &mut Plan) {
     if live.spec.suspend != Some(true) {

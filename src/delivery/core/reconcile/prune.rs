@@ -12,7 +12,7 @@ use super::build::Desired;
 use super::observed::{is_scheduled, name, namespace, uid};
 use super::plan::{Kind, Plan};
 use super::{once, scheduled, semantic, settings};
-use crate::api::Mode;
+use crate::api::{Mode, RunStatus};
 
 /// For so long after a change, Kubernetes may still start a Job from a CronJob's former template.
 const LATE_JOB: Duration = Duration::from_secs(30);
@@ -30,7 +30,17 @@ pub fn decide(desired: &Desired<'_>, plan: &mut Plan) {
             secrets(desired, plan);
         }
         namespaces(desired, plan);
+    } else if is_over(desired, plan) {
+        secrets(desired, plan);
     }
+}
+
+/// Whether the revision's run has ended and no other workload is left.
+fn is_over(desired: &Desired<'_>, plan: &Plan) -> bool {
+    let (live, status) = (&desired.observed.live, &plan.status);
+    let mut ended = status.history.iter().filter(|run| run.status != RunStatus::Running);
+    let is_idle = desired.settings.schedule.is_none() && live.deployments.is_empty() && live.cron_jobs.is_empty();
+    is_idle && ended.any(|run| status.revision.as_ref() == Some(&run.id))
 }
 
 /// Held Jobs of other revisions, and ended Jobs beyond `historyLimit`.

@@ -95,6 +95,17 @@ fn the_name_of_a_revision_is_stable() {
 }
 
 #[test]
+fn a_failed_run_keeps_no_former_passwords() {
+    let mut seen = started();
+    seen.live.secrets = vec![parsed(json!({"name": "totals-stores-old", "namespace": "c0"}))];
+    Arc::make_mut(&mut seen.live.jobs[0]).status =
+        parsed(json!({"conditions": [{"type": "Failed", "status": "True"}]}));
+    assert_eq!(writes(&decide(&seen)), ["delete Secret"]);
+    seen.live.deployments = vec![Arc::default()];
+    assert!(decide(&seen).writes.is_empty(), "the former workload may use it");
+}
+
+#[test]
 fn a_job_that_cannot_be_seen_is_not_gone() {
     let seen = Observed { live: Live::default(), ..started() };
     assert_eq!(decide(&seen).status.history[0].status, RunStatus::Running);

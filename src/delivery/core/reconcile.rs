@@ -92,6 +92,9 @@ fn converge(desired: &Desired<'_>, plan: &mut Plan) -> Verdict {
         verdict = refusal.clone();
         scheduled::suspend_first(desired.observed, plan);
     }
+    if desired.observed.restricted && desired.pulled.image_user.is_none() && desired.pulled.package.image.is_some() {
+        verdict.message += "; the controller could not read the image, and no pod starts if its user is root";
+    }
     let idle = desired.settings.without_effect(&desired.observed.object.spec);
     if !idle.is_empty() {
         verdict.message = format!("{}; without effect on this workload: {}", verdict.message, idle.join(", "));

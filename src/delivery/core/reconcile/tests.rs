@@ -106,6 +106,17 @@ fn a_failed_run_keeps_no_former_passwords() {
 }
 
 #[test]
+fn an_image_that_was_not_checked_is_told() {
+    for (restricted, user, is_told) in [(true, None, true), (true, Some("1"), false), (false, None, false)] {
+        let pulled =
+            Pulled { package: package(json!({})).into(), image_user: user.map(Into::into), ..Pulled::default() };
+        let status = decide(&Observed { restricted, pull: Pull::Done(pulled.into()), ..started() }).status;
+        let ready = condition::find(&status.conditions, condition::READY).unwrap();
+        assert_eq!(ready.message.contains("could not read the image"), is_told);
+    }
+}
+
+#[test]
 fn a_job_that_cannot_be_seen_is_not_gone() {
     let seen = Observed { live: Live::default(), ..started() };
     assert_eq!(decide(&seen).status.history[0].status, RunStatus::Running);

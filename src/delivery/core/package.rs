@@ -2,6 +2,7 @@
 //!
 //! In: files, or the bytes of an artefact. Out: the other. IO: only through the readers and writers that it is given.
 
+mod allowance;
 mod envelope;
 pub mod layer;
 mod read;
@@ -13,6 +14,7 @@ use bko_core::fault::Fault;
 use serde::{Deserialize, Serialize};
 
 use crate::manifest::{Connector, DataSet, Files, Migration, Transform};
+pub use allowance::Allowance;
 pub use envelope::{Blob, Config, Envelope, Sealed, Stamp, seal};
 pub use read::Unpacker;
 

@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use async_trait::async_trait;
 use bko_core::printable;
 use bko_delivery_core::config::{Config, SignatureMode, Signatures};
-use bko_delivery_core::package::{Package, repository, tag, versions};
+use bko_delivery_core::package::{Allowance, Package, repository, tag, versions};
 use bko_registry::{Client, Credentials, Digest, Error, Reference, Repository, Settings};
 use bko_signature::{Trust, VerifyError};
 use serde_json::Value;
@@ -38,6 +38,8 @@ pub struct Resolver {
     turns: InUse<Semaphore>,
     /// By repository and digest. By digest alone, a tenant's registry could claim another tenant's package.
     packages: InUse<Package>,
+    /// By the namespace of the cell.
+    allowances: Mutex<BTreeMap<String, Allowance>>,
 }
 
 impl Resolver {
@@ -63,7 +65,17 @@ impl Resolver {
         }
         let (default_trust, namespace) = (trust(&config.signatures)?, namespace.to_owned());
         let (turns, packages) = (InUse(Mutex::default()), InUse(Mutex::default()));
-        Ok(Self { kube, config, namespace, client, trusts, default_trust, turns, packages })
+        Ok(Self {
+            kube,
+            config,
+            namespace,
+            client,
+            trusts,
+            default_trust,
+            turns,
+            packages,
+            allowances: Mutex::default(),
+        })
     }
 
     async fn package(&self, request: &Request, wanted: &Reference) -> Result<(Resolved, Chain), Failure> {
@@ -80,7 +92,14 @@ impl Resolver {
         if wanted.digest.is_none() {
             identify(request, &package)?;
         }
+        self.admit(&request.namespace, &package)?;
         Ok((Resolved { package, verification, tag_moved, image_user: None }, chain))
+    }
+
+    fn admit(&self, namespace: &str, package: &Arc<Package>) -> Result<(), Failure> {
+        let mut allowances = self.allowances.lock().unwrap_or_else(PoisonError::into_inner);
+        let admitted = allowances.entry(namespace.to_owned()).or_default().admit(package);
+        admitted.map_err(|why| Failure::new(Class::Passing, reason::PULL_FAILED, why))
     }
 
     /// Tries each secret that fits, then none. Success also shows that this tenant may read what is cached.

@@ -28,6 +28,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         named!(schedules::suspend_acts_although_the_rest_is_refused),
         named!(schedules::a_change_neither_cuts_a_run_nor_catches_up),
         named!(schedules::missed_starts_and_daylight_saving_time),
+        named!(services::recreate_ends_the_old_pod_first),
         named!(services::a_failed_rollout_returns_and_scaling_is_left_alone),
         named!(services::the_old_mode_goes_when_the_new_is_ready),
         named!(refusals::bad_input_is_one_condition_and_one_warning),

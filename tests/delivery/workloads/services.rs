@@ -43,6 +43,22 @@ pub(super) async fn a_failed_rollout_returns_and_scaling_is_left_alone(cluster: 
     tenant.until("Deployment", tenant.name, "a", "mended", mended).await.map(drop)
 }
 
+pub(super) async fn recreate_ends_the_old_pod_first(cluster: Arc<Cluster>) -> Result<()> {
+    let tenant = Tenant::shared(&cluster, "w-recreate").await?;
+    for (version, strategy, pods) in
+        [("1.0.0", "RollingUpdate", 1), ("2.0.0", "Recreate", 1), ("3.0.0", "RollingUpdate", 2)]
+    {
+        tenant.push(version, json!({"mode": "streaming"}), &[]).await?;
+        tenant.deploy("a", version, json!({"strategy": strategy})).await?;
+        let starting = json!({"waiting": {"reason": "ContainerCreating"}});
+        tenant.play(&format!("app.kubernetes.io/version={version}"), "Pending", starting).await?;
+        tenant.has(pods, "Pod", "a").await?;
+        tenant.serve(version).await?;
+        tenant.reaches("a", "DeploymentRunning").await?;
+    }
+    Ok(())
+}
+
 const CUBE: &str = "
 apiVersion: apps/v1
 kind: Deployment

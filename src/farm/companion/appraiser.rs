@@ -127,9 +127,16 @@ async fn work(daemon: Daemon, file: PathBuf, mut queue: watch::Receiver<Vec<Job>
         if jobs.is_empty() {
             continue;
         }
+        // Builds are hidden until their batch is judged, so slow streams must not add up.
+        let batch = tokio::time::sleep(2 * DEADLINE);
+        tokio::pin!(batch);
         for (build, peak) in jobs {
-            let insight =
-                replay(&daemon, &build).await.and_then(|stream| insight::appraise(&build, stream, &mut book.timings));
+            let stream = tokio::select! {
+                biased;
+                () = &mut batch => None,
+                stream = replay(&daemon, &build) => stream,
+            };
+            let insight = stream.and_then(|stream| insight::appraise(&build, stream, &mut book.timings));
             let peak_memory_bytes = peak.and_then(|bytes| i64::try_from(bytes).ok());
             book.results
                 .push((build.reference, insight.map(|insight| Box::new(Insight { peak_memory_bytes, ..insight }))));

@@ -374,7 +374,8 @@ fn build(record: BuildHistoryRecord) -> Build {
         error: record.error.map(|status| outward(status.code, &status.message)),
         step: None,
         insight: None,
-        no_cache: record.frontend_attrs.get("no-cache").cloned(),
+        // The client writes this, and it is kept for as long as the history shows the build.
+        no_cache: record.frontend_attrs.get("no-cache").filter(|stages| stages.len() <= 1024).cloned(),
     }
 }
 

@@ -12,6 +12,9 @@ use super::name::{Kind, Name};
 /// A build with more vertices is not judged.
 const VERTICES: usize = 10_000;
 
+/// Nor is one whose vertices have more inputs in all.
+const EDGES: usize = 100_000;
+
 /// The most inputs and time spans that are kept of one vertex.
 const PER_VERTEX: usize = 256;
 
@@ -91,16 +94,18 @@ impl Node {
 pub struct Stream {
     nodes: Vec<Node>,
     index: HashMap<String, usize>,
+    edges: usize,
 }
 
 impl Stream {
     /// Adds an event.
     pub fn update(&mut self, vertex: Vertex) {
-        if self.nodes.len() > VERTICES {
+        if self.is_too_large() {
             return;
         }
         let at = *self.index.entry(vertex.digest.clone()).or_insert(self.nodes.len());
         if at == self.nodes.len() {
+            self.edges += vertex.inputs.len();
             self.nodes.push(Node {
                 digest: vertex.digest,
                 name: Name::new(&vertex.name),
@@ -128,9 +133,13 @@ impl Stream {
         }
     }
 
+    fn is_too_large(&self) -> bool {
+        self.nodes.len() > VERTICES || self.edges > EDGES
+    }
+
     /// The build's own vertices, each after its inputs.
     pub(super) fn resolve(mut self) -> Option<Vec<Node>> {
-        if !(1..=VERTICES).contains(&self.nodes.len()) {
+        if self.nodes.is_empty() || self.is_too_large() {
             return None;
         }
         let mut order = self.inputs_first();
@@ -200,4 +209,19 @@ pub(super) fn union(spans: impl Iterator<Item = (i64, i64)>) -> i64 {
         covered = covered.max(end);
     }
     length
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_dense_graph_is_neither_kept_nor_judged() {
+        let mut stream = Stream::default();
+        for n in 0..1000 {
+            stream.update(Vertex { digest: n.to_string(), inputs: vec![String::new(); 250], ..Vertex::default() });
+        }
+        assert_eq!(stream.nodes.len(), 401);
+        assert!(stream.resolve().is_none());
+    }
 }

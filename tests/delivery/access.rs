@@ -9,6 +9,7 @@ use bko_delivery_core::api::MANAGER;
 use bko_delivery_core::rights;
 use bko_testkit::{Cluster, Test, repetitions, test};
 use jiff::Timestamp;
+use k8s_openapi::api::coordination::v1::Lease;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -121,6 +122,8 @@ async fn a_server_needs_its_roles_and_the_lease(cluster: Arc<Cluster>) -> Result
     ensure!(!second.log()?.contains("controllers start") || first.log()?.contains("lost the lease"));
     ensure!(first.stop(Signal::TERM).await?.success());
     logs(&second, "watching a cell").await?;
+    let lease = delivery.api::<Lease>(NAMESPACE).get(LEASE).await?.spec.unwrap_or_default();
+    ensure!(lease.lease_transitions >= Some(1), "{lease:?}");
     second.stop(Signal::TERM).await?;
     delivery.remove("Lease", NAMESPACE, LEASE).await
 }

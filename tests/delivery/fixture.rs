@@ -22,7 +22,7 @@ use serde_json::{Value, json};
 use tokio::process::{Child, Command};
 use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 
-/// The shared server speaks plain HTTP to this registry, and to those of [`registry_port`].
+/// The shared server speaks plain HTTP to this registry.
 pub(crate) const REGISTRY: &str = "127.0.0.1:5000";
 /// The server's own namespace.
 pub(crate) const NAMESPACE: &str = rights::NAMESPACE;
@@ -31,12 +31,6 @@ const SEATS: u32 = 1024;
 
 static TURN: Semaphore = Semaphore::const_new(SEATS as usize);
 static SHARED: Mutex<Option<Arc<Server>>> = Mutex::const_new(None);
-
-/// A port of 127.0.0.1 that no other test has.
-pub(crate) fn registry_port() -> u16 {
-    static NEXT: AtomicU16 = AtomicU16::new(5001);
-    NEXT.fetch_add(1, Ordering::Relaxed)
-}
 
 /// Polls until `look` succeeds. The error has its last failure.
 pub(crate) async fn eventually<T>(what: &str, mut look: impl AsyncFnMut() -> Result<T>) -> Result<T> {
@@ -130,9 +124,7 @@ impl Delivery {
         if let Some(server) = shared.clone() {
             return Ok(Self { client: cluster.client(), server, _turn });
         }
-        let others = (5001..5064).map(|port| format!("127.0.0.1:{port}"));
-        let http: Vec<String> = others.chain([REGISTRY.to_owned()]).collect();
-        let server = Arc::new(Server::new(json!({"registries": {"http": http}})));
+        let server = Arc::new(Server::new(json!({"registries": {"http": [REGISTRY]}})));
         let delivery = Self { client: cluster.client(), server, _turn };
         delivery.clear().await?;
         delivery.install().await?;

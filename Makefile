@@ -94,7 +94,7 @@ demo-cluster:
 # The program that measures is not what is measured: any profile will do.
 bench: tools build
 	cargo bench --locked --profile dev --bench control_plane --bench one_host --bench installer
-	cargo bench --locked --profile dev --bench packages --bench promotion
+	cargo bench --locked --profile dev --bench packages --bench promotion --bench delivery
 	for part in 'zero 1000 5000 10000 --quiet 600' 'bare 1000' 'cold 1000' 'route 300'; do \
 		cargo bench --locked --profile dev --bench scale -- $$part || exit; \
 	done

@@ -34,9 +34,10 @@ ended() { # NAME PROCESS: waits for a lane, and shows what it printed
 lane simulation nice -n 19 env "$@"
 lane cluster cargo test --locked --test cluster
 lane node cargo test --locked --test node
-lane delivery cargo test --locked --no-fail-fast --test packages --test delivery --test delivery_node
-cargo test --locked --no-fail-fast --lib --test it --test local 2>&1 | tee "$logs/host.log" ||
-    failed+=("lib, it or local")
+lane delivery cargo test --locked --no-fail-fast --test delivery --test delivery_node
+cargo test --locked --no-fail-fast --lib --test it --test local --test packages --test delivery_simulation 2>&1 |
+    tee "$logs/host.log" ||
+    failed+=("lib, it, local, packages or delivery_simulation")
 cargo test --locked --doc || failed+=("documentation examples")
 ended cluster "${lanes[1]}"
 ended node "${lanes[2]}"

@@ -1,0 +1,168 @@
+//! Puts the values of `${NAME}` into statements, and takes them out of what a server answers.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::ops::Range;
+
+use crate::token::{self, Kind, Token};
+use crate::{Dialect, Form, Problem, SIZE_LIMIT, Script, Statement, fingerprint, form};
+
+/// Servers cut, fold and escape what they quote. So any run of this many characters of a value is removed.
+const FRAGMENT: usize = 4;
+/// The characters of a server's message that are kept.
+const MESSAGE_LIMIT: usize = 1000;
+
+/// A place in a statement that is replaced.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Hole {
+    range: Range<usize>,
+    /// `None` for the escape `$${`.
+    pub(crate) name: Option<String>,
+    within: Kind,
+}
+
+/// The statements of a script with their values. It holds secrets.
+#[derive(Clone)]
+pub struct Bound {
+    /// One for each statement.
+    pub queries: Vec<Query>,
+    values: Vec<String>,
+}
+
+/// A statement as it is sent.
+#[derive(Clone)]
+pub struct Query {
+    /// It holds secrets.
+    pub text: String,
+    /// The [`fingerprint`] of the index that it builds or the table that it mutates.
+    pub subject: Option<String>,
+}
+
+impl fmt::Debug for Bound {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Bound").finish_non_exhaustive()
+    }
+}
+
+impl Bound {
+    /// A server's message on one line, with `***` for each value and each fragment of one.
+    pub fn scrub(&self, message: &str) -> String {
+        let fold = |c: char| c.to_lowercase().next().unwrap_or(c);
+        let folded: Vec<char> = message.chars().take(MESSAGE_LIMIT + FRAGMENT).map(fold).collect();
+        // Escaping adds quotes and backslashes, so they are compared both ways.
+        let mut hidden = vec![false; folded.len()];
+        for (value, skipped) in self.values.iter().flat_map(|value| [(value, ""), (value, "'\"\\")]) {
+            let value: Vec<char> = value.chars().filter(|c| !skipped.contains(*c)).map(fold).collect();
+            let (places, kept): (Vec<usize>, Vec<char>) =
+                folded.iter().copied().enumerate().filter(|(_, c)| !skipped.contains(*c)).unzip();
+            let width = value.len().clamp(1, FRAGMENT);
+            let fragments: BTreeSet<&[char]> = value.windows(width).collect();
+            for (at, _) in kept.windows(width).enumerate().filter(|(_, window)| fragments.contains(window)) {
+                hidden[places[at]..=places[at + width - 1]].fill(true);
+            }
+        }
+        let mut clean = String::new();
+        for (at, character) in message.chars().take(MESSAGE_LIMIT).enumerate() {
+            if !hidden[at] {
+                clean.push(if character.is_control() { ' ' } else { character });
+            } else if at == 0 || !hidden[at - 1] {
+                clean += "***";
+            }
+        }
+        clean
+    }
+}
+
+impl Script {
+    /// Interpolates. A problem names the variable, never its value.
+    pub fn bind(&self, variables: &BTreeMap<String, String>) -> Result<Bound, Problem> {
+        let holes = self.statements.iter().flat_map(|statement| &statement.holes);
+        if holes.filter_map(|hole| variables.get(hole.name.as_ref()?)).map(String::len).sum::<usize>() > SIZE_LIMIT {
+            return Err(Problem::new("TooLarge", "the values of the variables add more than 900 KiB"));
+        }
+        let queries = self.statements.iter().map(|statement| query(self.dialect, statement, variables));
+        let values = self.variables().into_iter().filter_map(|name| variables.get(name).cloned()).collect();
+        Ok(Bound { queries: queries.collect::<Result<_, _>>()?, values })
+    }
+}
+
+fn query(dialect: Dialect, statement: &Statement, variables: &BTreeMap<String, String>) -> Result<Query, Problem> {
+    let at_line = |problem: Problem| Problem::new(problem.reason, format!("line {}: {problem}", statement.line));
+    let (mut text, mut copied) = (String::new(), 0);
+    for hole in &statement.holes {
+        text += &statement.text[copied..hole.range.start];
+        text += &fill(hole, variables).map_err(at_line)?;
+        copied = hole.range.end;
+    }
+    text += &statement.text[copied..];
+    if statement.holes.is_empty() {
+        return Ok(Query { text, subject: statement.subject.as_deref().map(fingerprint) });
+    }
+    // The harmless characters still spell `--` and `COMMIT`.
+    let tokens = token::tokens(dialect, &text).unwrap_or_default();
+    let words = token::words(&text, &tokens);
+    let essence = |form: &Form| (form.transactional, form.repeatable, form.effect);
+    let same = form::of(dialect, &words).is_ok_and(|form| essence(&form) == essence(&statement.form));
+    if !same || words.is_empty() || shape(&tokens) != statement.shape {
+        let names: BTreeSet<_> = statement.holes.iter().filter_map(|hole| hole.name.as_deref()).collect();
+        let message = format!("a value of {names:?} changes the kind of statement, or begins a comment or a literal");
+        return Err(at_line(Problem::new("VariableUnsafe", message)));
+    }
+    Ok(Query { subject: form::subject(statement.form.effect, &words).as_deref().map(fingerprint), text })
+}
+
+fn fill(hole: &Hole, variables: &BTreeMap<String, String>) -> Result<String, Problem> {
+    let Some(name) = &hole.name else { return Ok("${".to_owned()) };
+    let missing = || Problem::new("VariableMissing", format!("variable {name} is not set; for the text, write $${{"));
+    let value = variables.get(name).ok_or_else(missing)?;
+    let fault = match hole.within {
+        _ if value.contains('\0') => "holds a NUL",
+        Kind::Literal => return Ok(value.replace('\'', "''")),
+        Kind::EscapedLiteral => return Ok(value.replace('\\', "\\\\").replace('\'', "''")),
+        _ if value.chars().all(|c| c.is_ascii_alphanumeric() || "_.:/-".contains(c)) => return Ok(value.clone()),
+        _ => "may hold only A-Z a-z 0-9 _ . : / - here; put it into a '…' literal, outside any $$…$$",
+    };
+    Err(Problem::new("VariableUnsafe", format!("variable {name} {fault}")))
+}
+
+fn find(text: &str) -> impl Iterator<Item = (Range<usize>, Option<&str>)> {
+    text.match_indices("${").filter_map(|(at, _)| {
+        if text[..at].ends_with('$') {
+            return Some((at - 1..at + 2, None));
+        }
+        let rest = &text[at + 2..];
+        let (name, rest) = rest.split_at(rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_')?);
+        let valid = rest.starts_with('}') && name.starts_with(|c: char| !c.is_ascii_digit());
+        valid.then_some((at..at + name.len() + 3, Some(name)))
+    })
+}
+
+/// The text with letters in place of each hole.
+pub(crate) fn mask(text: &str) -> String {
+    let mut bytes = text.as_bytes().to_vec();
+    find(text).for_each(|(range, _)| bytes[range].fill(b'z'));
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+/// The holes of a statement that has these tokens.
+pub(crate) fn holes(text: &str, tokens: &[Token]) -> Vec<Hole> {
+    let hole = |(range, name): (Range<usize>, Option<&str>)| {
+        let index = tokens.partition_point(|token| token.range.end <= tokens[0].range.start + range.start);
+        let escaped = text[..range.start].bytes().rev().take_while(|byte| *byte == b'\\').count() % 2 == 1;
+        // PostgreSQL continues a literal on the next line, by the rules of its first part.
+        let before = || tokens[..index].iter().rfind(|token| token.kind != Kind::Comment);
+        let within = match tokens.get(index)?.kind {
+            Kind::Comment => return None,
+            Kind::EscapedLiteral if escaped => Kind::Other,
+            Kind::Literal if before().is_some_and(|token| token.kind != Kind::Other) => Kind::Other,
+            kind => kind,
+        };
+        Some(Hole { range, name: name.map(str::to_owned), within })
+    };
+    find(text).filter_map(hole).collect()
+}
+
+/// The literals and comments, which no value may add to or take from.
+pub(crate) fn shape(tokens: &[Token]) -> Vec<Kind> {
+    tokens.iter().map(|token| token.kind).filter(|kind| *kind != Kind::Other).collect()
+}

@@ -1,0 +1,50 @@
+//! The pure half of migrations: text into statements, and a ledger into the next step. No IO.
+
+mod bind;
+mod form;
+mod ledger;
+mod migration;
+pub mod plan;
+mod script;
+mod token;
+
+pub use bind::{Bound, Query};
+pub use form::{Effect, Form};
+pub use ledger::{Detail, Entry, Ledger, Lock, Outcome, Snapshot, State};
+pub use migration::{Decision, Migration, Verb};
+pub use script::{SIZE_LIMIT, Script, Statement};
+
+/// The kind of database.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Dialect {
+    /// PostgreSQL.
+    Postgres,
+    /// ClickHouse.
+    ClickHouse,
+}
+
+/// Why a migration is not applied. It holds no secret.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct Problem {
+    /// One word in CamelCase, fit for a condition.
+    pub reason: &'static str,
+    /// What is wrong, and how to mend it.
+    pub message: String,
+}
+
+impl Problem {
+    /// A problem with this reason.
+    pub fn new(reason: &'static str, message: impl Into<String>) -> Self {
+        Self { reason, message: message.into() }
+    }
+}
+
+/// Sixteen hexadecimal digits that stand for a text.
+pub fn fingerprint(text: &str) -> String {
+    sha256(text)[..16].to_owned()
+}
+
+fn sha256(text: &str) -> String {
+    hex::encode(ring::digest::digest(&ring::digest::SHA256, text.as_bytes()))
+}

@@ -1,0 +1,292 @@
+//! The engine for PostgreSQL. Every write locks the epoch's row in its own transaction, so a stale holder commits
+//! nothing.
+
+mod wire;
+
+use std::time::{Duration, Instant};
+
+use async_trait::async_trait;
+use bko_sql_core::{Effect, Entry, Outcome, Problem, Query, Snapshot, fingerprint};
+
+use self::wire::{Rejection, Wire, denied};
+use crate::engine::{running, unreadable};
+use crate::target::{PATIENCE, unreachable};
+use crate::{Engine, Facts, Options, Target, lock_lost};
+
+/// The schema is fixed: a ledger that the search path finds is lost when a migration changes that path.
+const CREATE: &str = r#"SELECT pg_advisory_xact_lock(1651208031);
+CREATE TABLE IF NOT EXISTS public._bko_migrations (
+  epoch bigint, sequence bigint, "order" bigint NOT NULL, name text NOT NULL, checksum text NOT NULL,
+  state text NOT NULL, statement integer NOT NULL, "by" text NOT NULL, at timestamptz NOT NULL, detail json NOT NULL,
+  PRIMARY KEY (epoch, sequence));
+CREATE TABLE IF NOT EXISTS public._bko_lock (
+  one boolean PRIMARY KEY CHECK (one), epoch bigint NOT NULL, sequence bigint NOT NULL, holder text NOT NULL,
+  since timestamptz NOT NULL, until timestamptz);
+INSERT INTO public._bko_lock SELECT true, (SELECT coalesce(max(epoch), 0) FROM public._bko_migrations), 0, '', now()
+  WHERE NOT EXISTS (SELECT FROM public._bko_lock)"#;
+
+/// A copy of a database has the identifiers of the original, but not its start time.
+const FACTS: &str = "SELECT unnest(ARRAY[extract(epoch FROM pg_postmaster_start_time()) || current_database(),
+  current_setting('server_version'), session_user::text, current_setting('transaction_read_only'),
+  current_setting('standard_conforming_strings')])";
+
+const TABLES: &str = "SELECT to_json(now());
+  SELECT tablename FROM pg_tables WHERE schemaname = 'public' AND tablename IN ('_bko_migrations', '_bko_lock')";
+
+const LATEST: &str = r#"SELECT DISTINCT ON ("order") to_json(m) FROM public._bko_migrations m
+  ORDER BY "order", epoch DESC, sequence DESC"#;
+
+pub(crate) struct Postgres {
+    wire: Wire,
+    facts: Facts,
+    options: Options,
+    /// The latest reading found ledger and lock.
+    prepared: bool,
+    epoch: u64,
+    /// Of our latest row. A standby that took over without that row refuses the next.
+    sequence: u64,
+}
+
+impl Postgres {
+    /// Connects to the first address that takes writes.
+    pub(crate) async fn connect(target: &Target) -> Result<Self, Problem> {
+        let mut problem = unreachable();
+        for (host, port) in &target.addresses {
+            match tokio::time::timeout(PATIENCE, Self::open(target, host, *port)).await {
+                Ok(Ok(engine)) => return Ok(engine),
+                Ok(Err(found)) if problem.reason == "Unreachable" => problem = found,
+                _ => {}
+            }
+        }
+        Err(problem)
+    }
+
+    async fn open(target: &Target, host: &str, port: u16) -> Result<Self, Problem> {
+        let mut wire = Wire::open(target, host, port).await?;
+        let facts = <[String; 5]>::try_from(wire.ask(FACTS).await?.map_err(own)?);
+        let [id, version, role, read_only, conforming] = facts.map_err(|_| unreadable())?;
+        if read_only == "on" {
+            return Err(Problem::new(
+                "Standby",
+                format!("{host}:{port} is a standby or read-only; waiting for a primary"),
+            ));
+        }
+        if conforming != "on" {
+            let message = "literals cannot be escaped; run: ALTER ROLE <user> SET standard_conforming_strings = on";
+            return Err(Problem::new("ServerUnsupported", message));
+        }
+        let facts = Facts { id: fingerprint(&id), version, server: fingerprint(&role) };
+        Ok(Self { wire, facts, options: Options::new(""), prepared: false, epoch: 0, sequence: 0 })
+    }
+
+    async fn ask(&mut self, sql: &str) -> Result<Vec<String>, Problem> {
+        let answer = self.wire.ask(sql).await?;
+        if answer.is_err() {
+            self.roll_back().await?;
+        }
+        answer.map_err(own)
+    }
+
+    async fn roll_back(&mut self) -> Result<(), Problem> {
+        self.wire.ask("ROLLBACK").await.map(drop)
+    }
+
+    fn until(&self) -> String {
+        format!("until = clock_timestamp() + interval '{} ms'", milliseconds(self.options.lock_ttl))
+    }
+
+    fn ours(&self) -> String {
+        format!("epoch = {} AND holder = {}", self.epoch, literal(&self.options.holder))
+    }
+
+    /// Begins a transaction that holds the lock's row. If we freeze in it, the server ends the session.
+    async fn begin(&mut self, sequence: u64, timeout: Duration) -> Result<(), Problem> {
+        let [idle, lock, statement] = [self.options.lock_ttl, self.options.lock_timeout, timeout].map(milliseconds);
+        let (until, ours, last) = (self.until(), self.ours(), self.sequence);
+        let sql = format!(
+            "BEGIN; SET LOCAL idle_in_transaction_session_timeout = {idle};
+             UPDATE public._bko_lock SET sequence = {sequence}, {until} WHERE {ours} AND sequence = {last} RETURNING 1;
+             SET LOCAL lock_timeout = {lock}; SET LOCAL statement_timeout = {statement}"
+        );
+        if self.ask(&sql).await?.is_empty() {
+            self.roll_back().await?;
+            return Err(lock_lost());
+        }
+        Ok(())
+    }
+
+    /// Adds the row and commits. Deferred constraints are checked only now.
+    async fn commit(&mut self, row: &Entry, took: Duration, limit: Duration) -> Result<Result<(), Rejection>, Problem> {
+        let Entry { epoch, sequence, order, name, checksum, state, statement, by, mut detail, .. } = row.clone();
+        detail.duration_ms = detail.duration_ms.saturating_add(took.as_millis() as u64);
+        let (state, detail) = (format!("{state:?}").to_lowercase(), serde_json::to_string(&detail).unwrap_or_default());
+        let [name, checksum, by, detail] = [name, checksum, by, detail].map(|text| literal(&text));
+        let slow = took > self.options.lock_ttl / 10;
+        let prolong = if slow { format!("UPDATE public._bko_lock SET {};", self.until()) } else { String::new() };
+        let sql = format!(
+            "SET LOCAL role TO DEFAULT; SET LOCAL synchronous_commit = on; {prolong}
+             INSERT INTO public._bko_migrations VALUES ({epoch}, {sequence}, {order}, {name}, {checksum}, '{state}',
+               {statement}, {by}, clock_timestamp(), {detail}); COMMIT"
+        );
+        let answer = self.wire.run(&[&sql], limit).await?;
+        match answer {
+            Ok(()) => self.sequence = sequence,
+            Err(_) => self.roll_back().await?,
+        }
+        Ok(answer)
+    }
+
+    /// `IF NOT EXISTS` takes an invalid index for a finished one. So no outcome counts while there is one.
+    async fn check_index(&mut self, row: &Entry, outcome: Outcome) -> Result<Outcome, Problem> {
+        let subject = row.detail.subject.as_ref();
+        if row.detail.effect != Effect::Index || (outcome == Outcome::Done && subject.is_none()) {
+            return Ok(outcome);
+        }
+        let sql = "SELECT unnest(ARRAY[relname::text, oid::regclass::text]) FROM pg_index JOIN pg_class
+                   ON oid = indexrelid WHERE NOT indisvalid AND relkind = 'i'";
+        let found = self.ask(sql).await?;
+        let ours = found.as_chunks().0.iter().filter(|[name, _]| subject.is_none_or(|it| *it == fingerprint(name)));
+        let advice = |[_, name]: &[String; 2]| format!("index {name} is invalid: run DROP INDEX CONCURRENTLY {name}");
+        let mut notes: Vec<String> = ours.take(5).map(advice).collect();
+        if notes.is_empty() {
+            return Ok(outcome);
+        }
+        if let Outcome::Failed(note) | Outcome::Untraced(note) = outcome {
+            notes.insert(0, note);
+        }
+        Ok(Outcome::Doubtful(notes.join("; ")))
+    }
+}
+
+#[async_trait]
+impl Engine for Postgres {
+    fn facts(&self) -> &Facts {
+        &self.facts
+    }
+
+    async fn read(&mut self) -> Result<Snapshot, Problem> {
+        let found = self.ask(TABLES).await?;
+        let now = found.first().and_then(|now| serde_json::from_str(now).ok()).ok_or_else(unreadable)?;
+        let (mut snapshot, has) = (Snapshot { now, ..Snapshot::default() }, |name| found.iter().any(|it| it == name));
+        if has("_bko_migrations") {
+            for row in self.ask(LATEST).await? {
+                snapshot.ledger.add(serde_json::from_str(&row).map_err(|_| unreadable())?);
+            }
+        }
+        snapshot.lock.epoch = snapshot.ledger.entries().map(|entry| entry.epoch).max().unwrap_or(0);
+        self.prepared = false;
+        if has("_bko_lock")
+            && let Some(lock) = self.ask("SELECT to_json(l) FROM public._bko_lock l").await?.first()
+        {
+            let written = snapshot.lock.epoch;
+            snapshot.lock = serde_json::from_str(lock).map_err(|_| unreadable())?;
+            // The ledger may have been restored without the lock.
+            snapshot.lock.epoch = snapshot.lock.epoch.max(written);
+            self.prepared = has("_bko_migrations");
+        }
+        Ok(snapshot)
+    }
+
+    async fn acquire(&mut self, epoch: u64, options: &Options) -> Result<bool, Problem> {
+        if !self.prepared {
+            let explain =
+                |it: Rejection| if it.code == "42501" { denied("USAGE, CREATE ON SCHEMA public") } else { own(it) };
+            self.wire.ask(CREATE).await?.map_err(explain)?;
+        }
+        self.options = options.clone();
+        let (holder, until) = (literal(&options.holder), self.until());
+        let sql = format!(
+            "UPDATE public._bko_lock SET epoch = {epoch}, sequence = 0, holder = {holder}, since = now(), {until}
+             WHERE one IN (SELECT one FROM public._bko_lock WHERE epoch < {epoch} FOR UPDATE SKIP LOCKED) RETURNING 1"
+        );
+        let won = !self.ask(&sql).await?.is_empty();
+        if won {
+            (self.epoch, self.sequence) = (epoch, 0);
+        }
+        Ok(won)
+    }
+
+    async fn release(&mut self) -> Result<(), Problem> {
+        self.ask(&format!("UPDATE public._bko_lock SET until = NULL WHERE {}", self.ours())).await.map(drop)
+    }
+
+    async fn append(&mut self, row: &Entry) -> Result<(), Problem> {
+        self.begin(row.sequence, PATIENCE).await?;
+        self.commit(row, Duration::ZERO, PATIENCE).await?.map_err(own)
+    }
+
+    async fn transact(&mut self, queries: &[Query], row: &Entry, timeout: Duration) -> Result<Outcome, Problem> {
+        let (begin, limit) = (Instant::now(), timeout.saturating_add(PATIENCE));
+        self.begin(row.sequence, timeout).await?;
+        for (index, query) in queries.iter().enumerate() {
+            let Err(Rejection { code, message }) = self.wire.run(&[&tagged(query, row)], limit).await? else {
+                continue;
+            };
+            self.roll_back().await?;
+            let number = (row.statement + index + 1).saturating_sub(queries.len());
+            if matches!(code.as_str(), "55P03" | "40P01" | "40001") {
+                let message = format!("statement {number} gave way to another session's lock; it is tried again");
+                return Err(Problem::new("TableBusy", message));
+            }
+            return Ok(Outcome::Failed(format!("statement {number}: {message}")));
+        }
+        Ok(match self.commit(row, begin.elapsed(), limit).await? {
+            Ok(()) => Outcome::Done,
+            Err(rejection) if rejection.code == "42501" && rejection.message.contains("_bko_") => Err(own(rejection))?,
+            Err(Rejection { message, .. }) => Outcome::Failed(format!("at the commit: {message}")),
+        })
+    }
+
+    async fn look(&mut self) -> Result<(), Problem> {
+        self.begin(self.sequence, PATIENCE).await
+    }
+
+    /// The look's transaction ends in the same write. Until then nobody takes over, unless the session is dead.
+    async fn send(&mut self, query: &Query, row: &Entry, timeout: Duration) -> Result<Outcome, Problem> {
+        let harmless = row.detail.repeatable || row.detail.effect != Effect::Any;
+        let outcome = match self.wire.run(&["COMMIT", &tagged(query, row)], timeout).await? {
+            Ok(()) => Outcome::Done,
+            Err(Rejection { code, message }) if harmless || code.starts_with("42") => Outcome::Failed(message),
+            Err(Rejection { message, .. }) => Outcome::Doubtful(format!("it may be half done: {message}")),
+        };
+        self.check_index(row, outcome).await
+    }
+
+    async fn outcome(&mut self, row: &Entry) -> Result<Outcome, Problem> {
+        let tag = literal(&format!("/* {} */", row.detail.query_id));
+        let sql = format!(
+            "SELECT pid FROM pg_stat_activity
+             WHERE datname = current_database() AND state = 'active' AND strpos(query, {tag}) = 1"
+        );
+        if !self.ask(&sql).await?.is_empty() {
+            return Ok(Outcome::Running(running()));
+        }
+        if row.detail.server != self.facts.server {
+            return Ok(Outcome::Doubtful("another role sent it, so pg_stat_activity may hide that it runs".into()));
+        }
+        self.check_index(row, Outcome::Untraced("no reply was recorded, and it is not in pg_stat_activity".into()))
+            .await
+    }
+}
+
+/// The problem when a statement of our own is rejected.
+fn own(Rejection { code, message }: Rejection) -> Problem {
+    match code.as_str() {
+        "42501" => denied("SELECT, INSERT, UPDATE ON public._bko_migrations, public._bko_lock"),
+        "25006" => Problem::new("Standby", "the server has become read-only; waiting for a primary"),
+        _ => Problem::new("LedgerUnavailable", format!("the ledger cannot be used: {message}")),
+    }
+}
+
+fn tagged(query: &Query, row: &Entry) -> String {
+    format!("/* {} */ {}", row.detail.query_id, query.text)
+}
+
+fn literal(text: &str) -> String {
+    format!("E'{}'", text.replace('\\', "\\\\").replace('\'', "''"))
+}
+
+/// Zero would switch a timeout off.
+fn milliseconds(time: Duration) -> u128 {
+    time.as_millis().clamp(1, i32::MAX as u128)
+}

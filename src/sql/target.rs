@@ -1,0 +1,74 @@
+//! Where a database is, and what can go wrong on the way to it.
+
+use std::error::Error;
+use std::io;
+use std::time::Duration;
+
+use bko_sql_core::{Dialect, Problem};
+
+use crate::Engine;
+use crate::clickhouse::ClickHouse;
+use crate::postgres::Postgres;
+
+/// For a login, and for each request of our own.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+/// The bytes that we take from a server. A tenant may choose the address.
+pub(crate) const ANSWER_LIMIT: usize = 64 << 20;
+
+/// A database and its login.
+#[derive(Clone)]
+pub struct Target {
+    /// Its kind.
+    pub dialect: Dialect,
+    /// Hosts and ports, tried in turn. For ClickHouse, those of the HTTP interface.
+    pub addresses: Vec<(String, u16)>,
+    /// Who logs in.
+    pub user: String,
+    /// The user's password.
+    pub password: String,
+    /// It must exist.
+    pub database: String,
+    /// `None` sends everything in the clear.
+    pub tls: Option<rustls::ClientConfig>,
+    /// The ClickHouse cluster whose hosts share the ledger.
+    pub cluster: Option<String>,
+}
+
+/// Logs in. Nothing is kept between connections, so new credentials count from the next one.
+pub async fn connect(target: &Target) -> Result<Box<dyn Engine>, Problem> {
+    Ok(match target.dialect {
+        Dialect::Postgres => Box::new(Postgres::connect(target).await?),
+        Dialect::ClickHouse => Box::new(ClickHouse::connect(target).await?),
+    })
+}
+
+impl Target {
+    pub(crate) fn scrub(&self, message: &str) -> String {
+        let message = if self.password.is_empty() { message.into() } else { message.replace(&self.password, "***") };
+        message.trim().chars().take(2000).collect()
+    }
+
+    pub(crate) fn no_database(&self) -> Problem {
+        Problem::new("DatabaseNotFound", format!("database {:?} does not exist; create it", self.database))
+    }
+}
+
+pub(crate) fn unreachable() -> Problem {
+    Problem::new("Unreachable", "the server does not answer, or the connection broke; check host, port and sslmode")
+}
+
+pub(crate) fn login_failed() -> Problem {
+    Problem::new("LoginFailed", "the server refuses the login; check user name, password and the hosts it admits")
+}
+
+/// Our own words for an error of the transport, whose text may hold an address or what a stranger sent.
+pub(crate) fn broken(error: &(dyn Error + 'static)) -> Problem {
+    if error.is::<rustls::Error>() {
+        return Problem::new("TlsFailed", "the TLS handshake fails; check the authority, the host name and the port");
+    }
+    // Its `source` skips the error that it wraps.
+    match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
+        Some(inner) => broken(inner),
+        None => error.source().map_or_else(unreachable, broken),
+    }
+}

@@ -141,8 +141,8 @@ impl Engine for ClickHouse {
             return Ok(false);
         }
         (self.epoch, self.options) = (epoch, options.clone());
-        self.mark(ledger::LOCKED).await?;
         self.drop_old_locks().await?;
+        self.mark(ledger::LOCKED).await?;
         Ok(true)
     }
 

@@ -173,6 +173,8 @@ impl ClickHouse {
     }
 
     pub(super) async fn create_lock(&self, epoch: u64) -> Result<bool, Problem> {
+        // There is no such table. A user who may create but not drop would leave one behind at each try.
+        self.http.run("DROP TABLE IF EXISTS _bko_lock_0", &[("distributed_ddl_task_timeout", "0")]).await?;
         let table = format!("_bko_lock_{epoch}");
         let engine = match &self.sharing {
             // All ask for the same replica name, and Keeper gives it to one.

@@ -83,7 +83,7 @@ pub(crate) fn of(dialect: Dialect, words: &[&str]) -> Result<Form, Refusal> {
 }
 
 fn refuse_in_postgres(outline: &Outline, words: &[&str]) -> Result<(), Refusal> {
-    if outline.begins("COPY") && outline.has("FROM STDIN|TO STDOUT") {
+    if outline.begins("COPY") && words.iter().any(|word| ["STDIN", "STDOUT"].contains(&&*word.to_ascii_uppercase())) {
         return Err(("InlineData", "COPY has no STDIN or STDOUT here; write INSERT … VALUES (pg_dump --inserts)"));
     }
     let for_session = after(words, &["set_config", "("]).get(4).is_some_and(|word| word.eq_ignore_ascii_case("false"));

@@ -60,6 +60,11 @@ impl sqlparser::dialect::Dialect for Rules {
         self.0 == Dialect::ClickHouse
     }
 
+    /// The data may hold a lone quote, which must not hide why `COPY` is refused.
+    fn supports_copy_from_stdin_data(&self) -> bool {
+        self.0 == Dialect::Postgres
+    }
+
     fn supports_hash_comment(&self) -> bool {
         self.0 == Dialect::ClickHouse
     }
@@ -78,7 +83,7 @@ pub(crate) fn tokens(dialect: Dialect, text: &str) -> Result<Vec<Token>, Problem
         return Err(Problem::new("Unsplittable", message));
     }
     let (mut characters, mut place, mut tokens) = (text.char_indices(), (1, 1), Vec::new());
-    for lexeme in lexemes {
+    for lexeme in lexemes.into_iter().filter(|lexeme| !matches!(lexeme.token, Lexeme::CopyData { .. })) {
         let (start, (line, column)) = (characters.offset(), place);
         while place < (lexeme.span.end.line as usize, lexeme.span.end.column as usize)
             && let Some((_, character)) = characters.next()

@@ -9,19 +9,26 @@ use crate::ADDRESS;
 use crate::pki::Authority;
 use crate::process::{Process, answers};
 
+static NEXT: AtomicU16 = AtomicU16::new(18_123);
+
 /// A running server on [`ADDRESS`].
 pub struct ClickHouse {
     pub http_port: u16,
     pub https_port: u16,
     /// The authority of its certificate, as PEM.
     pub ca: String,
+    password: String,
     server: Process,
 }
 
 impl ClickHouse {
     /// Starts one whose user `default` has this password.
     pub async fn start(password: &str) -> anyhow::Result<Self> {
-        static NEXT: AtomicU16 = AtomicU16::new(18_123);
+        Self::start_with(password, "").await
+    }
+
+    /// The same, with more XML in its configuration.
+    pub async fn start_with(password: &str, more: &str) -> anyhow::Result<Self> {
         let http_port = NEXT.fetch_add(2, Ordering::Relaxed);
         let (https_port, folder) = (http_port + 1, format!("/run/clickhouse-{http_port}"));
         Authority::new(Path::new(&folder), "ca")?.sign("server", ("", "clickhouse"), &[ADDRESS])?;
@@ -38,11 +45,14 @@ impl ClickHouse {
                  <verificationMode>none</verificationMode>
                </server></openSSL>
                <path>{folder}/</path><mark_cache_size>1048576</mark_cache_size><timezone>UTC</timezone>
-               <profiles><default/></profiles><quotas><default/></quotas>
+               <profiles><default/><reader><readonly>2</readonly></reader></profiles><quotas><default/></quotas>
                <users><default>
                  <password_sha256_hex>{hash}</password_sha256_hex>
                  <networks><ip>::/0</ip></networks><profile>default</profile><quota>default</quota>
-               </default></users>
+               </default><reader>
+                 <password/><networks><ip>::/0</ip></networks><profile>reader</profile><quota>default</quota>
+               </reader></users>
+               {more}
              </yandex>"
         );
         std::fs::write(format!("{folder}/config.xml"), config)?;
@@ -51,7 +61,58 @@ impl ClickHouse {
         let server = Process::spawn("clickhouse", command)?;
         let ping = format!("http://{ADDRESS}:{http_port}/ping");
         server.wait_until(Duration::from_secs(180), async move || answers(&ping).await).await?;
-        Ok(Self { http_port, https_port, ca: std::fs::read_to_string(format!("{folder}/ca.crt"))?, server })
+        let ca = std::fs::read_to_string(format!("{folder}/ca.crt"))?;
+        Ok(Self { http_port, https_port, ca, password: password.to_owned(), server })
+    }
+
+    /// Starts today's engine behind `tests/tools/chdb_front.py`. It has no HTTPS and no users.
+    pub async fn start_current(tools: &crate::tools::Tools, more: &str) -> anyhow::Result<Self> {
+        let http_port = NEXT.fetch_add(2, Ordering::Relaxed);
+        let folder = format!("/run/clickhouse-{http_port}");
+        std::fs::create_dir(&folder)?;
+        std::fs::write(format!("{folder}/config.xml"), format!("<clickhouse>{more}</clickhouse>"))?;
+        let mut command = Command::new("/usr/bin/python3");
+        command.current_dir(&folder).env("PYTHONPATH", tools.file("chdb"));
+        command.args([
+            "-Bc",
+            include_str!("../../tests/tools/chdb_front.py"),
+            ADDRESS,
+            &http_port.to_string(),
+            &folder,
+        ]);
+        let server = Process::spawn("chdb", command)?;
+        let started = Self { http_port, https_port: 0, ca: String::new(), password: String::new(), server };
+        started.ready().await.map(|()| started)
+    }
+
+    /// Runs a statement, and returns its rows, trimmed.
+    pub async fn sql(&self, statement: &str) -> anyhow::Result<String> {
+        self.sql_in("default", statement).await
+    }
+
+    /// The same, in a database.
+    pub async fn sql_in(&self, database: &str, statement: &str) -> anyhow::Result<String> {
+        let request = crate::service::http().post(format!("http://{ADDRESS}:{}/?database={database}", self.http_port));
+        let response = request.basic_auth("default", Some(&self.password)).body(statement.to_owned()).send().await?;
+        let (status, text) = (response.status(), response.text().await?);
+        anyhow::ensure!(status.is_success(), "{statement}: {text}");
+        Ok(text.trim().to_owned())
+    }
+
+    /// Ends it by SIGKILL.
+    pub fn kill(&self) -> anyhow::Result<()> {
+        self.server.kill()
+    }
+
+    /// Starts it after [`kill`](Self::kill).
+    pub async fn start_again(&self) -> anyhow::Result<()> {
+        self.server.start_again()?;
+        self.ready().await
+    }
+
+    async fn ready(&self) -> anyhow::Result<()> {
+        let ping = format!("http://{ADDRESS}:{}/ping", self.http_port);
+        self.server.wait_until(Duration::from_secs(300), async move || answers(&ping).await).await
     }
 }
 

@@ -41,8 +41,10 @@ pub mod s3;
 pub mod sandbox;
 pub mod server;
 pub mod service;
+pub mod tcp_proxy;
 pub mod tools;
 pub mod volumes;
+pub mod zookeeper;
 
 use std::process::ExitCode;
 use std::sync::{Arc, OnceLock};

@@ -53,6 +53,40 @@ impl Postgres {
         Ok(Self { port, ca, folder, server })
     }
 
+    /// Starts PgBouncer in transaction mode in front of it, for one user, and returns its port.
+    pub async fn pooler(&self, user: &str, password: &str) -> anyhow::Result<u16> {
+        let (server, port) = (self.port, self.port + 1000);
+        let config = format!(
+            "[databases]\n* = host=127.0.0.1 port={server}\n[pgbouncer]\nlisten_addr = {ADDRESS}\nlisten_port = {port}\n\
+             unix_socket_dir =\npool_mode = transaction\nauth_type = plain\nauth_file = users\n\
+             server_round_robin = 1\nserver_idle_timeout = 3\nserver_login_retry = 1\n"
+        );
+        std::fs::write(self.folder.join("pooler.ini"), config)?;
+        std::fs::write(self.folder.join("users"), format!("{user:?} {password:?}\n"))?;
+        let mut command = Command::new("pgbouncer");
+        command.arg("pooler.ini").current_dir(&self.folder).uid(NOBODY).gid(NOBODY);
+        let ready = async move || tokio::net::TcpStream::connect((ADDRESS, port)).await.is_ok();
+        Process::spawn("pgbouncer", command)?.wait_until(Duration::from_secs(180), ready).await.map(|()| port)
+    }
+
+    /// Ends it by SIGKILL and starts it again, as a standby if asked.
+    pub async fn crash(&self, standby: bool) -> anyhow::Result<()> {
+        self.server.kill()?;
+        if standby {
+            std::fs::write(self.folder.join("data/standby.signal"), "")?;
+            chown(self.folder.join("data/standby.signal"), Some(NOBODY), Some(NOBODY))?;
+        }
+        // It refuses to start until the last of its old children has ended.
+        loop {
+            tokio::time::sleep(Duration::from_millis(300)).await;
+            self.server.start_again()?;
+            let ready = async || self.sql("postgres", "select").await.is_ok();
+            if self.server.wait_until(Duration::from_secs(180), ready).await.is_ok() {
+                return Ok(());
+            }
+        }
+    }
+
     /// Makes a role, and a database of the same name that it owns.
     pub async fn create(&self, name: &str, password: &str) -> anyhow::Result<()> {
         self.sql("postgres", &format!("create role \"{name}\" login password '{}'", password.replace('\'', "''")))

@@ -58,7 +58,9 @@ systemd systemd-analyze
 openssl openssl
 zsh zsh
 postgresql pg_ctlcluster
+pgbouncer pgbouncer
 clickhouse-server clickhouse-server
+zookeeper /usr/share/java/zookeeper.jar
 prometheus promtool
 python3-jsonschema /usr/lib/python3/dist-packages/jsonschema
 fish fish
@@ -330,6 +332,22 @@ cargo_cyclonedx() {
     ln -sf "$folder/bin/cargo-cyclonedx" "$bin/cargo-cyclonedx"
 }
 
+# Today's ClickHouse engine, for chdb_front.py. Its dependencies serve only data frames.
+chdb() {
+    local version=26.9.0 folder
+    folder=${bin%/bin}/chdb-core-$version
+    if [ ! -d "$folder" ]; then
+        say "installing chdb-core $version"
+        rm -rf "$folder.new"
+        { python3 -m venv "$folder.new" &&
+            "$folder.new/bin/pip" install --quiet --no-deps --target "$folder.new/out" "chdb-core==$version"; } >&2 ||
+            fail "chdb-core $version could not be installed" "see above"
+        mv "$folder.new/out" "$folder"
+        rm -rf "$folder.new"
+    fi
+    ln -sfn "$folder" "$bin/chdb"
+}
+
 schemathesis() {
     local version=4.32.5 folder
     folder=${bin%/bin}/schemathesis-$version
@@ -361,6 +379,7 @@ if [ "$mode" = host ]; then
 fi
 for module in kubernetes buildkit buildx coredns rootlesskit helm3 helm4 versitygw; do go_tools $module; done
 for module in oras cosign gitea distribution referrers {source,kustomize}-controller; do go_tools "$module"; done
+chdb
 definitions
 schemathesis
 lineage_schemas

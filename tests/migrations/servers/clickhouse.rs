@@ -1,0 +1,105 @@
+//! Clusters, mutations, and statements that outlive their client.
+
+use std::time::Duration;
+
+use anyhow::{Result, bail, ensure};
+use bko_sql::connect;
+use bko_testkit::clickhouse::ClickHouse;
+use bko_testkit::repetitions;
+use bko_testkit::tcp_proxy::{Moment, TcpProxy};
+
+use crate::common::contend;
+use crate::faults::kill;
+use crate::support::{Database, member};
+
+pub(crate) async fn a_host_that_is_down_is_waited_for(mut one: Database) -> Result<()> {
+    let (second, name) = (ClickHouse::start_with("", &member(2)).await?, one.target.database.clone());
+    second.sql(&format!("CREATE DATABASE {name}")).await?;
+    one.sql("DROP TABLE t").await?;
+    let mut wanted =
+        one.wanted(&["a", "b"].map(|it| format!("CREATE TABLE {name}.{it} ON CLUSTER c2 (n UInt8) ENGINE = Log")));
+    let balancer = TcpProxy::start(&[one.target.addresses[0].1, second.http_port]).await?;
+    one.at(balancer.port).expect(&wanted, "ClusterRequired", "set `cluster`").await?;
+    one.target.cluster = Some("nowhere".into());
+    one.expect(&wanted, "ClusterNotFound", "system.clusters").await?;
+    one.target.cluster = Some("c2".into());
+    let two = one.at(second.http_port);
+    one.apply(&wanted[..1]).await?;
+    two.apply(&wanted[..1]).await?;
+    contend(&[&one.target, &two.target], repetitions(30)).await?;
+    one.apply(&wanted[..1]).await?;
+
+    second.kill()?;
+    one.until_any(&format!("system.replicas WHERE database = '{name}' AND active_replicas < total_replicas")).await?;
+    wanted[1].timeout = Duration::from_secs(8);
+    one.expect(&wanted, "WaitingForHosts", "192.168.64.2:9002 has not run it").await?;
+    ensure!(!connect(&one.target).await?.hosts().await?[1].reachable);
+    second.start_again().await?;
+    one.apply(&wanted).await?;
+    ensure!(second.sql_in(&name, "EXISTS TABLE b").await? == "1");
+    a_later_replica_lacks_them(one).await
+}
+
+async fn a_later_replica_lacks_them(mut database: Database) -> Result<()> {
+    let _third = ClickHouse::start_with("", &member(3)).await?;
+    database.target.cluster = Some("c3".into());
+    let hosts = connect(&database.target).await?.hosts().await?;
+    ensure!(hosts.iter().map(|host| host.lacks.join(" ")).eq(["", "", "a b"]), "{hosts:?}");
+    Ok(())
+}
+
+pub(crate) async fn a_long_alter_outlives_its_client(database: Database) -> Result<()> {
+    let alter = "ALTER TABLE t UPDATE v = concat(v, '!') WHERE 1";
+    let mut wanted = database.wanted(&["INSERT INTO t VALUES ('1')", "SYSTEM STOP MERGES t", alter]);
+    database.apply(&wanted[..2]).await?;
+    let mutations = "system.mutations WHERE database = currentDatabase()";
+    tokio::select! {
+        ended = database.apply(&wanted) => bail!("{ended:?}"),
+        ended = database.until_any(mutations) => ended?,
+    }
+    for _ in 0..3 {
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        database.expect(&wanted, "StatementRunning", "order 3").await?;
+    }
+    database.sql("SYSTEM START MERGES t").await?;
+    database.expect(&wanted, "OutcomeUnknown", "system.query_log").await?;
+    database.resolve(&mut wanted[2], true).await?;
+    database.apply(&wanted).await?;
+    ensure!(database.sql("SELECT v FROM t").await? == "1!" && database.count(mutations).await? == 1);
+    Ok(())
+}
+
+pub(crate) async fn a_mutation_is_waited_for(database: Database) -> Result<()> {
+    let stop = format!("SYSTEM STOP MERGES {}.t", database.target.database);
+    let wanted = database.wanted(&["INSERT INTO t VALUES ('1')", &stop, "ALTER TABLE t DELETE WHERE v = '1'"]);
+    database.expect(&wanted, "MutationRunning", "mutation_2.txt").await?;
+    database.sql(&stop.replace("STOP", "START")).await?;
+    database.apply(&wanted).await?;
+    ensure!(database.count("t").await? == 0);
+    Ok(())
+}
+
+pub(crate) async fn a_stuck_mutation_is_named(database: Database) -> Result<()> {
+    let wanted = database.wanted(&["INSERT INTO t VALUES ('x'); ALTER TABLE t DELETE WHERE toUInt8(v) = 1"]);
+    database.expect(&wanted, "MutationStuck", "mutation_2.txt fails with code 6").await?;
+    database.sql(&format!("KILL MUTATION WHERE database = '{}'", database.target.database)).await?;
+    database.expect(&wanted, "OutcomeUnknown", "mutation_2.txt has left").await
+}
+
+pub(crate) async fn a_failure_halfway_is_not_retried(database: Database) -> Result<()> {
+    database.expect(&database.wanted(&["INSERT INTO nowhere VALUES (1)"]), "ExecutionFailed", "Code: 60").await?;
+    let mut wanted = database.wanted(&["INSERT INTO t SELECT toString(throwIf(number = 5)) FROM numbers(9)"]);
+    database.expect(&wanted, "OutcomeUnknown", "half done").await?;
+    database.resolve(&mut wanted[0], true).await?;
+    database.apply(&wanted).await?;
+    ensure!(database.pass(&wanted).await?.ledger.get(1).unwrap().detail.decision == wanted[0].decision);
+    Ok(())
+}
+
+pub(crate) async fn a_body_that_is_cut_short_does_not_run(database: Database) -> Result<()> {
+    let texts = ["INSERT INTO t SELECT 'all' WHERE 1 = 2".to_owned()];
+    kill(&database, &texts, ("WHERE 1 = 2", 0, Moment::Midway)).await?;
+    database.until(&database.wanted(&texts), "OutcomeUnknown").await?;
+    ensure!(database.count("t").await? == 0);
+    Ok(())
+}

@@ -1,0 +1,68 @@
+//! Migrations on real databases, in a sandbox without Kubernetes.
+
+#![allow(clippy::disallowed_methods, clippy::unwrap_used, clippy::panic, reason = "tests")]
+
+mod clickhouse;
+mod common;
+mod faults;
+#[expect(dead_code, reason = "the simulation uses the rest")]
+#[path = "../model.rs"]
+mod model;
+mod postgres;
+#[path = "../runner.rs"]
+mod runner;
+mod support;
+#[path = "../texts.rs"]
+mod texts;
+mod traces;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use bko_testkit::test;
+use support::Kind::{Current, Old, Pooled, Postgres};
+
+/// Registers a function once for each kind of server, with a new database.
+macro_rules! on {
+    ($kinds:expr, $function:path) => {
+        Vec::from($kinds.map(|kind| {
+            let name = format!("{}::{kind:?}", stringify!($function));
+            test(&name, move |servers| async move { $function(support::Database::new(&servers, kind).await?).await })
+        }))
+    };
+}
+
+fn main() -> ExitCode {
+    if let Some(code) = runner::main() {
+        return code;
+    }
+    let all = [Postgres, Pooled, Old, Current];
+    let tests = [
+        on!([Old], clickhouse::a_host_that_is_down_is_waited_for),
+        on!([Old], clickhouse::a_mutation_is_waited_for),
+        on!([Old], clickhouse::a_body_that_is_cut_short_does_not_run),
+        on!([Old, Current], clickhouse::a_failure_halfway_is_not_retried),
+        on!([Current], clickhouse::a_long_alter_outlives_its_client),
+        on!([Current], clickhouse::a_stuck_mutation_is_named),
+        on!([Postgres, Pooled], postgres::an_invalid_index_is_named_and_resolved),
+        on!([Postgres, Pooled], postgres::a_waiting_alter_lets_others_read),
+        on!([Postgres, Pooled], postgres::a_file_is_one_transaction_and_leaves_no_setting),
+        on!([Postgres, Pooled], postgres::an_index_build_outlives_its_client),
+        on!([Postgres], postgres::a_standby_is_named_and_passed_over),
+        on!([Postgres, Old], common::each_failure_to_connect_has_its_reason),
+        on!(all, common::two_clusters_run_each_statement_once),
+        on!(all, common::one_of_eight_wins_the_lock),
+        on!(all, common::a_secret_arrives_whole_and_is_never_told),
+        on!([Postgres, Old], common::a_restored_ledger_is_the_truth),
+        on!([Postgres, Current], common::the_server_splits_as_we_do),
+        on!(all, traces::the_model_answers_as_the_server_does),
+        on!(all, faults::every_form_survives_every_fault),
+        on!(all, faults::random_kills_repeat_nothing),
+        on!(all, faults::a_frozen_holder_is_refused),
+        vec![test!(faults::a_server_is_killed_in_between).serial()],
+    ];
+    let mut arguments = libtest_mimic::Arguments::from_args();
+    // They mostly wait for locks to expire.
+    arguments.test_threads.get_or_insert(8);
+    bko_testkit::run_with(arguments, tests.into_iter().flatten().map(|it| it.limit(Duration::from_secs(900))).collect())
+}

@@ -23,6 +23,8 @@ pub enum Kind {
     Cell,
     Store,
     DataSet,
+    ClickHouseMigration,
+    PostgresMigration,
     Event,
 }
 
@@ -48,6 +50,8 @@ impl Kind {
             "cells" => Self::Cell,
             "stores" => Self::Store,
             "datasets" => Self::DataSet,
+            "clickhousemigrations" => Self::ClickHouseMigration,
+            "postgresmigrations" => Self::PostgresMigration,
             "events" => Self::Event,
             _ => return None,
         })
@@ -73,6 +77,8 @@ impl Kind {
             Self::Cell => "cells",
             Self::Store => "stores",
             Self::DataSet => "datasets",
+            Self::ClickHouseMigration => "clickhousemigrations",
+            Self::PostgresMigration => "postgresmigrations",
             Self::Event => "events",
         }
     }
@@ -98,6 +104,8 @@ impl Kind {
             Self::Cell => ("datakit.infoblox.dev/v1alpha1", "Cell"),
             Self::Store => ("datakit.infoblox.dev/v1alpha1", "Store"),
             Self::DataSet => ("datakit.infoblox.dev/v1alpha1", "DataSet"),
+            Self::ClickHouseMigration => ("datakit.infoblox.dev/v1alpha1", "ClickHouseMigration"),
+            Self::PostgresMigration => ("datakit.infoblox.dev/v1alpha1", "PostgresMigration"),
             Self::Event => ("events.k8s.io/v1", "Event"),
         }
     }
@@ -122,7 +130,15 @@ impl Kind {
     }
 
     pub(crate) fn is_of_delivery(self) -> bool {
-        matches!(self, Self::Package | Self::Cell | Self::Store | Self::DataSet)
+        matches!(
+            self,
+            Self::Package
+                | Self::Cell
+                | Self::Store
+                | Self::DataSet
+                | Self::ClickHouseMigration
+                | Self::PostgresMigration
+        )
     }
 
     /// Whether a replacement changes what cannot be changed.

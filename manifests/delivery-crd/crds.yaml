@@ -859,6 +859,48 @@ spec:
                 connectorVersion:
                   description: "Versions of the connector that it was written for."
                   type: "string"
+                migrations:
+                  description: "What the migrations of this store get unless they say otherwise."
+                  properties:
+                    cluster:
+                      description: "The ClickHouse cluster whose hosts all get them."
+                      type: "string"
+                    envFrom:
+                      description: "Sources of `${VARIABLES}`. A migration's own sources win."
+                      items:
+                        description: "A Secret or a ConfigMap whose keys are variables."
+                        properties:
+                          configMapRef:
+                            description: "The ConfigMap."
+                            properties:
+                              name:
+                                description: "Its name."
+                                type: "string"
+                            type: "object"
+                          prefix:
+                            description: "Goes before each key."
+                            type: "string"
+                          secretRef:
+                            description: "The Secret."
+                            properties:
+                              name:
+                                description: "Its name."
+                                type: "string"
+                            type: "object"
+                        type: "object"
+                        x-kubernetes-validations:
+                          - message: "set exactly one of secretRef, configMapRef"
+                            rule: "[has(self.secretRef), has(self.configMapRef)].exists_one(present, present)"
+                      maxItems: 64
+                      type: "array"
+                    suspend:
+                      description: "No migration begins while this is true. Decisions are still recorded."
+                      type: "boolean"
+                    timeout:
+                      description: "How long a statement may take. Default: `10m`."
+                      pattern: "^([0-9]+(\\.[0-9]+)?(ms|s|m|h))+$"
+                      type: "string"
+                  type: "object"
                 probe:
                   description: "How a store is checked."
                   enum:
@@ -928,6 +970,437 @@ spec:
           required:
             - "spec"
           title: "Store"
+          type: "object"
+      served: true
+      storage: true
+      subresources:
+        status: {}
+---
+apiVersion: "apiextensions.k8s.io/v1"
+kind: "CustomResourceDefinition"
+metadata:
+  name: "clickhousemigrations.datakit.infoblox.dev"
+spec:
+  group: "datakit.infoblox.dev"
+  names:
+    kind: "ClickHouseMigration"
+    plural: "clickhousemigrations"
+    singular: "clickhousemigration"
+  scope: "Namespaced"
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: ".spec.store"
+          name: "Store"
+          type: "string"
+        - jsonPath: ".spec.database"
+          name: "Database"
+          type: "string"
+        - jsonPath: ".spec.order"
+          name: "Order"
+          type: "integer"
+        - jsonPath: ".status.applied"
+          name: "Applied"
+          type: "boolean"
+        - jsonPath: ".status.conditions[?(@.type==\"Ready\")].reason"
+          name: "State"
+          type: "string"
+        - jsonPath: ".metadata.creationTimestamp"
+          name: "Age"
+          type: "date"
+      name: "v1alpha1"
+      schema:
+        openAPIV3Schema:
+          description: "One step of the schema of a ClickHouse database."
+          properties:
+            spec:
+              description: "One step of the schema of a ClickHouse database."
+              properties:
+                cluster:
+                  description: "The ClickHouse cluster whose hosts all get it."
+                  type: "string"
+                database:
+                  description: "Name of the database. Never changes."
+                  maxLength: 253
+                  minLength: 1
+                  type: "string"
+                  x-kubernetes-validations:
+                    - message: "database cannot change: make a new migration"
+                      rule: "self == oldSelf"
+                envFrom:
+                  description: "Sources of the `${VARIABLES}` in the statements."
+                  items:
+                    description: "A Secret or a ConfigMap whose keys are variables."
+                    properties:
+                      configMapRef:
+                        description: "The ConfigMap."
+                        properties:
+                          name:
+                            description: "Its name."
+                            type: "string"
+                        type: "object"
+                      prefix:
+                        description: "Goes before each key."
+                        type: "string"
+                      secretRef:
+                        description: "The Secret."
+                        properties:
+                          name:
+                            description: "Its name."
+                            type: "string"
+                        type: "object"
+                    type: "object"
+                    x-kubernetes-validations:
+                      - message: "set exactly one of secretRef, configMapRef"
+                        rule: "[has(self.secretRef), has(self.configMapRef)].exists_one(present, present)"
+                  maxItems: 64
+                  type: "array"
+                order:
+                  description: "Lower orders run first. Never changes."
+                  format: "int64"
+                  minimum: 0
+                  type: "integer"
+                  x-kubernetes-validations:
+                    - message: "order cannot change: make a new migration"
+                      rule: "self == oldSelf"
+                sql:
+                  description: "The statements as one text."
+                  type: "string"
+                statements:
+                  description: "The statements one by one, instead of `sql`."
+                  items:
+                    type: "string"
+                  type: "array"
+                store:
+                  description: "Name of the Store. Never changes."
+                  maxLength: 253
+                  minLength: 1
+                  type: "string"
+                  x-kubernetes-validations:
+                    - message: "store cannot change: make a new migration"
+                      rule: "self == oldSelf"
+                timeout:
+                  description: "How long a statement may take. Default: `10m`."
+                  pattern: "^([0-9]+(\\.[0-9]+)?(ms|s|m|h))+$"
+                  type: "string"
+              required:
+                - "database"
+                - "order"
+                - "store"
+              type: "object"
+              x-kubernetes-validations:
+                - message: "set exactly one of sql, statements"
+                  rule: "[has(self.sql), has(self.statements)].exists_one(present, present)"
+            status:
+              description: "How far a migration has come."
+              properties:
+                ahead:
+                  description: "The first higher orders in the ledger that have no object here. Only a last migration shows them."
+                  items:
+                    format: "int64"
+                    type: "integer"
+                  type: "array"
+                answer:
+                  description: "The answer to the last request."
+                  properties:
+                    refusal:
+                      description: "Why it was refused, if it was."
+                      type: "string"
+                    request:
+                      description: "A hash of the request's annotation."
+                      type: "string"
+                  required:
+                    - "request"
+                  type: "object"
+                applied:
+                  default: false
+                  description: "Whether all statements have run."
+                  type: "boolean"
+                appliedAt:
+                  description: "When the last one ended."
+                  format: "date-time"
+                  type: "string"
+                attempts:
+                  description: "How often it was begun."
+                  format: "int32"
+                  type: "integer"
+                by:
+                  description: "Who has written its last row in the ledger."
+                  type: "string"
+                checksum:
+                  description: "SHA-256 of the text that ran."
+                  type: "string"
+                conditions:
+                  description: "What holds, and why."
+                  items:
+                    description: "Condition contains details for one aspect of the current state of this API Resource."
+                    properties:
+                      lastTransitionTime:
+                        format: "date-time"
+                        type: "string"
+                      message:
+                        description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                        type: "string"
+                      observedGeneration:
+                        format: "int64"
+                        type: "integer"
+                      reason:
+                        type: "string"
+                      status:
+                        description: "status of the condition, one of True, False, Unknown."
+                        type: "string"
+                      type:
+                        description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                        type: "string"
+                    required:
+                      - "lastTransitionTime"
+                      - "message"
+                      - "reason"
+                      - "status"
+                      - "type"
+                    type: "object"
+                  type: "array"
+                hosts:
+                  additionalProperties:
+                    type: "string"
+                  description: "The hosts of `cluster`, and what each lacks. Only the last migration shows them."
+                  type: "object"
+                observedGeneration:
+                  description: "The generation that this status describes."
+                  format: "int64"
+                  type: "integer"
+                queryId:
+                  description: "The query id of its latest statement."
+                  type: "string"
+                refresh:
+                  description: "The refresh annotation for which the ledger was read."
+                  type: "string"
+                release:
+                  description: "The release annotation for which the ledger was read."
+                  type: "string"
+                statement:
+                  description: "How many of its statements are done."
+                  format: "int32"
+                  type: "integer"
+              type: "object"
+              default:
+                observedGeneration: -1
+          required:
+            - "spec"
+          title: "ClickHouseMigration"
+          type: "object"
+      served: true
+      storage: true
+      subresources:
+        status: {}
+---
+apiVersion: "apiextensions.k8s.io/v1"
+kind: "CustomResourceDefinition"
+metadata:
+  name: "postgresmigrations.datakit.infoblox.dev"
+spec:
+  group: "datakit.infoblox.dev"
+  names:
+    kind: "PostgresMigration"
+    plural: "postgresmigrations"
+    singular: "postgresmigration"
+  scope: "Namespaced"
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: ".spec.store"
+          name: "Store"
+          type: "string"
+        - jsonPath: ".spec.database"
+          name: "Database"
+          type: "string"
+        - jsonPath: ".spec.order"
+          name: "Order"
+          type: "integer"
+        - jsonPath: ".status.applied"
+          name: "Applied"
+          type: "boolean"
+        - jsonPath: ".status.conditions[?(@.type==\"Ready\")].reason"
+          name: "State"
+          type: "string"
+        - jsonPath: ".metadata.creationTimestamp"
+          name: "Age"
+          type: "date"
+      name: "v1alpha1"
+      schema:
+        openAPIV3Schema:
+          description: "One step of the schema of a PostgreSQL database."
+          properties:
+            spec:
+              description: "One step of the schema of a PostgreSQL database."
+              properties:
+                database:
+                  description: "Name of the database. Never changes."
+                  maxLength: 253
+                  minLength: 1
+                  type: "string"
+                  x-kubernetes-validations:
+                    - message: "database cannot change: make a new migration"
+                      rule: "self == oldSelf"
+                envFrom:
+                  description: "Sources of the `${VARIABLES}` in the statements."
+                  items:
+                    description: "A Secret or a ConfigMap whose keys are variables."
+                    properties:
+                      configMapRef:
+                        description: "The ConfigMap."
+                        properties:
+                          name:
+                            description: "Its name."
+                            type: "string"
+                        type: "object"
+                      prefix:
+                        description: "Goes before each key."
+                        type: "string"
+                      secretRef:
+                        description: "The Secret."
+                        properties:
+                          name:
+                            description: "Its name."
+                            type: "string"
+                        type: "object"
+                    type: "object"
+                    x-kubernetes-validations:
+                      - message: "set exactly one of secretRef, configMapRef"
+                        rule: "[has(self.secretRef), has(self.configMapRef)].exists_one(present, present)"
+                  maxItems: 64
+                  type: "array"
+                order:
+                  description: "Lower orders run first. Never changes."
+                  format: "int64"
+                  minimum: 0
+                  type: "integer"
+                  x-kubernetes-validations:
+                    - message: "order cannot change: make a new migration"
+                      rule: "self == oldSelf"
+                sql:
+                  description: "The statements as one text."
+                  type: "string"
+                statements:
+                  description: "The statements one by one, instead of `sql`."
+                  items:
+                    type: "string"
+                  type: "array"
+                store:
+                  description: "Name of the Store. Never changes."
+                  maxLength: 253
+                  minLength: 1
+                  type: "string"
+                  x-kubernetes-validations:
+                    - message: "store cannot change: make a new migration"
+                      rule: "self == oldSelf"
+                timeout:
+                  description: "How long a statement may take. Default: `10m`."
+                  pattern: "^([0-9]+(\\.[0-9]+)?(ms|s|m|h))+$"
+                  type: "string"
+              required:
+                - "database"
+                - "order"
+                - "store"
+              type: "object"
+              x-kubernetes-validations:
+                - message: "set exactly one of sql, statements"
+                  rule: "[has(self.sql), has(self.statements)].exists_one(present, present)"
+            status:
+              description: "How far a migration has come."
+              properties:
+                ahead:
+                  description: "The first higher orders in the ledger that have no object here. Only a last migration shows them."
+                  items:
+                    format: "int64"
+                    type: "integer"
+                  type: "array"
+                answer:
+                  description: "The answer to the last request."
+                  properties:
+                    refusal:
+                      description: "Why it was refused, if it was."
+                      type: "string"
+                    request:
+                      description: "A hash of the request's annotation."
+                      type: "string"
+                  required:
+                    - "request"
+                  type: "object"
+                applied:
+                  default: false
+                  description: "Whether all statements have run."
+                  type: "boolean"
+                appliedAt:
+                  description: "When the last one ended."
+                  format: "date-time"
+                  type: "string"
+                attempts:
+                  description: "How often it was begun."
+                  format: "int32"
+                  type: "integer"
+                by:
+                  description: "Who has written its last row in the ledger."
+                  type: "string"
+                checksum:
+                  description: "SHA-256 of the text that ran."
+                  type: "string"
+                conditions:
+                  description: "What holds, and why."
+                  items:
+                    description: "Condition contains details for one aspect of the current state of this API Resource."
+                    properties:
+                      lastTransitionTime:
+                        format: "date-time"
+                        type: "string"
+                      message:
+                        description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                        type: "string"
+                      observedGeneration:
+                        format: "int64"
+                        type: "integer"
+                      reason:
+                        type: "string"
+                      status:
+                        description: "status of the condition, one of True, False, Unknown."
+                        type: "string"
+                      type:
+                        description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                        type: "string"
+                    required:
+                      - "lastTransitionTime"
+                      - "message"
+                      - "reason"
+                      - "status"
+                      - "type"
+                    type: "object"
+                  type: "array"
+                hosts:
+                  additionalProperties:
+                    type: "string"
+                  description: "The hosts of `cluster`, and what each lacks. Only the last migration shows them."
+                  type: "object"
+                observedGeneration:
+                  description: "The generation that this status describes."
+                  format: "int64"
+                  type: "integer"
+                queryId:
+                  description: "The query id of its latest statement."
+                  type: "string"
+                refresh:
+                  description: "The refresh annotation for which the ledger was read."
+                  type: "string"
+                release:
+                  description: "The release annotation for which the ledger was read."
+                  type: "string"
+                statement:
+                  description: "How many of its statements are done."
+                  format: "int32"
+                  type: "integer"
+              type: "object"
+              default:
+                observedGeneration: -1
+          required:
+            - "spec"
+          title: "PostgresMigration"
           type: "object"
       served: true
       storage: true

@@ -2,6 +2,7 @@
 
 pub mod cell;
 mod installed;
+pub mod migrate;
 pub mod pkg;
 pub mod registry;
 pub mod server;
@@ -19,7 +20,7 @@ use clap::Subcommand;
 /// Delivery, as a part of an executable.
 pub const DELIVERY: Extension = Extension {
     verbs: Some(Verbs::of::<Command>()),
-    roles: Some(Roles::of::<server::ServerArgs>(&[server::PACKAGES])),
+    roles: Some(Roles::of::<server::ServerArgs>(&[server::PACKAGES, server::MIGRATIONS])),
     health: |cluster, rendered| Box::pin(installed::health(cluster, rendered)),
     next_steps: |_, rendered, _| Box::pin(async { installed::next_steps(rendered) }),
     ..Extension::new(Family { validate: installed::validate, ..FAMILY })
@@ -32,6 +33,9 @@ pub enum Command {
     /// Build, publish, promote and run data packages
     #[command(subcommand)]
     Pkg(pkg::PkgCommand),
+    /// Follow database migrations, and decide where they cannot go on
+    #[command(subcommand)]
+    Migrate(migrate::MigrateCommand),
     /// Inspect the cells that packages run in
     #[command(subcommand)]
     Cell(cell::CellCommand),
@@ -44,6 +48,7 @@ impl Run for Command {
     fn run(self, global: &Global) -> ExitCode {
         exit::finish(match self {
             Self::Pkg(command) => pkg::run(command, global),
+            Self::Migrate(command) => migrate::run(command, global),
             Self::Cell(command) => cell::run(command, global),
             Self::Store(command) => store::run(command, global),
         })

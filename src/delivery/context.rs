@@ -3,9 +3,11 @@
 //! In: watches. Out: cached objects, and where the server has access. IO: watches and Events.
 
 use std::ops::Deref;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bko_delivery_core::api::{Cell, DataSet, MANAGER, PackageDeployment, Store, label};
+use bko_delivery_core::migrations::{self, Body, Engine, Step};
 use bko_delivery_core::rights::Access;
 use bko_engine::runtime::watches::{Cache, Metadata, Signal, Source, Watch};
 use futures::StreamExt as _;
@@ -19,10 +21,12 @@ use kube::{Api, Client};
 use tokio_util::sync::CancellationToken;
 
 use crate::access::{self, Grants};
-use crate::server::Process;
+use crate::server::{Process, Role};
 
 const EVENT_TIMEOUT: Duration = Duration::from_secs(10);
 const LONGEST_MESSAGE: usize = 1024;
+
+type Select<'a> = dyn Fn(&Cache<Body>) -> Vec<Arc<Body>> + 'a;
 
 /// The process, whose fields it lends, and the caches of this term.
 pub struct Context {
@@ -74,6 +78,8 @@ pub struct Caches {
     pub stores: Cache<Store>,
     /// All DataSets.
     pub data_sets: Cache<DataSet>,
+    /// All migrations.
+    pub migrations: [(Engine, Cache<Body>); 2],
     /// Our Jobs.
     pub jobs: Cache<Job>,
     /// Our CronJobs.
@@ -91,15 +97,24 @@ pub struct Caches {
     pub(crate) grants: Grants,
     pub(crate) store_secrets: crate::stores::Secrets,
     filled: CancellationToken,
+    role: Role,
 }
 
-impl Default for Caches {
-    fn default() -> Self {
+impl Caches {
+    /// Empty caches. Those that the role does not read stay empty.
+    pub fn new(role: Role) -> Self {
         let selector = format!("{}={}", label::MANAGED_BY, label::CONTROLLER);
         let ours = |all| Source { labels: Some(selector.clone()), index: Some(label::DEPLOYMENT), ..all };
         let metadata = |all| Source { metadata_only: true, trim: without_content, ..ours(all) };
         let cubes = Source { labels: Some(label::CUBE.into()), index: Some(label::CUBE), ..Source::of::<Deployment>() };
+        let steps = |engine| Source {
+            resource: migrations::resource(engine),
+            index: Some(label::DEPLOYMENT),
+            ..Source::of::<Store>()
+        };
         Self {
+            role,
+            migrations: migrations::ENGINES.map(|engine| (engine, Cache::new(steps(engine)))),
             packages: Cache::new(Source::of::<PackageDeployment>()),
             cells: Cache::new(Source::of::<Cell>()),
             stores: Cache::new(Source::of::<Store>()),
@@ -135,7 +150,7 @@ impl Caches {
 
     /// Calls `listener` with each namespace whose access has changed.
     pub fn on_access(&self, listener: impl Fn(&str) + Send + Sync + 'static) {
-        self.grants.listen(std::sync::Arc::new(listener));
+        self.grants.listen(Arc::new(listener));
     }
 
     /// Has the rights in a namespace reviewed soon. It is called after a 403.
@@ -150,12 +165,11 @@ impl Caches {
 
     /// Keeps the caches until it is dropped.
     pub async fn follow(&self, client: &Client) {
-        let mut watches = select_all([
-            self.packages.watch(client, None),
-            self.cells.watch(client, None),
-            self.stores.watch(client, None),
-            self.data_sets.watch(client, None),
-        ]);
+        let mut watches = select_all([self.cells.watch(client, None), self.stores.watch(client, None)]);
+        watches.extend(self.migrations.iter().map(|(_, cache)| cache.watch(client, None)));
+        if self.role == Role::Packages {
+            watches.extend([self.packages.watch(client, None), self.data_sets.watch(client, None)]);
+        }
         let _close = Close(self);
         let own = async {
             let mut empty = watches.len();
@@ -169,6 +183,12 @@ impl Caches {
         futures::join!(access::follow_cells(self, client), own);
     }
 
+    /// What `select` finds among the migrations of both kinds.
+    pub fn steps(&self, select: &Select<'_>) -> Vec<Step> {
+        let found = self.migrations.iter().map(|(engine, cache)| (*engine, select(cache)));
+        found.flat_map(|(engine, all)| all.into_iter().map(move |body| Step { engine, body })).collect()
+    }
+
     /// The name of the first Cell that has this namespace.
     pub(crate) fn cell_at(&self, namespace: &str) -> Option<String> {
         self.cells.all().iter().find(|cell| cell.spec.namespace == namespace)?.metadata.name.clone()
@@ -176,6 +196,9 @@ impl Caches {
 
     pub(crate) fn watches(&self, client: &Client, namespace: &str) -> Vec<Watch> {
         let namespace = Some(namespace);
+        if self.role == Role::Migrations {
+            return vec![self.secrets.watch(client, namespace)];
+        }
         vec![
             self.jobs.watch(client, namespace),
             self.cron_jobs.watch(client, namespace),
@@ -199,6 +222,7 @@ impl Drop for Close<'_> {
         caches.cells.close();
         caches.stores.close();
         caches.data_sets.close();
+        caches.migrations.iter().for_each(|(_, cache)| cache.close());
         caches.jobs.close();
         caches.cron_jobs.close();
         caches.pods.close();

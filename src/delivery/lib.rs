@@ -8,6 +8,7 @@ pub use cli::DELIVERY;
 pub mod access;
 pub mod cli;
 pub mod context;
+pub mod migrations;
 pub mod monitor;
 pub mod package;
 pub mod packages;

@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::access;
 use crate::context::{Caches, Context};
+use crate::migrations::{self, Shift};
 use crate::monitor::lineage::Lineage;
 use crate::monitor::{self, Monitor};
 use crate::resolver::{Resolve, Resolver};
@@ -27,8 +28,22 @@ use crate::resolver::{Resolve, Resolver};
 /// The Lease of the role `packages`.
 pub const LEASE: &str = "bko-delivery-packages";
 
+/// The Lease of the role `migrations`.
+pub const MIGRATIONS_LEASE: &str = "bko-delivery-migrations";
+
+/// A part of the server with an election and caches of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Role {
+    /// PackageDeployments, Stores, DataSets and Cells.
+    Packages,
+    /// Migrations of both kinds.
+    Migrations,
+}
+
 /// What the server was started with.
 pub struct Setup {
+    /// Its roles.
+    pub roles: Vec<Role>,
     /// Its configuration.
     pub config: Config,
     /// Its own namespace.
@@ -76,7 +91,7 @@ pub enum ServeError {
 /// # Errors
 /// See [`ServeError`].
 pub async fn serve(setup: Setup, client: Client, listener: TcpListener) -> Result<(), ServeError> {
-    let Setup { config, namespace, key, identity, lineage } = setup;
+    let Setup { roles, config, namespace, key, identity, lineage } = setup;
     let mut registry = Registry::default();
     let monitor = Arc::new(Monitor::register(&mut registry, lineage));
     let config = Arc::new(config);
@@ -91,24 +106,51 @@ pub async fn serve(setup: Setup, client: Client, listener: TcpListener) -> Resul
     tokio::spawn(admin::serve(listener, Arc::new(registry), readiness.clone(), axum::Router::new(), closing));
     let signals = shutdown::on_signal(shutdown.clone(), readiness.clone(), Duration::ZERO);
     let work = async {
-        work(&process, identity, &readiness, shutdown.leaving).await;
+        work(&process, &roles, identity, &readiness, shutdown.leaving).await;
         process.monitor.flush().await;
         Ok(())
     };
     tokio::try_join!(signals, work).map(drop).map_err(ServeError::ListenForSignals)
 }
 
-async fn work(process: &Process, identity: Option<String>, readiness: &Readiness, leaving: CancellationToken) {
+async fn work(
+    process: &Process,
+    roles: &[Role],
+    identity: Option<String>,
+    readiness: &Readiness,
+    leaving: CancellationToken,
+) {
     let rights = access::await_own_rights(&process.client, identity.is_some().then_some(process.namespace.as_str()));
     if leaving.run_until_cancelled(rights).await.is_none() {
         return;
     }
     readiness.set("rights", true);
+    let alone = || format!("{}_{}", std::process::id(), process.clock.now().as_nanosecond());
+    let shift = Arc::new(Shift::new(identity.clone().unwrap_or_else(alone), leaving.clone()));
+    let migrate = |context: &Arc<Context>| vec![migrations::run(context.clone(), shift.clone())];
+    let parts = roles.iter().map(|role| match role {
+        Role::Packages => play(process, *role, identity.clone(), leaving.clone(), &controllers),
+        Role::Migrations => play(process, *role, identity.clone(), shift.drained.clone(), &migrate),
+    });
+    futures::join!(join_all(parts), shift.drain());
+}
+
+async fn play(
+    process: &Process,
+    role: Role,
+    identity: Option<String>,
+    leaving: CancellationToken,
+    start: Controllers<'_>,
+) {
+    let name = match role {
+        Role::Packages => LEASE,
+        Role::Migrations => MIGRATIONS_LEASE,
+    };
     if let Some(identity) = identity {
         let (namespace, clock) = (process.namespace.clone(), process.clock.clone());
-        lead(process, lease::Config { namespace, name: LEASE.to_owned(), identity, clock }, leaving).await;
+        lead(process, role, lease::Config { namespace, name: name.to_owned(), identity, clock }, leaving, start).await;
     } else {
-        leaving.run_until_cancelled(term(process, &controllers)).await;
+        leaving.run_until_cancelled(term(process, role, start)).await;
     }
 }
 
@@ -121,19 +163,20 @@ fn controllers(context: &Arc<Context>) -> Vec<BoxFuture<'static, ()>> {
 }
 
 /// Takes part in the election until `leaving`, and runs the controllers while it leads.
-pub async fn lead(process: &Process, lease: lease::Config, leaving: CancellationToken) {
-    lead_with(process, lease, leaving, &controllers).await;
-}
-
-/// [`lead`] with other controllers.
-pub async fn lead_with(process: &Process, lease: lease::Config, leaving: CancellationToken, start: Controllers<'_>) {
+pub async fn lead(
+    process: &Process,
+    role: Role,
+    lease: lease::Config,
+    leaving: CancellationToken,
+    start: Controllers<'_>,
+) {
     let (sender, mut leading) = watch::channel(false);
     let terms = async {
         while leading.wait_for(|leads| *leads).await.is_ok() {
             tokio::select! {
                 biased;
                 _ = leading.changed() => {}
-                () = term(process, start) => {}
+                () = term(process, role, start) => {}
             }
         }
     };
@@ -141,12 +184,12 @@ pub async fn lead_with(process: &Process, lease: lease::Config, leaving: Cancell
 }
 
 /// Fills new caches and runs the controllers over them, until it is dropped.
-pub fn term<'a>(process: &'a Process, start: Controllers<'a>) -> BoxFuture<'a, ()> {
+pub fn term<'a>(process: &'a Process, role: Role, start: Controllers<'a>) -> BoxFuture<'a, ()> {
     Box::pin(async move {
-        let context = Arc::new(Context { process: process.clone(), caches: Caches::default() });
+        let context = Arc::new(Context { process: process.clone(), caches: Caches::new(role) });
         let control = async {
             context.caches.filled().await;
-            tracing::info!("controllers start");
+            tracing::info!(?role, "controllers start");
             join_all(start(&context)).await;
         };
         futures::join!(context.caches.follow(&process.client), control);

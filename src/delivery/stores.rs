@@ -61,7 +61,7 @@ pub async fn resolve(
 }
 
 /// Reads a store with its Secret.
-async fn connection(context: &Context, store: &Store) -> Result<Result<Connection, Problem>, kube::Error> {
+pub(crate) async fn connection(context: &Context, store: &Store) -> Result<Result<Connection, Problem>, kube::Error> {
     let namespace = store.namespace().unwrap_or_default();
     // Even a store without a Secret needs the rights: else writing a Cell would open the Stores of any namespace.
     match context.caches.access(&namespace) {
@@ -107,7 +107,7 @@ impl Secrets {
         slots.entry([secret.uid.clone(), secret.resource_version.clone()]).or_default().clone()
     }
 
-    fn forget(&self, secret: &kube::core::ObjectMeta) {
+    pub(crate) fn forget(&self, secret: &kube::core::ObjectMeta) {
         let mut slots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         slots.remove(&[secret.uid.clone(), secret.resource_version.clone()]);
     }

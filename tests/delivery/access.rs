@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use bko_delivery::server::LEASE;
+use bko_delivery::server::{LEASE, MIGRATIONS_LEASE};
 use bko_delivery_core::api::MANAGER;
 use bko_delivery_core::rights;
 use bko_testkit::{Cluster, Test, repetitions, test};
@@ -114,7 +114,8 @@ async fn a_server_needs_its_roles_and_the_lease(cluster: Arc<Cluster>) -> Result
 
     let account = delivery.account(NAMESPACE).await?;
     first.spawn(&account, &[]).await?;
-    logs(&first, "controllers start").await?;
+    logs(&first, "controllers start role=Packages").await?;
+    logs(&first, "controllers start role=Migrations").await?;
     second.spawn(&account, &[]).await?;
     second.ready().await?;
     delivery.cell("led").await?;
@@ -125,5 +126,6 @@ async fn a_server_needs_its_roles_and_the_lease(cluster: Arc<Cluster>) -> Result
     let lease = delivery.api::<Lease>(NAMESPACE).get(LEASE).await?.spec.unwrap_or_default();
     ensure!(lease.lease_transitions >= Some(1), "{lease:?}");
     second.stop(Signal::TERM).await?;
+    delivery.remove("Lease", NAMESPACE, MIGRATIONS_LEASE).await?;
     delivery.remove("Lease", NAMESPACE, LEASE).await
 }

@@ -63,7 +63,9 @@ impl Server {
         std::fs::write(&key, "the key of the keyed hash in tests")?;
         let log = std::fs::File::options().create(true).append(true).open(self.log_file())?;
         let mut command = Command::new(executable()?);
-        command.args(["server", "--roles=packages", "-v", "--config", &config, "--key-file", &key]).args(flags);
+        command
+            .args(["server", "--roles=packages,migrations", "-v", "--config", &config, "--key-file", &key])
+            .args(flags);
         command.arg(format!("--metrics-addr=127.0.0.1:{}", self.port)).arg("--kubeconfig").arg(kubeconfig);
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).kill_on_drop(true);
         *self.child.lock().await = Some(command.spawn()?);
@@ -154,7 +156,7 @@ impl Delivery {
 
     async fn clear(&self) -> Result<()> {
         let free = Patch::Merge(json!({"metadata": {"finalizers": null}}));
-        for kind in ["PackageDeployment", "DataSet", "Store", "Cell"] {
+        for kind in ["PackageDeployment", "PostgresMigration", "ClickHouseMigration", "DataSet", "Store", "Cell"] {
             // The kind may not be defined, and an object may go by itself.
             for object in self.objects(kind, "").list(&ListParams::default()).await.into_iter().flatten() {
                 let api = self.objects(kind, &object.namespace().unwrap_or_default());

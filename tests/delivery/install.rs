@@ -37,7 +37,9 @@ struct Site {
 impl Site {
     async fn new(cluster: &Cluster, name: &'static str) -> Result<Self> {
         let delivery = Delivery::stopped(cluster).await?;
-        for plural in ["cells", "datasets", "packagedeployments", "stores"] {
+        for plural in
+            ["cells", "datasets", "packagedeployments", "stores", "clickhousemigrations", "postgresmigrations"]
+        {
             delivery.remove(DEFINITION, "", &format!("{plural}.datakit.infoblox.dev")).await?;
         }
         for kind in ["ClusterRole", "ClusterRoleBinding"] {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result, ensure};
 use bko_core::value::strict;
 use bko_core::yaml;
-use bko_delivery_core::api::{Cell, PackageDeployment, Store, definitions};
+use bko_delivery_core::api::{Cell, PackageDeployment, Store};
 use bko_testkit::{Cluster, Test, test};
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
@@ -63,7 +63,6 @@ async fn a_bad_spec_is_refused_with_its_reason(cluster: Arc<Cluster>) -> Result<
 
 async fn a_migration_keeps_its_place(cluster: Arc<Cluster>) -> Result<()> {
     let delivery = Delivery::shared(&cluster).await?;
-    delivery.define(&definitions::migrations()).await?;
     for kind in ["ClickHouseMigration", "PostgresMigration"] {
         let with = |field: &str, value: Value| {
             let mut spec = json!({"store": "s", "database": "d", "order": 1, "sql": "SELECT 1"});

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bko_core::clock::Clock;
 use bko_delivery::context::Context;
-use bko_delivery::server::{LEASE, Process, lead_with, term};
+use bko_delivery::server::{LEASE, Process, Role, lead, term};
 use bko_engine::runtime::lease;
 use tokio_util::sync::CancellationToken;
 
@@ -71,8 +71,8 @@ async fn serve(link: Link, is_elected: bool) {
     tokio::select! {
         biased;
         () = node.died() => {}
-        () = lead_with(&process, lease, CancellationToken::new(), &controllers), if is_elected => {}
-        () = term(&process, &controllers), if !is_elected => {}
+        () = lead(&process, Role::Packages, lease, CancellationToken::new(), &controllers), if is_elected => {}
+        () = term(&process, Role::Packages, &controllers), if !is_elected => {}
     }
 }
 

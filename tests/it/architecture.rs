@@ -40,8 +40,11 @@ fn a_member_depends_only_on_those_below_it() {
         ("src/signature", "bko-registry"),
         ("src/forge", "bko-core"),
         ("src/workload", "bko-core"),
-        ("src/delivery/core", "bko-core bko-workload"),
-        ("src/delivery", "bko-core bko-delivery-core bko-engine bko-forge bko-registry bko-signature bko-workload"),
+        ("src/delivery/core", "bko-core bko-sql-core bko-workload"),
+        (
+            "src/delivery",
+            "bko-core bko-delivery-core bko-engine bko-forge bko-registry bko-signature bko-sql bko-sql-core bko-workload",
+        ),
     ] {
         let ours: Vec<String> = dependencies(member).into_iter().filter(|name| name.starts_with("bko-")).collect();
         assert_eq!(ours.join(" "), below, "{member}");

@@ -36,7 +36,7 @@ const CODES: [(u8, Option<Code>, &str); 8] = [
     (0, None, "success"),
     (1, Some(Code::Failed), "something failed"),
     (2, Some(Code::Usage), "the command line, a profile or a value is wrong"),
-    (3, Some(Code::ChangesPending), "`cluster plan`: there are changes"),
+    (3, Some(Code::ChangesPending), "`cluster plan`, `migrate plan`: there are changes"),
     (4, Some(Code::NotReady), "not ready, or timed out"),
     (5, Some(Code::Refused), "refused by a safety brake"),
     (130, Some(Code::Interrupted), "interrupted by a signal"),

@@ -2,7 +2,7 @@
 
 pub mod build;
 pub mod copy;
-mod deployed;
+pub(super) mod deployed;
 pub mod export;
 pub mod init;
 pub mod inspect;

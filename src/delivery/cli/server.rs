@@ -1,4 +1,4 @@
-//! `bko-install server --roles packages`: flags and files become the server's [`Setup`].
+//! `bko-install server --roles packages,migrations`: flags and files become the server's [`Setup`].
 #![expect(clippy::disallowed_methods, reason = "shell: the server reads its files, and has an identity")]
 
 use std::path::PathBuf;
@@ -18,10 +18,12 @@ use bko_engine::runtime::listen::ListenAddress;
 use clap::Args;
 
 use crate::monitor::lineage::Lineage;
-use crate::server::{self, Setup};
+use crate::server::{self, Role, Setup};
 
 /// The role that runs packages.
 pub const PACKAGES: &str = "packages";
+/// The role that applies migrations.
+pub const MIGRATIONS: &str = "migrations";
 
 /// With a shorter key, the name of a Secret would help to guess the passwords in it.
 const SHORTEST_KEY: usize = 16;
@@ -30,7 +32,7 @@ const SHORTEST_KEY: usize = 16;
 #[derive(Debug, Args)]
 pub struct ServerArgs {
     /// Roles of this process
-    #[arg(long, required = true, value_delimiter = ',', value_parser = [PACKAGES])]
+    #[arg(long, required = true, value_delimiter = ',', value_parser = [PACKAGES, MIGRATIONS])]
     roles: Vec<String>,
     /// Namespace of the server's Lease and pull secrets
     #[arg(long, default_value = rights::NAMESPACE, value_parser = dns_label)]
@@ -81,7 +83,10 @@ impl ServerArgs {
         ensure!(key.len() >= SHORTEST_KEY, "{}: want at least {SHORTEST_KEY} bytes, found {}", flag(), key.len());
         let identity = self.leader_elect.then(identity).transpose()?;
         let lineage = self.lineage(&config).transpose().context("configure lineage")?;
-        Ok(Setup { config, namespace: self.namespace.clone(), key, identity, lineage })
+        let roles = [(PACKAGES, Role::Packages), (MIGRATIONS, Role::Migrations)].into_iter();
+        let roles =
+            roles.filter(|(name, _)| self.roles.iter().any(|given| given == name)).map(|(_, role)| role).collect();
+        Ok(Setup { roles, config, namespace: self.namespace.clone(), key, identity, lineage })
     }
 
     fn lineage(&self, config: &Config) -> Option<anyhow::Result<Lineage>> {

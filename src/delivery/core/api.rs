@@ -63,6 +63,18 @@ pub mod annotation {
     pub const RUN: &str = "datakit.infoblox.dev/run";
     /// `namespace/name` of the PackageDeployment.
     pub const OWNER: &str = "datakit.infoblox.dev/owner";
+    /// On a migration: a [`bko_sql_core::Decision`] as JSON.
+    pub const REQUEST: &str = "datakit.infoblox.dev/request";
+    /// On a migration: `true` lets it run after a higher order.
+    pub const ALLOW_OUT_OF_ORDER: &str = "datakit.infoblox.dev/allow-out-of-order";
+    /// On a migration: each new value has the ledger read.
+    pub const REFRESH: &str = "datakit.infoblox.dev/refresh";
+    /// On a package's migration: the object that comes before it.
+    pub const AFTER: &str = "datakit.infoblox.dev/after";
+    /// On a package's last migration of a database: each new value has the ledger read.
+    pub const RELEASE: &str = "datakit.infoblox.dev/release";
+    /// On a package's migration: its path in the package.
+    pub const FILE: &str = "datakit.infoblox.dev/file";
     /// The package's whole digest.
     pub const DIGEST: &str = "datakit.infoblox.dev/digest";
 }

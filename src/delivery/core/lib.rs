@@ -12,6 +12,7 @@ pub mod install;
 pub mod lineage;
 pub mod manifest;
 pub mod metrics;
+pub mod migrations;
 pub mod overview;
 pub mod package;
 pub mod policy;

@@ -90,6 +90,8 @@ pub struct Package {
     pub connectors: Vec<Connector>,
     /// Its migrations, in the order of execution.
     pub migrations: Vec<Migration>,
+    /// Their files, by path.
+    pub sql: Files,
     /// The pinned image. Without one, no pod may start.
     pub image: Option<Image>,
     /// The files of `semantic/`, by their path below it.

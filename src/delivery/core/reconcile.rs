@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`observed`], [`plan`], [`verdict`] | what goes in and what comes out |
 //! | [`validate`], [`pull`], [`settings`] | whether and how the package may run |
+//! | [`migrations`] | the objects of its migrations, which the workload waits for |
 //! | [`build`] | the desired objects |
 //! | [`once`], [`scheduled`], [`streaming`], [`semantic`] | the next step of each kind of workload |
 //! | [`prune`] | what goes |
@@ -15,6 +16,7 @@
 pub mod build;
 pub mod events;
 pub mod history;
+pub mod migrations;
 pub mod observed;
 pub mod once;
 pub mod plan;
@@ -43,6 +45,9 @@ pub fn decide(observed: &Observed) -> Plan {
         Ok(desired) => converge(&desired, &mut plan),
         Err(verdict) => {
             hold_back(observed, &mut plan);
+            if observed.refusal.is_some() {
+                scheduled::suspend_first(observed, &mut plan);
+            }
             verdict
         }
     };
@@ -57,10 +62,11 @@ fn admit<'a>(observed: &'a Observed, plan: &mut Plan) -> Result<Desired<'a>, Ver
     status::move_to(namespace, &mut plan.status);
     let pulled = pull::admit(observed, plan)?;
     let settings = Settings::merge(&observed.object, &pulled.package)?;
-    let stores = plan.require(condition::STORES_RESOLVED, validate::stores(observed));
-    plan.require(condition::MIGRATIONS_APPLIED, validate::migrations(&pulled.package))?;
-    stores?;
-    Ok(Desired { observed, namespace, pulled, settings })
+    plan.require(condition::STORES_RESOLVED, validate::stores(observed))?;
+    let desired = Desired { observed, namespace, pulled, settings };
+    let (Ok(verdict) | Err(verdict)) = migrations::converge(&desired, plan);
+    plan.require(condition::MIGRATIONS_APPLIED, verdict)?;
+    Ok(desired)
 }
 
 /// All that is done for a spec that cannot be applied. What runs is left alone.

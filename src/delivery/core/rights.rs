@@ -23,6 +23,10 @@ pub const CLUSTER: &[Rule] = &[
     (GROUP, "stores/status", &["update"]),
     (GROUP, "packagedeployments", &["get", "list", "watch", "patch"]),
     (GROUP, "packagedeployments/status", &["update"]),
+    (GROUP, "clickhousemigrations", &["list", "watch"]),
+    (GROUP, "clickhousemigrations/status", &["update"]),
+    (GROUP, "postgresmigrations", &["list", "watch"]),
+    (GROUP, "postgresmigrations/status", &["update"]),
 ];
 
 /// The rules of the Role in the server's own namespace, apart from its pull secrets.
@@ -40,6 +44,8 @@ pub const CELL: &[Rule] = &[
     ("", "serviceaccounts", &["get"]),
     ("", "namespaces", &["get"]),
     ("", "events", &["create"]),
+    (GROUP, "clickhousemigrations", &["get", "create", "update", "delete"]),
+    (GROUP, "postgresmigrations", &["get", "create", "update", "delete"]),
 ];
 
 /// Whether the server can work in a namespace.

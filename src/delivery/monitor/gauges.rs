@@ -38,6 +38,7 @@ impl Collector for Gauges {
             ("dk_package_last_success_timestamp_seconds", "When the last successful run ended.", successes),
             ("dk_package_schedule_missed", "Whether a scheduled start has passed its deadline.", missed),
             ("dk_store_ready", "Whether a Store is ready.", stores),
+            ("dk_migrations", "Migrations by the reason of their condition Ready.", migrations(&context)),
             ("dk_cell_ready", "Whether a Cell is ready.", cells),
         ] {
             let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
@@ -74,4 +75,12 @@ fn readiness(context: &Context) -> [Series; 2] {
     let cells =
         cells.filter_map(|cell| Some((labels(&[("cell", &cell.name_any())]), i64::from(cell.status.as_ref()?.ready))));
     [stores.collect(), cells.collect()]
+}
+
+fn migrations(context: &Context) -> Series {
+    let mut states = Series::new();
+    for step in context.caches.steps(&|cache| cache.all()) {
+        *states.entry(labels(&[("namespace", step.namespace()), ("state", step.state().0)])).or_default() += 1;
+    }
+    states
 }

@@ -61,6 +61,8 @@ pub struct Metrics {
     pull_seconds: Family<Labels, Histogram>,
     errors: Counters,
     verifications: Counters,
+    /// For how long somebody else held the lock of a database that had work.
+    pub(crate) lock_seconds: Histogram,
 }
 
 impl Default for Metrics {
@@ -75,14 +77,24 @@ impl Default for Metrics {
             pull_seconds: Family::<Labels, Histogram>::new_with_constructor(|| Histogram::new(REQUEST_SECONDS)),
             errors: counters("type", &["api", "pull", "signature", "stalled"]),
             verifications: counters("result", &verdicts),
+            lock_seconds: Histogram::new(RUN_SECONDS),
         }
     }
 }
 
 impl Metrics {
     pub(super) fn register(&self, registry: &mut Registry) {
-        let Self { runs, records, run_seconds, passes, pass_seconds, pull_seconds, errors, verifications } =
-            self.clone();
+        let Self {
+            runs,
+            records,
+            run_seconds,
+            passes,
+            pass_seconds,
+            pull_seconds,
+            errors,
+            verifications,
+            lock_seconds,
+        } = self.clone();
         // The encoder appends `_total` to the names of counters.
         registry.register("dp_package_runs", "Runs that have ended", runs);
         registry.register("dp_records_processed", "Records that runs have reported", records);
@@ -94,6 +106,7 @@ impl Metrics {
             "Time to resolve, verify and fetch a package",
             pull_seconds,
         );
+        registry.register("dk_migration_lock_wait_seconds", "Waits for the lock of a database", lock_seconds);
         registry.register("dp_errors", "Errors by type", errors);
         registry.register("dk_signature_verifications", "Checks of a package's signatures", verifications);
     }
@@ -115,7 +128,7 @@ impl Metrics {
         Arc::new(Measured { inner, metrics: self.clone(), registries: Mutex::default() })
     }
 
-    pub(super) fn error(&self, type_: &str) {
+    pub(crate) fn error(&self, type_: &str) {
         count(&self.errors, "type", type_);
     }
 

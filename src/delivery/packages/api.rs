@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bko_core::printable;
-use bko_delivery_core::api::{MANAGER, PackageDeployment, label};
+use bko_delivery_core::api::{ClickHouseMigration, MANAGER, PackageDeployment, PostgresMigration, label};
 use bko_delivery_core::reconcile::observed::name;
 use bko_delivery_core::reconcile::plan::{Kind, Object};
 use bko_engine::runtime::watches::Metadata;
@@ -96,13 +96,20 @@ impl Controller {
             Kind::Deployment => self.collection::<Deployment>(Some(namespace)),
             Kind::ConfigMap => self.collection::<ConfigMap>(Some(namespace)),
             Kind::Secret => self.collection::<Secret>(Some(namespace)),
+            Kind::ClickHouseMigration => self.collection::<ClickHouseMigration>(Some(namespace)),
+            Kind::PostgresMigration => self.collection::<PostgresMigration>(Some(namespace)),
         }
     }
 }
 
 type Built = Result<http::Request<Vec<u8>>, request::Error>;
 
-impl Collection<'_> {
+impl<'a> Collection<'a> {
+    /// The objects below a path.
+    pub fn at(client: &'a Client, path: String) -> Self {
+        Self { client, path: Request::new(path) }
+    }
+
     /// The metadata of an object, if it exists.
     pub async fn get(&self, name: &str) -> Result<Option<ObjectMeta>, Error> {
         match self.metadata(self.path.get_metadata(name, &GetParams::default())).await {
@@ -134,8 +141,12 @@ impl Collection<'_> {
 
     /// Replaces the status of the version that the object names.
     pub async fn update_status(&self, object: &PackageDeployment) -> Result<ObjectMeta, Error> {
-        let request = body(object)
-            .and_then(|body| self.path.replace_subresource("status", name(&object.metadata), &params(false), body));
+        self.replace_status(name(&object.metadata), object).await
+    }
+
+    /// The same for any kind.
+    pub async fn replace_status(&self, name: &str, object: &impl serde::Serialize) -> Result<ObjectMeta, Error> {
+        let request = body(object).and_then(|body| self.path.replace_subresource("status", name, &params(false), body));
         self.metadata(request).await.map_err(|error| if error.code() == Some(404) { Error::Overtaken } else { error })
     }
 

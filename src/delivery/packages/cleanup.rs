@@ -41,7 +41,8 @@ impl Controller {
     }
 
     async fn empty(&self, namespace: &str, owner: &str) -> Result<(), Error> {
-        for kind in [Kind::CronJob, Kind::Job, Kind::Deployment, Kind::ConfigMap, Kind::Secret] {
+        let workloads = [Kind::CronJob, Kind::Job, Kind::Deployment, Kind::ConfigMap, Kind::Secret];
+        for kind in workloads.into_iter().chain([Kind::ClickHouseMigration, Kind::PostgresMigration]) {
             let objects = self.objects(kind, namespace);
             for object in objects.list_metadata(owner).await? {
                 objects.delete(&ObjectMeta { resource_version: None, ..object }).await?;

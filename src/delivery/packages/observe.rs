@@ -45,6 +45,7 @@ impl Controller {
             target: validate::target(&object, cell.as_deref()),
             pull: Pull::Pending,
             stores: Ok(None),
+            connectors: BTreeMap::new(),
             restricted: false,
             cell_pull_secrets: Vec::new(),
             live: Live::default(),
@@ -61,6 +62,9 @@ impl Controller {
         };
         let Some(pull) = self.pulls.poll(key, &observed.object, &namespace) else { return Ok(None) };
         if let Pull::Done(pulled) = &pull {
+            let named = pulled.package.migrations.iter().map(|migration| &migration.store);
+            let connector = |name| Some(self.context.caches.stores.get(&namespace, name)?.spec.connector.clone());
+            observed.connectors = named.filter_map(|name| Some((name.clone(), connector(name)?))).collect();
             self.observe_cell(key, &namespace, &pulled.package, &mut observed).await?;
         }
         let is_known = !matches!(&observed.stores, Err(problem) if problem.reason == stores::ACCESS_PENDING);
@@ -102,6 +106,8 @@ impl Controller {
         live.deployments.extend(caches.deployments.get(namespace, name).filter(|it| wanted(&it.metadata)));
         live.pods.extend(caches.pods.indexed(namespace, name).into_iter().filter(|it| wanted(&it.metadata)));
         live.config_maps.extend(metadata(&caches.config_maps, namespace, name).filter(|it| wanted(it)));
+        let steps = caches.steps(&|cache| cache.indexed(namespace, name));
+        live.migrations.extend(steps.into_iter().filter(|it| wanted(&it.metadata)));
         live.secrets.extend(metadata(&caches.secrets, namespace, name).filter(|it| wanted(it)));
     }
 

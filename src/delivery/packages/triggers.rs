@@ -21,6 +21,9 @@ pub fn register(controller: &Arc<Controller>) {
     follow(controller, &caches.deployments, |it| &it.metadata, wake_owner);
     follow(controller, &caches.pods, |it| &it.metadata, wake_owner);
     follow(controller, &caches.config_maps, |it| &it.metadata, wake_owner);
+    for (_, cache) in &caches.migrations {
+        follow(controller, cache, |it| &it.metadata, wake_owner);
+    }
     follow(controller, &caches.secrets, |it| &it.metadata, wake_for_secret);
     follow(
         controller,

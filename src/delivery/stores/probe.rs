@@ -3,7 +3,7 @@
 //! A tenant chooses the address and reads the result. So a result is one of our own sentences: it quotes neither the
 //! server nor a setting.
 
-mod tls;
+pub(crate) mod tls;
 
 use std::error::Error;
 use std::io;

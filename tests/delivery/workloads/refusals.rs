@@ -28,7 +28,7 @@ pub(super) async fn bad_input_is_one_condition_and_one_warning(cluster: Arc<Clus
         ("foreign", "65532", json!({"package": {"name": "image"}}), "InvalidPackage", "vnd.oci.image"),
         ("absent", "9.0.0", json!({}), "PullFailed", "9.0.0"),
         ("root", "2.0.0", json!({}), "ImageRunsAsRoot", "USER 65532"),
-        ("migrations", "3.0.0", json!({}), "MigrationsNotSupported", "1.sql"),
+        ("migrations", "3.0.0", json!({}), "StoreNotFound", "1.sql"),
         ("large", "5.0.0", json!({}), "GenerationFailed", "900 KiB"),
         ("gap", "4.0.0", json!({}), "StoreNotFound", "orders"),
     ];

@@ -48,8 +48,15 @@ fn all_faults_come_at_once_and_each_once() {
     source.write("connector/a.yaml", "a: 1\nb: [\n").write(".env", "A=1").write("cosign.key", "");
     source.write("connector/b.yaml", format!("{HEAD}kind: Connector\nspec: {{type: a, capabilities: [sorce]}}"));
     for path in ["warehouse/shop/01_a.sql", "warehouse/shop/1.sql", "warehouse/2.sql", "lake/shop/1.sql", "README.md"] {
-        source.write(&format!("migrations/{path}"), "");
+        source.write(&format!("migrations/{path}"), "SELECT 1");
     }
+    let large = "SELECT 1;\n".repeat(93_000);
+    for (order, sql) in
+        [(3, "SELECT 1;\n  SELECT 'a"), (4, "BEGIN"), (5, &large), (6, "CREATE INDEX CONCURRENTLY i ON t (a)")]
+    {
+        source.write(&format!("migrations/warehouse/shop/{order}.sql"), sql);
+    }
+    source.write("migrations/a-b/shop/1.sql", "SELECT 1");
     source.write("notes.txt", rcgen::KeyPair::generate().unwrap().serialize_pem());
     shell(source.path(), "ln -s ../.. up; mkfifo pipe");
     let said = pkg(source.path(), "lint").fails(2, &[]).stderr;

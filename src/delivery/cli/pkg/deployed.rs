@@ -54,7 +54,7 @@ impl Deployed {
 }
 
 /// The objects of one namespace, or of all.
-pub(super) async fn list(
+pub(crate) async fn list(
     client: &Client,
     kind: ApiResource,
     namespace: Option<&str>,
@@ -73,7 +73,7 @@ pub(super) async fn list(
 }
 
 /// The API server's own sentence, without the dump of its answer.
-pub(super) fn plain(error: kube::Error) -> anyhow::Error {
+pub(crate) fn plain(error: kube::Error) -> anyhow::Error {
     match error {
         kube::Error::Api(status) => anyhow!("{}", status.message),
         other => other.into(),

@@ -6,6 +6,7 @@ mod args;
 mod choose;
 mod cluster;
 mod gates;
+mod migrations;
 mod pull_request;
 pub(super) mod tree;
 
@@ -55,7 +56,7 @@ fn run(args: &StepArgs, origin: Option<&Origin>, global: &Global) -> Result<(), 
         let git = Git::new(&args.dir, &args.remote);
         let forge = (args.pr && !args.dry_run).then(|| args.forge.connect(&git)).transpose()?;
         let registry = args.registry.client()?.origin();
-        let session = Session { args, origin, global, git, forge, registry, warned: RefCell::default() };
+        let session = Session { args, origin, global, git, forge, registry, said: RefCell::default() };
         tokio::select! {
             biased;
             _ = stops.next() => Err(Failure::silent(Code::Interrupted)),
@@ -75,7 +76,7 @@ struct Session<'a> {
     git: Git,
     forge: Option<Forge>,
     registry: bko_registry::Client,
-    warned: RefCell<BTreeSet<String>>,
+    said: RefCell<BTreeSet<String>>,
 }
 
 /// A place as one attempt finds it.
@@ -168,7 +169,9 @@ impl Session<'_> {
         let rendered =
             render::render(&site.environment, &site.place, &site.files, namespace, &promotion.pin).map_err(usage)?;
         rendered.warnings.iter().for_each(|warning| self.warn(warning.to_string()));
-        let plan = Plan { promotion, rendered, findings: self.gates(tree, policy, site, choice).await? };
+        let mut findings = self.gates(tree, policy, site, choice).await?;
+        findings.extend(self.migrations(site, &choice.package).await);
+        let plan = Plan { promotion, rendered, findings };
         if self.args.retain && !self.args.dry_run {
             self.retain(choice).await.map_err(registry::failure)?;
         }
@@ -222,8 +225,13 @@ impl Session<'_> {
     }
 
     fn warn(&self, text: String) {
-        if self.warned.borrow_mut().insert(text.clone()) {
-            report::message(self.global, &format!("warning: {text}"));
+        self.say(&format!("warning: {text}"));
+    }
+
+    /// Says it once, however many attempts there are.
+    fn say(&self, text: &str) {
+        if self.said.borrow_mut().insert(text.to_owned()) {
+            report::message(self.global, text);
         }
     }
 }

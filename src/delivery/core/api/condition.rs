@@ -16,6 +16,8 @@ pub const VERIFIED: &str = "Verified";
 pub const STORES_RESOLVED: &str = "StoresResolved";
 /// The package's migrations have run.
 pub const MIGRATIONS_APPLIED: &str = "MigrationsApplied";
+/// The ledger has the migration as applied.
+pub const APPLIED: &str = "Applied";
 /// The Job, CronJob or Deployment is ready.
 pub const WORKLOAD_READY: &str = "WorkloadReady";
 /// The controller has its rights in the cell's namespace.

@@ -7,16 +7,17 @@ use serde_json::{Value, json};
 
 use super::{Cell, ClickHouseMigration, DataSet, PackageDeployment, PostgresMigration, Store};
 
-/// The kinds that have a controller.
+/// All kinds.
 pub fn installed() -> Vec<Value> {
     let mut data_set = Definition::of::<DataSet>();
     data_set.one_of("spec", &["table", "prefix", "topic"]);
     data_set.rule("spec", "!(has(self.schema) && has(self.schemaRef))", "set schema or schemaRef, not both");
-    vec![Definition::of::<Cell>().0, data_set.0, package_deployment(), Definition::of::<Store>().0]
+    let mut store = Definition::of::<Store>();
+    store.one_of("spec.migrations.envFrom.*", &["secretRef", "configMapRef"]);
+    [vec![Definition::of::<Cell>().0, data_set.0, package_deployment(), store.0], migrations()].concat()
 }
 
-/// The kinds of migrations.
-pub fn migrations() -> Vec<Value> {
+fn migrations() -> Vec<Value> {
     let with_rules = |mut definition: Definition| {
         for field in ["store", "database", "order"] {
             let message = format!("{field} cannot change: make a new migration");

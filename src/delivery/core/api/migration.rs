@@ -1,4 +1,6 @@
-//! `ClickHouseMigration` and `PostgresMigration`. No controller serves them, so they are not installed.
+//! `ClickHouseMigration` and `PostgresMigration`.
+
+use std::collections::BTreeMap;
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube_derive::CustomResource;
@@ -16,6 +18,9 @@ use super::{DURATION, NameRef};
 #[kube(printcolumn = r#"{"name":"Database","type":"string","jsonPath":".spec.database"}"#)]
 #[kube(printcolumn = r#"{"name":"Order","type":"integer","jsonPath":".spec.order"}"#)]
 #[kube(printcolumn = r#"{"name":"Applied","type":"boolean","jsonPath":".status.applied"}"#)]
+#[kube(
+    printcolumn = r#"{"name":"State","type":"string","jsonPath":".status.conditions[?(@.type==\"Ready\")].reason"}"#
+)]
 #[kube(printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#)]
 pub struct ClickHouseMigrationSpec {
     /// What both engines share.
@@ -35,6 +40,9 @@ pub struct ClickHouseMigrationSpec {
 #[kube(printcolumn = r#"{"name":"Database","type":"string","jsonPath":".spec.database"}"#)]
 #[kube(printcolumn = r#"{"name":"Order","type":"integer","jsonPath":".spec.order"}"#)]
 #[kube(printcolumn = r#"{"name":"Applied","type":"boolean","jsonPath":".status.applied"}"#)]
+#[kube(
+    printcolumn = r#"{"name":"State","type":"string","jsonPath":".status.conditions[?(@.type==\"Ready\")].reason"}"#
+)]
 #[kube(printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#)]
 pub struct PostgresMigrationSpec {
     /// What both engines share.
@@ -65,7 +73,7 @@ pub struct Migration {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
     pub env_from: Vec<EnvFrom>,
-    /// How long it may take. Default: `10m`.
+    /// How long a statement may take. Default: `10m`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(pattern(DURATION))]
     pub timeout: Option<String>,
@@ -102,13 +110,64 @@ pub struct MigrationStatus {
     /// How often it was begun.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub attempts: Option<i32>,
-    /// The statement that it has reached.
+    /// How many of its statements are done.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub statement: Option<i32>,
+    /// Who has written its last row in the ledger.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub by: Option<String>,
+    /// The query id of its latest statement.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub query_id: Option<String>,
+    /// The first higher orders in the ledger that have no object here. Only a last migration shows them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ahead: Vec<i64>,
+    /// The hosts of `cluster`, and what each lacks. Only the last migration shows them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub hosts: BTreeMap<String, String>,
+    /// The release annotation for which the ledger was read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub release: Option<String>,
+    /// The refresh annotation for which the ledger was read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refresh: Option<String>,
+    /// The answer to the last request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub answer: Option<MigrationAnswer>,
     /// What holds, and why.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
     /// The generation that this status describes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
+}
+
+/// What the migrations of a Store get. A package's files cannot say it: it differs between environments.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MigrationDefaults {
+    /// No migration begins while this is true. Decisions are still recorded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub suspend: Option<bool>,
+    /// The ClickHouse cluster whose hosts all get them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<String>,
+    /// Sources of `${VARIABLES}`. A migration's own sources win.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 64))]
+    pub env_from: Vec<EnvFrom>,
+    /// How long a statement may take. Default: `10m`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(DURATION))]
+    pub timeout: Option<String>,
+}
+
+/// What became of a request.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+pub struct MigrationAnswer {
+    /// A hash of the request's annotation.
+    pub request: String,
+    /// Why it was refused, if it was.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refusal: Option<String>,
 }

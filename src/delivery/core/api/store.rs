@@ -36,6 +36,9 @@ pub struct StoreSpec {
     /// How the controller checks it. Default: `none`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub probe: Option<StoreProbe>,
+    /// What the migrations of this store get unless they say otherwise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub migrations: Option<super::MigrationDefaults>,
 }
 
 /// How a store is checked.

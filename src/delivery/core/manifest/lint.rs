@@ -48,9 +48,8 @@ pub fn lint(files: &Files, is_zone: &dyn Fn(&str) -> bool) -> Report {
     for path in files.keys().filter(|path| Migration::is_expected(path) && Migration::at(path).is_none()) {
         report.faults.push(Fault::of(path, "want migrations/<store>/<database>/<order>[_name].sql"));
     }
-    if !parsed.contents.migrations.is_empty() {
-        let message = "the controller applies no migrations yet, and does not run a package that has some";
-        report.warnings.push(Fault::of("migrations", message));
+    for migration in &parsed.contents.migrations {
+        crate::migrations::lint::check(migration, &files[&migration.path], &mut report);
     }
     let image = references::image(&parsed);
     for document in parsed.documents {

@@ -96,7 +96,7 @@ impl Unpacker {
     /// # Errors
     /// A manifest is missing or malformed.
     pub fn finish(self, digest: &str) -> Result<Package, Error> {
-        let Self { config, manifests, files, .. } = self;
+        let Self { config, mut manifests, files, .. } = self;
         let Contents { mut transform, datasets, connectors, mut migrations } =
             Contents::read(&manifests).map_err(Error::Manifest)?;
         // These become parts of repositories and of paths.
@@ -116,6 +116,7 @@ impl Unpacker {
         Ok(Package {
             digest: digest.to_owned(),
             image: config.image.or_else(|| Image::parse(config.manifest["spec"]["image"].as_str()?)),
+            sql: migrations.iter().filter_map(|migration| manifests.remove_entry(&migration.path)).collect(),
             semantic: manifests.into_iter().filter_map(below).collect(),
             files: if config.files.is_empty() { files } else { config.files },
             build_info: config.build_info,

@@ -1,5 +1,6 @@
 //! Everything that a pass knows, as a value.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use jiff::Timestamp;
@@ -12,6 +13,7 @@ use super::plan::Kind;
 use super::pull::Pull;
 use super::verdict::Verdict;
 use crate::api::PackageDeployment;
+use crate::migrations::Step;
 use crate::stores::{Problem, StoreSecret};
 
 /// A PackageDeployment and its surroundings. It holds the stores' secrets, so it cannot be printed.
@@ -24,6 +26,8 @@ pub struct Observed {
     pub pull: Pull,
     /// The variables of its stores. `None` if it needs none.
     pub stores: Result<Option<StoreSecret>, Problem>,
+    /// The connector of each Store that its migrations name.
+    pub connectors: BTreeMap<String, String>,
     /// Whether the namespace enforces Pod Security `restricted`.
     pub restricted: bool,
     /// The cell's default pull secrets.
@@ -53,6 +57,8 @@ pub struct Live {
     pub config_maps: Vec<ObjectMeta>,
     /// Its Secrets.
     pub secrets: Vec<ObjectMeta>,
+    /// Its migrations.
+    pub migrations: Vec<Step>,
     /// Users' Deployments whose `cube` label has its name.
     pub cubes: Vec<Arc<Deployment>>,
     /// ConfigMaps of another PackageDeployment of the same name.
@@ -68,6 +74,7 @@ impl Live {
         all.extend(self.deployments.iter().map(|object| (Kind::Deployment, &object.metadata)));
         all.extend(self.config_maps.iter().map(|metadata| (Kind::ConfigMap, metadata)));
         all.extend(self.secrets.iter().map(|metadata| (Kind::Secret, metadata)));
+        all.extend(self.migrations.iter().map(|step| (Kind::of(step.engine), &step.metadata)));
         all
     }
 

@@ -11,6 +11,7 @@ use serde::Serialize;
 
 use super::verdict::{State, Verdict};
 use crate::api::PackageDeploymentStatus;
+use crate::migrations::{Engine, Step};
 
 /// The kinds that the controller writes in a cell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,6 +22,18 @@ pub enum Kind {
     Deployment,
     ConfigMap,
     Secret,
+    ClickHouseMigration,
+    PostgresMigration,
+}
+
+impl Kind {
+    /// The kind of an engine's migrations.
+    pub fn of(engine: Engine) -> Self {
+        match engine {
+            Engine::ClickHouse => Self::ClickHouseMigration,
+            Engine::Postgres => Self::PostgresMigration,
+        }
+    }
 }
 
 /// An object of one of those kinds.
@@ -33,6 +46,7 @@ pub enum Object {
     Deployment(Box<Deployment>),
     ConfigMap(Box<ConfigMap>),
     Secret(Box<Secret>),
+    Migration(Step),
 }
 
 /// One change. Each but `Create` is refused if the object has changed since it was observed.
@@ -64,6 +78,7 @@ impl Write {
             Object::CronJob(object) => (verb, Kind::CronJob, &object.metadata),
             Object::Deployment(object) => (verb, Kind::Deployment, &object.metadata),
             Object::ConfigMap(object) => (verb, Kind::ConfigMap, &object.metadata),
+            Object::Migration(step) => (verb, Kind::of(step.engine), &step.metadata),
             Object::Secret(object) => (verb, Kind::Secret, &object.metadata),
         }
     }

@@ -8,8 +8,7 @@ use bko_core::value::syntax::is_quantity;
 
 use super::observed::{Observed, annotated, name, namespace};
 use super::verdict::Verdict;
-use crate::api::{Cell, PackageDeployment, SchemaPolicy, annotation, reason};
-use crate::package::Package;
+use crate::api::{Cell, PackageDeployment, annotation, reason};
 
 /// The name is the value of a label.
 const LONGEST_NAME: usize = 63;
@@ -68,11 +67,6 @@ pub fn faults(object: &PackageDeployment) -> Vec<String> {
             );
         }
     }
-    if spec.schema_policy == Some(SchemaPolicy::Refuse) {
-        faults.push(
-            "spec.schemaPolicy \"refuse\" cannot be enforced, since this version reads no migrations: remove it".into(),
-        );
-    }
     faults
 }
 
@@ -99,17 +93,4 @@ pub fn stores(observed: &Observed) -> Verdict {
         Ok(None) => Verdict::ready("NoStores", "no store is needed"),
         Err(problem) => Verdict::waiting(problem.reason, problem.message.clone()),
     }
-}
-
-/// Whether the package's migrations are applied. Nothing applies any, and code must not meet an older schema.
-pub fn migrations(package: &Package) -> Verdict {
-    let Some(first) = package.migrations.first() else {
-        return Verdict::ready("NoMigrations", "the package has no migrations");
-    };
-    let message = format!(
-        "the package has migrations (first: {:?}), and this version cannot apply them, so the package is not started: \
-         apply them yourself and push a version without migrations/",
-        first.path
-    );
-    Verdict::stalled("MigrationsNotSupported", message)
 }

@@ -11,7 +11,7 @@ use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-pub(super) fn config(login: &Login) -> Result<ClientConfig, Problem> {
+pub(crate) fn config(login: &Login) -> Result<ClientConfig, Problem> {
     static PUBLIC: LazyLock<Option<ClientConfig>> = LazyLock::new(|| bko_registry::tls_config(b"").ok());
     let mut config =
         PUBLIC.clone().ok_or_else(|| Problem::new("TlsFailed", "the system's authorities cannot be read"))?;

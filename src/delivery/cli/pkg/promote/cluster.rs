@@ -24,7 +24,7 @@ impl Session<'_> {
         self.global.context.clone().filter(|_| environment.name == self.args.to).or(environment.context.clone())
     }
 
-    async fn connect(&self, environment: &Environment) -> Result<kube::Client, Failure> {
+    pub(super) async fn connect(&self, environment: &Environment) -> Result<kube::Client, Failure> {
         let missing = || usage(anyhow!("{} has no context in {}", environment.name, policy::FILE));
         let global = Global { context: Some(self.context(environment).ok_or_else(missing)?), ..self.global.clone() };
         Box::pin(connect_as(MANAGER, &global)).await

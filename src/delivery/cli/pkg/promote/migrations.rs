@@ -1,0 +1,27 @@
+//! Tells which migrations a promotion will apply. IO: the environment's cluster, if it has a context.
+
+use bko_delivery_core::migrations::{Step, view};
+use bko_delivery_core::package::Package;
+use bko_engine::cli::exit::Failure;
+
+use super::{Session, Site, reason};
+use crate::cli::migrate;
+
+impl Session<'_> {
+    /// Prints the lines, and returns them for the pull request. A cluster that cannot be read closes no gate.
+    pub(super) async fn migrations(&self, site: &Site, package: &Package) -> Vec<String> {
+        if package.migrations.is_empty() {
+            return Vec::new();
+        }
+        let live = self.steps(site).await.inspect_err(|failure| {
+            self.warn(format!("cannot read which migrations are applied: {}", reason(failure)));
+        });
+        let lines = view::promotion(package, live.as_deref().ok());
+        lines.iter().for_each(|line| self.say(line));
+        lines
+    }
+
+    async fn steps(&self, site: &Site) -> Result<Vec<Step>, Failure> {
+        Ok(migrate::list(&self.connect(&site.environment).await?, Some(&site.cell.namespace())).await?)
+    }
+}

@@ -7,6 +7,7 @@ mod access;
 mod fixture;
 mod install;
 mod kinds;
+mod migrations;
 mod model;
 mod promotion;
 mod resolver;
@@ -23,6 +24,7 @@ fn main() -> ExitCode {
     tests.extend(access::tests());
     tests.extend(install::tests());
     tests.extend(kinds::tests());
+    tests.extend(migrations::tests());
     tests.extend(stores::tests());
     tests.extend(promotion::tests());
     tests.extend(workloads::tests());

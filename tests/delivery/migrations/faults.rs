@@ -1,0 +1,71 @@
+//! Connections that break, and leaders that change.
+
+use std::sync::Arc;
+
+use anyhow::Result;
+use bko_delivery::server::{LEASE, MIGRATIONS_LEASE};
+use bko_testkit::tcp_proxy::{Moment, TcpProxy};
+use bko_testkit::{Cluster, repetitions};
+use rustix::process::Signal;
+use serde_json::json;
+
+use super::{CLICKHOUSE, POSTGRES, Site};
+use crate::fixture::{Delivery, NAMESPACE, Server, eventually};
+use crate::workloads::tenant::linger;
+
+pub(super) async fn a_lost_statement_is_resolved_once(cluster: Arc<Cluster>) -> Result<()> {
+    let site = Site::shared(&cluster, "mreply").await?;
+    let proxy = TcpProxy::start(&[site.clickhouse.http_port]).await?;
+    site.store("far", "clickhouse", json!({"http_port": proxy.port.to_string(), "sslmode": "disable"})).await?;
+    let held = proxy.trap("VALUES (41)", 0, Moment::BeforeSend);
+    let sql =
+        "CREATE TABLE IF NOT EXISTS t (n Int8) ENGINE = Log;\nINSERT INTO t VALUES (41);\nINSERT INTO t VALUES (1)";
+    site.add_with(CLICKHOUSE, "a", json!({"store": "far", "sql": sql})).await?;
+    drop(held.await?);
+    site.is(CLICKHOUSE, "a", "OutcomeUnknown", "at line 2: INSERT INTO t VALUES (41)").await?;
+    assert!(site.migrate(3, "plan").await?.contains("line 1, does not run again"));
+    site.clickhouse.sql("INSERT INTO mreply.t VALUES (41)").await?;
+    site.migrate(0, "resolve a --applied --reason=inserted").await?;
+    site.is(CLICKHOUSE, "a", "Applied", "").await?;
+    site.migrate(5, "resolve a --failed --reason=again").await?;
+    assert_eq!(site.clickhouse.sql("SELECT sum(n) FROM mreply.t").await?, "42");
+    site.has_event("ResolvedApplied").await
+}
+
+pub(super) async fn a_leader_ends_its_statement_and_the_next_one_rests(cluster: Arc<Cluster>) -> Result<()> {
+    let site = Site::of(Delivery::alone(&cluster, json!({})).await?, "mleader").await?;
+    let (proxy, count) = (TcpProxy::start(&[site.postgres.port]).await?, repetitions(200));
+    let connection = json!({"port": proxy.port.to_string(), "username": site.name, "sslmode": "disable"});
+    site.store("warehouse", "postgres", connection).await?;
+    site.kill().await?;
+    site.add(POSTGRES, "first", 0, "CREATE TABLE runs AS SELECT 0 AS n FROM pg_sleep(3)").await?;
+    for order in 1..=count {
+        site.add(POSTGRES, &format!("m{order}"), order, &format!("INSERT INTO runs VALUES ({order})")).await?;
+    }
+    let (leader, held) = (Server::new(json!({})), proxy.trap("pg_sleep", 0, Moment::AfterSend));
+    leader.spawn(&site.account(NAMESPACE).await?, &[]).await?;
+    held.await?.resume();
+    assert!(site.get("Lease", NAMESPACE, MIGRATIONS_LEASE).await?.is_object());
+    assert!(leader.stop(Signal::TERM).await?.success());
+    assert_eq!(site.sql("select min(n) from runs").await?, "0");
+    site.start().await?;
+    site.is(POSTGRES, &format!("m{count}"), "Applied", "").await?;
+    site.migrate(0, "plan --refresh").await?;
+    assert_eq!(site.sql("select count(*) - 1 from runs").await?, count.to_string());
+
+    site.kill().await?;
+    let (before, connections) = (site.all(POSTGRES).await?, proxy.connections());
+    site.start().await?;
+    eventually("the new leader reads the ledger", async || {
+        anyhow::ensure!(proxy.connections() > connections);
+        Ok(())
+    })
+    .await?;
+    site.secret("news", json!({})).await?;
+    for _ in 0..3 {
+        linger().await;
+    }
+    assert_eq!((proxy.connections(), site.all(POSTGRES).await?), (connections + 1, before));
+    site.remove("Lease", NAMESPACE, LEASE).await?;
+    site.remove("Lease", NAMESPACE, MIGRATIONS_LEASE).await
+}

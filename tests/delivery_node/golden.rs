@@ -8,9 +8,10 @@ use bko_testkit::{Node, lineage};
 use serde_json::{Value, json};
 
 use crate::app::App;
-use crate::farm;
+use crate::fixture::condition;
 use crate::flux::Flux;
 use crate::world::{World, eventually, items, text, write};
+use crate::{farm, schemas};
 
 pub(crate) async fn through_the_farm_gitea_and_flux(node: Arc<Node>) -> Result<()> {
     let mut path = Path::new(World::installed(node).await?, "flux").await?;
@@ -49,12 +50,15 @@ impl Path {
             let mut store = world.warehouse(&format!("dk-{cell}"), &cell).await?;
             store["metadata"]["namespace"] = json!(format!("dk-{cell}"));
             write(&format!("{way}/tree/gitops/envs/{environment}/cells/{cell}/stores/warehouse.yaml"), store)?;
+            schemas::provide(world, way, environment).await?;
         }
         let values = format!("{way}/tree/gitops/envs/prod/cells/{way}-prod/apps/order-totals/values.yaml");
         write(&values, "schedule: '* * * * *'\nnonRetryableExitCodes: [7]\nhistoryLimit: {success: 10, failed: 10}\n")?;
         world
             .sh(&format!("cp release.pub {way}/tree/gitops; cp -r \"$CHECKOUT/examples/package\" {way}/source"))
             .await?;
+        write(&values.replace("prod", "dev"), "schemaPolicy: refuse\n")?;
+        schemas::add(way, 1)?;
         Ok(Self { world, way, flux: None })
     }
 
@@ -71,8 +75,12 @@ impl Path {
         self.release(good).await?;
         let scheduled = self.ran("prod", good, "Succeeded").await?;
         ensure!(scheduled["request"].is_null(), "{scheduled}");
+        schemas::have(self.way, "prod", &["1"]).await?;
 
+        schemas::add(self.way, 2)?;
         let bad = self.push_bad(good).await?;
+        let told = world.exits(0, &self.command("promote sales/order-totals 1.1.0 --dry-run", "dev")).await?.err;
+        ensure!(told.matches("will be applied\n").count() == 4 && !told.contains("/11_table"), "{told}");
         self.release(&bad).await?;
         world.exits(1, &prod.verb("run --wait")).await?;
         let failed = self.ran("prod", &bad, "Failed").await?;
@@ -86,7 +94,21 @@ impl Path {
             flux.judges("prod", "ReconciliationSucceeded").await?;
         }
         self.lineage(&[(&scheduled, "COMPLETE"), (&failed, "FAIL")]).await?;
+        self.meet_the_newer_schema(good, &bad).await?;
         prod.delete().await
+    }
+
+    /// After a rollback the ledgers are ahead. Production allows that, and dev refuses it.
+    async fn meet_the_newer_schema(&self, good: &Value, bad: &Value) -> Result<()> {
+        self.change("rollback order-totals", "dev", good).await?;
+        for (environment, allows, last) in [("prod", "True", good), ("dev", "False", bad)] {
+            let is_ahead = |object: &Value| condition(object, "MigrationsApplied")["reason"] == "SchemaAhead";
+            let object = self.app(environment).until("behind its schema", &is_ahead).await?;
+            ensure!(condition(&object, "MigrationsApplied")["status"] == allows, "{object}");
+            ensure!(object["status"]["lastRun"]["digest"] == last["digest"], "{object}");
+            schemas::have(self.way, environment, &["1", "2"]).await?;
+        }
+        Ok(())
     }
 
     /// Signs a version, and takes it through dev to prod.

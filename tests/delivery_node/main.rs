@@ -13,6 +13,7 @@ mod golden;
 mod guide;
 mod images;
 mod runs;
+mod schemas;
 mod signatures;
 mod stores;
 mod streaming;

@@ -38,6 +38,8 @@ impl Http {
         let tls = target.tls.clone().map_or_else(trust_nobody, Ok).map_err(|error| broken(&error))?;
         let client = reqwest::Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none()).http1_only();
         let client = client.retry(reqwest::retry::never()).connect_timeout(PATIENCE).tls_backend_preconfigured(tls);
+        // Servers close idle connections after as little as 3 seconds. A request sent in that moment is lost.
+        let client = client.pool_idle_timeout(Duration::from_secs(2));
         let url = format!("{}://{host}:{port}/", if target.tls.is_some() { "https" } else { "http" });
         Ok(Self { client: client.build().map_err(|e| broken(&e))?, url, target: target.clone(), settings: Vec::new() })
     }

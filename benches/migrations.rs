@@ -115,7 +115,8 @@ impl Servers {
         let name = format!("{tool}_{dialect:?}_{}", texts.len()).to_lowercase();
         let proxy = self.database(tool, dialect, &name).await?;
         let (inner, mut timed) = (command(tool, dialect, proxy.port, &name, texts)?, Command::new("/usr/bin/time"));
-        timed.args(["-f", "%M", "-o", "/run/memory"]).arg(inner.get_program()).args(inner.get_args());
+        // goose hangs on ClickHouse 18.16.
+        timed.args(["-f", "%M", "-o", "/run/memory", "timeout", "120"]).arg(inner.get_program()).args(inner.get_args());
         let begin = Instant::now();
         process::output(timed).await?;
         let (each, memory) = (begin.elapsed() / texts.len() as u32, std::fs::read_to_string("/run/memory")?);

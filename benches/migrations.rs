@@ -132,7 +132,7 @@ impl Servers {
     }
 
     async fn takeover(&self, dialect: Dialect, round: usize) -> Result<Duration> {
-        let name = format!("takeover_{dialect:?}_{round}").to_lowercase();
+        let name = format!("t{round}_{dialect:?}").to_lowercase();
         let proxy = self.database("bko", dialect, &name).await?;
         let mut holder =
             tokio::process::Command::from(command("bko", dialect, proxy.port, &name, &texts(dialect, 3, 1))?);

@@ -382,7 +382,7 @@ mod tests {
         let extra = ExtraOperations { going, migrated: [definition].into(), releases: ["helm".to_owned()].into() };
         let mut needs = BTreeSet::new();
         let plurals = [(("example.org".to_owned(), "Mouse".to_owned()), "mice".to_owned())].into();
-        beside(&mut needs, &extra, &plurals);
+        beside(&mut needs, &extra, &plurals, &[]);
         let needs = told(&needs);
         for expected in [
             "delete mice.example.org \"m\" in namespace \"farm\"",

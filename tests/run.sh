@@ -34,7 +34,8 @@ ended() { # NAME PROCESS: waits for a lane, and shows what it printed
 lane simulation nice -n 19 env "$@"
 lane cluster cargo test --locked --test cluster
 lane node cargo test --locked --test node
-lane delivery cargo test --locked --no-fail-fast --test delivery --test delivery_node
+lane delivery cargo test --locked --no-fail-fast --test delivery --test delivery_node \
+    --test migrations --test migrations_simulation
 cargo test --locked --no-fail-fast --lib --test it --test local --test packages --test delivery_simulation 2>&1 |
     tee "$logs/host.log" ||
     failed+=("lib, it, local, packages or delivery_simulation")

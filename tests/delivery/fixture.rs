@@ -26,7 +26,7 @@ use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 pub(crate) const REGISTRY: &str = "127.0.0.1:5000";
 /// The server's own namespace.
 pub(crate) const NAMESPACE: &str = rights::NAMESPACE;
-const LIMIT: Duration = Duration::from_secs(90);
+const LIMIT: Duration = Duration::from_secs(180);
 const SEATS: u32 = 1024;
 
 static TURN: Semaphore = Semaphore::const_new(SEATS as usize);

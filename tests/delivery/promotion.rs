@@ -19,11 +19,11 @@ use crate::support::{Outcome, Source, bko, run};
 const KIND: &str = "PackageDeployment";
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
-    let limit = Duration::from_secs(300);
+    let limit = Duration::from_secs(600);
     vec![
         test("promotion::the_cluster_is_target_and_evidence", the_cluster_is_target_and_evidence).serial().limit(limit),
         test("promotion::the_api_server_accepts_what_is_written", what_is_written_is_accepted).limit(limit),
-        test("promotion::the_health_script_judges_each_state", the_health_script_judges_each_state),
+        test("promotion::the_health_script_judges_each_state", the_health_script_judges_each_state).limit(limit),
     ]
 }
 

@@ -31,7 +31,8 @@ pub(crate) async fn a_host_that_is_down_is_waited_for(mut one: Database) -> Resu
 
     second.kill()?;
     one.until_any(&format!("system.replicas WHERE database = '{name}' AND active_replicas < total_replicas")).await?;
-    wanted[1].timeout = Duration::from_secs(8);
+    // The server waits 20 s for the hosts. The rest is for its answer to arrive on a busy machine.
+    wanted[1].timeout = Duration::from_secs(80);
     one.expect(&wanted, "WaitingForHosts", "192.168.64.2:9002 has not run it").await?;
     ensure!(!connect(&one.target).await?.hosts().await?[1].reachable);
     second.start_again().await?;

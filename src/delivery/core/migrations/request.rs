@@ -67,6 +67,9 @@ pub fn answer(
         (Verb::Accept { checksum }, Some(problem)) => {
             ACCEPTABLE.contains(&problem.reason) && step.script().is_ok_and(|script| script.checksum == *checksum)
         }
+        (Verb::Resolve { applied: false, .. }, _) if entry.is_some_and(|entry| entry.state == State::Submitted) => {
+            return with(Some("the server still holds this statement; kill it there first, or wait".to_owned()));
+        }
         (Verb::Resolve { query_id, .. }, Some(_)) => entry.is_some_and(|entry| {
             entry.detail.query_id == *query_id
                 && matches!(entry.state, State::Unknown | State::Failed | State::Submitted)

@@ -173,10 +173,12 @@ impl Pass<'_> {
         snapshot.ledger.add(row);
     }
 
-    /// An error may quote what an earlier migration stored, so the values of those go too.
+    /// An error may quote what another migration stored, so the values of those go too.
     fn scrub(&self, row: &Entry, mut outcome: Outcome) -> Outcome {
         if let Outcome::Failed(text) | Outcome::Doubtful(text) | Outcome::Untraced(text) = &mut outcome {
-            for bound in self.wanted.iter().rev().filter(|it| it.order <= row.order).flat_map(|it| &it.bound) {
+            let (lower, higher): (Vec<&Migration>, Vec<_>) =
+                self.wanted.iter().rev().partition(|it| it.order <= row.order);
+            for bound in lower.into_iter().chain(higher).flat_map(|it| &it.bound) {
                 *text = bound.scrub(text);
             }
         }

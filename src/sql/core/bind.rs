@@ -91,7 +91,16 @@ fn query(dialect: Dialect, statement: &Statement, variables: &BTreeMap<String, S
     let (mut text, mut copied) = (String::new(), 0);
     for hole in &statement.holes {
         text += &statement.text[copied..hole.range.start];
-        text += &fill(hole, variables).map_err(at_line)?;
+        let value = fill(hole, variables).map_err(at_line)?;
+        // Inside $$…$$ the tokenizer below sees no comment.
+        if let (Some(name), false) = (&hole.name, matches!(hole.within, Kind::Literal | Kind::EscapedLiteral)) {
+            let after = statement.text[hole.range.end..].chars().next();
+            let around: String = text.chars().next_back().into_iter().chain(value.chars()).chain(after).collect();
+            if ["--", "/*", "*/"].iter().any(|mark| around.contains(mark)) {
+                return Err(at_line(Problem::new("VariableUnsafe", format!("variable {name} begins a comment"))));
+            }
+        }
+        text += &value;
         copied = hole.range.end;
     }
     text += &statement.text[copied..];

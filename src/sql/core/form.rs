@@ -86,7 +86,7 @@ fn refuse_in_postgres(outline: &Outline, words: &[&str]) -> Result<(), Refusal> 
     if outline.begins("COPY") && words.iter().any(|word| ["STDIN", "STDOUT"].contains(&&*word.to_ascii_uppercase())) {
         return Err(("InlineData", "COPY has no STDIN or STDOUT here; write INSERT … VALUES (pg_dump --inserts)"));
     }
-    let for_session = after(words, &["set_config", "("]).get(4).is_some_and(|word| word.eq_ignore_ascii_case("false"));
+    let for_session = (0..words.len()).any(|at| sets_for_session(&words[at..]));
     if (outline.begins("SET|RESET") && !outline.begins("SET LOCAL|SET CONSTRAINTS"))
         || (outline.begins("SELECT") && for_session)
     {
@@ -99,6 +99,19 @@ fn refuse_in_postgres(outline: &Outline, words: &[&str]) -> Result<(), Refusal> 
         return Err(("SessionState", "this changes the session, which a pooler shares with others; remove it"));
     }
     Ok(())
+}
+
+/// Whether these words begin with a call of `set_config` whose last argument is not `true`.
+fn sets_for_session(words: &[&str]) -> bool {
+    if !matches!(words, [name, "(", ..] if name.eq_ignore_ascii_case("set_config")) {
+        return false;
+    }
+    let mut depth = 0;
+    let last = words[1..].iter().position(|word| {
+        depth += i32::from(*word == "(") - i32::from(*word == ")");
+        depth == 0
+    });
+    last.is_none_or(|last| words[last - 1] != "," || !words[last].eq_ignore_ascii_case("true"))
 }
 
 fn postgres(outline: &Outline, words: &[&str]) -> Form {
@@ -133,9 +146,9 @@ fn refuse_in_clickhouse(outline: &Outline) -> Result<(), Refusal> {
 }
 
 fn clickhouse(outline: &Outline, words: &[&str]) -> Form {
-    // IF NOT EXISTS would skip a table that is half filled.
+    // IF NOT EXISTS would skip a table that is half filled. OR REPLACE may read the table that it replaces.
     let fills = outline.has("POPULATE|CLONE AS")
-        || (outline.begins("CREATE TABLE") && outline.has("AS SELECT|AS WITH|AS FROM|AS ("));
+        || (outline.begins("CREATE TABLE|CREATE OR REPLACE TABLE") && outline.has("AS SELECT|AS WITH|AS FROM|AS ("));
     let each_action = |verb: &str, guard: &str| outline.0.split(',').all(|a| a.contains(verb) && a.contains(guard));
     let alters = outline.begins("ALTER TABLE")
         && (each_action(" ADD ", " IF NOT EXISTS ") || each_action(" DROP ", " IF EXISTS "));

@@ -17,7 +17,8 @@ pub(crate) async fn its_commands_run(node: Arc<Node>) -> Result<()> {
     let init = format!("cluster init --set 'registries.http=[\"{registry}\"]'");
     let script = script.replace("registry.example.com", registry).replace("cluster init", &init);
     let printed = world.sh(&script).await?;
-    world.sh("kubectl delete packagedeployments --all -A; bko-install cluster uninstall").await?;
+    // The garbage collector learns of a new kind within 30 s. If the kind goes before that, its Jobs stay.
+    world.sh("kubectl delete packagedeployments --all -A --cascade=foreground; bko-install cluster uninstall").await?;
     ensure!(printed.contains("has succeeded (records: 1)\nhello"), "{printed}");
     Ok(())
 }

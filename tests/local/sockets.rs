@@ -91,9 +91,8 @@ pub(crate) async fn a_client_whose_farm_is_killed_is_told_and_ends_soon(machine:
     let build = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
     farm.until("the build runs", Duration::from_secs(30), |farm| {
         let page = farm.projects()?;
-        Ok(page.projects.iter().any(|project| {
-            project.key.starts_with('p') && project.active_builds.as_ref().is_some_and(|active| !active.is_empty())
-        }))
+        let mut active = page.projects.iter().flat_map(|project| project.active_builds.iter().flatten());
+        Ok(active.any(|build| build.step.as_ref().is_some_and(|step| step.contains("RUN"))))
     })
     .await?;
     farm.kill()?;

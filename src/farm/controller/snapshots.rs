@@ -18,6 +18,9 @@ use super::caches::snapshots::Unknown;
 use super::volume::{REFUSED, patch_params};
 use super::{Controller, ReconcileError, is_missing, post_params};
 
+/// How often to check whether another project still needs a surplus snapshot.
+const HELD: Duration = Duration::from_secs(60);
+
 impl Controller {
     /// Takes the next step for a project's snapshots. Returns when to look again.
     pub(super) async fn keep_snapshots(&self, valid: &Valid<'_>) -> Result<Option<Duration>, ReconcileError> {
@@ -49,7 +52,10 @@ impl Controller {
                 self.patch_snapshot(snapshot, json!({"ownerReferences": object::owners(valid.project)})).await?;
             }
         }
-        Ok([again, retry, plan.pending.and_then(|pending| pending.time_left(now))].into_iter().flatten().min())
+        // Nothing reconciles this project when the fork or clone goes that holds one of its snapshots.
+        let is_held = |s: &&Snapshot| valid.spec.restore_from_snapshot.as_ref() != Some(&s.name) && self.is_source(s);
+        let held = plan.surplus.iter().any(is_held).then_some(HELD);
+        Ok([again, retry, held, plan.pending.and_then(|pending| pending.time_left(now))].into_iter().flatten().min())
     }
 
     /// Why this project can have no snapshots.

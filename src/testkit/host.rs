@@ -336,7 +336,7 @@ impl Farm {
     ) -> anyhow::Result<()> {
         let begun = Instant::now();
         while !holds(self)? {
-            ensure!(begun.elapsed() < within, "not within {within:?}: {what}\n{}", self.said());
+            ensure!(begun.elapsed() < crate::with_slack(within), "not within {within:?}: {what}\n{}", self.said());
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         Ok(())

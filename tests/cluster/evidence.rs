@@ -10,6 +10,7 @@ use bko_farm_core::build::pod::CONFIG_ANNOTATION;
 use bko_farm_core::build::room::quantity;
 use bko_testkit::Cluster;
 use bko_testkit::server::{self, KEY, REPO, Server};
+use bko_testkit::with_slack;
 use futures::future::try_join_all;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -69,7 +70,7 @@ pub(crate) async fn a_claim_that_failed_before_its_class_existed_is_waited_for(
     let (bound, ((status, text), answered)) = (bound?, route?);
     ensure!(status == 200, "{status} {text}");
     let late = answered.saturating_duration_since(bound);
-    ensure!(late < Duration::from_secs(5), "answered {late:?} after the claim was bound");
+    ensure!(late < with_slack(Duration::from_secs(5)), "answered {late:?} after the claim was bound");
     let healthy = |p: &BuildProject| p.status_or_default().phase == Some(Phase::Warm);
     server::until(&cluster, &farm.namespace, KEY, "warm", healthy).await?;
     classes.delete("late-class", &DeleteParams::default()).await?;

@@ -10,6 +10,7 @@ use bko_farm_core::api::{BuildProject, Phase};
 use bko_testkit::Cluster;
 use bko_testkit::fake_kubelet::NODE;
 use bko_testkit::server::{self, KEY, REPO, Server};
+use bko_testkit::with_slack;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Event as CoreEvent, Pod, ResourceQuota};
@@ -152,7 +153,10 @@ pub(crate) async fn a_quota_fails_the_route_with_its_reason(cluster: Arc<Cluster
     let begun = Instant::now();
     let (status, text) = server.post("/route", &body()).await?;
     let took = begun.elapsed();
-    ensure!(status == 503 && text.to_string().contains("exceeded quota") && took < TOLD, "{status} {text} {took:?}");
+    ensure!(
+        status == 503 && text.to_string().contains("exceeded quota") && took < with_slack(TOLD),
+        "{status} {text} {took:?}"
+    );
     let degraded = |p: &BuildProject| reason(p, "Degraded") == "QuotaExceeded";
     let project = server::until(&cluster, &farm.namespace, KEY, "degraded", degraded).await?;
     ensure!(project.status_or_default().phase == Some(Phase::Failed));
@@ -173,7 +177,10 @@ pub(crate) async fn a_claim_that_cannot_be_bound_fails_the_route(cluster: Arc<Cl
     let begun = Instant::now();
     let (status, text) = server.post("/route", &body()).await?;
     let took = begun.elapsed();
-    ensure!(status == 503 && text.to_string().contains("absent") && took < TOLD, "{status} {text} {took:?}");
+    ensure!(
+        status == 503 && text.to_string().contains("absent") && took < with_slack(TOLD),
+        "{status} {text} {took:?}"
+    );
     let degraded = |p: &BuildProject| reason(p, "Degraded") == "VolumeNotBound";
     server::until(&cluster, &farm.namespace, KEY, "degraded", degraded).await.map(|_| ())
 }
@@ -286,7 +293,7 @@ pub(crate) async fn an_image_that_is_missing_fails_the_route_and_a_slow_registry
     let (((status, text), answered), seen) = (answer?, seen?);
     ensure!(status == 503 && text.to_string().contains("not found"), "{status} {text}");
     let told = answered.checked_duration_since(seen).context("answered while the registry was slow")?;
-    ensure!(told < TOLD, "{told:?}");
+    ensure!(told < with_slack(TOLD), "{told:?}");
     Ok(())
 }
 

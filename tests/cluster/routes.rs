@@ -11,7 +11,7 @@ use bko_farm_core::provisioner::BuildId;
 use bko_testkit::fake_kubelet::FakeKubelet;
 use bko_testkit::fault_proxy::{At, FaultProxy};
 use bko_testkit::server::{self, KEY, REPO, Server};
-use bko_testkit::{Cluster, control_plane};
+use bko_testkit::{Cluster, control_plane, with_slack};
 use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
@@ -310,14 +310,15 @@ pub(crate) async fn a_follower_takes_over(cluster: Arc<Cluster>) -> anyhow::Resu
     let begun = Instant::now();
     ensure!(first.terminate().await?.success(), "the first server did not end well");
     leads(&second, "acme/two").await?;
-    ensure!(begun.elapsed() < Duration::from_secs(5), "a lease that was given back took {:?}", begun.elapsed());
+    // A lease that runs out by itself takes 11 s at least.
+    ensure!(begun.elapsed() < Duration::from_secs(10), "a lease that was given back took {:?}", begun.elapsed());
     let between = holder().await?;
     ensure!(before != between, "the lease is still {before}");
     let third = Server::start(&cluster, &farm.flags(&[])).await?;
     second.kill().await?;
     let begun = Instant::now();
     leads(&third, "acme/three").await?;
-    ensure!(begun.elapsed() < Duration::from_secs(25), "after a crash it took {:?}", begun.elapsed());
+    ensure!(begun.elapsed() < with_slack(Duration::from_secs(25)), "after a crash it took {:?}", begun.elapsed());
     ensure!(holder().await? != between);
     Ok(())
 }

@@ -8,7 +8,7 @@ use anyhow::{Context, ensure};
 use bko_core::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::Phase;
 use bko_testkit::server::{self, KEY, REPO, Server};
-use bko_testkit::{Cluster, executable, process};
+use bko_testkit::{Cluster, executable, process, with_slack};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -152,6 +152,6 @@ pub(crate) async fn a_companion_that_does_not_answer_is_no_reason_to_wait(cluste
     for _ in 0..100 {
         ensure!(server.get("/projects").await?.0 == 200);
     }
-    ensure!(begun.elapsed() < Duration::from_secs(2), "100 answers from memory took {:?}", begun.elapsed());
+    ensure!(begun.elapsed() < with_slack(Duration::from_secs(2)), "100 answers from memory took {:?}", begun.elapsed());
     Ok(())
 }

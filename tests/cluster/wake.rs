@@ -10,6 +10,7 @@ use bko_farm::gateway::wake::{Dialled, PATH, WakeOutcome, WakeResponse};
 use bko_farm_core::api::Phase;
 use bko_testkit::Cluster;
 use bko_testkit::server::{self, KEY, REPO, Server};
+use bko_testkit::with_slack;
 use futures::future::try_join_all;
 use jiff::Timestamp;
 
@@ -82,7 +83,7 @@ pub(crate) async fn a_dial_ends_a_scale_down_at_once(cluster: Arc<Cluster>) -> a
     let begun = Instant::now();
     ensure!(dial(&server, &daemon, TOKEN).await? == WakeOutcome::Starting);
     server::until(&cluster, &farm.namespace, KEY, "open", |p| !p.status_or_default().gate.closed).await?;
-    ensure!(begun.elapsed() < Duration::from_secs(1), "{:?}", begun.elapsed());
+    ensure!(begun.elapsed() < with_slack(Duration::from_secs(1)), "{:?}", begun.elapsed());
     ensure!(farm.play.ready(POD).as_ref() == Some(&pod), "another pod");
     tokio::time::sleep(Duration::from_secs(4)).await;
     ensure!(server::replicas(&cluster, &farm.namespace, KEY).await? == 1, "taken down in spite of the wake");

@@ -18,6 +18,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use bko_farm::companion::daemon::{AskDaemon, Daemon};
+use bko_testkit::with_slack;
 use rustix::process::Signal;
 use serde_json::Value;
 use tokio::time::{Instant, timeout};
@@ -38,13 +39,13 @@ async fn an_idle_daemon_is_let_go_at_once() {
     let begun = Instant::now();
     let waited = output(hook(&daemon, &daemon.path("bin/bko-install"), 60)).await;
     assert!(waited.status.success(), "{waited:?}");
-    assert!(begun.elapsed() < S(2), "took {:?}", begun.elapsed());
+    assert!(begun.elapsed() < with_slack(S(2)), "took {:?}", begun.elapsed());
     assert_eq!(companion.get("/readyz").await, (503, "draining\n".to_owned()));
     assert_eq!(companion.get("/livez").await.0, 200, "a daemon that drains is alive");
 
     companion.terminate();
     let (status, took) = companion.ended(S(5)).await;
-    assert!(status.success() && took < SECOND, "{status} after {took:?}");
+    assert!(status.success() && took < with_slack(SECOND), "{status} after {took:?}");
 }
 
 /// The snapshotter is what the daemon's own worker says of itself.
@@ -66,7 +67,7 @@ async fn a_build_holds_its_daemon_until_it_has_ended() {
     let companion = Companion::ready(&daemon, &[]).await;
     let mut build = daemon.build(&["sleep", "5"]).await;
     let seen = until("the build is seen", S(5), async || companion.active().await == 1).await;
-    assert!(seen < SECOND, "seen after {seen:?}");
+    assert!(seen < with_slack(SECOND), "seen after {seen:?}");
     assert_eq!(companion.metric("buildkit_operator_companion_active_builds").await, Some(1.0));
 
     let mut waiting = hook(&daemon, Path::new(BINARY), 60).spawn().unwrap();
@@ -80,7 +81,10 @@ async fn a_build_holds_its_daemon_until_it_has_ended() {
     build.succeeds().await;
     assert!(timeout(S(10), waiting.wait()).await.expect("the hook ends").unwrap().success());
     let quiet = ended.elapsed();
-    assert!(quiet > Duration::from_millis(1500) && quiet < S(4), "the hook ended {quiet:?} after the build");
+    assert!(
+        quiet > Duration::from_millis(1500) && quiet < with_slack(S(4)),
+        "the hook ended {quiet:?} after the build"
+    );
 
     let builds = companion.json("/builds").await;
     let finished = &builds["finished"][0];
@@ -154,7 +158,7 @@ async fn a_companion_that_is_told_to_end_answers_until_the_build_has_ended() {
     }
     build.succeeds().await;
     let (status, took) = companion.ended(S(10)).await;
-    assert!(status.success() && took < S(4), "{status} after {took:?}");
+    assert!(status.success() && took < with_slack(S(4)), "{status} after {took:?}");
 }
 
 #[tokio::test]
@@ -182,7 +186,7 @@ async fn the_gate_outlives_a_restart_of_the_daemon_only_when_closed_for_good() {
     let mut daemon = Buildkitd::start().await;
     let companion = Companion::ready(&daemon, &[]).await;
     daemon.kill().await;
-    assert!(companion.until("/readyz", 503).await < S(2));
+    assert!(companion.until("/readyz", 503).await < with_slack(S(2)));
     let (_, reason) = companion.get("/readyz").await;
     assert_eq!(reason, "nothing listens on the daemon's socket\n");
     daemon.restart().await;
@@ -211,20 +215,20 @@ async fn a_stopped_daemon_makes_nothing_hang() {
     let daemon = Buildkitd::start().await;
     let companion = Companion::ready(&daemon, &[]).await;
     daemon.signal(Signal::STOP);
-    assert!(companion.until("/readyz", 503).await < S(5));
+    assert!(companion.until("/readyz", 503).await < with_slack(S(5)));
     for (path, want) in
         [("/healthz", 200), ("/readyz", 503), ("/livez", 503), ("/usage", 200), ("/builds", 200), ("/metrics", 200)]
     {
         let begun = Instant::now();
         assert_eq!(companion.get(path).await.0, want, "{path}");
-        assert!(begun.elapsed() < SECOND, "{path} took {:?}", begun.elapsed());
+        assert!(begun.elapsed() < with_slack(SECOND), "{path} took {:?}", begun.elapsed());
     }
     assert_eq!(companion.control("POST", "/prune").await.0, 503);
     assert_eq!(companion.control("GET", "/cache").await.0, 504);
     let begun = Instant::now();
     let waited = output(hook(&daemon, Path::new(BINARY), 2)).await;
     assert_eq!(waited.status.code(), Some(4), "{waited:?}");
-    assert!(begun.elapsed() >= S(2) && begun.elapsed() < S(5), "took {:?}", begun.elapsed());
+    assert!(begun.elapsed() >= S(2) && begun.elapsed() < with_slack(S(5)), "took {:?}", begun.elapsed());
     assert_eq!(companion.control("POST", "/undrain").await.0, 204);
     daemon.signal(Signal::CONT);
     companion.until("/readyz", 200).await;

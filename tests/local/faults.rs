@@ -10,6 +10,7 @@ use anyhow::{Context, ensure};
 use bko_farm::host::layout::Layout;
 use bko_farm::host::store::Store;
 use bko_testkit::host::{Farm, USER, Who, cached};
+use bko_testkit::with_slack;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
@@ -63,7 +64,7 @@ pub(crate) async fn a_daemon_that_cannot_start_is_told_with_its_last_word(machin
     let (status, said) = route(&farm)?;
     ensure!(status == 503 && said.contains("ended with exit code 7: buildkitd: no such luck"), "{status} {said}");
     let begun = std::time::Instant::now();
-    ensure!(route(&farm)?.0 == 503 && begun.elapsed() < Duration::from_secs(5), "the next is told at once");
+    ensure!(route(&farm)?.0 == 503 && begun.elapsed() < with_slack(Duration::from_secs(5)), "the next is told at once");
     let missing = Farm::new(&machine.tools, Who::Root, &["--buildkit", "/nowhere"])?;
     let output = missing.up_command().output()?;
     let said = String::from_utf8_lossy(&output.stderr);

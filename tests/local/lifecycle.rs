@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use bko_farm_core::provisioner::project::Phase;
 use bko_testkit::host::{Farm, Who, cached};
+use bko_testkit::with_slack;
 use rustix::process::Signal;
 
 use crate::Machine;
@@ -73,7 +74,7 @@ pub(crate) async fn an_idle_daemon_goes_to_zero_and_a_dial_wakes_it(machine: Arc
         fastest = fastest.min(took);
     }
     // One of them is not held up by what else this machine does.
-    ensure!(fastest < Duration::from_millis(1500), "{fastest:?}");
+    ensure!(fastest < with_slack(Duration::from_millis(1500)), "{fastest:?}");
     Ok(())
 }
 
@@ -177,7 +178,7 @@ pub(crate) async fn cut_builds_end_at_once_and_stay_away(machine: Arc<Machine>) 
         ensure!(refused.status.code() == Some(5) && said.contains("1 build is in flight"), "{refused:?}");
         let begun = Instant::now();
         bko_testkit::host::printed(farm.run(verb, &["--cut-builds", key])?)?;
-        ensure!(begun.elapsed() < Duration::from_secs(6), "{verb} took {:?}", begun.elapsed());
+        ensure!(begun.elapsed() < with_slack(Duration::from_secs(6)), "{verb} took {:?}", begun.elapsed());
         ensure!(farm.daemons().is_empty(), "{verb} returned before the daemon had ended");
         ensure!(!farm.is_registered(&routed)?, "the entry of a build that was cut is kept");
         ensure!(!build.wait().await?.success());

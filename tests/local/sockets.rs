@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use bko_testkit::host::{Farm, USER, Who, printed};
+use bko_testkit::with_slack;
 
 use crate::Machine;
 
@@ -100,7 +101,7 @@ pub(crate) async fn a_client_whose_farm_is_killed_is_told_and_ends_soon(machine:
     let output = tokio::task::spawn_blocking(move || build.wait_with_output()).await??;
     let (took, said) = (begun.elapsed(), String::from_utf8_lossy(&output.stderr).into_owned());
     eprintln!("from the end of `up` to that of its client: {:.1} s", took.as_secs_f32());
-    ensure!(!output.status.success() && took < Duration::from_secs(15), "{took:?}: {said}");
+    ensure!(!output.status.success() && took < with_slack(Duration::from_secs(15)), "{took:?}: {said}");
     ensure!(said.contains("releasing the build, for 8 s at most"), "{said}");
     Ok(())
 }

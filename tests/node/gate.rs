@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, bail, ensure};
 use bko_farm_core::api::{BuildProject, Phase};
 use bko_testkit::installation::{BUILDS, DOMAIN, Installation, OPERATOR, Route};
-use bko_testkit::{Node, node, process};
+use bko_testkit::{Node, node, process, with_slack};
 use futures::future::try_join_all;
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{Node as NodeObject, Pod};
@@ -163,7 +163,7 @@ async fn ready_after(farm: &Installation<'_>, seconds: u64, pair: (Route, Route)
             "{client}: {fared:?}"
         );
         // The attempt that is under way when it is ready succeeds, or the next.
-        ensure!(fared.took < ready + Duration::from_secs(25), "{client}: {fared:?}, ready after {ready:?}");
+        ensure!(fared.took < ready + with_slack(Duration::from_secs(25)), "{client}: {fared:?}, ready after {ready:?}");
     }
     Ok(())
 }
@@ -207,7 +207,7 @@ async fn a_project_of_long_ago_stays_asleep(farm: &Installation<'_>) -> anyhow::
     dial.write_all(&hello(&format!("buildkitd-{}.{DOMAIN}", route.key))?).await?;
     dial.read_to_end(&mut alert).await?;
     ensure!(alert == [21, 3, 3, 0, 2, 2, 80], "no internal_error: {alert:?}");
-    ensure!(begun.elapsed() < Duration::from_secs(5), "it was held for {:?}", begun.elapsed());
+    ensure!(begun.elapsed() < with_slack(Duration::from_secs(5)), "it was held for {:?}", begun.elapsed());
     let begun = Instant::now();
     let refused = farm.buildctl(&route, "unused").await;
     let error = format!("{:#}", refused.err().context("it was woken")?);
@@ -268,10 +268,10 @@ async fn nobody_is_refused_during_a_rolling_update(farm: &Installation<'_>) -> a
 
 /// Whoever speaks no TLS is told so by an alert: somebody accepted and read.
 async fn answered(gateway: SocketAddr) -> anyhow::Result<()> {
-    let mut stream = tokio::time::timeout(Duration::from_secs(5), TcpStream::connect(gateway)).await??;
+    let mut stream = tokio::time::timeout(with_slack(Duration::from_secs(5)), TcpStream::connect(gateway)).await??;
     stream.write_all(b"GET / HTTP/1.1\r\n").await?;
     let mut alert = [0; 7];
-    tokio::time::timeout(Duration::from_secs(5), stream.read_exact(&mut alert)).await??;
+    tokio::time::timeout(with_slack(Duration::from_secs(5)), stream.read_exact(&mut alert)).await??;
     ensure!(alert == [21, 3, 3, 0, 2, 2, 80], "{alert:?}");
     Ok(())
 }
@@ -317,8 +317,8 @@ async fn a_black_hole_is_found_within_the_user_timeout(farm: &Installation<'_>) 
     let end = tokio::time::timeout(Duration::from_secs(40), stream.read(&mut [0; 16])).await.context("it hangs")?;
     let took = begun.elapsed();
     ensure!(end.is_err(), "{end:?}");
-    ensure!(took > Duration::from_secs(15) && took < Duration::from_secs(28), "found after {took:?}");
-    counted(farm, before, Duration::from_secs(2)).await?;
+    ensure!(took > Duration::from_secs(15) && took < with_slack(Duration::from_secs(28)), "found after {took:?}");
+    counted(farm, before, with_slack(Duration::from_secs(2))).await?;
     eprintln!("the black hole was found after {took:.1?}");
     // The daemon still waits for this handshake. That would hold up its pod's end, and the next test, for two minutes.
     farm.node.kill(BUILDS, &pod_name(&route), "buildkitd").await

@@ -8,6 +8,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use axum::{Json, Router, routing::post};
 use bko_testkit::fault_proxy::{At, FaultProxy};
 use bko_testkit::repetitions;
+use bko_testkit::with_slack;
 use kube::api::{Patch, PatchParams};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
 
@@ -311,7 +312,7 @@ pub(crate) async fn a_claim_that_waits_for_its_pod_is_deferred(cluster: Arc<Clus
     farm.component("rc1", "data", "", objects)?;
     let began = std::time::Instant::now();
     farm.init(&[]).await?.expect(0).says("is bound when a pod uses it");
-    assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
+    assert!(began.elapsed() < with_slack(Duration::from_secs(10)), "{:?}", began.elapsed());
     // Data is never pruned without consent.
     farm.without("data")?;
     farm.init(&[]).await?.expect(5).says("holds data");

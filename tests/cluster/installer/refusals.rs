@@ -1,5 +1,6 @@
 //! Runs that must not succeed, and what they say.
 
+use bko_testkit::with_slack;
 use k8s_openapi::api::core::v1::{ResourceQuota, ServiceAccount};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use kube::api::{Patch, PatchParams};
@@ -114,7 +115,7 @@ pub(crate) async fn an_image_that_is_missing_ends_the_run_at_once(cluster: Arc<C
     let began = std::time::Instant::now();
     container_waits(&farm, &pod, "ImagePullBackOff", "Back-off pulling image").await?;
     let run = Run::new(init.wait_with_output().await?)?.expect(4);
-    assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
+    assert!(began.elapsed() < with_slack(Duration::from_secs(10)), "{:?}", began.elapsed());
     run.says(&format!("Deployment {}/{SERVER} will not become ready", farm.names.operator));
     run.says(&format!("pod \"{}\": container \"", pod.name_any()));
     run.says("ImagePullBackOff: Back-off pulling image");

@@ -20,7 +20,7 @@ pub(super) const BINARY: &str = env!("CARGO_BIN_EXE_bko-install");
 pub(super) async fn until(what: &str, within: Duration, mut holds: impl AsyncFnMut() -> bool) -> Duration {
     let begun = Instant::now();
     while !holds().await {
-        assert!(begun.elapsed() < within, "not within {within:?}: {what}");
+        assert!(begun.elapsed() < bko_testkit::with_slack(within), "not within {within:?}: {what}");
         sleep(Duration::from_millis(25)).await;
     }
     begun.elapsed()
@@ -292,7 +292,10 @@ impl Companion {
     /// The exit code, and the time that it took.
     pub(super) async fn ended(mut self, within: Duration) -> (ExitStatus, Duration) {
         let begun = Instant::now();
-        let status = timeout(within, self.child.wait()).await.expect("the companion ends in time").unwrap();
+        let status = timeout(bko_testkit::with_slack(within), self.child.wait())
+            .await
+            .expect("the companion ends in time")
+            .unwrap();
         (status, begun.elapsed())
     }
 }

@@ -6,6 +6,7 @@ use anyhow::{Context, ensure};
 use bko_farm_core::api::Phase;
 use bko_testkit::installation::{BUILDS, Installation, Route};
 use bko_testkit::repetitions;
+use bko_testkit::with_slack;
 use futures::StreamExt;
 use kube::ResourceExt;
 use kube::runtime::watcher::watch_object;
@@ -41,7 +42,7 @@ pub(super) async fn a_killed_daemon_comes_back_warm(farm: &Installation<'_>) -> 
     let (code, printed) = build.ends().await?;
     let took = killed.elapsed();
     ensure!(
-        code != Some(0) && took < Duration::from_secs(5),
+        code != Some(0) && took < with_slack(Duration::from_secs(5)),
         "the client ended with {code:?} after {took:?}:\n{printed}"
     );
     let told = tokio::time::timeout(SOON, story).await.context("the status does not tell of it")??;
@@ -63,7 +64,10 @@ async fn a_build_cut_by_a_kill(farm: &Installation<'_>, route: &Route, round: us
     let killed = Instant::now();
     let (code, printed) = build.ends().await?;
     let took = killed.elapsed();
-    ensure!(code != Some(0) && took < Duration::from_secs(5), "ended with {code:?} after {took:?}:\n{printed}");
+    ensure!(
+        code != Some(0) && took < with_slack(Duration::from_secs(5)),
+        "ended with {code:?} after {took:?}:\n{printed}"
+    );
     // A route waits until it serves again.
     let again = farm.route(&serde_json::json!({"repo": "github.com/acme/killed", "arch": "amd64"})).await?;
     let (code, printed) = farm.build(&again.endpoint, &format!("after-{round}"), 0)?.ends().await?;

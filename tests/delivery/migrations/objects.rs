@@ -63,11 +63,12 @@ pub(super) async fn two_stores_share_one_order_and_keep_their_logins(cluster: Ar
         json!({"port": site.postgres.port.to_string(), "username": "second", "sslmode": "disable"}),
     )
     .await?;
-    site.add(POSTGRES, "table", 1, "CREATE TABEL runs").await?;
+    site.add(POSTGRES, "table", 1, "SELECT 1; CREATE TABEL runs").await?;
     site.add(POSTGRES, "last", 30, &insert("'30:' || user")).await?;
     site.add_with(POSTGRES, "middle", json!({"store": "other", "order": 20, "sql": insert("'20:' || user")})).await?;
     site.add(POSTGRES, "twin", 20, &insert("'twin'")).await?;
     site.is(POSTGRES, "table", "ExecutionFailed", "TABEL").await?;
+    assert!(site.migrate(5, "resolve table --applied --reason=why").await?.contains("rolled back"));
     site.add(POSTGRES, "table", 1, TABLE).await?;
     site.is(POSTGRES, "table", "Applied", "").await?;
     site.is(POSTGRES, "twin", "DuplicateOrder", "morder/middle").await?;

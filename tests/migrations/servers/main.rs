@@ -45,6 +45,7 @@ fn main() -> ExitCode {
         on!([Current], clickhouse::a_long_alter_outlives_its_client),
         on!([Current], clickhouse::a_stuck_mutation_is_named),
         on!([Postgres, Pooled], postgres::an_invalid_index_is_named_and_resolved),
+        on!([Postgres], postgres::a_rolled_back_transaction_is_not_skipped),
         on!([Postgres, Pooled], postgres::a_waiting_alter_lets_others_read),
         on!([Postgres, Pooled], postgres::a_file_is_one_transaction_and_leaves_no_setting),
         on!([Postgres, Pooled], postgres::an_index_build_outlives_its_client),

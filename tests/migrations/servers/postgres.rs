@@ -28,6 +28,16 @@ pub(crate) async fn an_invalid_index_is_named_and_resolved(database: Database) -
     Ok(())
 }
 
+pub(crate) async fn a_rolled_back_transaction_is_not_skipped(database: Database) -> Result<()> {
+    let mut wanted = database.wanted(&["CREATE TABLE t (); VACUUM t; INSERT INTO t VALUES (1); CREATE TABLE t ()"]);
+    // The first transaction has one statement, which a person may skip. The second has two.
+    for statement in ["statement 1:", "statement 4:"] {
+        database.expect(&wanted, "ExecutionFailed", statement).await?;
+        database.resolve(&mut wanted[0], true).await?;
+    }
+    database.expect(&wanted, "ExecutionFailed", "statement 4:").await
+}
+
 /// Runs `body` while another session is in a long SELECT of `t`.
 async fn behind_a_select(database: &Database, body: impl Future<Output = Result<()>>) -> Result<()> {
     let sleeper = format!("{HERE} AND wait_event = 'PgSleep'");

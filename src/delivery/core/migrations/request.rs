@@ -1,6 +1,6 @@
 //! A person's decision: an annotation that the status answers once.
 
-use bko_sql_core::{Decision, Entry, Problem, State, Verb, fingerprint};
+use bko_sql_core::{Decision, Entry, Problem, Verb, fingerprint};
 
 use super::{Body, Step};
 use crate::api::{MigrationAnswer, annotation};
@@ -67,13 +67,13 @@ pub fn answer(
         (Verb::Accept { checksum }, Some(problem)) => {
             ACCEPTABLE.contains(&problem.reason) && step.script().is_ok_and(|script| script.checksum == *checksum)
         }
-        (Verb::Resolve { applied: false, .. }, _) if entry.is_some_and(|entry| entry.state == State::Submitted) => {
-            return with(Some("the server still holds this statement; kill it there first, or wait".to_owned()));
+        (Verb::Resolve { query_id, applied }, Some(_)) => {
+            let entry = entry.filter(|entry| entry.detail.query_id == *query_id);
+            if let Some(why) = entry.and_then(|entry| entry.objection(*applied)) {
+                return with(Some(why.to_owned()));
+            }
+            entry.is_some()
         }
-        (Verb::Resolve { query_id, .. }, Some(_)) => entry.is_some_and(|entry| {
-            entry.detail.query_id == *query_id
-                && matches!(entry.state, State::Unknown | State::Failed | State::Submitted)
-        }),
     };
     if waits { None } else { with(Some("what it decides is no longer open; it may be decided already".to_owned())) }
 }

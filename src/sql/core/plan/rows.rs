@@ -55,9 +55,7 @@ pub fn settled(entry: &Entry, outcome: &Outcome) -> Entry {
 
 pub(super) fn resolved(migration: &Migration, entry: &Entry) -> Option<Entry> {
     let Verb::Resolve { query_id, applied } = migration.verb()? else { return None };
-    // The server still holds a submitted statement. To call it failed would send it a second time.
-    let open = matches!(entry.state, State::Unknown | State::Failed) || (*applied && entry.state == State::Submitted);
-    (open && *query_id == entry.detail.query_id).then(|| {
+    (entry.objection(*applied).is_none() && *query_id == entry.detail.query_id).then(|| {
         let mut row = settled(entry, if *applied { &Outcome::Done } else { &Outcome::Refused });
         row.detail.decision.clone_from(&migration.decision);
         row

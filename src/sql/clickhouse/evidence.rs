@@ -10,7 +10,7 @@ use super::{ClickHouse, SERVER, SESSION_IS_LOCKED, SESSION_NOT_FOUND};
 use crate::engine::running;
 use crate::target::PATIENCE;
 
-/// Errors of syntax, names, types, rights and admission. They come before a statement changes anything.
+/// Errors of syntax, names, types, rights and admission. They come before a statement changes its target.
 const BEFORE_START: &[u32] = &[10, 15, 16, 20, 42, 43, 44, 46, 47, 48, 50, 56, 57, 60, 62, 81, 115, 164, 202, 392, 497];
 /// Errors of time, network and Keeper. The work may be done all the same.
 const INTERRUPTED: &[u32] = &[159, 209, 210, 216, 319, 341, 394, 999];
@@ -44,6 +44,7 @@ impl ClickHouse {
         }
         let spread = ["There was an error on", "while pushing to view", "Received from", "execution of mutation"];
         let clean = (BEFORE_START.contains(code) || row.detail.effect == Effect::Atomic)
+            && !row.detail.compound
             && !spread.iter().any(|sign| message.contains(sign));
         if (clean || row.detail.repeatable) && !INTERRUPTED.contains(code) {
             return Ok(Outcome::Failed(note));

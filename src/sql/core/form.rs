@@ -9,6 +9,8 @@ pub struct Form {
     pub transactional: bool,
     /// Running it twice in a row leaves the same as running it once.
     pub repeatable: bool,
+    /// It has several targets or steps, and those before an error stay done.
+    pub compound: bool,
     /// The name after `ON CLUSTER`.
     pub cluster: Option<String>,
     /// What it may leave behind.
@@ -131,7 +133,7 @@ fn postgres(outline: &Outline, words: &[&str]) -> Form {
         (_, true) => Effect::Atomic,
         _ => Effect::Any,
     };
-    Form { transactional: !alone, repeatable: upkeep || outline.guarded(), cluster: None, effect }
+    Form { transactional: !alone, repeatable: upkeep || outline.guarded(), compound: false, cluster: None, effect }
 }
 
 fn refuse_in_clickhouse(outline: &Outline) -> Result<(), Refusal> {
@@ -163,7 +165,16 @@ fn clickhouse(outline: &Outline, words: &[&str]) -> Form {
     // A join may be on a column of that name.
     let on_cluster = !outline.0.split(" ON CLUSTER ").next().is_some_and(|head| head.contains(" JOIN "));
     let cluster = named.first().filter(|_| on_cluster && outline.has("ON CLUSTER")).map(|name| bare(name).to_owned());
-    Form { transactional: false, repeatable: alters || (outline.guarded() && !fills), cluster, effect }
+    let repeatable = (alters || (outline.guarded() && !fills)) && !outline.has("PARALLEL WITH");
+    Form { transactional: false, repeatable, compound: compound(outline), cluster, effect }
+}
+
+/// ClickHouse takes the items of a list one by one. Only changes of columns and indexes are checked and made together.
+fn compound(outline: &Outline) -> bool {
+    let together = "ADD COLUMN|DROP COLUMN|MODIFY COLUMN|RENAME COLUMN|COMMENT COLUMN|ADD INDEX|DROP INDEX";
+    let lists =
+        outline.begins("RENAME|EXCHANGE|DROP|DETACH|TRUNCATE|ALTER|CREATE USER|CREATE ROLE") && outline.has(",");
+    outline.has("PARALLEL WITH") || (lists && !outline.0.split(',').all(|item| Outline(item.to_owned()).has(together)))
 }
 
 /// The index that a statement builds, or the table that it mutates, as the server's catalogue spells it.

@@ -81,6 +81,8 @@ pub struct Detail {
     pub end_prefix: String,
     /// The latest statement may run twice.
     pub repeatable: bool,
+    /// An error may leave a part of it done.
+    pub compound: bool,
     /// What it may leave behind.
     pub effect: Effect,
     /// The fingerprint of its index or table.

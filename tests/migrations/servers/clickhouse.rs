@@ -97,6 +97,19 @@ pub(crate) async fn a_failure_halfway_is_not_retried(database: Database) -> Resu
     Ok(())
 }
 
+pub(crate) async fn a_list_that_fails_halfway_is_not_retried(first: Database) -> Result<()> {
+    for text in [
+        "EXCHANGE TABLES t AND u, u AND nowhere",
+        "RENAME TABLE u TO w, nowhere TO u",
+        "DROP TABLE u, nowhere",
+        "ALTER TABLE t ADD COLUMN w UInt8, UPDATE nowhere = 1 WHERE 1",
+    ] {
+        let database = Database::new(&first.servers, first.kind).await?;
+        database.expect(&database.wanted(&["CREATE TABLE u AS t", text]), "OutcomeUnknown", "half done").await?;
+    }
+    Ok(())
+}
+
 pub(crate) async fn a_body_that_is_cut_short_does_not_run(database: Database) -> Result<()> {
     let texts = ["INSERT INTO t SELECT 'all' WHERE 1 = 2".to_owned()];
     kill(&database, &texts, ("WHERE 1 = 2", 0, Moment::Midway)).await?;

@@ -42,6 +42,7 @@ fn main() -> ExitCode {
         on!([Old], clickhouse::a_mutation_is_waited_for),
         on!([Old], clickhouse::a_body_that_is_cut_short_does_not_run),
         on!([Old, Current], clickhouse::a_failure_halfway_is_not_retried),
+        on!([Current], clickhouse::a_list_that_fails_halfway_is_not_retried),
         on!([Current], clickhouse::a_long_alter_outlives_its_client),
         on!([Current], clickhouse::a_stuck_mutation_is_named),
         on!([Postgres, Pooled], postgres::an_invalid_index_is_named_and_resolved),

@@ -84,8 +84,24 @@ fn only_a_guard_on_everything_makes_a_statement_repeatable() {
         ("CREATE OR REPLACE TABLE t ENGINE = Log AS SELECT a * 100 FROM t", false),
         ("CREATE MATERIALIZED VIEW IF NOT EXISTS v ENGINE = Log POPULATE AS SELECT 1", false),
         ("CREATE /* IF NOT EXISTS */ VIEW v AS SELECT ' IF NOT EXISTS '", false),
+        ("DROP TABLE IF EXISTS a PARALLEL WITH INSERT INTO t SELECT 1", false),
     ] {
         assert_eq!(Script::parse(ClickHouse, text).unwrap().statements[0].form.repeatable, repeatable, "{text}");
+    }
+}
+
+#[test]
+fn several_targets_make_a_statement_compound() {
+    for (text, compound) in [
+        ("EXCHANGE TABLES a AND b", false),
+        ("exchange tables a and b, c and d", true),
+        ("DROP TABLE a,b", true),
+        ("ALTER TABLE t ADD COLUMN a Decimal(9, 2), DROP COLUMN b", false),
+        ("ALTER TABLE t ADD COLUMN a UInt8, UPDATE n = n + 1 WHERE 1", true),
+        ("CREATE TABLE a (n UInt8) ENGINE = Log PARALLEL WITH DROP TABLE b", true),
+        ("INSERT INTO t SELECT 1, 2", false),
+    ] {
+        assert_eq!(Script::parse(ClickHouse, text).unwrap().statements[0].form.compound, compound, "{text}");
     }
 }
 

@@ -27,6 +27,7 @@ pub(super) fn started(migration: &Migration, script: &Script, last: Option<&Entr
     detail.end_prefix = script.prefix(detail.end).unwrap_or_default().to_owned();
     if let Some(statement) = script.statements.get(start) {
         (detail.repeatable, detail.effect) = (statement.form.repeatable, statement.form.effect);
+        detail.compound = statement.form.compound;
     }
     row
 }

@@ -5,6 +5,7 @@ mod cluster;
 mod evidence;
 mod http;
 mod ledger;
+mod mutations;
 
 use std::time::Duration;
 
@@ -202,7 +203,14 @@ impl Engine for ClickHouse {
             match self.fenced(self.epoch, &sql, &[&own[..], &STATEMENT].concat(), timeout).await? {
                 Err(it) if it.code == SESSION_NOT_FOUND => break,
                 Err(it) if it.code == SESSION_IS_LOCKED => pause(round).await,
-                Err(it) => return self.after_error(row, &it, self.http.target.scrub(&it.message)).await,
+                Err(it) => {
+                    let outcome = self.after_error(row, &it, self.http.target.scrub(&it.message)).await?;
+                    return match self.mind_mutations(row, outcome).await? {
+                        // As after a timeout, the row stays as it is, and the next pass asks about it.
+                        Outcome::Running(problem) => Err(problem),
+                        outcome => Ok(outcome),
+                    };
+                }
                 Ok(_) => return self.after_success(row).await,
             }
         }
@@ -210,7 +218,7 @@ impl Engine for ClickHouse {
     }
 
     async fn outcome(&mut self, row: &Entry) -> Result<Outcome, Problem> {
-        self.investigate(row).await
+        self.mind_mutations(row, self.investigate(row).await?).await
     }
 
     async fn hosts(&mut self) -> Result<Vec<Host>, Problem> {

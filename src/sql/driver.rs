@@ -41,7 +41,9 @@ pub async fn migrate(
     let ended = pass.run().await.unwrap_or_else(|problem| {
         let pause = match problem.reason {
             "TableBusy" => options.lock_timeout,
-            "LockHeld" | "LockLost" | "Unreachable" | "StatementRunning" => plan::POLL,
+            "LockHeld" | "LockLost" | "Unreachable" | "StatementRunning" | "MutationRunning" | "MutationStuck" => {
+                plan::POLL
+            }
             _ => Duration::from_secs(30),
         };
         Some((problem, pause))
@@ -126,6 +128,7 @@ impl Pass<'_> {
     async fn send(&mut self, query: &Query, mut row: Entry, timeout: Duration) -> Result<(), Problem> {
         row.detail.server.clone_from(&self.engine.facts().server);
         self.record(row.clone()).await?;
+        row.at = self.view.snapshot.now;
         let begin = Instant::now();
         let mut problem = Problem::new("Unreachable", "the server keeps no session; make the load balancer sticky");
         for _ in 0..OFFERS {

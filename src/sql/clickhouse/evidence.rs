@@ -3,7 +3,7 @@
 //! Errors that the server has stored are told by their code only. They may quote a secret that has since been
 //! rotated, which nobody could scrub.
 
-use bko_sql_core::{Effect, Entry, Outcome, Problem, State, fingerprint};
+use bko_sql_core::{Effect, Entry, Outcome, Problem, State};
 
 use super::http::{Exception, literal, rows};
 use super::{ClickHouse, SERVER, SESSION_IS_LOCKED, SESSION_NOT_FOUND};
@@ -25,8 +25,8 @@ impl ClickHouse {
         if row.detail.effect != Effect::Mutation || self.http.has("mutations_sync") {
             return Ok(Outcome::Done);
         }
-        let open = self.mutations(row).await?.into_iter().rfind(|[_, done, _]| done == "0");
-        Ok(open.map_or(Outcome::Done, |[id, ..]| Outcome::Submitted(id)))
+        let open = self.mutations(row).await?.into_iter().rfind(|it| !it.done);
+        Ok(open.map_or(Outcome::Done, |it| Outcome::Submitted(it.id)))
     }
 
     /// `note` is what may be told of the error.
@@ -36,10 +36,7 @@ impl ClickHouse {
         if let (159, Some(task)) = (code, task) {
             return Ok(Outcome::Submitted(task.to_owned()));
         }
-        if row.detail.effect == Effect::Mutation
-            && message.contains("during execution of mutation")
-            && let Some([id, ..]) = self.mutations(row).await?.pop().filter(|[id, ..]| message.contains(id))
-        {
+        if let Some(id) = self.accepted_mutation(row, error).await? {
             return Ok(Outcome::Submitted(id));
         }
         let spread = ["There was an error on", "while pushing to view", "Received from", "execution of mutation"];
@@ -150,37 +147,6 @@ impl ClickHouse {
             Some(_) if row.detail.repeatable => Ok(Outcome::Failed(note)),
             Some(_) => Ok(Outcome::Doubtful(note)),
         }
-    }
-
-    async fn mutation(&self, row: &Entry) -> Result<Outcome, Problem> {
-        let id = &row.detail.task;
-        let Some([_, done, error]) = self.mutations(row).await?.into_iter().find(|[found, ..]| found == id) else {
-            return Ok(Outcome::Doubtful(format!("mutation {id} has left system.mutations, and may be half done")));
-        };
-        Ok(match Exception::parse(&error) {
-            _ if done == "1" => Outcome::Done,
-            None => Outcome::Running(Problem::new("MutationRunning", format!("mutation {id} has not ended"))),
-            Some(Exception { code, .. }) => Outcome::Running(Problem::new(
-                "MutationStuck",
-                format!("mutation {id} fails with code {code}; mend what system.mutations tells, or KILL MUTATION"),
-            )),
-        })
-    }
-
-    /// Id, whether it is done, and latest error of each mutation of the row's table, oldest first.
-    async fn mutations(&self, row: &Entry) -> Result<Vec<[String; 3]>, Problem> {
-        // The column is older than the setting.
-        let error = if self.http.has("mutations_sync") { "latest_fail_reason" } else { "''" };
-        let sql = format!(
-            "SELECT database, table, mutation_id, is_done, {error} FROM system.mutations
-             ORDER BY length(mutation_id), mutation_id"
-        );
-        let named = |name: &str| row.detail.subject == Some(fingerprint(name));
-        let ours = |[database, table, rest @ ..]: [String; 5]| {
-            let here = database == self.http.target.database && named(&table);
-            (here || named(&format!("{database}.{table}"))).then_some(rest)
-        };
-        Ok(self.http.select(&sql).await?.into_iter().filter_map(ours).collect())
     }
 
     /// How the hosts differ, as clauses to append to a note.

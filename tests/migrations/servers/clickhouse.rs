@@ -87,6 +87,28 @@ pub(crate) async fn a_stuck_mutation_is_named(database: Database) -> Result<()> 
     database.expect(&wanted, "OutcomeUnknown", "mutation_2.txt has left").await
 }
 
+/// The reply is lost and there is no query log, or the reply is an error that does not name the mutation.
+pub(crate) async fn a_live_mutation_is_not_sent_again(first: Database) -> Result<()> {
+    let case = async |setting: &str, lost: bool| {
+        let database = Database::new(&first.servers, first.kind).await?;
+        let alter = format!("ALTER TABLE t UPDATE v = concat(v, '!') WHERE 1 SETTINGS {setting}");
+        let texts = [format!("INSERT INTO t VALUES ('1'); SYSTEM STOP MERGES t; {alter}")];
+        if lost {
+            kill(&database, &texts, ("UPDATE v", 0, Moment::BeforeReply)).await?;
+        }
+        let mut wanted = database.wanted(&texts);
+        database.expect(&wanted, "MutationRunning", "mutation_2.txt").await?;
+        database.resolve(&mut wanted[0], false).await?;
+        database.expect(&wanted, "MutationRunning", "mutation_2.txt").await?;
+        wanted[0].decision = None;
+        database.sql("SYSTEM START MERGES t").await?;
+        database.expect(&wanted, "OutcomeUnknown", "mutation_2.txt of its table has ended").await?;
+        ensure!(database.sql("SELECT v FROM t").await? == "1!");
+        Ok(())
+    };
+    tokio::try_join!(case("mutations_sync = 0", true), case("max_execution_time = 1", false)).map(drop)
+}
+
 pub(crate) async fn a_failure_halfway_is_not_retried(database: Database) -> Result<()> {
     database.expect(&database.wanted(&["INSERT INTO nowhere VALUES (1)"]), "ExecutionFailed", "Code: 60").await?;
     let mut wanted = database.wanted(&["INSERT INTO t SELECT toString(throwIf(number = 5)) FROM numbers(9)"]);

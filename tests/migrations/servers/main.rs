@@ -44,6 +44,7 @@ fn main() -> ExitCode {
         on!([Old, Current], clickhouse::a_failure_halfway_is_not_retried),
         on!([Current], clickhouse::a_list_that_fails_halfway_is_not_retried),
         on!([Current], clickhouse::a_long_alter_outlives_its_client),
+        on!([Current], clickhouse::a_live_mutation_is_not_sent_again),
         on!([Current], clickhouse::a_stuck_mutation_is_named),
         on!([Postgres, Pooled], postgres::an_invalid_index_is_named_and_resolved),
         on!([Postgres], postgres::a_rolled_back_transaction_is_not_skipped),

@@ -110,7 +110,7 @@ fn query(dialect: Dialect, statement: &Statement, variables: &BTreeMap<String, S
     // The harmless characters still spell `--` and `COMMIT`.
     let tokens = token::tokens(dialect, &text).unwrap_or_default();
     let words = token::words(&text, &tokens);
-    let essence = |form: &Form| (form.transactional, form.repeatable, form.compound, form.effect);
+    let essence = |form: &Form| (form.transactional, form.local, form.repeatable, form.compound, form.effect);
     let same = form::of(dialect, &words).is_ok_and(|form| essence(&form) == essence(&statement.form));
     if !same || words.is_empty() || shape(&tokens) != statement.shape {
         let names: BTreeSet<_> = statement.holes.iter().filter_map(|hole| hole.name.as_deref()).collect();

@@ -7,6 +7,8 @@ use crate::Dialect;
 pub struct Form {
     /// It commits together with its ledger row, so its outcome is always known.
     pub transactional: bool,
+    /// It sets something that ends with its transaction.
+    pub local: bool,
     /// Running it twice in a row leaves the same as running it once.
     pub repeatable: bool,
     /// It has several targets or steps, and those before an error stay done.
@@ -88,9 +90,8 @@ fn refuse_in_postgres(outline: &Outline, words: &[&str]) -> Result<(), Refusal> 
     if outline.begins("COPY") && words.iter().any(|word| ["STDIN", "STDOUT"].contains(&&*word.to_ascii_uppercase())) {
         return Err(("InlineData", "COPY has no STDIN or STDOUT here; write INSERT … VALUES (pg_dump --inserts)"));
     }
-    let for_session = (0..words.len()).any(|at| sets_for_session(&words[at..]));
     if (outline.begins("SET|RESET") && !outline.begins("SET LOCAL|SET CONSTRAINTS"))
-        || (outline.begins("SELECT") && for_session)
+        || set_configs(outline, words).any(|local| !local)
     {
         return Err(("SessionState", "a setting of the session would outlive the migration; write SET LOCAL"));
     }
@@ -103,17 +104,30 @@ fn refuse_in_postgres(outline: &Outline, words: &[&str]) -> Result<(), Refusal> 
     Ok(())
 }
 
-/// Whether these words begin with a call of `set_config` whose last argument is not `true`.
-fn sets_for_session(words: &[&str]) -> bool {
-    if !matches!(words, [name, "(", ..] if name.eq_ignore_ascii_case("set_config")) {
-        return false;
-    }
-    let mut depth = 0;
-    let last = words[1..].iter().position(|word| {
-        depth += i32::from(*word == "(") - i32::from(*word == ")");
-        depth == 0
-    });
-    last.is_none_or(|last| words[last - 1] != "," || !words[last].eq_ignore_ascii_case("true"))
+/// For each call of `set_config` that the statement makes, whether its last argument is `true`.
+fn set_configs(outline: &Outline, words: &[&str]) -> impl Iterator<Item = bool> {
+    let calls = |words: &&[&str]| matches!(words, [name, "(", ..] if bare(name).eq_ignore_ascii_case("set_config"));
+    let local = |words: &[&str]| {
+        let mut depth = 0;
+        let last = words[1..].iter().position(|word| {
+            depth += i32::from(*word == "(") - i32::from(*word == ")");
+            depth == 0
+        });
+        last.is_some_and(|last| words[last - 1] == "," && words[last].eq_ignore_ascii_case("true"))
+    };
+    // A definition only stores the call.
+    let end = if outline.begins("CREATE|ALTER|DROP|GRANT|REVOKE|COMMENT") { 0 } else { words.len() };
+    (0..end).map(move |at| &words[at..]).filter(calls).map(local)
+}
+
+fn sets_locally(outline: &Outline, words: &[&str]) -> bool {
+    let in_body = |body: &&str| {
+        let body = body.split_whitespace().collect::<Vec<_>>().join(" ").to_ascii_uppercase();
+        body.contains("SET LOCAL ") || body.contains("SET_CONFIG")
+    };
+    outline.begins("SET")
+        || set_configs(outline, words).any(|local| local)
+        || (outline.begins("DO") && words.iter().any(in_body))
 }
 
 fn postgres(outline: &Outline, words: &[&str]) -> Form {
@@ -133,7 +147,8 @@ fn postgres(outline: &Outline, words: &[&str]) -> Form {
         (_, true) => Effect::Atomic,
         _ => Effect::Any,
     };
-    Form { transactional: !alone, repeatable: upkeep || outline.guarded(), compound: false, cluster: None, effect }
+    let (local, repeatable) = (sets_locally(outline, words), upkeep || outline.guarded());
+    Form { transactional: !alone, local, repeatable, compound: false, cluster: None, effect }
 }
 
 fn refuse_in_clickhouse(outline: &Outline) -> Result<(), Refusal> {
@@ -166,7 +181,7 @@ fn clickhouse(outline: &Outline, words: &[&str]) -> Form {
     let on_cluster = !outline.0.split(" ON CLUSTER ").next().is_some_and(|head| head.contains(" JOIN "));
     let cluster = named.first().filter(|_| on_cluster && outline.has("ON CLUSTER")).map(|name| bare(name).to_owned());
     let repeatable = (alters || (outline.guarded() && !fills)) && !outline.has("PARALLEL WITH");
-    Form { transactional: false, repeatable, compound: compound(outline), cluster, effect }
+    Form { transactional: false, local: false, repeatable, compound: compound(outline), cluster, effect }
 }
 
 /// ClickHouse takes the items of a list one by one. Only changes of columns and indexes are checked and made together.

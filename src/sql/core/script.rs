@@ -62,11 +62,16 @@ impl Script {
         if statements.is_empty() {
             return Err(Problem::new("NoStatements", "the migration has no statement"));
         }
-        if let Some(alone) =
-            statements.iter().skip_while(|it| !sets_path(dialect, it)).find(|it| !it.form.transactional)
+        let mut rest = statements.iter();
+        if let Some(setter) = rest.find(|it| it.form.local)
+            && let Some(alone) = rest.find(|it| !it.form.transactional)
         {
-            let advice = "runs outside the transaction that set search_path; qualify the names in this file instead";
-            return Err(Problem::new("SessionState", format!("line {}: this statement {advice}", alone.line)));
+            let message = format!(
+                "line {}: this statement ends the transaction, and with it the setting of line {}; move it and what \
+                 follows into a migration of their own",
+                alone.line, setter.line
+            );
+            return Err(Problem::new("SessionState", message));
         }
         let mut chain = String::new();
         for statement in &mut statements {
@@ -96,11 +101,6 @@ impl Script {
     pub fn variables(&self) -> BTreeSet<&str> {
         self.statements.iter().flat_map(|statement| &statement.holes).filter_map(|hole| hole.name.as_deref()).collect()
     }
-}
-
-fn sets_path(dialect: Dialect, statement: &Statement) -> bool {
-    let words = statement.text.split(|c: char| c.is_whitespace() || c == '=').filter(|word| !word.is_empty());
-    dialect == Dialect::Postgres && words.take(3).map(str::to_ascii_lowercase).eq(["set", "local", "search_path"])
 }
 
 fn normalize(text: &str) -> Result<String, Problem> {

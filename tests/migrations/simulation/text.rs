@@ -51,6 +51,10 @@ fn bad_text_is_refused_with_place_and_remedy() {
             "SET LOCAL",
         ),
         (Postgres, "SET LOCAL search_path=a;\nCREATE INDEX CONCURRENTLY i ON t (v)", "SessionState", "line 2"),
+        (Postgres, "SET /* as */ LOCAL ROLE a;\nVACUUM; CREATE TABLE t ()", "SessionState", "setting of line 1"),
+        (Postgres, "SELECT pg_catalog.set_config('role', 'a', true); VACUUM", "SessionState", "setting of line 1"),
+        (Postgres, "DO $$ BEGIN set  local role a; END $$; VACUUM", "SessionState", "setting of line 1"),
+        (Postgres, "WITH s AS (SELECT set_config('a', 'b', false)) TABLE s", "SessionState", "SET LOCAL"),
         (ClickHouse, "SET max_threads = 1", "SessionState", "SETTINGS"),
         (Postgres, "-- nothing\n;", "NoStatements", "no statement"),
         (Postgres, &" ".repeat(SIZE_LIMIT + 1), "TooLarge", "900 KiB"),
@@ -66,9 +70,9 @@ fn bad_text_is_refused_with_place_and_remedy() {
 fn what_fits_into_no_transaction_is_a_segment() {
     let text = "CREATE FUNCTION f() RETURNS int BEGIN ATOMIC SELECT CASE WHEN true THEN 1 END; END;
         CREATE RULE r AS ON INSERT TO t DO (SELECT 1; SELECT 2); CREATE UNIQUE INDEX CONCURRENTLY ON t (a); VACUUM;
-        REFRESH MATERIALIZED VIEW CONCURRENTLY v; SELECT 'VACUUM'; CREATE DATABASE d";
+        REFRESH MATERIALIZED VIEW CONCURRENTLY v; SELECT 'VACUUM'; CREATE DATABASE d; SET LOCAL ROLE a; SELECT 1";
     let script = Script::parse(Postgres, text).unwrap();
-    assert_eq!(script.segments(), [0..2, 2..3, 3..4, 4..6, 6..7]);
+    assert_eq!(script.segments(), [0..2, 2..3, 3..4, 4..6, 6..7, 7..9]);
     assert_eq!(Script::parse(Postgres, &text.replace('\n', "\r\n")).unwrap(), script);
 }
 

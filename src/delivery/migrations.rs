@@ -69,7 +69,7 @@ struct Controller {
 /// What a pass leaves for the next.
 #[derive(Default)]
 struct Notes {
-    /// This term has looked at the ledger, and has stored all that it found.
+    /// This term has read every ledger, and has stored all that it found.
     is_read: bool,
     /// When the last object appeared.
     created: Option<Instant>,
@@ -157,10 +157,7 @@ impl Controller {
             return next;
         }
         match self.pass(&key, steps).boxed().await {
-            Ok(again) => {
-                self.note(&key, |notes| notes.is_read = true);
-                again.map_or(Next::Done, Next::After)
-            }
+            Ok(again) => again.map_or(Next::Done, Next::After),
             Err(crate::packages::api::Error::Overtaken) => Next::Retry,
             Err(error) => {
                 tracing::warn!(database = %key, %error, "a pass over migrations failed, trying again");

@@ -37,7 +37,7 @@ impl Controller {
     pub(super) async fn pass(&self, key: &Key, mut steps: Vec<Step>) -> Again {
         steps.sort_by_cached_key(|step| (step.place().0.to_owned(), step.order()));
         let stores: Vec<_> = steps.chunk_by(|a, b| a.place() == b.place()).map(<[Step]>::to_vec).collect();
-        let (mut databases, mut again) = (BTreeMap::<String, Database>::new(), Vec::new());
+        let (mut databases, mut again, mut unread) = (BTreeMap::<String, Database>::new(), Vec::new(), Vec::new());
         for steps in stores {
             match self.connect(&steps).boxed().await {
                 Ok((engine, defaults)) => {
@@ -47,18 +47,23 @@ impl Controller {
                     database.inputs.defaults.insert(store.to_owned(), defaults);
                     database.inputs.steps.extend(steps);
                 }
-                Err(problem) => again.push(Reporter { controller: self, key, steps }.unread(&problem).await),
+                Err(problem) => unread.push(Reporter { controller: self, key, steps }.unread(&problem).await),
             }
         }
         for mut database in databases.into_values() {
             database.inputs.steps.sort_by_key(|step| step.order());
             let mut reporter = Reporter { controller: self, key, steps: database.inputs.steps.clone() };
-            again.push(match self.migrate(database, &mut reporter).boxed().await {
-                Ok(again) => again,
-                Err(problem) => reporter.unread(&problem).await,
-            });
+            match self.migrate(database, &mut reporter).boxed().await {
+                Ok(pause) => again.push(pause),
+                Err(problem) => unread.push(reporter.unread(&problem).await),
+            }
         }
-        Ok(again.into_iter().collect::<Result<Vec<_>, _>>()?.into_iter().flatten().min())
+        // Also when all was applied: a database that is down at a takeover may come back from a backup.
+        let is_read = unread.is_empty();
+        again.extend(unread.into_iter().map(|told| told.map(|()| Some(LOOKUP))));
+        let again = again.into_iter().collect::<Result<Vec<_>, _>>()?;
+        self.note(key, |notes| notes.is_read = is_read);
+        Ok(again.into_iter().flatten().min())
     }
 
     /// Fails if the ledger cannot be read.

@@ -15,7 +15,7 @@ use kube::Resource as _;
 use kube::api::DynamicObject;
 use tokio_util::sync::CancellationToken;
 
-use super::{Controller, LOOKUP, lock};
+use super::{Controller, lock};
 use crate::packages::api::{Collection, Error};
 
 /// Between two reports of a pass that goes on.
@@ -44,11 +44,10 @@ pub(super) struct Reporter<'a> {
 }
 
 impl Reporter<'_> {
-    /// Tells why the ledger cannot be read, and returns when to try again.
-    pub(super) async fn unread(&mut self, problem: &Problem) -> Result<Option<Duration>, Error> {
+    /// Tells why the ledger cannot be read.
+    pub(super) async fn unread(&mut self, problem: &Problem) -> Result<(), Error> {
         let now = self.controller.context.clock.now();
-        self.store(self.steps.iter().map(|step| status::unread(step, problem, now)).collect()).await?;
-        Ok(self.steps.iter().any(|step| !step.is_settled()).then_some(LOOKUP))
+        self.store(self.steps.iter().map(|step| status::unread(step, problem, now)).collect()).await
     }
 
     /// Warns of what the ledger has lost, before it runs again.

@@ -55,9 +55,16 @@ pub(super) async fn a_leader_ends_its_statement_and_the_next_one_rests(cluster: 
 
     site.kill().await?;
     let (before, connections) = (site.all(POSTGRES).await?, proxy.connections());
+    let down = proxy.trap("pg_postmaster_start_time", 0, Moment::BeforeSend);
     site.start().await?;
-    eventually("the new leader reads the ledger", async || {
-        anyhow::ensure!(proxy.connections() > connections);
+    drop(down.await?);
+    let is_full = count == 200;
+    if !is_full {
+        // It ends the pause before the next try.
+        site.secret("hurry", json!({})).await?;
+    }
+    eventually("the new leader reads the ledger at its second try", async || {
+        anyhow::ensure!(proxy.connections() > connections + 1);
         Ok(())
     })
     .await?;
@@ -65,7 +72,7 @@ pub(super) async fn a_leader_ends_its_statement_and_the_next_one_rests(cluster: 
     for _ in 0..3 {
         linger().await;
     }
-    assert_eq!((proxy.connections(), site.all(POSTGRES).await?), (connections + 1, before));
+    assert_eq!((proxy.connections(), site.all(POSTGRES).await?), (connections + 2, before));
     site.remove("Lease", NAMESPACE, LEASE).await?;
     site.remove("Lease", NAMESPACE, MIGRATIONS_LEASE).await
 }

@@ -40,7 +40,8 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         named!(objects::no_secret_is_told),
         named!(packages::the_workload_waits_and_a_rollback_meets_its_policy),
         named!(faults::a_lost_statement_is_resolved_once),
-        named!(faults::a_leader_ends_its_statement_and_the_next_one_rests).serial(),
+        named!(faults::the_status_tells_of_each_host),
+        named!(faults::a_leader_ends_its_statement_and_the_next_one_rests).limit(Duration::from_secs(1500)).serial(),
     ]
 }
 

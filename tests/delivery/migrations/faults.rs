@@ -1,17 +1,18 @@
-//! Connections that break, and leaders that change.
+//! Connections that break, hosts that are down, and leaders that change.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Result;
 use bko_delivery::server::{LEASE, MIGRATIONS_LEASE};
+use bko_testkit::clickhouse::ClickHouse;
 use bko_testkit::tcp_proxy::{Moment, TcpProxy};
-use bko_testkit::{Cluster, repetitions};
+use bko_testkit::{ADDRESS, Cluster, repetitions, zookeeper};
 use rustix::process::Signal;
 use serde_json::json;
 
-use super::{CLICKHOUSE, POSTGRES, Site};
+use super::{CANARY, CLICKHOUSE, POSTGRES, Site};
 use crate::fixture::{Delivery, NAMESPACE, Server, eventually};
-use crate::workloads::tenant::linger;
 
 pub(super) async fn a_lost_statement_is_resolved_once(cluster: Arc<Cluster>) -> Result<()> {
     let site = Site::shared(&cluster, "mreply").await?;
@@ -30,6 +31,28 @@ pub(super) async fn a_lost_statement_is_resolved_once(cluster: Arc<Cluster>) -> 
     site.migrate(5, "resolve a --failed --reason=again").await?;
     assert_eq!(site.clickhouse.sql("SELECT sum(n) FROM mreply.t").await?, "42");
     site.has_event("ResolvedApplied").await
+}
+
+pub(super) async fn the_status_tells_of_each_host(cluster: Arc<Cluster>) -> Result<()> {
+    let replicas = [19_001, 19_002].map(|port| format!("<replica><host>{ADDRESS}</host><port>{port}</port></replica>"));
+    let config = format!(
+        "{}<tcp_port>19001</tcp_port><remote_servers><two><shard>{}</shard></two></remote_servers>
+         <interserver_http_host>{ADDRESS}</interserver_http_host><interserver_http_port>19011</interserver_http_port>
+         <macros><replica>first</replica></macros><distributed_ddl><path>/ddl</path></distributed_ddl>",
+        zookeeper::CONFIG,
+        replicas.concat()
+    );
+    zookeeper::start().await?;
+    let (first, site) = (ClickHouse::start_with(CANARY, &config).await?, Site::shared(&cluster, "mhosts").await?);
+    first.sql("CREATE DATABASE mhosts").await?;
+    site.store("pair", "clickhouse", json!({"http_port": first.http_port.to_string(), "sslmode": "disable"})).await?;
+    site.add_with(CLICKHOUSE, "a", json!({"store": "pair", "cluster": "two"})).await?;
+    site.is(CLICKHOUSE, "a", "Applied", "").await?;
+    let status = site.migrate(0, "status --refresh").await?;
+    for words in ["19001: has all that the others have", "19002: does not answer"] {
+        assert!(status.contains(&format!("host {ADDRESS}:{words}")), "{status}");
+    }
+    Ok(())
 }
 
 pub(super) async fn a_leader_ends_its_statement_and_the_next_one_rests(cluster: Arc<Cluster>) -> Result<()> {
@@ -69,9 +92,7 @@ pub(super) async fn a_leader_ends_its_statement_and_the_next_one_rests(cluster: 
     })
     .await?;
     site.secret("news", json!({})).await?;
-    for _ in 0..3 {
-        linger().await;
-    }
+    tokio::time::sleep(Duration::from_secs(if is_full { 600 } else { 3 })).await;
     assert_eq!((proxy.connections(), site.all(POSTGRES).await?), (connections + 2, before));
     site.remove("Lease", NAMESPACE, LEASE).await?;
     site.remove("Lease", NAMESPACE, MIGRATIONS_LEASE).await

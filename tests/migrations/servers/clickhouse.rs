@@ -26,6 +26,7 @@ pub(crate) async fn a_host_that_is_down_is_waited_for(mut one: Database) -> Resu
     let two = one.at(second.http_port);
     one.apply(&wanted[..1]).await?;
     two.apply(&wanted[..1]).await?;
+    tokio::try_join!(the_other_host_takes_over(&one, &second, true), the_other_host_takes_over(&one, &second, false))?;
     contend(&[&one.target, &two.target], repetitions(30)).await?;
     one.apply(&wanted[..1]).await?;
 
@@ -39,6 +40,29 @@ pub(crate) async fn a_host_that_is_down_is_waited_for(mut one: Database) -> Resu
     one.apply(&wanted).await?;
     ensure!(second.sql_in(&name, "EXISTS TABLE b").await? == "1");
     a_later_replica_lacks_them(one).await
+}
+
+/// The holder is killed before the reply to a statement that both hosts have run, or only the first could.
+async fn the_other_host_takes_over(like: &Database, second: &ClickHouse, on_both: bool) -> Result<()> {
+    let mut one = Database::new(&like.servers, like.kind).await?;
+    one.target.cluster = Some("c2".into());
+    let (two, name) = (one.at(second.http_port), &one.target.database);
+    second.sql(&format!("CREATE DATABASE {name}")).await?;
+    let shape = if on_both { "(n UInt8) ENGINE = Log".to_owned() } else { format!("AS {name}.t") };
+    let texts = ["SELECT 1".to_owned(), format!("CREATE TABLE {name}.made ON CLUSTER c2 {shape}")];
+    let mut wanted = one.wanted(&texts);
+    one.apply(&wanted[..1]).await?;
+    kill(&one, &texts, ("made", 0, Moment::BeforeReply)).await?;
+    one.sql("SYSTEM FLUSH LOGS").await?;
+    if !on_both {
+        let hosts = "192.168.64.2:9001 has all that the others have; 192.168.64.2:9002 lacks made, t";
+        two.expect(&wanted, "OutcomeUnknown", hosts).await?;
+        two.resolve(&mut wanted[1], true).await?;
+    }
+    two.apply(&wanted).await?;
+    ensure!(one.pass(&wanted).await?.ledger.get(2).is_some_and(|row| row.detail.attempt == 1));
+    ensure!((second.sql_in(name, "EXISTS TABLE made").await? == "1") == on_both);
+    Ok(())
 }
 
 async fn a_later_replica_lacks_them(mut database: Database) -> Result<()> {

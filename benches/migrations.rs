@@ -116,7 +116,8 @@ impl Servers {
         let proxy = self.database(tool, dialect, &name).await?;
         let (inner, mut timed) = (command(tool, dialect, proxy.port, &name, texts)?, Command::new("/usr/bin/time"));
         // goose hangs on ClickHouse 18.16.
-        timed.args(["-f", "%M", "-o", "/run/memory", "timeout", "120"]).arg(inner.get_program()).args(inner.get_args());
+        let limit = if (tool, dialect) == ("goose", Dialect::ClickHouse) { "15" } else { "120" };
+        timed.args(["-f", "%M", "-o", "/run/memory", "timeout", limit]).arg(inner.get_program()).args(inner.get_args());
         let begin = Instant::now();
         process::output(timed).await?;
         let (each, memory) = (begin.elapsed() / texts.len() as u32, std::fs::read_to_string("/run/memory")?);

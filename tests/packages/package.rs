@@ -36,7 +36,7 @@ fn shell(folder: &Path, script: &str) -> String {
 }
 
 /// Pushes an image without layers. Each `author` gives another digest.
-async fn image(registry: &Registry, reference: &str, author: &str) -> Digest {
+pub(crate) async fn image(registry: &Registry, reference: &str, author: &str) -> Digest {
     let (client, Reference { repository, tag, .. }) = (registry.client(), reference.parse().unwrap());
     let config = format!(r#"{{"architecture":"amd64","os":"linux","author":"{author}"}}"#);
     let descriptor = Descriptor::of("application/vnd.oci.image.config.v1+json", config.as_bytes());

@@ -5,6 +5,7 @@ use bko_testkit::registries::{Kind, Registry};
 use bko_testkit::service::program;
 
 use super::tree::{CANARY, DEV, DIGESTS, PROD, Tree, push, registry};
+use crate::package::image;
 use crate::support::{HEAD, Source, bko, run};
 
 #[test]
@@ -73,17 +74,24 @@ fn a_signature_is_required_or_warned_of_and_a_failed_lookup_is_no_refusal() {
     tree.pkg(line).fails(1, &["500"]);
 }
 
-#[test]
-fn a_moved_tag_is_told_and_only_a_retained_digest_outlives_garbage_collection() {
+#[tokio::test]
+async fn a_moved_tag_is_told_and_only_a_retained_digest_outlives_garbage_collection() {
     let (tree, registry) = (Tree::new(""), Registry::start(Kind::Distribution3).unwrap());
     tree.policy(&registry.prefix(), "");
-    let pushed = [("1.0.0", "--retain"), ("2.0.0", ""), ("3.0.0", ""), ("4.0.0", "")].map(|(version, flag)| {
-        let pushed = Source::new("totals", version).push(bko(), &registry.prefix(), &[]);
+    let (proxy, mut pushed) = (HttpProxy::start(&registry.url()), Vec::new());
+    let latest = format!("{}/totals-image:latest", proxy.host());
+    for (version, flag) in [("1.0.0", "--retain"), ("2.0.0", ""), ("3.0.0", ""), ("4.0.0", "")] {
+        image(&registry, &latest, version).await;
+        pushed.push(Source::batch("totals", version, &latest).push(bko(), &registry.prefix(), &[]));
         tree.sh(&format!(
             "bko-install pkg promote sales/totals {version} --to dev {flag}; git add .; git commit -qm next"
         ));
-        pushed
-    });
+    }
+    image(&registry, &latest, "next").await;
+    proxy.set(|seen| if seen.method == "PUT" { Fault::Status(403) } else { Fault::None });
+    tree.pkg("promote totals 4.0.0 --to dev --retain").fails(0, &["warning: the image", "is not retained"]);
+    proxy.clear();
+
     let last = format!("{}@{}", pushed[3].repository, pushed[3].digest);
     run(program("oras").args(["tag", "--plain-http", &last, "1.0.0", "2.0.0", "3.0.0"])).ok();
     let both = [&*pushed[2].digest, &pushed[3].digest];
@@ -95,6 +103,7 @@ fn a_moved_tag_is_told_and_only_a_retained_digest_outlives_garbage_collection() 
     tree.pkg("promote totals --from dev --to prod").ok();
     assert!(tree.read(PROD).contains(both[0]));
     tree.pkg("rollback totals 2.0.0 --to dev").fails(5, &["gate \"digest\"", &pushed[1].digest]);
+    tree.pkg("rollback totals 4.0.0 --to dev --retain").fails(5, &["gate \"digest\"", "totals-image@"]);
     tree.pkg("rollback totals 1.0.0 --to dev --retain").ok();
     assert!(tree.read(DEV).contains(&pushed[0].digest));
 }

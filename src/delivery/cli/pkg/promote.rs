@@ -8,6 +8,7 @@ mod cluster;
 mod gates;
 mod migrations;
 mod pull_request;
+mod retain;
 pub(super) mod tree;
 
 use std::cell::RefCell;
@@ -28,7 +29,6 @@ use bko_forge::{Forge, PullRequest, files};
 use jiff::Timestamp;
 use serde::Serialize;
 
-use crate::cli::registry;
 use args::Origin;
 pub use args::{PromoteArgs, StepArgs};
 use choose::Choice;
@@ -173,7 +173,7 @@ impl Session<'_> {
         findings.extend(self.migrations(site, &choice.package).await);
         let plan = Plan { promotion, rendered, findings };
         if self.args.retain && !self.args.dry_run {
-            self.retain(choice).await.map_err(registry::failure)?;
+            Box::pin(self.retain(choice)).await?;
         }
         if self.args.apply {
             return self.apply(site, &plan.rendered.object).await;
@@ -212,16 +212,6 @@ impl Session<'_> {
         self.git.ensure_clean(&plan.promotion.place.folder()).map_err(git_failure)?;
         let changed: Vec<_> = plan.rendered.changes.iter().map(|change| (&*change.path, &*change.after)).collect();
         Ok(self.git.commit(base, &changed, &plan.promotion.message())?)
-    }
-
-    /// Tags the digest before anything points at it, so that garbage collection spares it.
-    async fn retain(&self, Choice { repository, digest, .. }: &Choice) -> Result<(), bko_registry::Error> {
-        let tag = format!("promoted-{}", &digest.hex()[..16]);
-        if self.registry.find(&repository.tagged(&tag)?).await?.as_ref() != Some(digest) {
-            let fetched = self.registry.manifest(&repository.at(digest)).await?;
-            self.registry.publish(repository, &tag, &fetched.descriptor.media_type, fetched.bytes).await?;
-        }
-        Ok(())
     }
 
     fn warn(&self, text: String) {

@@ -53,7 +53,7 @@ pub struct StepArgs {
     /// Its cell [default: the only cell, else c0]
     #[arg(long)]
     pub(super) cell: Option<String>,
-    /// Also tag the digest, so that the registry's garbage collection keeps it
+    /// Also tag the digest and its image, so that a registry's garbage collection keeps them
     #[arg(long)]
     pub(super) retain: bool,
     /// Check the gates and print the diff; write nothing

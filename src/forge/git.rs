@@ -101,18 +101,19 @@ impl Git {
 
     /// Fetches a branch and returns its commit.
     pub async fn fetch(&self, branch: &str) -> Result<String, Error> {
-        let refspec = format!("+refs/heads/{branch}:refs/remotes/{}/{branch}", self.remote);
+        let name = format!("refs/remotes/{}/{branch}", self.remote);
+        let refspec = format!("+refs/heads/{branch}:{name}");
         checked("fetch", self.talk(&["fetch", "--quiet", "--no-tags", "--", &self.remote, &refspec]).await?)?;
-        self.last_seen(branch)
+        self.line(&["show-ref", "--verify", "--hash", &name])
     }
 
-    /// The commit of the remote's branch at the last fetch. Without that remote, the commit of the local branch.
-    pub fn last_seen(&self, branch: &str) -> Result<String, Error> {
-        let name = match self.remote_url() {
-            Some(_) => format!("refs/remotes/{}/{branch}", self.remote),
-            None => format!("refs/heads/{branch}"),
-        };
-        self.line(&["show-ref", "--verify", "--hash", &name])
+    /// The commit that a branch has now. It is fetched under the lock, unless the repository has no remote at all.
+    pub async fn latest(&self, branch: &str) -> Result<String, Error> {
+        if self.line(&["remote"])?.is_empty() {
+            return self.line(&["show-ref", "--verify", "--hash", &format!("refs/heads/{branch}")]);
+        }
+        let _lock = self.lock().await?;
+        self.fetch(branch).await
     }
 
     /// The paths of all files at or below a path in a commit.

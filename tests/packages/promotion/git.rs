@@ -85,3 +85,22 @@ fn git_is_evidence_only_of_what_was_merged_long_enough_ago() {
     }
     tree.pkg("rollback totals --to dev --git").fails(5, &["no such version"]);
 }
+
+#[test]
+fn a_stale_clone_is_no_evidence() {
+    let tree = Tree::new("requireRunIn: dev, minAge: 1h, evidence: git");
+    tree.serve("stale");
+    let long_ago = "GIT_COMMITTER_DATE=\"$(date -R -d '9 hours ago')\" bko-install pkg promote sales/totals";
+    let onwards = "promote totals --from dev --to prod --dry-run";
+    tree.sh(&format!("{long_ago} 1.0.0 --to dev --git"));
+    tree.pkg(onwards).ok();
+    tree.cloned_by("bob").sh(&format!("{long_ago} 2.0.0 --to dev --git"));
+    tree.pkg(onwards).fails(5, &["gate \"age\""]);
+
+    for change in [format!("set-url origin http://{CANARY}@127.0.0.1:1/gone.git"), "rename origin upstream".into()] {
+        tree.sh(&format!("git remote {change}"));
+        tree.pkg(onwards).fails(5, &["gate \"run\"", "not proven", "git fetch failed"]);
+    }
+    tree.sh("git remote remove upstream");
+    tree.pkg(onwards).ok();
+}

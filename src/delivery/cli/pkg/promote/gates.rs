@@ -32,7 +32,7 @@ impl Session<'_> {
         // What a rollback returns to has been here before, and the earlier environment has moved on since.
         if let Some(name) = environment.require_run_in.as_ref().filter(|_| !choice.promotion.rollback) {
             let before = policy.environment(name).map_err(|fault| usage(anyhow!(fault)))?;
-            findings.push(self.run(environment, before, choice.digest.as_str()).await);
+            findings.push(self.run(tree, environment, before, choice.digest.as_str()).await);
         }
         findings.push(self.stores(tree, site, choice).await?);
         let refusals: Vec<String> =
@@ -65,33 +65,41 @@ impl Session<'_> {
     }
 
     /// Any cell of the earlier environment may give the proof.
-    async fn run(&self, environment: &Environment, before: &Environment, digest: &str) -> Finding {
+    async fn run(&self, tree: &Tree<'_>, environment: &Environment, before: &Environment, digest: &str) -> Finding {
+        let unproven = |why: String| {
+            let needs = "it needs access to that cluster, or `evidence: git` and a clone that can fetch";
+            Refusal { gate: "run", reason: format!("a run in {} is not proven ({why}); {needs}", before.name) }
+        };
+        let merged = match tree.commit {
+            _ if environment.evidence != Some(Evidence::Git) => None,
+            Some((_, fetched)) => Some(fetched.to_owned()),
+            // In a stale clone a digest goes on ageing after it was taken back.
+            None => Some(self.git.latest(&self.args.branch).await.map_err(|error| unproven(error.to_string()))?),
+        };
         let (mut oldest, mut unread) = (None, None);
         for cell in &before.cells {
-            match self.age(environment.evidence, before, cell, digest).await {
+            match self.age(merged.as_deref(), before, cell, digest).await {
                 Ok(age) => oldest = oldest.max(age),
                 Err(failure) => unread = Some(reason(&failure)),
             }
         }
         match (oldest, unread) {
-            (None, Some(why)) => {
-                let needs = "it needs access to that cluster, or `evidence: git` and a clone";
-                Err(Refusal { gate: "run", reason: format!("a run in {} is not proven ({why}); {needs}", before.name) })
-            }
+            (None, Some(why)) => Err(unproven(why)),
             _ => has_run(environment, &before.name, oldest),
         }
     }
 
+    /// By Git's log up to the commit `merged`, if there is one. Else by the cluster.
     async fn age(
         &self,
-        evidence: Option<Evidence>,
+        merged: Option<&str>,
         before: &Environment,
         cell: &Cell,
         digest: &str,
     ) -> Result<Option<Duration>, Failure> {
-        if evidence == Some(Evidence::Git) {
+        if let Some(commit) = merged {
             let place = Place::new(&before.name, &cell.name, &self.args.package.name);
-            let log = tree::log(&self.git, &self.git.last_seen(&self.args.branch)?, &place)?;
+            let log = tree::log(&self.git, commit, &place)?;
             return Ok(age_in_git(&log, digest, now().as_second()));
         }
         let status = self.live(before, cell).await?.and_then(|live| live.status);

@@ -70,5 +70,5 @@ fn a_protected_branch_takes_a_promotion_by_one_pull_request() {
 
 #[test]
 fn promotions_at_once_all_land() {
-    hosted("crowded").race("gitea", bko_testkit::repetitions(20));
+    hosted("crowded").race("gitea", bko_testkit::repetitions(20).max(4));
 }

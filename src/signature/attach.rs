@@ -3,7 +3,7 @@
 use bko_registry::{Blob, Client, Descriptor, Digest, EMPTY_JSON, Error, IMAGE_MANIFEST, Manifest, Repository};
 use serde_json::json;
 
-use crate::format::{self, BUNDLE, SIGN_PREDICATE};
+use crate::format::{self, BUNDLE, PREDICATE_ANNOTATION, SIGN_PREDICATE};
 use crate::lookup::Search;
 use crate::{Form, SigningKey, Trust, VerifyError};
 
@@ -80,8 +80,7 @@ async fn attach(
 
 /// The manifest of a bundle, and its config.
 fn referrer(subject: &Descriptor, layer: &Descriptor) -> (Manifest, String) {
-    let annotations =
-        [("dev.sigstore.bundle.content", "dsse-envelope"), ("dev.sigstore.bundle.predicateType", SIGN_PREDICATE)];
+    let annotations = [("dev.sigstore.bundle.content", "dsse-envelope"), (PREDICATE_ANNOTATION, SIGN_PREDICATE)];
     let manifest = Manifest {
         artifact_type: Some(BUNDLE.to_owned()),
         layers: vec![layer.clone()],

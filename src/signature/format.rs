@@ -16,10 +16,17 @@ pub(crate) const BUNDLE: &str = "application/vnd.dev.sigstore.bundle.v0.3+json";
 pub(crate) const SIMPLE_SIGNING: &str = "application/vnd.dev.cosign.simplesigning.v1+json";
 pub(crate) const SIGN_PREDICATE: &str = "https://sigstore.dev/cosign/sign/v1";
 const PROVENANCE_PREDICATE: &str = "https://slsa.dev/provenance/v1";
+pub(crate) const PREDICATE_ANNOTATION: &str = "dev.sigstore.bundle.predicateType";
 const IN_TOTO: &str = "application/vnd.in-toto+json";
 const SIMPLE_TYPE: &str = "cosign container image signature";
 const SIGNATURE_ANNOTATION: &str = "dev.cosignproject.cosign/signature";
 const CERTIFICATE_ANNOTATION: &str = "dev.sigstore.cosign/certificate";
+const VOUCHING: [&str; 3] = [SIGN_PREDICATE, PROVENANCE_PREDICATE, SIMPLE_TYPE];
+
+/// Whether a referrer's annotations leave it possible that its bundle vouches.
+pub(crate) fn may_vouch(annotations: &BTreeMap<String, String>) -> bool {
+    annotations.get(PREDICATE_ANNOTATION).is_none_or(|announced| VOUCHING.contains(&announced.as_str()))
+}
 
 /// A signature of either form. Nothing of it is verified yet.
 pub(crate) struct Signature {
@@ -45,7 +52,7 @@ impl Signature {
 
     /// Whether its author stands for the artefact, and does not merely report on it.
     pub(crate) fn vouches(&self) -> bool {
-        [SIGN_PREDICATE, PROVENANCE_PREDICATE, SIMPLE_TYPE].contains(&self.statement.as_str())
+        VOUCHING.contains(&self.statement.as_str())
     }
 
     fn from_bundle(bytes: &[u8]) -> Result<Self, Refusal> {

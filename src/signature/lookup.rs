@@ -131,11 +131,15 @@ impl<'a> Search<'a> {
         match place {
             Place::Referrers => {
                 let listed = self.client.referrers(self.repository, self.digest).await?;
-                self.add(listed.into_iter().filter(may_be_bundle).map(|of| Place::Referrer(of.digest)).collect());
+                // An SBOM may be of any size and number. That must not turn "unsigned" into a verdict.
+                let wanted = listed.into_iter().filter(|of| may_be_bundle(of) && format::may_vouch(&of.annotations));
+                self.add(wanted.map(|of| Place::Referrer(of.digest)).collect());
             }
             Place::Referrer(digest) => {
-                let layers = self.client.manifest(&self.repository.at(&digest)).await?.manifest.layers;
-                let bundle = layers.into_iter().find(|layer| is_bundle(&layer.media_type));
+                let manifest = self.client.manifest(&self.repository.at(&digest)).await?.manifest;
+                // Not every list repeats the annotations.
+                let may_vouch = format::may_vouch(&manifest.annotations);
+                let bundle = manifest.layers.into_iter().find(|layer| may_vouch && is_bundle(&layer.media_type));
                 self.places.extend(bundle.map(|layer| Place::Layer(Form::Bundle, Box::new(layer))));
             }
             Place::Tag => {

@@ -65,7 +65,7 @@ impl Desk {
     }
 
     /// Attaches any bytes as a bundle, as everybody can who may push.
-    async fn attach(&self, repository: &Repository, digest: &Digest, bundle: &[u8]) {
+    async fn attach(&self, repository: &Repository, digest: &Digest, bundle: &[u8], predicate: Option<&str>) {
         let client = self.registry.client();
         let (config, layer) = (Descriptor::of(EMPTY_JSON, b"{}"), Descriptor::of(BUNDLE, bundle));
         client.put_blob(repository, &config, Blob::Bytes("{}".into())).await.unwrap();
@@ -76,6 +76,10 @@ impl Desk {
             config: Some(config),
             layers: vec![layer],
             subject: Some(Descriptor::new(IMAGE_MANIFEST, digest.clone(), 1)),
+            annotations: predicate
+                .into_iter()
+                .map(|it| ("dev.sigstore.bundle.predicateType".into(), it.into()))
+                .collect(),
             ..Manifest::default()
         };
         client.put_manifest(repository, None, IMAGE_MANIFEST, manifest.to_bytes().into()).await.unwrap();
@@ -175,11 +179,22 @@ async fn a_stolen_or_broken_signature_is_refused_and_hides_no_good_one() {
     desk.pkg(&verify).fails(5, &["another digest", &good.digest]);
 
     for junk in [b"{".to_vec(), vec![b' '; (1 << 20) + 1]] {
-        desk.attach(&repository, &evil.digest.parse().unwrap(), &junk).await;
+        desk.attach(&repository, &evil.digest.parse().unwrap(), &junk, None).await;
     }
     desk.pkg(&verify).fails(5, &["cannot be read", "larger than 1 MiB"]);
     desk.pkg(&format!("sign {} --key a.key --form sig", evil.reference)).ok();
     desk.pkg(&verify).ok();
+}
+
+#[tokio::test]
+async fn a_large_attestation_leaves_a_package_unsigned() {
+    for kind in [Kind::Referrers, Kind::Distribution3] {
+        let desk = Desk::new(kind);
+        let Pushed { reference, repository, digest } = desk.push("attested", "1.0.0");
+        let (sbom, predicate) = (vec![b' '; (1 << 20) + 1], Some("https://cyclonedx.org/bom"));
+        desk.attach(&repository.parse().unwrap(), &digest.parse().unwrap(), &sbom, predicate).await;
+        desk.pkg(&format!("verify {reference} --key a.pub")).fails(5, &["is not signed"]);
+    }
 }
 
 #[tokio::test]
@@ -192,7 +207,7 @@ async fn a_recorded_keyless_bundle_of_the_public_instance_is_verified() {
     desk.write("root.json", include_str!("../vectors/sigstore/trusted-root.json"));
     let package: Reference = format!("{}/keyless@{DIGEST}", desk.registry.prefix()).parse().unwrap();
     let bundle = include_bytes!("../vectors/sigstore/provenance.json");
-    desk.attach(&package.repository, &DIGEST.parse().unwrap(), bundle).await;
+    desk.attach(&package.repository, &DIGEST.parse().unwrap(), bundle, Some("https://slsa.dev/provenance/v1")).await;
     let verify = |subject: &str, issuer: &str| {
         let identity = format!("--certificate-identity {subject} --certificate-oidc-issuer {issuer}");
         desk.pkg(&format!("verify {package} {identity} --trusted-root root.json -o json"))

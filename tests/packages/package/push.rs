@@ -187,3 +187,13 @@ fn a_stale_mirror_hides_no_signature() {
         ok(format!("verify {host}/fresh-{form}:1.0.0 --key public"));
     }
 }
+
+#[tokio::test]
+async fn a_stale_mirror_does_not_choose_the_image() {
+    let registry = Registry::shared(Kind::Referrers);
+    let (host, source) = (registry.host(), Source::batch("moved", "1.0.0", "${REGISTRY}/moved-image:1"));
+    image(registry, &format!("{host}/mirror/moved-image:1"), "stale").await;
+    let fresh = image(registry, &format!("{host}/moved-image:1"), "fresh").await;
+    let pushed = pkg(source.path(), &format!("push -o json --registry {host} --registry-mirror {host}={host}/mirror"));
+    assert_eq!(pushed.ok().json()["image"], format!("{host}/moved-image@{fresh}"));
+}

@@ -135,7 +135,9 @@ impl Push<'_> {
     }
 
     async fn resolve(&self, image: &Reference) -> Result<Digest, Failure> {
-        self.client.resolve(image).await.map_err(|error| {
+        // A mirror may remember what a tag named before. A digest means the same everywhere.
+        let client = if image.digest.is_some() { self.client.clone() } else { self.client.origin() };
+        client.resolve(image).await.map_err(|error| {
             let hint = if error.is_not_found() {
                 Some("push the image first, or pass --build".to_owned())
             } else {

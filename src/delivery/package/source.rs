@@ -133,6 +133,11 @@ impl Source {
         }
     }
 
+    /// The paths of the files that enter a layer.
+    pub fn packed(&self) -> impl Iterator<Item = &str> {
+        self.manifests.iter().chain(&self.content).map(|entry| entry.path.as_str())
+    }
+
     /// Writes both layers as blobs of a layout.
     ///
     /// # Errors

@@ -34,6 +34,8 @@ fn clones_and_the_archive_of_a_commit_give_one_digest() {
     assert_ne!(digests[0], digests[3]);
     std::fs::write(folder.path().join("first/new"), "").unwrap();
     pkg(folder.path(), "build first --git-stamp --layout out").fails(2, &["clean folder", "new"]);
+    shell(folder.path(), "echo new >first/.git/info/exclude");
+    pkg(folder.path(), "build first --git-stamp --layout out").fails(2, &["what Git tracks", "new"]);
 }
 
 fn recorded(name: &str) -> tempfile::TempDir {

@@ -1,5 +1,6 @@
 //! `bko-install pkg build`, and the steps that `pkg push` shares with it.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -15,7 +16,7 @@ use jiff::Timestamp;
 use serde::Serialize;
 
 use crate::package::layout::{self, Layout};
-use crate::package::source::Source;
+use crate::package::source::{IGNORE, Source};
 
 /// Options of `pkg build`.
 #[derive(Debug, Args)]
@@ -116,7 +117,8 @@ impl SourceArgs {
         if self.package_version.is_some() {
             contents.transform.metadata.version.clone_from(&self.package_version);
         }
-        let mut draft = Draft { image: None, source, contents, stamp: self.stamp(folder).map_err(usage)? };
+        let stamp = self.stamp(folder, &source).map_err(usage)?;
+        let mut draft = Draft { image: None, source, contents, stamp };
         if let Some(template) = self.image.as_ref().or(image.as_ref()) {
             let filled = manifest::image::fill(template, draft.version(), registry);
             let parsed = filled.and_then(|text| text.parse::<Reference>().map_err(|error| error.to_string()));
@@ -125,11 +127,12 @@ impl SourceArgs {
         Ok(draft)
     }
 
-    fn stamp(&self, folder: &Path) -> anyhow::Result<Stamp> {
+    fn stamp(&self, folder: &Path, source: &Source) -> anyhow::Result<Stamp> {
         let (mut revision, mut seconds) = (self.revision.clone(), 0);
         if self.git_stamp {
             let changed = git(folder, &["status", "--porcelain", "--untracked-files=normal", "."])?;
             ensure!(changed.is_empty(), "--git-stamp needs a clean folder; commit or remove these changes:\n{changed}");
+            ensure_tracked(folder, source)?;
             revision = Some(git(folder, &["rev-parse", "HEAD"])?);
             seconds = git(folder, &["log", "-1", "--no-show-signature", "--format=%ct"])?.parse()?;
         }
@@ -171,6 +174,19 @@ pub(super) fn usage(error: anyhow::Error) -> Failure {
 
 fn version(text: &str) -> Result<String, String> {
     manifest::check_version(text).map(|()| text.to_owned())
+}
+
+/// `git status` is silent on what Git ignores, and a package may hold that all the same.
+fn ensure_tracked(folder: &Path, source: &Source) -> anyhow::Result<()> {
+    let listed = git(folder, &["ls-files", "-z", "--recurse-submodules"])?;
+    let tracked: BTreeSet<&str> = listed.split('\0').collect();
+    let strays: Vec<&str> = source.packed().filter(|path| !tracked.contains(path)).take(10).collect();
+    ensure!(
+        strays.is_empty(),
+        "--git-stamp packs only what Git tracks; commit these files, or list them in {IGNORE}:\n{}",
+        strays.join("\n")
+    );
+    Ok(())
 }
 
 fn git(folder: &Path, arguments: &[&str]) -> anyhow::Result<String> {

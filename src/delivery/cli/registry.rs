@@ -13,8 +13,10 @@ use clap::Args;
 const TOKEN: &str = "DK_REGISTRY_TOKEN";
 const HEADING: &str = "Registry options";
 
-/// Our own secrets, which a credential helper does not get.
-const HIDDEN: [&str; 3] = [TOKEN, "COSIGN_PASSWORD", "BUILDKIT_OPERATOR_TOKEN"];
+/// The variables that a credential helper does not get, by how their names begin.
+///
+/// It does get the tokens of forges: a helper may need one to log in to that forge's registry.
+const HIDDEN: [&str; 3] = [TOKEN, "COSIGN_PASSWORD", "BUILDKIT_OPERATOR_"];
 
 /// How registries are reached.
 #[derive(Args, Clone, Debug)]
@@ -66,7 +68,9 @@ impl RegistryArgs {
         }
         let folder = self.docker_config.clone().or_else(|| Some(std::env::home_dir()?.join(".docker")));
         let file = folder.map(|folder| folder.join("config.json"));
-        Ok(Client::new(settings, self.login()?.or_docker(file, HIDDEN.map(Into::into).into()))?)
+        let names = std::env::vars_os().map(|(name, _)| name);
+        let hidden = names.filter(|name| HIDDEN.iter().any(|start| name.to_string_lossy().starts_with(start)));
+        Ok(Client::new(settings, self.login()?.or_docker(file, hidden.collect()))?)
     }
 
     fn login(&self) -> anyhow::Result<Credentials> {

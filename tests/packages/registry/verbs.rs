@@ -72,11 +72,13 @@ async fn a_credential_helper_is_asked_without_our_secrets() {
     let (from, to) = (seeded("helper").await, repository(Kind::Distribution2, "helper"));
     let folder = Source::new("helper", "1.0.0");
     let login = serde_json::json!({"Username": USER, "Secret": PASSWORD});
-    let script = format!("read -r host; [ \"$host$COSIGN_PASSWORD\" = {} ] && echo '{login}'", to.host());
+    let seen = "$host$COSIGN_PASSWORD$BUILDKIT_OPERATOR_KEY$GITHUB_TOKEN";
+    let script = format!("read -r host; [ \"{seen}\" = {}forge ] && echo '{login}'", to.host());
     folder.write("config.json", r#"{"credsStore": "test"}"#).write("get", script);
     let attempt = || {
         let (mut bko, ca) = (bko(), Registry::shared(Kind::Distribution2).ca().unwrap());
         bko.current_dir(folder.path()).env("PATH", folder.path()).env("COSIGN_PASSWORD", "x").env("DK_REGISTRY_CA", ca);
+        bko.env("BUILDKIT_OPERATOR_KEY", "x").env("GITHUB_TOKEN", "forge");
         copy(&mut bko, &from, &to.to_string(), &["--docker-config", "."])
     };
     attempt().fails(1, &["\"docker-credential-test\" gave no credentials"]);

@@ -195,7 +195,21 @@ async fn an_image_is_no_package_but_tells_its_user(cluster: Arc<Cluster>) -> Res
     assert_eq!(resolver.resolve(&request).await.unwrap().image_user.as_deref(), Some("1000"));
     let foreign = Request { repository: images.to_string(), ..request.clone() };
     fails(resolver.resolve(&foreign).await, Class::Permanent, reason::INVALID_PACKAGE, "vnd.oci.image");
-    proxy.set(|_| Fault::Status(403));
-    assert_eq!(resolver.resolve(&request).await.unwrap().image_user, None, "a node may still pull it");
+    let beside = Request { repository: request.repository.replace(&registry.host(), &proxy.host()), ..request.clone() };
+    for (request, fault, is_outage) in [
+        (&request, Fault::Status(429), true),
+        (&request, Fault::Status(503), true),
+        (&beside, Fault::Disconnect, true),
+        (&request, Fault::Disconnect, false),
+        (&request, Fault::Status(403), false),
+    ] {
+        proxy.set(move |seen| if seen.path.contains("/user-image/") { fault.clone() } else { Fault::None });
+        let result = resolver.resolve(request).await;
+        if is_outage {
+            fails(result, Class::Passing, reason::PULL_FAILED, "the user of the package's image");
+        } else {
+            assert_eq!(result.unwrap().image_user, None, "a node may still pull it");
+        }
+    }
     Ok(())
 }

@@ -80,7 +80,9 @@ impl Resolver {
 
     async fn package(&self, request: &Request, wanted: &Reference) -> Result<(Resolved, Chain), Failure> {
         let chain = Chain::read(&self.kube, &self.config, &self.namespace, request).await?;
-        let (client, digest) = self.locate(&chain, wanted).await?;
+        let (names, secrets): (Vec<String>, Vec<Credentials>) = self.fitting(&chain, wanted).into_iter().unzip();
+        let located = self.locate(secrets, wanted).await;
+        let (client, digest) = located.map_err(|error| explained(error, &names, &chain.skipped))?;
         // A pinned digest runs even if its tag is gone or cannot be read.
         let tagged = match wanted.digest {
             Some(_) => client.resolve(&Reference { digest: None, ..wanted.clone() }).await.ok(),
@@ -102,12 +104,15 @@ impl Resolver {
         admitted.map_err(|why| Failure::new(Class::Passing, reason::PULL_FAILED, why))
     }
 
-    /// Tries each secret that fits, then none. Success also shows that this tenant may read what is cached.
-    async fn locate(&self, chain: &Chain, wanted: &Reference) -> Result<(Client, Digest), Failure> {
+    /// The secrets that have a login for the repository or a mirror of it, with their names.
+    fn fitting(&self, chain: &Chain, wanted: &Reference) -> Vec<(String, Credentials)> {
         let mut places = self.client.mirrors(&wanted.repository);
         places.push(wanted.repository.clone());
-        let fitting = chain.secrets.iter().filter(|(_, secret)| places.iter().any(|place| secret.covers(place)));
-        let (names, secrets): (Vec<String>, Vec<Credentials>) = fitting.cloned().unzip();
+        chain.secrets.iter().filter(|(_, secret)| places.iter().any(|place| secret.covers(place))).cloned().collect()
+    }
+
+    /// Tries each secret, then none. Success also shows that this tenant may read what is cached.
+    async fn locate(&self, secrets: Vec<Credentials>, wanted: &Reference) -> Result<(Client, Digest), Error> {
         let mut refusal = None;
         for credentials in secrets {
             let client = self.client.with_credentials(credentials);
@@ -115,13 +120,14 @@ impl Resolver {
                 Ok(digest) => return Ok((client, digest)),
                 Err(error) if error.is_not_found() => refusal = Some(error),
                 Err(error) if is_denial(&error) => refusal = refusal.or(Some(error)),
-                Err(error) => return Err(error.into()),
+                Err(error) => return Err(error),
             }
         }
         let client = self.client.with_credentials(Credentials::default());
         match client.resolve(wanted).await {
             Ok(digest) => Ok((client, digest)),
-            Err(error) => Err(explained(refusal.unwrap_or(error), &names, &chain.skipped)),
+            Err(error) if error.is_not_found() || is_denial(&error) => Err(refusal.unwrap_or(error)),
+            Err(error) => Err(error),
         }
     }
 
@@ -159,16 +165,33 @@ impl Resolver {
         }
     }
 
-    async fn image_user(&self, chain: &Chain, package: &Package) -> Option<String> {
-        let image: Reference = package.pinned_image()?.parse().ok()?;
-        let (client, _) = self.locate(chain, &image).await.ok()?;
-        let mut manifest = client.manifest(&image).await.ok()?.manifest;
-        if let Some(entry) = manifest.image_for("amd64").or(manifest.image_for("arm64")).cloned() {
-            manifest = client.manifest(&image.repository.at(&entry.digest)).await.ok()?.manifest;
+    /// `None` if the server cannot expect to read it. `beside`: it is on the registry that has just given the package.
+    async fn image_user(&self, chain: &Chain, package: &Package, beside: bool) -> Result<Option<String>, Failure> {
+        let Some(image) = package.pinned_image().and_then(|image| image.parse::<Reference>().ok()) else {
+            return Ok(None);
+        };
+        let host = image.repository.host().to_owned();
+        let slow = |_| Err(Error::Unreachable { host, why: format!("no image within {IMAGE_LIMIT:?}") });
+        match timeout(IMAGE_LIMIT, self.read_user(chain, &image)).await.unwrap_or_else(slow) {
+            // "Unknown" holds for the whole generation, and would let an image through that runs as root.
+            Err(error) if is_outage(&error, beside) => {
+                let message = format!("cannot read the user of the package's image: {error}");
+                Err(Failure { message, ..error.into() })
+            }
+            read => Ok(read.ok().flatten()),
         }
-        let config = client.blob(&image.repository, &manifest.config?, 1 << 20).await.ok()?;
-        let config: Value = serde_json::from_slice(&config).ok()?;
-        Some(printable::line(config["config"]["User"].as_str().unwrap_or_default(), 100))
+    }
+
+    async fn read_user(&self, chain: &Chain, image: &Reference) -> Result<Option<String>, Error> {
+        let secrets = self.fitting(chain, image).into_iter().map(|(_, secret)| secret).collect();
+        let (client, _) = self.locate(secrets, image).await?;
+        let mut manifest = client.manifest(image).await?.manifest;
+        if let Some(entry) = manifest.image_for("amd64").or(manifest.image_for("arm64")).cloned() {
+            manifest = client.manifest(&image.repository.at(&entry.digest)).await?.manifest;
+        }
+        let Some(config) = manifest.config else { return Ok(None) };
+        let config = serde_json::from_slice::<Value>(&client.blob(&image.repository, &config, 1 << 20).await?).ok();
+        Ok(config.map(|config| printable::line(config["config"]["User"].as_str().unwrap_or_default(), 100)))
     }
 }
 
@@ -185,7 +208,7 @@ impl Resolve for Resolver {
         // An image on another registry must not hold up the packages of this one.
         let beside = resolved.package.pinned_image().is_some_and(|image| image.split('/').next() == Some(host));
         let _turn = beside.then_some(turn);
-        resolved.image_user = timeout(IMAGE_LIMIT, self.image_user(&chain, &resolved.package)).await.ok().flatten();
+        resolved.image_user = self.image_user(&chain, &resolved.package, beside).await?;
         Ok(resolved)
     }
 }
@@ -230,6 +253,15 @@ pub(crate) fn trust(signatures: &Signatures) -> anyhow::Result<Trust> {
 
 fn is_denial(error: &Error) -> bool {
     matches!(error.status(), Some(401 | 403))
+}
+
+/// Whether asking again should help. Silence may last, unless the same registry has just answered.
+fn is_outage(error: &Error, has_answered: bool) -> bool {
+    match error {
+        Error::Unreachable { .. } | Error::Protocol { .. } => has_answered,
+        Error::Cut { .. } => true,
+        _ => matches!(error.status(), Some(408 | 429 | 500 | 502..)),
+    }
 }
 
 /// Adds how to mend it in a cluster.

@@ -1,12 +1,14 @@
 //! Finds out where the server has its rights, and watches exactly those namespaces.
 //!
-//! In: the Cells. Out: the [`Access`] of each cell's namespace. IO: access reviews, which store nothing.
-//! The server may not read bindings, and an open watch outlives its binding. So it has to ask.
+//! In: the Cells. Out: the [`Access`] of each Cell and namespace. IO: access reviews, which store nothing.
+//! The server may not read bindings, and an open watch outlives its binding. So it has to ask: first whether
+//! the namespace is granted to a Cell of that name, and then for its rights there.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use bko_delivery_core::api::Cell;
 use bko_delivery_core::rights::{self, Access, Rule};
 use bko_engine::runtime::watches::Signal;
 use futures::future::{BoxFuture, join_all};
@@ -14,7 +16,7 @@ use futures::stream::{FuturesUnordered, select_all};
 use futures::{FutureExt as _, StreamExt as _};
 use k8s_openapi::api::authorization::v1::{ResourceAttributes, SelfSubjectAccessReview};
 use kube::api::PostParams;
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt as _};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -35,16 +37,25 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 type Listener = Arc<dyn Fn(&str) + Send + Sync>;
 
-/// The access to each namespace that is followed.
+/// A namespace with the name of a Cell that claims it. Without a name it stands for the rights there.
+type Subject = (String, Option<String>);
+
+/// What is known of each subject that is followed.
 #[derive(Default)]
 pub(crate) struct Grants {
-    namespaces: Mutex<BTreeMap<String, (Access, Arc<Notify>)>>,
+    subjects: Mutex<BTreeMap<Subject, (Access, Arc<Notify>)>>,
     listeners: Mutex<Vec<Listener>>,
 }
 
 impl Grants {
+    /// The rights in a namespace. They are followed while it is granted to a Cell.
     pub(crate) fn get(&self, namespace: &str) -> Option<Access> {
-        lock(&self.namespaces).get(namespace).map(|(access, _)| access.clone())
+        lock(&self.subjects).get(&(namespace.to_owned(), None)).map(|(access, _)| access.clone())
+    }
+
+    /// Whether a Cell's namespace is granted to that very Cell.
+    pub(crate) fn of_cell(&self, cell: &Cell) -> Access {
+        lock(&self.subjects).get(&claim(cell)).map_or(Access::Pending, |(access, _)| access.clone())
     }
 
     pub(crate) fn listen(&self, listener: Listener) {
@@ -52,7 +63,7 @@ impl Grants {
     }
 
     pub(crate) fn recheck(&self, namespace: &str) {
-        if let Some((_, doubt)) = lock(&self.namespaces).get(namespace) {
+        if let Some((_, doubt)) = lock(&self.subjects).get(&(namespace.to_owned(), None)) {
             doubt.notify_one();
         }
     }
@@ -67,26 +78,34 @@ impl Grants {
     }
 }
 
-/// Follows each namespace for as long as a Cell names it.
+fn claim(cell: &Cell) -> Subject {
+    (cell.spec.namespace.clone(), Some(cell.name_any()))
+}
+
+/// Follows each Cell, and each namespace for as long as it is granted to one.
 pub(crate) async fn follow_cells(caches: &Caches, client: &Client) {
     let changed = Arc::new(Notify::new());
-    let wake = Arc::clone(&changed);
-    caches.cells.on_change(move |_, _| wake.notify_one());
-    let mut followed = BTreeMap::<String, CancellationToken>::new();
-    let mut followers = FuturesUnordered::<BoxFuture<'_, String>>::new();
+    let (by_cell, by_grant) = (Arc::clone(&changed), Arc::clone(&changed));
+    caches.cells.on_change(move |_, _| by_cell.notify_one());
+    caches.on_access(move |_| by_grant.notify_one());
+    let mut followed = BTreeMap::<Subject, CancellationToken>::new();
+    let mut followers = FuturesUnordered::<BoxFuture<'_, Subject>>::new();
     loop {
-        let wanted: BTreeSet<String> = caches.cells.all().iter().map(|cell| cell.spec.namespace.clone()).collect();
-        followed.iter().filter(|(namespace, _)| !wanted.contains(*namespace)).for_each(|(_, stop)| stop.cancel());
-        for namespace in wanted {
-            followed.entry(namespace.clone()).or_insert_with(|| {
-                let stop = CancellationToken::new();
-                followers.push(Follower { caches, client, namespace, doubt: Arc::default() }.run(stop.clone()).boxed());
+        let cells = caches.cells.all();
+        let granted = cells.iter().filter(|cell| caches.grants.of_cell(cell) == Access::Granted);
+        let mut wanted: BTreeSet<Subject> = granted.map(|cell| (cell.spec.namespace.clone(), None)).collect();
+        wanted.extend(cells.iter().map(|cell| claim(cell)));
+        followed.iter().filter(|(subject, _)| !wanted.contains(*subject)).for_each(|(_, stop)| stop.cancel());
+        for (namespace, cell) in wanted {
+            followed.entry((namespace.clone(), cell.clone())).or_insert_with(|| {
+                let (stop, doubt) = (CancellationToken::new(), Arc::default());
+                followers.push(Follower { caches, client, namespace, cell, doubt }.run(stop.clone()).boxed());
                 stop
             });
         }
         tokio::select! {
             biased;
-            Some(namespace) = followers.next() => drop(followed.remove(&namespace)),
+            Some(subject) = followers.next() => drop(followed.remove(&subject)),
             () = changed.notified() => {}
         }
     }
@@ -96,15 +115,37 @@ struct Follower<'a> {
     caches: &'a Caches,
     client: &'a Client,
     namespace: String,
+    cell: Option<String>,
     doubt: Arc<Notify>,
 }
 
 impl Follower<'_> {
-    async fn run(self, stop: CancellationToken) -> String {
-        stop.run_until_cancelled(self.follow()).await;
-        lock(&self.caches.grants.namespaces).remove(&self.namespace);
+    async fn run(self, stop: CancellationToken) -> Subject {
+        match &self.cell {
+            Some(cell) => stop.run_until_cancelled(self.follow_claim(cell)).await,
+            None => stop.run_until_cancelled(self.follow()).await,
+        };
+        lock(&self.caches.grants.subjects).remove(&self.subject());
         self.caches.grants.announce(&self.namespace);
-        self.namespace
+        self.subject()
+    }
+
+    fn subject(&self) -> Subject {
+        (self.namespace.clone(), self.cell.clone())
+    }
+
+    async fn follow_claim(&self, cell: &str) {
+        let (group, resource, verbs) = rights::NAMING;
+        let right = Right { group, resource, verb: verbs[0] };
+        loop {
+            let is_named = self.may(right).await;
+            self.set(if is_named { Access::Granted } else { Access::not_named(cell, &self.namespace) });
+            self.await_doubt(right, is_named, if is_named { WHILE_GRANTED } else { WHILE_DENIED }).await;
+        }
+    }
+
+    async fn may(&self, right: Right) -> bool {
+        right.is_allowed(self.client, Some(&self.namespace), self.cell.as_deref()).await
     }
 
     async fn follow(&self) {
@@ -114,7 +155,7 @@ impl Follower<'_> {
             if missing.is_empty() {
                 missing = self.watch().await;
             }
-            let cell = self.caches.cell_at(&self.namespace).unwrap_or_default();
+            let cell = self.caches.claim_on(&self.namespace).map(|(cell, _)| cell).unwrap_or_default();
             self.set(Access::lacking(&cell, &self.namespace, &names(&missing)));
             self.await_doubt(missing[0], false, WHILE_DENIED).await;
         }
@@ -155,7 +196,7 @@ impl Follower<'_> {
         sleep(PAUSE).await;
         for _ in 0..SAMPLES {
             let is_asked = timeout(every, self.doubt.notified()).await.is_ok();
-            if is_asked || sample.is_allowed(self.client, Some(&self.namespace)).await != was_allowed {
+            if is_asked || self.may(sample).await != was_allowed {
                 return;
             }
         }
@@ -167,10 +208,11 @@ impl Follower<'_> {
 
     fn set(&self, access: Access) {
         let grants = &self.caches.grants;
-        let old = lock(&grants.namespaces).insert(self.namespace.clone(), (access.clone(), Arc::clone(&self.doubt)));
+        let old = lock(&grants.subjects).insert(self.subject(), (access.clone(), Arc::clone(&self.doubt)));
         match &access {
             _ if old.is_some_and(|(old, _)| old == access) => return,
             Access::Pending => return,
+            Access::Granted if self.cell.is_some() => {}
             Access::Granted => tracing::info!(object.namespace = self.namespace, "watching a cell"),
             Access::Denied(why) => tracing::warn!(object.namespace = self.namespace, why, "no access to a cell"),
         }
@@ -215,11 +257,12 @@ struct Right {
 
 impl Right {
     /// Asks until the API server answers: an outage is no refusal.
-    fn is_allowed<'a>(self, client: &'a Client, namespace: Option<&'a str>) -> BoxFuture<'a, bool> {
+    fn is_allowed<'a>(self, client: &'a Client, namespace: Option<&'a str>, name: Option<&str>) -> BoxFuture<'a, bool> {
         let mut path = self.resource.split('/').map(str::to_owned);
         let mut review = SelfSubjectAccessReview::default();
         review.spec.resource_attributes = Some(ResourceAttributes {
             namespace: namespace.map(str::to_owned),
+            name: name.map(str::to_owned),
             group: Some(self.group.to_owned()),
             resource: path.next(),
             subresource: path.next(),
@@ -246,7 +289,7 @@ async fn missing(client: &Client, namespace: Option<&str>, rules: &'static [Rule
         all.extend(verbs.iter().map(|verb| Right { group, resource, verb }));
     }
     for some in all.chunks(AT_ONCE) {
-        let questions: Vec<_> = some.iter().map(|right| right.is_allowed(client, namespace)).collect();
+        let questions: Vec<_> = some.iter().map(|right| right.is_allowed(client, namespace, None)).collect();
         let answers = join_all(questions).await;
         missing.extend(some.iter().zip(answers).filter(|(_, allowed)| !allowed).map(|(right, _)| *right));
     }

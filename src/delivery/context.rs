@@ -17,7 +17,7 @@ use k8s_openapi::api::batch::v1::{CronJob, Job};
 use k8s_openapi::api::core::v1::{ConfigMap, Event, EventSource, ObjectReference, Pod, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use kube::api::PostParams;
-use kube::{Api, Client};
+use kube::{Api, Client, ResourceExt as _};
 use tokio_util::sync::CancellationToken;
 
 use crate::access::{self, Grants};
@@ -144,8 +144,19 @@ fn without_content(metadata: &mut ObjectMeta) {
 impl Caches {
     /// Whether the server can work in a namespace. Unless it can, the caches say nothing of that namespace.
     pub fn access(&self, namespace: &str) -> Access {
-        let unknown = || self.cell_at(namespace).map_or_else(|| Access::no_cell(namespace), |_| Access::Pending);
-        self.grants.get(namespace).unwrap_or_else(unknown)
+        self.grants.get(namespace).unwrap_or_else(|| match self.claim_on(namespace) {
+            None => Access::no_cell(namespace),
+            Some((_, denied @ Access::Denied(_))) => denied,
+            Some(_) => Access::Pending,
+        })
+    }
+
+    /// The same by way of a Cell. A second Cell that names a granted namespace gets nothing by that.
+    pub fn cell_access(&self, cell: &Cell) -> Access {
+        match self.grants.of_cell(cell) {
+            Access::Granted => self.access(&cell.spec.namespace),
+            other => other,
+        }
     }
 
     /// Calls `listener` with each namespace whose access has changed.
@@ -189,9 +200,11 @@ impl Caches {
         found.flat_map(|(engine, all)| all.into_iter().map(move |body| Step { engine, body })).collect()
     }
 
-    /// The name of the first Cell that has this namespace.
-    pub(crate) fn cell_at(&self, namespace: &str) -> Option<String> {
-        self.cells.all().iter().find(|cell| cell.spec.namespace == namespace)?.metadata.name.clone()
+    /// The name of a Cell that claims this namespace, and whether it is granted to it. A denied one comes last.
+    pub(crate) fn claim_on(&self, namespace: &str) -> Option<(String, Access)> {
+        let cells = self.cells.all().into_iter().filter(|cell| cell.spec.namespace == namespace);
+        let claims = cells.map(|cell| (cell.name_any(), self.grants.of_cell(&cell)));
+        claims.min_by_key(|(_, access)| matches!(access, Access::Denied(_)))
     }
 
     pub(crate) fn watches(&self, client: &Client, namespace: &str) -> Vec<Watch> {

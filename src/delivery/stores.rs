@@ -64,12 +64,8 @@ pub async fn resolve(
 pub(crate) async fn connection(context: &Context, store: &Store) -> Result<Result<Connection, Problem>, kube::Error> {
     let namespace = store.namespace().unwrap_or_default();
     // Even a store without a Secret needs the rights: else writing a Cell would open the Stores of any namespace.
-    match context.caches.access(&namespace) {
-        Access::Granted => {}
-        Access::Denied(message) => return Ok(Err(Problem::new(ACCESS_DENIED, message))),
-        Access::Pending => {
-            return Ok(Err(Problem::new(ACCESS_PENDING, format!("checking the rights in {namespace:?}"))));
-        }
+    if let Err(problem) = require(context.caches.access(&namespace), &namespace) {
+        return Ok(Err(problem));
     }
     let Some(secret) = secret_name(store).and_then(|name| context.caches.secrets.get(&namespace, name)) else {
         return Ok(Connection::new(store, None));
@@ -82,6 +78,14 @@ pub(crate) async fn connection(context: &Context, store: &Store) -> Result<Resul
         }
     })?;
     Ok(Connection::new(store, data.as_ref()))
+}
+
+fn require(access: Access, namespace: &str) -> Result<(), Problem> {
+    match access {
+        Access::Granted => Ok(()),
+        Access::Denied(message) => Err(Problem::new(ACCESS_DENIED, message)),
+        Access::Pending => Err(Problem::new(ACCESS_PENDING, format!("checking the rights in {namespace:?}"))),
+    }
 }
 
 /// The data of a Secret, if it exists.
@@ -122,6 +126,10 @@ impl std::fmt::Debug for Secrets {
 impl Catalog for Caches {
     fn cell(&self, name: &str) -> Option<Arc<Cell>> {
         self.cells.get("", name)
+    }
+
+    fn believe(&self, cell: &Cell) -> Result<(), Problem> {
+        require(self.cell_access(cell), &cell.spec.namespace)
     }
 
     fn data_sets(&self, namespace: &str) -> Vec<Arc<DataSet>> {

@@ -14,10 +14,12 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::fixture::{Delivery, NAMESPACE, Server, condition, eventually, resource};
+use crate::workloads::tenant::{KIND, ORDERS, Tenant};
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     [
         test("access::a_cell_alone_opens_no_namespace", a_cell_alone_opens_no_namespace),
+        test("access::a_second_cell_shares_no_grant", a_second_cell_shares_no_grant),
         test("access::each_missing_rule_is_named", each_missing_rule_is_named),
         test("access::access_begins_and_ends_with_the_binding", access_begins_and_ends_with_the_binding),
         test("access::a_server_needs_its_roles_and_the_lease", a_server_needs_its_roles_and_the_lease).serial(),
@@ -61,12 +63,35 @@ async fn a_cell_alone_opens_no_namespace(cluster: Arc<Cluster>) -> Result<()> {
     delivery.remove("Cell", "", "kube-system").await
 }
 
+async fn a_second_cell_shares_no_grant(cluster: Arc<Cluster>) -> Result<()> {
+    let (owner, intruder) = (Tenant::shared(&cluster, "granted").await?, Tenant::shared(&cluster, "intruder").await?);
+    let why = "\"granted\" is not granted to Cell \"a-twin\"";
+    intruder.push("1.0.0", json!({}), &[]).await?;
+    intruder.push("2.0.0", json!({"inputs": [{"dataset": "orders", "cell": "a-twin"}]}), &ORDERS).await?;
+    owner.put("", &resource("Cell", "a-twin", json!({"namespace": owner.name, "deployFrom": [intruder.name]}))).await?;
+    told(&owner, ["Cell", "", "a-twin"], "False", why).await?;
+    for (name, version, spec) in [("runs", "1.0.0", json!({"cell": "a-twin"})), ("reads", "2.0.0", json!({}))] {
+        intruder.deploy(name, version, spec).await?;
+        told(&intruder, [KIND, intruder.name, name], "False", why).await?;
+    }
+    ensure!(owner.made("Job", "runs").await?.is_empty());
+    let run = owner.bko(&["cell", "rbac", "a-twin"]).await?;
+    ensure!(run.code == 5 && run.out.is_empty() && run.err.contains("is granted to Cell \"granted\""), "{run:?}");
+
+    // Nor does it keep the namespace open when its own Cell is gone.
+    owner.put(owner.name, &intruder.object("own", "1.0.0", json!({}))).await?;
+    owner.reaches("own", "JobRunning").await?;
+    owner.remove("Cell", "", owner.name).await?;
+    told(&owner, [KIND, owner.name, "own"], "False", why).await?;
+    owner.remove("Cell", "", "a-twin").await
+}
+
 async fn each_missing_rule_is_named(cluster: Arc<Cluster>) -> Result<()> {
     let delivery = Delivery::shared(&cluster).await?;
     for (at, (_, resource, verbs)) in rights::CELL.iter().enumerate().take(repetitions(rights::CELL.len()).max(3)) {
         let name = format!("lacking-{at}");
         delivery.namespace(&name).await?;
-        let [mut role, binding] = rights::grant(&name, NAMESPACE);
+        let [mut role, binding] = rights::grant(&name, &name, NAMESPACE);
         role["rules"].as_array_mut().unwrap().remove(at);
         delivery.put("", &role).await?;
         delivery.put("", &binding).await?;

@@ -278,7 +278,7 @@ impl Delivery {
     /// A namespace, the server's rights in it, and a Cell of the same name.
     pub(crate) async fn cell(&self, name: &str) -> Result<()> {
         self.namespace(name).await?;
-        for object in rights::grant(name, NAMESPACE) {
+        for object in rights::grant(name, name, NAMESPACE) {
             self.put(name, &object).await?;
         }
         self.put("", &resource("Cell", name, json!({"namespace": name}))).await.map(drop)

@@ -32,7 +32,10 @@ pub const CLUSTER: &[Rule] = &[
 /// The rules of the Role in the server's own namespace, apart from its pull secrets.
 pub const OWN: &[Rule] = &[("coordination.k8s.io", "leases", &["get", "list", "watch", "create", "update"])];
 
-/// The rules of a cell's Role.
+/// The rule by which a cell's Role names its Cell. No request needs it: the server only asks whether it holds.
+pub const NAMING: Rule = (GROUP, "cells", &["use"]);
+
+/// The other rules of a cell's Role.
 pub const CELL: &[Rule] = &[
     ("batch", "jobs", &["get", "list", "watch", "create", "update", "delete"]),
     ("batch", "cronjobs", &["get", "list", "watch", "create", "update", "delete"]),
@@ -68,6 +71,14 @@ impl Access {
         ))
     }
 
+    /// For a Cell that no Role in its namespace names.
+    pub fn not_named(cell: &str, namespace: &str) -> Self {
+        Self::Denied(format!(
+            "namespace \"{namespace}\" is not granted to Cell \"{cell}\": run \
+             `bko-install cell rbac {cell} | kubectl apply -f -`"
+        ))
+    }
+
     /// For a cell whose namespace lacks these rights, such as `create jobs`.
     pub fn lacking(cell: &str, namespace: &str, missing: &[String]) -> Self {
         let all: usize = CELL.iter().map(|(_, _, verbs)| verbs.len()).sum();
@@ -79,10 +90,12 @@ impl Access {
     }
 }
 
-/// The Role and the RoleBinding that open `namespace` to the server that runs in the namespace `server`.
-pub fn grant(namespace: &str, server: &str) -> [Value; 2] {
+/// The Role and the RoleBinding that open `namespace` to one Cell, for the server in the namespace `server`.
+pub fn grant(cell: &str, namespace: &str, server: &str) -> [Value; 2] {
     let rule = |(group, resource, verbs): &Rule| json!({"apiGroups": [group], "resources": [resource], "verbs": verbs});
-    let rules: Vec<Value> = CELL.iter().map(rule).collect();
+    let mut naming = rule(&NAMING);
+    naming["resourceNames"] = json!([cell]);
+    let rules: Vec<Value> = CELL.iter().map(rule).chain([naming]).collect();
     let name = "bko-delivery-cell";
     let (version, metadata) = ("rbac.authorization.k8s.io/v1", json!({"name": name, "namespace": namespace}));
     [

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bko_delivery_core::api::{Mode, PackageDeployment, label};
+use bko_delivery_core::api::{Cell, Mode, PackageDeployment, label};
 use bko_delivery_core::package::Package;
 use bko_delivery_core::reconcile::observed::{Live, Observed, labelled, uid};
 use bko_delivery_core::reconcile::plan::Kind;
@@ -53,7 +53,7 @@ impl Controller {
             now: self.context.clock.now(),
             object,
         };
-        if !self.observe_objects(key, &mut observed) {
+        if !self.observe_objects(key, cell.as_deref(), &mut observed) {
             return Ok(None);
         }
         let Ok(namespace) = observed.target.clone() else {
@@ -72,16 +72,18 @@ impl Controller {
     }
 
     /// Returns whether the rights in all namespaces concerned are known.
-    fn observe_objects(&self, key: &Key, observed: &mut Observed) -> bool {
+    fn observe_objects(&self, key: &Key, cell: Option<&Cell>, observed: &mut Observed) -> bool {
         let caches = &self.context.caches;
         let mut namespaces = recorded_namespaces(&observed.object);
         namespaces.extend(observed.target.clone());
         self.note(key, |notes| notes.reads.extend(namespaces.clone()));
         let is_own = |made: &ObjectMeta| labelled(made, label::OWNER) == Some(uid(&observed.object.metadata));
         for namespace in namespaces {
-            match caches.access(&namespace) {
+            let is_target = observed.target.as_ref() == Ok(&namespace);
+            let by_cell = cell.filter(|_| is_target).map(|cell| caches.cell_access(cell));
+            match by_cell.unwrap_or_else(|| caches.access(&namespace)) {
                 Access::Pending => return false,
-                Access::Denied(why) if observed.target.as_ref() == Ok(&namespace) => {
+                Access::Denied(why) if is_target => {
                     observed.target = Err(Verdict::waiting("AccessDenied", why));
                 }
                 Access::Denied(_) => {}

@@ -191,7 +191,7 @@ impl Controllers {
     async fn cell(self: Arc<Self>, key: Key) -> Result<Next, kube::Error> {
         let Context { caches, process } = &*self.context;
         let Some(cell) = caches.cells.get("", &key.name) else { return Ok(Next::Done) };
-        let denied = match caches.access(&cell.spec.namespace) {
+        let denied = match caches.cell_access(&cell) {
             Access::Pending => return Ok(Next::Done),
             Access::Granted => None,
             Access::Denied(message) => Some(message),

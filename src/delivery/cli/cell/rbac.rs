@@ -2,7 +2,7 @@
 
 use anyhow::anyhow;
 use bko_core::emit::to_yaml;
-use bko_core::names::dns_label;
+use bko_core::names::{OPERATOR_NAMESPACE, dns_label};
 use bko_delivery_core::api::{Cell, MANAGER};
 use bko_delivery_core::rights;
 use bko_engine::cli::connect::connect;
@@ -10,8 +10,8 @@ use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::{Global, Output, OutputArgs, block_on, report};
 use bko_engine::cluster::client::plain;
 use clap::Args;
-use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
-use kube::{Api, Client};
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ListParams};
+use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 
 /// Flags of `cell rbac`.
@@ -42,7 +42,7 @@ pub fn run(args: RbacArgs, global: &Global) -> Result<(), Failure> {
     };
     let note = format!("cell \"{name}\": this lets its packages run pods and read Secrets in \"{namespace}\"");
     report::message(global, &note);
-    let objects = rights::grant(&namespace, &server);
+    let objects = rights::grant(&name, &namespace, &server);
     match output.output {
         Output::Text => report::print(&objects.map(|object| to_yaml(&object)).join("---\n")),
         Output::Json => report::print_json(&json!({"apiVersion": "v1", "kind": "List", "items": objects})),
@@ -51,16 +51,23 @@ pub fn run(args: RbacArgs, global: &Global) -> Result<(), Failure> {
 
 /// Whoever wrote the Cell has chosen its namespace, and the output goes to `kubectl apply` unread.
 async fn of_cell(client: Client, name: &str, server: &str) -> Result<String, Failure> {
-    let Some(cell) = Api::<Cell>::all(client).get_opt(name).await.map_err(|error| plain(&error))? else {
+    let cells = Api::<Cell>::all(client).list(&ListParams::default()).await.map_err(|error| plain(&error))?.items;
+    let Some(cell) = cells.iter().find(|cell| cell.name_any() == name) else {
         return Err(Failure::from(anyhow!("there is no Cell \"{name}\"")).hint("create it, or give --namespace"));
     };
-    let namespace = cell.spec.namespace;
-    if namespace.starts_with("kube-") || [server, bko_core::names::OPERATOR_NAMESPACE].contains(&namespace.as_str()) {
-        let error = anyhow!("Cell \"{name}\" names the namespace \"{namespace}\", which holds a control plane");
-        let hint = format!("give the cell a namespace of its own, or insist with --namespace {namespace}");
-        return Err(Failure::new(Code::Refused, error).hint(hint));
-    }
-    Ok(namespace)
+    let namespace = cell.spec.namespace.as_str();
+    let is_ready = |other: &&Cell| other.status.as_ref().is_some_and(|status| status.ready);
+    let holder = cells.iter().filter(is_ready).find(|other| other.spec.namespace == namespace && *other != cell);
+    let why = match holder {
+        Some(holder) => format!("is granted to Cell \"{}\"", holder.name_any()),
+        None if namespace.starts_with("kube-") || [server, OPERATOR_NAMESPACE].contains(&namespace) => {
+            "holds a control plane".to_owned()
+        }
+        None => return Ok(namespace.to_owned()),
+    };
+    let error = anyhow!("Cell \"{name}\" names the namespace \"{namespace}\", which {why}");
+    let hint = format!("give the cell a namespace of its own, or insist with --namespace {namespace}");
+    Err(Failure::new(Code::Refused, error).hint(hint))
 }
 
 async fn of_server(client: Client) -> Result<String, Failure> {

@@ -19,6 +19,13 @@ const BYTES: usize = 4 << 20;
 pub trait Catalog {
     /// The Cell of this name.
     fn cell(&self, name: &str) -> Option<Arc<Cell>>;
+    /// Whether a Cell speaks for the namespace that it names. Only a cluster can deny that.
+    ///
+    /// # Errors
+    /// The namespace is not granted to it.
+    fn believe(&self, _cell: &Cell) -> Result<(), Problem> {
+        Ok(())
+    }
     /// The DataSets of a namespace.
     fn data_sets(&self, namespace: &str) -> Vec<Arc<DataSet>>;
     /// The Store of this name.
@@ -92,6 +99,7 @@ fn home(reference: &DataSetRef, origin: &str, namespace: &str, catalog: &dyn Cat
     let Some(name) = reference.cell.as_deref().filter(|name| !name.is_empty()) else { return Ok(namespace.to_owned()) };
     let cell =
         catalog.cell(name).ok_or_else(|| Problem::new("CellNotFound", format!("cell {name:?} does not exist")))?;
+    catalog.believe(&cell)?;
     // The credentials reach whoever chose the package, and whoever reads Secrets where it runs.
     match [origin, namespace].into_iter().find(|reader| !cell.spec.is_open_to(reader)) {
         Some(reader) if cell.spec.namespace != namespace => {

@@ -102,17 +102,27 @@ impl Controller {
             self.look_again(&mut observed).boxed().await?;
             plan = decide(&observed);
         }
+        let mut news = Vec::new();
         if observed.object.status.as_ref() != Some(&plan.status) {
-            self.report(key, &observed, &plan.status).boxed().await?;
+            news = self.report(key, &observed, &plan.status).boxed().await?;
         } else if !plan.writes.is_empty() {
             self.confirm(&observed.object).await?;
         }
-        self.apply(key, &observed.object, &plan.writes).boxed().await?;
-        Ok(plan.again)
+        let applied = self.apply(key, &observed.object, &plan.writes).boxed().await;
+        // Events come last, so that a slow one delays no write of this pass.
+        for event in news {
+            self.context.event(&observed.object.object_ref(&()), event.warning, &event.reason, &event.message).await;
+        }
+        applied.map(|()| plan.again)
     }
 
-    /// Stores a status, and tells what has changed.
-    async fn report(&self, key: &Key, observed: &Observed, status: &PackageDeploymentStatus) -> Result<(), Error> {
+    /// Stores a status, and returns the Events that it is worth.
+    async fn report(
+        &self,
+        key: &Key,
+        observed: &Observed,
+        status: &PackageDeploymentStatus,
+    ) -> Result<Vec<events::Event>, Error> {
         let before = &*observed.object;
         let after = PackageDeployment { status: Some(status.clone()), ..before.clone() };
         let stored = self.packages(&key.namespace).update_status(&after).await?;
@@ -121,10 +131,7 @@ impl Controller {
         }
         let package = if let Pull::Done(pulled) = &observed.pull { Some(&*pulled.package) } else { None };
         self.context.status_stored(before, status, package);
-        for event in events::between(&before.status.clone().unwrap_or_default(), status) {
-            self.context.event(&before.object_ref(&()), event.warning, &event.reason, &event.message).await;
-        }
-        Ok(())
+        Ok(events::between(&before.status.clone().unwrap_or_default(), status))
     }
 
     /// Fails unless the object is still as it was observed.

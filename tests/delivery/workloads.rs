@@ -32,9 +32,13 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         named!(services::a_failed_rollout_returns_and_scaling_is_left_alone),
         named!(services::the_old_mode_goes_when_the_new_is_ready),
         named!(refusals::bad_input_is_one_condition_and_one_warning),
+        named!(refusals::no_schema_changes_for_a_workload_that_is_refused),
+        named!(refusals::a_package_of_the_reference_stalls_until_it_is_pushed_again),
         named!(refusals::an_object_of_the_reference_is_served_and_no_workload_is_adopted),
         named!(faults::a_kill_at_any_write_gives_one_run).serial(),
         named!(faults::a_restart_writes_nothing_and_a_moved_tag_changes_nothing).serial(),
+        named!(faults::a_slow_registry_hides_no_run_after_a_restart).serial(),
+        named!(faults::a_job_waits_for_no_event).serial(),
         named!(faults::an_outage_touches_nothing_and_holds_nobody_up).serial(),
     ]
 }

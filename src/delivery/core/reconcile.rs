@@ -30,9 +30,13 @@ pub mod streaming;
 pub mod validate;
 pub mod verdict;
 
+use bko_workload::job;
+use k8s_openapi::api::batch::v1::{CronJob, Job};
+
 use self::build::Desired;
 use self::observed::Observed;
 use self::plan::{Object, Plan, Write};
+use self::pull::Pull;
 use self::settings::Settings;
 use self::verdict::Verdict;
 use crate::api::{Mode, condition};
@@ -41,6 +45,11 @@ use crate::api::{Mode, condition};
 pub fn decide(observed: &Observed) -> Plan {
     let mut plan = Plan { status: observed.object.status.clone().unwrap_or_default(), ..Plan::default() };
     history::follow(observed, &mut plan);
+    if matches!(observed.pull, Pull::Repeating) {
+        // The conditions know more than this pass. Runs cannot wait: their Jobs may be gone by the end of the pull.
+        history::trim(&mut plan.status);
+        return plan;
+    }
     let verdict = match admit(observed, &mut plan) {
         Ok(desired) => converge(&desired, &mut plan),
         Err(verdict) => {
@@ -65,8 +74,28 @@ fn admit<'a>(observed: &'a Observed, plan: &mut Plan) -> Result<Desired<'a>, Ver
     plan.require(condition::STORES_RESOLVED, validate::stores(observed))?;
     let desired = Desired { observed, namespace, pulled, settings };
     let (Ok(verdict) | Err(verdict)) = migrations::converge(&desired, plan);
+    rehearse(&desired, plan)?;
     plan.require(condition::MIGRATIONS_APPLIED, verdict)?;
     Ok(desired)
+}
+
+/// No migration is undone. So before one is written, the API server judges schedule, time zone and pod.
+fn rehearse(desired: &Desired<'_>, plan: &mut Plan) -> Result<(), Verdict> {
+    let migrates =
+        |write: &Write| matches!(write, Write::Create(Object::Migration(_)) | Write::Update(Object::Migration(_)));
+    if desired.settings.mode == Mode::Semantic || !plan.writes.iter().any(migrates) {
+        return Ok(());
+    }
+    let (metadata, run) = (desired.metadata(desired.name()), desired.job()?);
+    let workload = match &desired.settings.schedule {
+        Some(schedule) => {
+            let spec = job::scheduled(desired.marks(), run, schedule);
+            Object::CronJob(CronJob { metadata, spec, status: None }.into())
+        }
+        None => Object::Job(Job { metadata, spec: Some(run), status: None }.into()),
+    };
+    plan.writes.insert(0, Write::Rehearse(workload));
+    Ok(())
 }
 
 /// All that is done for a spec that cannot be applied. What runs is left alone.

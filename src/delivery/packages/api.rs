@@ -134,6 +134,14 @@ impl<'a> Collection<'a> {
         self.send(body(object).and_then(|body| self.path.create(&params(false), body))).await.map(drop)
     }
 
+    /// Fails if the API server finds an object invalid. A name or a quota may be held by the object that it replaces.
+    pub async fn rehearse(&self, object: &Object) -> Result<(), Error> {
+        match self.send(body(object).and_then(|body| self.path.create(&params(true), body))).await {
+            Err(Error::Exists | Error::Refused { code: 403, .. }) => Ok(()),
+            answer => answer.map(drop),
+        }
+    }
+
     /// Replaces the version that the object names.
     pub async fn update(&self, name: &str, object: &Object, dry_run: bool) -> Result<(), Error> {
         self.send(body(object).and_then(|body| self.path.replace(name, &params(dry_run), body))).await.map(drop)

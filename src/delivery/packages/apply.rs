@@ -49,6 +49,7 @@ impl Controller {
                 },
                 created => created,
             },
+            Write::Rehearse(object) => objects.rehearse(object).await,
             Write::Update(object) => objects.update(name(metadata), object, false).await,
             Write::Reschedule(cron_job, from) => reschedule(&objects, cron_job.clone(), *from).await,
             Write::Announce(_, revision) => {

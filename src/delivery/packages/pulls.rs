@@ -18,6 +18,8 @@ use crate::resolver::{Class, Failure, Request, Resolve, Resolved, Verification};
 
 /// A resolution that is faster than this is worth no status of its own.
 const QUICK: Duration = Duration::from_secs(1);
+/// After a restart, runs wait so long for their package. Without it their lineage cannot be told.
+const AFTER_RESTART: Duration = Duration::from_secs(5);
 /// The longest `Retry-After` that is obeyed.
 const LONGEST_PAUSE: Duration = Duration::from_secs(3600);
 
@@ -61,9 +63,11 @@ impl Pulls {
             entry.attempt = Some(self.start(key.clone(), entry.request.clone()));
         }
         entry.quiet_until.take_if(|until| *until <= now);
-        // After a restart the status knows more than we do.
-        let is_quiet = matches!(entry.state, Pull::Pending) && (entry.quiet_until.is_some() || is_reported(object));
-        (!is_quiet).then(|| entry.state.clone())
+        match &entry.state {
+            Pull::Pending if entry.quiet_until.is_some() => None,
+            Pull::Pending if is_reported(object) => Some(Pull::Repeating),
+            state => Some(state.clone()),
+        }
     }
 
     /// When [`Self::poll`] has something else to do or say.
@@ -115,7 +119,7 @@ impl Entry {
             state: Pull::Pending,
             attempt: None,
             due: Some(now),
-            quiet_until: Some(now + QUICK),
+            quiet_until: Some(now + if is_reported(object) { AFTER_RESTART } else { QUICK }),
         }
     }
 
@@ -123,7 +127,7 @@ impl Entry {
     fn serves(&self, object: &PackageDeployment, namespace: &str) -> bool {
         let digest = match &self.state {
             Pull::Done(pulled) => Some(pulled.package.digest.as_str()),
-            Pull::Pending | Pull::Failed(_) => self.request.digest.as_deref(),
+            Pull::Pending | Pull::Repeating | Pull::Failed(_) => self.request.digest.as_deref(),
         };
         let agrees = pull::pinned(object).is_none_or(|pinned| digest == Some(pinned));
         self.subject == subject(object) && self.request.namespace == namespace && agrees

@@ -103,6 +103,41 @@ pub(super) async fn a_restart_writes_nothing_and_a_moved_tag_changes_nothing(clu
     Ok(())
 }
 
+pub(super) async fn a_slow_registry_hides_no_run_after_a_restart(cluster: Arc<Cluster>) -> Result<()> {
+    let tenant = Tenant::of(Delivery::alone(&cluster, json!({})).await?, "w-recall").await?;
+    let proxy = HttpProxy::start(&registry().url());
+    tenant.push("1.0.0", json!({}), &[]).await?;
+    tenant.deploy("a", "1.0.0", json!({"package": {"registry": format!("{}/{USER}", proxy.host())}})).await?;
+    let run = tenant.reaches("a", "JobRunning").await?["status"]["lastRun"].take();
+    tenant.kill().await?;
+    proxy.set(|_| Fault::Delay(Duration::from_secs(3600)));
+    tenant.start().await?;
+    tenant.exit(&run, 0).await?;
+    assert_eq!(tenant.has_run("a", &["Succeeded"]).await?["recordsProcessed"], 7);
+    assert_eq!(condition(&tenant.get(KIND, tenant.name, "a").await?, "Resolved")["status"], "True");
+    Ok(())
+}
+
+pub(super) async fn a_job_waits_for_no_event(cluster: Arc<Cluster>) -> Result<()> {
+    let tenant = Tenant::of(Delivery::alone(&cluster, json!({})).await?, "w-events").await?;
+    tenant.push("1.0.0", json!({}), &[]).await?;
+    let proxy = FaultProxy::start(cluster.client()).await?;
+    tenant.kill().await?;
+    tenant.start_through(proxy.kubeconfig()).await?;
+    let ((reached, wait), (_looked, resume)) = (tokio::sync::oneshot::channel(), std::sync::mpsc::channel::<()>());
+    let is_event = |parts: &http::request::Parts, body: &[u8]| {
+        parts.uri.path().ends_with("/events") && String::from_utf8_lossy(body).contains("PackageReady")
+    };
+    proxy.arm(is_event, 0, At::BeforeItIsSent, move || {
+        _ = reached.send(());
+        _ = tokio::task::block_in_place(|| resume.recv());
+    });
+    tenant.deploy("a", "1.0.0", json!({})).await?;
+    wait.await?;
+    assert_eq!(tenant.made("Job", "a").await?.len(), 1);
+    Ok(())
+}
+
 pub(super) async fn an_outage_touches_nothing_and_holds_nobody_up(cluster: Arc<Cluster>) -> Result<()> {
     let tenant = Tenant::of(Delivery::alone(&cluster, json!({"concurrency": 1})).await?, "w-outage").await?;
     let (slow, flaky, origin) = (HttpProxy::start(&registry().url()), HttpProxy::start(&registry().url()), "w-origin");
@@ -140,14 +175,16 @@ async fn delete_namespace(tenant: &Tenant, origin: &str) -> Result<()> {
     tenant.objects("Namespace", "").delete(origin, &Default::default()).await?;
     tenant.until(KIND, origin, "forced", "gone", Value::is_null).await?;
     let proxy = FaultProxy::start(tenant.client()).await?;
+    let (fired, mut has_fired) = tokio::sync::oneshot::channel();
     proxy.arm(
         |parts, _| parts.method == Method::DELETE && parts.uri.path().ends_with("/a"),
         0,
         At::BeforeItIsSent,
-        || (),
+        move || _ = fired.send(()),
     );
     tenant.start_through(proxy.kubeconfig()).await?;
     tenant.until(KIND, origin, "a", "gone", Value::is_null).await?;
+    assert!(has_fired.try_recv().is_ok(), "no deletion was lost");
     assert!(tenant.made("CronJob", "a").await?.is_empty());
     tenant.has(0, "CronJob", "forced").await.map(drop)
 }

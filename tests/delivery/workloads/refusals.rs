@@ -1,13 +1,16 @@
 //! What does not run, and how that is told.
 
+use std::process::Command;
 use std::sync::Arc;
 
 use anyhow::Result;
+use bko_delivery::package::layout::Layout;
 use bko_testkit::Cluster;
 use serde_json::{Value, json};
 
-use super::tenant::{KIND, ORDERS, Tenant, distant, linger, text};
-use crate::fixture::condition;
+use super::tenant::{KIND, ORDERS, Tenant, distant, linger, registry, text};
+use crate::fixture::{condition, resource};
+use crate::support::run;
 
 pub(super) async fn bad_input_is_one_condition_and_one_warning(cluster: Arc<Cluster>) -> Result<()> {
     let tenant = Tenant::shared(&cluster, "w-bad").await?;
@@ -47,6 +50,56 @@ pub(super) async fn bad_input_is_one_condition_and_one_warning(cluster: Arc<Clus
         assert!(tenant.objects(kind, tenant.name).list(&Default::default()).await?.items.is_empty(), "{kind}");
     }
     Ok(())
+}
+
+async fn add_warehouse(tenant: &Tenant) -> Result<()> {
+    let spec = json!({"connector": "postgres", "connection": {"host": "127.0.0.1", "port": "1", "database": "sales"}});
+    tenant.put(tenant.name, &resource("Store", "warehouse", spec)).await.map(drop)
+}
+
+pub(super) async fn no_schema_changes_for_a_workload_that_is_refused(cluster: Arc<Cluster>) -> Result<()> {
+    let tenant = Tenant::shared(&cluster, "w-early").await?;
+    add_warehouse(&tenant).await?;
+    tenant.push("1.0.0", json!({}), &[ORDERS[1], ("migrations/warehouse/sales/1.sql", "select 1")]).await?;
+    for (spec, words) in [
+        (json!({"schedule": {"cron": "61 * * * *"}}), "spec.schedule"),
+        (json!({"schedule": {"cron": distant(), "timezone": "Mars/Olympus"}}), "Mars/Olympus"),
+        (json!({"resources": {"requests": {"cpu": "2"}, "limits": {"cpu": "1"}}}), "cpu limit"),
+    ] {
+        tenant.deploy("a", "1.0.0", spec).await?;
+        let why = tenant.until_condition(KIND, tenant.name, "a", "Stalled", "ValidationFailed").await?;
+        assert!(why.contains(words) && tenant.made("PostgresMigration", "a").await?.is_empty(), "{why}");
+    }
+    tenant.deploy("a", "1.0.0", json!({"schedule": {"cron": distant()}})).await?;
+    tenant.has(1, "PostgresMigration", "a").await?;
+    assert!(tenant.made("CronJob", "a").await?.is_empty());
+    tenant.remove(KIND, tenant.name, "a").await
+}
+
+pub(super) async fn a_package_of_the_reference_stalls_until_it_is_pushed_again(cluster: Arc<Cluster>) -> Result<()> {
+    let tenant = Tenant::shared(&cluster, "w-unpinned").await?;
+    add_warehouse(&tenant).await?;
+    let [layout, source] = ["layout", "source"].map(|part| {
+        let (folder, file) = (tempfile::tempdir().unwrap(), format!("order-totals-{part}.tar.gz"));
+        let vectors = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/vectors/packages");
+        run(Command::new("tar").args(["-xf", &format!("{vectors}/{file}"), "-C"]).arg(folder.path())).ok();
+        folder
+    });
+    let (prefix, image) = (registry().prefix(), tenant.image("65532").await?);
+    let repository = format!("{prefix}/sales/order-totals").parse()?;
+    Layout::open(layout.path())?.upload(&registry().client(), &repository, "1.4.0").await?;
+    let spec = json!({"package": {"name": "order-totals", "namespace": "sales"}, "schedule": {"suspend": true}});
+    tenant.deploy("a", "1.4.0", spec.clone()).await?;
+    tenant.until_condition(KIND, tenant.name, "a", "Stalled", "ImageNotPinned").await?;
+
+    let folder = source.path().display();
+    let push = format!("pkg push {folder} --registry {prefix} --package-version 1.4.1 --image {image}");
+    let pushed = tenant.bko(&push.split(' ').collect::<Vec<_>>()).await?;
+    assert_eq!(pushed.code, 0, "{}", pushed.err);
+    tenant.deploy("a", "1.4.1", spec).await?;
+    tenant.until_condition(KIND, tenant.name, "a", "Resolved", "PackageReady").await?;
+    tenant.has(1, "PostgresMigration", "a").await?;
+    tenant.remove(KIND, tenant.name, "a").await
 }
 
 pub(super) async fn an_object_of_the_reference_is_served_and_no_workload_is_adopted(

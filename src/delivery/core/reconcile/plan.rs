@@ -49,10 +49,12 @@ pub enum Object {
     Migration(Step),
 }
 
-/// One change. Each but `Create` is refused if the object has changed since it was observed.
+/// One change. That of a live object is refused if the object has changed since it was observed.
 pub enum Write {
     /// Makes an object. One that exists is never taken over.
     Create(Object),
+    /// Asks the API server whether such an object is valid. Nothing is stored.
+    Rehearse(Object),
     /// Replaces an object.
     Update(Object),
     /// Replaces a CronJob, after it was told that no start is due before this time.
@@ -67,7 +69,7 @@ impl Write {
     /// The verb, and the object that is written.
     pub fn subject(&self) -> (&'static str, Kind, &ObjectMeta) {
         let (verb, object) = match self {
-            Self::Create(object) => ("create", object),
+            Self::Create(object) | Self::Rehearse(object) => ("create", object),
             Self::Update(object) => ("update", object),
             Self::Reschedule(cron_job, _) => return ("reschedule", Kind::CronJob, &cron_job.metadata),
             Self::Announce(metadata, _) => return ("patch", Kind::Deployment, metadata),

@@ -22,6 +22,8 @@ const PATIENCE: u32 = 5;
 pub enum Pull {
     /// The first attempt has not ended.
     Pending,
+    /// The same after a restart: the status tells how an earlier leader's attempt has ended.
+    Repeating,
     /// The package may run.
     Done(Arc<Pulled>),
     /// The last attempt has failed.
@@ -110,7 +112,7 @@ pub fn admit<'a>(observed: &'a Observed, plan: &mut Plan) -> Result<&'a Pulled, 
             return Ok(pulled);
         }
         Pull::Failed(failed) => (failed.condition, failed.verdict()),
-        Pull::Pending => {
+        Pull::Pending | Pull::Repeating => {
             let message = format!("waiting for the registry of {}", repository(&observed.object));
             (condition::RESOLVED, Verdict::waiting(reason::PULLING, message).during(Phase::Pulling))
         }

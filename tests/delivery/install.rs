@@ -19,6 +19,7 @@ const PACKAGES: &str = "packagedeployments.datakit.infoblox.dev";
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     [
         test("install::it_is_installed_rolled_back_and_switched_off", it_is_installed_rolled_back_and_switched_off),
+        test("install::it_is_switched_off_beside_a_farm", it_is_switched_off_beside_a_farm),
         test("install::the_reference_is_adopted_and_uninstalled", the_reference_is_adopted_and_uninstalled),
     ]
     .map(|test| test.serial().limit(Duration::from_secs(600)))
@@ -29,6 +30,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
 struct Site {
     delivery: Delivery,
     name: &'static str,
+    profile: &'static str,
     /// Flags of every command.
     user: String,
     _pods: FakeKubelet,
@@ -46,16 +48,16 @@ impl Site {
             delivery.remove(kind, "", MANAGER).await?;
         }
         let _pods = FakeKubelet::start(cluster.client(), &format!("{name}-server"), Duration::ZERO);
-        Ok(Self { delivery, name, user: String::new(), _pods })
+        Ok(Self { delivery, name, profile: "delivery", user: String::new(), _pods })
     }
 
     /// Runs a verb of `cluster`, and returns all that it printed.
     async fn run(&self, code: i32, verb: &str, flags: &str) -> Result<String> {
-        let Self { name, user, .. } = self;
+        let Self { name, profile, user, .. } = self;
         let cells = json!([{"name": name, "namespace": name, "deployFrom": ["default"]}]);
         let place = match verb {
             "init" | "check" => format!(
-                "--profile=delivery --image=registry.example/bko:1 --set=namespaces.operator={name}-record \
+                "--profile={profile} --image=registry.example/bko:1 --set=namespaces.operator={name}-record \
                  --set=delivery.namespace={name}-server --set=delivery.cells={cells}"
             ),
             _ => format!("--namespace={name}-record"),
@@ -141,6 +143,24 @@ async fn it_is_installed_rolled_back_and_switched_off(cluster: Arc<Cluster>) -> 
     for (kind, name) in [(DEFINITION, PACKAGES), ("ClusterRole", MANAGER), ("Namespace", "first")] {
         assert!(!site.has(kind, "", name).await?, "{kind} {name}");
     }
+    Ok(())
+}
+
+async fn it_is_switched_off_beside_a_farm(cluster: Arc<Cluster>) -> Result<()> {
+    let site = Site { profile: "dev", ..Site::new(&cluster, "beside").await? };
+    let _farm = FakeKubelet::start(cluster.client(), "beside-record", Duration::ZERO);
+    site.run(0, "init", "--set=delivery.enabled=true").await?;
+    assert!(site.has(DEFINITION, "", PACKAGES).await? && site.has("Cell", "", "beside").await?);
+
+    let since = Timestamp::now();
+    site.run(0, "init", "--set=delivery.enabled=false --confirm-prune").await?;
+    for (kind, name) in [(DEFINITION, PACKAGES), ("ClusterRole", MANAGER), ("Namespace", "beside-server")] {
+        assert!(!site.has(kind, "", name).await?, "{kind} {name}");
+    }
+    let mut writes = cluster.audit().writes_by(concat!("bko-install/", env!("CARGO_PKG_VERSION")), since).await?;
+    writes.retain(|write| write.name.contains("buildkit") && write.name != bko_core::names::DECLARATIONS);
+    assert!(writes.is_empty(), "the farm was touched: {writes:?}");
+    assert!(site.has("Deployment", "beside-record", "buildkit-operator-buildd").await?);
     Ok(())
 }
 

@@ -79,6 +79,16 @@ values:
     max: 86400
     default: 3600
     description: How long a gateway pod that ends lets running builds go on
+  gateway.loops:
+    type: int
+    min: 0
+    max: 1024
+    default: 0
+    description: Threads that relay streams; 0 means one for each CPU that the gateway may use
+  gateway.congestionControl:
+    type: string
+    default: system
+    description: TCP congestion control towards daemons, such as cubic; system keeps the node's, and so does one that the kernel refuses
   gateway.service.type:
     type: enum
     choices: [LoadBalancer, NodePort, ClusterIP]

@@ -20,7 +20,6 @@ pub mod client;
 pub mod companion;
 pub mod controller;
 pub mod environment;
-pub mod gateway;
 pub mod host;
 pub mod packed;
 pub mod probe;
@@ -30,4 +29,5 @@ pub mod server;
 #[cfg(test)]
 mod fixture;
 
+pub use bko_gateway as gateway;
 pub use cli::FARM;

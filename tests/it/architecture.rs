@@ -33,7 +33,9 @@ fn a_member_depends_only_on_those_below_it() {
         ("src/core", ""),
         ("src/engine", "bko-core"),
         ("src/farm/core", "bko-core"),
-        ("src/farm", "bko-core bko-engine bko-farm-core bko-registry"),
+        ("src/farm/gateway/core", ""),
+        ("src/farm/gateway", "bko-core bko-engine bko-farm-core bko-gateway-core"),
+        ("src/farm", "bko-core bko-engine bko-farm-core bko-gateway bko-registry"),
         ("src/sql/core", ""),
         ("src/sql", "bko-sql-core"),
         ("src/registry", "bko-core"),
@@ -55,7 +57,9 @@ fn a_member_depends_only_on_those_below_it() {
 fn the_cores_depend_on_nothing_that_does_io() {
     let io = ["tokio", "kube", "axum", "hyper", "rustix", "socket2", "tracing"];
     assert!(io.iter().all(|name| dependencies("src/farm").contains(*name)));
-    for core in ["src/core", "src/sql/core", "src/farm/core", "src/workload", "src/delivery/core"] {
+    for core in
+        ["src/core", "src/sql/core", "src/farm/core", "src/farm/gateway/core", "src/workload", "src/delivery/core"]
+    {
         let found: Vec<_> = dependencies(core).into_iter().filter(|name| io.contains(&name.as_str())).collect();
         assert!(found.is_empty(), "{core}: {found:?}");
     }

@@ -92,7 +92,14 @@ fn outcome(file: &Value, args: &[&str]) -> String {
     let mut config: FarmConfig = file.to_string().parse().unwrap();
     args.gateway.apply(&mut config.gateway);
     let rules = args.gateway.overrides().unwrap().or(Rules::try_from(&config).unwrap());
-    let start = (config.gateway.wakes_per_source, config.gateway.stream_idle, config.gateway.drain_seconds);
+    let gateway = config.gateway.clone();
+    let start = (
+        gateway.wakes_per_source,
+        gateway.stream_idle,
+        gateway.drain_seconds,
+        gateway.loops,
+        gateway.congestion_control,
+    );
     format!(
         "{:?}",
         (args.route.settings(args.farm.settings(&config).unwrap()), args.route.config(&config), rules, start)
@@ -197,6 +204,8 @@ fn a_change_restarts_the_pods_that_read_it_only_once() {
         ("namespaces.builds=other", [true, true]),
         ("gateway.wakesPerSource=1", [false, true]),
         ("gateway.streamIdle=1h", [false, true]),
+        ("gateway.loops=1", [false, true]),
+        ("gateway.congestionControl=reno", [false, true]),
         ("gateway.maxConns=1", [false, false]),
         ("gateway.domains=buildkit.localhost,b.test", [false, false]),
     ] {

@@ -257,7 +257,7 @@ fn every_flag_is_read_by_somebody() {
 /// A struct that flags are parsed into, and the file that declares it.
 const PARSED: [(&str, &str); 5] = [
     ("src/farm/core/settings.rs", "Settings"),
-    ("src/farm/gateway.rs", "Config"),
+    ("src/farm/gateway/config.rs", "Config"),
     ("src/farm/gateway/limits.rs", "Limits"),
     ("src/farm/gateway/rules.rs", "Rules"),
     ("src/farm/route.rs", "Config"),

@@ -11,7 +11,7 @@
 //! | G5 | `sni::bytes_that_were_not_received_are_not_read` |
 //! | G6, G7, G14, G18 | `sni::hellos_route_up_to_the_limit_and_not_one_byte_above`, `sni::so_many_bytes_always_suffice` |
 //! | G10, G13 | `sni::records_of_any_size_carry_the_same_name`, `sni::records_of_one_byte_count_up_to_their_limit` |
-//! | G11, G28, G29 | `sni::Domains`, beside the code |
+//! | G11, G28, G29 | `domains::Domains`, beside the code |
 //! | G12 | `limits::a_dripping_client_gains_no_time`, `limits::a_silent_client_is_cut_at_the_first_deadline` |
 //! | G16, G17 | `relay::hello_and_body_and_end_in_one_write_are_answered_in_full` |
 //! | G19, G20 | `relay::a_slow_reader_gets_every_byte_before_the_end` |
@@ -32,9 +32,12 @@
 )]
 
 mod anonymous;
+mod bulk;
 mod farm;
+mod fuzz;
 mod hellos;
 mod limits;
+mod process;
 mod proxy;
 mod relay;
 mod routing;

@@ -30,18 +30,24 @@ impl Trouble {
 
     /// Handles an error. If a resource is exhausted, pauses and returns true.
     pub async fn met(&mut self, error: &io::Error) -> bool {
+        let Some(pause) = self.pause_after(error) else { return false };
+        sleep(pause).await;
+        true
+    }
+
+    /// Logs an error. If a resource is exhausted, returns how long to accept nothing.
+    pub fn pause_after(&mut self, error: &io::Error) -> Option<Duration> {
         let listener = self.listener;
         if !exhausted(error) {
             // One client that left before it was accepted.
             tracing::debug!(listener, %error, "lost a connection before it was accepted");
-            return false;
+            return None;
         }
         if self.complained.is_none_or(|when| when.elapsed() > COMPLAINTS) {
             self.complained = Some(Instant::now());
             tracing::error!(listener, %error, "cannot accept connections: raise the limit of open files or of memory");
         }
-        sleep(PAUSE).await;
-        true
+        Some(PAUSE)
     }
 }
 

@@ -117,6 +117,8 @@ groups! {
         #[serde(with = "duration")]
         stream_idle: Duration,
         drain_seconds: u64,
+        loops: u16,
+        congestion_control: String,
         proxy_from: Vec<String>,
         max_conns: usize,
         max_conns_per_source: usize,

@@ -5,11 +5,11 @@ use serde_json::{Map, Value};
 
 use crate::cold_cache;
 use crate::defaults::ProjectDefaults;
+use crate::domains::Domains;
 use crate::identity::allowlist::Pattern;
 use crate::identity::authorities;
 use crate::identity::config::{check_event, check_providers};
 use crate::scheduling::Scheduling;
-use crate::sni::Domains;
 
 /// All of them.
 pub const FORMATS: &[Format] = &[

@@ -6,7 +6,7 @@
 //! | | |
 //! |---|---|
 //! | [`config`], [`settings`], [`defaults`] | how the farm is configured |
-//! | [`key`], [`identity`], [`tenancy`], [`sni`] | who asks, and for which daemon |
+//! | [`key`], [`identity`], [`tenancy`], [`domains`] | who asks, and for which daemon |
 //! | [`api`], [`validate`], [`build`] | a project → its objects |
 //! | [`lifecycle`], [`pass`], [`roll`], [`recycle`], [`activity`] | when a daemon runs, rolls and stops |
 //! | [`health`], [`availability`], [`status`], [`status_ops`], [`events`] | what is reported of it |
@@ -28,6 +28,7 @@ pub mod clones;
 pub mod cold_cache;
 pub mod config;
 pub mod defaults;
+pub mod domains;
 pub mod event_hints;
 pub mod events;
 pub mod formats;
@@ -51,7 +52,6 @@ pub mod rootless_advice;
 pub mod scheduling;
 pub mod settings;
 pub mod snapshot;
-pub mod sni;
 pub mod status;
 pub mod status_ops;
 pub mod sweep;

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -27,10 +28,10 @@ pub const DAEMON_PREFIX: &str = "buildkitd-";
 /// Name of the executable in the shared volume.
 pub const EXECUTABLE: &str = "bko-install";
 
-/// A DNS-1123 label that names a daemon: `buildkitd-<key>`.
+/// A DNS-1123 label that names a daemon: `buildkitd-<key>`. Clones share the text.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
-pub struct DaemonName(String);
+pub struct DaemonName(Arc<str>);
 
 /// Why a string is no daemon name.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
@@ -58,7 +59,7 @@ impl FromStr for DaemonName {
                 && !key.ends_with('-')
                 && key.bytes().all(|b| matches!(b, b'a'..=b'z' | b'0'..=b'9' | b'-'))
         });
-        if valid { Ok(Self(s.to_owned())) } else { Err(ParseDaemonName(s.to_owned())) }
+        if valid { Ok(Self(s.into())) } else { Err(ParseDaemonName(s.to_owned())) }
     }
 }
 
@@ -72,7 +73,7 @@ impl TryFrom<String> for DaemonName {
 
 impl From<DaemonName> for String {
     fn from(name: DaemonName) -> Self {
-        name.0
+        name.as_str().to_owned()
     }
 }
 

@@ -1,13 +1,13 @@
 //! Sends a refused client a TLS alert, which it shows as the reason.
 
+use std::os::fd::OwnedFd;
 use std::time::Duration;
 
-use tokio::io::AsyncWriteExt;
+use rustix::net::{self, SendFlags, Shutdown};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::RefusalReason;
-use super::relay::Pool;
+use super::outcome::RefusalReason;
 
 /// How long a refused client may take to read its alert and leave.
 const LINGER: Duration = Duration::from_secs(1);
@@ -17,7 +17,7 @@ const UNRECOGNIZED_NAME: u8 = 112;
 const INTERNAL_ERROR: u8 = 80;
 
 /// A fatal alert in a record of its own, as any version of TLS understands it.
-pub(super) fn record(rejection: RefusalReason) -> [u8; 7] {
+fn record(rejection: RefusalReason) -> [u8; 7] {
     let description = match rejection {
         RefusalReason::NoSni | RefusalReason::Unmatched => UNRECOGNIZED_NAME,
         _ => INTERNAL_ERROR,
@@ -25,31 +25,18 @@ pub(super) fn record(rejection: RefusalReason) -> [u8; 7] {
     [21, 3, 3, 0, 2, 2, description]
 }
 
-/// Sends the alert, ends the connection, and discards what the client still sends: closing a socket
-/// with unread bytes would reset it, and the reset may overtake the alert. With `linger` false the
-/// socket is closed at once.
-pub(super) async fn send(mut client: TcpStream, rejection: RefusalReason, pool: &Pool, linger: bool) {
-    let farewell = async {
-        client.write_all(&record(rejection)).await?;
-        client.shutdown().await?;
-        if !linger {
-            return Ok(());
-        }
-        loop {
-            client.readable().await?;
-            let mut buffer = pool.take();
-            let read = client.try_read(&mut buffer);
-            pool.give(buffer);
-            match read {
-                Ok(0) => return Ok(()),
-                Ok(_) => tokio::task::consume_budget().await,
-                Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {}
-                Err(error) => return Err(error),
-            }
-        }
-    };
+/// Sends the alert and ends our half. Nothing was sent before, so the socket has room. False if the
+/// client has left.
+pub(super) fn send(client: &OwnedFd, rejection: RefusalReason) -> bool {
+    net::send(client, &record(rejection), SendFlags::NOSIGNAL).is_ok() && net::shutdown(client, Shutdown::Write).is_ok()
+}
+
+/// Discards what the client still sends: closing a socket with unread bytes would reset it, and the
+/// reset may overtake the alert.
+pub(super) async fn linger(client: OwnedFd) {
+    let Ok(mut client) = TcpStream::from_std(client.into()) else { return };
     // A client that left, or that neither reads nor leaves, has had its chance.
-    let _: Result<std::io::Result<()>, _> = timeout(LINGER, farewell).await;
+    let _ = timeout(LINGER, tokio::io::copy(&mut client, &mut tokio::io::sink())).await;
 }
 
 #[cfg(test)]

@@ -5,8 +5,8 @@ use std::time::Duration;
 use bko_core::network::Networks;
 use bko_engine::runtime::listen::ListenAddress;
 use bko_farm_core::config::{Gateway, help};
+use bko_farm_core::domains::{Domains, DomainsError};
 use bko_farm_core::names::DAEMON_PORT;
-use bko_farm_core::sni::{Domains, DomainsError};
 use clap::Args;
 
 use super::limits::LimitArgs;
@@ -30,6 +30,10 @@ pub struct GatewayArgs {
     stream_idle: Option<Duration>,
     #[arg(long, value_name = "SECONDS", help = help("gateway.drainSeconds"))]
     drain_seconds: Option<u64>,
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(..=1024), help = help("gateway.loops"))]
+    loops: Option<u16>,
+    #[arg(long, value_name = "NAME", help = help("gateway.congestionControl"))]
+    congestion_control: Option<String>,
     /// How much at once.
     #[command(flatten)]
     pub limits: LimitArgs,
@@ -41,6 +45,10 @@ impl GatewayArgs {
         gateway.wakes_per_source = self.wakes_per_source.unwrap_or(gateway.wakes_per_source);
         gateway.stream_idle = self.stream_idle.unwrap_or(gateway.stream_idle);
         gateway.drain_seconds = self.drain_seconds.unwrap_or(gateway.drain_seconds);
+        gateway.loops = self.loops.unwrap_or(gateway.loops);
+        if let Some(name) = &self.congestion_control {
+            gateway.congestion_control.clone_from(name);
+        }
     }
 
     /// The overrides of the values that a gateway reads again.

@@ -1,23 +1,30 @@
-//! Connects to the backend for a name: choose, wake and hold, dial.
+//! The long way to a backend, on tokio: choose, wake and hold, dial each address.
+//!
+//! In: a name that an event loop could not reach at once. Out: a connected socket, or a refusal.
+//! IO: TCP, and wake requests.
 #![expect(clippy::disallowed_methods, reason = "measures how long it holds and dials")]
 
+use std::io;
 use std::net::SocketAddr;
+use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use bko_engine::runtime::source::Prefix;
 use bko_farm_core::names::DaemonName;
-use tokio::io::Interest;
-use tokio::net::TcpStream;
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
-use tokio_util::sync::CancellationToken;
 
 use super::directory::{API, Backend};
 use super::limits::Full;
+use super::mailbox::Upstream;
 use super::metrics::Counted;
-use super::tally::{Held, Place};
+use super::outcome::{End, RefusalReason};
+use super::shared::Gateway;
+use super::socket;
+use super::tally::{Held, Ticket};
 use super::wake::{Pending, TooOften, WakeOutcome};
-use super::{ConnectionRefusal, Gateway, RefusalReason, tune};
 
 /// How long to wait for a directory update after a daemon refused every connection. One that has
 /// just stopped is still listed for a moment.
@@ -45,22 +52,33 @@ fn choose(backend: Option<Backend>, has_streams: bool) -> Choice {
     }
 }
 
-/// The backend side of a connection.
-pub(super) struct Upstream {
-    pub(super) stream: TcpStream,
-    /// Cancelled when the pod behind the stream has gone, and at the end of the drain.
-    pub(super) life: CancellationToken,
+/// A client that waits for its backend.
+pub(super) struct Waiting {
+    /// `None` for the routing API.
+    pub(super) daemon: Option<DaemonName>,
+    pub(super) ticket: Ticket,
+    pub(super) peer: SocketAddr,
+    pub(super) deadline: Instant,
 }
 
-/// Connects to `daemon`, or, without one, to the routing API; wakes it and waits where it is not ready, until
-/// `deadline`.
-pub(super) async fn connect(
-    gateway: &Gateway,
-    daemon: Option<&DaemonName>,
-    (place, source): (&Place<'_>, Prefix),
-    client: &TcpStream,
-    deadline: Instant,
-) -> Result<Upstream, ConnectionRefusal> {
+/// Connects to a client's backend. Wakes it and waits where it is not ready, until the deadline.
+pub(super) async fn connect(gateway: &Gateway, client: Waiting) -> Result<Upstream, End> {
+    let (address, stream) = reach(gateway, &client).await?;
+    let life = gateway.directory.life(client.daemon.as_ref().map_or(API, DaemonName::as_str), address);
+    let socket = hand_back(gateway, &client, stream).await.map_err(|_| End::Rejected(RefusalReason::BackendDown))?;
+    Ok(Upstream { socket, life })
+}
+
+/// Takes the socket from tokio. The routing API is first told who the client is.
+async fn hand_back(gateway: &Gateway, client: &Waiting, mut stream: TcpStream) -> io::Result<OwnedFd> {
+    if let (None, Some(key)) = (&client.daemon, gateway.directory.source_key()) {
+        stream.write_all(&key.header(client.peer)?).await?;
+    }
+    Ok(stream.into_std()?.into())
+}
+
+async fn reach(gateway: &Gateway, client: &Waiting) -> Result<(SocketAddr, TcpStream), End> {
+    let (daemon, deadline) = (client.daemon.as_ref(), client.deadline);
     let name = daemon.map_or(API, DaemonName::as_str);
     let mut news = gateway.directory.subscribe();
     let mut hold = None;
@@ -70,14 +88,13 @@ pub(super) async fn connect(
         news.borrow_and_update();
         let has_streams = daemon.is_some_and(|daemon| gateway.streams.any(daemon));
         match choose(gateway.directory.get(name), has_streams) {
-            Choice::Unknown => return Err(ConnectionRefusal::Rejected(RefusalReason::Unmatched)),
+            Choice::Unknown => return Err(End::Rejected(RefusalReason::Unmatched)),
             Choice::Dial(addresses) if refused.as_ref().is_none_or(|(old, _)| *old != addresses) => {
                 if let Some(Hold { since, .. }) = hold.take() {
                     gateway.metrics.woken(since.elapsed());
                 }
-                if let Some((address, stream)) = dial(gateway, name, &addresses, deadline).await {
-                    let life = gateway.directory.life(name, address, &gateway.cut);
-                    return Ok(Upstream { stream, life });
+                if let Some(reached) = dial(gateway, name, &addresses, deadline).await {
+                    return Ok(reached);
                 }
                 refused = Some((addresses, Instant::now() + STALE));
             }
@@ -85,13 +102,13 @@ pub(super) async fn connect(
             Choice::Hold => {
                 refused = None;
                 if hold.is_none() {
-                    hold = Some(Hold::begin(gateway, daemon, place, source)?);
+                    hold = Some(Hold::begin(gateway, client)?);
                 }
             }
         }
         let wait_until = refused.as_ref().map_or(deadline, |(_, until)| deadline.min(*until));
         let pending = hold.as_mut().and_then(|hold| hold.pending.as_mut());
-        match wait(&mut news, client, pending, wait_until).await? {
+        match wait(&mut news, pending, wait_until).await? {
             Waited::News => {}
             // A wake outlasts every client that waits for it.
             Waited::Told(WakeOutcome::Starting | WakeOutcome::Unanswered) => {
@@ -99,8 +116,8 @@ pub(super) async fn connect(
                     hold.pending = None;
                 }
             }
-            Waited::Told(WakeOutcome::Asleep) => return Err(ConnectionRefusal::Rejected(RefusalReason::BackendDown)),
-            Waited::Told(WakeOutcome::Unknown) => return Err(ConnectionRefusal::Rejected(RefusalReason::Unmatched)),
+            Waited::Told(WakeOutcome::Asleep) => return Err(End::Rejected(RefusalReason::BackendDown)),
+            Waited::Told(WakeOutcome::Unknown) => return Err(End::Rejected(RefusalReason::Unmatched)),
         }
     }
 }
@@ -114,18 +131,15 @@ struct Hold<'a> {
 }
 
 impl<'a> Hold<'a> {
-    fn begin(
-        gateway: &Gateway,
-        daemon: Option<&DaemonName>,
-        place: &'a Place<'_>,
-        source: Prefix,
-    ) -> Result<Self, ConnectionRefusal> {
-        let held = place.hold(&gateway.limits()).map_err(ConnectionRefusal::Over)?;
+    fn begin(gateway: &'a Gateway, client: &Waiting) -> Result<Self, End> {
+        let (daemon, source) = (client.daemon.as_ref(), Prefix::of(client.peer.ip()));
+        let limits = gateway.config.rules.borrow().limits;
+        let held = gateway.tally.hold(client.ticket, &limits).map_err(End::Over)?;
         let pending = match daemon {
             Some(daemon) => gateway.waker.wake(daemon, source, &gateway.metrics),
             None => Ok(None),
         };
-        let pending = pending.map_err(|TooOften| ConnectionRefusal::Over(Full::Wakes))?;
+        let pending = pending.map_err(|TooOften| End::Over(Full::Wakes))?;
         tracing::debug!(daemon.name = daemon.map(DaemonName::as_str), "holding a client until its daemon is ready");
         Ok(Self { since: Instant::now(), pending, _held: held, _counted: Counted::new(&gateway.metrics.held) })
     }
@@ -139,14 +153,8 @@ enum Waited {
     Told(WakeOutcome),
 }
 
-/// Waits for news of any daemon. A client that resets its connection meanwhile
-/// is gone; one that only ended its half may have sent all that it has to say.
-async fn wait(
-    news: &mut watch::Receiver<u64>,
-    client: &TcpStream,
-    pending: Option<&mut Pending>,
-    until: Instant,
-) -> Result<Waited, ConnectionRefusal> {
+/// Waits for news of any daemon.
+async fn wait(news: &mut watch::Receiver<u64>, pending: Option<&mut Pending>, until: Instant) -> Result<Waited, End> {
     let told = async {
         match pending {
             Some(pending) => pending.await,
@@ -159,8 +167,7 @@ async fn wait(
             Err(_) => std::future::pending().await,
         },
         verdict = told => Ok(Waited::Told(verdict)),
-        _ = client.ready(Interest::ERROR) => Err(ConnectionRefusal::Gone),
-        () = sleep_until(until) => Err(ConnectionRefusal::Rejected(RefusalReason::BackendDown)),
+        () = sleep_until(until) => Err(End::Rejected(RefusalReason::BackendDown)),
     }
 }
 
@@ -175,12 +182,11 @@ async fn dial(
     for address in addresses {
         let began = Instant::now();
         let connected = tokio::select! {
-            connected = timeout_at(deadline.min(began + gateway.config.dial), TcpStream::connect(address)) => connected,
+            connected = timeout_at(deadline.min(began + gateway.config.dial), open(gateway, *address)) => connected,
             () = unlisted(gateway, daemon, *address) => continue,
         };
         let error = match connected {
             Ok(Ok(stream)) => {
-                tune(&stream);
                 gateway.metrics.dialled(began.elapsed());
                 return Some((*address, stream));
             }
@@ -190,6 +196,11 @@ async fn dial(
         tracing::warn!(daemon.name = daemon, backend.addr = %address, error, "cannot reach a daemon that is listed");
     }
     None
+}
+
+async fn open(gateway: &Gateway, address: SocketAddr) -> io::Result<TcpStream> {
+    let socket = socket::open(address, gateway.config.congestion_control.as_deref())?;
+    TcpSocket::from_std_stream(socket.into()).connect(address).await
 }
 
 /// Returns when an address is no longer one of the daemon's.

@@ -3,11 +3,11 @@
 
 use std::collections::HashMap;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Mutex, PoisonError, RwLock};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 use bko_farm_core::names::DaemonName;
 use tokio::sync::watch;
-use tokio_util::sync::CancellationToken;
 
 use super::source::SourceKey;
 
@@ -23,6 +23,16 @@ pub struct Backend {
     pub terminating: Vec<SocketAddr>,
 }
 
+/// Tells the streams to one address whether its pod has gone.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Life(Arc<AtomicBool>);
+
+impl Life {
+    pub(super) fn has_ended(&self) -> bool {
+        self.0.load(Ordering::Acquire)
+    }
+}
+
 /// The table, by daemon name (`buildkitd-<key>`). A name that is not in it
 /// belongs to no project.
 #[derive(Debug)]
@@ -33,8 +43,9 @@ pub struct Directory {
     /// Set while the routing API reads PROXY headers.
     source_key: RwLock<Option<SourceKey>>,
     changed: watch::Sender<u64>,
-    /// For every address with streams: cancelled when its pod has gone.
-    lives: Mutex<HashMap<String, HashMap<SocketAddr, CancellationToken>>>,
+    /// For every address that was dialled.
+    lives: Mutex<HashMap<String, HashMap<SocketAddr, Life>>>,
+    lost: watch::Sender<()>,
 }
 
 impl Default for Directory {
@@ -45,6 +56,7 @@ impl Default for Directory {
             source_key: RwLock::default(),
             changed: watch::Sender::new(0),
             lives: Mutex::default(),
+            lost: watch::Sender::new(()),
         }
     }
 }
@@ -74,18 +86,25 @@ impl Directory {
         let mut lives = self.lives.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(addresses) = lives.get_mut(daemon) else { return };
         for (_, life) in addresses.extract_if(|address, _| address.ip() == ip) {
-            life.cancel();
+            // First, so that no snapshot gives the ended life to a new stream.
+            self.changed.send_modify(|generation| *generation += 1);
+            life.0.store(true, Ordering::Release);
+            self.lost.send_replace(());
         }
         if addresses.is_empty() {
             lives.remove(daemon);
         }
     }
 
-    /// Cancelled once the pod at an address of a daemon has gone, or with `all`.
-    pub(super) fn life(&self, daemon: &str, address: SocketAddr, all: &CancellationToken) -> CancellationToken {
+    /// The life of the pod at an address of a daemon.
+    pub(super) fn life(&self, daemon: &str, address: SocketAddr) -> Life {
         let mut lives = self.lives.lock().unwrap_or_else(PoisonError::into_inner);
-        let addresses = lives.entry(daemon.to_owned()).or_default();
-        addresses.entry(address).or_insert_with(|| all.child_token()).clone()
+        lives.entry(daemon.to_owned()).or_default().entry(address).or_default().clone()
+    }
+
+    /// Changes whenever a life has ended.
+    pub(super) fn losses(&self) -> watch::Receiver<()> {
+        self.lost.subscribe()
     }
 
     /// Sets the daemon for clients that dial this address without a name.

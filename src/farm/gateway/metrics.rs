@@ -12,9 +12,8 @@ use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 
-use super::RefusalReason;
 use super::limits::Full;
-use super::relay::Close;
+use super::outcome::{Close, RefusalReason};
 use super::wake::WakeOutcome;
 
 /// The gateway's metrics, `buildkit_operator_gateway_*`.
@@ -42,6 +41,8 @@ pub struct Metrics {
     pub up: Counter,
     /// Bytes from daemons to clients.
     pub down: Counter,
+    /// Of the bytes of both directions, those that were spliced and not copied.
+    pub spliced: Counter,
     /// Wakes that the control plane was asked for.
     pub wakes: Family<WakeLabels, Counter>,
     /// Files of rules that were read again, by whether they are in force.
@@ -144,6 +145,7 @@ impl Metrics {
             close: Family::default(),
             up: bytes.get_or_create_owned(&BytesLabels { direction: Direction::Up }),
             down: bytes.get_or_create_owned(&BytesLabels { direction: Direction::Down }),
+            spliced: Counter::default(),
             wakes: Family::default(),
             reloads: Family::default(),
             bytes,
@@ -170,6 +172,7 @@ impl Metrics {
         registry.register("over_limit", "Connections refused or ended by a limit", self.over_limit.clone());
         registry.register("close", "Connections that ended otherwise", self.close.clone());
         registry.register("bytes", "Bytes relayed, up towards daemons, down towards clients", self.bytes.clone());
+        registry.register("spliced_bytes", "Bytes relayed without a copy", self.spliced.clone());
         registry.register("wakes", "Wakes that the control plane was asked for", self.wakes.clone());
         registry.register("reloads", "Changed configuration files", self.reloads.clone());
         registry.register("hello_seconds", "From accept to a whole ClientHello", self.hello.clone());
@@ -217,6 +220,11 @@ pub(super) struct Counted(Gauge);
 impl Counted {
     pub(super) fn new(gauge: &Gauge) -> Self {
         gauge.inc();
+        Self::already(gauge)
+    }
+
+    /// For something that the gauge counts already.
+    pub(super) fn already(gauge: &Gauge) -> Self {
         Self(gauge.clone())
     }
 }

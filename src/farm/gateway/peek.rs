@@ -1,20 +1,19 @@
-//! Reads a ClientHello off a socket, within its deadlines, and keeps every byte
-//! for the replay. The parser is [`bko_farm_core::sni`].
-
-use std::io;
-use std::net::SocketAddr;
+//! Reads a ClientHello off a socket, and keeps every byte for the replay. The parsers are
+//! [`bko_gateway_core::proxy`] and [`bko_gateway_core::sni`].
 
 use bko_engine::runtime::source::Prefix;
-use bko_farm_core::sni::{self, MAX_WIRE, Peek, Reason};
-use tokio::net::TcpStream;
-use tokio::time::{Instant, timeout_at};
+use bko_gateway_core::half::{Answer, Edges};
+use bko_gateway_core::proxy;
+use bko_gateway_core::sni::{self, MAX_WIRE, Peek, Reason};
 
-use super::relay::Pool;
-use super::tally::Place;
-use super::{Config, ConnectionRefusal, RefusalReason, proxy};
+use super::client::Client;
+use super::context::Context;
+use super::outcome::{Close, End, RefusalReason};
+
+/// Steps in which a buffer grows: a usual hello takes one or two.
+const GROWTH: usize = 1024;
 
 /// A whole ClientHello.
-#[derive(Debug)]
 pub(super) struct Hello {
     /// The name in it, as sent; none where the client dialled an address.
     pub(super) sni: Option<String>,
@@ -22,81 +21,78 @@ pub(super) struct Hello {
     pub(super) received: Vec<u8>,
 }
 
-/// Steps in which a buffer grows: a usual hello takes one or two.
-const GROWTH: usize = 1024;
+/// The part of a hello that has come. A silent socket holds no buffer.
+#[derive(Default)]
+pub(super) struct Peeking(Option<Box<Part>>);
 
-/// The client whose hello is read.
-pub(super) struct Arriving<'a> {
-    /// Its address.
-    pub(super) peer: &'a mut SocketAddr,
-    /// Whether its PROXY header is trusted.
-    pub(super) trusted: bool,
-    /// Accounts for the bytes that its hello occupies.
-    pub(super) place: &'a Place<'a>,
+struct Part {
+    received: Vec<u8>,
+    /// A PROXY header may still come.
+    expects_header: bool,
 }
 
-/// Waits for a ClientHello. Both deadlines count from `accepted`, so that a client gains nothing by
-/// sending slowly. A silent socket holds no buffer. When the peer is `trusted`, a PROXY header
-/// before the hello is taken away, and the source that it names is put into `peer`.
-pub(super) async fn peek(
-    client: &TcpStream,
-    accepted: Instant,
-    config: &Config,
-    pool: &Pool,
-    Arriving { peer, trusted, place }: Arriving<'_>,
-) -> Result<Hello, ConnectionRefusal> {
-    let (mut received, mut begun, mut header) = (Vec::new(), false, trusted);
-    loop {
-        let allowed = if begun { config.hello } else { config.first_byte.min(config.hello) };
-        match timeout_at(accepted + allowed, client.readable()).await {
-            Ok(Ok(())) => {}
-            Ok(Err(_)) => return Err(ConnectionRefusal::Gone),
-            Err(_) => return Err(ConnectionRefusal::Rejected(RefusalReason::Timeout)),
+impl Peeking {
+    /// Whether the first byte has come.
+    pub(super) fn has_begun(&self) -> bool {
+        self.0.is_some()
+    }
+
+    /// Reads what is there, never past the most that a decision may need. From a trusted peer, a PROXY
+    /// header before the hello is taken away, and the client becomes the source that it names.
+    pub(super) fn read(
+        &mut self,
+        client: &mut Client<'_>,
+        edges: &mut Edges,
+        context: &mut Context<'_>,
+    ) -> Result<Option<Hello>, End> {
+        while edges.is_readable() {
+            let had = self.0.as_ref().map_or(0, |part| part.received.len());
+            let room = context.buffer.len().min(MAX_WIRE - had);
+            let answer = client.socket.read(&mut context.buffer[..room]);
+            edges.spend(answer, room);
+            let count = match answer {
+                Answer::Blocked => break,
+                // It may still listen for an answer.
+                Answer::Moved(0) if had > 0 => return Err(End::Rejected(RefusalReason::Malformed)),
+                Answer::Moved(0) | Answer::Refused | Answer::Failed => return Err(End::Closed(Close::Gone)),
+                Answer::Moved(count) => count,
+            };
+            let part = self.0.get_or_insert_with(|| {
+                let expects_header = context.routes.rules().proxy_from.contains(client.peer.0);
+                Box::new(Part { received: Vec::new(), expects_header })
+            });
+            part.received.reserve_exact((had + count).next_multiple_of(GROWTH) - had);
+            part.received.extend_from_slice(&context.buffer[..count]);
+            if let Some(hello) = part.parse(client, context)? {
+                return Ok(Some(hello));
+            }
+            client.place.takes(part.received.capacity(), &context.limits());
         }
-        let read = read(client, &mut received, pool);
-        place.takes(received.capacity(), &config.rules.borrow().limits);
-        match read {
-            Ok(0) if received.is_empty() => return Err(ConnectionRefusal::Gone),
-            // It may still listen for an answer.
-            Ok(0) => return Err(ConnectionRefusal::Rejected(RefusalReason::Malformed)),
-            Ok(_) => begun = true,
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
-            Err(_) => return Err(ConnectionRefusal::Gone),
-        }
-        if header {
-            match proxy::peek(&received) {
-                proxy::Peek::Incomplete => continue,
-                proxy::Peek::Malformed => return Err(ConnectionRefusal::Rejected(RefusalReason::NotTls)),
+        Ok(None)
+    }
+}
+
+impl Part {
+    fn parse(&mut self, client: &mut Client<'_>, context: &mut Context<'_>) -> Result<Option<Hello>, End> {
+        if self.expects_header {
+            match proxy::peek(&self.received) {
+                proxy::Peek::Incomplete => return Ok(None),
+                proxy::Peek::Malformed => return Err(End::Rejected(RefusalReason::NotTls)),
                 proxy::Peek::Other => {}
                 proxy::Peek::Header { length, source } => {
-                    received.drain(..length);
-                    *peer = source.unwrap_or(*peer);
-                    place.comes_from(Prefix::of(peer.ip()), &config.rules.borrow().limits);
+                    self.received.drain(..length);
+                    client.peer = source.map_or(client.peer, |source| (source.ip(), source.port()));
+                    client.place.comes_from(Prefix::of(client.peer.0), &context.limits());
                 }
             }
-            header = false;
+            self.expects_header = false;
         }
-        match sni::peek(&received) {
-            Peek::Sni(sni) => return Ok(Hello { sni: Some(sni), received }),
-            Peek::Reject(Reason::NoSni) => return Ok(Hello { sni: None, received }),
-            Peek::Incomplete => {}
-            Peek::Reject(reason) => return Err(ConnectionRefusal::Rejected(reason.into())),
-        }
+        let sni = match sni::peek(&self.received) {
+            Peek::Sni(sni) => Some(sni),
+            Peek::Reject(Reason::NoSni) => None,
+            Peek::Incomplete => return Ok(None),
+            Peek::Reject(reason) => return Err(End::Rejected(reason.into())),
+        };
+        Ok(Some(Hello { sni, received: std::mem::take(&mut self.received) }))
     }
-}
-
-/// Reads once, never past the most that a decision may need.
-fn read(client: &TcpStream, received: &mut Vec<u8>, pool: &Pool) -> io::Result<usize> {
-    let mut buffer = pool.take();
-    let room = buffer.len().min(MAX_WIRE - received.len());
-    let result = client.try_read(&mut buffer[..room]);
-    if let Ok(count) = result {
-        let wanted = (received.len() + count).next_multiple_of(GROWTH);
-        if wanted > received.capacity() {
-            received.reserve_exact(wanted - received.len());
-        }
-        received.extend_from_slice(&buffer[..count]);
-    }
-    pool.give(buffer);
-    result
 }

@@ -4,13 +4,13 @@
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::RefusalReason;
 use super::limits::Full;
+use super::outcome::RefusalReason;
 
 /// At most one line of each reason in this time.
 const SPACING: Duration = Duration::from_secs(60);
@@ -27,23 +27,27 @@ struct LastLogged {
 
 /// One refused client.
 #[derive(Debug)]
-pub(super) struct RefusedClient<'a> {
+pub(super) struct RefusedClient {
     pub(super) peer: SocketAddr,
-    pub(super) sni: Option<&'a str>,
+    pub(super) sni: Option<Arc<str>>,
     pub(super) rejection: RefusalReason,
     pub(super) full: Option<Full>,
     pub(super) duration_ms: u64,
 }
 
 impl Refusals {
-    pub(super) fn tell(&self, refused: &RefusedClient<'_>) {
+    /// Counts a refusal. If a warning is due, returns the call that logs it.
+    pub(super) fn tell(&self, refused: RefusedClient) -> Option<impl FnOnce() + Send + use<>> {
         let RefusedClient { peer, sni, rejection, full, duration_ms } = refused;
         let (reason, limit) = (rejection.as_str(), full.map(Full::as_str));
-        match self.count(*rejection, limit) {
-            Some(others) => tracing::warn!(sni, peer.addr = %peer, duration_ms, reason, limit, others,
-                "connection refused; further ones of this reason are counted for a minute"),
-            None => tracing::debug!(sni, peer.addr = %peer, duration_ms, reason, limit, "connection refused"),
-        }
+        let Some(others) = self.count(rejection, limit) else {
+            tracing::debug!(sni = sni.as_deref(), peer.addr = %peer, duration_ms, reason, limit, "connection refused");
+            return None;
+        };
+        Some(move || {
+            tracing::warn!(sni = sni.as_deref(), peer.addr = %peer, duration_ms, reason, limit, others,
+                "connection refused; further ones of this reason are counted for a minute");
+        })
     }
 
     /// Counts a refusal. If a log line is due, returns how many were suppressed.

@@ -4,7 +4,7 @@
 use bko_core::network::{Networks, ParseNetwork};
 use bko_core::yaml;
 use bko_farm_core::config::{FarmConfig, ParseConfig};
-use bko_farm_core::sni::{Domains, DomainsError};
+use bko_farm_core::domains::{Domains, DomainsError};
 use serde::Deserialize;
 use tokio::sync::watch;
 

@@ -11,12 +11,11 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use bko_engine::runtime::http::{Listen, Preamble};
 use bko_engine::runtime::internal::InternalToken;
+use bko_gateway_core::proxy::{self, Peek};
 use ppp::v2;
 use ring::hmac;
 use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
-
-use super::proxy::{self, Peek};
 
 /// The field with the MAC: the first type that the protocol leaves to applications.
 const MAC: u8 = 0xe0;

@@ -1,5 +1,5 @@
 //! Tracks each daemon's streams through this gateway, from the end of their handshake, and when
-//! each last moved a byte. The controller asks before it takes a daemon down.
+//! one last moved a byte. The controller asks before it takes a daemon down.
 #![expect(clippy::disallowed_methods, reason = "when a byte moved is a point on the monotonic clock")]
 
 use std::collections::HashMap;
@@ -21,12 +21,16 @@ pub const PATH: &str = "/internal/streams";
 #[derive(Debug)]
 pub struct Streams {
     began: Instant,
-    open: Mutex<HashMap<DaemonName, Vec<Arc<Moved>>>>,
+    open: Mutex<HashMap<DaemonName, Open>>,
 }
 
-/// When the last byte of a stream moved: milliseconds since `Streams::began`.
-#[derive(Debug)]
-struct Moved(AtomicU64);
+/// The streams of one daemon.
+#[derive(Debug, Default)]
+struct Open {
+    count: usize,
+    /// When a byte of any of them last moved: milliseconds since `Streams::began`.
+    moved: Arc<AtomicU64>,
+}
 
 impl Default for Streams {
     fn default() -> Self {
@@ -37,9 +41,12 @@ impl Default for Streams {
 impl Streams {
     /// Counts one more stream until the returned guard is dropped.
     pub(super) fn open(&self, daemon: &DaemonName) -> Stream<'_> {
-        let moved = Arc::new(Moved(AtomicU64::new(self.now())));
-        self.lock().entry(daemon.clone()).or_default().push(moved.clone());
-        Stream { streams: self, daemon: daemon.clone(), moved }
+        let mut all = self.lock();
+        let open = all.entry(daemon.clone()).or_default();
+        open.count += 1;
+        let stream = Stream { streams: self, daemon: daemon.clone(), moved: open.moved.clone() };
+        stream.moves();
+        stream
     }
 
     /// Whether a daemon has any.
@@ -57,16 +64,15 @@ impl Streams {
         self.lock().iter().map(|(daemon, streams)| (daemon.to_string(), self.summary(streams))).collect()
     }
 
-    fn summary(&self, streams: &[Arc<Moved>]) -> Summary {
-        let last = streams.iter().map(|moved| moved.0.load(Ordering::Relaxed)).max();
-        Summary { open: streams.len(), idle_ms: last.map_or(0, |last| self.now().saturating_sub(last)) }
+    fn summary(&self, streams: &Open) -> Summary {
+        Summary { open: streams.count, idle_ms: self.now().saturating_sub(streams.moved.load(Ordering::Relaxed)) }
     }
 
     fn now(&self) -> u64 {
         u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<DaemonName, Vec<Arc<Moved>>>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<DaemonName, Open>> {
         self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -76,13 +82,13 @@ impl Streams {
 pub(super) struct Stream<'a> {
     streams: &'a Streams,
     daemon: DaemonName,
-    moved: Arc<Moved>,
+    moved: Arc<AtomicU64>,
 }
 
 impl Stream<'_> {
     /// A byte moves now.
     pub(super) fn moves(&self) {
-        self.moved.0.store(self.streams.now(), Ordering::Relaxed);
+        self.moved.store(self.streams.now(), Ordering::Relaxed);
     }
 }
 
@@ -90,8 +96,8 @@ impl Drop for Stream<'_> {
     fn drop(&mut self) {
         let mut open = self.streams.lock();
         if let Some(streams) = open.get_mut(&self.daemon) {
-            streams.retain(|moved| !Arc::ptr_eq(moved, &self.moved));
-            if streams.is_empty() {
+            streams.count -= 1;
+            if streams.count == 0 {
                 open.remove(&self.daemon);
             }
         }
@@ -133,7 +139,7 @@ mod tests {
         tokio::time::advance(Duration::from_secs(1)).await;
         assert_eq!(streams.of("buildkitd-a"), Summary { open: 2, idle_ms: 1000 });
         drop(two);
-        assert_eq!(streams.of("buildkitd-a"), Summary { open: 1, idle_ms: 91_000 });
+        assert_eq!(streams.of("buildkitd-a"), Summary { open: 1, idle_ms: 1000 }, "the daemon was in use then");
         assert!(streams.any(&daemon));
         assert!(!streams.any(&"buildkitd-b".parse().unwrap()));
         drop(one);

@@ -1,5 +1,6 @@
 //! The gateway as a role: its rules, and whom it asks to wake daemons.
 
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,6 +64,8 @@ impl GatewayRole {
             rules,
             drain: Duration::from_secs(farm.gateway.drain_seconds),
             idle: Some(farm.gateway.stream_idle).filter(|idle| !idle.is_zero()),
+            loops: NonZeroU16::new(farm.gateway.loops),
+            congestion_control: Some(farm.gateway.congestion_control.clone()).filter(|name| name != "system"),
             ..gateway::Config::default()
         };
         Ok(Self { listener, config, file })

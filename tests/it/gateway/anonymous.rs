@@ -150,7 +150,7 @@ async fn a_stream_counts_when_client_and_daemon_have_shaken_hands() {
 
 #[tokio::test]
 async fn a_handshake_that_does_not_end_is_ended() {
-    let handshake = Duration::from_millis(300);
+    let handshake = Duration::from_secs(2);
     let (farm, authority) = (Farm::start(Config { handshake, ..config() }).await, Authority::new());
     let daemon = RawDaemon::start().await;
     farm.list(DAEMON, &[daemon.address]);

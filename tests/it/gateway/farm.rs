@@ -1,6 +1,7 @@
 //! A gateway on loopback, with daemons and clients as the tests need them.
 
 use std::net::SocketAddr;
+use std::num::NonZeroU16;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use bko_farm::gateway::rules::Rules;
 use bko_farm::gateway::streams::Streams;
 use bko_farm::gateway::wake::Waker;
 use bko_farm::gateway::{self, Close, Config, Deps, Limits, RefusalReason};
-use bko_farm_core::sni::Domains;
+use bko_farm_core::domains::Domains;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::registry::Registry;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, ExtendedKeyUsagePurpose, IsCa, KeyPair};
@@ -36,11 +37,12 @@ pub(super) fn repetitions(full: usize) -> usize {
 /// No test waits longer for anything.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Two domains, and a short drain since most tests leave streams open.
+/// Two domains, and a short drain since most tests leave streams open. One loop, so that what a later
+/// connection shows has been counted of an earlier one.
 pub(super) fn config() -> Config {
     let domains = ["builds.example.org", "ci.test"].map(str::to_owned).to_vec();
     let rules = Rules { domains: Domains::new(domains).unwrap(), ..Rules::default() };
-    Config { rules: rules.fixed(), drain: Duration::from_millis(50), ..Config::default() }
+    Config { rules: rules.fixed(), drain: Duration::from_millis(50), loops: NonZeroU16::new(1), ..Config::default() }
 }
 
 /// The same with other limits.
@@ -145,7 +147,7 @@ impl Farm {
             lines.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
         };
         assert_eq!(sum("accepted_total"), sum("rejected_total") + sum("close_total"), "{text}");
-        for gauge in ["active", "peeking", "held"] {
+        for gauge in ["active", "peeking", "held", "handshaking"] {
             assert_eq!(sum(gauge), 0, "{text}");
         }
     }
@@ -187,6 +189,52 @@ impl RawDaemon {
     pub(super) async fn accept(&self) -> TcpStream {
         within(self.listener.accept()).await.unwrap().0
     }
+}
+
+/// A client of the gateway at `gateway` and its daemon, which have shaken hands.
+pub(super) async fn proven_pair(gateway: SocketAddr, daemon: &RawDaemon) -> (TcpStream, TcpStream) {
+    prove(within(TcpStream::connect(gateway)).await.unwrap(), daemon).await
+}
+
+/// The same for a client that is connected.
+pub(super) async fn prove(mut client: TcpStream, daemon: &RawDaemon) -> (TcpStream, TcpStream) {
+    let hello = super::hellos::captured().swap_remove(0).2;
+    client.write_all(&hello).await.unwrap();
+    let (mut stream, mut received) = (daemon.accept().await, vec![0; hello.len()]);
+    within(stream.read_exact(&mut received)).await.unwrap();
+    assert_eq!(received, hello);
+    shake_hands(&mut client, &mut stream).await;
+    (client, stream)
+}
+
+/// Writes until every buffer on the way is full. Returns how many bytes that took.
+pub(super) async fn stuff(stream: &TcpStream) -> usize {
+    let (block, mut sent, mut still) = ([0; 65_536], 0, 0);
+    while still < 20 {
+        match stream.try_write(&block) {
+            Ok(count) => (sent, still) = (sent + count, 0),
+            Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {
+                still += 1;
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+            Err(error) => panic!("{error}"),
+        }
+    }
+    sent
+}
+
+/// A client with as small a window as the kernel grants.
+pub(super) async fn narrow(gateway: SocketAddr) -> TcpStream {
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.set_recv_buffer_size(1).unwrap();
+    within(socket.connect(gateway)).await.unwrap()
+}
+
+/// Bytes in which a lost or doubled part shows.
+pub(super) fn noise(length: usize) -> Vec<u8> {
+    let mut bytes = vec![0; length];
+    fastrand::Rng::with_seed(1).fill(&mut bytes);
+    bytes
 }
 
 /// An address that refuses connections.

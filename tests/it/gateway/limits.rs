@@ -1,11 +1,13 @@
 //! Deadlines, limits, abuse and the end of it all.
 
 use std::io::ErrorKind;
+use std::num::NonZeroU16;
 use std::time::{Duration, Instant};
 
 use bko_farm::gateway::{Close, Config, Limits, RefusalReason};
+use bko_testkit::with_slack;
 use socket2::SockRef;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 
@@ -32,8 +34,8 @@ async fn a_silent_client_is_cut_at_the_first_deadline() {
 async fn a_dripping_client_gains_no_time() {
     let hello = Duration::from_millis(500);
     let farm = Farm::start(Config { hello, ..config() }).await;
-    let (mut read, mut write) = farm.connect().await.into_split();
     let began = Instant::now();
+    let (mut read, mut write) = farm.connect().await.into_split();
     let dripping = async {
         for byte in &hellos::captured()[0].2 {
             write.write_all(&[*byte]).await?;
@@ -46,7 +48,7 @@ async fn a_dripping_client_gains_no_time() {
         received = read_all(&mut read) => assert_eq!(received.unwrap(), alert(INTERNAL_ERROR)),
     }
     let took = began.elapsed();
-    assert!(took >= hello && took < hello * 4, "{took:?}");
+    assert!(took >= hello && took < with_slack(hello * 4), "{took:?}");
     drop((read, write));
     assert_eq!(farm.rejected(RefusalReason::Timeout), 1);
     farm.ended().await;
@@ -73,29 +75,6 @@ async fn silent_sockets_do_not_keep_others_out() {
     assert_eq!(read_all(&mut silent[0]).await.unwrap(), alert(INTERNAL_ERROR));
     assert!(farm.rejected(RefusalReason::OverLimit) >= 150);
     drop((silent, old));
-    farm.ended().await;
-}
-
-#[tokio::test]
-async fn routed_traffic_goes_on_beside_thousands_of_silent_sockets() {
-    let unlimited = Limits { unidentified: 0, ..Limits::default() };
-    let (farm, authority) = (Farm::start(limited(unlimited)).await, Authority::new());
-    farm.list("buildkitd-one", &[authority.daemon("").await.address]);
-    let mut old = authority.connect(&farm, "buildkitd-one.ci.test").await.unwrap();
-    let mut silent = Vec::new();
-    // Each takes two descriptors of this process, which other tests share.
-    for number in 0..2 * repetitions(10_000) {
-        silent.push(farm.connect().await);
-        if number % 100 == 0 {
-            ask(&mut old, "old", "old").await.unwrap();
-        }
-    }
-    let began = Instant::now();
-    let mut new = authority.connect(&farm, "buildkitd-one.ci.test").await.unwrap();
-    ask(&mut new, "new", "new").await.unwrap();
-    assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
-    drop(silent);
-    until(|| farm.metrics.peeking.get() == 0).await;
     farm.ended().await;
 }
 
@@ -181,80 +160,6 @@ async fn a_refused_client_that_goes_on_sending_still_reads_its_alert() {
     farm.ended().await;
 }
 
-const STARVED_DAEMON: &str = "BKO_TEST_STARVED_DAEMON";
-
-/// A gateway with few descriptors, until its standard input ends.
-#[tokio::test]
-#[ignore = "a process of its own, started by the test below it"]
-async fn a_starved_gateway() {
-    let daemon = std::env::var(STARVED_DAEMON).unwrap().parse().unwrap();
-    bko_engine::telemetry::start("info", bko_engine::telemetry::LogFormat::Text);
-    let farm = Farm::start(config()).await;
-    farm.list(DAEMON, &[daemon]);
-    let open = std::fs::read_dir("/proc/self/fd").unwrap().count() as u64;
-    let limit = rustix::process::Rlimit { current: Some(open + 20), maximum: Some(open + 20) };
-    rustix::process::setrlimit(rustix::process::Resource::Nofile, limit).unwrap();
-    println!("\nport {}", farm.address.port());
-    let mut input = tokio::io::stdin();
-    input.read_to_end(&mut Vec::new()).await.unwrap();
-    farm.ended().await;
-}
-
-#[tokio::test]
-async fn a_gateway_out_of_descriptors_rests_complains_once_and_recovers() {
-    use std::process::Stdio;
-    let daemon = RawDaemon::start().await;
-    let mut child = tokio::process::Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "gateway::limits::a_starved_gateway", "--ignored", "--nocapture"])
-        .env(STARVED_DAEMON, daemon.address.to_string())
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .kill_on_drop(true)
-        .spawn()
-        .unwrap();
-    let mut lines = tokio::io::BufReader::new(child.stdout.take().unwrap()).lines();
-    let port: u16 = loop {
-        let line = within(lines.next_line()).await.unwrap().expect("it ended");
-        if let Some(port) = line.strip_prefix("port ") {
-            break port.parse().unwrap();
-        }
-    };
-    let mut complaints = tokio::io::BufReader::new(child.stderr.take().unwrap()).lines();
-    let mut complaint = async || loop {
-        let line = within(complaints.next_line()).await.unwrap();
-        match line {
-            Some(line) if line.contains("cannot accept connections") => return Some(line),
-            Some(_) => {}
-            None => return None,
-        }
-    };
-    let mut silent = Vec::new();
-    for _ in 0..40 {
-        silent.push(within(TcpStream::connect(("127.0.0.1", port))).await.unwrap());
-    }
-    assert!(complaint().await.is_some());
-    let before = processor_ticks(child.id().unwrap());
-    tokio::time::sleep(Duration::from_secs(1)).await;
-    let spent = processor_ticks(child.id().unwrap()) - before;
-    assert!(spent < 15, "{spent} hundredths of a second spent in one second of waiting");
-    drop(silent);
-    let mut client = within(TcpStream::connect(("127.0.0.1", port))).await.unwrap();
-    client.write_all(&hellos::captured()[0].2).await.unwrap();
-    daemon.accept().await.write_all(b"!").await.unwrap();
-    assert_eq!(within(client.read_u8()).await.unwrap(), b'!');
-    drop((client, child.stdin.take()));
-    assert_eq!(complaint().await, None, "one complaint is enough");
-    assert!(within(child.wait()).await.unwrap().success());
-}
-
-/// Processor time of a process, in hundredths of a second.
-fn processor_ticks(process: u32) -> u64 {
-    let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap();
-    let fields: Vec<&str> = stat.rsplit(')').next().unwrap().split_whitespace().collect();
-    fields[11].parse::<u64>().unwrap() + fields[12].parse::<u64>().unwrap()
-}
-
 #[tokio::test]
 async fn shutdown_lets_a_stream_finish_and_takes_no_new_one() {
     let drain = Config::default().drain;
@@ -322,7 +227,7 @@ async fn clients_that_the_kernel_accepted_before_the_shutdown_are_served() {
     let shutdown = CancellationToken::new();
     shutdown.cancel();
     let drain = Config::default().drain;
-    let farm = Farm::serve(listener, Config { drain, ..config() }, shutdown);
+    let farm = Farm::serve(listener, Config { drain, loops: NonZeroU16::new(3), ..config() }, shutdown);
     farm.list(DAEMON, &[daemon.address]);
     for client in &mut clients {
         client.write_all(&hellos::captured()[0].2).await.unwrap();

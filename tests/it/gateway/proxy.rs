@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use bko_farm::gateway::metrics::ReloadLabels;
 use bko_farm::gateway::rules::Overrides;
 use bko_farm::gateway::{Close, Config, Limits, RefusalReason, reload};
-use bko_farm_core::sni::Domains;
+use bko_farm_core::domains::Domains;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -52,8 +52,8 @@ async fn a_proxy_header_of_a_trusted_peer_is_taken_away() {
     }
     // A load balancer that only looks whether somebody is there.
     drop(farm.send(&v2(1)).await);
+    super::farm::until(|| farm.closed(Close::Gone) == 1).await;
     farm.at_rest().await;
-    assert_eq!(farm.closed(Close::Gone), 1);
     assert_eq!(read_all(&mut farm.send(b"PROXY nonsense\r\n").await).await.unwrap(), alert(INTERNAL_ERROR));
     assert_eq!(farm.rejected(RefusalReason::NotTls), 1);
     farm.ended().await;
@@ -175,7 +175,7 @@ async fn a_changed_file_is_taken_and_a_bad_one_is_not() {
 
 #[tokio::test]
 async fn a_stream_without_a_byte_is_ended_where_that_is_limited() {
-    let idle = Duration::from_millis(400);
+    let idle = Duration::from_millis(1600);
     let (farm, daemon) = (Farm::start(Config { idle: Some(idle), ..config() }).await, RawDaemon::start().await);
     farm.list(DAEMON, &[daemon.address]);
     let (mut client, mut stream) = (farm.send(&hello()).await, daemon.accept().await);

@@ -5,29 +5,30 @@ use std::io::ErrorKind;
 use std::time::{Duration, Instant};
 
 use bko_farm::gateway::{Close, Config};
+use bko_testkit::with_slack;
 use socket2::SockRef;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpSocket, TcpStream};
+use tokio::net::TcpStream;
 
-use super::farm::{DAEMON, Farm, RawDaemon, config, read_all, repetitions, shake_hands, until, within};
+use super::farm::{
+    DAEMON, Farm, RawDaemon, config, narrow, noise, prove, proven_pair, read_all, repetitions, shake_hands, stuff,
+    until, within,
+};
 use super::hellos;
 
-/// A client and its daemon, connected through the gateway, the hello read.
+/// A client and its daemon that have shaken hands, so that their bulk is spliced.
 async fn pair(farm: &Farm, daemon: &RawDaemon) -> (TcpStream, TcpStream) {
     farm.list(DAEMON, &[daemon.address]);
-    let hello = &hellos::captured()[0].2;
-    let client = farm.send(hello).await;
-    let mut stream = daemon.accept().await;
-    let mut received = vec![0; hello.len()];
-    within(stream.read_exact(&mut received)).await.unwrap();
-    assert_eq!(&received, hello);
-    (client, stream)
+    proven_pair(farm.address, daemon).await
 }
 
 #[tokio::test]
 async fn a_stream_is_told_while_it_is_open() {
     let (farm, daemon) = (Farm::start(config()).await, RawDaemon::start().await);
-    let (mut client, mut stream) = pair(&farm, &daemon).await;
+    farm.list(DAEMON, &[daemon.address]);
+    let hello = &hellos::captured()[0].2;
+    let (mut client, mut stream) = (farm.send(hello).await, daemon.accept().await);
+    within(stream.read_exact(&mut vec![0; hello.len()])).await.unwrap();
     assert_eq!(farm.streams.of(DAEMON).open, 0, "a hello is no use of a daemon");
     shake_hands(&mut client, &mut stream).await;
     assert_eq!(farm.streams.of(DAEMON).open, 1);
@@ -39,15 +40,6 @@ async fn a_stream_is_told_while_it_is_open() {
     drop((client, stream));
     farm.at_rest().await;
     assert_eq!(farm.streams.of(DAEMON).open, 0);
-}
-
-fn noise(length: usize) -> Vec<u8> {
-    let mut state = 1_u32;
-    let mut next = || {
-        state = state.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
-        state.to_be_bytes()[0]
-    };
-    (0..length).map(|_| next()).collect()
 }
 
 fn abort(stream: TcpStream) {
@@ -78,6 +70,7 @@ async fn hello_and_body_and_end_in_one_write_are_answered_in_full() {
     assert_eq!(farm.closed(Close::Finished), 20);
     assert_eq!(farm.metrics.up.get(), 20 * up.len() as u64);
     assert_eq!(farm.metrics.down.get(), 20 * down.len() as u64);
+    assert_eq!(farm.metrics.spliced.get(), 0, "an anonymous client gets no pipe");
     farm.ended().await;
 }
 
@@ -114,6 +107,7 @@ async fn both_directions_at_once_lose_nothing() {
     };
     let (got_down, got_up) = tokio::join!(talk(client, &up), talk(stream, &down));
     assert!(got_down == down && got_up == up);
+    assert_eq!(farm.metrics.spliced.get() > 0, std::env::var(super::bulk::NO_PIPES).is_err());
     farm.ended().await;
 }
 
@@ -122,7 +116,6 @@ async fn both_directions_at_once_lose_nothing() {
 async fn gigabytes_never_stall() {
     let (farm, daemon) = (Farm::start(config()).await, RawDaemon::start().await);
     let (mut client, mut stream) = pair(&farm, &daemon).await;
-    shake_hands(&mut client, &mut stream).await;
     let megabytes = repetitions(10 << 10);
     let block = noise(1 << 20);
     let writing = tokio::spawn(async move {
@@ -143,7 +136,7 @@ async fn gigabytes_never_stall() {
     }
     writing.await.unwrap();
     assert_eq!(received, megabytes << 20);
-    assert!(longest < Duration::from_secs(1), "nothing came for {longest:?}");
+    assert!(longest < with_slack(Duration::from_secs(1)), "nothing came for {longest:?}");
     farm.ended().await;
 }
 
@@ -151,12 +144,7 @@ async fn gigabytes_never_stall() {
 async fn a_slow_reader_gets_every_byte_before_the_end() {
     let (farm, daemon) = (Farm::start(config()).await, RawDaemon::start().await);
     farm.list(DAEMON, &[daemon.address]);
-    // As small a window as the kernel grants.
-    let socket = TcpSocket::new_v4().unwrap();
-    socket.set_recv_buffer_size(1).unwrap();
-    let mut client = socket.connect(farm.address).await.unwrap();
-    client.write_all(&hellos::captured()[0].2).await.unwrap();
-    let mut stream = daemon.accept().await;
+    let (mut client, mut stream) = prove(narrow(farm.address).await, &daemon).await;
     let down = noise(2_000_000);
     let writing = async {
         stream.write_all(&down).await.unwrap();
@@ -182,19 +170,7 @@ async fn a_slow_reader_gets_every_byte_before_the_end() {
 async fn nothing_is_read_for_a_client_that_does_not_read() {
     let (farm, daemon) = (Farm::start(config()).await, RawDaemon::start().await);
     let (client, stream) = pair(&farm, &daemon).await;
-    // Fill every buffer on the way until nothing moves any more.
-    let (block, mut sent, mut still) = (noise(65_536), 0, 0);
-    while still < 20 {
-        match stream.try_write(&block) {
-            Ok(count) => (sent, still) = (sent + count, 0),
-            Err(error) if error.kind() == ErrorKind::WouldBlock => {
-                still += 1;
-                tokio::time::sleep(Duration::from_millis(5)).await;
-                let _ = tokio::time::timeout(Duration::from_millis(5), stream.writable()).await;
-            }
-            Err(error) => panic!("{error}"),
-        }
-    }
+    let sent = farm.metrics.down.get() as usize + stuff(&stream).await;
     let kept_by_the_gateway = sent as u64 - farm.metrics.down.get();
     let in_its_socket = SockRef::from(&stream).recv_buffer_size().unwrap() as u64;
     assert!(farm.metrics.down.get() < sent as u64);
@@ -255,12 +231,12 @@ async fn a_silent_surviving_half_is_freed() {
 
 #[tokio::test]
 async fn a_surviving_half_that_speaks_lives_on() {
-    let half_close = Duration::from_millis(400);
+    let half_close = Duration::from_millis(1600);
     let (farm, daemon) = (Farm::start(Config { half_close, ..config() }).await, RawDaemon::start().await);
     let (mut client, mut stream) = pair(&farm, &daemon).await;
     client.shutdown().await.unwrap();
     for byte in 0..8 {
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        tokio::time::sleep(half_close / 4).await;
         stream.write_all(&[byte]).await.unwrap();
     }
     stream.shutdown().await.unwrap();

@@ -1,11 +1,11 @@
 //! The parser: every prefix, every split, the limits, and rustls as an oracle.
 
-use bko_farm_core::sni::{MAX_HANDSHAKE, MAX_RECORDS, MAX_WIRE, Peek, Reason, peek};
+use bko_gateway_core::sni::{MAX_HANDSHAKE, MAX_RECORDS, MAX_WIRE, Peek, Reason, peek};
 use proptest::prelude::*;
-use rustls::server::Acceptor;
 use rustls::version::{TLS12, TLS13};
 
 use super::farm::repetitions;
+use super::fuzz::hello::oracle;
 use super::hellos::{self, Made, NAME};
 
 fn all() -> Vec<(String, Option<&'static str>, Vec<u8>)> {
@@ -24,19 +24,6 @@ fn all() -> Vec<(String, Option<&'static str>, Vec<u8>)> {
 
 fn expected(name: Option<&str>) -> Peek {
     name.map_or(Peek::Reject(Reason::NoSni), |name| Peek::Sni(name.to_owned()))
-}
-
-/// What rustls makes of the same bytes: nothing yet, a name or none, or an error.
-fn oracle(mut bytes: &[u8]) -> Result<Option<Option<String>>, String> {
-    let mut acceptor = Acceptor::default();
-    loop {
-        match acceptor.accept() {
-            Ok(Some(accepted)) => return Ok(Some(accepted.client_hello().server_name().map(str::to_owned))),
-            Ok(None) if bytes.is_empty() => return Ok(None),
-            Ok(None) => acceptor.read_tls(&mut bytes).map(drop).map_err(|error| error.to_string())?,
-            Err((error, _)) => return Err(error.to_string()),
-        }
-    }
 }
 
 /// Where both decide, they agree; rustls looks at more of the hello than we do,

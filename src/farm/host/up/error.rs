@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use bko_engine::runtime::listen::ListenAddress;
 use bko_engine::runtime::tls::TlsError;
 use bko_farm_core::build::config::BaseError;
-use bko_farm_core::sni::DomainsError;
+use bko_farm_core::domains::DomainsError;
 
 use crate::host::args::GatewayListen;
 use crate::host::certificates::CertificatesError;

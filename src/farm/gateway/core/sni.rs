@@ -1,4 +1,4 @@
-//! The server name of a TLS ClientHello, and the daemon that it means ([`Domains`]).
+//! The server name of a TLS ClientHello.
 //!
 //! In: the bytes received so far, however TCP and TLS records split them. Out: a name, incomplete,
 //! or the reason for a rejection. IO: none. It reads nothing beyond the received bytes and never
@@ -8,12 +8,10 @@
 //! to a wrong backend in other proxies. The bytes after the hello are left to the daemon;
 //! [`Handshake`] only tells when both sides have shaken hands.
 
-mod domains;
 mod handshake;
 
 use std::borrow::Cow;
 
-pub use domains::{Domains, DomainsError, Target};
 pub use handshake::Handshake;
 
 /// Most bytes of a ClientHello, its handshake header included.

@@ -478,7 +478,12 @@ impl Farm {
 
     /// The same by `docker buildx`.
     pub async fn buildx(&self, endpoint: &str, name: &str) -> anyhow::Result<String> {
-        let (context, certificates) = (context(name, 0.1)?, self.state.join("certs/client"));
+        self.buildx_folder(endpoint, &context(name, 0.1)?).await
+    }
+
+    /// A build of any folder by `docker buildx`; what it printed.
+    pub async fn buildx_folder(&self, endpoint: &str, context: &Path) -> anyhow::Result<String> {
+        let certificates = self.state.join("certs/client");
         let config = self.state.with_extension("buildx");
         let run = async |arguments: &[String]| {
             let mut command = tokio::process::Command::new(&self.buildx);
@@ -488,7 +493,9 @@ impl Farm {
         let file = |name: &str, file: &str| format!("{name}={}", certificates.join(file).display());
         let options = [file("cacert", "ca.pem"), file("cert", "cert.pem"), file("key", "key.pem")].join(",");
         let words = |line: &[&str]| line.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
-        run(&words(&["create", "--name", "b", "--driver", "remote", "--driver-opt", &options, endpoint])).await?;
+        if !config.join("instances/b").exists() {
+            run(&words(&["create", "--name", "b", "--driver", "remote", "--driver-opt", &options, endpoint])).await?;
+        }
         run(&words(&["build", "--builder", "b", "--progress", "plain", &context.display().to_string()])).await
     }
 

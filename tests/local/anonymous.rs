@@ -20,7 +20,7 @@ const GATEWAY: u64 = 128 << 20;
 const SERVER: u64 = 512 << 20;
 
 /// A ClientHello for a name, as TLS libraries send it.
-fn hello(name: &str) -> anyhow::Result<Vec<u8>> {
+pub(crate) fn hello(name: &str) -> anyhow::Result<Vec<u8>> {
     let config = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_safe_default_protocol_versions()?
         .with_root_certificates(rustls::RootCertStore::empty())
@@ -33,7 +33,7 @@ fn hello(name: &str) -> anyhow::Result<Vec<u8>> {
 }
 
 /// The address that a client of a daemon dials.
-fn address(endpoint: &str) -> anyhow::Result<SocketAddr> {
+pub(crate) fn address(endpoint: &str) -> anyhow::Result<SocketAddr> {
     Ok(endpoint.trim_start_matches("tcp://").parse()?)
 }
 

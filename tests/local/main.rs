@@ -22,6 +22,7 @@ mod memory;
 mod mounts;
 mod neighbours;
 mod rows;
+mod silent;
 mod sockets;
 mod steps;
 mod storage;
@@ -119,6 +120,7 @@ fn tests() -> Vec<Test<Machine>> {
         test!(identities::many_targets_make_no_more_projects_than_a_repository_may_have),
         test!(identities::a_repository_that_took_anothers_name_gets_its_cache_only_when_that_is_accepted),
         test!(identities::a_key_that_is_anothers_opens_no_other_cache),
+        test!(silent::a_large_context_arrives_whole_beside_silent_sockets),
         test!(anonymous::a_hello_keeps_no_daemon_from_zero),
         test!(anonymous::a_farm_opens_as_many_files_as_it_may_and_steps_as_many_as_before),
         test!(anonymous::fifteen_thousand_strangers_at_each_listener_stop_no_build)

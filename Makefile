@@ -16,7 +16,7 @@ STATIC := RUSTFLAGS="$$RUSTFLAGS -C target-feature=+crt-static" cargo
 SIMULATED := test --release --locked --target $(HOST)
 SIMULATE := $(STATIC) $(SIMULATED)
 
-.PHONY: help tools build check test test-full simulation demo demo-cluster bench lint audit sbom format clean
+.PHONY: help tools build check test test-full simulation demo demo-cluster bench bench-gateway fuzz lint audit sbom format clean
 
 help:
 	@echo 'make demo       show the main job on this host'
@@ -28,6 +28,8 @@ help:
 	@echo 'make build      make the static executable $(EXECUTABLE)'
 	@echo 'make tools      install what tests need: Debian packages, Kubernetes, BuildKit'
 	@echo 'make bench      measure control plane, one host, installer and delivery, for docs/performance.md'
+	@echo 'make bench-gateway  measure the gateway beside HAProxy and nginx, and write the tables; FLAGS=--quick only prints'
+	@echo 'make fuzz       fuzz the gateway: three targets for FUZZ_SECONDS each, by default an hour'
 	@echo 'make lint       check format, lints, licences and documentation'
 	@echo 'make audit      check dependencies against the advisories of RustSec (fetches them)'
 	@echo 'make sbom       write $(SBOM): what the executable is made of, as CycloneDX'
@@ -98,6 +100,15 @@ bench: tools build
 	for part in 'zero 1000 5000 10000 --quiet 600' 'bare 1000' 'cold 1000' 'route 300'; do \
 		cargo bench --locked --profile dev --bench scale -- $$part || exit; \
 	done
+
+# Needs root, for a network namespace. The driver is optimised: it must not be the limit.
+bench-gateway: FLAGS = --write docs/performance.md
+bench-gateway: tools build
+	$(STATIC) run --quiet --bin bench-gateway --release --locked --target $(HOST) -- $(FLAGS) $(EXECUTABLE)
+
+FUZZ_SECONDS = 3600
+fuzz:
+	@tests/fuzz/gateway/run.sh $(TARGET_DIR)/fuzz $(FUZZ_SECONDS)
 
 lint:
 	cargo fmt --all --check

@@ -70,7 +70,12 @@ groff-base groff
 libcap2-bin setcap
 util-linux unshare
 python3-venv python3
+strace strace
+haproxy haproxy
+nginx-light nginx
+libnginx-mod-stream /usr/lib/nginx/modules/ngx_stream_module.so
 gcc cc
+g++ c++
 libc6-dev /usr/include/stdlib.h
 LIST
 }
@@ -138,7 +143,7 @@ go_tools() {
     local cgo=(CGO_ENABLED=0) flags=()
     case $module in
     # These are large and never measured. Without optimisation they compile faster.
-    cosign | gitea | distribution | *-controller) flags=('-gcflags=all=-N -l -dwarf=false') ;;&
+    cosign | gitea | distribution | helm* | versitygw | *-controller) flags=('-gcflags=all=-N -l -dwarf=false') ;;&
     gitea) cgo=(CGO_ENABLED=1 CGO_CFLAGS=-O0) flags+=(-tags 'sqlite,sqlite_unlock_notify') ;;
     referrers) flags=(-buildvcs=false) ;;
     esac
@@ -377,8 +382,10 @@ if [ "$mode" = host ]; then
     for module in buildkit buildx rootlesskit; do go_tools $module; done
     exit
 fi
-for module in kubernetes buildkit buildx coredns rootlesskit helm3 helm4 versitygw; do go_tools $module; done
-for module in oras cosign gitea distribution referrers {source,kustomize}-controller; do go_tools "$module"; done
+for module in kubernetes buildkit buildx coredns rootlesskit; do go_tools $module; done
+for module in oras referrers distribution gitea cosign helm3 helm4 versitygw {source,kustomize}-controller; do
+    go_tools "$module"
+done
 chdb
 definitions
 schemathesis

@@ -87,18 +87,28 @@ impl<'g> Connection<'g> {
     /// Handles an event. After an error, [`Self::end`] is due.
     pub(super) fn on(&mut self, event: Event, context: &mut Context<'g>) -> Result<(), End> {
         match (event, &mut self.stage) {
+            // TLS sends no urgent data. Reads stop at its mark, so the stream would stall or end early.
+            (Event::Ready(side, flags), Stage::Relaying(_)) if flags.contains(EventFlags::PRI) => {
+                return Err(End::Closed(if side == Side::Client { Close::ClientReset } else { Close::DaemonReset }));
+            }
             (Event::Ready(side, flags), Stage::Relaying(relay)) => {
                 if relay.note(side, flags) {
                     relay.step(&mut self.client, context).map_err(End::Closed)?;
                 }
             }
             (Event::Turn, Stage::Relaying(relay)) => relay.step(&mut self.client, context).map_err(End::Closed)?,
-            (Event::Ready(Side::Client, flags), _) if flags.contains(EventFlags::ERR) => {
+            (Event::Ready(Side::Client, flags), _) if flags.intersects(EventFlags::ERR | EventFlags::PRI) => {
                 return Err(End::Closed(Close::Gone));
             }
             // A client that only ended its half may have sent all that it has to say.
             (Event::Ready(Side::Client, flags), _) => self.peek(flags, context)?,
-            (Event::Ready(Side::Daemon, _), Stage::Dialling(_)) => self.greet(context)?,
+            (Event::Ready(Side::Daemon, flags), Stage::Dialling(_)) => {
+                self.greet(context)?;
+                // The same edge may tell of the daemon's first bytes, or of its end.
+                if matches!(self.stage, Stage::Relaying(_)) {
+                    return self.on(Event::Ready(Side::Daemon, flags), context);
+                }
+            }
             (Event::Timer, _) => self.expire(context)?,
             (Event::Dialled(upstream), Stage::Waiting(waiting)) => {
                 let (Upstream { socket, life }, hello) = (upstream?, std::mem::take(&mut waiting.0));

@@ -81,7 +81,7 @@ impl Socket {
         if interest <= self.interest {
             return Ok(());
         }
-        let mut flags = EventFlags::ET | EventFlags::IN | EventFlags::RDHUP;
+        let mut flags = EventFlags::ET | EventFlags::IN | EventFlags::RDHUP | EventFlags::PRI;
         flags.set(EventFlags::OUT, interest == Interest::BytesAndRoom);
         match self.interest {
             Interest::Nothing => epoll::add(epoll, &self.fd, token.into(), flags)?,

@@ -48,8 +48,14 @@ struct Process {
 
 impl Process {
     async fn start(spare_descriptors: Option<&str>) -> Self {
+        Self::under(&["env"], spare_descriptors).await
+    }
+
+    /// Started by another program, which becomes the gateway.
+    async fn under(launcher: &[&str], spare_descriptors: Option<&str>) -> Self {
         let daemon = RawDaemon::start().await;
-        let mut command = Command::new(std::env::current_exe().unwrap());
+        let mut command = Command::new(launcher[0]);
+        command.args(&launcher[1..]).arg(std::env::current_exe().unwrap());
         command.args(["--exact", "gateway::process::a_gateway", "--ignored", "--nocapture"]);
         command.env(DAEMON_ADDRESS, daemon.address.to_string()).envs(spare_descriptors.map(|n| (SPARE_DESCRIPTORS, n)));
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
@@ -122,6 +128,28 @@ async fn idle_streams_hold_two_descriptors_and_are_spread_over_the_loops() {
     assert_eq!(watched.filter(|sockets| *sockets >= 20).count(), 2);
     drop(pairs);
     process.ended().await;
+}
+
+/// On loopback a dial ends at once. Here each loop's first write is held up and then blocked, as on a network.
+#[tokio::test]
+async fn a_dial_that_takes_time_loses_nothing_that_came_meanwhile() {
+    let slow = "--inject=sendto:error=EAGAIN:delay_exit=100000:when=1";
+    let strace = ["strace", "--daemonize", "--follow-forks", "--output=/dev/null", "--trace=sendto", slow];
+    let process = Process::under(&strace, None).await;
+    let hello = super::hellos::captured().swap_remove(0).2;
+    let mut client = TcpStream::connect(process.address).await.unwrap();
+    client.write_all(&hello).await.unwrap();
+    // A busy machine may make the gateway give up its dial, and dial again.
+    let mut stream = loop {
+        let mut stream = process.daemon.accept().await;
+        stream.write_all(b"first").await.unwrap();
+        if within(stream.read_exact(&mut vec![0; hello.len()])).await.is_ok() {
+            break stream;
+        }
+    };
+    within(client.read_exact(&mut [0; 5])).await.unwrap();
+    client.write_all(b"!").await.unwrap();
+    assert_eq!(within(stream.read_u8()).await.unwrap(), b'!');
 }
 
 #[tokio::test]

@@ -212,6 +212,16 @@ async fn a_reset_of_the_client_resets_its_daemon() {
 }
 
 #[tokio::test]
+async fn urgent_data_resets_a_stream_and_does_not_stall_it() {
+    let (farm, daemon) = (Farm::start(config()).await, RawDaemon::start().await);
+    let (client, mut stream) = pair(&farm, &daemon).await;
+    SockRef::from(&client).send_out_of_band(b"before!").unwrap();
+    assert_eq!(read_all(&mut stream).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
+    assert_eq!(farm.closed(Close::ClientReset), 1);
+    farm.ended().await;
+}
+
+#[tokio::test]
 async fn a_silent_surviving_half_is_freed() {
     let half_close = Duration::from_millis(300);
     let (farm, daemon) = (Farm::start(Config { half_close, ..config() }).await, RawDaemon::start().await);

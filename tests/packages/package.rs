@@ -50,11 +50,11 @@ pub(crate) async fn image(registry: &Registry, reference: &str, author: &str) ->
 async fn the_commands_of_the_guide_run() {
     let (registry, folder) = (Registry::shared(Kind::Distribution3), tempfile::tempdir().unwrap());
     let host = format!("{}/guide", registry.host());
-    let digest = image(registry, &format!("{host}/data/images/order-totals:0.1.0"), "guide").await;
+    let digest = image(registry, &format!("{host}/data/images/sales/order-totals:0.1.0"), "guide").await;
     let guide = std::fs::read_to_string("docs/packages.md").unwrap();
     let script: String = guide.split("```sh\n").skip(1).map(|rest| rest.split("```").next().unwrap()).collect();
     let printed = shell(folder.path(), &script.replace("registry.example.com", &host));
-    assert!(printed.contains(&format!("{host}/data/images/order-totals@{digest}")), "{printed}");
+    assert!(printed.contains(&format!("{host}/data/images/sales/order-totals@{digest}")), "{printed}");
 
     let manifest = guide.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap();
     std::fs::write(folder.path().join("order-totals/dk.yaml"), manifest).unwrap();

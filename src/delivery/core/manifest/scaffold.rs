@@ -94,7 +94,8 @@ impl Scaffold {
         if *mode == Mode::Semantic {
             files = vec![("semantic/model.yaml", "cubes: []\n")];
         } else {
-            root += &format!("  image: ${{REGISTRY}}/images/{name}:${{VERSION}}\n  outputs:\n    - dataset: results\n");
+            root += &format!("  image: ${{REGISTRY}}/images/{namespace}/{name}:${{VERSION}}\n");
+            root += "  outputs:\n    - dataset: results\n";
             files.extend([("dataset/results.yaml", DATASET), ("store/warehouse.yaml", STORE)]);
             files.push((".dockerignore", ".git\n**/.env*\nstore\n"));
         }

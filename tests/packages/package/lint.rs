@@ -35,6 +35,14 @@ spec:
 ";
 
 #[test]
+fn the_units_of_cpu_and_memory_cannot_be_swapped() {
+    let source = Source::new("a", "1.0.0");
+    let spec = "spec: {runtime: dbt, image: a, resources: {cpu: 500Mi, memory: 256m}}";
+    source.write("dk.yaml", format!("{HEAD}kind: Transform\nmetadata: {{name: a, version: 1.0.0}}\n{spec}\n"));
+    pkg(source.path(), "lint").fails(2, &["want cores such as", "want bytes such as"]);
+}
+
+#[test]
 fn all_faults_come_at_once_and_each_once() {
     let source = Source::new("a", "1.0.0");
     source.write("dk.yaml", format!("{HEAD}{FAULTY}"));

@@ -80,8 +80,15 @@ fn transform(Transform { metadata, spec, .. }: &Transform, root: &Document) {
     for (name, quantity) in
         [("cpu", needs.cpu), ("memory", needs.memory), ("ephemeralStorage", needs.ephemeral_storage)]
     {
-        let valid = quantity.is_none_or(|quantity| is_quantity(&quantity.0));
-        root.require(valid, &format!("spec.resources.{name}"), "want a quantity such as 500m or 2Gi");
+        let Some(quantity) = quantity else { continue };
+        let (field, valid) = (format!("spec.resources.{name}"), is_quantity(&quantity.0));
+        root.require(valid, &field, "want a quantity such as 500m or 2Gi");
+        // Kubernetes takes these too: a fraction of a byte, or millions of cores.
+        let (wrong_units, wanted) = match name {
+            "cpu" => (&['i', 'k', 'M', 'G'][..], "want cores such as 2 or 500m"),
+            _ => (&['m'][..], "want bytes such as 256Mi; m means thousandths"),
+        };
+        root.require(!valid || !quantity.0.ends_with(wrong_units), &field, wanted);
     }
     let emitter = spec.lineage.as_ref().and_then(|lineage| lineage.emitter.as_deref());
     root.require(matches!(emitter, None | Some("openlineage" | "marquez")), "spec.lineage.emitter", "want openlineage");

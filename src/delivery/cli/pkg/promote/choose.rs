@@ -198,7 +198,9 @@ fn moved(version: &str, tagged: &Digest, expected: &str) -> String {
 
 fn absent(repository: &Repository, what: &str) -> Failure {
     closed(format!("{repository} has no {what}"))
-        .hint("name the package as NAMESPACE/NAME; `pkg push` or `pkg copy` brings it into this registry")
+        .hint(format!(
+            "`pkg inspect {repository}` lists its versions; check the namespace, or bring it there with `pkg push` or `pkg copy`"
+        ))
 }
 
 fn closed(reason: String) -> Failure {

@@ -7,7 +7,7 @@ target=$1 out=$(realpath -m "$2")
 
 name=.bko-install-sbom
 # Every member of the workspace gets one; the executable's is at the root.
-trap 'rm -f "$name.json"; find src tests -name "$name.json" -delete' EXIT
+trap 'rm -f "$name.json"; find src tests benches -name "$name.json" -delete' EXIT
 # Crates that are linked into it for this target; not those of tests and builds.
 cargo cyclonedx --quiet --format json --spec-version 1.5 --target "$target" --no-build-deps --override-filename "$name"
 mkdir -p "$(dirname "$out")"

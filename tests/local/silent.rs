@@ -7,9 +7,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use bko_testkit::host::{Farm, Who, context};
+use bko_testkit::host::{Farm, Who, context, printed};
 use bko_testkit::repetitions;
-use sha2::{Digest as _, Sha256};
 use socket2::SockRef;
 
 use crate::Machine;
@@ -47,14 +46,13 @@ pub(crate) async fn a_large_context_arrives_whole_beside_silent_sockets(machine:
 
 /// Writes the large file. Returns its digest.
 fn fill(path: &std::path::Path, seed: u64) -> anyhow::Result<String> {
-    let (mut file, mut digest, mut block) = (std::fs::File::create(path)?, Sha256::new(), vec![0; 1 << 20]);
+    let (mut file, mut block) = (std::fs::File::create(path)?, vec![0; 1 << 20]);
     fastrand::Rng::with_seed(seed).fill(&mut block);
     for number in 0..if repetitions(10) == 10 { 1024_u64 } else { 32 } {
         block[..8].copy_from_slice(&number.to_be_bytes());
         file.write_all(&block)?;
-        digest.update(&block);
     }
-    Ok(hex::encode(digest.finalize()))
+    Ok(printed(std::process::Command::new("sha256sum").arg(path).output()?)?[..64].to_owned())
 }
 
 fn connect(gateway: SocketAddr) -> anyhow::Result<(Instant, TcpStream)> {

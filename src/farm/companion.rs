@@ -86,7 +86,7 @@ pub struct CompanionArgs {
     /// Folder to copy this executable into, for the daemon's preStop hook
     #[arg(long, value_name = "DIR", env = "BUILDKIT_OPERATOR_INSTALL_TO")]
     pub install_to: Option<PathBuf>,
-    /// Pause after a prune before the next
+    /// Longest pause after a prune before the next
     #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = humantime::parse_duration, env = "BUILDKIT_OPERATOR_INODE_CHECK_INTERVAL")]
     pub inode_check_interval: Duration,
     /// Share of used inodes at which the cache is pruned

@@ -1,5 +1,7 @@
 //! When the cache is pruned beyond BuildKit's own garbage collection. Pure.
 
+use std::time::Duration;
+
 /// What the cache's volume holds, as the file system says.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Volume {
@@ -119,6 +121,40 @@ fn share(bytes: u64, share: f64) -> u64 {
     (bytes as f64 * share).round() as u64
 }
 
+/// The pauses between prunes while the volume stays short of room. They begin short: BuildKit
+/// releases what a build has used some time after its end, and a prune before that frees little.
+#[derive(Clone, Copy, Debug)]
+pub struct Pace {
+    longest: Duration,
+    next: Duration,
+    waited: Duration,
+}
+
+impl Pace {
+    const FIRST: Duration = Duration::from_secs(1);
+    /// By then BuildKit has released what it ever will.
+    const PATIENCE: Duration = Duration::from_secs(60);
+
+    /// The pace when the volume has just become short of room.
+    pub fn new(longest: Duration) -> Self {
+        Self { longest, next: Self::FIRST, waited: Duration::ZERO }
+    }
+
+    /// The pause after one more prune: twice the last, up to the longest.
+    pub fn pause(&mut self) -> Duration {
+        let pause = self.next.min(self.longest);
+        self.next = pause.saturating_mul(2);
+        // No prune comes sooner than the next sample, however short the pause.
+        self.waited = self.waited.saturating_add(pause.max(Self::FIRST));
+        pause
+    }
+
+    /// Whether prunes have not helped for so long that a person must act.
+    pub fn persists(&self) -> bool {
+        self.waited >= Self::PATIENCE
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -154,6 +190,14 @@ mod tests {
         ] {
             assert_eq!(decide(&volume(bytes, inodes), THRESHOLDS, running), want, "{bytes} {inodes} {running:?}");
         }
+    }
+
+    #[test]
+    fn a_prune_that_did_not_help_is_tried_again_soon_and_is_an_error_only_later() {
+        let mut pace = Pace::new(Duration::from_secs(60));
+        let (persists, pauses): (Vec<_>, Vec<_>) = (0..8).map(|_| (pace.persists(), pace.pause().as_secs())).unzip();
+        assert_eq!(pauses, [1, 2, 4, 8, 16, 32, 60, 60]);
+        assert_eq!(persists, [false, false, false, false, false, false, true, true]);
     }
 
     #[test]

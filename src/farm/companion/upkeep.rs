@@ -15,7 +15,7 @@ use super::daemon::Daemon;
 use super::memory::Memory;
 use super::metrics::Counters;
 use super::observer::Clock;
-use super::prune::{self, Decision, FULL, Reason, Thresholds, Volume};
+use super::prune::{self, Decision, FULL, Pace, Reason, Thresholds, Volume};
 use super::reserve::Reserve;
 use super::watch::Watch;
 
@@ -106,7 +106,7 @@ pub struct Pruner {
     pub thresholds: Thresholds,
     /// Space that is freed so that a prune can run.
     pub reserve: Arc<Reserve>,
-    /// Pause after a prune.
+    /// The longest pause between two prunes.
     pub pause: Duration,
     /// Counts the prunes.
     pub counters: Counters,
@@ -115,13 +115,13 @@ pub struct Pruner {
 impl Pruner {
     /// Decides on every sample, for ever.
     pub async fn run(mut self) {
-        let (mut held, mut reserved) = (None, true);
+        let (mut held, mut reserved, mut pace) = (None, true, Pace::new(self.pause));
         while self.samples.changed().await.is_ok() {
             let Some(sample) = *self.samples.borrow_and_update() else { continue };
             let running = self.watch.observation().running();
             let (reason, min_free) = match prune::decide(&sample.volume, self.thresholds, running) {
                 Decision::Enough => {
-                    held = None;
+                    (held, pace) = (None, Pace::new(self.pause));
                     reserved = self.keep_reserve(sample.volume, reserved).await;
                     continue;
                 }
@@ -139,13 +139,14 @@ impl Pruner {
                 Decision::UntilFree(bytes) => (Reason::Bytes, Some(bytes)),
             };
             held = None;
-            self.prune(&sample.volume, reason, min_free).await;
+            self.prune(&sample.volume, reason, min_free, pace.persists()).await;
+            sleep(pace.pause()).await;
+            // A sample from before the prune's effect would ask for another.
             self.samples.mark_unchanged();
-            sleep(self.pause).await;
         }
     }
 
-    async fn prune(&self, volume: &Volume, reason: Reason, min_free: Option<u64>) {
+    async fn prune(&self, volume: &Volume, reason: Reason, min_free: Option<u64>, persists: bool) {
         let (bytes_ratio, inode_ratio) = (volume.byte_ratio(), volume.inode_ratio());
         tracing::info!(prune.reason = reason.as_str(), bytes_ratio, inode_ratio, "little room is left: pruning");
         if volume.byte_ratio() >= FULL {
@@ -156,9 +157,10 @@ impl Pruner {
             pruned = self.daemon.prune(min_free, PRUNE_LIMIT).await;
         }
         match pruned {
-            Ok(pruned) if pruned.records == 0 => {
+            Ok(pruned) if pruned.records == 0 && persists => {
                 tracing::error!(bytes_ratio, inode_ratio, "the volume is nearly full, and nothing can be pruned");
             }
+            Ok(pruned) if pruned.records == 0 => tracing::info!("nothing can be pruned yet: trying again"),
             Ok(pruned) => {
                 self.counters.pruned(reason, pruned);
                 tracing::info!(prune.records = pruned.records, prune.bytes = pruned.bytes, "pruned");
@@ -166,6 +168,7 @@ impl Pruner {
             Err(error) => tracing::warn!(%error, "could not prune"),
         }
     }
+
     /// Returns whether the reserve exists. A failure is logged once.
     async fn keep_reserve(&self, volume: Volume, reserved: bool) -> bool {
         let reserve = self.reserve.clone();

@@ -78,6 +78,12 @@ values:
     format: authorities
     default: ""
     description: Authorities in PEM that daemons believe of registries beside the public ones
+  registries.ownAuthority:
+    type: list
+    items: string
+    format: registry
+    default: []
+    description: Registries whose certificate is signed by the farm's own authority, which daemons then believe of them
   spread.zones:
     type: enum
     choices: [none, prefer, require]

@@ -4,6 +4,7 @@ use bko_core::manifest::Rendered;
 use bko_engine::runtime::http::Bounds;
 use bko_farm::gateway::rules::Rules;
 use bko_farm::server::ServerArgs;
+use bko_farm_core::build::pod::CONFIG_ANNOTATION;
 use bko_farm_core::config::{FILE, FarmConfig, GATEWAY_CONFIG_MAP, SERVER_CONFIG_MAP, declaration};
 use bko_farm_core::install::daemon;
 use bko_farm_core::names::{BUILDS_NAMESPACE, DAEMON_PORT};
@@ -78,7 +79,8 @@ fn the_reference_lists_every_field() {
 
 #[test]
 fn the_installer_writes_every_field() {
-    let rendered = embedded("dev", &[]).unwrap();
+    // This one is written only when set.
+    let rendered = embedded("dev", &["registries.ownAuthority=a.test"]).unwrap();
     let file = |map| serde_json::from_str(object(&rendered, "ConfigMap", map)["data"][FILE].as_str().unwrap()).unwrap();
     let mut written = [SERVER_CONFIG_MAP, GATEWAY_CONFIG_MAP].map(|map| names(&file(map), "")).concat();
     written.sort();
@@ -194,6 +196,16 @@ fn a_value_of_the_profile_reaches_the_daemon() {
     let settings = daemon::settings(&embedded("default", &["daemon.requests.cpu=333m"]).unwrap()).unwrap();
     let pod = &daemon::trials(&settings)[0].pod;
     assert_eq!(pod["spec"]["containers"][0]["resources"]["requests"]["cpu"], "333m");
+}
+
+#[test]
+fn a_daemon_believes_the_farms_authority_of_the_farms_registries() {
+    let set = ["registries.ownAuthority=registry.apps.svc:5000,10.96.0.50:5001"];
+    let settings = daemon::settings(&embedded("default", &set).unwrap()).unwrap();
+    let pod = &daemon::trials(&settings)[0].pod;
+    let toml: toml::Table = pod["metadata"]["annotations"][CONFIG_ANNOTATION].as_str().unwrap().parse().unwrap();
+    let trusted = json!({"ca": ["/certs/ca.pem"]});
+    assert_eq!(json!(toml["registry"]), json!({"registry.apps.svc:5000": trusted, "10.96.0.50:5001": trusted}));
 }
 
 #[test]

@@ -86,6 +86,7 @@ pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
         ("networkPolicy.extraEgress", ..) => json!([{"to": [{"ipBlock": {"cidr": "192.0.2.0/24"}}]}]),
         ("daemon.scheduling", ..) => json!({"nodeSelector": {"a": "b"}}),
         ("registries.mirrors", ..) => json!({"docker.io": ["mirror.example.com"]}),
+        ("registries.ownAuthority", ..) => json!(["registry.example.com:5000"]),
         ("oidc.repoAllowlist", ..) => json!(["github.com/acme/*"]),
         ("autoGrow.factor", ..) => json!("2"),
         ("proxy.noProxy", ..) => json!(["intern.example.com"]),

@@ -56,6 +56,7 @@ groups! {
         proxy: Proxy,
         s3: S3,
         mirror: Mirror,
+        registries: Registries,
         projects: Projects,
         forks: Forks,
         adaptive_idle: AdaptiveIdle,
@@ -87,6 +88,7 @@ groups! {
     Certs { daemon_secret_name: String, layout: CertsLayout }
     Proxy { http: String, https: String, no_proxy: Vec<String> }
     Mirror { enabled: bool, registry: String }
+    Registries { own_authority: Vec<String> }
     S3 {
         bucket: String,
         region: String,

@@ -42,6 +42,8 @@ pub struct Settings {
     pub mirrored: Option<String>,
     /// Authorities in PEM that daemons believe of registries beside the public ones; none when empty.
     pub registry_ca: String,
+    /// Registries whose certificate is signed by the farm's own authority.
+    pub own_registries: Vec<String>,
     /// Secret with `ca.pem`, `cert.pem`, `key.pem` of the daemons.
     pub certs_secret: String,
     /// Whether it has cert-manager's keys instead: `ca.crt`, `tls.crt`, `tls.key`.
@@ -119,6 +121,7 @@ impl From<&FarmConfig> for Settings {
             cold_cache: (!config.s3.bucket.is_empty()).then(|| config.s3.clone()),
             mirrored: some(&config.mirror.registry).filter(|_| config.mirror.enabled),
             registry_ca: String::new(),
+            own_registries: config.registries.own_authority.clone(),
             certs_secret: certs.daemon_secret_name.clone(),
             cert_manager_certs: certs.layout == CertsLayout::Tls,
             identity: config.identity.clone(),

@@ -82,6 +82,8 @@ pub struct FarmArgs {
     mirror: Option<bool>,
     #[arg(long, value_name = "REGISTRY", help = help("mirror.registry"))]
     mirror_registry: Option<String>,
+    #[arg(long, value_name = "REGISTRY", value_delimiter = ',', help = help("registries.ownAuthority"))]
+    registry_own_authority: Option<Vec<String>>,
     #[arg(long, value_name = "NAME", help = help("certs.daemonSecretName"))]
     daemon_certs_secret: Option<String>,
     /// Whether that Secret is cert-manager's, with ca.crt, tls.crt and tls.key [value: certs.layout]
@@ -283,6 +285,7 @@ impl FarmArgs {
         set(&mut config.s3.cache_export_interval, &self.s3_cache_export_interval);
         set(&mut config.mirror.enabled, &self.mirror);
         set(&mut config.mirror.registry, &self.mirror_registry);
+        set(&mut config.registries.own_authority, &self.registry_own_authority);
         set(&mut config.certs.daemon_secret_name, &self.daemon_certs_secret);
         set(&mut config.identity.data_path, &self.data_path);
         set(&mut config.identity.certificate_lifetime, &self.client_certificate_lifetime);

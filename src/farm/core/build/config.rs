@@ -70,6 +70,22 @@ impl Base {
         base
     }
 
+    /// This configuration with the authority in `file` trusted for these registries. BuildKit adds
+    /// it to the system's authorities, and uses it for the registry's token service too.
+    #[must_use]
+    pub fn with_authority(mut self, registries: &[String], file: &str) -> Self {
+        // BuildKit looks a registry up without its path.
+        let hosts = registries.iter().filter_map(|registry| registry.split('/').next());
+        for host in hosts.filter(|host| !host.is_empty()) {
+            let files = self.registry(host).map(|table| table.entry("ca").or_insert(Value::Array(Vec::new())));
+            if let Some(files) = files.and_then(Value::as_array_mut) {
+                files.retain(|other| other.as_str() != Some(file));
+                files.push(file.into());
+            }
+        }
+        self
+    }
+
     fn registry(&mut self, name: &str) -> Option<&mut Table> {
         let empty = || Value::Table(Table::new());
         self.table
@@ -170,6 +186,17 @@ debug = true
             assert_eq!(of(text), "overlayfs,fuse-overlayfs", "{text}");
         }
         assert_eq!(of("[worker.oci]\nsnapshotter = \"native\""), "native");
+    }
+
+    #[test]
+    fn an_authority_is_added_once_to_those_of_the_user() {
+        let parse = |text| Base::parse(text, None).unwrap();
+        let registries = ["a:5000", "b/path", "b", ""].map(str::to_owned);
+        assert_eq!(
+            parse("registry.'a:5000'.ca = ['/own']").with_authority(&registries, "/farm"),
+            parse("registry.'a:5000'.ca = ['/own', '/farm']\nregistry.b.ca = ['/farm']")
+        );
+        assert_eq!(Base::default().with_authority(&[], "/farm"), Base::default());
     }
 
     #[test]

@@ -30,6 +30,9 @@ const SOCKET: &str = "unix:///run/user/1000/buildkit/buildkitd.sock";
 const CERTS_DIR: &str = "/certs";
 const CONFIG_DIR: &str = "/etc/buildkit";
 
+/// The farm's authority. It is mounted also where a daemon accepts the clients of another one.
+const FARM_CA: &str = "/certs/ca.pem";
+
 /// Annotation that carries `buildkitd.toml`; mounted as a file through the
 /// downward API. So the configuration is a part of the template: one object
 /// and one hash, and no daemon ever runs with half of a change.
@@ -56,7 +59,8 @@ pub fn template(project: &Valid<'_>, settings: &Settings, base: &Base, room: Roo
     if project.key.is_fork() {
         labels.insert(UNTRUSTED.to_owned(), "true".to_owned());
     }
-    let toml = config::buildkitd_toml(&base.with_mirror(settings), room);
+    let completed = base.with_mirror(settings).with_authority(&settings.own_registries, FARM_CA);
+    let toml = config::buildkitd_toml(&completed, room);
     let companion = settings.companion.as_deref();
     let told =
         companion::CompanionSettings { drain_seconds: drain_seconds(settings), snapshotters: &base.snapshotters() };
@@ -176,7 +180,7 @@ fn arguments(port: u16) -> Vec<String> {
         // Without an address, the daemon listens on every IP family of the pod.
         &format!("tcp://:{port}"),
         "--tlscacert",
-        "/certs/ca.pem",
+        FARM_CA,
         "--tlscert",
         "/certs/cert.pem",
         "--tlskey",

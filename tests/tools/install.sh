@@ -11,7 +11,7 @@
 #
 # `install.sh lint` installs only cargo-deny, for `make lint` and `make audit`, `install.sh sbom`
 # cargo-cyclonedx for `make sbom`; `install.sh host` only what a farm on one host needs:
-# BuildKit, buildx, rootlesskit, and a few packages.
+# BuildKit, buildx, rootlesskit, and a few packages; `install.sh ci` only rsync, for `.ci/run`.
 #
 # Does nothing when everything is there. KUBEBUILDER_ASSETS may name a folder
 # with Kubernetes binaries (as envtest has them); what it holds is not built.
@@ -29,6 +29,7 @@ can_be_root() { [ "$(id -u)" = 0 ] || sudo -n true 2>/dev/null; }
 
 # What is wanted of each package, so that machines without dpkg can be told too.
 packages() {
+    [ "$mode" != ci ] || { echo rsync rsync; return; }
     cat <<'LIST'
 runc runc
 busybox-static busybox
@@ -376,6 +377,7 @@ flock -n 9 || { say "another run is busy, waiting"; flock 9; }
 case "${1:-}" in
 lint) cargo_deny; exit ;;
 sbom) cargo_cyclonedx; exit ;;
+ci) debian_packages; exit ;;
 esac
 debian_packages
 if [ "$mode" = host ]; then

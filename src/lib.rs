@@ -5,7 +5,7 @@
 use bko_engine::cli::platform::{Extension, Platform};
 
 /// The families of this executable.
-pub const FAMILIES: &[Extension] = &[bko_farm::FARM, bko_delivery::DELIVERY];
+pub const FAMILIES: &[Extension] = &[bko_farm::FARM, bko_delivery::DELIVERY, bko_apps::APPS];
 
 /// This executable.
 pub static PLATFORM: Platform =
@@ -15,6 +15,6 @@ pub static PLATFORM: Platform =
 #[rustfmt::skip]
 const ORDER: &[&str] = &[
     "up", "logs", "stop", "rm", "prune", "accept", "cluster", "export", "build", "bake", "credentials", "token",
-    "pkg", "cell", "store",
+    "pkg", "cell", "store", "app",
     "profile", "certs", "image", "images", "server", "companion", "ps", "key", "completions", "man",
 ];

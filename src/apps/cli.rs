@@ -1,0 +1,206 @@
+//! The verbs and roles of apps.
+
+mod archive;
+mod change;
+mod config;
+mod deploy;
+mod file;
+mod follow;
+mod inspect;
+mod lifecycle;
+mod logs;
+mod one_off;
+mod session;
+mod store;
+mod volumes;
+
+use std::process::ExitCode;
+
+use bko_apps_registry::install;
+use bko_engine::cli::exit::{self, Failure};
+use bko_engine::cli::platform::{Extension, Roles, Run, Verbs};
+use bko_engine::cli::{Global, Output, block_on, report};
+use clap::{Args, Subcommand};
+
+use follow::ChangeArgs;
+use session::Cli;
+
+/// Apps, as a part of an executable.
+pub const APPS: Extension = Extension {
+    verbs: Some(Verbs::of::<Command>()),
+    roles: Some(Roles::of::<bko_apps_controller::ServerArgs>(&[bko_apps_controller::ROLE])),
+    health: |cluster, rendered| Box::pin(install::health(cluster, rendered)),
+    next_steps: |_, rendered, _| Box::pin(async { install::next_steps(rendered) }),
+    ..Extension::new(install::FAMILY)
+};
+
+type Outcome<T = ()> = Result<T, Failure>;
+
+#[derive(Subcommand)]
+#[command(defer = true)]
+enum Command {
+    /// Build, release and run apps
+    App(Box<AppArgs>),
+    /// What the pods of apps run
+    #[command(subcommand, hide = true)]
+    AppAgent(Agent),
+}
+
+#[derive(Subcommand)]
+enum Agent {
+    /// Copy this executable into a folder
+    Install(bko_apps_builder::InstallArgs),
+    /// Carry out one build
+    Build(bko_apps_builder::BuildArgs),
+    /// Serve the registry, its tokens and the sources
+    Registry(bko_apps_registry::RegistryArgs),
+    /// Make a node trust the registry
+    Node(bko_apps_registry::NodeArgs),
+}
+
+#[derive(Args)]
+struct AppArgs {
+    /// The app [default: `name` of shpyrd.yaml or app.yaml in the current folder]
+    #[arg(long, short, global = true, value_name = "NAME")]
+    app: Option<String>,
+    /// Print the result as JSON
+    #[arg(long, global = true)]
+    json: bool,
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Subcommand)]
+enum Verb {
+    /// Write shpyrd.yaml into the current folder
+    Init {
+        /// The app's name [default: the folder's]
+        name: Option<String>,
+    },
+    /// Make an app and its namespace
+    Create {
+        /// The app's name [default: as for --app]
+        name: Option<String>,
+        /// Do not wait for the controller
+        #[arg(long)]
+        no_wait: bool,
+    },
+    /// List all apps
+    List,
+    /// Show what an app runs
+    Info,
+    /// Build a folder or a Git repository, or take an image, and release it
+    Deploy(deploy::DeployArgs),
+    /// List builds, or show the steps of one
+    Builds {
+        /// The build to show
+        #[arg(value_name = "N")]
+        number: Option<u32>,
+    },
+    /// Print the logs of instances, or of a build
+    Logs(logs::LogsArgs),
+    /// List releases
+    Releases,
+    /// Release again exactly what an earlier release ran
+    Rollback {
+        /// The release, such as 3 or v3 [default: the one that was live before]
+        #[arg(value_name = "N", value_parser = change::release_number)]
+        number: Option<u32>,
+        #[command(flatten)]
+        change: ChangeArgs,
+    },
+    /// Replace all instances by a new release of the same content
+    Redeploy {
+        /// Build the source again, or resolve the image again
+        #[arg(long)]
+        rebuild: bool,
+        #[command(flatten)]
+        change: ChangeArgs,
+    },
+    /// Set the number of instances of process types
+    Scale {
+        /// Such as web=3
+        #[arg(value_name = "TYPE=N", required = true, value_parser = change::count)]
+        counts: Vec<(String, i32)>,
+        #[command(flatten)]
+        change: ChangeArgs,
+    },
+    /// Set the size of the instances of process types
+    Resize {
+        /// Such as web=small
+        #[arg(value_name = "TYPE=SIZE", required = true, value_parser = change::pair)]
+        sizes: Vec<(String, String)>,
+        #[command(flatten)]
+        change: ChangeArgs,
+    },
+    /// List instances
+    Ps,
+    /// Run a command once in the live release, and exit with its code. It gets no standard input
+    Run {
+        /// The command and its arguments
+        #[arg(value_name = "COMMAND", required = true, trailing_var_arg = true)]
+        command: Vec<String>,
+    },
+    /// List, set and unset config vars
+    #[command(subcommand)]
+    Config(config::ConfigVerb),
+    /// List, create, resize and delete volumes
+    #[command(subcommand)]
+    Volumes(volumes::VolumeVerb),
+    /// Print the app's URL, and open it in a browser
+    Open,
+    /// Delete an app. Its volumes and config vars are kept
+    Destroy(lifecycle::DestroyArgs),
+    /// Use and clean the bundled registry
+    #[command(subcommand)]
+    Registry(store::RegistryVerb),
+}
+
+impl Run for Command {
+    fn run(self, global: &Global) -> ExitCode {
+        match self {
+            Self::App(args) => args.run(global),
+            Self::AppAgent(Agent::Install(args)) => args.run(global),
+            Self::AppAgent(Agent::Build(args)) => args.run(global),
+            Self::AppAgent(Agent::Registry(args)) => args.run(global),
+            Self::AppAgent(Agent::Node(args)) => args.run(global),
+        }
+    }
+}
+
+impl Run for AppArgs {
+    fn run(self, global: &Global) -> ExitCode {
+        let cli = Cli { global: global.clone(), app: self.app, json: self.json };
+        let result = block_on(Box::pin(self.verb.run(&cli)));
+        report::failed(if cli.json { Output::Json } else { Output::Text }, &result);
+        result.map_or_else(|failure| exit::finish(Err(failure)), ExitCode::from)
+    }
+}
+
+impl Verb {
+    /// The exit code. Only `run` has one of its own.
+    async fn run(self, cli: &Cli) -> Outcome<u8> {
+        match self {
+            Self::Init { name } => lifecycle::init(cli, name),
+            Self::Create { name, no_wait } => lifecycle::create(cli, name, no_wait).await,
+            Self::List => inspect::list(cli).await,
+            Self::Info => inspect::info(&cli.open().await?).await,
+            Self::Deploy(args) => deploy::run(cli, args).await,
+            Self::Builds { number } => inspect::builds(&cli.open().await?, number).await,
+            Self::Logs(args) => logs::run(&cli.open().await?, args).await,
+            Self::Releases => inspect::releases(&cli.open().await?).await,
+            Self::Rollback { number, change } => change::rollback(&cli.open().await?, number, &change).await,
+            Self::Redeploy { rebuild, change } => change::redeploy(&cli.open().await?, rebuild, &change).await,
+            Self::Scale { counts, change } => change::scale(&cli.open().await?, &counts, &change).await,
+            Self::Resize { sizes, change } => change::resize(&cli.open().await?, &sizes, &change).await,
+            Self::Ps => inspect::ps(&cli.open().await?).await,
+            Self::Run { command } => return one_off::run(&cli.open().await?, command).await,
+            Self::Config(verb) => config::run(cli, verb).await,
+            Self::Volumes(verb) => volumes::run(&cli.open().await?, verb).await,
+            Self::Open => inspect::open(&cli.open().await?).await,
+            Self::Destroy(args) => lifecycle::destroy(&cli.open().await?, args).await,
+            Self::Registry(verb) => store::run(cli, verb).await,
+        }
+        .map(|()| 0)
+    }
+}

@@ -1,0 +1,232 @@
+//! `app logs`, and the logs of pods that run once. Shell.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
+
+use bko_apps_core::api::{Build, label};
+use bko_apps_core::{job, project};
+use clap::Args;
+use futures::stream::FuturesUnordered;
+use futures::{AsyncBufReadExt as _, AsyncReadExt as _, StreamExt as _};
+use k8s_openapi::api::core::v1::{ContainerState, Pod};
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt as _;
+use kube::api::LogParams;
+use serde_json::json;
+
+use super::Outcome;
+use super::session::{PATIENCE, POLL, Session, ask, failed, instant, now};
+
+/// A longer line is printed in pieces.
+const LONGEST_LINE: u64 = 1 << 20;
+
+type Print<'a> = &'a (dyn Fn(&str) -> Outcome + Sync);
+
+#[derive(Args)]
+pub(super) struct LogsArgs {
+    /// Only this process type
+    #[arg(long, short, value_name = "TYPE", conflicts_with = "build")]
+    process: Option<String>,
+    /// The log of this build
+    #[arg(long, value_name = "N")]
+    build: Option<u32>,
+    /// Go on printing, also from new instances
+    #[arg(long, short)]
+    follow: bool,
+    /// Begin with the last N lines of each instance
+    #[arg(long, value_name = "N")]
+    tail: Option<u32>,
+}
+
+pub(super) async fn run(session: &Session, args: LogsArgs) -> Outcome {
+    session.app().await?;
+    let tail = args.tail.map(i64::from);
+    if let Some(number) = args.build {
+        return build(session, number, args.follow, tail).await;
+    }
+    let mut pods = instances(session, args.process.as_deref()).await?;
+    if pods.is_empty() {
+        session.cli.say("No instance runs.");
+    }
+    let show = |name: &str, line: &str| {
+        session.cli.show(&json!({"instance": name, "line": line}), &format!("{name} | {line}"))
+    };
+    if !args.follow {
+        for (name, pod) in &pods {
+            let params = LogParams { container: container(pod), tail_lines: tail, ..LogParams::default() };
+            if let Some(why) = read(session, &pod.name_any(), &params, &mut 0, &|line| show(name, line)).await? {
+                session.cli.say(&format!("warning: {name}: {why}"));
+            }
+        }
+        return Ok(());
+    }
+    let (mut names, mut streams) = (BTreeMap::<String, String>::new(), FuturesUnordered::new());
+    let mut tail = tail;
+    loop {
+        names.retain(|known, _| pods.iter().any(|(_, pod)| pod.name_any() == *known));
+        for (_, pod) in &pods {
+            if !names.contains_key(&pod.name_any()) {
+                // An instance keeps its name while it lives.
+                let taken: BTreeSet<_> = names.values().cloned().collect();
+                let free =
+                    (1..=taken.len() + 1).map(|at| format!("{}.{at}", process(pod))).find(|name| !taken.contains(name));
+                let (name, pod) = (free.unwrap_or_default(), pod.clone());
+                names.insert(pod.name_any(), name.clone());
+                streams.push(async move { while_it_lives(session, &pod, tail, &|line| show(&name, line)).await });
+            }
+        }
+        tail = None;
+        let mut next = pin!(async {
+            tokio::time::sleep(4 * POLL).await;
+            instances(session, args.process.as_deref()).await
+        });
+        pods = loop {
+            tokio::select! {
+                Some(ended) = streams.next() => ended?,
+                listed = &mut next => break listed.unwrap_or(pods),
+            }
+        };
+    }
+}
+
+async fn build(session: &Session, number: u32, follow: bool, tail: Option<i64>) -> Outcome {
+    let print = |line: &str| session.cli.show(&json!({"build": number, "line": line}), line);
+    let pod = loop {
+        let build = session.get::<Build>(&project::build(&session.name, number)).await?;
+        let phase = build.ok_or_else(|| no_build(number))?.phase();
+        let pods = session.list::<Pod>(&format!("{}={number}", label::BUILD)).await?;
+        match pods.into_iter().max_by_key(|pod| pod.creation_timestamp()) {
+            Some(pod) => break pod.name_any(),
+            None if follow && !phase.has_ended() => tokio::time::sleep(2 * POLL).await,
+            None => {
+                let failure = failed(format!("build {number} is {phase:?}, and has no pod with a log"));
+                return Err(failure.hint(format!("see `bko-install app builds {number}`")));
+            }
+        }
+    };
+    if follow {
+        return to_end(session, &pod, job::CONTAINER, tail, &print).await.map(drop);
+    }
+    let params = LogParams { container: Some(job::CONTAINER.into()), tail_lines: tail, ..LogParams::default() };
+    read(session, &pod, &params, &mut 0, &print).await?.map_or(Ok(()), |why| Err(failed(why)))
+}
+
+pub(super) fn no_build(number: u32) -> bko_engine::cli::exit::Failure {
+    failed(format!("there is no build {number}")).hint("see `bko-install app builds`")
+}
+
+pub(super) fn process(pod: &Pod) -> &str {
+    pod.labels().get(label::PROCESS).map_or("", String::as_str)
+}
+
+fn container(pod: &Pod) -> Option<String> {
+    Some(pod.spec.as_ref()?.containers.first()?.name.clone())
+}
+
+/// The pods of process types, with names such as `web.1`, the oldest first.
+pub(super) async fn instances(session: &Session, only: Option<&str>) -> Outcome<Vec<(String, Pod)>> {
+    let mut pods = session.list::<Pod>(&format!("{}={},{}", label::APP, session.name, label::PROCESS)).await?;
+    pods.retain(|pod| only.is_none_or(|only| only == process(pod)));
+    pods.sort_by_cached_key(|pod| {
+        (pod.metadata.deletion_timestamp.is_some(), pod.creation_timestamp(), pod.name_any())
+    });
+    pods.sort_by(|a, b| process(a).cmp(process(b)));
+    let of_one_type = pods.chunk_by(|a, b| process(a) == process(b));
+    let named = of_one_type.flat_map(|pods| pods.iter().zip(1..));
+    Ok(named.map(|(pod, at)| (format!("{}.{at}", process(pod)), pod.clone())).collect())
+}
+
+/// Prints a log but for the `seen` lines, and counts on. Gives why it broke off; the error is that of `print`.
+async fn read(
+    session: &Session,
+    pod: &str,
+    params: &LogParams,
+    seen: &mut usize,
+    print: Print<'_>,
+) -> Outcome<Option<String>> {
+    let pods = session.api::<Pod>();
+    let mut stream = match ask(format!("read the log of {pod}"), pods.log_stream(pod, params)).await {
+        Ok(stream) => Box::pin(stream),
+        Err(failure) => return Ok(failure.error.map(|error| error.to_string())),
+    };
+    let (mut line, mut at) = (Vec::new(), 0);
+    loop {
+        line.clear();
+        match (&mut stream).take(LONGEST_LINE).read_until(b'\n', &mut line).await {
+            Ok(0) => return Ok(None),
+            Ok(_) => at += 1,
+            Err(error) => return Ok(Some(format!("the log of {pod} broke off: {error}"))),
+        }
+        if at > *seen {
+            *seen = at;
+            print(String::from_utf8_lossy(&line).trim_end_matches(['\n', '\r']))?;
+        }
+    }
+}
+
+pub(super) fn state<'a>(pod: &'a Pod, container: &str) -> Option<&'a ContainerState> {
+    pod.status.as_ref()?.container_statuses.as_ref()?.iter().find(|one| one.name == container)?.state.as_ref()
+}
+
+fn has_ended(pod: &Pod) -> bool {
+    matches!(pod.status.as_ref().and_then(|status| status.phase.as_deref()), Some("Succeeded" | "Failed"))
+}
+
+/// Prints the log of a container that runs once, from before its start to its end. Gives its exit code, if it has one.
+pub(super) async fn to_end(
+    session: &Session,
+    name: &str,
+    container: &str,
+    tail: Option<i64>,
+    print: Print<'_>,
+) -> Outcome<Option<i32>> {
+    let mut params =
+        LogParams { container: Some(container.into()), follow: true, tail_lines: tail, ..LogParams::default() };
+    let (mut seen, mut heard, mut tries) = (0, instant(), 0);
+    loop {
+        match session.get::<Pod>(name).await {
+            Ok(None) => return Ok(None),
+            Ok(Some(pod)) => {
+                heard = instant();
+                let state = state(&pod, container);
+                let code = state.and_then(|state| Some(state.terminated.as_ref()?.exit_code));
+                if code.is_some() || state.is_some_and(|state| state.running.is_some()) {
+                    // Only a read that began after the end is sure to have every line.
+                    let broken = read(session, name, &params, &mut seen, print).await?;
+                    tries += u32::from(code.is_some());
+                    if code.is_some() && (broken.is_none() || tries == 3) {
+                        broken.inspect(|why| session.cli.say(&format!("warning: {why}")));
+                        return Ok(code);
+                    }
+                    if tail.is_some() && seen > 0 {
+                        (params.tail_lines, seen) = (Some(0), 0);
+                    }
+                } else if has_ended(&pod) {
+                    return Ok(None);
+                }
+            }
+            Err(failure) if heard.elapsed() > 5 * PATIENCE => return Err(failure),
+            Err(_) => {}
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
+/// Prints the log of an instance, across restarts, until its pod ends or is gone.
+async fn while_it_lives(session: &Session, pod: &Pod, tail: Option<i64>, print: Print<'_>) -> Outcome {
+    let mut params = LogParams { container: container(pod), follow: true, tail_lines: tail, ..LogParams::default() };
+    let name = pod.name_any();
+    loop {
+        let mut seen = 0;
+        if read(session, &name, &params, &mut seen, print).await?.is_none() || seen > 0 {
+            // The API takes whole seconds; the next one repeats no line.
+            let next = Timestamp::from_second(now().as_second() + 1).ok();
+            (params.tail_lines, params.since_time) = (None, next);
+        }
+        tokio::time::sleep(4 * POLL).await;
+        let read_some = params.since_time.is_some();
+        if session.get::<Pod>(&name).await.is_ok_and(|pod| pod.is_none_or(|pod| read_some && has_ended(&pod))) {
+            return Ok(());
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! The command lines of `app-agent install` and `app-agent build`.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use bko_apps_core::{config, job};
+use bko_engine::cli::exit::{Code, Failure, finish};
+use bko_engine::cli::platform::Run;
+use bko_engine::cli::{Global, block_on};
+
+/// Copy this executable into a folder, for a container of another image
+#[derive(Debug, clap::Args)]
+pub struct InstallArgs {
+    /// Folder that gets the file bko-install
+    #[arg(value_name = "DIR")]
+    folder: PathBuf,
+}
+
+impl Run for InstallArgs {
+    fn run(self, _: &Global) -> ExitCode {
+        let copy = || {
+            std::fs::create_dir_all(&self.folder)?;
+            // A container may still run the old file, which cannot be written then.
+            let new = self.folder.join("bko-install.new");
+            std::fs::copy(std::env::current_exe()?, &new)?;
+            crate::tree::set_mode(&new, 0o755)?;
+            std::fs::rename(new, self.folder.join("bko-install"))
+        };
+        let copied = copy().with_context(|| format!("cannot copy the executable to \"{}\"", self.folder.display()));
+        finish(copied.map_err(|error| Failure::new(Code::Failed, error)))
+    }
+}
+
+/// Fetch a source, build it in the farm and push the image, as the Job of a Build
+#[derive(Debug, clap::Args)]
+pub struct BuildArgs {
+    /// What to build, as JSON
+    #[arg(long, env = job::ORDER, value_name = "JSON", hide_env_values = true)]
+    pub(crate) order: String,
+    /// Folder to work in
+    #[arg(long, hide = true, default_value = job::WORK)]
+    pub(crate) work_dir: PathBuf,
+    /// Token for the farm
+    #[arg(long, hide = true, default_value = job::TOKEN)]
+    pub(crate) token_file: PathBuf,
+    /// Folder with the push credentials, the authority and the source store's token
+    #[arg(long, hide = true, default_value = job::CREDENTIALS)]
+    pub(crate) credentials_dir: PathBuf,
+    /// Folder with the config vars that the build may mount
+    #[arg(long, hide = true, default_value = job::SECRETS)]
+    pub(crate) secrets_dir: PathBuf,
+    /// Folder with the token of the Git source
+    #[arg(long, hide = true, default_value = job::GIT)]
+    pub(crate) git_dir: PathBuf,
+    /// Folder with the credentials for base images
+    #[arg(long, hide = true, default_value = job::PULL)]
+    pub(crate) pull_dir: PathBuf,
+    /// Where the report goes
+    #[arg(long, hide = true, default_value = "/dev/termination-log")]
+    pub(crate) report_file: PathBuf,
+    /// The source store
+    #[arg(long, hide = true, default_value = config::STORE)]
+    pub(crate) store_url: url::Url,
+    /// How long to wait for a registry or a source store that is away
+    #[arg(long, hide = true, default_value = "5m", value_parser = humantime::parse_duration)]
+    pub(crate) patience: Duration,
+}
+
+impl Run for BuildArgs {
+    fn run(self, _: &Global) -> ExitCode {
+        finish(block_on(crate::run::run(&self)))
+    }
+}

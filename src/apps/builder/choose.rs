@@ -1,0 +1,104 @@
+//! Chooses what turns a source into an image. IO: looks for files.
+
+use std::path::PathBuf;
+
+use bko_apps_core::api::{BuildFailure, Strategy};
+use bko_apps_core::job::Order;
+
+use crate::report::failure;
+use crate::tree::Tree;
+
+/// What `railpack prepare` writes.
+const PLAN: &str = "railpack-plan.json";
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Choice {
+    Dockerfile(PathBuf),
+    Frontend { image: String, file: PathBuf },
+    Buildpacks { builder: String },
+}
+
+impl Choice {
+    pub(crate) fn strategy(&self) -> Strategy {
+        match self {
+            Self::Dockerfile(_) => Strategy::Dockerfile,
+            Self::Frontend { .. } => Strategy::Frontend,
+            Self::Buildpacks { .. } => Strategy::Buildpacks,
+        }
+    }
+}
+
+pub(crate) fn choose(order: &Order, tree: &Tree) -> Result<Choice, BuildFailure> {
+    let settings = &order.settings;
+    let named = settings.dockerfile.as_deref();
+    let file = |default| {
+        let name = named.unwrap_or(default);
+        let cause = format!("the source has no file \"{name}\"; commit it, or name another in build.dockerfile");
+        tree.file(name)?.ok_or_else(|| failure("NothingToBuild", cause))
+    };
+    let frontend = |file| Ok(Choice::Frontend { image: pinned(settings.builder.as_deref())?, file });
+    let builder = settings.builder.as_ref().or(order.default_builder.as_ref()).filter(|builder| !builder.is_empty());
+    let buildpacks = |otherwise: &str| match builder {
+        Some(builder) => Ok(Choice::Buildpacks { builder: builder.clone() }),
+        None => Err(failure("NothingToBuild", otherwise)),
+    };
+    match settings.strategy.unwrap_or_default() {
+        Strategy::Dockerfile => file("Dockerfile").map(Choice::Dockerfile),
+        Strategy::Frontend => frontend(file(if tree.file(PLAN)?.is_some() { PLAN } else { "Dockerfile" })?),
+        Strategy::Buildpacks => buildpacks("buildpacks need a builder; name its image in build.builder"),
+        Strategy::Auto if named.is_some_and(|name| name.ends_with(PLAN)) => frontend(file(PLAN)?),
+        Strategy::Auto if named.is_some() || tree.file("Dockerfile")?.is_some() => {
+            file("Dockerfile").map(Choice::Dockerfile)
+        }
+        Strategy::Auto if settings.builder.is_some() && tree.file(PLAN)?.is_some() => frontend(file(PLAN)?),
+        Strategy::Auto => buildpacks(
+            "the source has no Dockerfile, and nothing else says how to build it. The choices: commit a Dockerfile, \
+             or name it in build.dockerfile; commit railpack-plan.json and name its frontend by digest in \
+             build.builder; name a builder of buildpacks in build.builder; or deploy an image",
+        ),
+    }
+}
+
+fn pinned(image: Option<&str>) -> Result<String, BuildFailure> {
+    let by_digest = |image: &&str| {
+        let digest = image.split_once("@sha256:").map(|(_, digest)| hex::decode(digest));
+        matches!(digest, Some(Ok(bytes)) if bytes.len() == 32) && !image.contains(char::is_whitespace)
+    };
+    let cause = "a frontend decides all that is built, so it is named by digest; set build.builder to IMAGE@sha256:…";
+    image.filter(by_digest).map(str::to_owned).ok_or_else(|| failure("InvalidSpec", cause))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn chosen(files: &[&str], settings: &Value, default_builder: Option<&str>) -> Result<Strategy, String> {
+        let root = tempfile::tempdir().unwrap();
+        files.iter().for_each(|file| drop(std::fs::File::create(root.path().join(file)).unwrap()));
+        let settings = serde_json::from_value(settings.clone()).unwrap();
+        let order = Order { settings, default_builder: default_builder.map(Into::into), ..Order::default() };
+        let choice = choose(&order, &Tree::open(root.path(), "").unwrap());
+        choice.map(|choice| choice.strategy()).map_err(|failure| failure.reason)
+    }
+
+    #[test]
+    fn the_first_that_applies_is_chosen() {
+        let pinned = format!("front@sha256:{}", "0".repeat(64));
+        for (files, settings, default, want) in [
+            (&["Dockerfile", PLAN][..], json!({"builder": pinned}), Some("b"), Ok(Strategy::Dockerfile)),
+            (&[PLAN], json!({"builder": pinned}), Some("b"), Ok(Strategy::Frontend)),
+            (&[PLAN], json!({"builder": "front:1"}), None, Err("InvalidSpec")),
+            (&[PLAN], json!({}), Some("b"), Ok(Strategy::Buildpacks)),
+            (&[PLAN], json!({}), None, Err("NothingToBuild")),
+            (&[], json!({"builder": "b"}), None, Ok(Strategy::Buildpacks)),
+            (&["Dockerfile"], json!({"dockerfile": "Typo"}), Some("b"), Err("NothingToBuild")),
+            (&[], json!({"strategy": "dockerfile"}), Some("b"), Err("NothingToBuild")),
+            (&["Dockerfile"], json!({"strategy": "frontend"}), Some(&pinned), Err("InvalidSpec")),
+            (&["Dockerfile"], json!({"strategy": "buildpacks"}), None, Err("NothingToBuild")),
+        ] {
+            assert_eq!(chosen(files, &settings, default), want.map_err(Into::into), "{files:?} {settings}");
+        }
+    }
+}

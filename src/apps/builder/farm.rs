@@ -1,0 +1,191 @@
+//! Builds in the farm by running `bko-install build`, which routes, waits for its turn and releases.
+//! IO: files in the work folder, a child, signals.
+#![expect(clippy::disallowed_methods, reason = "reads mounted credentials, and times its pauses")]
+
+use std::ffi::{OsStr, OsString};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use bko_apps_core::api::{BuildFailure, BuildPhase};
+use bko_apps_core::job::Order;
+use bko_engine::os::{self, Stop, Stops};
+use serde_json::{Map, Value};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use tokio::process::Command;
+use tokio::time::Instant;
+
+use crate::BuildArgs;
+use crate::log::Log;
+use crate::progress::Progress;
+use crate::report::{broken, failure, json};
+use crate::verdict;
+
+/// The Job's deadline ends the wait, not this.
+const ROUTE_WAIT: &str = "24h";
+
+/// `NAME=VALUE` as one word, so that no value is taken for a flag.
+pub(crate) fn option(name: &str, value: impl AsRef<OsStr>) -> OsString {
+    [name.as_ref(), "=".as_ref(), value.as_ref()].into_iter().collect()
+}
+
+/// A build that has ended by itself.
+#[derive(Debug)]
+pub(crate) struct Ended {
+    pub(crate) progress: Progress,
+    succeeded: bool,
+}
+
+impl Ended {
+    pub(crate) fn result(&self) -> Result<(), BuildFailure> {
+        if self.succeeded { Ok(()) } else { Err(verdict::judge(&self.progress)) }
+    }
+}
+
+/// Failures that may pass.
+#[derive(Debug, Default)]
+pub(crate) struct Outage {
+    pub(crate) failures: u32,
+    began: Option<Instant>,
+}
+
+/// The way to the farm.
+#[derive(Debug)]
+pub(crate) struct Farm<'a> {
+    pub(crate) args: &'a BuildArgs,
+    pub(crate) order: &'a Order,
+    pub(crate) log: &'a mut Log,
+    stops: Stops,
+}
+
+impl<'a> Farm<'a> {
+    /// Furnishes the work folder.
+    pub(crate) fn open(args: &'a BuildArgs, order: &'a Order, log: &'a mut Log) -> Result<Self, BuildFailure> {
+        let stops = Stops::listen().map_err(|error| broken("listen for signals", &error))?;
+        let farm = Self { args, order, log, stops };
+        let pull = args.pull_dir.join(".dockerconfigjson");
+        let pull = if pull.exists() { read(&pull)? } else { "{}".into() };
+        let config = docker_config(&pull, &read(&args.credentials_dir.join(".dockerconfigjson"))?)?;
+        farm.write("docker/config.json", &config)?;
+        farm.write("trust/ca.pem", &read(&args.credentials_dir.join("ca.pem"))?)?;
+        std::fs::create_dir_all(farm.path("tmp")).map_err(|error| broken("write to the work folder", &error))?;
+        Ok(farm)
+    }
+
+    /// A path in the work folder.
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.args.work_dir.join(name)
+    }
+
+    /// Writes a file there.
+    pub(crate) fn write(&self, name: &str, text: &str) -> Result<PathBuf, BuildFailure> {
+        let path = self.path(name);
+        let written = std::fs::create_dir_all(path.with_file_name("")).and_then(|()| std::fs::write(&path, text));
+        written.map_err(|error| broken(&format!("write \"{}\"", path.display()), &error))?;
+        Ok(path)
+    }
+
+    /// Reads a file, whose content the log hides from now on.
+    pub(crate) fn secret(&mut self, path: &Path) -> Result<String, BuildFailure> {
+        read(path).inspect(|value| self.log.hide(value))
+    }
+
+    /// Waits for something, unless the Job is told to end.
+    pub(crate) async fn unless_stopped<T>(&mut self, work: impl Future<Output = T>) -> Result<T, BuildFailure> {
+        tokio::select! {
+            biased;
+            stop = self.stops.next() => Err(stopped(stop)),
+            done = work => Ok(done),
+        }
+    }
+
+    /// Pauses before another try. Returns the failure when patience is over.
+    pub(crate) async fn wait_out(&mut self, outage: &mut Outage, failure: BuildFailure) -> Result<(), BuildFailure> {
+        outage.failures += 1;
+        let since = outage.began.get_or_insert_with(Instant::now).elapsed();
+        let pause = verdict::pause(outage.failures, since, self.args.patience).ok_or(failure)?;
+        self.log.say(&format!("trying again in {:.0}s", pause.as_secs_f32()));
+        self.unless_stopped(tokio::time::sleep(pause)).await
+    }
+
+    /// Runs `bko-install build` with these further words, and shows its progress.
+    pub(crate) async fn build(&mut self, words: &[OsString]) -> Result<Ended, BuildFailure> {
+        let failed = |error| broken("run the farm's client", &error);
+        let mut child = self.command().and_then(|mut command| command.args(words).spawn()).map_err(failed)?;
+        let stderr = child.stderr.take().ok_or_else(|| failed(io::ErrorKind::BrokenPipe.into()))?;
+        let (mut lines, mut progress, mut stop) = (BufReader::new(stderr).split(b'\n'), Progress::default(), None);
+        loop {
+            tokio::select! {
+                // The client then ends the builder and releases the daemon.
+                signal = self.stops.next() => os::forward(&mut child, *stop.insert(signal)),
+                line = lines.next_segment() => {
+                    let Some(line) = line.map_err(failed)? else { break };
+                    let shown = progress.read(&String::from_utf8_lossy(&line));
+                    if progress.vertexes.last().is_some_and(|vertex| vertex.name == "exporting to image") {
+                        self.log.phase = BuildPhase::Pushing;
+                    }
+                    shown.iter().for_each(|line| self.log.say(line));
+                }
+            }
+        }
+        let succeeded = child.wait().await.map_err(failed)?.success();
+        stop.map_or(Ok(Ended { progress, succeeded }), |stop| Err(stopped(stop)))
+    }
+
+    fn command(&self) -> io::Result<Command> {
+        let mut command = Command::new(std::env::current_exe()?);
+        command.args(["build", "--no-color", "--builder=buildctl", "--progress=rawjson", "--retries=2"]).args([
+            option("--route-wait", ROUTE_WAIT),
+            option("--buildd-url", &self.order.farm_url),
+            option("--repo", &self.order.repo),
+            option("--ca", self.path("trust/ca.pem")),
+            option("--id-token-file", &self.args.token_file),
+        ]);
+        command.args(self.order.settings.arch.first().map(|arch| option("--arch", arch)));
+        command.env("HOME", self.path("tmp")).env("TMPDIR", self.path("tmp")).env("DOCKER_CONFIG", self.path("docker"));
+        // buildctl fetches the registry's tokens itself.
+        command.env("SSL_CERT_DIR", format!("{}:/etc/ssl/certs", self.path("trust").display()));
+        command.env_remove(bko_apps_core::job::ORDER);
+        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
+        Ok(command)
+    }
+}
+
+fn stopped(stop: Stop) -> BuildFailure {
+    failure("Interrupted", format!("{}: the build's time was up, or its pod was removed", stop.word()))
+}
+
+pub(crate) fn read(path: &Path) -> Result<String, BuildFailure> {
+    let bytes = std::fs::read(path).map_err(|error| broken(&format!("read \"{}\"", path.display()), &error))?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// The logins of both; for one registry, that for pushing. Nothing else is kept: a credential helper is a program.
+fn docker_config(pull: &str, push: &str) -> Result<String, BuildFailure> {
+    #[derive(serde::Deserialize, serde::Serialize)]
+    struct Config {
+        #[serde(default)]
+        auths: Map<String, Value>,
+    }
+    // The parser's message could quote a password.
+    let parse = |text, what| {
+        let cause = format!("the {what} is not valid; want a .dockerconfigjson with \"auths\"");
+        serde_json::from_str::<Config>(text).map_err(|_| failure("InvalidSpec", cause))
+    };
+    let mut config = parse(pull, "pull secret")?;
+    config.auths.extend(parse(push, "Secret for pushing")?.auths);
+    Ok(json(&config))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pull_secret_adds_logins_and_nothing_else() {
+        let pull = r#"{"auths":{"a":{"auth":"1"},"r":{"auth":"2"}},"credsStore":"x","credHelpers":{"r":"x"}}"#;
+        let config = docker_config(pull, r#"{"auths":{"r":{"auth":"3"}}}"#).unwrap();
+        assert_eq!(config, r#"{"auths":{"a":{"auth":"1"},"r":{"auth":"3"}}}"#);
+        assert!(!docker_config(r#"{"auths":"hunter2"}"#, "{}").unwrap_err().cause.contains("hunter2"));
+    }
+}

@@ -1,0 +1,66 @@
+//! Fetches a commit with BuildKit's own Git source, so the Job needs no `git` and the daemon keeps the clone.
+//! IO: one small build.
+
+use std::path::Path;
+
+use bko_apps_core::api::{BuildFailure, Git};
+use url::Url;
+
+use crate::farm::{Farm, option};
+use crate::report::failure;
+use crate::tree::invalid;
+
+/// Exports the commit into `root`.
+pub(crate) async fn fetch(farm: &mut Farm<'_>, git: &Git, root: &Path) -> Result<(), BuildFailure> {
+    let revision = farm.order.revision.as_deref().or(git.revision.as_deref()).filter(|revision| *revision != "HEAD");
+    let address = address(&git.url, revision)?;
+    farm.log.say(&format!("fetching {address}"));
+    let dockerfile = farm.write("git/Dockerfile", "FROM source\n")?;
+    let mut words = vec![option("--output=type=local,dest", root), dockerfile.with_file_name("").into()];
+    if git.credentials_secret.is_some() {
+        let token = farm.secret(&farm.args.git_dir.join("token"))?;
+        words.push(option("--secret=id=GIT_AUTH_TOKEN,src", farm.write("git-token", token.trim())?));
+    }
+    words.extend(["--".into(), option("--opt=context:source", &address)]);
+    let Err(failed) = farm.build(&words).await?.result() else { return Ok(()) };
+    if failed.reason != "BuildFailed" {
+        return Err(failed);
+    }
+    let hint = "check source.git: its url, its revision, and the token of its credentialsSecret";
+    Err(failure("SourceUnavailable", format!("cannot fetch {address}; {hint}: {}", failed.cause)))
+}
+
+/// BuildKit takes an HTTP address for a repository only if it ends in `.git`.
+fn address(url: &str, revision: Option<&str>) -> Result<String, BuildFailure> {
+    let plain = |url: &Url| {
+        let bare = !url.authority().contains('@') && url.query().is_none() && url.fragment().is_none();
+        bare && matches!(url.scheme(), "http" | "https")
+    };
+    let url = Url::parse(url).ok().filter(plain);
+    let url = url.ok_or_else(|| invalid("source.git.url: want http or https, without credentials, ? and #".into()))?;
+    let url = url.as_str().trim_end_matches('/');
+    let url = url.strip_suffix(".git").unwrap_or(url);
+    match revision {
+        None => Ok(format!("{url}.git")),
+        Some(revision) if revision.contains(':') || revision.starts_with('-') => {
+            Err(invalid(format!("source.git.revision \"{revision}\" is no branch, tag or commit")))
+        }
+        Some(revision) => Ok(format!("{url}.git#{revision}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_names_a_repository_and_nothing_else() {
+        for url in ["https://h/a/b", "https://h/a/b.git", "https://h/a/b/"] {
+            assert_eq!(address(url, Some("0a1b")).unwrap(), "https://h/a/b.git#0a1b");
+        }
+        for url in ["docker-image://a", "https://u:hunter2@h/a", "https://h/a#b", "https://h/a?b", "git@h:a"] {
+            assert!(!address(url, None).unwrap_err().cause.contains("hunter2"), "{url}");
+        }
+        assert!(address("https://h/a", Some("main:folder")).is_err());
+    }
+}

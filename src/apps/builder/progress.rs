@@ -1,0 +1,234 @@
+//! Reads what `buildctl --progress rawjson` prints. In: its lines. Out: lines for people, steps, errors. Pure.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use bko_apps_core::api::Step;
+use jiff::Timestamp;
+use serde::Deserialize;
+
+/// Output without a line break is shown in pieces of about so many bytes.
+const LONGEST_LINE: usize = 8192;
+/// So many of a step's last lines explain its failure.
+const TAIL: usize = 5;
+const EXPORT: &str = "exporting to ";
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Status {
+    vertexes: Vec<Update>,
+    logs: Vec<Output>,
+    warnings: Vec<Warning>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Update {
+    digest: String,
+    name: String,
+    started: Option<Timestamp>,
+    completed: Option<Timestamp>,
+    cached: bool,
+    error: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Output {
+    vertex: String,
+    data: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Warning {
+    short: String,
+}
+
+/// Something that BuildKit does.
+#[derive(Debug, Default)]
+pub(crate) struct Vertex {
+    pub(crate) name: String,
+    pub(crate) error: String,
+    /// The end of its output.
+    pub(crate) tail: VecDeque<String>,
+    /// It may run several times: their starts and milliseconds.
+    runs: BTreeMap<Timestamp, u32>,
+    cached: bool,
+    partial: Vec<u8>,
+}
+
+impl Vertex {
+    /// Whether the project asked for it, and not BuildKit itself.
+    pub(crate) fn is_step(&self) -> bool {
+        let own = ["[internal]", "[context ", EXPORT, "resolve image config", "docker-image://", "importing cache"];
+        !own.iter().any(|start| self.name.starts_with(start)) && !self.name.starts_with("exporting cache")
+    }
+
+    fn millis(&self) -> u32 {
+        self.runs.values().fold(0, |sum, run| sum.saturating_add(*run))
+    }
+
+    fn flush(&mut self, number: usize, lines: &mut Vec<String>) {
+        let line = String::from_utf8_lossy(&std::mem::take(&mut self.partial)).trim_end().to_owned();
+        if !line.is_empty() {
+            lines.push(format!("#{number} {line}"));
+            self.tail.push_back(line);
+            self.tail.drain(..self.tail.len().saturating_sub(TAIL));
+        }
+    }
+}
+
+/// What a build has shown so far.
+#[derive(Debug, Default)]
+pub(crate) struct Progress {
+    /// In the order in which they began.
+    pub(crate) vertexes: Vec<Vertex>,
+    /// The last error of the builder or of our client.
+    pub(crate) error: String,
+    /// The line of the Dockerfile that the builder has marked.
+    pub(crate) line: Option<u32>,
+    indexes: HashMap<String, usize>,
+    /// Whether the next line of text belongs to the error.
+    in_error: bool,
+}
+
+impl Progress {
+    /// Reads one line, and returns what to show.
+    pub(crate) fn read(&mut self, line: &str) -> Vec<String> {
+        let Some(status) = line.starts_with('{').then(|| serde_json::from_str::<Status>(line).ok()).flatten() else {
+            self.text(line);
+            return vec![line.to_owned()];
+        };
+        if !self.error.is_empty() {
+            // The client has lost its daemon and begins again.
+            *self = Self::default();
+        }
+        let mut lines = Vec::new();
+        status.vertexes.iter().for_each(|update| self.begin(update, &mut lines));
+        status.logs.iter().for_each(|output| self.output(output, &mut lines));
+        status.vertexes.iter().for_each(|update| self.end(update, &mut lines));
+        let warnings = status.warnings.iter().filter_map(|warning| BASE64_STANDARD.decode(&warning.short).ok());
+        lines.extend(warnings.map(|text| format!("warning: {}", String::from_utf8_lossy(&text))));
+        lines
+    }
+
+    fn text(&mut self, line: &str) {
+        if let Some(error) = line.strip_prefix("error: ") {
+            (self.error, self.in_error) = (error.to_owned(), true);
+        } else if line.starts_with("hint: ") || line.starts_with("warning: ") {
+            self.in_error = false;
+        } else if self.in_error && !line.trim().is_empty() && self.error.len() < LONGEST_LINE {
+            self.error = format!("{}; {}", self.error, line.trim());
+        } else if let Some((number, _)) = line.split_once(" | >>>") {
+            self.line = self.line.or(number.trim().parse().ok());
+        }
+    }
+
+    fn begin(&mut self, update: &Update, lines: &mut Vec<String>) {
+        if update.started.is_some() && !update.name.starts_with("[auth]") && !self.indexes.contains_key(&update.digest)
+        {
+            self.indexes.insert(update.digest.clone(), self.vertexes.len());
+            self.vertexes.push(Vertex { name: update.name.clone(), ..Vertex::default() });
+            lines.push(format!("#{} {}", self.vertexes.len(), update.name));
+        }
+    }
+
+    fn vertex(&mut self, digest: &str) -> Option<(usize, &mut Vertex)> {
+        let index = *self.indexes.get(digest)?;
+        Some((index + 1, self.vertexes.get_mut(index)?))
+    }
+
+    fn output(&mut self, output: &Output, lines: &mut Vec<String>) {
+        let Some((number, vertex)) = self.vertex(&output.vertex) else { return };
+        for byte in BASE64_STANDARD.decode(&output.data).unwrap_or_default() {
+            let ends = matches!(byte, b'\n' | b'\r');
+            if ends || (vertex.partial.len() >= LONGEST_LINE && !(0x80..0xc0).contains(&byte)) {
+                vertex.flush(number, lines);
+            }
+            if !ends && vertex.partial.len() < 2 * LONGEST_LINE {
+                vertex.partial.push(byte);
+            }
+        }
+    }
+
+    fn end(&mut self, update: &Update, lines: &mut Vec<String>) {
+        let Some((number, vertex)) = self.vertex(&update.digest) else { return };
+        let Some((started, completed)) = update.started.zip(update.completed) else { return };
+        let millis = u32::try_from(completed.duration_since(started).as_millis()).unwrap_or_default();
+        let again = vertex.runs.insert(started, millis).is_some();
+        vertex.flush(number, lines);
+        if !update.error.is_empty() && update.error != vertex.error {
+            vertex.error.clone_from(&update.error);
+            lines.push(format!("#{number} {}", if is_cancelled(&update.error) { "CANCELED" } else { "FAILED" }));
+        } else if update.cached && !vertex.cached {
+            vertex.cached = true;
+            lines.push(format!("#{number} CACHED"));
+        } else if !again && !update.cached && (millis >= 50 || (vertex.is_step() && vertex.runs.len() == 1)) {
+            lines.push(format!("#{number} DONE {:.1}s", f64::from(vertex.millis()) / 1000.0));
+        }
+    }
+
+    /// Whether all steps are done, and the result is on its way.
+    pub(crate) fn exports(&self) -> bool {
+        self.vertexes.iter().any(|vertex| vertex.name.starts_with(EXPORT))
+    }
+
+    /// What failed by itself, and not because something else did.
+    pub(crate) fn culprit(&self) -> Option<&Vertex> {
+        self.vertexes.iter().find(|vertex| !vertex.error.is_empty() && !is_cancelled(&vertex.error))
+    }
+
+    pub(crate) fn steps(&self) -> Vec<Step> {
+        let step = |vertex: &Vertex| Step { name: vertex.name.clone(), millis: vertex.millis(), cached: vertex.cached };
+        self.vertexes.iter().filter(|vertex| vertex.is_step()).map(step).collect()
+    }
+}
+
+fn is_cancelled(error: &str) -> bool {
+    error.ends_with("context canceled")
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::*;
+
+    /// Recorded from BuildKit 0.34, without the lines that hold only `statuses`.
+    pub(crate) const FAILED_STEP: &str = include_str!("progress/failed-step.txt");
+    pub(crate) const FAILED_PUSH: &str = include_str!("progress/failed-push.txt");
+
+    pub(crate) fn after(text: &str) -> (Progress, String) {
+        let mut progress = Progress::default();
+        let lines: Vec<_> = text.lines().flat_map(|line| progress.read(line)).collect();
+        (progress, lines.join("\n"))
+    }
+
+    #[test]
+    fn steps_are_shown_with_their_output_and_times() {
+        let (progress, shown) = after(FAILED_STEP);
+        assert!(
+            shown.contains("#5 [2/3] RUN [\"/bin/busybox\",\"echo\",\"hello\"]\n#5 hello\n#5 DONE 0.6s\n"),
+            "{shown}"
+        );
+        assert!(shown.contains("#6 no such module\n#6 FAILED\nDockerfile:5\n"), "{shown}");
+        assert_eq!(progress.steps().iter().map(|step| step.millis).collect::<Vec<_>>(), [79, 552, 419]);
+        assert!(!progress.exports());
+    }
+
+    #[test]
+    fn cached_steps_are_told_once_and_a_second_run_replaces_the_first() {
+        let (progress, shown) = after(&format!("{FAILED_STEP}{FAILED_PUSH}"));
+        assert_eq!(shown.matches("CACHED").count(), 2, "{shown}");
+        assert_eq!(progress.steps().iter().map(|step| step.cached).collect::<Vec<_>>(), [true, true]);
+        assert!(progress.exports() && progress.line.is_none());
+    }
+
+    #[test]
+    fn output_is_joined_into_lines_and_cannot_pass_for_an_error() {
+        let begin = r#"{"vertexes":[{"digest":"a","name":"RUN","started":"2026-01-01T00:00:00Z"}]}"#;
+        let log = |text: &str| format!(r#"{{"logs":[{{"vertex":"a","data":"{}"}}]}}"#, BASE64_STANDARD.encode(text));
+        let (progress, shown) = after(&[begin.into(), log("err"), log("or: x\r\n1%\r2%\n")].join("\n"));
+        assert_eq!((shown.as_str(), progress.error.as_str()), ("#1 RUN\n#1 error: x\n#1 1%\n#1 2%", ""));
+    }
+}

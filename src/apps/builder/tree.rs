@@ -1,0 +1,142 @@
+//! Paths in a source, which never lead out of it. IO: reads links and files.
+
+use std::ffi::OsString;
+use std::io::{self, Read as _};
+use std::path::{Component, Path, PathBuf};
+
+use bko_apps_core::api::BuildFailure;
+
+use crate::report::failure;
+
+/// As many as Linux follows.
+const MOST_LINKS: usize = 40;
+const LONGEST_TEXT: u64 = 1 << 20;
+
+/// A source, and the folder of it that is built.
+#[derive(Debug)]
+pub(crate) struct Tree {
+    root: PathBuf,
+    /// Relative to the root, without links.
+    folder: PathBuf,
+}
+
+impl Tree {
+    pub(crate) fn open(root: &Path, sub_path: &str) -> Result<Self, BuildFailure> {
+        let folder = resolve(root, Path::new(sub_path)).ok_or_else(|| leaves(&format!("subPath \"{sub_path}\"")))?;
+        if !root.join(&folder).is_dir() {
+            return Err(invalid(format!("subPath \"{sub_path}\" is no folder of the source; is it committed?")));
+        }
+        Ok(Self { root: root.to_owned(), folder })
+    }
+
+    /// The folder to build.
+    pub(crate) fn context(&self) -> PathBuf {
+        self.root.join(&self.folder)
+    }
+
+    /// The file that a path names, seen from the folder, if it is there.
+    pub(crate) fn file(&self, name: &str) -> Result<Option<PathBuf>, BuildFailure> {
+        let path = resolve(&self.root, &self.folder.join(name)).ok_or_else(|| leaves(&format!("\"{name}\"")))?;
+        Ok(Some(self.root.join(path)).filter(|path| path.is_file()))
+    }
+
+    /// The text of such a file.
+    pub(crate) fn text(&self, name: &str) -> Result<Option<String>, BuildFailure> {
+        let Some(path) = self.file(name)? else { return Ok(None) };
+        let mut text = String::new();
+        match std::fs::File::open(path).and_then(|file| file.take(LONGEST_TEXT).read_to_string(&mut text)) {
+            Ok(size) if (size as u64) < LONGEST_TEXT => Ok(Some(text)),
+            Ok(_) => Err(invalid(format!("\"{name}\" has 1 MiB or more"))),
+            Err(error) => Err(invalid(format!("cannot read \"{name}\": {error}"))),
+        }
+    }
+}
+
+pub(crate) fn invalid(cause: String) -> BuildFailure {
+    failure("InvalidSource", cause)
+}
+
+fn leaves(what: &str) -> BuildFailure {
+    invalid(format!("{what} leads out of the source, or in a circle; want a relative path inside it"))
+}
+
+/// The path without links and `..`, relative to the root. None if it leaves the root on its way, or never ends.
+pub(crate) fn resolve(root: &Path, path: &Path) -> Option<PathBuf> {
+    let backwards = |path: &Path| -> Option<Vec<OsString>> {
+        let part = |part: Component<'_>| match part {
+            Component::RootDir | Component::Prefix(_) => None,
+            part => Some(part.as_os_str().to_owned()),
+        };
+        path.components().rev().filter(|part| *part != Component::CurDir).map(part).collect()
+    };
+    let (mut done, mut left, mut links) = (PathBuf::new(), backwards(path)?, 0);
+    while let Some(part) = left.pop() {
+        if part == ".." {
+            done.pop().then_some(())?;
+            continue;
+        }
+        match std::fs::read_link(root.join(&done).join(&part)) {
+            Ok(_) if links == MOST_LINKS => return None,
+            Ok(target) => {
+                links += 1;
+                left.extend(backwards(&target)?);
+            }
+            // A path that is too long to be looked at could still be a link.
+            Err(error) if error.kind() == io::ErrorKind::InvalidFilename => return None,
+            Err(_) => done.push(part),
+        }
+    }
+    Some(done)
+}
+
+/// Makes a folder whose mode does not depend on the umask or on the volume's group. BuildKit's cache sees modes.
+pub(crate) fn make_folder(path: &Path) -> io::Result<()> {
+    std::fs::create_dir(path)?;
+    set_mode(path, 0o755)
+}
+
+#[cfg(unix)]
+pub(crate) fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
+    std::fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(mode))
+}
+
+#[cfg(unix)]
+pub(crate) use std::os::unix::fs::symlink;
+
+#[cfg(not(unix))]
+pub(crate) fn set_mode(_: &Path, _: u32) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+#[cfg(not(unix))]
+pub(crate) fn symlink(_: impl AsRef<Path>, _: impl AsRef<Path>) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+#[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "makes a source")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nothing_outside_of_the_source_is_read() {
+        let work = tempfile::tempdir().unwrap();
+        let root = work.path().join("source");
+        std::fs::create_dir_all(root.join("app")).unwrap();
+        std::fs::write(work.path().join("token"), "secret").unwrap();
+        std::fs::write(root.join("shared"), "text").unwrap();
+        symlink(work.path().join("token"), root.join("app/absolute")).unwrap();
+        for (link, target) in [("inside", "../shared"), ("up", ".."), ("chain", "up/../token"), ("loop", "loop")] {
+            symlink(target, root.join("app").join(link)).unwrap();
+        }
+        let tree = Tree::open(&root, "./app/").unwrap();
+        assert_eq!(tree.text("inside").unwrap().as_deref(), Some("text"));
+        assert_eq!((tree.text("missing"), tree.text("up")), (Ok(None), Ok(None)));
+        for name in ["absolute", "chain", "loop", "../../token", "/etc/passwd", "missing/../chain"] {
+            assert!(tree.text(name).unwrap_err().cause.contains("leads out"), "{name}");
+        }
+        for sub_path in ["..", "/", "app/up/..", "shared", "missing"] {
+            assert!(Tree::open(&root, sub_path).is_err(), "{sub_path}");
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! Why a build failed, and whether to try again. Pure: time is an argument.
+
+use std::time::Duration;
+
+use bko_apps_core::api::BuildFailure;
+use bko_core::printable::clip;
+
+use crate::progress::Progress;
+use crate::report::failure;
+
+/// Distribution answers 500 when its disk is full, with the number of `ENOSPC` in the details.
+const FULL: [&str; 6] = ["no space left", "insufficient storage", "quota", "\"err\":28", "err:28", "too large"];
+const REFUSED: [&str; 7] = [
+    "401 unauthorized",
+    "unauthorized:",
+    "403 forbidden",
+    "denied",
+    "insufficient_scope",
+    "x509:",
+    "http response to https client",
+];
+/// What a builder says when its daemon is gone.
+const LOST: [&str; 4] = ["code = Unavailable", "Unavailable: ", "error reading from server", "failed to dial"];
+
+/// The failure of a build that did not succeed.
+pub(crate) fn judge(progress: &Progress) -> BuildFailure {
+    let error = progress.error.strip_prefix("failed to solve: ").unwrap_or(&progress.error);
+    if progress.exports() && error.starts_with("failed to push ") {
+        return push(error);
+    }
+    let solved = error.len() < progress.error.len();
+    let lost = progress.line.is_none() && LOST.iter().any(|sign| error.contains(sign));
+    let Some(culprit) = progress.culprit() else {
+        if error.is_empty() {
+            return failure("JobFailed", "the builder ended without a word; the Job may have run out of memory");
+        }
+        if lost || !solved {
+            return failure("FarmUnavailable", format!("the farm did not build: {error}"));
+        }
+        return BuildFailure { line: progress.line, ..failure("BuildFailed", error) };
+    };
+    // The command is in the step's name, and may be long.
+    let exit = culprit.error.rsplit_once("\" did not complete successfully: ");
+    let mut cause = exit.map_or_else(|| error.to_owned(), |(_, code)| format!("the command ended with {code}"));
+    for line in &culprit.tail {
+        cause = format!("{cause}\n{}", clip(line, 140));
+    }
+    BuildFailure { step: Some(culprit.name.clone()), line: progress.line, ..failure("BuildFailed", cause) }
+}
+
+/// What is not known to last is taken for an outage.
+fn push(error: &str) -> BuildFailure {
+    // The image's name is no sign of anything.
+    let said = error.split_once(": ").map_or(error, |(_, said)| said).to_lowercase();
+    let said: Vec<_> = said.split(' ').filter(|word| !word.contains("://")).collect();
+    let has = |signs: &[&str]| signs.iter().any(|sign| said.join(" ").contains(sign));
+    if has(&FULL) {
+        failure("RegistryFull", format!("the registry has no room; collect its garbage or give it more: {error}"))
+    } else if has(&REFUSED) {
+        failure("PushRefused", format!("the registry's credentials or certificate do not fit: {error}"))
+    } else {
+        failure("RegistryUnavailable", format!("the registry does not take the image; deploy again later: {error}"))
+    }
+}
+
+/// Whether a build that has failed so often is worth repeating.
+pub(crate) fn may_pass(failure: &BuildFailure, failures: u32) -> bool {
+    match failure.reason.as_str() {
+        "RegistryUnavailable" => true,
+        // A token that expires in mid-push looks like a wrong one. A new push gets a new token.
+        "PushRefused" => failures < 3,
+        _ => false,
+    }
+}
+
+/// The pause after so many failures, the first of which was `since` ago. None when patience is over.
+pub(crate) fn pause(failures: u32, since: Duration, patience: Duration) -> Option<Duration> {
+    let left = patience.checked_sub(since).filter(|left| !left.is_zero())?;
+    Some(Duration::from_secs(1 << failures.saturating_sub(1).min(4)).min(left))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::progress::tests::{FAILED_PUSH, FAILED_STEP, after};
+
+    #[test]
+    fn a_failed_step_is_named_with_its_line_and_last_words() {
+        let failure = judge(&after(FAILED_STEP).0);
+        assert_eq!((failure.reason.as_str(), failure.line), ("BuildFailed", Some(5)));
+        assert_eq!(failure.cause, "the command ended with exit code: 3\nno such module");
+        assert!(failure.step.as_ref().unwrap().starts_with("[3/3] RUN") && !may_pass(&failure, 1));
+    }
+
+    #[test]
+    fn pushes_that_may_pass_are_told_from_those_that_will_not() {
+        assert_eq!(judge(&after(FAILED_PUSH).0).reason, "RegistryUnavailable");
+        let status = "unexpected status from POST request to https://r/v2/quota-denied/blobs/uploads/:";
+        for (said, reason, again) in [
+            (format!("{status} 503 Service Unavailable"), "RegistryUnavailable", [true, true]),
+            (format!("{status} 405 Method Not Allowed"), "RegistryUnavailable", [true, true]),
+            ("unknown: blob unknown to registry".into(), "RegistryUnavailable", [true, true]),
+            (format!("{status} 401 Unauthorized"), "PushRefused", [true, false]),
+            (format!("{status} 507 Insufficient Storage"), "RegistryFull", [false, false]),
+            ("unknown: write /data: no space left on device".into(), "RegistryFull", [false, false]),
+        ] {
+            let failure = push(&format!("failed to push r/quota-denied:1: {said}"));
+            assert_eq!((failure.reason.as_str(), [1, 3].map(|n| may_pass(&failure, n))), (reason, again), "{said}");
+        }
+    }
+
+    #[test]
+    fn the_farm_s_failures_are_not_the_project_s() {
+        for (text, reason, line) in [
+            ("error: no daemon was ready\ncaused by: 429\n\nhint: wait", "FarmUnavailable", None),
+            ("error: failed to solve: Unavailable: error reading from server: EOF", "FarmUnavailable", None),
+            ("Dockerfile:2\n   2 | >>> RNU x\nerror: failed to solve: unknown instruction", "BuildFailed", Some(2)),
+            ("", "JobFailed", None),
+        ] {
+            let failure = judge(&after(text).0);
+            assert_eq!((failure.reason.as_str(), failure.line), (reason, line), "{text}");
+        }
+    }
+
+    #[test]
+    fn pauses_grow_and_end() {
+        let seconds = Duration::from_secs;
+        let pauses = [(1, 0), (3, 9), (9, 99), (9, 295), (9, 300)].map(|(n, at)| pause(n, seconds(at), seconds(300)));
+        assert_eq!(pauses, [Some(1), Some(4), Some(16), Some(5), None].map(|pause| pause.map(seconds)));
+    }
+}

@@ -255,7 +255,8 @@ impl<'a> Installation<'a> {
         let pods = Api::<Pod>::namespaced(self.node.client(), OPERATOR);
         let selector = ListParams::default().labels("app.kubernetes.io/component=gateway");
         let mut sum = 0.0;
-        for pod in pods.list(&selector).await? {
+        // A pod that is ending may no longer answer, and its counts would vanish between two looks.
+        for pod in pods.list(&selector).await?.into_iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
             let address = pod.status.and_then(|status| status.pod_ip).context("a gateway without an address")?;
             let text = process::get(&format!("http://{address}:8081/metrics")).await?;
             let values = text.lines().filter_map(|line| line.strip_prefix(series)?.strip_prefix(' '));

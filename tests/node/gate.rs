@@ -153,15 +153,15 @@ async fn ready_after(farm: &Installation<'_>, seconds: u64, pair: (Route, Route)
     for (client, ready, fared) in [("buildx", ready_x, buildx), ("buildctl", ready_ctl, buildctl)] {
         eprintln!("{client}, ready after {ready:.1?}: {fared:.1?}");
         // Attempts of 18 to 20 s each end unserved before the daemon is ready.
-        let most = ready.as_secs() / 18;
+        // The gateway hears of that a little later than this test does.
+        let most = (ready + with_slack(Duration::ZERO)).as_secs() / 18;
         // buildx dials again by itself, and may be held three times within one attempt.
         let held = if client == "buildx" { 3 } else { 1 };
-        let least = ready.saturating_sub(Duration::from_secs(2)).as_secs() / (22 * held);
+        let longest = with_slack(ONE_ATTEMPT * held);
+        let least = ready.saturating_sub(Duration::from_secs(2)).as_secs() / longest.as_secs();
         ensure!((least..=most).contains(&(fared.failed.len() as u64)), "{client}: {fared:?}, ready after {ready:?}");
-        ensure!(
-            fared.failed.iter().all(|took| *took < ONE_ATTEMPT * u32::try_from(held).unwrap_or(1)),
-            "{client}: {fared:?}"
-        );
+        let attempt = Duration::from_secs(17)..longest;
+        ensure!(fared.failed.iter().all(|took| attempt.contains(took)), "{client}: {fared:?}");
         // The attempt that is under way when it is ready succeeds, or the next.
         ensure!(fared.took < ready + with_slack(Duration::from_secs(25)), "{client}: {fared:?}, ready after {ready:?}");
     }
@@ -278,27 +278,28 @@ async fn answered(gateway: SocketAddr) -> anyhow::Result<()> {
 
 const RESET: &str = "buildkit_operator_gateway_close_total{cause=\"daemon_reset\"}";
 
-/// Waits until the gateway has counted one more, and returns how long that took.
-async fn counted(farm: &Installation<'_>, before: f64, limit: Duration) -> anyhow::Result<Duration> {
-    let begun = Instant::now();
-    while farm.gateway_metric(RESET).await? <= before {
-        if begun.elapsed() > limit {
-            bail!("the gateway has not reset the stream within {limit:?}");
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    Ok(begun.elapsed())
+/// A stream that its daemon has answered, in the middle of its handshake.
+async fn opened(farm: &Installation<'_>, route: &Route) -> anyhow::Result<TcpStream> {
+    let mut stream = TcpStream::connect((farm.gateway, 1234)).await?;
+    stream.write_all(&hello(&format!("buildkitd-{}.{DOMAIN}", route.key))?).await?;
+    ensure!(stream.read_u8().await? == 22, "the daemon does not answer");
+    Ok(stream)
 }
 
+/// The kernel resets a killed process's socket only if it has unread bytes, and else closes it in
+/// order. So the gateway may count either cause, and this test looks at what clients see.
 async fn a_killed_daemon_is_told_within_two_seconds(farm: &Installation<'_>) -> anyhow::Result<()> {
     let route = route(farm, "killed-stream").await?;
     let build = farm.begin(&route.endpoint, "killed-stream", 120).await?;
-    let before = farm.gateway_metric(RESET).await?;
+    // buildctl takes seconds of its own to end, so a bare stream is timed.
+    let mut stream = opened(farm, &route).await?;
     farm.node.kill(BUILDS, &pod_name(&route), "buildkitd").await?;
-    let took = counted(farm, before, Duration::from_secs(2)).await?;
-    let (code, printed) = build.ends().await?;
+    let (begun, limit) = (Instant::now(), with_slack(Duration::from_secs(2)));
+    let end = tokio::time::timeout(limit, stream.read_to_end(&mut Vec::new())).await.context("the stream stays")?;
+    eprintln!("the stream ended {:.1?} after the daemon was killed: {end:?}", begun.elapsed());
+    drop(stream);
+    let (code, printed) = tokio::time::timeout(SOON, build.ends()).await.context("the build hangs")??;
     ensure!(code != Some(0), "{printed}");
-    eprintln!("the stream was reset {took:.1?} after the daemon was killed");
     farm.complete(&route).await
 }
 
@@ -307,18 +308,20 @@ async fn a_black_hole_is_found_within_the_user_timeout(farm: &Installation<'_>) 
     let route = route(farm, "black-hole").await?;
     let address =
         pods(farm).get(&pod_name(&route)).await?.status.and_then(|status| status.pod_ip).context("no address")?;
-    let mut stream = TcpStream::connect((farm.gateway, 1234)).await?;
-    stream.write_all(&hello(&format!("buildkitd-{}.{DOMAIN}", route.key))?).await?;
-    ensure!(stream.read(&mut [0; 4096]).await? > 0, "the daemon does not answer");
+    // What is slow comes first: the handshake's own limit is only ten seconds above the user timeout.
+    let network = network_of(address.parse()?).await?;
     let before = farm.gateway_metric(RESET).await?;
-    swallow(address.parse()?).await?;
+    let mut stream = opened(farm, &route).await?;
+    swallow(&network).await?;
     let begun = Instant::now();
     stream.write_all(&[22; 600]).await?;
-    let end = tokio::time::timeout(Duration::from_secs(40), stream.read(&mut [0; 16])).await.context("it hangs")?;
+    let limit = with_slack(Duration::from_secs(28));
+    let end = tokio::time::timeout(limit, stream.read_to_end(&mut Vec::new())).await.context("it hangs")?;
     let took = begun.elapsed();
     ensure!(end.is_err(), "{end:?}");
-    ensure!(took > Duration::from_secs(15) && took < with_slack(Duration::from_secs(28)), "found after {took:?}");
-    counted(farm, before, with_slack(Duration::from_secs(2))).await?;
+    ensure!(took > Duration::from_secs(15), "found after {took:?}");
+    // The gateway counts an end before it closes the socket.
+    ensure!(farm.gateway_metric(RESET).await? > before, "it ended for another cause, after {took:?}");
     eprintln!("the black hole was found after {took:.1?}");
     // The daemon still waits for this handshake. That would hold up its pod's end, and the next test, for two minutes.
     farm.node.kill(BUILDS, &pod_name(&route), "buildkitd").await
@@ -336,21 +339,25 @@ fn hello(name: &str) -> anyhow::Result<Vec<u8>> {
     Ok(hello)
 }
 
-/// Drops what comes to the daemon of a pod, and what it says, in the pod's own network.
-async fn swallow(pod: IpAddr) -> anyhow::Result<()> {
+/// The name of a pod's network namespace.
+async fn network_of(pod: IpAddr) -> anyhow::Result<String> {
     for entry in std::fs::read_dir("/run/netns")? {
         let name = entry?.file_name().into_string().unwrap_or_default();
         let mut show = Command::new("ip");
         show.args(["-netns", &name, "-oneline", "-4", "address"]);
-        if !process::output(show).await.is_ok_and(|text| text.contains(&format!(" {pod}/"))) {
-            continue;
+        if process::output(show).await.is_ok_and(|text| text.contains(&format!(" {pod}/"))) {
+            return Ok(name);
         }
-        for (chain, port) in [("INPUT", "--dport"), ("OUTPUT", "--sport")] {
-            let mut drop = Command::new("ip");
-            drop.args(["netns", "exec", &name, "iptables", "-I", chain, "-p", "tcp", port, "1234", "-j", "DROP"]);
-            process::output(drop).await?;
-        }
-        return Ok(());
     }
     bail!("no network namespace has the address {pod}")
+}
+
+/// Drops what comes to the daemon in this network, and what it says.
+async fn swallow(network: &str) -> anyhow::Result<()> {
+    for (chain, port) in [("INPUT", "--dport"), ("OUTPUT", "--sport")] {
+        let mut drop = Command::new("ip");
+        drop.args(["netns", "exec", network, "iptables", "-I", chain, "-p", "tcp", port, "1234", "-j", "DROP"]);
+        process::output(drop).await?;
+    }
+    Ok(())
 }

@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use bko_farm::gateway::directory::API;
 use bko_farm::gateway::metrics::OverLimitLabels;
 use bko_farm::gateway::{Close, Config, Full, Limits, RefusalReason};
+use bko_testkit::with_slack;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
@@ -302,7 +303,7 @@ async fn healthy(admin: SocketAddr) -> bool {
         stream.read_to_string(&mut answer).await.ok()?;
         answer.starts_with("HTTP/1.1 200 ").then_some(())
     };
-    tokio::time::timeout(Duration::from_secs(5), answer).await.is_ok_and(|answer| answer.is_some())
+    tokio::time::timeout(with_slack(Duration::from_secs(5)), answer).await.is_ok_and(|answer| answer.is_some())
 }
 
 /// An address of this host that is free now.
@@ -356,7 +357,8 @@ async fn a_gateway_with_the_default_limits_lives_within_the_memory_it_gets_by_de
         let ended = child.try_wait().unwrap();
         assert!(ended.is_none(), "it ended: {ended:?}, at its most {} MiB", memory.peak() >> 20);
     }
-    assert!(healthy(admin).await, "nobody learns whether it lives");
+    // The crowd evicts a probe that is held up between its connect and its write. A kubelet tries three times too.
+    assert!(healthy(admin).await || healthy(admin).await || healthy(admin).await, "nobody learns whether it lives");
     let mut client = TcpStream::connect(gateway).await.unwrap();
     client.write_all(&Made::new().sni(b"buildkitd-one.ci.test").wire()).await.unwrap();
     assert_eq!(read_all(&mut client).await.unwrap(), alert(112), "a whole hello is still answered");

@@ -38,11 +38,14 @@ pub(super) fn repetitions(full: usize) -> usize {
 const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Two domains, and a short drain since most tests leave streams open. One loop, so that what a later
-/// connection shows has been counted of an earlier one.
+/// connection shows has been counted of an earlier one. Long deadlines for hello and handshake, so that a
+/// busy machine ends no client that a test still counts on.
 pub(super) fn config() -> Config {
     let domains = ["builds.example.org", "ci.test"].map(str::to_owned).to_vec();
     let rules = Rules { domains: Domains::new(domains).unwrap(), ..Rules::default() };
-    Config { rules: rules.fixed(), drain: Duration::from_millis(50), loops: NonZeroU16::new(1), ..Config::default() }
+    let long = Duration::from_secs(600);
+    let patient = Config { first_byte: long, hello: long, handshake: long, ..Config::default() };
+    Config { rules: rules.fixed(), drain: Duration::from_millis(50), loops: NonZeroU16::new(1), ..patient }
 }
 
 /// The same with other limits.
@@ -161,7 +164,7 @@ impl Farm {
 }
 
 pub(super) async fn within<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(WAIT_TIMEOUT, future).await.expect("nothing came in time")
+    tokio::time::timeout(bko_testkit::with_slack(WAIT_TIMEOUT), future).await.expect("nothing came in time")
 }
 
 /// Waits for something that nobody announces: a gauge, the kernel's tables.

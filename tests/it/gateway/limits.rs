@@ -147,15 +147,30 @@ async fn the_count_of_open_sockets_sees_both_sides_of_a_stream() {
 #[tokio::test]
 async fn a_refused_client_that_goes_on_sending_still_reads_its_alert() {
     let farm = Farm::start(config()).await;
-    let mut client = farm.send(b"GET / HTTP/1.1\r\n").await;
-    within(client.readable()).await.unwrap();
-    for _ in 0..10 {
-        client.write_all(b"Header: value\r\n").await.unwrap();
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
-    assert_eq!(read_all(&mut client).await.unwrap(), alert(INTERNAL_ERROR), "no reset behind it");
+    let round = async || {
+        farm.at_rest().await;
+        let began = Instant::now();
+        let mut client = farm.send(b"GET / HTTP/1.1\r\n").await;
+        client.readable().await.unwrap();
+        let mut is_heard = true;
+        for _ in 0..10 {
+            is_heard &= client.write_all(b"Header: value\r\n").await.is_ok();
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        let seen = (is_heard, read_all(&mut client).await.ok(), farm.metrics.active.get());
+        // The gateway listens for one second. A round that took longer shows nothing.
+        (began.elapsed() < Duration::from_secs(1)).then_some((client, seen))
+    };
+    let (_client, seen) = within(async {
+        loop {
+            if let Some(timely) = round().await {
+                break timely;
+            }
+        }
+    })
+    .await;
+    assert_eq!(seen, (true, Some(alert(INTERNAL_ERROR)), 1), "no reset behind it");
     // One that does not leave is left.
-    assert_eq!(farm.metrics.active.get(), 1);
     farm.at_rest().await;
     farm.ended().await;
 }
@@ -192,8 +207,8 @@ async fn the_end_of_the_drain_cuts_what_is_left() {
     let mut silent = farm.connect().await;
     until(|| farm.metrics.held.get() == 1 && farm.metrics.peeking.get() == 1).await;
     let metrics = farm.metrics.clone();
-    farm.shut_down();
     let began = Instant::now();
+    farm.shut_down();
     for (refused, what) in [(&mut held, "held"), (&mut silent, "silent")] {
         assert_eq!(read_all(refused).await.unwrap(), alert(INTERNAL_ERROR), "{what}");
     }

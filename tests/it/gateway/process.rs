@@ -24,8 +24,7 @@ const SPARE_DESCRIPTORS: &str = "BKO_TEST_SPARE_DESCRIPTORS";
 async fn a_gateway() {
     bko_engine::telemetry::start("warn", bko_engine::telemetry::LogFormat::Text);
     let limits = Limits { unidentified: 0, ..Limits::default() };
-    let config = Config { loops: NonZeroU16::new(2), first_byte: Duration::from_secs(600), ..limited(limits) };
-    let farm = Farm::start(Config { hello: config.first_byte, ..config }).await;
+    let farm = Farm::start(Config { loops: NonZeroU16::new(2), ..limited(limits) }).await;
     farm.list(DAEMON, &[std::env::var(DAEMON_ADDRESS).unwrap().parse().unwrap()]);
     // The loops start.
     tokio::task::yield_now().await;

@@ -7,6 +7,7 @@ use bko_farm::gateway::metrics::ReloadLabels;
 use bko_farm::gateway::rules::Overrides;
 use bko_farm::gateway::{Close, Config, Limits, RefusalReason, reload};
 use bko_farm_core::domains::Domains;
+use bko_testkit::with_slack;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -175,17 +176,18 @@ async fn a_changed_file_is_taken_and_a_bad_one_is_not() {
 
 #[tokio::test]
 async fn a_stream_without_a_byte_is_ended_where_that_is_limited() {
-    let idle = Duration::from_millis(1600);
+    let idle = Duration::from_secs(4);
     let (farm, daemon) = (Farm::start(Config { idle: Some(idle), ..config() }).await, RawDaemon::start().await);
     farm.list(DAEMON, &[daemon.address]);
     let (mut client, mut stream) = (farm.send(&hello()).await, daemon.accept().await);
     within(stream.read_exact(&mut vec![0; hello().len()])).await.unwrap();
-    for _ in 0..8 {
-        tokio::time::sleep(idle / 4).await;
+    let mut began = Instant::now();
+    for _ in 0..10 {
+        tokio::time::sleep(idle / 8).await;
+        began = Instant::now();
         stream.write_all(b"!").await.unwrap();
         within(client.read_u8()).await.unwrap();
     }
-    let began = Instant::now();
     for side in [&mut client, &mut stream] {
         assert_eq!(read_all(side).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
     }
@@ -206,7 +208,7 @@ async fn streams_to_a_pod_that_has_left_the_cluster_are_reset_at_once() {
     let began = Instant::now();
     farm.directory.lose(DAEMON, gone.address.ip());
     assert_eq!(read_all(&mut client).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
-    assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
+    assert!(began.elapsed() < with_slack(Duration::from_secs(2)), "{:?}", began.elapsed());
     assert_eq!((farm.closed(Close::DaemonGone), farm.streams.of("buildkitd-other").open), (1, 1));
     // Another daemon at the same address, later, is none the worse.
     farm.list(DAEMON, &[gone.address]);

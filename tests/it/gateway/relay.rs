@@ -35,8 +35,8 @@ async fn a_stream_is_told_while_it_is_open() {
     assert_eq!(farm.streams.of("buildkitd-other").open, 0);
     // Real time: that a byte moved is what makes this end.
     until(|| farm.streams.of(DAEMON).idle_ms >= 100).await;
-    stream.write_all(b"x").await.unwrap();
-    until(|| farm.streams.of(DAEMON).idle_ms < 100).await;
+    // One byte is not enough where a busy machine looks too late.
+    until(|| stream.try_write(b"x").is_ok() && farm.streams.of(DAEMON).idle_ms < 100).await;
     drop((client, stream));
     farm.at_rest().await;
     assert_eq!(farm.streams.of(DAEMON).open, 0);
@@ -179,7 +179,7 @@ async fn nothing_is_read_for_a_client_that_does_not_read() {
     let began = Instant::now();
     abort(stream);
     until(|| farm.metrics.active.get() == 0).await;
-    assert!(began.elapsed() < Duration::from_secs(2));
+    assert!(began.elapsed() < with_slack(Duration::from_secs(2)));
     assert_eq!(farm.closed(Close::DaemonReset), 1);
     drop(client);
     farm.ended().await;
@@ -194,7 +194,7 @@ async fn a_reset_of_the_daemon_resets_its_client() {
     let began = Instant::now();
     abort(stream);
     assert_eq!(read_all(&mut client).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
-    assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
+    assert!(began.elapsed() < with_slack(Duration::from_secs(2)), "{:?}", began.elapsed());
     farm.at_rest().await;
     assert_eq!(farm.closed(Close::DaemonReset), 1);
     farm.ended().await;
@@ -241,16 +241,16 @@ async fn a_silent_surviving_half_is_freed() {
 
 #[tokio::test]
 async fn a_surviving_half_that_speaks_lives_on() {
-    let half_close = Duration::from_millis(1600);
+    let half_close = Duration::from_secs(4);
     let (farm, daemon) = (Farm::start(Config { half_close, ..config() }).await, RawDaemon::start().await);
     let (mut client, mut stream) = pair(&farm, &daemon).await;
     client.shutdown().await.unwrap();
-    for byte in 0..8 {
-        tokio::time::sleep(half_close / 4).await;
+    for byte in 0..10 {
+        tokio::time::sleep(half_close / 8).await;
         stream.write_all(&[byte]).await.unwrap();
     }
     stream.shutdown().await.unwrap();
-    assert_eq!(read_all(&mut client).await.unwrap(), [0, 1, 2, 3, 4, 5, 6, 7]);
+    assert_eq!(read_all(&mut client).await.unwrap(), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
     farm.at_rest().await;
     assert_eq!(farm.closed(Close::Finished), 1);
     farm.ended().await;

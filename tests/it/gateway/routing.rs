@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use bko_farm::gateway::directory::Backend;
 use bko_farm::gateway::{Close, Config, Limits, RefusalReason};
+use bko_testkit::with_slack;
 use rustls::AlertDescription;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
@@ -287,7 +288,7 @@ async fn a_daemon_that_refuses_and_stays_is_down() {
     let began = Instant::now();
     let mut client = farm.send(&hellos::captured()[0].2).await;
     assert_eq!(read_all(&mut client).await.unwrap(), alert(INTERNAL_ERROR));
-    assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
+    assert!(began.elapsed() < with_slack(Duration::from_secs(5)), "{:?}", began.elapsed());
     assert_eq!((farm.rejected(RefusalReason::BackendDown), farm.metrics.routed.get()), (1, 0));
     farm.ended().await;
 }

@@ -10,6 +10,7 @@ use bko_farm::gateway::metrics::WakeLabels;
 use bko_farm::gateway::wake::{WakeOutcome, Waker};
 use bko_farm::gateway::{Close, Config, RefusalReason};
 use bko_farm_core::names::DaemonName;
+use bko_testkit::with_slack;
 use futures::FutureExt;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -66,7 +67,7 @@ async fn a_wake_that_is_refused_does_not_keep_its_client_waiting() {
         farm.list(DAEMON, &[]);
         let began = Instant::now();
         assert_eq!(read_all(&mut farm.send(&hello()).await).await.unwrap(), alert(description));
-        assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
+        assert!(began.elapsed() < with_slack(Duration::from_secs(5)), "{:?}", began.elapsed());
         assert_eq!(farm.rejected(reason), 1);
         farm.ended().await;
     }

@@ -19,6 +19,7 @@ use std::time::Duration;
 
 use bko_farm::companion::daemon::{AskDaemon, Daemon};
 use bko_testkit::with_slack;
+use jiff::Timestamp;
 use rustix::process::Signal;
 use serde_json::Value;
 use tokio::time::{Instant, timeout};
@@ -79,16 +80,16 @@ async fn a_build_holds_its_daemon_until_it_has_ended() {
     }
     let ended = Instant::now();
     build.succeeds().await;
-    assert!(timeout(S(10), waiting.wait()).await.expect("the hook ends").unwrap().success());
-    let quiet = ended.elapsed();
-    assert!(
-        quiet > Duration::from_millis(1500) && quiet < with_slack(S(4)),
-        "the hook ended {quiet:?} after the build"
-    );
+    assert!(timeout(with_slack(S(10)), waiting.wait()).await.expect("the hook ends").unwrap().success());
+    let let_go = Timestamp::now();
+    assert!(ended.elapsed() < with_slack(S(4)), "the hook ended {:?} after the build", ended.elapsed());
 
     let builds = companion.json("/builds").await;
     let finished = &builds["finished"][0];
     assert!(finished["completed"].is_string() && finished["error"].is_null(), "{builds}");
+    // By the daemon's clock: this test may see the end of the build late.
+    let quiet = let_go.duration_since(finished["completed"].as_str().unwrap().parse().unwrap());
+    assert!(quiet.as_millis() > 1500, "the hook ended {quiet:?} after the build");
     assert!(finished["stepsTotal"].as_u64() >= Some(3), "{builds}");
     assert_eq!(companion.metric("buildkit_operator_build_duration_seconds_count").await, Some(1.0));
     assert!(companion.metric("buildkit_operator_build_duration_seconds_sum").await > Some(4.0));
@@ -102,7 +103,7 @@ async fn a_build_holds_its_daemon_until_it_has_ended() {
 async fn a_build_tells_its_steps_while_it_runs_and_what_the_cache_answered_after() {
     let daemon = Buildkitd::start().await;
     let companion = Companion::ready(&daemon, &[]).await;
-    let build = daemon.build(&["sleep", "3"]).await;
+    let build = daemon.build(&["sleep", "6"]).await;
     let mut told = serde_json::Value::Null;
     until("the step is told", S(5), async || {
         told = companion.json("/builds").await["active"][0].clone();
@@ -113,7 +114,7 @@ async fn a_build_tells_its_steps_while_it_runs_and_what_the_cache_answered_after
     assert!(told["stepsTotal"].as_u64() >= Some(3) && told["stepsCompleted"].as_u64() >= Some(1), "{told}");
     assert!(told["stepsCompleted"].as_u64() < told["stepsTotal"].as_u64(), "{told}");
     build.succeeds().await;
-    daemon.build_again(&["sleep", "3"]).await.succeeds().await;
+    daemon.build_again(&["sleep", "6"]).await.succeeds().await;
     until("both builds have ended", S(5), async || {
         companion.json("/builds").await["finished"].as_array().unwrap().len() == 2
     })
@@ -147,7 +148,7 @@ async fn a_failed_build_is_told_without_its_command() {
 async fn a_companion_that_is_told_to_end_answers_until_the_build_has_ended() {
     let daemon = Buildkitd::start().await;
     let mut companion = Companion::ready(&daemon, &[]).await;
-    let mut build = daemon.build(&["sleep", "3"]).await;
+    let mut build = daemon.build(&["sleep", "6"]).await;
     until("the build is seen", S(5), async || companion.active().await == 1).await;
     companion.terminate();
     companion.until("/readyz", 503).await;
@@ -177,7 +178,7 @@ async fn a_build_is_protected_though_its_companion_is_killed_or_absent() {
     }
     build.succeeds().await;
     for waiting in [&mut asked_companion, &mut asked_daemon] {
-        assert!(timeout(S(10), waiting.wait()).await.expect("the hook ends").unwrap().success());
+        assert!(timeout(with_slack(S(10)), waiting.wait()).await.expect("the hook ends").unwrap().success());
     }
 }
 
@@ -238,7 +239,7 @@ async fn a_stopped_daemon_makes_nothing_hang() {
 async fn a_starved_daemon_with_a_build_is_alive() {
     let daemon = Buildkitd::start().await;
     let companion = Companion::ready(&daemon, &[]).await;
-    let build = daemon.build(&["sleep", "2"]).await;
+    let build = daemon.build(&["sleep", "6"]).await;
     until("the build is seen", S(5), async || companion.active().await == 1).await;
     daemon.signal(Signal::STOP);
     companion.until("/readyz", 503).await;
@@ -296,7 +297,7 @@ async fn usage_is_what_the_file_system_says() {
 async fn a_prune_by_hand_waits_for_no_build_and_cuts_none() {
     let daemon = Buildkitd::start().await;
     let companion = Companion::ready(&daemon, &[]).await;
-    let build = daemon.build(&["sleep", "2"]).await;
+    let build = daemon.build(&["sleep", "6"]).await;
     until("the build is seen", S(5), async || companion.active().await == 1).await;
     let (status, body) = companion.control("POST", "/prune").await;
     assert_eq!(status, 409, "{body}");
@@ -306,10 +307,16 @@ async fn a_prune_by_hand_waits_for_no_build_and_cuts_none() {
     let number = |body: &str, name: &str| serde_json::from_str::<serde_json::Value>(body).unwrap()[name].as_u64();
     let (_, before) = companion.control("GET", "/cache").await;
     assert!(number(&before, "bytes") > Some(1 << 20), "{before}");
-    let (status, pruned) = companion.control("POST", "/prune").await;
-    assert!(status == 200 && number(&pruned, "bytes") > Some(1 << 20), "{status} {pruned}");
-    let (_, after) = companion.control("GET", "/cache").await;
-    assert_eq!(number(&after, "records"), Some(0), "{after}");
+    // BuildKit releases what a build has used a moment after its end.
+    let mut freed = 0;
+    until("the cache is empty", S(5), async || {
+        let (status, pruned) = companion.control("POST", "/prune").await;
+        assert_eq!(status, 200, "{pruned}");
+        freed += number(&pruned, "bytes").unwrap();
+        number(&companion.control("GET", "/cache").await.1, "records") == Some(0)
+    })
+    .await;
+    assert!(freed > 1 << 20, "{freed} bytes");
 }
 
 /// A daemon that answers every call with these headers and bytes.
@@ -362,14 +369,20 @@ async fn filled_while_building(volume: &'static str, flags: &[&str], fill: &str,
     };
     let mut build = daemon.build(&["sh", "-c", &format!("{fill}; /bin/busybox sleep 6")]).await;
     until("the volume fills", S(10), async || usage().await > 0.5).await;
-    while build.runs() && companion.active().await == 1 {
-        assert_eq!(companion.metric(&prunes).await, None, "pruned under a build");
+    while build.runs() {
+        // In this order: the build may end between the two questions.
+        let pruned = companion.metric(&prunes).await;
+        assert!(pruned.is_none() || companion.active().await == 0, "pruned under a build");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     build.succeeds().await;
     until("the volume is pruned", S(10), async || usage().await < 0.5).await;
-    assert_eq!(companion.metric(&prunes).await, Some(1.0));
-    assert!(companion.metric("buildkit_operator_companion_pruned_bytes_total").await > Some(0.0));
+    // It is counted when it has ended, and one that comes too soon after the build frees only a part.
+    let bytes = "buildkit_operator_companion_pruned_bytes_total";
+    until("the prune is counted", S(5), async || {
+        companion.metric(&prunes).await >= Some(1.0) && companion.metric(bytes).await > Some(0.0)
+    })
+    .await;
     assert_eq!(companion.get("/readyz").await.0, 200);
 }
 

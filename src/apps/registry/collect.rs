@@ -1,0 +1,149 @@
+//! The collection (AP-28): removes the images and sources that nothing in the cluster names.
+//!
+//! In: a timer, and `POST /collect`. Out: one line that says what went. IO: the API server, the volume, Distribution.
+//! One task collects, so there is one collection at a time, and a caller who leaves does not cut it short.
+#![expect(clippy::disallowed_methods, reason = "shell: ages are measured by the clock")]
+
+mod keep;
+mod named;
+mod volume;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use axum::Router;
+use axum::http::{HeaderMap, StatusCode};
+use axum::routing::post;
+use bko_apps_core::api::MANAGER;
+use bko_apps_core::project::User;
+use bko_engine::cli::Global;
+use bko_engine::cli::connect::connect_as;
+use kube::Client;
+use tokio::sync::{mpsc, oneshot};
+use tokio::task::block_in_place;
+use tokio::time::sleep;
+
+use crate::distribution::{Distribution, Mode};
+use crate::error::Error;
+use crate::token::caller;
+use named::Named;
+
+/// The first collection comes this early, or a server that restarts daily would never collect.
+const FIRST: Duration = Duration::from_secs(3600);
+/// How long and how often the timer waits for builds, whose pushes a collection would refuse.
+const PATIENCE: (Duration, u32) = (Duration::from_secs(300), 12);
+
+/// Where the answer to a request goes.
+type Request = oneshot::Sender<Result<String, String>>;
+
+/// `POST /collect`, and the requests that come of it.
+pub(crate) fn routes(key: Arc<[u8]>) -> (Router, mpsc::Receiver<Request>) {
+    let (sender, requests) = mpsc::channel(1);
+    let ask = move |headers: HeaderMap| async move {
+        if caller(&key, &headers) != Some(User::Admin) {
+            return (StatusCode::UNAUTHORIZED, "want the header X-Shpyrd-Token of the user admin\n".to_owned());
+        }
+        let (request, answer) = oneshot::channel();
+        let _ = sender.send(request).await;
+        match answer.await {
+            Ok(Ok(line)) => (StatusCode::OK, line + "\n"),
+            Ok(Err(line)) => (StatusCode::INTERNAL_SERVER_ERROR, line + "\n"),
+            Err(_) => (StatusCode::SERVICE_UNAVAILABLE, "the server is ending; try again\n".to_owned()),
+        }
+    };
+    (Router::new().route("/collect", post(ask)), requests)
+}
+
+/// What a collection works on.
+pub(crate) struct Collector<'a> {
+    pub(crate) data: &'a Path,
+    pub(crate) distribution: Option<&'a Distribution>,
+    pub(crate) global: &'a Global,
+}
+
+/// What has gone.
+#[derive(Default)]
+struct Removed {
+    manifests: usize,
+    sources: usize,
+    bytes: u64,
+}
+
+impl Collector<'_> {
+    /// Collects on request, and `every` so long unless that is zero.
+    pub(crate) async fn run(&self, every: Duration, mut requests: mpsc::Receiver<Request>) {
+        let (mut pause, mut postponed) = (every.min(FIRST), 0);
+        loop {
+            let request = tokio::select! {
+                request = requests.recv() => match request {
+                    Some(request) => Some(request),
+                    None => return,
+                },
+                () = sleep(pause), if !every.is_zero() => None,
+            };
+            let polite = request.is_none() && postponed < PATIENCE.1;
+            let Some(outcome) = self.collect(polite).await.map_err(Error::line).transpose() else {
+                (pause, postponed) = (every.min(PATIENCE.0), postponed + 1);
+                continue;
+            };
+            match &outcome {
+                Ok(line) => tracing::info!(outcome = line, "collected"),
+                Err(error) => tracing::error!(error, "the collection failed"),
+            }
+            (pause, postponed) = (if outcome.is_ok() { every } else { every.min(FIRST) }, 0);
+            if let Some(request) = request {
+                let _ = request.send(outcome);
+            }
+        }
+    }
+
+    /// Says what went. If it is `polite` and builds are under way, it leaves the images for later and says nothing.
+    async fn collect(&self, polite: bool) -> Result<Option<String>, Error> {
+        // Connected only now, so that images are served while the API server is away.
+        let client = connect_as(MANAGER, self.global)
+            .await
+            .map_err(|failure| Error::Connect(failure.error.map(|error| format!("{error:#}")).unwrap_or_default()))?;
+        let (named, now) = (Named::list(&client).await?, SystemTime::now());
+        let mut removed = Removed::default();
+        block_in_place(|| {
+            volume::mark_alive(self.data, &named.projects, now)?;
+            for project in volume::sources(self.data)? {
+                let unkept = keep::unkept_sources(&named, &project, now);
+                let (count, bytes) = volume::remove_sources(self.data, &project, &unkept)?;
+                (removed.sources, removed.bytes) = (removed.sources + count, removed.bytes + bytes);
+            }
+            Ok::<_, Error>(())
+        })?;
+        if let Some(distribution) = self.distribution {
+            let images = block_in_place(|| volume::images(self.data))?;
+            if !keep::unkept_images(&named, &images, now).is_empty() || keep::has_loose_blobs(&images, now) {
+                if polite && !named.building.is_empty() {
+                    return Ok(None);
+                }
+                let swept = self.sweep(&client, distribution, &mut removed).await;
+                swept.and(distribution.restart(Mode::Writable).await)?;
+            }
+        }
+        let Removed { manifests, sources, bytes } = removed;
+        let mebibytes = bytes as f64 / f64::from(1 << 20);
+        Ok(Some(format!("removed {manifests} manifests and {sources} sources, freed {mebibytes:.1} MiB")))
+    }
+
+    /// Leaves Distribution read-only.
+    async fn sweep(&self, client: &Client, distribution: &Distribution, removed: &mut Removed) -> Result<(), Error> {
+        distribution.restart(Mode::ReadOnly).await?;
+        // Only now nothing more is pushed, so only these lists name all that is in use.
+        let named = Named::list(client).await?;
+        let images = block_in_place(|| volume::images(self.data))?;
+        for unkept in keep::unkept_images(&named, &images, SystemTime::now()) {
+            block_in_place(|| volume::unlink(self.data, &unkept))?;
+            removed.manifests += unkept.revisions.len();
+        }
+        distribution.sweep().await?;
+        let left = block_in_place(|| volume::blobs(self.data))?;
+        let gone = images.blobs.iter().filter(|(hash, _)| !left.contains_key(*hash));
+        removed.bytes += gone.map(|(_, blob)| blob.size).sum::<u64>();
+        Ok(())
+    }
+}

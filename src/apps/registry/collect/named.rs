@@ -1,0 +1,110 @@
+//! What the cluster's Apps, Builds and Releases name.
+//!
+//! In: a client. Out: [`Named`], or an error if any page is missing. IO: three lists.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Debug;
+use std::time::Duration;
+
+use bko_apps_core::api::{App, Build, Release, Source};
+use bko_apps_core::project;
+use kube::api::ListParams;
+use kube::{Api, Client, Resource};
+use serde::de::DeserializeOwned;
+
+use crate::error::Error;
+
+/// Objects of a page, and how long it may take.
+const PAGE: (u32, Duration) = (250, Duration::from_secs(60));
+
+/// All that is in use. Digests are in hex, without `sha256:`.
+#[derive(Debug, Default)]
+pub(super) struct Named {
+    pub(super) digests: BTreeSet<String>,
+    /// `PATH:TAG` of images that may not be pinned yet.
+    pub(super) tags: BTreeSet<String>,
+    pub(super) sources: BTreeSet<String>,
+    /// The ids of projects that have an App.
+    pub(super) projects: BTreeSet<String>,
+    /// Those with a Build that has not ended.
+    pub(super) building: BTreeSet<String>,
+    by_namespace: BTreeMap<Option<String>, Vec<String>>,
+}
+
+impl Named {
+    /// Names pass from Apps to Builds to Releases. Listed in that order, none slips through between two lists.
+    pub(super) async fn list(client: &Client) -> Result<Self, Error> {
+        let mut named = Self::default();
+        each(client, |app| named.app(app)).await?;
+        each(client, |build| named.build(build)).await?;
+        each(client, |release: &Release| named.image(&release.spec.image.reference)).await?;
+        Ok(named)
+    }
+
+    fn app(&mut self, app: &App) {
+        let status = app.status.as_ref();
+        let ids = [Some(project::id(app)), status.and_then(|status| status.project_id.clone())];
+        self.projects.extend(ids.iter().flatten().cloned());
+        self.by_namespace.entry(app.metadata.namespace.clone()).or_default().extend(ids.into_iter().flatten());
+        let pinned = status.and_then(|status| status.image.as_ref()).map(|pinned| &pinned.image.reference);
+        app.spec.image.iter().chain(pinned).for_each(|image| self.image(image));
+        app.spec.source.iter().for_each(|source| self.source(source));
+    }
+
+    fn build(&mut self, build: &Build) {
+        self.source(&build.spec.source);
+        if let Some(status) = &build.status {
+            let image = status.image.as_ref().map(|image| &image.reference);
+            status.digest.iter().chain(image).for_each(|image| self.image(image));
+        }
+        if !build.phase().has_ended() {
+            self.building.extend(self.by_namespace.get(&build.metadata.namespace).into_iter().flatten().cloned());
+        }
+    }
+
+    fn source(&mut self, source: &Source) {
+        self.sources.extend(source.blob.as_ref().map(|blob| blob.sha256.clone()));
+    }
+
+    /// Takes a reference or a bare digest. The host does not count: the registry has several names.
+    fn image(&mut self, reference: &str) {
+        let last = reference.rsplit('@').next().unwrap_or_default();
+        if let Some(digest) = last.strip_prefix("sha256:") {
+            self.digests.insert(digest.to_owned());
+        } else if let Some((_, path)) = reference.split_once('/') {
+            self.tags.insert(if path.contains(':') { path.to_owned() } else { format!("{path}:latest") });
+        }
+    }
+}
+
+async fn each<K>(client: &Client, mut take: impl FnMut(&K)) -> Result<(), Error>
+where
+    K: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
+{
+    let (api, mut params) = (Api::<K>::all(client.clone()), ListParams::default().limit(PAGE.0));
+    let failed = |cause| Error::List(K::plural(&()).into_owned(), cause);
+    loop {
+        let page = tokio::time::timeout(PAGE.1, api.list(&params)).await.map_err(|late| failed(late.into()))?;
+        let page = page.map_err(|error| failed(error.into()))?;
+        page.items.iter().for_each(&mut take);
+        params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+        if params.continue_token.is_none() {
+            return Ok(());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reference_names_a_digest_or_else_a_tag() {
+        let mut named = Named::default();
+        for reference in ["sha256:a", "r:5000/x@sha256:b", "r:5000/x:v1@sha256:c", "r:5000/x/y:v2", "r:5000/z"] {
+            named.image(reference);
+        }
+        assert_eq!(Vec::from_iter(&named.digests), ["a", "b", "c"]);
+        assert_eq!(Vec::from_iter(&named.tags), ["x/y:v2", "z:latest"]);
+    }
+}

@@ -1,0 +1,144 @@
+//! Reads and unlinks in the volume: the source store, and the layout that Distribution 2 and 3 share.
+//!
+//! In: the volume's folder. Out: what it holds. IO: files, blocking. What vanishes meanwhile is not there.
+#![expect(clippy::disallowed_methods, reason = "shell: reads the volume")]
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use bko_apps_core::project::repository_path;
+use serde_json::Value;
+
+use super::keep::{Images, Repository, Sources, Stored, Unkept};
+use crate::error::{Error, optional};
+use crate::sources::{is_hash, is_id};
+use crate::{distribution, sources};
+
+const REVISIONS: &str = "_manifests/revisions/sha256";
+const TAGS: &str = "_manifests/tags";
+
+fn repositories(data: &Path) -> PathBuf {
+    data.join(distribution::FOLDER).join("docker/registry/v2/repositories")
+}
+
+fn blob_store(data: &Path) -> PathBuf {
+    data.join(distribution::FOLDER).join("docker/registry/v2/blobs/sha256")
+}
+
+fn names(folder: &Path) -> Result<Vec<String>, Error> {
+    let entries = optional(fs::read_dir(folder)).map_err(Error::file("read", folder))?.into_iter().flatten();
+    let names = entries.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+    names.collect::<Result<_, _>>().map_err(Error::file("read", folder))
+}
+
+fn read(path: &Path) -> Result<Option<Vec<u8>>, Error> {
+    optional(fs::read(path)).map_err(Error::file("read", path))
+}
+
+fn stored(path: &Path) -> Result<Option<Stored>, Error> {
+    let stored = fs::metadata(path).and_then(|found| Ok(Stored { size: found.len(), changed: found.modified()? }));
+    optional(stored).map_err(Error::file("look at", path))
+}
+
+/// Notes that these projects have an App, in the time of their folders: that needs no room on a full volume.
+/// Otherwise a project that was deployed long ago would lose its images as soon as its App is missing.
+pub(super) fn mark_alive(data: &Path, projects: &BTreeSet<String>, now: SystemTime) -> Result<(), Error> {
+    for id in projects.iter().filter(|id| is_id(id)) {
+        for folder in [repositories(data).join(repository_path(id)), data.join(sources::FOLDER).join(id)] {
+            let touched = File::open(&folder).and_then(|folder| folder.set_modified(now));
+            optional(touched).map_err(Error::file("set the time of", &folder))?;
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn sources(data: &Path) -> Result<Vec<Sources>, Error> {
+    let (root, mut projects) = (data.join(sources::FOLDER), Vec::new());
+    for id in names(&root)?.into_iter().filter(|id| is_id(id)) {
+        let (folder, mut archives) = (root.join(&id), BTreeMap::new());
+        for hash in names(&folder)?.into_iter().filter(|hash| is_hash(hash)) {
+            archives.extend(stored(&folder.join(&hash))?.map(|archive| (hash, archive)));
+        }
+        let changed = archives.values().chain(&stored(&folder)?).map(|found| found.changed).max();
+        projects.extend(changed.map(|changed| Sources { id, archives, changed }));
+    }
+    Ok(projects)
+}
+
+/// Returns how many archives went, and their bytes. One that was asked for since it was listed stays.
+pub(super) fn remove_sources(data: &Path, project: &Sources, unkept: &[&str]) -> Result<(usize, u64), Error> {
+    let (folder, mut count, mut bytes) = (data.join(sources::FOLDER).join(&project.id), 0, 0);
+    for (hash, listed) in project.archives.iter().filter(|(hash, _)| unkept.contains(&hash.as_str())) {
+        let path = folder.join(hash);
+        if stored(&path)?.is_some_and(|archive| archive.changed == listed.changed) {
+            fs::remove_file(&path).map_err(Error::file("remove", &path))?;
+            (count, bytes) = (count + 1, bytes + listed.size);
+        }
+    }
+    if count > 0 {
+        // Fails unless it is empty.
+        let _ = fs::remove_dir(&folder);
+    }
+    Ok((count, bytes))
+}
+
+pub(super) fn blobs(data: &Path) -> Result<BTreeMap<String, Stored>, Error> {
+    let (root, mut blobs) = (blob_store(data), BTreeMap::new());
+    for folder in names(&root)?.into_iter().map(|prefix| root.join(prefix)) {
+        for digest in names(&folder)? {
+            blobs.extend(stored(&folder.join(&digest).join("data"))?.map(|blob| (digest, blob)));
+        }
+    }
+    Ok(blobs)
+}
+
+pub(super) fn images(data: &Path) -> Result<Images, Error> {
+    let (root, mut images) = (repositories(data), Images { blobs: blobs(data)?, ..Images::default() });
+    let mut pending = names(&root)?;
+    while let Some(path) = pending.pop() {
+        let (own, nested): (Vec<_>, _) = names(&root.join(&path))?.into_iter().partition(|name| name.starts_with('_'));
+        pending.extend(nested.iter().map(|name| format!("{path}/{name}")));
+        if !own.is_empty() {
+            images.repositories.push(repository(&root.join(&path), path)?);
+        }
+    }
+    for digest in images.repositories.iter().flat_map(|repository| &repository.revisions) {
+        if let Some(manifest) = read(&blob_store(data).join(&digest[..2]).join(digest).join("data"))? {
+            images.references.insert(digest.clone(), references(&manifest));
+        }
+    }
+    Ok(images)
+}
+
+fn repository(folder: &Path, path: String) -> Result<Repository, Error> {
+    let revisions = names(&folder.join(REVISIONS))?.into_iter().filter(|digest| is_hash(digest)).collect();
+    let (mut tags, mut changed) = (BTreeMap::new(), SystemTime::UNIX_EPOCH);
+    for tag in names(&folder.join(TAGS))? {
+        let link = read(&folder.join(TAGS).join(&tag).join("current/link"))?.unwrap_or_default();
+        tags.insert(tag, String::from_utf8_lossy(&link).trim().trim_start_matches("sha256:").to_owned());
+    }
+    for part in ["", REVISIONS, TAGS, "_layers/sha256", "_uploads"] {
+        changed = stored(&folder.join(part))?.map_or(changed, |found| found.changed.max(changed));
+    }
+    Ok(Repository { path, revisions, tags, changed })
+}
+
+fn references(manifest: &[u8]) -> Vec<String> {
+    let manifest: Value = serde_json::from_slice(manifest).unwrap_or_default();
+    let lists = ["manifests", "layers"].into_iter().filter_map(|list| manifest[list].as_array()).flatten();
+    let digests = lists.chain([&manifest["config"]]).filter_map(|descriptor| descriptor["digest"].as_str());
+    digests.map(|digest| digest.trim_start_matches("sha256:").to_owned()).collect()
+}
+
+/// Tags go first, so that a crash leaves none that points at nothing.
+pub(super) fn unlink(data: &Path, unkept: &Unkept<'_>) -> Result<(), Error> {
+    let folder = repositories(data).join(unkept.path);
+    let tags = unkept.tags.iter().map(|tag| folder.join(TAGS).join(tag));
+    let revisions = unkept.revisions.iter().map(|revision| folder.join(REVISIONS).join(revision));
+    for path in tags.chain(revisions).chain(unkept.whole.then(|| folder.clone())) {
+        optional(fs::remove_dir_all(&path)).map_err(Error::file("remove", &path))?;
+    }
+    Ok(())
+}

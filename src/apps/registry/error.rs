@@ -1,0 +1,45 @@
+//! What can go wrong in the registry's server and in the node's agent. Pure.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// A failure of either.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Error {
+    #[error("{verb} \"{}\"", path.display())]
+    UseFile { verb: &'static str, path: PathBuf, source: io::Error },
+    #[error("make the key that signs tokens: {0}")]
+    MakeKey(String),
+    #[error("start Distribution: {0}")]
+    StartDistribution(String),
+    #[error("run garbage-collect: {0}")]
+    SweepBlobs(String),
+    #[error("connect to the API server: {0}")]
+    Connect(String),
+    #[error("list {0}")]
+    List(String, #[source] Box<dyn std::error::Error + Send + Sync>),
+    #[error("\"{}\" has no certificate in PEM", .0.display())]
+    ReadAuthority(PathBuf),
+    #[error("\"{}\" was written by somebody else and stays as it is; remove it to let this agent write it", .0.display())]
+    ReplaceFile(PathBuf),
+}
+
+impl Error {
+    /// For `map_err`: says what was done to which file.
+    pub(crate) fn file(verb: &'static str, path: &Path) -> impl FnOnce(io::Error) -> Self {
+        move |source| Self::UseFile { verb, path: path.to_owned(), source }
+    }
+
+    /// One line with all causes.
+    pub(crate) fn line(self) -> String {
+        format!("{:#}", anyhow::Error::new(self)).replace('\n', " ")
+    }
+}
+
+/// Turns "not found" into nothing.
+pub(crate) fn optional<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}

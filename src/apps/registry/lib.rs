@@ -1,0 +1,22 @@
+//! Where the images and sources of apps lie, and how nodes come to trust that place.
+//!
+//! In: flags, files, and calls over HTTPS. Out: tokens, archives, files on nodes.
+//! IO: sockets, the volume, child processes, the API server.
+//!
+//! | | |
+//! |---|---|
+//! | [`RegistryArgs`] | `app-agent registry`: supervises Distribution, issues its tokens, stores sources, collects |
+//! | [`NodeArgs`] | `app-agent node`: tells containerd and CRI-O where the registry is |
+//! | [`install`] | the family's manifests and checks |
+
+mod collect;
+mod distribution;
+mod error;
+pub mod install;
+mod node;
+mod server;
+mod sources;
+mod token;
+
+pub use node::NodeArgs;
+pub use server::RegistryArgs;

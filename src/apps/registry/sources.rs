@@ -1,0 +1,182 @@
+//! The source store: archives by project and hash, in `DATA/sources/ID/SHA256`.
+//!
+//! In: `PUT`, `GET` and `HEAD /sources/ID/SHA256`. Out: archives, and refusals as plain text. IO: the volume.
+#![expect(clippy::disallowed_methods, reason = "shell: an archive's time is its age for the collection")]
+
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use axum::Router;
+use axum::body::{Body, BodyDataStream, HttpBody as _};
+use axum::extract::{self, State};
+use axum::http::{HeaderMap, StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use bko_apps_core::project::User;
+use futures::StreamExt as _;
+use sha2::{Digest as _, Sha256};
+use tokio::fs::File;
+use tokio::io::{AsyncWriteExt as _, BufWriter};
+use tokio::time::timeout;
+use tokio_util::io::ReaderStream;
+
+use crate::error::{Error, optional};
+use crate::token::caller;
+
+/// The folder of archives in the volume.
+pub(crate) const FOLDER: &str = "sources";
+/// Most bytes of an archive.
+const LARGEST: u64 = 512 << 20;
+/// How long an upload may be silent.
+const SILENCE: Duration = Duration::from_secs(120);
+/// Bytes of one read or write.
+const CHUNK: usize = 256 << 10;
+
+type Refusal = (StatusCode, String);
+type Named = extract::Path<(String, String)>;
+
+struct Store {
+    key: Arc<[u8]>,
+    archives: PathBuf,
+    /// Uploads under way, on the same file system.
+    uploads: PathBuf,
+}
+
+/// Opens the store, and removes the uploads that a killed predecessor left.
+pub(crate) fn routes(data: &Path, key: Arc<[u8]>) -> Result<Router, Error> {
+    let store = Store { key, archives: data.join(FOLDER), uploads: data.join("uploads") };
+    for folder in [&store.archives, &store.uploads] {
+        std::fs::create_dir_all(folder).map_err(Error::file("create", folder))?;
+    }
+    for entry in std::fs::read_dir(&store.uploads).map_err(Error::file("read", &store.uploads))? {
+        entry.and_then(|entry| std::fs::remove_file(entry.path())).map_err(Error::file("empty", &store.uploads))?;
+    }
+    Ok(Router::new().route("/sources/{id}/{sha256}", get(download).put(upload)).with_state(Arc::new(store)))
+}
+
+/// Whether it is a project's id.
+pub(crate) fn is_id(text: &str) -> bool {
+    text.len() == 25 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'z'))
+}
+
+/// Whether it is a SHA-256 in hex.
+pub(crate) fn is_hash(text: &str) -> bool {
+    text.len() == 64 && text.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
+}
+
+impl Store {
+    /// The project's folder, if the names are well-formed and the caller owns it.
+    fn folder(&self, headers: &HeaderMap, id: &str, sha256: &str) -> Result<PathBuf, Refusal> {
+        if !is_id(id) || !is_hash(sha256) {
+            let want = "want /sources/ID/SHA256, with a project's id and 64 digits of lower-case hex\n";
+            return Err((StatusCode::BAD_REQUEST, want.into()));
+        }
+        if caller(&self.key, headers) != Some(User::Push(id.into())) {
+            let want = "want the header X-Shpyrd-Token with the key \"token\" of this project's Secret bko-push\n";
+            return Err((StatusCode::UNAUTHORIZED, want.into()));
+        }
+        Ok(self.archives.join(id))
+    }
+
+    async fn receive(&self, body: &mut BodyDataStream, folder: &Path, sha256: &str) -> Result<(), Refusal> {
+        // Dropping `temporary` removes the file, also when the connection drops this future.
+        let (file, temporary) = tempfile::NamedTempFile::new_in(&self.uploads).map_err(disk)?.into_parts();
+        let (mut file, mut hash, mut size) = (BufWriter::with_capacity(CHUNK, File::from_std(file)), Sha256::new(), 0);
+        let cut = || (StatusCode::BAD_REQUEST, "the upload was cut; send it again\n".to_owned());
+        while let Some(chunk) = timeout(SILENCE, body.next()).await.map_err(|_| cut())? {
+            let chunk = chunk.map_err(|_| cut())?;
+            size += chunk.len() as u64;
+            fits(size)?;
+            hash.update(&chunk);
+            file.write_all(&chunk).await.map_err(disk)?;
+        }
+        let found = hex::encode(hash.finalize());
+        if found != sha256 {
+            return Err((StatusCode::BAD_REQUEST, format!("the archive's SHA-256 is {found}, not {sha256}\n")));
+        }
+        file.flush().await.map_err(disk)?;
+        file.get_ref().sync_all().await.map_err(disk)?;
+        tokio::fs::create_dir_all(folder).await.map_err(disk)?;
+        temporary.persist(folder.join(sha256)).map_err(|error| disk(error.error))?;
+        for folder in [folder, &self.archives] {
+            File::open(folder).await.map_err(disk)?.sync_all().await.map_err(disk)?;
+        }
+        Ok(())
+    }
+}
+
+async fn upload(State(store): State<Arc<Store>>, named: Named, headers: HeaderMap, body: Body) -> Response {
+    let (id, sha256) = &*named;
+    let (announced, mut body) = (body.size_hint().lower(), body.into_data_stream());
+    let stored = async {
+        let folder = store.folder(&headers, id, sha256)?;
+        fits(announced)?;
+        store.receive(&mut body, &folder, sha256).await
+    };
+    let Err(refusal) = stored.await else { return StatusCode::CREATED.into_response() };
+    // A client that is still sending would see a broken pipe instead of the reason.
+    let patience = if refusal.0.is_server_error() { SILENCE } else { Duration::from_secs(2) };
+    let _ = timeout(patience, async { while let Some(Ok(_)) = body.next().await {} }).await;
+    refusal.into_response()
+}
+
+async fn download(State(store): State<Arc<Store>>, named: Named, headers: HeaderMap) -> Result<Response, Refusal> {
+    let (id, sha256) = &*named;
+    let path = store.folder(&headers, id, sha256)?.join(sha256);
+    let absent = || (StatusCode::NOT_FOUND, "there is no such archive; deploy again to upload it\n".to_owned());
+    let file = optional(File::open(path).await).map_err(disk)?.ok_or_else(absent)?.into_std().await;
+    // Who finds an archive does not upload it, so it must outlast the next collection as a new one would.
+    let _ = file.set_modified(SystemTime::now());
+    let length = file.metadata().map_err(disk)?.len().to_string();
+    let headers = [(header::CONTENT_LENGTH, length.as_str()), (header::CONTENT_TYPE, "application/octet-stream")];
+    Ok((headers, Body::from_stream(ReaderStream::with_capacity(File::from_std(file), CHUNK))).into_response())
+}
+
+fn fits(size: u64) -> Result<(), Refusal> {
+    if size > LARGEST {
+        let text =
+            format!("the archive is larger than {} MiB; leave out what the build does not need\n", LARGEST >> 20);
+        return Err((StatusCode::PAYLOAD_TOO_LARGE, text));
+    }
+    Ok(())
+}
+
+fn disk(error: io::Error) -> Refusal {
+    tracing::error!(%error, "the source store cannot use its volume");
+    if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) {
+        let text = "the registry's volume is full; run `bko-install app registry collect`, \
+                    or enlarge its claim in the namespace bko-apps\n";
+        return (StatusCode::INSUFFICIENT_STORAGE, text.into());
+    }
+    (StatusCode::INTERNAL_SERVER_ERROR, format!("the source store cannot use its volume: {error}\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_are_checked_before_they_become_a_path() {
+        let store = Store { key: Arc::from(*b"key"), archives: "/s".into(), uploads: "/u".into() };
+        let ask = |id: &str, hash: &str| {
+            let token = User::Push(id.into()).token(&store.key).parse().unwrap();
+            let headers = HeaderMap::from_iter([("x-shpyrd-token".parse().unwrap(), token)]);
+            store.folder(&headers, id, hash).map_err(|(status, _)| status.as_u16())
+        };
+        let (id, hash) = ("a".repeat(25), "0".repeat(64));
+        assert_eq!(ask(&id, &hash), Ok(Path::new("/s").join(&id)));
+        assert_eq!(ask(&format!("../{}", &id[3..]), &hash), Err(400));
+        assert_eq!(ask(&id, &format!("../{}", &hash[3..])), Err(400));
+        assert_eq!(ask("", &hash), Err(400));
+    }
+
+    #[test]
+    fn a_full_volume_says_how_to_make_room() {
+        let (status, text) = disk(rustix::io::Errno::NOSPC.into());
+        assert_eq!(status, 507);
+        assert!(text.contains("app registry collect"), "{text}");
+        assert_eq!(disk(rustix::io::Errno::IO.into()).0, 500);
+    }
+}

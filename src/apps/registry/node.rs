@@ -1,0 +1,132 @@
+//! `bko-install app-agent node`: tells a node's container runtime where the registry is and whom to trust for it.
+//!
+//! Nodes have no cluster DNS, so the registry's name is mapped to its Service's address.
+//! In: [`NodeArgs`]. Out: files of containerd and CRI-O, for as long as it runs. IO: files, a listener, signals.
+#![expect(clippy::disallowed_methods, reason = "shell: follows the authority's file")]
+
+mod files;
+
+use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Context as _;
+use bko_apps_core::config::REGISTRY;
+use bko_engine::cli::exit::finish;
+use bko_engine::cli::log::LogArgs;
+use bko_engine::cli::platform::Run;
+use bko_engine::cli::{Global, block_on};
+use bko_engine::runtime::admin::{self, Readiness};
+use bko_engine::runtime::listen::ListenAddress;
+use bko_engine::runtime::shutdown::{self, Shutdown};
+use clap::Args;
+
+use crate::error::Error;
+use files::Owned;
+
+/// How often the files are looked at.
+const EVERY: Duration = Duration::from_secs(2);
+/// The port of the registry's Service.
+const PORT: u16 = 5000;
+/// The authority's file beside `hosts.toml`, and in CRI-O's `certs.d`.
+const AUTHORITY: &str = "ca.crt";
+const DROP_IN: &str = "registries.conf.d/50-bko-apps.conf";
+
+/// Makes this node trust the registry of apps
+#[derive(Debug, Args)]
+pub struct NodeArgs {
+    /// Address of the registry's Service
+    #[arg(long, value_name = "IP")]
+    address: IpAddr,
+    /// File with the authority of the registry's certificate
+    #[arg(long, value_name = "FILE")]
+    ca_file: PathBuf,
+    /// The node's certs.d of containerd
+    #[arg(long, value_name = "DIR")]
+    containerd_dir: Option<PathBuf>,
+    /// The node's /etc/containers, for CRI-O
+    #[arg(long, value_name = "DIR")]
+    crio_dir: Option<PathBuf>,
+    /// Address of /metrics, /healthz and /readyz
+    #[arg(long, value_name = "ADDRESS", default_value_t = ListenAddress::Any(8081))]
+    metrics_addr: ListenAddress,
+    #[command(flatten)]
+    log: LogArgs,
+}
+
+impl Run for NodeArgs {
+    fn run(self, global: &Global) -> ExitCode {
+        self.log.start(global);
+        finish(block_on(async { Ok(self.serve().await?) }))
+    }
+}
+
+impl NodeArgs {
+    async fn serve(&self) -> anyhow::Result<()> {
+        let (shutdown, readiness) = (Shutdown::default(), Readiness::default());
+        readiness.set("files", false);
+        let listener = self.metrics_addr.bind().with_context(|| format!("listen on {}", self.metrics_addr))?;
+        let closing = shutdown.closing.clone();
+        tokio::spawn(admin::serve(listener, Arc::default(), readiness.clone(), axum::Router::new(), closing));
+        let mut owned = Owned::adopt(self.places());
+        tokio::select! {
+            // First, so that the handlers are there before any file is.
+            biased;
+            ended = shutdown::on_signal(shutdown, readiness.clone(), Duration::ZERO) => ended.context("listen for signals")?,
+            () = self.follow(&mut owned, &readiness) => {}
+        }
+        Ok(owned.remove_all_but(&[])?)
+    }
+
+    async fn follow(&self, owned: &mut Owned, readiness: &Readiness) {
+        let mut before = None;
+        loop {
+            let outcome = self.write(owned).map_err(Error::line);
+            readiness.set("files", outcome.is_ok());
+            match &outcome {
+                _ if before.as_ref() == Some(&outcome) => {}
+                Ok(()) => tracing::info!(address = %self.address, "the node's files for the registry are written"),
+                Err(error) => tracing::error!(error, "this node may not be able to pull the images of apps"),
+            }
+            before = Some(outcome);
+            tokio::time::sleep(EVERY).await;
+        }
+    }
+
+    fn write(&self, owned: &mut Owned) -> Result<(), Error> {
+        let authority = std::fs::read_to_string(&self.ca_file).map_err(Error::file("read", &self.ca_file))?;
+        if !authority.contains("-----BEGIN CERTIFICATE-----") {
+            return Err(Error::ReadAuthority(self.ca_file.clone()));
+        }
+        let runtimes = self.desired(&authority);
+        // Trouble with one runtime's files does not hold up the other's.
+        let written: Vec<_> = runtimes.iter().map(|files| owned.write(files)).collect();
+        let paths: Vec<_> = runtimes.into_iter().flatten().map(|(path, _)| path).collect();
+        written.into_iter().chain([owned.remove_all_but(&paths)]).collect()
+    }
+
+    /// The files of each runtime. The authority comes before the file that sends the runtime to the registry.
+    fn desired(&self, authority: &str) -> Vec<[(PathBuf, String); 2]> {
+        let host = SocketAddr::new(self.address, PORT).to_string();
+        // containerd takes the path as relative to this file, and asks for tokens with the same trust.
+        let hosts = format!("server = \"https://{host}\"\nca = \"{AUTHORITY}\"\n");
+        let hosts = format!("{hosts}\n[host.\"https://{host}\"]\nca = \"{AUTHORITY}\"\n");
+        let containerd = self.containerd_dir.as_ref().map(|root| root.join(REGISTRY));
+        let containerd =
+            containerd.map(|own| [(own.join(AUTHORITY), authority.into()), (own.join("hosts.toml"), hosts)]);
+        let crio = self.crio_dir.as_ref().map(|root| {
+            let drop_in = format!("[[registry]]\nprefix = \"{REGISTRY}\"\nlocation = \"{host}\"\n");
+            [(root.join("certs.d").join(&host).join(AUTHORITY), authority.into()), (root.join(DROP_IN), drop_in)]
+        });
+        containerd.into_iter().chain(crio).collect()
+    }
+
+    /// Where a predecessor may have written, with this address or another.
+    fn places(&self) -> Vec<PathBuf> {
+        let hosts = self.crio_dir.iter().flat_map(|root| std::fs::read_dir(root.join("certs.d"))).flatten().flatten();
+        let own = self.desired("").into_iter().flatten().map(|(path, _)| path);
+        own.chain(hosts.map(|host| host.path().join(AUTHORITY))).collect()
+    }
+}

@@ -1,0 +1,163 @@
+//! What is watched in the whole cluster. IO: lists and watches.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bko_apps_core::api::{App, Build, MANAGER, Release, Volume, label};
+use bko_apps_core::config::{Config, RoutingMode};
+use bko_apps_core::project;
+use bko_apps_core::reconcile::KINDS;
+use bko_engine::runtime::queue::Key;
+use bko_engine::runtime::watches::{Cache, Metadata, Source, Watch};
+use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::{LimitRange, Node, PersistentVolumeClaim, ResourceQuota};
+use kube::Client;
+use kube::core::{ApiResource, GroupVersionKind, ObjectMeta};
+use serde::Deserialize;
+use serde_json::Value;
+
+const ARCHITECTURE: &str = "kubernetes.io/arch";
+
+/// Of an App, what other Apps depend on. A pass reads its own App afresh.
+#[derive(Deserialize)]
+pub(crate) struct Outline {
+    pub(crate) metadata: ObjectMeta,
+    #[serde(default)]
+    pub(crate) spec: Domains,
+}
+
+#[derive(Default, Deserialize)]
+pub(crate) struct Domains {
+    #[serde(default)]
+    pub(crate) domains: Vec<String>,
+}
+
+/// Of a Build, what the queue depends on.
+#[derive(Deserialize)]
+#[serde(from = "Build")]
+pub(crate) struct Ticket(pub(crate) Build);
+
+impl From<Build> for Ticket {
+    fn from(mut build: Build) -> Self {
+        (build.spec.source, build.spec.settings) = Default::default();
+        if let Some(status) = &mut build.status {
+            (status.steps, status.image, status.failure, status.conditions) = Default::default();
+        }
+        Self(build)
+    }
+}
+
+/// The caches of one term.
+pub(crate) struct Caches {
+    pub(crate) apps: Cache<Outline>,
+    pub(crate) builds: Cache<Ticket>,
+    pub(crate) releases: Cache<Metadata>,
+    pub(crate) jobs: Cache<Metadata>,
+    pub(crate) nodes: Cache<Metadata>,
+    pub(crate) volumes: Cache<Volume>,
+    pub(crate) claims: Cache<PersistentVolumeClaim>,
+    pub(crate) quotas: Cache<ResourceQuota>,
+    pub(crate) limit_ranges: Cache<LimitRange>,
+    /// With `apiVersion` and kind, which a cache does not keep.
+    pub(crate) owned: Vec<(&'static str, &'static str, Cache<Value>)>,
+}
+
+/// Selects what the controller has made.
+pub(crate) fn ours() -> String {
+    format!("{}={MANAGER}", label::MANAGED_BY)
+}
+
+/// Keeps only what tells that an object has changed. The annotations of a Secret may hold its content.
+pub(crate) fn trigger(source: Source) -> Cache<Metadata> {
+    let trim = |metadata: &mut ObjectMeta| {
+        *metadata = ObjectMeta { namespace: metadata.namespace.take(), ..ObjectMeta::default() };
+    };
+    Cache::new(Source { metadata_only: true, trim, ..source })
+}
+
+/// Whether an App is the one of its namespace.
+pub(crate) fn is_project(key: &Key) -> bool {
+    key.namespace == project::namespace(&key.name)
+}
+
+/// The App that a namespace would have.
+pub(crate) fn app_of(namespace: &str) -> Option<Key> {
+    Some(Key::new(namespace, namespace.strip_prefix(&project::namespace(""))?))
+}
+
+pub(crate) fn architecture(node: &Metadata) -> Option<&String> {
+    node.metadata.labels.as_ref()?.get(ARCHITECTURE)
+}
+
+impl Caches {
+    pub(crate) fn new(config: &Config) -> Self {
+        let owned = |(api_version, kind, plural): (&'static str, &'static str, &str)| {
+            let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
+            let resource = ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk(group, version, kind), plural);
+            (api_version, kind, Cache::new(Source { resource, labels: Some(ours()), ..Source::of::<Job>() }))
+        };
+        let has_routes = config.routing.mode == RoutingMode::GatewayApi;
+        let trim: fn(&mut ObjectMeta) = |metadata| (metadata.managed_fields, metadata.annotations) = (None, None);
+        Self {
+            apps: Cache::new(Source { trim, ..Source::of::<App>() }),
+            builds: Cache::new(Source { trim, ..Source::of::<Build>() }),
+            releases: trigger(Source::of::<Release>()),
+            jobs: trigger(Source { labels: Some(ours()), ..Source::of::<Job>() }),
+            nodes: Cache::new(Source { trim, metadata_only: true, ..Source::of::<Node>() }),
+            volumes: Cache::new(Source::of::<Volume>()),
+            claims: Cache::new(Source::of::<PersistentVolumeClaim>()),
+            quotas: Cache::new(Source::of::<ResourceQuota>()),
+            limit_ranges: Cache::new(Source::of::<LimitRange>()),
+            owned: KINDS.into_iter().filter(|(_, kind, _)| has_routes || *kind != "HTTPRoute").map(owned).collect(),
+        }
+    }
+
+    pub(crate) fn watches(&self, client: &Client) -> Vec<Watch> {
+        let mut watches = vec![
+            self.apps.watch(client, None),
+            self.builds.watch(client, None),
+            self.releases.watch(client, None),
+            self.jobs.watch(client, None),
+            self.nodes.watch(client, None),
+            self.volumes.watch(client, None),
+            self.claims.watch(client, None),
+            self.quotas.watch(client, None),
+            self.limit_ranges.watch(client, None),
+        ];
+        watches.extend(self.owned.iter().map(|(.., cache)| cache.watch(client, None)));
+        watches
+    }
+
+    /// What the controller has made in a namespace.
+    pub(crate) fn objects(&self, namespace: &str) -> Vec<Arc<Value>> {
+        let mut objects = Vec::new();
+        for (api_version, kind, cache) in &self.owned {
+            for mut object in cache.list(namespace).into_iter().map(Arc::unwrap_or_clone) {
+                (object["apiVersion"], object["kind"]) = ((*api_version).into(), (*kind).into());
+                objects.push(Arc::new(object));
+            }
+        }
+        objects
+    }
+
+    /// Those of the nodes, the most frequent first.
+    pub(crate) fn architectures(&self) -> Vec<String> {
+        let mut counts = BTreeMap::<String, usize>::new();
+        for name in self.nodes.all().iter().filter_map(|node| architecture(node)) {
+            *counts.entry(name.clone()).or_default() += 1;
+        }
+        let mut names: Vec<_> = counts.keys().cloned().collect();
+        names.sort_by_key(|name| std::cmp::Reverse(counts[name]));
+        names
+    }
+
+    /// The hosts that an older project has. Of two that were made in one second, the first by name is the older.
+    pub(crate) fn taken(&self, own: &ObjectMeta, mut hosts: Vec<String>) -> Vec<String> {
+        let age = |metadata: &ObjectMeta| (metadata.creation_timestamp.clone(), metadata.namespace.clone());
+        let mut older = self.apps.all();
+        older.retain(|app| !app.spec.domains.is_empty() && app.metadata.namespace != own.namespace);
+        older.retain(|app| is_project(&Key::of(&app.metadata)) && age(&app.metadata) < age(own));
+        hosts.retain(|host| older.iter().flat_map(|app| &app.spec.domains).any(|has| has.eq_ignore_ascii_case(host)));
+        hosts
+    }
+}

@@ -1,0 +1,147 @@
+//! What passes share, and which change queues which App. IO: none of its own.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex};
+
+use bko_apps_core::api::BuildPhase;
+use bko_apps_core::queue;
+use bko_core::clock::Clock;
+use bko_engine::runtime::admin::Readiness;
+use bko_engine::runtime::queue::{Key, Queue};
+use bko_engine::runtime::watches::{Cache, Metadata};
+use kube::Client;
+
+use crate::caches::{Caches, Outline, Ticket, app_of, architecture};
+use crate::files::Files;
+use crate::lock;
+use crate::metrics::Metrics;
+use crate::projects::Projects;
+
+/// What outlives a term as leader.
+pub(crate) struct Process {
+    pub(crate) client: Client,
+    pub(crate) files: Files,
+    pub(crate) metrics: Metrics,
+    pub(crate) clock: Clock,
+    pub(crate) readiness: Readiness,
+}
+
+/// One term.
+pub(crate) struct Context {
+    pub(crate) process: Arc<Process>,
+    pub(crate) caches: Caches,
+    pub(crate) projects: Projects,
+    pub(crate) queue: Queue,
+    pub(crate) architectures: Mutex<Vec<String>>,
+}
+
+impl Context {
+    pub(crate) fn new(process: Arc<Process>) -> Self {
+        let caches = Caches::new(&process.files.loaded().settings.config);
+        Self {
+            process,
+            caches,
+            projects: Projects::default(),
+            queue: Queue::default(),
+            architectures: Mutex::default(),
+        }
+    }
+
+    /// Queues every App, and from now on each whose project changes. The caches must be filled.
+    pub(crate) fn listen(self: &Arc<Self>) {
+        let caches = &self.caches;
+        self.on(&caches.apps, Self::app_changed);
+        self.on(&caches.builds, Self::build_changed);
+        self.on(&caches.nodes, Self::node_changed);
+        self.within(&caches.builds, |ticket| ticket.0.metadata.namespace.as_deref());
+        self.within(&caches.releases, |object| object.metadata.namespace.as_deref());
+        self.within(&caches.jobs, |object| object.metadata.namespace.as_deref());
+        self.within(&caches.volumes, |object| object.metadata.namespace.as_deref());
+        self.within(&caches.claims, |object| object.metadata.namespace.as_deref());
+        self.within(&caches.quotas, |object| object.metadata.namespace.as_deref());
+        self.within(&caches.limit_ranges, |object| object.metadata.namespace.as_deref());
+        for (.., cache) in &caches.owned {
+            self.within(cache, |object| object["metadata"]["namespace"].as_str());
+        }
+        *lock(&self.architectures) = caches.architectures();
+        self.queue_all();
+    }
+
+    /// The listener holds the context weakly, since the context holds the listener.
+    fn on<K: Send + Sync + 'static>(
+        self: &Arc<Self>,
+        cache: &Cache<K>,
+        listener: impl Fn(&Self, Option<&K>, Option<&K>) + Send + Sync + 'static,
+    ) {
+        let context = Arc::downgrade(self);
+        cache.on_change(move |old, new| {
+            if let Some(context) = context.upgrade() {
+                listener(&context, old, new);
+            }
+        });
+    }
+
+    fn within<K: Send + Sync + 'static>(self: &Arc<Self>, cache: &Cache<K>, namespace: fn(&K) -> Option<&str>) {
+        self.on(cache, move |context, old, new| {
+            if let Some(key) = new.or(old).and_then(namespace).and_then(|namespace| context.project(namespace)) {
+                context.queue.add(key);
+            }
+        });
+    }
+
+    /// The App of a namespace, if it exists.
+    fn project(&self, namespace: &str) -> Option<Key> {
+        app_of(namespace).filter(|key| self.caches.apps.get(&key.namespace, &key.name).is_some())
+    }
+
+    fn app_changed(&self, old: Option<&Outline>, new: Option<&Outline>) {
+        new.or(old).iter().for_each(|app| self.queue.add(Key::of(&app.metadata)));
+        let [before, after] = [old, new].map(|app| app.map_or(&[][..], |app| &app.spec.domains));
+        if before != after {
+            let others = self.caches.apps.all().into_iter().filter(|app| !app.spec.domains.is_empty());
+            others.for_each(|app| self.queue.add(Key::of(&app.metadata)));
+        }
+        if new.is_none() {
+            self.queue_admitted();
+        }
+    }
+
+    fn build_changed(&self, old: Option<&Ticket>, new: Option<&Ticket>) {
+        if old.map(|old| old.0.phase()) != new.map(|new| new.0.phase()) {
+            self.queue_admitted();
+        }
+    }
+
+    fn node_changed(&self, old: Option<&Metadata>, new: Option<&Metadata>) {
+        if old.and_then(architecture) != new.and_then(architecture) {
+            let now = self.caches.architectures();
+            let before = std::mem::replace(&mut *lock(&self.architectures), now.clone());
+            if before != now {
+                self.queue_all();
+            }
+        }
+    }
+
+    pub(crate) fn queue_all(&self) {
+        self.caches.apps.all().iter().for_each(|app| self.queue.add(Key::of(&app.metadata)));
+    }
+
+    /// Queues the projects whose turn has come.
+    pub(crate) fn queue_admitted(&self) {
+        let waits = |namespace: &String| {
+            self.caches.builds.list(namespace).iter().any(|ticket| ticket.0.phase() == BuildPhase::Queued)
+        };
+        self.admitted().into_iter().filter(waits).filter_map(|name| app_of(&name)).for_each(|key| self.queue.add(key));
+    }
+
+    /// The namespaces whose waiting build may start. A Build that no pass can end holds no place.
+    pub(crate) fn admitted(&self) -> BTreeSet<String> {
+        let mut tickets = self.caches.builds.all();
+        tickets.retain(|ticket| {
+            let key = ticket.0.metadata.namespace.as_deref().and_then(|namespace| self.project(namespace));
+            key.is_some_and(|key| !self.projects.is_denied(&key))
+        });
+        let cap = self.process.files.loaded().settings.config.max_builds;
+        queue::admitted(tickets.iter().map(|ticket| &ticket.0), cap)
+    }
+}

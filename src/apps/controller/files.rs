@@ -1,0 +1,74 @@
+//! The settings, and the clients that are made of them. IO: reads the authority and the external credentials.
+#![expect(clippy::disallowed_methods, reason = "shell: mounted Secrets change while the server runs")]
+
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+
+use anyhow::{Context as _, ensure};
+use bko_apps_core::config::Config;
+use bko_apps_core::reconcile::Settings;
+use bko_registry::Credentials;
+
+use crate::{git, lock};
+
+/// What one pass works with.
+pub(crate) struct Loaded {
+    pub(crate) settings: Settings,
+    pub(crate) registries: bko_registry::Client,
+    pub(crate) git: reqwest::Client,
+}
+
+/// The files that may change, and what they said last.
+pub(crate) struct Files {
+    authority: PathBuf,
+    credentials: Option<PathBuf>,
+    loaded: Mutex<Arc<Loaded>>,
+}
+
+impl Files {
+    pub(crate) fn open(
+        config: Config,
+        key: Vec<u8>,
+        authority: PathBuf,
+        credentials: Option<PathBuf>,
+    ) -> anyhow::Result<Self> {
+        let settings = read(Settings { config, key, ..Settings::default() }, &authority, credentials.as_deref())?;
+        Ok(Self { authority, credentials, loaded: Mutex::new(load(settings)?) })
+    }
+
+    pub(crate) fn loaded(&self) -> Arc<Loaded> {
+        lock(&self.loaded).clone()
+    }
+
+    /// Whether a file has changed. After an error the old content holds.
+    pub(crate) fn reread(&self) -> anyhow::Result<bool> {
+        let old = &self.loaded().settings;
+        let new = read(old.clone(), &self.authority, self.credentials.as_deref())?;
+        if new.authority == old.authority && new.external_credentials == old.external_credentials {
+            return Ok(false);
+        }
+        *lock(&self.loaded) = load(new)?;
+        Ok(true)
+    }
+}
+
+fn read(settings: Settings, authority: &Path, credentials: Option<&Path>) -> anyhow::Result<Settings> {
+    let authority = std::fs::read_to_string(authority).with_context(|| format!("--ca-file {}", authority.display()))?;
+    let read = |path: &Path| {
+        let flag = || format!("--registry-credentials {}", path.display());
+        let text = std::fs::read_to_string(path).with_context(flag)?;
+        ensure!(Credentials::from_pull_secret(text.as_bytes()).is_some(), "{}: want a Docker configuration", flag());
+        Ok(text)
+    };
+    Ok(Settings { authority, external_credentials: credentials.map(read).transpose()?, ..settings })
+}
+
+fn load(settings: Settings) -> anyhow::Result<Arc<Loaded>> {
+    let authorities = format!("{}\n{}", settings.authority, settings.config.ca_bundle).trim().as_bytes().to_vec();
+    let git = git::client(&authorities).context("--ca-file or caBundle")?;
+    // A failed pass is repeated, so the client need not insist.
+    let (plain_http, attempts) = (settings.config.http_registries.clone(), 2);
+    let reach = bko_registry::Settings { authorities, plain_http, attempts, ..Default::default() };
+    let registries = bko_registry::Client::new(reach, Credentials::default())?;
+    Ok(Arc::new(Loaded { settings, registries, git }))
+}

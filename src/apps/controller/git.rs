@@ -1,0 +1,77 @@
+//! Which commit a revision names, by Git's smart HTTP. IO: one GET.
+//!
+//! Tenants choose the URL, so nothing of an answer but a commit's hash leaves this module.
+
+use std::time::Duration;
+
+use bko_apps_core::api::Git;
+use bko_apps_core::reconcile::Unavailable::{self, Away, Missing};
+use bko_core::printable;
+use reqwest::redirect::{Attempt, Policy};
+use reqwest::{Client, StatusCode, Url};
+
+use crate::refs;
+
+const TIMEOUT: Duration = Duration::from_secs(20);
+const LARGEST: usize = 16 << 20;
+const REDIRECTS: usize = 3;
+
+/// A client that never leaves the origin to which it was given a token.
+pub(crate) fn client(authorities: &[u8]) -> anyhow::Result<Client> {
+    let redirect = |attempt: Attempt<'_>| {
+        let stays = attempt.previous().iter().all(|before| before.origin() == attempt.url().origin());
+        if stays && attempt.previous().len() <= REDIRECTS { attempt.follow() } else { attempt.stop() }
+    };
+    let builder = Client::builder().tls_backend_preconfigured(bko_registry::tls_config(authorities)?);
+    // Some servers speak the protocol only to a client of this name.
+    let builder = builder.user_agent(format!("git/2 bko-install/{}", bko_core::VERSION));
+    Ok(builder.redirect(Policy::custom(redirect)).timeout(TIMEOUT).build()?)
+}
+
+pub(crate) async fn head(client: &Client, git: &Git, token: Option<&str>) -> Result<String, Unavailable> {
+    let revision = git.revision.as_deref().filter(|text| !text.is_empty()).unwrap_or("HEAD");
+    if refs::is_commit(revision.as_bytes()) {
+        return Ok(revision.to_ascii_lowercase());
+    }
+    let url = Url::parse(&format!("{}/info/refs?service=git-upload-pack", git.url.trim_end_matches('/'))).ok();
+    let url = url.filter(|url| matches!(url.scheme(), "https" | "http"));
+    let url = url.ok_or_else(|| Missing("source.git.url: want https://HOST/PATH".into()))?;
+    let server = format!("the Git server \"{}\"", url.host_str().unwrap_or_default());
+    let away = |error: reqwest::Error| Away(format!("cannot reach {server}: {}", cause(error)));
+    let mut request = client.get(url);
+    if let Some(token) = token {
+        request = request.basic_auth("x-access-token", Some(token.trim()));
+    }
+    let mut answer = request.send().await.map_err(away)?;
+    judge(&server, answer.status())?;
+    let mut body = Vec::new();
+    while let Some(chunk) = answer.chunk().await.map_err(away)? {
+        if body.len() + chunk.len() > LARGEST {
+            return Err(Missing(format!("{server} lists too many references: name a whole commit hash")));
+        }
+        body.extend_from_slice(&chunk);
+    }
+    let listed =
+        refs::parse(&body).ok_or_else(|| Missing(format!("{server} has no repository there: check the URL")))?;
+    refs::find(&listed, revision).ok_or_else(|| {
+        let revision = printable::line(revision, 100);
+        Missing(format!("the repository has no \"{revision}\": want a branch, a tag or a whole commit hash"))
+    })
+}
+
+fn judge(server: &str, status: StatusCode) -> Result<(), Unavailable> {
+    let fix = match status.as_u16() {
+        200 => return Ok(()),
+        408 | 429 | 500.. => return Err(Away(format!("{server} answered {status}"))),
+        300..=399 => "name the URL that it redirects to",
+        401 | 403 => "check the URL, and the token of source.git.credentialsSecret",
+        _ => "check the URL; a private repository needs source.git.credentialsSecret",
+    };
+    Err(Missing(format!("{server} answered {status}: {fix}")))
+}
+
+/// The innermost cause, which holds no URL.
+fn cause(error: reqwest::Error) -> String {
+    let error = anyhow::Error::new(error.without_url());
+    printable::line(&error.root_cause().to_string(), 200)
+}

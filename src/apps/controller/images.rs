@@ -1,0 +1,68 @@
+//! What a registry says of an image. IO: reads its manifests and its configuration.
+
+use std::time::Duration;
+
+use bko_apps_core::api::Image;
+use bko_apps_core::image;
+use bko_apps_core::reconcile::Unavailable;
+use bko_registry::{Class, Client, Credentials, Error, Reference};
+use serde_json::Value;
+
+const TIMEOUT: Duration = Duration::from_secs(20);
+const LARGEST_CONFIG: u64 = 4 << 20;
+/// An index names any number of platforms, and they go into a status.
+const MOST_ARCHITECTURES: usize = 32;
+
+/// Pins a reference. Of an index, the image for the first of `nodes` that it has is described.
+pub(crate) async fn inspect(
+    registries: &Client,
+    reference: &str,
+    configurations: &[String],
+    nodes: &[String],
+) -> Result<Image, Unavailable> {
+    let reference: Reference = reference.parse().map_err(|error| Unavailable::Missing(format!("{error}")))?;
+    let mut credentials = configurations.iter().filter_map(|text| Credentials::from_pull_secret(text.as_bytes()));
+    let credentials = credentials.find(|credentials| credentials.covers(&reference.repository));
+    let client = registries.with_credentials(credentials.unwrap_or_default());
+    let late =
+        |_| Unavailable::Away(format!("the registry \"{}\" gave no answer in time", reference.repository.host()));
+    tokio::time::timeout(TIMEOUT, read(&client, &reference, nodes)).await.map_err(late)?
+}
+
+async fn read(client: &Client, reference: &Reference, nodes: &[String]) -> Result<Image, Unavailable> {
+    let repository = &reference.repository;
+    let unusable = |why: &str| Unavailable::Missing(format!("\"{reference}\" {why}"));
+    let named = client.manifest(reference).await.map_err(classify)?;
+    let (mut manifest, mut architectures) = (named.manifest, Vec::new());
+    if manifest.config.is_none() {
+        for name in manifest.manifests.iter().filter_map(|entry| architecture(entry.platform.as_ref()?)) {
+            if !architectures.contains(&name) && architectures.len() < MOST_ARCHITECTURES {
+                architectures.push(name);
+            }
+        }
+        let entry = nodes.iter().chain(&architectures).find_map(|name| manifest.image_for(name));
+        let entry = repository.at(&entry.ok_or_else(|| unusable("has no image for Linux"))?.digest);
+        manifest = client.manifest(&entry).await.map_err(classify)?.manifest;
+    }
+    let config = manifest.config.ok_or_else(|| unusable("is no image"))?;
+    let config = client.blob(repository, &config, LARGEST_CONFIG).await.map_err(classify)?;
+    let config: Value = serde_json::from_slice(&config).map_err(|_| unusable("is no image"))?;
+    if architectures.is_empty() {
+        architectures.push(architecture(&config).ok_or_else(|| unusable("is no image for Linux"))?);
+    }
+    Ok(image::describe(repository.at(&named.descriptor.digest).to_string(), &config, architectures))
+}
+
+/// That of a platform or a configuration, if it is for Linux.
+fn architecture(platform: &Value) -> Option<String> {
+    let is_name = |name: &&str| name.len() <= 32 && name.bytes().all(|byte| byte.is_ascii_alphanumeric());
+    platform["architecture"].as_str().filter(is_name).filter(|_| platform["os"] == "linux").map(str::to_owned)
+}
+
+fn classify(error: Error) -> Unavailable {
+    if error.class() == Class::Passing && !matches!(error.status(), Some(401 | 403)) {
+        Unavailable::Away(error.to_string())
+    } else {
+        Unavailable::Missing(error.to_string())
+    }
+}

@@ -1,0 +1,33 @@
+//! What the controller counts. IO: none.
+
+use prometheus_client::metrics::counter::Counter;
+use prometheus_client::metrics::family::Family;
+use prometheus_client::registry::Registry;
+
+type Labels = Vec<(&'static str, String)>;
+
+/// The counters.
+#[derive(Default)]
+pub(crate) struct Metrics {
+    pub(crate) passes: Counter,
+    errors: Family<Labels, Counter>,
+    writes: Family<Labels, Counter>,
+}
+
+impl Metrics {
+    pub(crate) fn register(registry: &mut Registry) -> Self {
+        let metrics = Self::default();
+        registry.register("bko_apps_passes", "Passes over an App that have ended", metrics.passes.clone());
+        registry.register("bko_apps_pass_errors", "Passes that ended early", metrics.errors.clone());
+        registry.register("bko_apps_writes", "Writes that the API server took", metrics.writes.clone());
+        metrics
+    }
+
+    pub(crate) fn error(&self, cause: &str) {
+        self.errors.get_or_create(&vec![("cause", cause.to_owned())]).inc();
+    }
+
+    pub(crate) fn write(&self, verb: &str, kind: &str) {
+        self.writes.get_or_create(&vec![("verb", verb.to_owned()), ("kind", kind.to_owned())]).inc();
+    }
+}

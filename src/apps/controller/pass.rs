@@ -1,0 +1,237 @@
+//! One pass over one App: observe, plan, write. IO: the API server, and whoever answers a question.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bko_apps_core::api::{API_VERSION, App, label};
+use bko_apps_core::reconcile::{self, Observed, Plan, Question, Write};
+use bko_engine::runtime::queue::{Key, Next};
+
+use crate::context::Context;
+use crate::files::Loaded;
+use crate::requests::{self, Error, Parts, collection, list};
+use crate::{caches, git, images, lock};
+
+/// Between two tries in a project without access. Its Role cannot be watched.
+const WHILE_DENIED: Duration = Duration::from_secs(3);
+/// A plan that asks more questions is wrong.
+const QUESTIONS: usize = 256;
+const LONGEST_LOG: usize = 256 << 10;
+
+/// Why a pass ended early.
+enum Stop {
+    /// The project's Role is missing.
+    Denied,
+    /// Somebody else wrote first, or a cache lags.
+    Conflict,
+    /// The API server will not take a write. The text is for the App's status.
+    Refused(String),
+    /// Anything else. It may pass.
+    Failed(String),
+}
+
+impl From<Error> for Stop {
+    /// For a failed read.
+    fn from(error: Error) -> Self {
+        if error.code() == Some(403) { Self::Denied } else { Self::Failed(error.to_string()) }
+    }
+}
+
+struct Pass<'a> {
+    context: &'a Context,
+    key: &'a Key,
+    loaded: Arc<Loaded>,
+    /// As it was read, or last written.
+    app: App,
+}
+
+pub(crate) async fn run(context: Arc<Context>, key: Key) -> Next {
+    let path = format!("{}/{}", collection(API_VERSION, &key.namespace, "apps"), key.name);
+    let next = match requests::get::<App>(&context.process.client, &path).await {
+        Ok(app) if app.metadata.deletion_timestamp.is_none() => {
+            Pass { context: &context, key: &key, loaded: context.process.files.loaded(), app }.run().await
+        }
+        Err(error) if error.code() != Some(404) => failed(&context, &key, &error.to_string()),
+        _ => {
+            context.projects.forget(&key);
+            Next::Done
+        }
+    };
+    context.process.metrics.passes.inc();
+    next
+}
+
+fn failed(context: &Context, key: &Key, error: &str) -> Next {
+    tracing::warn!(app = %key, error, "pass failed, trying again");
+    context.process.metrics.error("failed");
+    Next::Retry
+}
+
+impl Pass<'_> {
+    async fn run(mut self) -> Next {
+        let (context, key) = (self.context, self.key);
+        if let Some(left) = context.projects.resting(key, &self.app) {
+            return Next::After(left);
+        }
+        match self.reconcile().await {
+            Ok(next) => next,
+            Err(Stop::Failed(error)) => failed(context, key, &error),
+            Err(Stop::Conflict) => {
+                context.process.metrics.error("conflict");
+                Next::Retry
+            }
+            Err(Stop::Denied) => {
+                context.process.metrics.error("denied");
+                if context.projects.deny(key) {
+                    tracing::warn!(app = %key, "no access to a project");
+                    context.queue_admitted();
+                }
+                let Key { namespace, name } = key;
+                let fix = format!("run `bko-install app create {name}`");
+                let message = format!("the controller has no rights in the namespace \"{namespace}\": {fix}");
+                self.refuse("NoAccess", &message).await;
+                Next::After(WHILE_DENIED)
+            }
+            Err(Stop::Refused(message)) => {
+                context.process.metrics.error("refused");
+                tracing::warn!(app = %key, error = message, "write refused, trying again");
+                if !self.refuse("WriteRefused", &message).await {
+                    return Next::Retry;
+                }
+                Next::After(context.projects.rest(key, &self.app))
+            }
+        }
+    }
+
+    /// Returns whether the App's status says so.
+    async fn refuse(&mut self, reason: &str, message: &str) -> bool {
+        let plan = reconcile::refused(&self.app, reason, message, self.context.process.clock.now());
+        let written = self.write(&plan).await;
+        if let Err(Stop::Failed(error) | Stop::Refused(error)) = &written {
+            tracing::warn!(app = %self.key, error, "cannot write a status");
+        }
+        written.is_ok()
+    }
+
+    async fn reconcile(&mut self) -> Result<Next, Stop> {
+        let plan = self.plan().await?;
+        if plan.writes.is_empty() {
+            self.context.projects.settle(self.key);
+            return Ok(plan.again.map_or(Next::Done, Next::After));
+        }
+        self.write(&plan).await?;
+        Ok(Next::After(Duration::ZERO))
+    }
+
+    async fn plan(&self) -> Result<Plan, Stop> {
+        let mut observed = self.observe().await?;
+        for _ in 0..QUESTIONS {
+            match reconcile::plan(&observed, &self.loaded.settings, self.context.process.clock.now()) {
+                Ok(plan) => return Ok(plan),
+                Err(question) => self.answer(*question, &mut observed).await?,
+            }
+        }
+        Err(Stop::Failed(format!("the plan has asked {QUESTIONS} questions")))
+    }
+
+    fn path(&self, api_version: &str, rest: &str) -> String {
+        collection(api_version, &self.key.namespace, rest)
+    }
+
+    async fn observe(&self) -> Result<Observed, Error> {
+        let Context { process, caches, projects, queue, architectures } = self.context;
+        let (client, namespace, app) = (&process.client, &self.key.namespace, self.app.clone());
+        if !caches::is_project(self.key) {
+            return Ok(Observed { app, ..Observed::default() });
+        }
+        if projects.is_denied(self.key) {
+            requests::bytes(client, &self.path("v1", "secrets?limit=1")).await?;
+        }
+        // Not `try_join`: a request that is dropped closes its connection.
+        let (secrets, builds, releases, jobs) = futures::join!(
+            list(client, self.path("v1", "secrets")),
+            list(client, self.path(API_VERSION, "builds")),
+            list(client, self.path(API_VERSION, "releases")),
+            list(client, self.path("batch/v1", &format!("jobs?labelSelector={}", caches::ours()))),
+        );
+        let secrets = secrets?;
+        projects.grant(self.key, client, queue);
+        Ok(Observed {
+            app,
+            builds: builds?,
+            releases: releases?,
+            jobs: jobs?,
+            secrets,
+            objects: caches.objects(namespace),
+            volumes: caches.volumes.list(namespace),
+            claims: caches.claims.list(namespace),
+            quotas: caches.quotas.list(namespace),
+            limit_ranges: caches.limit_ranges.list(namespace),
+            architectures: lock(architectures).clone(),
+            answers: Default::default(),
+        })
+    }
+
+    async fn answer(&self, question: Question, observed: &mut Observed) -> Result<(), Error> {
+        let (context, client, answers) = (self.context, &self.context.process.client, &mut observed.answers);
+        match question {
+            Question::Pods => {
+                answers.pods =
+                    Some(list(client, self.path("v1", &format!("pods?labelSelector={}", label::APP))).await?);
+            }
+            Question::Log { pod, lines } => {
+                let path = self.path("v1", &format!("pods/{pod}/log?tailLines={lines}&limitBytes={LONGEST_LOG}"));
+                let log = requests::bytes(client, &path).await.unwrap_or_default();
+                answers.logs.insert(pod, String::from_utf8_lossy(&log).into_owned());
+            }
+            Question::Image { reference, credentials } => {
+                let image = images::inspect(&self.loaded.registries, &reference, &credentials, &observed.architectures);
+                let image = image.await;
+                answers.images.insert(reference, image);
+            }
+            Question::Head { ref git, ref token, .. } => {
+                let ask = git::head(&self.loaded.git, git, token.as_deref());
+                answers.head = Some(context.projects.head(self.key, &question, ask).await);
+            }
+            Question::Turn => answers.turn = Some(context.admitted().contains(&self.key.namespace)),
+            Question::Hosts(hosts) => answers.taken_hosts = Some(context.caches.taken(&self.app.metadata, hosts)),
+        }
+        Ok(())
+    }
+
+    async fn write(&mut self, plan: &Plan) -> Result<(), Stop> {
+        let process = &self.context.process;
+        for write in &plan.writes {
+            let Parts { verb, kind, name, .. } = write.into();
+            match requests::write(&process.client, write).await {
+                Ok(answer) => {
+                    tracing::info!(app = %self.key, verb, object.kind = kind, object.name = name, "wrote");
+                    process.metrics.write(verb, kind);
+                    if let Some(Ok(app)) = (kind == "App").then(|| serde_json::from_slice(&answer)) {
+                        self.app = app;
+                    }
+                }
+                Err(error) if matches!(write, Write::Event(_)) => tracing::debug!(%error, "an Event is lost"),
+                Err(error) => return Err(self.judge(write, &error)),
+            }
+        }
+        Ok(())
+    }
+
+    fn judge(&self, write: &Write, error: &Error) -> Stop {
+        let Parts { verb, kind, name, .. } = write.into();
+        let object = format!("{kind} \"{name}\"");
+        let verb = if verb == "status" { "update the status of" } else { verb };
+        match error.code() {
+            Some(409) if matches!(write, Write::Create(_)) && self.context.projects.is_obstacle(self.key, &object) => {
+                Stop::Refused(format!("cannot create {object}: one exists that is not the app's; delete it"))
+            }
+            Some(404 | 409) => {
+                tracing::debug!(app = %self.key, object, %error, "a write came too late");
+                Stop::Conflict
+            }
+            Some(400 | 403 | 413 | 422) => Stop::Refused(format!("cannot {verb} {object}: {error}")),
+            _ => Stop::Failed(format!("cannot {verb} {object}: {error}")),
+        }
+    }
+}

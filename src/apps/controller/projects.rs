@@ -1,0 +1,146 @@
+//! What is remembered of a project between passes. All of it may be lost. IO: one watch of its Secrets.
+#![expect(clippy::disallowed_methods, reason = "shell: what is remembered ages by the monotonic clock")]
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use bko_apps_core::api::App;
+use bko_apps_core::reconcile::{Question, Unavailable};
+use bko_engine::runtime::queue::{Key, Queue};
+use bko_engine::runtime::watches::{Signal, Source};
+use futures::StreamExt as _;
+use k8s_openapi::api::core::v1::Secret;
+use kube::Client;
+use tokio::time::Instant;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::{caches, lock};
+
+const HEAD_FOUND: Duration = Duration::from_secs(300);
+const HEAD_FAILED: Duration = Duration::from_secs(30);
+const FIRST_REST: Duration = Duration::from_secs(1);
+const LONGEST_REST: Duration = Duration::from_secs(30);
+/// No cache lags for so long. An object that is in the way for longer is somebody else's.
+const LAG: Duration = Duration::from_secs(20);
+
+type Head = Result<String, Unavailable>;
+
+/// The projects that have had a pass.
+#[derive(Default)]
+pub(crate) struct Projects(Mutex<BTreeMap<Key, Memory>>);
+
+#[derive(Default)]
+struct Memory {
+    is_denied: bool,
+    watch: Option<AbortOnDropHandle<()>>,
+    /// With the end of its validity.
+    head: Option<(Question, Head, Instant)>,
+    rest: Option<Rest>,
+    /// The object that could not be created, and since when.
+    obstacle: Option<(String, Instant)>,
+}
+
+/// A pause after a refusal. The queue's own would be cut short by the watch that tells of the new status.
+struct Rest {
+    request: Request,
+    length: Duration,
+    until: Instant,
+}
+
+/// What a person changes in an App.
+type Request = (Option<String>, Option<i64>, Option<BTreeMap<String, String>>);
+
+fn request(app: &App) -> Request {
+    (app.metadata.uid.clone(), app.metadata.generation, app.metadata.annotations.clone())
+}
+
+impl Projects {
+    fn with<T>(&self, key: &Key, change: impl FnOnce(&mut Memory) -> T) -> T {
+        change(lock(&self.0).entry(key.clone()).or_default())
+    }
+
+    pub(crate) fn forget(&self, key: &Key) {
+        lock(&self.0).remove(key);
+    }
+
+    pub(crate) fn is_denied(&self, key: &Key) -> bool {
+        lock(&self.0).get(key).is_some_and(|memory| memory.is_denied)
+    }
+
+    /// Ends the watch, which would outlive its right. Returns whether the denial is news.
+    pub(crate) fn deny(&self, key: &Key) -> bool {
+        self.with(key, |memory| {
+            memory.watch = None;
+            !std::mem::replace(&mut memory.is_denied, true)
+        })
+    }
+
+    /// Watches the project's Secrets, if that is not done yet.
+    pub(crate) fn grant(&self, key: &Key, client: &Client, queue: &Queue) {
+        self.with(key, |memory| {
+            memory.is_denied = false;
+            if memory.watch.as_ref().is_none_or(AbortOnDropHandle::is_finished) {
+                let watch = watch_secrets(key.clone(), client.clone(), queue.clone());
+                memory.watch = Some(AbortOnDropHandle::new(tokio::spawn(watch)));
+            }
+        });
+    }
+
+    /// The answer to this question: a remembered one, or else that of `ask`.
+    pub(crate) async fn head(&self, key: &Key, question: &Question, ask: impl Future<Output = Head>) -> Head {
+        let now = Instant::now();
+        let known = self.with(key, |memory| memory.head.clone());
+        if let Some((_, head, _)) = known.filter(|(asked, _, until)| asked == question && now < *until) {
+            return head;
+        }
+        let head = ask.await;
+        let until = now + if head.is_ok() { HEAD_FOUND } else { HEAD_FAILED };
+        self.with(key, |memory| memory.head = Some((question.clone(), head.clone(), until)));
+        head
+    }
+
+    /// Begins a pause that doubles with each refusal in a row.
+    pub(crate) fn rest(&self, key: &Key, app: &App) -> Duration {
+        self.with(key, |memory| {
+            let last = memory.rest.take().filter(|rest| rest.request == request(app));
+            let length = last.map_or(FIRST_REST, |rest| (rest.length * 2).min(LONGEST_REST));
+            memory.rest = Some(Rest { request: request(app), length, until: Instant::now() + length });
+            length
+        })
+    }
+
+    /// What is left of that pause. A change of the App by a person ends it.
+    pub(crate) fn resting(&self, key: &Key, app: &App) -> Option<Duration> {
+        self.with(key, |memory| {
+            let rest = memory.rest.as_ref().filter(|rest| rest.request == request(app))?;
+            rest.until.checked_duration_since(Instant::now())
+        })
+    }
+
+    /// Notes that an object exists which the plan does not know. Returns whether it has for long.
+    pub(crate) fn is_obstacle(&self, key: &Key, object: &str) -> bool {
+        self.with(key, |memory| {
+            memory.obstacle.take_if(|(known, _)| known != object);
+            memory.obstacle.get_or_insert_with(|| (object.to_owned(), Instant::now())).1.elapsed() > LAG
+        })
+    }
+
+    /// A pass had nothing to write.
+    pub(crate) fn settle(&self, key: &Key) {
+        self.with(key, |memory| (memory.rest, memory.obstacle) = (None, None));
+    }
+}
+
+/// Queues the App after each change, after the first list, and after a 403. Its pass finds out what that means.
+async fn watch_secrets(key: Key, client: Client, queue: Queue) {
+    let secrets = caches::trigger(Source::of::<Secret>());
+    let mut signals = secrets.watch(&client, Some(&key.namespace));
+    while let Some(signal) = signals.next().await {
+        queue.add(key.clone());
+        if signal == Signal::Filled {
+            let (key, queue) = (key.clone(), queue.clone());
+            secrets.on_change(move |_, _| queue.add(key.clone()));
+        }
+    }
+}

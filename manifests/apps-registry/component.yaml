@@ -1,0 +1,53 @@
+description: The registry of apps' images, and the store of their sources
+family: apps
+runlevel: rc3
+needs: [namespaces]
+images: [image, apps.registry.image]
+values:
+  apps.registry.clusterIP:
+    type: string
+    format: address
+    default: 10.96.0.50
+    description: Address of the registry's Service, by which nodes reach it; a free one of the cluster's Service range
+  apps.registry.image:
+    type: image
+    default: docker.io/library/registry:3.0.0
+    description: Image of the registry, CNCF Distribution with the program registry on its PATH
+  apps.registry.storage:
+    type: quantity
+    default: 20Gi
+    description: Size of the volume with images and sources
+  apps.registry.storageClass:
+    type: string
+    format: name
+    optional: true
+    default: ""
+    description: StorageClass of that volume; empty means the one that storage.class.create installs, else the cluster's default
+  apps.registry.collectEvery:
+    type: duration
+    min: 60
+    default: 24h
+    description: How often images and sources that nothing names any more are deleted
+  apps.registry.external:
+    type: string
+    format: registry
+    default: ""
+    description: Registry, with a path where it has one, that holds apps' images instead of the bundled one
+  apps.registry.externalSecret:
+    type: string
+    format: name
+    optional: true
+    default: ""
+    description: Secret of bko-apps whose key ".dockerconfigjson" opens that registry to every project; yours to make
+  apps.registry.resources.requests.cpu:
+    type: quantity
+    default: 50m
+    description: CPU that the registry reserves
+  apps.registry.resources.requests.memory:
+    type: quantity
+    default: 128Mi
+    description: Memory that it reserves
+  apps.registry.resources.limits.memory:
+    type: quantity
+    default: 1Gi
+    description: Memory that it may use at most

@@ -1,0 +1,27 @@
+# A collection keeps what these objects name.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: registry
+  namespace: bko-apps
+automountServiceAccountToken: false
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: bko-apps-registry
+rules:
+  - {apiGroups: [shpyrd.io], resources: [apps, builds, releases], verbs: [list]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: bko-apps-registry
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: bko-apps-registry
+subjects:
+  - kind: ServiceAccount
+    name: registry
+    namespace: bko-apps

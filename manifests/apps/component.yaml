@@ -1,0 +1,115 @@
+description: The controller of apps, its rights, and what lets its builds into the farm
+family: apps
+runlevel: rc3
+needs: [namespaces]
+images: [image]
+values:
+  apps.enabled:
+    type: bool
+    default: false
+    description: Whether apps are installed; the profile apps also sets what they need of the farm
+  apps.builds.max:
+    type: int
+    min: 1
+    max: 256
+    default: 8
+    description: Builds of apps that run at once in the cluster
+  apps.keep:
+    type: int
+    min: 1
+    max: 1000
+    default: 50
+    description: Releases and builds that an app keeps, beside the live one
+  apps.builder:
+    type: image
+    optional: true
+    default: ""
+    description: Builder image of the strategy buildpacks, for apps that name none
+  apps.sizes:
+    type: map
+    format: sizes
+    default:
+      tiny: {cpu: 100m, memory: 64Mi}
+      small: {cpu: 250m, memory: 256Mi}
+      standard: {cpu: "1", memory: 512Mi}
+    description: Sizes that a process may name, each with cpu and memory
+  apps.defaultSize:
+    type: string
+    format: label
+    default: standard
+    description: Size of a process that names none
+  apps.globals:
+    type: map
+    items: string
+    default: {}
+    description: Variables of every app; they are kept in a ConfigMap, so none may be secret
+  apps.quota:
+    type: map
+    items: string
+    default: {}
+    description: ResourceQuota of a new project, such as requests.cpu to "4"; empty sets none
+  apps.routing.mode:
+    type: enum
+    choices: [none, ingress, gateway-api]
+    default: none
+    description: "What leads to an app's web process beside its Service: none; ingress, an Ingress; gateway-api, an HTTPRoute"
+  apps.routing.domain:
+    type: host
+    optional: true
+    default: ""
+    description: Domain under which every app has its name, such as apps.example.com
+  apps.routing.ingressClass:
+    type: string
+    format: name
+    optional: true
+    default: ""
+    description: Class of those Ingresses; empty means the cluster's default
+  apps.routing.gateway:
+    type: string
+    default: ""
+    description: Gateway of those HTTPRoutes, as NAMESPACE/NAME
+  apps.routing.namespaces:
+    type: list
+    items: string
+    format: label
+    default: []
+    description: Namespaces whose pods may connect to every app, such as that of the ingress controller
+  apps.generateKey:
+    type: bool
+    default: true
+    description: Whether the Secret bko-apps-key is made when it is missing; if not, it is yours to make
+  apps.replicas:
+    type: int
+    min: 1
+    max: 5
+    default: 1
+    description: Pods of the apps controller; one leads, and the others stand by
+  apps.resources.requests.cpu:
+    type: quantity
+    default: 50m
+    description: CPU that a pod of the apps controller reserves
+  apps.resources.requests.memory:
+    type: quantity
+    default: 128Mi
+    description: Memory that it reserves
+  apps.resources.limits.memory:
+    type: quantity
+    default: 1Gi
+    description: Memory that it may use at most
+  apps.nodeSelector:
+    type: map
+    items: string
+    default: {}
+    description: Labels of the nodes that the apps controller and the registry run on
+  apps.tolerations:
+    type: list
+    items: map
+    format: tolerations
+    default: []
+    description: Taints that they tolerate
+generated:
+  - namespace: bko-apps
+    secret: bko-apps-key
+    key: key
+    bytes: 32
+    make: apps.generateKey

@@ -1,0 +1,116 @@
+//! Apps as the installer sees them.
+//!
+//! In: a rendered installation, and what a cluster showed. Out: [`FAMILY`], findings. IO: only in [`health`].
+
+pub mod address;
+mod probe;
+pub mod pull;
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use bko_apps_core::api::{GROUP, MANAGER};
+use bko_apps_core::config::{CONFIG_MAP, Config, NAMESPACE, REGISTRY, Size};
+use bko_core::bundle::embedded::Folder;
+use bko_core::family::{Controller, Family, Work};
+use bko_core::fault::{Fault, Faults};
+use bko_core::manifest::Rendered;
+use bko_core::preflight::access::Permission;
+use bko_core::preflight::requirements::Requirements;
+use bko_core::value::{Format, Rule, strict};
+use bko_engine::cli::platform::NextSteps;
+use include_dir::include_dir;
+pub use probe::health;
+use serde_json::{Map, Value};
+
+/// The certificates and the profile name values of apps, so they are not among those that every executable has.
+static FOLDERS: [Folder; 7] = [
+    ("certs", include_dir!("$CARGO_MANIFEST_DIR/install/certs")),
+    ("profiles", include_dir!("$CARGO_MANIFEST_DIR/install/profiles")),
+    ("manifests/apps", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/apps")),
+    ("manifests/apps-crd", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/apps-crd")),
+    ("manifests/apps-nodes", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/apps-nodes")),
+    ("manifests/apps-ns", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/apps-ns")),
+    ("manifests/apps-registry", include_dir!("$CARGO_MANIFEST_DIR/../../../manifests/apps-registry")),
+];
+
+/// Apps, from source to a running release.
+pub const FAMILY: Family = Family {
+    formats: &[
+        Format::text("address", "an address such as 10.96.0.50", |text| Ok(text.parse::<IpAddr>().is_ok())),
+        Format::text("node-folder", "a folder such as /etc/containerd/certs.d", |text| Ok(is_folder(text))),
+        Format { name: "sizes", rule: Rule::Map(sizes) },
+    ],
+    validate: |rendered| configuration(rendered).map(drop),
+    requirements,
+    check: |rendered, observed| address_of(rendered).map(|at| address::judge(at, observed)).into_iter().collect(),
+    work: Some(Work { plural: "apps", is_running }),
+    // It sets no finalizer, and no object can have the empty one.
+    controller: Some(Controller { manager: MANAGER, finalizer: "" }),
+    ..Family::new("apps", GROUP, &FOLDERS)
+};
+
+/// The registry's Service.
+const SERVICE: &str = "registry";
+
+/// The configuration that an installation gives its controller, read as the controller reads it.
+///
+/// # Errors
+/// What the controller would refuse.
+pub fn configuration(rendered: &Rendered) -> Result<Config, Faults> {
+    let text = body(rendered, "ConfigMap", CONFIG_MAP).and_then(|map| map["data"]["config.json"].as_str());
+    text.unwrap_or("{}").parse().map_err(|fault| Faults(vec![Fault::of("values", format!("apps.{fault}"))]))
+}
+
+/// What `cluster init` says about apps at its end.
+pub fn next_steps(rendered: &Rendered) -> NextSteps {
+    let external = configuration(rendered).map(|config| config.external_registry).unwrap_or_default();
+    let registry = if external.is_empty() { REGISTRY.to_owned() } else { external };
+    let first = "`bko-install app create NAME`, then `bko-install app deploy` in its checkout";
+    NextSteps {
+        lines: vec![("apps", first.to_owned()), ("registry", registry.clone())],
+        fields: vec![("registry", registry.into())],
+    }
+}
+
+fn body<'a>(rendered: &'a Rendered, kind: &str, name: &str) -> Option<&'a Value> {
+    let mut ours = rendered.objects.iter().filter(|object| object.id.namespace.as_deref() == Some(NAMESPACE));
+    ours.find(|object| object.id.kind == kind && object.id.name == name).map(|object| &*object.body)
+}
+
+/// The fixed address of the bundled registry; none with an external one.
+fn address_of(rendered: &Rendered) -> Option<IpAddr> {
+    body(rendered, "Service", SERVICE)?["spec"]["clusterIP"].as_str()?.parse().ok()
+}
+
+fn requirements(rendered: &Rendered) -> Requirements {
+    if address_of(rendered).is_none() {
+        return Requirements::default();
+    }
+    let may = |verb: &str, group: &str, resource: &str, namespace: Option<&str>| Permission {
+        namespace: namespace.map(str::to_owned),
+        group: group.into(),
+        resource: resource.into(),
+        name: None,
+        verb: verb.into(),
+    };
+    let mut permissions =
+        vec![may("list", "networking.k8s.io", "servicecidrs", None), may("list", "", "services", None)];
+    permissions.extend(["create", "get", "delete"].map(|verb| may(verb, "", "pods", Some(NAMESPACE))));
+    let lists = [address::RANGES, address::SERVICES].map(str::to_owned).into();
+    Requirements { lists, permissions, ..Requirements::default() }
+}
+
+fn is_folder(text: &str) -> bool {
+    text.is_empty() || (text.starts_with('/') && text.len() > 1 && !text.split('/').any(|part| part == ".."))
+}
+
+fn sizes(sizes: &Map<String, Value>) -> Result<(), String> {
+    strict::read::<BTreeMap<String, Size>>(&sizes.clone().into()).map(drop)
+}
+
+/// Nothing runs that is not a Release, or a Build on its way to one.
+fn is_running(object: &Value) -> bool {
+    let phase = object["status"]["phase"].as_str();
+    matches!(phase, Some("Live" | "RollingOut" | "Phase" | "Fetching" | "Building" | "Pushing"))
+}

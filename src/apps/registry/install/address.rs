@@ -1,0 +1,117 @@
+//! Whether the registry can have its fixed address.
+//!
+//! In: the address, and the cluster's ServiceCIDRs and Services. Out: a finding. IO: none.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+use bko_apps_core::config::NAMESPACE;
+use bko_core::preflight::requirements::{Listed, Observed};
+use bko_core::preflight::{Check, Finding};
+use serde_json::Value;
+
+use super::SERVICE;
+
+/// Whether the registry's address is inside the Service range, and free.
+pub const ADDRESS: Check = Check::new(165, "registry-address");
+/// The list of ranges. Kubernetes serves it from 1.33.
+pub const RANGES: &str = "/apis/networking.k8s.io/v1/servicecidrs";
+/// The list of all Services.
+pub const SERVICES: &str = "/api/v1/services";
+
+/// Judges the address.
+pub fn judge(address: IpAddr, observed: &Observed) -> Finding {
+    let services = items(observed.list(SERVICES));
+    let taken: BTreeMap<IpAddr, String> = services.into_iter().flatten().flat_map(addresses).collect();
+    let listed = items(observed.list(RANGES)).into_iter().flatten();
+    let usable = listed.filter(|range| range["metadata"]["deletionTimestamp"].is_null());
+    let ranges: Vec<Range<'_>> =
+        usable.flat_map(|range| texts(&range["spec"]["cidrs"])).filter_map(Range::parse).collect();
+    let ours = format!("{NAMESPACE}/{SERVICE}");
+    let hint = || {
+        let own = taken.iter().find(|(_, holder)| **holder == ours).map(|(address, _)| *address);
+        let mut candidates = ranges.iter().flat_map(Range::candidates);
+        match own.or_else(|| candidates.find(|one| !taken.contains_key(one))) {
+            Some(free) => format!("--set apps.registry.clusterIP={free}"),
+            None => "set apps.registry.clusterIP to a free address of the cluster's Service range".to_owned(),
+        }
+    };
+    match taken.get(&address) {
+        Some(holder) if *holder == ours => ADDRESS.ok(format!("{address} is the registry's")),
+        Some(holder) => ADDRESS.fail(format!("the registry's address {address} belongs to Service {holder}"), hint()),
+        None if matches!(observed.list(RANGES), Listed::Forbidden) => ADDRESS.unseen("list servicecidrs"),
+        None if ranges.is_empty() => ADDRESS.warn(
+            format!("not checked whether {address} is inside the Service range: the cluster shows no ServiceCIDR"),
+            "if the API server refuses it, set apps.registry.clusterIP to a free address of the range that it names",
+        ),
+        None if !ranges.iter().any(|range| range.holds(address)) => {
+            let known: Vec<&str> = ranges.iter().map(|range| range.text).collect();
+            let message = format!("the registry's address {address} is outside the Service range {}", known.join(", "));
+            ADDRESS.fail(message, hint())
+        }
+        None if services.is_none() => ADDRESS.unseen("list services"),
+        None => ADDRESS.ok(format!("{address} is inside the Service range, and free")),
+    }
+}
+
+fn items(listed: &Listed) -> Option<&[Value]> {
+    match listed {
+        Listed::Items(items) => Some(items),
+        Listed::Forbidden | Listed::Unserved => None,
+    }
+}
+
+fn texts(list: &Value) -> impl Iterator<Item = &str> {
+    list.as_array().into_iter().flatten().filter_map(Value::as_str)
+}
+
+/// The addresses of a Service, each with `NAMESPACE/NAME`.
+fn addresses(service: &Value) -> impl Iterator<Item = (IpAddr, String)> {
+    let field = |name: &str| service["metadata"][name].as_str().unwrap_or_default();
+    let name = format!("{}/{}", field("namespace"), field("name"));
+    texts(&service["spec"]["clusterIPs"]).filter_map(move |text| Some((text.parse().ok()?, name.clone())))
+}
+
+/// A Service range.
+struct Range<'a> {
+    text: &'a str,
+    is_ipv4: bool,
+    first: u128,
+    size: u128,
+}
+
+impl<'a> Range<'a> {
+    fn parse(text: &'a str) -> Option<Self> {
+        let (address, prefix) = text.split_once('/')?;
+        let address: IpAddr = address.parse().ok()?;
+        let width: u32 = if address.is_ipv4() { 32 } else { 128 };
+        let size = 1u128.checked_shl(width.checked_sub(prefix.parse().ok()?)?)?;
+        Some(Self { text, is_ipv4: address.is_ipv4(), first: bits(address) & !(size - 1), size })
+    }
+
+    /// No Service gets the network's own address, or IPv4's last.
+    fn holds(&self, address: IpAddr) -> bool {
+        let offset = bits(address).checked_sub(self.first).filter(|_| address.is_ipv4() == self.is_ipv4);
+        offset.is_some_and(|offset| offset > 0 && offset < self.size - u128::from(self.is_ipv4))
+    }
+
+    /// Low addresses, which Kubernetes hands out last. The first ten are by custom the cluster's own.
+    fn candidates(&self) -> impl Iterator<Item = IpAddr> {
+        let at = |offset: u128| {
+            let bits = self.first.checked_add(offset)?;
+            if self.is_ipv4 {
+                u32::try_from(bits).ok().map(|bits| Ipv4Addr::from_bits(bits).into())
+            } else {
+                Some(Ipv6Addr::from_bits(bits).into())
+            }
+        };
+        (50..256).chain(11..50).filter_map(at).filter(|address| self.holds(*address))
+    }
+}
+
+fn bits(address: IpAddr) -> u128 {
+    match address {
+        IpAddr::V4(address) => address.to_bits().into(),
+        IpAddr::V6(address) => address.to_bits(),
+    }
+}

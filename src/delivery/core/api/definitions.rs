@@ -2,19 +2,20 @@
 //!
 //! The rules stand here and not on the types, whose schemas also describe the files of a package.
 
-use kube_core::CustomResourceExt;
-use serde_json::{Value, json};
+use bko_workload::definition::Definition;
+use kube_core::CustomResourceExt as _;
+use serde_json::Value;
 
 use super::{Cell, ClickHouseMigration, DataSet, PackageDeployment, PostgresMigration, Store};
 
 /// All kinds.
 pub fn installed() -> Vec<Value> {
-    let mut data_set = Definition::of::<DataSet>();
+    let mut data_set = Definition::new(DataSet::crd());
     data_set.one_of("spec", &["table", "prefix", "topic"]);
     data_set.rule("spec", "!(has(self.schema) && has(self.schemaRef))", "set schema or schemaRef, not both");
-    let mut store = Definition::of::<Store>();
+    let mut store = Definition::new(Store::crd());
     store.one_of("spec.migrations.envFrom.*", &["secretRef", "configMapRef"]);
-    [vec![Definition::of::<Cell>().0, data_set.0, package_deployment(), store.0], migrations()].concat()
+    [vec![Definition::new(Cell::crd()).0, data_set.0, package_deployment(), store.0], migrations()].concat()
 }
 
 fn migrations() -> Vec<Value> {
@@ -27,11 +28,11 @@ fn migrations() -> Vec<Value> {
         definition.one_of("spec.envFrom.*", &["secretRef", "configMapRef"]);
         definition.0
     };
-    [Definition::of::<ClickHouseMigration>(), Definition::of::<PostgresMigration>()].map(with_rules).into()
+    [Definition::new(ClickHouseMigration::crd()), Definition::new(PostgresMigration::crd())].map(with_rules).into()
 }
 
 fn package_deployment() -> Value {
-    let mut definition = Definition::of::<PackageDeployment>();
+    let mut definition = Definition::new(PackageDeployment::crd());
     definition.rule(
         "",
         "!has(self.spec.schedule) || size(self.metadata.name) <= 52",
@@ -45,66 +46,6 @@ fn package_deployment() -> Value {
         definition.rule(&format!("spec.resources.{field}"), rule, "want a quantity, such as 250m or 512Mi");
     }
     definition.0
-}
-
-struct Definition(Value);
-
-impl Definition {
-    fn of<K: CustomResourceExt>() -> Self {
-        let mut definition = Self(json!(K::crd()));
-        normalise(&mut definition.0);
-        definition.at("")["description"] = definition.at("spec")["description"].clone();
-        // kstatus takes an object without a status for ready, before any controller has seen it.
-        definition.at("status")["default"] = json!({"observedGeneration": -1});
-        definition
-    }
-
-    /// The schema of a field, by a path with dots. `*` is an item of a list.
-    fn at(&mut self, path: &str) -> &mut Value {
-        let root = &mut self.0["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
-        path.split_terminator('.').fold(root, |schema, name| match name {
-            "*" => &mut schema["items"],
-            _ => &mut schema["properties"][name],
-        })
-    }
-
-    fn rule(&mut self, path: &str, rule: &str, message: &str) {
-        let rule = json!({"message": message, "rule": rule});
-        match &mut self.at(path)["x-kubernetes-validations"] {
-            Value::Array(rules) => rules.push(rule),
-            none => *none = json!([rule]),
-        }
-    }
-
-    fn one_of(&mut self, path: &str, fields: &[&str]) {
-        let present: Vec<String> = fields.iter().map(|field| format!("has(self.{field})")).collect();
-        let rule = format!("[{}].exists_one(present, present)", present.join(", "));
-        self.rule(path, &rule, &format!("set exactly one of {}", fields.join(", ")));
-    }
-}
-
-/// Writes a definition as the API server returns it, so that an applied one has no drift. Without
-/// `nullable` the server drops a `null`. Kubernetes' essays on its own types are left out.
-fn normalise(value: &mut Value) {
-    match value {
-        Value::Object(fields) => {
-            fields.retain(|name, field| {
-                let is_essay = name == "description" && field.as_str().is_some_and(|text| text.len() > 120);
-                name != "nullable" && !is_essay && *field != json!([])
-            });
-            fields.values_mut().for_each(normalise);
-        }
-        Value::Array(items) => {
-            items.retain(|item| !item.is_null());
-            items.iter_mut().for_each(normalise);
-        }
-        Value::Number(number) => {
-            if let Some(whole) = number.as_f64().filter(|number| number.fract() == 0.0) {
-                *value = json!(whole as i64);
-            }
-        }
-        _ => {}
-    }
 }
 
 #[cfg(test)]

@@ -1,0 +1,3 @@
+description: The custom resources of apps
+family: apps
+runlevel: rc0

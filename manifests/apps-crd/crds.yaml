@@ -1,0 +1,1833 @@
+# Generated from src/apps/core/api by a test.
+apiVersion: "apiextensions.k8s.io/v1"
+kind: "CustomResourceDefinition"
+metadata:
+  name: "apps.shpyrd.io"
+spec:
+  group: "shpyrd.io"
+  names:
+    kind: "App"
+    plural: "apps"
+    singular: "app"
+  scope: "Namespaced"
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: ".status.phase"
+          name: "Phase"
+          type: "string"
+        - jsonPath: ".status.liveRelease"
+          name: "Live"
+          type: "integer"
+        - jsonPath: ".status.latestRelease"
+          name: "Latest"
+          type: "integer"
+        - jsonPath: ".status.url"
+          name: "URL"
+          type: "string"
+        - jsonPath: ".metadata.creationTimestamp"
+          name: "Age"
+          type: "date"
+      name: "v1alpha1"
+      schema:
+        openAPIV3Schema:
+          description: "What a project is built from, and how it runs."
+          properties:
+            spec:
+              description: "What a project is built from, and how it runs."
+              properties:
+                access:
+                  description: "Who may open an app."
+                  enum:
+                    - "public"
+                    - "authenticated"
+                    - "identified"
+                  type: "string"
+                allow:
+                  description: "Projects whose pods may connect to this one's."
+                  items:
+                    type: "string"
+                  type: "array"
+                bindings:
+                  description: "Add-ons whose variables the app gets. Not supported yet."
+                  items:
+                    description: "An add-on that an app uses."
+                    properties:
+                      kind:
+                        description: "`Postgres`, `Redis` or `ObjectBucket`."
+                        type: "string"
+                      name:
+                        description: "Its name."
+                        type: "string"
+                      prefix:
+                        description: "Prefix of its variables."
+                        type: "string"
+                    required:
+                      - "kind"
+                      - "name"
+                    type: "object"
+                  type: "array"
+                build:
+                  description: "How the source is built."
+                  properties:
+                    arch:
+                      description: "The architecture to build for. Default: that of most nodes."
+                      items:
+                        type: "string"
+                      type: "array"
+                    builder:
+                      description: "The builder image of buildpacks, or the frontend's image by digest."
+                      type: "string"
+                    dockerfile:
+                      description: "The Dockerfile, or the frontend's plan file. Default: `Dockerfile`."
+                      type: "string"
+                    env:
+                      description: "Build arguments, or the environment of buildpacks."
+                      items:
+                        description: "An environment variable."
+                        properties:
+                          name:
+                            description: "Its name."
+                            type: "string"
+                          value:
+                            description: "Its value."
+                            type: "string"
+                        required:
+                          - "name"
+                        type: "object"
+                      type: "array"
+                    secrets:
+                      description: "Config vars that the build may mount as secrets."
+                      items:
+                        type: "string"
+                      type: "array"
+                    strategy:
+                      description: "What turns a source into an image."
+                      enum:
+                        - "auto"
+                        - "dockerfile"
+                        - "frontend"
+                        - "buildpacks"
+                      type: "string"
+                    target:
+                      description: "The stage to build."
+                      type: "string"
+                    timeout:
+                      description: "How long a build may take. Default: `30m`."
+                      pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                      type: "string"
+                  type: "object"
+                domains:
+                  description: "Further host names of `web`."
+                  items:
+                    type: "string"
+                  type: "array"
+                env:
+                  description: "Variables that are not secret. Config vars win over them."
+                  items:
+                    description: "An environment variable."
+                    properties:
+                      name:
+                        description: "Its name."
+                        type: "string"
+                      value:
+                        description: "Its value."
+                        type: "string"
+                    required:
+                      - "name"
+                    type: "object"
+                  type: "array"
+                exposure:
+                  description: "From where an app is reached."
+                  enum:
+                    - "external"
+                    - "internal"
+                  type: "string"
+                globals:
+                  description: "Which of the installation's variables the app gets."
+                  properties:
+                    disabled:
+                      description: "Whether it gets none."
+                      type: "boolean"
+                    exclude:
+                      description: "Names that it does not get."
+                      items:
+                        type: "string"
+                      type: "array"
+                  type: "object"
+                id:
+                  description: "Names the project's images and cache, together with its namespace. Default: the App's UID."
+                  type: "string"
+                image:
+                  description: "An image to run instead. It is pinned when it is deployed."
+                  type: "string"
+                imagePullSecret:
+                  description: "A Secret of type `kubernetes.io/dockerconfigjson` for that image, and for base images."
+                  type: "string"
+                maintenance:
+                  description: "Serves a maintenance page. Not supported yet."
+                  type: "boolean"
+                processes:
+                  additionalProperties:
+                    description: "One process type."
+                    properties:
+                      args:
+                        description: "Its arguments."
+                        items:
+                          type: "string"
+                        type: "array"
+                      autoscale:
+                        description: "Replaces `replicas`."
+                        properties:
+                          cpuPercent:
+                            description: "The load to keep, of the requested CPU. Default: 80."
+                            format: "int32"
+                            minimum: 1
+                            type: "integer"
+                          max:
+                            description: "At most."
+                            format: "int32"
+                            maximum: 1000
+                            minimum: 1
+                            type: "integer"
+                          min:
+                            description: "At least."
+                            format: "int32"
+                            maximum: 1000
+                            minimum: 1
+                            type: "integer"
+                        required:
+                          - "max"
+                          - "min"
+                        type: "object"
+                      command:
+                        description: "Replaces the image's entrypoint. Default: the Procfile's line, or the image's own."
+                        items:
+                          type: "string"
+                        type: "array"
+                      healthCheck:
+                        description: "Default: TCP, for a process with a port."
+                        properties:
+                          command:
+                            description: "A command that exits with 0."
+                            items:
+                              type: "string"
+                            type: "array"
+                          disabled:
+                            description: "Whether there is no check."
+                            type: "boolean"
+                          gracePeriod:
+                            description: "How long it may take to start. Default: `30s`."
+                            pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                            type: "string"
+                          interval:
+                            description: "Default: `10s`."
+                            pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                            type: "string"
+                          path:
+                            description: "An HTTP path on its port."
+                            type: "string"
+                          shutdownDelay:
+                            description: "How long it serves on before SIGTERM. Default: `5s`."
+                            pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                            type: "string"
+                          tcp:
+                            description: "Whether its port is dialled."
+                            type: "boolean"
+                          timeout:
+                            description: "Default: `5s`."
+                            pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                            type: "string"
+                        type: "object"
+                      port:
+                        description: "The port that it listens on, given as `PORT`. Default for `web`: 8080."
+                        format: "int32"
+                        maximum: 65535
+                        minimum: 1
+                        type: "integer"
+                      replicas:
+                        description: "Its instances. Default: 1."
+                        format: "int32"
+                        maximum: 1000
+                        minimum: 0
+                        type: "integer"
+                      resources:
+                        description: "Replaces `size`."
+                        properties:
+                          limits:
+                            additionalProperties:
+                              x-kubernetes-int-or-string: true
+                            description: "What it may use. Default: the default size."
+                            type: "object"
+                          requests:
+                            additionalProperties:
+                              x-kubernetes-int-or-string: true
+                            description: "What it reserves. Default: its limits."
+                            type: "object"
+                        type: "object"
+                      schedule:
+                        description: "Runs it by this cron expression, in UTC, instead of always."
+                        type: "string"
+                      size:
+                        description: "A size of the installation's catalog."
+                        type: "string"
+                      sleep:
+                        description: "Scales it to zero without requests. Not supported yet."
+                        properties:
+                          after:
+                            description: "Time without requests."
+                            type: "string"
+                          resuming:
+                            description: "`wait` or `page`."
+                            type: "string"
+                        type: "object"
+                      volumes:
+                        description: "Volumes that it mounts."
+                        items:
+                          description: "A Volume in a process."
+                          properties:
+                            name:
+                              description: "The Volume."
+                              type: "string"
+                            path:
+                              description: "Where it appears."
+                              type: "string"
+                          required:
+                            - "name"
+                            - "path"
+                          type: "object"
+                        type: "array"
+                    type: "object"
+                  description: "Settings by process type. `release` runs once before each rollout."
+                  type: "object"
+                  maxProperties: 32
+                review:
+                  description: "Review apps. Not supported yet."
+                  properties:
+                    addons:
+                      description: "Where their add-ons come from."
+                      type: "string"
+                    enabled:
+                      description: "Whether they are made."
+                      type: "boolean"
+                    env:
+                      description: "Their variables."
+                      items:
+                        description: "An environment variable."
+                        properties:
+                          name:
+                            description: "Its name."
+                            type: "string"
+                          value:
+                            description: "Its value."
+                            type: "string"
+                        required:
+                          - "name"
+                        type: "object"
+                      type: "array"
+                    inherit:
+                      description: "Config vars that they inherit."
+                      items:
+                        type: "string"
+                      type: "array"
+                    max:
+                      description: "How many there may be."
+                      format: "int32"
+                      type: "integer"
+                    ttl:
+                      description: "How long one is kept."
+                      type: "string"
+                  type: "object"
+                rollout:
+                  description: "What a rollout may take, and what its failure does."
+                  properties:
+                    deadline:
+                      description: "Default: `10m`."
+                      pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                      type: "string"
+                    onFailure:
+                      description: "What a failed rollout does."
+                      enum:
+                        - "rollback"
+                        - "hold"
+                      type: "string"
+                  type: "object"
+                source:
+                  description: "What is built."
+                  properties:
+                    blob:
+                      description: "An archive, as `app deploy` uploads it."
+                      properties:
+                        ref:
+                          description: "The revision that it was made of."
+                          type: "string"
+                        sha256:
+                          description: "Its SHA-256 in hex."
+                          pattern: "^[0-9a-f]{64}$"
+                          type: "string"
+                        url:
+                          description: "Where it is fetched. Default: the installation's source store."
+                          type: "string"
+                      required:
+                        - "sha256"
+                      type: "object"
+                    git:
+                      description: "A Git repository."
+                      properties:
+                        credentialsSecret:
+                          description: "A Secret whose key `token` opens it."
+                          type: "string"
+                        revision:
+                          description: "A branch, a tag or a whole commit hash. Default: `HEAD`."
+                          type: "string"
+                        url:
+                          description: "Its `https` or `http` URL, without credentials."
+                          type: "string"
+                      required:
+                        - "url"
+                      type: "object"
+                    subPath:
+                      description: "The folder to build."
+                      type: "string"
+                  type: "object"
+                  x-kubernetes-validations:
+                    - message: "set exactly one of git, blob"
+                      rule: "[has(self.git), has(self.blob)].exists_one(present, present)"
+              type: "object"
+              x-kubernetes-validations:
+                - message: "set source or image, not both"
+                  rule: "!(has(self.source) && has(self.image))"
+                - message: "id cannot change: it names the project's images"
+                  rule: "self.?id == oldSelf.?id"
+            status:
+              description: "The state of an App."
+              properties:
+                conditions:
+                  description: "`Ready`, whose reason and message say what goes on or what is wrong."
+                  items:
+                    description: "Condition contains details for one aspect of the current state of this API Resource."
+                    properties:
+                      lastTransitionTime:
+                        format: "date-time"
+                        type: "string"
+                      message:
+                        description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                        type: "string"
+                      observedGeneration:
+                        format: "int64"
+                        type: "integer"
+                      reason:
+                        type: "string"
+                      status:
+                        description: "status of the condition, one of True, False, Unknown."
+                        type: "string"
+                      type:
+                        description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                        type: "string"
+                    required:
+                      - "lastTransitionTime"
+                      - "message"
+                      - "reason"
+                      - "status"
+                      - "type"
+                    type: "object"
+                  type: "array"
+                epoch:
+                  description: "Rises with each change of `targetRelease`. A workload is never written by a lower one."
+                  format: "uint32"
+                  minimum: 0
+                  type: "integer"
+                failure:
+                  description: "The last release that failed."
+                  properties:
+                    at:
+                      description: "When."
+                      format: "date-time"
+                      type: "string"
+                    logTail:
+                      description: "The last lines of the container that failed, without the values of config vars."
+                      type: "string"
+                    message:
+                      description: "Why, for people."
+                      type: "string"
+                    reason:
+                      description: "Why, in one word."
+                      type: "string"
+                    release:
+                      description: "Its release."
+                      format: "uint32"
+                      minimum: 0
+                      type: "integer"
+                    returned:
+                      description: "Whether it had begun to roll, and was taken back."
+                      type: "boolean"
+                  required:
+                    - "message"
+                    - "reason"
+                    - "release"
+                  type: "object"
+                image:
+                  description: "What `spec.image` was resolved to."
+                  properties:
+                    basis:
+                      description: "A hash of the request."
+                      type: "string"
+                    image:
+                      description: "The image."
+                      properties:
+                        architectures:
+                          description: "What it runs on."
+                          items:
+                            type: "string"
+                          type: "array"
+                        processes:
+                          additionalProperties:
+                            items:
+                              type: "string"
+                            type: "array"
+                          description: "Process types and their commands. An empty command is the image's own."
+                          type: "object"
+                        reference:
+                          description: "Its name and digest."
+                          type: "string"
+                        user:
+                          description: "Its `USER`."
+                          type: "string"
+                      required:
+                        - "reference"
+                      type: "object"
+                  required:
+                    - "basis"
+                    - "image"
+                  type: "object"
+                latestBuild:
+                  description: "The highest number that a build has had."
+                  format: "uint32"
+                  minimum: 0
+                  type: "integer"
+                latestRelease:
+                  description: "The highest number that a release has had."
+                  format: "uint32"
+                  minimum: 0
+                  type: "integer"
+                liveRelease:
+                  description: "The last release that was rolled out in full."
+                  format: "uint32"
+                  minimum: 0
+                  type: "integer"
+                observedGeneration:
+                  description: "The generation that this status describes."
+                  format: "int64"
+                  type: "integer"
+                observedRequest:
+                  description: "The annotation `shpyrd.io/request` that it describes."
+                  type: "string"
+                phase:
+                  description: "An App in one word."
+                  enum:
+                    - "Pending"
+                    - "Building"
+                    - "Releasing"
+                    - "Deploying"
+                    - "Running"
+                    - "Sleeping"
+                    - "Failed"
+                  type: "string"
+                processes:
+                  additionalProperties:
+                    description: "The instances of a process type."
+                    properties:
+                      desired:
+                        description: "How many should run."
+                        format: "int32"
+                        type: "integer"
+                      failing:
+                        description: "How many cannot start."
+                        format: "int32"
+                        type: "integer"
+                      ready:
+                        description: "How many are ready."
+                        format: "int32"
+                        type: "integer"
+                      reason:
+                        description: "Why."
+                        type: "string"
+                    type: "object"
+                  description: "By process type."
+                  type: "object"
+                projectId:
+                  description: "Names the project's repository and cache."
+                  type: "string"
+                rollback:
+                  description: "The answer to the annotation `shpyrd.io/rollback-to`."
+                  properties:
+                    refusal:
+                      description: "Why it made no release."
+                      type: "string"
+                    request:
+                      description: "The annotation's value."
+                      type: "string"
+                  required:
+                    - "request"
+                  type: "object"
+                rollingSince:
+                  description: "When `targetRelease` began to roll. Absent when it is live, or held."
+                  format: "date-time"
+                  type: "string"
+                startedRelease:
+                  description: "The last release whose release command was started."
+                  format: "uint32"
+                  minimum: 0
+                  type: "integer"
+                targetRelease:
+                  description: "The release that the workloads are made of."
+                  format: "uint32"
+                  minimum: 0
+                  type: "integer"
+                url:
+                  description: "Where `web` is reached."
+                  type: "string"
+              type: "object"
+              default:
+                observedGeneration: -1
+          required:
+            - "spec"
+          title: "App"
+          type: "object"
+      served: true
+      storage: true
+      subresources:
+        status: {}
+---
+apiVersion: "apiextensions.k8s.io/v1"
+kind: "CustomResourceDefinition"
+metadata:
+  name: "volumes.shpyrd.io"
+spec:
+  group: "shpyrd.io"
+  names:
+    kind: "Volume"
+    plural: "volumes"
+    singular: "volume"
+  scope: "Namespaced"
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: ".status.phase"
+          name: "Phase"
+          type: "string"
+        - jsonPath: ".spec.size"
+          name: "Size"
+          type: "string"
+        - jsonPath: ".metadata.creationTimestamp"
+          name: "Age"
+          type: "date"
+      name: "v1alpha1"
+      schema:
+        openAPIV3Schema:
+          description: "A disk of a project."
+          properties:
+            spec:
+              description: "A disk of a project."
+              properties:
+                accessMode:
+                  description: "With `ReadWriteOnce`, the default, a process that mounts it has one instance."
+                  enum:
+                    - "ReadWriteOnce"
+                    - "ReadWriteMany"
+                  type: "string"
+                deletionPolicy:
+                  description: "Default: `Retain`."
+                  enum:
+                    - "Retain"
+                    - "Delete"
+                  type: "string"
+                fromSnapshot:
+                  description: "A VolumeSnapshot to begin from."
+                  type: "string"
+                size:
+                  description: "Such as `5Gi`. It can grow."
+                  type: "string"
+                  maxLength: 32
+                  x-kubernetes-validations:
+                    - message: "want a size of at least 1Mi, such as 5Gi"
+                      rule: "isQuantity(self) && quantity(self).isGreaterThan(quantity('1000000'))"
+                    - message: "a volume cannot shrink"
+                      rule: "!isQuantity(self) || !quantity(self).isLessThan(quantity(oldSelf))"
+                storageClass:
+                  description: "Default: the cluster's."
+                  type: "string"
+              required:
+                - "size"
+              type: "object"
+              x-kubernetes-validations:
+                - message: "storageClass cannot change: make a new volume"
+                  rule: "self.?storageClass == oldSelf.?storageClass"
+                - message: "accessMode cannot change: make a new volume"
+                  rule: "self.?accessMode == oldSelf.?accessMode"
+                - message: "fromSnapshot cannot change: make a new volume"
+                  rule: "self.?fromSnapshot == oldSelf.?fromSnapshot"
+            status:
+              description: "The state of a volume."
+              properties:
+                conditions:
+                  description: "`Ready`."
+                  items:
+                    description: "Condition contains details for one aspect of the current state of this API Resource."
+                    properties:
+                      lastTransitionTime:
+                        format: "date-time"
+                        type: "string"
+                      message:
+                        description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                        type: "string"
+                      observedGeneration:
+                        format: "int64"
+                        type: "integer"
+                      reason:
+                        type: "string"
+                      status:
+                        description: "status of the condition, one of True, False, Unknown."
+                        type: "string"
+                      type:
+                        description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                        type: "string"
+                    required:
+                      - "lastTransitionTime"
+                      - "message"
+                      - "reason"
+                      - "status"
+                      - "type"
+                    type: "object"
+                  type: "array"
+                mountedBy:
+                  description: "Process types that mount it."
+                  items:
+                    type: "string"
+                  type: "array"
+                observedGeneration:
+                  description: "The generation that this status describes."
+                  format: "int64"
+                  type: "integer"
+                phase:
+                  description: "A volume in one word."
+                  enum:
+                    - "Pending"
+                    - "Bound"
+                    - "Restoring"
+                    - "Failed"
+                  type: "string"
+              type: "object"
+              default:
+                observedGeneration: -1
+          required:
+            - "spec"
+          title: "Volume"
+          type: "object"
+          x-kubernetes-validations:
+            - message: "the name has at most 59 characters"
+              rule: "size(self.metadata.name) <= 59"
+      served: true
+      storage: true
+      subresources:
+        status: {}
+---
+apiVersion: "apiextensions.k8s.io/v1"
+kind: "CustomResourceDefinition"
+metadata:
+  name: "builds.shpyrd.io"
+spec:
+  group: "shpyrd.io"
+  names:
+    kind: "Build"
+    plural: "builds"
+    singular: "build"
+  scope: "Namespaced"
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: ".status.phase"
+          name: "Phase"
+          type: "string"
+        - jsonPath: ".spec.revision"
+          name: "Revision"
+          type: "string"
+        - jsonPath: ".status.cachedSteps"
+          name: "Cached"
+          type: "integer"
+        - jsonPath: ".metadata.creationTimestamp"
+          name: "Age"
+          type: "date"
+      name: "v1alpha1"
+      schema:
+        openAPIV3Schema:
+          description: "One source, built once. The controller makes it, and it cannot change."
+          properties:
+            spec:
+              description: "One source, built once. The controller makes it, and it cannot change."
+              properties:
+                app:
+                  description: "Its App."
+                  type: "string"
+                automatic:
+                  description: "Whether a new commit started it, and no person."
+                  type: "boolean"
+                basis:
+                  description: "A hash of the request that it answers."
+                  type: "string"
+                number:
+                  description: "Its number in that App."
+                  format: "uint32"
+                  minimum: 0
+                  type: "integer"
+                pullSecret:
+                  description: "The Secret for base images."
+                  type: "string"
+                revision:
+                  description: "The commit of a Git source, or the `ref` of an archive."
+                  type: "string"
+                settings:
+                  description: "How. `arch` is resolved."
+                  properties:
+                    arch:
+                      description: "The architecture to build for. Default: that of most nodes."
+                      items:
+                        type: "string"
+                      type: "array"
+                    builder:
+                      description: "The builder image of buildpacks, or the frontend's image by digest."
+                      type: "string"
+                    dockerfile:
+                      description: "The Dockerfile, or the frontend's plan file. Default: `Dockerfile`."
+                      type: "string"
+                    env:
+                      description: "Build arguments, or the environment of buildpacks."
+                      items:
+                        description: "An environment variable."
+                        properties:
+                          name:
+                            description: "Its name."
+                            type: "string"
+                          value:
+                            description: "Its value."
+                            type: "string"
+                        required:
+                          - "name"
+                        type: "object"
+                      type: "array"
+                    secrets:
+                      description: "Config vars that the build may mount as secrets."
+                      items:
+                        type: "string"
+                      type: "array"
+                    strategy:
+                      description: "What turns a source into an image."
+                      enum:
+                        - "auto"
+                        - "dockerfile"
+                        - "frontend"
+                        - "buildpacks"
+                      type: "string"
+                    target:
+                      description: "The stage to build."
+                      type: "string"
+                    timeout:
+                      description: "How long a build may take. Default: `30m`."
+                      pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                      type: "string"
+                  type: "object"
+                source:
+                  description: "What is built."
+                  properties:
+                    blob:
+                      description: "An archive, as `app deploy` uploads it."
+                      properties:
+                        ref:
+                          description: "The revision that it was made of."
+                          type: "string"
+                        sha256:
+                          description: "Its SHA-256 in hex."
+                          pattern: "^[0-9a-f]{64}$"
+                          type: "string"
+                        url:
+                          description: "Where it is fetched. Default: the installation's source store."
+                          type: "string"
+                      required:
+                        - "sha256"
+                      type: "object"
+                    git:
+                      description: "A Git repository."
+                      properties:
+                        credentialsSecret:
+                          description: "A Secret whose key `token` opens it."
+                          type: "string"
+                        revision:
+                          description: "A branch, a tag or a whole commit hash. Default: `HEAD`."
+                          type: "string"
+                        url:
+                          description: "Its `https` or `http` URL, without credentials."
+                          type: "string"
+                      required:
+                        - "url"
+                      type: "object"
+                    subPath:
+                      description: "The folder to build."
+                      type: "string"
+                  type: "object"
+              required:
+                - "app"
+                - "basis"
+                - "number"
+                - "source"
+              type: "object"
+              x-kubernetes-validations:
+                - message: "the spec cannot change: deploy again"
+                  rule: "self == oldSelf"
+            status:
+              description: "The state of a build."
+              properties:
+                cachedSteps:
+                  description: "How many came from the cache."
+                  format: "uint32"
+                  minimum: 0
+                  type: "integer"
+                conditions:
+                  description: "`Ready`."
+                  items:
+                    description: "Condition contains details for one aspect of the current state of this API Resource."
+                    properties:
+                      lastTransitionTime:
+                        format: "date-time"
+                        type: "string"
+                      message:
+                        description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                        type: "string"
+                      observedGeneration:
+                        format: "int64"
+                        type: "integer"
+                      reason:
+                        type: "string"
+                      status:
+                        description: "status of the condition, one of True, False, Unknown."
+                        type: "string"
+                      type:
+                        description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                        type: "string"
+                    required:
+                      - "lastTransitionTime"
+                      - "message"
+                      - "reason"
+                      - "status"
+                      - "type"
+                    type: "object"
+                  type: "array"
+                digest:
+                  description: "The digest of its image."
+                  type: "string"
+                endedAt:
+                  description: "When it ended."
+                  format: "date-time"
+                  type: "string"
+                failure:
+                  description: "Why it failed."
+                  properties:
+                    cause:
+                      description: "For people, with the fix where there is one."
+                      type: "string"
+                    line:
+                      description: "Its line in the Dockerfile."
+                      format: "uint32"
+                      minimum: 0
+                      type: "integer"
+                    reason:
+                      description: "In one word."
+                      type: "string"
+                    step:
+                      description: "The step that failed."
+                      type: "string"
+                  required:
+                    - "cause"
+                    - "reason"
+                  type: "object"
+                image:
+                  description: "Its image, with the Procfile's process types."
+                  properties:
+                    architectures:
+                      description: "What it runs on."
+                      items:
+                        type: "string"
+                      type: "array"
+                    processes:
+                      additionalProperties:
+                        items:
+                          type: "string"
+                        type: "array"
+                      description: "Process types and their commands. An empty command is the image's own."
+                      type: "object"
+                    reference:
+                      description: "Its name and digest."
+                      type: "string"
+                    user:
+                      description: "Its `USER`."
+                      type: "string"
+                  required:
+                    - "reference"
+                  type: "object"
+                observedGeneration:
+                  description: "The generation that this status describes."
+                  format: "int64"
+                  type: "integer"
+                phase:
+                  description: "A build in one word."
+                  enum:
+                    - "Queued"
+                    - "Fetching"
+                    - "Building"
+                    - "Pushing"
+                    - "Succeeded"
+                    - "Failed"
+                    - "Superseded"
+                  type: "string"
+                startedAt:
+                  description: "When it left the queue."
+                  format: "date-time"
+                  type: "string"
+                steps:
+                  description: "Its steps, in order. Of very many, the slowest."
+                  items:
+                    description: "A step of a build."
+                    properties:
+                      cached:
+                        description: "Whether it came from the cache."
+                        type: "boolean"
+                      millis:
+                        description: "How long it took."
+                        format: "uint32"
+                        minimum: 0
+                        type: "integer"
+                      name:
+                        description: "As BuildKit names it."
+                        type: "string"
+                    required:
+                      - "name"
+                    type: "object"
+                  type: "array"
+                strategy:
+                  description: "What turns a source into an image."
+                  enum:
+                    - "auto"
+                    - "dockerfile"
+                    - "frontend"
+                    - "buildpacks"
+                  type: "string"
+                totalSteps:
+                  description: "How many steps it had."
+                  format: "uint32"
+                  minimum: 0
+                  type: "integer"
+              type: "object"
+              default:
+                observedGeneration: -1
+          required:
+            - "spec"
+          title: "Build"
+          type: "object"
+      served: true
+      storage: true
+      subresources:
+        status: {}
+---
+apiVersion: "apiextensions.k8s.io/v1"
+kind: "CustomResourceDefinition"
+metadata:
+  name: "releases.shpyrd.io"
+spec:
+  group: "shpyrd.io"
+  names:
+    kind: "Release"
+    plural: "releases"
+    singular: "release"
+  scope: "Namespaced"
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: ".status.phase"
+          name: "Phase"
+          type: "string"
+        - jsonPath: ".spec.reason"
+          name: "Reason"
+          type: "string"
+        - jsonPath: ".spec.actor"
+          name: "Actor"
+          type: "string"
+        - jsonPath: ".spec.note"
+          name: "Note"
+          type: "string"
+        - jsonPath: ".metadata.creationTimestamp"
+          name: "Age"
+          type: "date"
+      name: "v1alpha1"
+      schema:
+        openAPIV3Schema:
+          description: "What runs. The controller makes it, and it cannot change."
+          properties:
+            spec:
+              description: "What runs. The controller makes it, and it cannot change."
+              properties:
+                actor:
+                  description: "Who asked for it."
+                  type: "string"
+                app:
+                  description: "Its App."
+                  type: "string"
+                basis:
+                  description: "What the App said when it was made."
+                  properties:
+                    config:
+                      description: "The config vars alone."
+                      type: "string"
+                    env:
+                      description: "The environment."
+                      type: "string"
+                    image:
+                      description: "The request for an image, and its answer."
+                      type: "string"
+                    processes:
+                      description: "The process types."
+                      type: "string"
+                    restart:
+                      description: "The annotation `shpyrd.io/restarted-at`."
+                      type: "string"
+                    rollback:
+                      description: "The annotation `shpyrd.io/rollback-to`."
+                      type: "string"
+                  required:
+                    - "config"
+                    - "env"
+                    - "image"
+                    - "processes"
+                  type: "object"
+                build:
+                  description: "The build that made the image."
+                  format: "uint32"
+                  minimum: 0
+                  type: "integer"
+                envHash:
+                  description: "A keyed hash of that environment."
+                  type: "string"
+                envSecret:
+                  description: "The Secret with its environment."
+                  type: "string"
+                image:
+                  description: "The image, by digest."
+                  properties:
+                    architectures:
+                      description: "What it runs on."
+                      items:
+                        type: "string"
+                      type: "array"
+                    processes:
+                      additionalProperties:
+                        items:
+                          type: "string"
+                        type: "array"
+                      description: "Process types and their commands. An empty command is the image's own."
+                      type: "object"
+                    reference:
+                      description: "Its name and digest."
+                      type: "string"
+                    user:
+                      description: "Its `USER`."
+                      type: "string"
+                  required:
+                    - "reference"
+                  type: "object"
+                note:
+                  description: "Why."
+                  type: "string"
+                number:
+                  description: "Its number in that App."
+                  format: "uint32"
+                  minimum: 0
+                  type: "integer"
+                processes:
+                  additionalProperties:
+                    description: "One process type."
+                    properties:
+                      args:
+                        description: "Its arguments."
+                        items:
+                          type: "string"
+                        type: "array"
+                      autoscale:
+                        description: "Replaces `replicas`."
+                        properties:
+                          cpuPercent:
+                            description: "The load to keep, of the requested CPU. Default: 80."
+                            format: "int32"
+                            minimum: 1
+                            type: "integer"
+                          max:
+                            description: "At most."
+                            format: "int32"
+                            maximum: 1000
+                            minimum: 1
+                            type: "integer"
+                          min:
+                            description: "At least."
+                            format: "int32"
+                            maximum: 1000
+                            minimum: 1
+                            type: "integer"
+                        required:
+                          - "max"
+                          - "min"
+                        type: "object"
+                      command:
+                        description: "Replaces the image's entrypoint. Default: the Procfile's line, or the image's own."
+                        items:
+                          type: "string"
+                        type: "array"
+                      healthCheck:
+                        description: "Default: TCP, for a process with a port."
+                        properties:
+                          command:
+                            description: "A command that exits with 0."
+                            items:
+                              type: "string"
+                            type: "array"
+                          disabled:
+                            description: "Whether there is no check."
+                            type: "boolean"
+                          gracePeriod:
+                            description: "How long it may take to start. Default: `30s`."
+                            pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                            type: "string"
+                          interval:
+                            description: "Default: `10s`."
+                            pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                            type: "string"
+                          path:
+                            description: "An HTTP path on its port."
+                            type: "string"
+                          shutdownDelay:
+                            description: "How long it serves on before SIGTERM. Default: `5s`."
+                            pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                            type: "string"
+                          tcp:
+                            description: "Whether its port is dialled."
+                            type: "boolean"
+                          timeout:
+                            description: "Default: `5s`."
+                            pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                            type: "string"
+                        type: "object"
+                      port:
+                        description: "The port that it listens on, given as `PORT`. Default for `web`: 8080."
+                        format: "int32"
+                        maximum: 65535
+                        minimum: 1
+                        type: "integer"
+                      replicas:
+                        description: "Its instances. Default: 1."
+                        format: "int32"
+                        maximum: 1000
+                        minimum: 0
+                        type: "integer"
+                      resources:
+                        description: "Replaces `size`."
+                        properties:
+                          limits:
+                            additionalProperties:
+                              x-kubernetes-int-or-string: true
+                            description: "What it may use. Default: the default size."
+                            type: "object"
+                          requests:
+                            additionalProperties:
+                              x-kubernetes-int-or-string: true
+                            description: "What it reserves. Default: its limits."
+                            type: "object"
+                        type: "object"
+                      schedule:
+                        description: "Runs it by this cron expression, in UTC, instead of always."
+                        type: "string"
+                      size:
+                        description: "A size of the installation's catalog."
+                        type: "string"
+                      sleep:
+                        description: "Scales it to zero without requests. Not supported yet."
+                        properties:
+                          after:
+                            description: "Time without requests."
+                            type: "string"
+                          resuming:
+                            description: "`wait` or `page`."
+                            type: "string"
+                        type: "object"
+                      volumes:
+                        description: "Volumes that it mounts."
+                        items:
+                          description: "A Volume in a process."
+                          properties:
+                            name:
+                              description: "The Volume."
+                              type: "string"
+                            path:
+                              description: "Where it appears."
+                              type: "string"
+                          required:
+                            - "name"
+                            - "path"
+                          type: "object"
+                        type: "array"
+                    type: "object"
+                  description: "All process types, with commands, ports and resources resolved. No replicas."
+                  type: "object"
+                pullSecret:
+                  description: "The Secret for an image of another registry."
+                  type: "string"
+                reason:
+                  description: "What made it."
+                  enum:
+                    - "deploy"
+                    - "config"
+                    - "resize"
+                    - "bind"
+                    - "globals"
+                    - "rollback"
+                    - "adopt"
+                  type: "string"
+                revision:
+                  description: "The revision of its source."
+                  type: "string"
+                rollbackTo:
+                  description: "The release whose content it has."
+                  format: "uint32"
+                  minimum: 0
+                  type: "integer"
+              required:
+                - "app"
+                - "basis"
+                - "envHash"
+                - "envSecret"
+                - "image"
+                - "number"
+                - "reason"
+              type: "object"
+              x-kubernetes-validations:
+                - message: "the spec cannot change: deploy again"
+                  rule: "self == oldSelf"
+            status:
+              description: "The state of a release."
+              properties:
+                cause:
+                  description: "Why it failed, or was cancelled."
+                  type: "string"
+                conditions:
+                  description: "`Ready`."
+                  items:
+                    description: "Condition contains details for one aspect of the current state of this API Resource."
+                    properties:
+                      lastTransitionTime:
+                        format: "date-time"
+                        type: "string"
+                      message:
+                        description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                        type: "string"
+                      observedGeneration:
+                        format: "int64"
+                        type: "integer"
+                      reason:
+                        type: "string"
+                      status:
+                        description: "status of the condition, one of True, False, Unknown."
+                        type: "string"
+                      type:
+                        description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                        type: "string"
+                    required:
+                      - "lastTransitionTime"
+                      - "message"
+                      - "reason"
+                      - "status"
+                      - "type"
+                    type: "object"
+                  type: "array"
+                liveAt:
+                  description: "When it became live."
+                  format: "date-time"
+                  type: "string"
+                logTail:
+                  description: "The last lines of the container that failed."
+                  type: "string"
+                observedGeneration:
+                  description: "The generation that this status describes."
+                  format: "int64"
+                  type: "integer"
+                phase:
+                  description: "A release in one word."
+                  enum:
+                    - "Pending"
+                    - "Phase"
+                    - "RollingOut"
+                    - "Live"
+                    - "Superseded"
+                    - "Failed"
+                    - "RolledBack"
+                  type: "string"
+              type: "object"
+              default:
+                observedGeneration: -1
+          required:
+            - "spec"
+          title: "Release"
+          type: "object"
+      served: true
+      storage: true
+      subresources:
+        status: {}
+---
+apiVersion: "apiextensions.k8s.io/v1"
+kind: "CustomResourceDefinition"
+metadata:
+  name: "postgres.shpyrd.io"
+spec:
+  group: "shpyrd.io"
+  names:
+    kind: "Postgres"
+    plural: "postgres"
+    singular: "postgres"
+  scope: "Namespaced"
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: ".status.phase"
+          name: "Phase"
+          type: "string"
+        - jsonPath: ".metadata.creationTimestamp"
+          name: "Age"
+          type: "date"
+      name: "v1alpha1"
+      schema:
+        openAPIV3Schema:
+          description: "A PostgreSQL database. Not supported yet."
+          properties:
+            spec:
+              description: "A PostgreSQL database. Not supported yet."
+              properties:
+                backups:
+                  description: "Its backups."
+                  properties:
+                    retention:
+                      description: "How long they are kept."
+                      type: "string"
+                    schedule:
+                      description: "A cron expression."
+                      type: "string"
+                  type: "object"
+                deletionPolicy:
+                  description: "What happens to its data."
+                  pattern: "^(FinalBackup|Retain|Delete)$"
+                  type: "string"
+                instances:
+                  description: "Its servers."
+                  format: "int32"
+                  type: "integer"
+                provider:
+                  description: "Who runs it."
+                  pattern: "^(auto|cnpg|builtin|external)$"
+                  type: "string"
+                recovery:
+                  description: "What it begins from."
+                  properties:
+                    from:
+                      description: "That database."
+                      type: "string"
+                    targetTime:
+                      description: "The point."
+                      type: "string"
+                  required:
+                    - "from"
+                  type: "object"
+                size:
+                  description: "A size of the catalog."
+                  type: "string"
+                storage:
+                  description: "The size of its disk."
+                  type: "string"
+                version:
+                  description: "Its major version."
+                  type: "string"
+              type: "object"
+              x-kubernetes-validations:
+                - message: "this kind is not supported yet: nothing would serve it"
+                  rule: "false"
+            status:
+              description: "The state of an add-on."
+              properties:
+                conditions:
+                  description: "`Ready`."
+                  items:
+                    description: "Condition contains details for one aspect of the current state of this API Resource."
+                    properties:
+                      lastTransitionTime:
+                        format: "date-time"
+                        type: "string"
+                      message:
+                        description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                        type: "string"
+                      observedGeneration:
+                        format: "int64"
+                        type: "integer"
+                      reason:
+                        type: "string"
+                      status:
+                        description: "status of the condition, one of True, False, Unknown."
+                        type: "string"
+                      type:
+                        description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                        type: "string"
+                    required:
+                      - "lastTransitionTime"
+                      - "message"
+                      - "reason"
+                      - "status"
+                      - "type"
+                    type: "object"
+                  type: "array"
+                credentialsSecret:
+                  description: "The Secret that opens it."
+                  type: "string"
+                endpoint:
+                  description: "Where it listens."
+                  type: "string"
+                observedGeneration:
+                  description: "The generation that this status describes."
+                  format: "int64"
+                  type: "integer"
+                phase:
+                  description: "In one word."
+                  type: "string"
+              type: "object"
+              default:
+                observedGeneration: -1
+          required:
+            - "spec"
+          title: "Postgres"
+          type: "object"
+      served: true
+      storage: true
+      subresources:
+        status: {}
+---
+apiVersion: "apiextensions.k8s.io/v1"
+kind: "CustomResourceDefinition"
+metadata:
+  name: "redis.shpyrd.io"
+spec:
+  group: "shpyrd.io"
+  names:
+    kind: "Redis"
+    plural: "redis"
+    singular: "redis"
+  scope: "Namespaced"
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: ".status.phase"
+          name: "Phase"
+          type: "string"
+        - jsonPath: ".metadata.creationTimestamp"
+          name: "Age"
+          type: "date"
+      name: "v1alpha1"
+      schema:
+        openAPIV3Schema:
+          description: "A key-value store. Not supported yet."
+          properties:
+            spec:
+              description: "A key-value store. Not supported yet."
+              properties:
+                engine:
+                  description: "Its server."
+                  pattern: "^(valkey|redis)$"
+                  type: "string"
+                persistent:
+                  description: "Whether it has a disk."
+                  type: "boolean"
+                size:
+                  description: "A size of the catalog."
+                  type: "string"
+                storage:
+                  description: "The size of that disk."
+                  type: "string"
+                version:
+                  description: "Its version."
+                  type: "string"
+              type: "object"
+              x-kubernetes-validations:
+                - message: "this kind is not supported yet: nothing would serve it"
+                  rule: "false"
+            status:
+              description: "The state of an add-on."
+              properties:
+                conditions:
+                  description: "`Ready`."
+                  items:
+                    description: "Condition contains details for one aspect of the current state of this API Resource."
+                    properties:
+                      lastTransitionTime:
+                        format: "date-time"
+                        type: "string"
+                      message:
+                        description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                        type: "string"
+                      observedGeneration:
+                        format: "int64"
+                        type: "integer"
+                      reason:
+                        type: "string"
+                      status:
+                        description: "status of the condition, one of True, False, Unknown."
+                        type: "string"
+                      type:
+                        description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                        type: "string"
+                    required:
+                      - "lastTransitionTime"
+                      - "message"
+                      - "reason"
+                      - "status"
+                      - "type"
+                    type: "object"
+                  type: "array"
+                credentialsSecret:
+                  description: "The Secret that opens it."
+                  type: "string"
+                endpoint:
+                  description: "Where it listens."
+                  type: "string"
+                observedGeneration:
+                  description: "The generation that this status describes."
+                  format: "int64"
+                  type: "integer"
+                phase:
+                  description: "In one word."
+                  type: "string"
+              type: "object"
+              default:
+                observedGeneration: -1
+          required:
+            - "spec"
+          title: "Redis"
+          type: "object"
+      served: true
+      storage: true
+      subresources:
+        status: {}
+---
+apiVersion: "apiextensions.k8s.io/v1"
+kind: "CustomResourceDefinition"
+metadata:
+  name: "objectbuckets.shpyrd.io"
+spec:
+  group: "shpyrd.io"
+  names:
+    kind: "ObjectBucket"
+    plural: "objectbuckets"
+    singular: "objectbucket"
+  scope: "Namespaced"
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: ".status.phase"
+          name: "Phase"
+          type: "string"
+        - jsonPath: ".metadata.creationTimestamp"
+          name: "Age"
+          type: "date"
+      name: "v1alpha1"
+      schema:
+        openAPIV3Schema:
+          description: "An S3 bucket. Not supported yet."
+          properties:
+            spec:
+              description: "An S3 bucket. Not supported yet."
+              properties:
+                deletionPolicy:
+                  description: "Default: `Retain`."
+                  enum:
+                    - "Retain"
+                    - "Delete"
+                  type: "string"
+                retentionDays:
+                  description: "How long objects are kept."
+                  format: "int32"
+                  type: "integer"
+                secretName:
+                  description: "The Secret for its credentials."
+                  type: "string"
+                versioning:
+                  description: "Whether old versions are kept."
+                  type: "boolean"
+              type: "object"
+              x-kubernetes-validations:
+                - message: "this kind is not supported yet: nothing would serve it"
+                  rule: "false"
+            status:
+              description: "The state of an add-on."
+              properties:
+                conditions:
+                  description: "`Ready`."
+                  items:
+                    description: "Condition contains details for one aspect of the current state of this API Resource."
+                    properties:
+                      lastTransitionTime:
+                        format: "date-time"
+                        type: "string"
+                      message:
+                        description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                        type: "string"
+                      observedGeneration:
+                        format: "int64"
+                        type: "integer"
+                      reason:
+                        type: "string"
+                      status:
+                        description: "status of the condition, one of True, False, Unknown."
+                        type: "string"
+                      type:
+                        description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                        type: "string"
+                    required:
+                      - "lastTransitionTime"
+                      - "message"
+                      - "reason"
+                      - "status"
+                      - "type"
+                    type: "object"
+                  type: "array"
+                credentialsSecret:
+                  description: "The Secret that opens it."
+                  type: "string"
+                endpoint:
+                  description: "Where it listens."
+                  type: "string"
+                observedGeneration:
+                  description: "The generation that this status describes."
+                  format: "int64"
+                  type: "integer"
+                phase:
+                  description: "In one word."
+                  type: "string"
+              type: "object"
+              default:
+                observedGeneration: -1
+          required:
+            - "spec"
+          title: "ObjectBucket"
+          type: "object"
+      served: true
+      storage: true
+      subresources:
+        status: {}
+---
+apiVersion: "apiextensions.k8s.io/v1"
+kind: "CustomResourceDefinition"
+metadata:
+  name: "logdrains.shpyrd.io"
+spec:
+  group: "shpyrd.io"
+  names:
+    kind: "LogDrain"
+    plural: "logdrains"
+    singular: "logdrain"
+  scope: "Namespaced"
+  versions:
+    - additionalPrinterColumns:
+        - jsonPath: ".status.phase"
+          name: "Phase"
+          type: "string"
+        - jsonPath: ".metadata.creationTimestamp"
+          name: "Age"
+          type: "date"
+      name: "v1alpha1"
+      schema:
+        openAPIV3Schema:
+          description: "A place that logs are sent to. Not supported yet."
+          properties:
+            spec:
+              description: "A place that logs are sent to. Not supported yet."
+              properties:
+                format:
+                  description: "How."
+                  pattern: "^(json|syslog|loki)$"
+                  type: "string"
+                headersFrom:
+                  description: "A Secret with HTTP headers."
+                  type: "string"
+                processes:
+                  description: "Process types whose logs are sent. Default: all."
+                  items:
+                    type: "string"
+                  type: "array"
+                url:
+                  description: "Where."
+                  pattern: "^(https|syslog|syslog\\+tls)://"
+                  type: "string"
+              required:
+                - "url"
+              type: "object"
+              x-kubernetes-validations:
+                - message: "this kind is not supported yet: nothing would serve it"
+                  rule: "false"
+            status:
+              description: "The state of an add-on."
+              properties:
+                conditions:
+                  description: "`Ready`."
+                  items:
+                    description: "Condition contains details for one aspect of the current state of this API Resource."
+                    properties:
+                      lastTransitionTime:
+                        format: "date-time"
+                        type: "string"
+                      message:
+                        description: "message is a human readable message indicating details about the transition. This may be an empty string."
+                        type: "string"
+                      observedGeneration:
+                        format: "int64"
+                        type: "integer"
+                      reason:
+                        type: "string"
+                      status:
+                        description: "status of the condition, one of True, False, Unknown."
+                        type: "string"
+                      type:
+                        description: "type of condition in CamelCase or in foo.example.com/CamelCase."
+                        type: "string"
+                    required:
+                      - "lastTransitionTime"
+                      - "message"
+                      - "reason"
+                      - "status"
+                      - "type"
+                    type: "object"
+                  type: "array"
+                credentialsSecret:
+                  description: "The Secret that opens it."
+                  type: "string"
+                endpoint:
+                  description: "Where it listens."
+                  type: "string"
+                observedGeneration:
+                  description: "The generation that this status describes."
+                  format: "int64"
+                  type: "integer"
+                phase:
+                  description: "In one word."
+                  type: "string"
+              type: "object"
+              default:
+                observedGeneration: -1
+          required:
+            - "spec"
+          title: "LogDrain"
+          type: "object"
+      served: true
+      storage: true
+      subresources:
+        status: {}

@@ -1,0 +1,79 @@
+//! The custom resources of apps, and the labels, annotations and conditions that they carry.
+//!
+//! They have the fields of the reference's kinds. `manifests/apps-crd` is generated from these types. IO: none.
+
+mod addons;
+mod app;
+mod build;
+pub mod definitions;
+mod process;
+mod release;
+mod status;
+mod volume;
+
+pub use addons::*;
+pub use app::*;
+pub use build::*;
+pub use process::*;
+pub use release::*;
+pub use status::*;
+pub use volume::*;
+
+/// API group of all kinds.
+pub const GROUP: &str = "shpyrd.io";
+/// `apiVersion` of all kinds.
+pub const API_VERSION: &str = "shpyrd.io/v1alpha1";
+/// Field manager, user agent and ServiceAccount of the controller.
+pub const MANAGER: &str = "bko-apps";
+
+/// A duration as Go writes it, such as `1h30m`.
+const DURATION: &str = r"^([0-9]{1,6}(ms|s|m|h)){1,4}$";
+
+/// Labels.
+pub mod label {
+    /// On a project's namespace, and on everything of its App: the App's name.
+    pub const APP: &str = "shpyrd.io/app";
+    /// The process type. The pods of a build have none.
+    pub const PROCESS: &str = "shpyrd.io/process";
+    /// The number of a release.
+    pub const RELEASE: &str = "shpyrd.io/release";
+    /// The number of a build.
+    pub const BUILD: &str = "shpyrd.io/build";
+    /// On a claim: the name of its Volume.
+    pub const VOLUME: &str = "shpyrd.io/volume";
+    /// Is [`super::MANAGER`] on everything that the controller makes.
+    pub const MANAGED_BY: &str = "app.kubernetes.io/managed-by";
+}
+
+/// Annotations.
+pub mod annotation {
+    /// On an App: any new text. `status.observedRequest` repeats it once the controller has acted on all before it.
+    pub const REQUEST: &str = "shpyrd.io/request";
+    /// On an App: each new value builds or resolves the image again, and releases the whole spec.
+    pub const DEPLOYED_AT: &str = "shpyrd.io/deployed-at";
+    /// On an App: the reference's name for the same.
+    pub const REBUILD_AT: &str = "shpyrd.io/rebuild-at";
+    /// On an App: each new value makes a release of the same content.
+    pub const RESTARTED_AT: &str = "shpyrd.io/restarted-at";
+    /// On an App: `N`, `vN` or `previous`, and optionally `@` and any text that makes the request a new one.
+    pub const ROLLBACK_TO: &str = "shpyrd.io/rollback-to";
+    /// On an App: the note of the next release.
+    pub const RELEASE_NOTE: &str = "shpyrd.io/release-note";
+    /// On an App: who asks. It is the caller's own word.
+    pub const ACTOR: &str = "shpyrd.io/actor";
+    /// On what the controller makes: a hash of what it wrote.
+    pub const HASH: &str = "shpyrd.io/hash";
+    /// On the same: the generation that this write gave it. A later one is somebody else's change.
+    pub const GENERATION: &str = "shpyrd.io/generation";
+    /// On a workload: the `status.epoch` of the App by which it was written.
+    pub const EPOCH: &str = "shpyrd.io/epoch";
+    /// On a release's Secret: which of its keys are config vars, with commas.
+    pub const CONFIG_VARS: &str = "shpyrd.io/config-vars";
+}
+
+/// The type of the one condition that every kind has. Its reason says what goes on, or what is wrong.
+pub const READY: &str = "Ready";
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}

@@ -1,0 +1,268 @@
+//! The spec of an `App`. The schema has no defaults: the controller resolves them into a Release.
+
+use std::collections::BTreeMap;
+
+use kube_derive::CustomResource;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{AppStatus, DURATION, Process, is_default};
+
+/// What a project is built from, and how it runs.
+#[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[kube(group = "shpyrd.io", version = "v1alpha1", derive = "PartialEq", derive = "Default")]
+#[kube(kind = "App", namespaced, status = "AppStatus")]
+#[serde(rename_all = "camelCase")]
+#[kube(printcolumn = r#"{"name":"Phase","type":"string","jsonPath":".status.phase"}"#)]
+#[kube(printcolumn = r#"{"name":"Live","type":"integer","jsonPath":".status.liveRelease"}"#)]
+#[kube(printcolumn = r#"{"name":"Latest","type":"integer","jsonPath":".status.latestRelease"}"#)]
+#[kube(printcolumn = r#"{"name":"URL","type":"string","jsonPath":".status.url"}"#)]
+#[kube(printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#)]
+pub struct AppSpec {
+    /// Names the project's images and cache, together with its namespace. Default: the App's UID.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
+    /// What is built.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source: Option<Source>,
+    /// An image to run instead. It is pinned when it is deployed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
+    /// A Secret of type `kubernetes.io/dockerconfigjson` for that image, and for base images.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image_pull_secret: Option<String>,
+    /// How the source is built.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub build: BuildSettings,
+    /// Settings by process type. `release` runs once before each rollout.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub processes: BTreeMap<String, Process>,
+    /// Variables that are not secret. Config vars win over them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub env: Vec<Variable>,
+    /// Which of the installation's variables the app gets.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub globals: Globals,
+    /// What a rollout may take, and what its failure does.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub rollout: Rollout,
+    /// Further host names of `web`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub domains: Vec<String>,
+    /// Projects whose pods may connect to this one's.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub allow: Vec<String>,
+    /// Whether `web` gets an Ingress or HTTPRoute. Default: `external`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exposure: Option<Exposure>,
+    /// Who may open the app. Only `public` is supported.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub access: Option<Access>,
+    /// Add-ons whose variables the app gets. Not supported yet.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub bindings: Vec<Binding>,
+    /// Review apps. Not supported yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub review: Option<Review>,
+    /// Serves a maintenance page. Not supported yet.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub maintenance: bool,
+}
+
+/// An archive or a Git repository.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Source {
+    /// A Git repository.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub git: Option<Git>,
+    /// An archive, as `app deploy` uploads it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub blob: Option<Blob>,
+    /// The folder to build.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sub_path: Option<String>,
+}
+
+/// A Git repository.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Git {
+    /// Its `https` or `http` URL, without credentials.
+    pub url: String,
+    /// A branch, a tag or a whole commit hash. Default: `HEAD`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revision: Option<String>,
+    /// A Secret whose key `token` opens it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub credentials_secret: Option<String>,
+}
+
+/// A tar archive, compressed with gzip.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Blob {
+    /// Its SHA-256 in hex.
+    #[schemars(pattern("^[0-9a-f]{64}$"))]
+    pub sha256: String,
+    /// Where it is fetched. Default: the installation's source store.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub url: Option<String>,
+    /// The revision that it was made of.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub r#ref: Option<String>,
+}
+
+/// How a source is built.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BuildSettings {
+    /// Default: `auto`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub strategy: Option<Strategy>,
+    /// Build arguments, or the environment of buildpacks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub env: Vec<Variable>,
+    /// The builder image of buildpacks, or the frontend's image by digest.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub builder: Option<String>,
+    /// The Dockerfile, or the frontend's plan file. Default: `Dockerfile`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dockerfile: Option<String>,
+    /// The stage to build.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub target: Option<String>,
+    /// Config vars that the build may mount as secrets.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub secrets: Vec<String>,
+    /// The architecture to build for. Default: that of most nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub arch: Vec<String>,
+    /// How long a build may take. Default: `30m`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(DURATION))]
+    pub timeout: Option<String>,
+}
+
+/// What turns a source into an image.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Strategy {
+    /// The first that applies: a Dockerfile, a frontend with its plan file, a builder.
+    #[default]
+    Auto,
+    /// A Dockerfile.
+    Dockerfile,
+    /// Any BuildKit frontend.
+    Frontend,
+    /// Cloud Native Buildpacks.
+    Buildpacks,
+}
+
+/// An environment variable.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Variable {
+    /// Its name.
+    pub name: String,
+    /// Its value.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub value: String,
+}
+
+/// Which of the installation's variables an app gets.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Globals {
+    /// Whether it gets none.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub disabled: bool,
+    /// Names that it does not get.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exclude: Vec<String>,
+}
+
+/// The limits of a rollout.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Rollout {
+    /// Default: `rollback`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub on_failure: Option<OnFailure>,
+    /// Default: `10m`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(DURATION))]
+    pub deadline: Option<String>,
+}
+
+/// What a failed rollout does.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum OnFailure {
+    /// Every process returns to the live release.
+    #[default]
+    Rollback,
+    /// The processes stay as they are, for a person to look at.
+    Hold,
+}
+
+/// From where an app is reached.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Exposure {
+    /// Through the installation's routing.
+    #[default]
+    External,
+    /// By its Service only.
+    Internal,
+}
+
+/// Who may open an app.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Access {
+    /// Anybody.
+    #[default]
+    Public,
+    /// People who have signed in.
+    Authenticated,
+    /// Anybody; the app learns who has signed in.
+    Identified,
+}
+
+/// An add-on that an app uses.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Binding {
+    /// `Postgres`, `Redis` or `ObjectBucket`.
+    pub kind: String,
+    /// Its name.
+    pub name: String,
+    /// Prefix of its variables.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub prefix: Option<String>,
+}
+
+/// One app for each pull request.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Review {
+    /// Whether they are made.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub enabled: bool,
+    /// How long one is kept.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ttl: Option<String>,
+    /// How many there may be.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max: Option<i32>,
+    /// Their variables.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub env: Vec<Variable>,
+    /// Config vars that they inherit.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub inherit: Vec<String>,
+    /// Where their add-ons come from.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub addons: Option<String>,
+}

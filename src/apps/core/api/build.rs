@@ -1,0 +1,165 @@
+//! `Build`: one source, built once.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use kube_derive::CustomResource;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{BuildSettings, Source, Strategy, is_default};
+
+/// One source, built once. The controller makes it, and it cannot change.
+#[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[kube(group = "shpyrd.io", version = "v1alpha1", derive = "PartialEq", derive = "Default")]
+#[kube(kind = "Build", namespaced, status = "BuildStatus")]
+#[serde(rename_all = "camelCase")]
+#[kube(printcolumn = r#"{"name":"Phase","type":"string","jsonPath":".status.phase"}"#)]
+#[kube(printcolumn = r#"{"name":"Revision","type":"string","jsonPath":".spec.revision"}"#)]
+#[kube(printcolumn = r#"{"name":"Cached","type":"integer","jsonPath":".status.cachedSteps"}"#)]
+#[kube(printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#)]
+pub struct BuildSpec {
+    /// Its App.
+    pub app: String,
+    /// Its number in that App.
+    pub number: u32,
+    /// A hash of the request that it answers.
+    pub basis: String,
+    /// What is built.
+    pub source: Source,
+    /// The commit of a Git source, or the `ref` of an archive.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revision: Option<String>,
+    /// How. `arch` is resolved.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub settings: BuildSettings,
+    /// The Secret for base images.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pull_secret: Option<String>,
+    /// Whether a new commit started it, and no person.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub automatic: bool,
+}
+
+/// The state of a build.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BuildStatus {
+    /// In one word.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub phase: Option<BuildPhase>,
+    /// `Ready`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
+    /// The generation that this status describes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
+    /// When it left the queue.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub started_at: Option<Time>,
+    /// When it ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ended_at: Option<Time>,
+    /// What `auto` chose.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub strategy: Option<Strategy>,
+    /// The digest of its image.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub digest: Option<String>,
+    /// Its image, with the Procfile's process types.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image: Option<Image>,
+    /// Its steps, in order. Of very many, the slowest.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub steps: Vec<Step>,
+    /// How many steps it had.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub total_steps: u32,
+    /// How many came from the cache.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub cached_steps: u32,
+    /// Why it failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure: Option<BuildFailure>,
+}
+
+/// A build in one word.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+pub enum BuildPhase {
+    /// It waits for its turn.
+    #[default]
+    Queued,
+    /// Its source is fetched.
+    Fetching,
+    /// It is built.
+    Building,
+    /// Its image is pushed.
+    Pushing,
+    /// Its image is in the registry.
+    Succeeded,
+    /// It has no image that may run.
+    Failed,
+    /// A newer build came while it waited.
+    Superseded,
+}
+
+impl BuildPhase {
+    /// Whether it stays.
+    pub fn has_ended(self) -> bool {
+        matches!(self, Self::Succeeded | Self::Failed | Self::Superseded)
+    }
+}
+
+impl Build {
+    /// Its phase. A new build is queued.
+    pub fn phase(&self) -> BuildPhase {
+        self.status.as_ref().and_then(|status| status.phase).unwrap_or_default()
+    }
+}
+
+/// A step of a build.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Step {
+    /// As BuildKit names it.
+    pub name: String,
+    /// How long it took.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub millis: u32,
+    /// Whether it came from the cache.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub cached: bool,
+}
+
+/// Why a build failed.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct BuildFailure {
+    /// In one word.
+    pub reason: String,
+    /// For people, with the fix where there is one.
+    pub cause: String,
+    /// The step that failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub step: Option<String>,
+    /// Its line in the Dockerfile.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub line: Option<u32>,
+}
+
+/// An image, as far as running it needs.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Image {
+    /// Its name and digest.
+    pub reference: String,
+    /// Its `USER`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub user: String,
+    /// What it runs on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub architectures: Vec<String>,
+    /// Process types and their commands. An empty command is the image's own.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub processes: BTreeMap<String, Vec<String>>,
+}

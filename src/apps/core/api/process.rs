@@ -1,0 +1,134 @@
+//! The settings of one process type, in an App and in a Release.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{DURATION, is_default};
+
+/// One process type.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Process {
+    /// Replaces the image's entrypoint. Default: the Procfile's line, or the image's own.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub command: Vec<String>,
+    /// Its arguments.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub args: Vec<String>,
+    /// The port that it listens on, given as `PORT`. Default for `web`: 8080.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 65535))]
+    pub port: Option<i32>,
+    /// Its instances. Default: 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 0, max = 1000))]
+    pub replicas: Option<i32>,
+    /// Replaces `replicas`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub autoscale: Option<Autoscale>,
+    /// A size of the installation's catalog.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub size: Option<String>,
+    /// Replaces `size`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub resources: Option<Resources>,
+    /// Default: TCP, for a process with a port.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub health_check: Option<HealthCheck>,
+    /// Volumes that it mounts.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volumes: Vec<Mount>,
+    /// Runs it by this cron expression, in UTC, instead of always.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schedule: Option<String>,
+    /// Scales it to zero without requests. Not supported yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sleep: Option<Sleep>,
+}
+
+/// `cpu` and `memory` of one instance.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Resources {
+    /// What it reserves. Default: its limits.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub requests: BTreeMap<String, IntOrString>,
+    /// What it may use. Default: the default size.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub limits: BTreeMap<String, IntOrString>,
+}
+
+/// Instances by CPU load.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Autoscale {
+    /// At least.
+    #[schemars(range(min = 1, max = 1000))]
+    pub min: i32,
+    /// At most.
+    #[schemars(range(min = 1, max = 1000))]
+    pub max: i32,
+    /// The load to keep, of the requested CPU. Default: 80.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1))]
+    pub cpu_percent: Option<i32>,
+}
+
+/// How an instance shows that it is well.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct HealthCheck {
+    /// An HTTP path on its port.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub path: Option<String>,
+    /// Whether its port is dialled.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub tcp: bool,
+    /// A command that exits with 0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub command: Vec<String>,
+    /// Whether there is no check.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub disabled: bool,
+    /// Default: `10s`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(DURATION))]
+    pub interval: Option<String>,
+    /// Default: `5s`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(DURATION))]
+    pub timeout: Option<String>,
+    /// How long it may take to start. Default: `30s`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(DURATION))]
+    pub grace_period: Option<String>,
+    /// How long it serves on before SIGTERM. Default: `5s`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(DURATION))]
+    pub shutdown_delay: Option<String>,
+}
+
+/// A Volume in a process.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Mount {
+    /// The Volume.
+    pub name: String,
+    /// Where it appears.
+    pub path: String,
+}
+
+/// When a process sleeps.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Sleep {
+    /// Time without requests.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub after: Option<String>,
+    /// `wait` or `page`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub resuming: Option<String>,
+}

@@ -1,0 +1,157 @@
+//! `Release`: everything that a pod sees, under a number that is never used again.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use kube_derive::CustomResource;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{Image, Process, is_default};
+
+/// What runs. The controller makes it, and it cannot change.
+#[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[kube(group = "shpyrd.io", version = "v1alpha1", derive = "PartialEq", derive = "Default")]
+#[kube(kind = "Release", namespaced, status = "ReleaseStatus")]
+#[serde(rename_all = "camelCase")]
+#[kube(printcolumn = r#"{"name":"Phase","type":"string","jsonPath":".status.phase"}"#)]
+#[kube(printcolumn = r#"{"name":"Reason","type":"string","jsonPath":".spec.reason"}"#)]
+#[kube(printcolumn = r#"{"name":"Actor","type":"string","jsonPath":".spec.actor"}"#)]
+#[kube(printcolumn = r#"{"name":"Note","type":"string","jsonPath":".spec.note"}"#)]
+#[kube(printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#)]
+pub struct ReleaseSpec {
+    /// Its App.
+    pub app: String,
+    /// Its number in that App.
+    pub number: u32,
+    /// The image, by digest.
+    pub image: Image,
+    /// The Secret for an image of another registry.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pull_secret: Option<String>,
+    /// The build that made the image.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub build: Option<u32>,
+    /// The revision of its source.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revision: Option<String>,
+    /// All process types, with commands, ports and resources resolved. No replicas.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub processes: BTreeMap<String, Process>,
+    /// The Secret with its environment.
+    pub env_secret: String,
+    /// A keyed hash of that environment.
+    pub env_hash: String,
+    /// What made it.
+    pub reason: Reason,
+    /// The release whose content it has.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollback_to: Option<u32>,
+    /// Who asked for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub actor: Option<String>,
+    /// Why.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
+    /// What the App said when it was made.
+    pub basis: Basis,
+}
+
+/// Hashes of the parts of an App. A release is made when one differs from the latest release's.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Basis {
+    /// The request for an image, and its answer.
+    pub image: String,
+    /// The process types.
+    pub processes: String,
+    /// The environment.
+    pub env: String,
+    /// The config vars alone.
+    pub config: String,
+    /// The annotation `shpyrd.io/restarted-at`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub restart: String,
+    /// The annotation `shpyrd.io/rollback-to`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub rollback: String,
+}
+
+/// What made a release.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Reason {
+    /// A new image, or a restart.
+    #[default]
+    Deploy,
+    /// Config vars, or `env`.
+    Config,
+    /// The settings of a process.
+    Resize,
+    /// Reserved.
+    Bind,
+    /// The installation's variables.
+    Globals,
+    /// A rollback.
+    Rollback,
+    /// Reserved.
+    Adopt,
+}
+
+/// The state of a release.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ReleaseStatus {
+    /// In one word.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub phase: Option<ReleasePhase>,
+    /// `Ready`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
+    /// The generation that this status describes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
+    /// When it became live.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub live_at: Option<Time>,
+    /// Why it failed, or was cancelled.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
+    /// The last lines of the container that failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log_tail: Option<String>,
+}
+
+/// A release in one word.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+pub enum ReleasePhase {
+    /// It has a number, and nothing has changed yet.
+    #[default]
+    Pending,
+    /// Its release command runs.
+    Phase,
+    /// Instances are being replaced.
+    RollingOut,
+    /// It was rolled out in full, and no later one was.
+    Live,
+    /// A later release is live, or has cancelled it.
+    Superseded,
+    /// It did not roll, or its rollout failed and nothing was taken back.
+    Failed,
+    /// Its rollout failed, and every process went back to the live release.
+    RolledBack,
+}
+
+impl ReleasePhase {
+    /// Whether the release is still on its way to becoming live.
+    pub fn is_under_way(self) -> bool {
+        matches!(self, Self::Pending | Self::Phase | Self::RollingOut)
+    }
+}
+
+impl Release {
+    /// Its phase. A new release is pending.
+    pub fn phase(&self) -> ReleasePhase {
+        self.status.as_ref().and_then(|status| status.phase).unwrap_or_default()
+    }
+}

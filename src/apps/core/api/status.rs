@@ -1,0 +1,146 @@
+//! The status of an `App`. It is the one place that says which release is live and which rolls.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{Image, is_default};
+
+/// The state of an App.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct AppStatus {
+    /// In one word.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub phase: Option<AppPhase>,
+    /// `Ready`, whose reason and message say what goes on or what is wrong.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
+    /// The generation that this status describes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
+    /// The annotation `shpyrd.io/request` that it describes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub observed_request: Option<String>,
+    /// Names the project's repository and cache.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub project_id: Option<String>,
+    /// The highest number that a build has had.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub latest_build: Option<u32>,
+    /// The highest number that a release has had.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub latest_release: Option<u32>,
+    /// The last release whose release command was started.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub started_release: Option<u32>,
+    /// The last release that was rolled out in full.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub live_release: Option<u32>,
+    /// The release that the workloads are made of.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub target_release: Option<u32>,
+    /// Rises with each change of `targetRelease`. A workload is never written by a lower one.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub epoch: u32,
+    /// When `targetRelease` began to roll. Absent when it is live, or held.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rolling_since: Option<Time>,
+    /// The last release that failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure: Option<RolloutFailure>,
+    /// The answer to the annotation `shpyrd.io/rollback-to`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollback: Option<RollbackAnswer>,
+    /// What `spec.image` was resolved to.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image: Option<Pinned>,
+    /// Where `web` is reached.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub url: Option<String>,
+    /// By process type.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub processes: BTreeMap<String, ProcessStatus>,
+}
+
+/// An App in one word.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+pub enum AppPhase {
+    /// It has nothing to run yet, or waits for something.
+    #[default]
+    Pending,
+    /// A build waits or runs.
+    Building,
+    /// The release phase runs.
+    Releasing,
+    /// Instances are being replaced.
+    Deploying,
+    /// The live release runs, and is the latest.
+    Running,
+    /// Reserved.
+    Sleeping,
+    /// The last request failed. The live release, if there is one, runs on.
+    Failed,
+}
+
+/// A release that failed.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RolloutFailure {
+    /// Its release.
+    pub release: u32,
+    /// Why, in one word.
+    pub reason: String,
+    /// Why, for people.
+    pub message: String,
+    /// When.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub at: Option<Time>,
+    /// Whether it had begun to roll, and was taken back.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub returned: bool,
+    /// The last lines of the container that failed, without the values of config vars.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub log_tail: Option<String>,
+}
+
+/// What came of a request to roll back.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RollbackAnswer {
+    /// The annotation's value.
+    pub request: String,
+    /// Why it made no release.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refusal: Option<String>,
+}
+
+/// An image reference and what it named.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Pinned {
+    /// A hash of the request.
+    pub basis: String,
+    /// The image.
+    pub image: Image,
+}
+
+/// The instances of a process type.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ProcessStatus {
+    /// How many should run.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub desired: i32,
+    /// How many are ready.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub ready: i32,
+    /// How many cannot start.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub failing: i32,
+    /// Why.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+}

@@ -1,0 +1,85 @@
+//! `Volume`: a disk that outlives releases, and by default its own object too.
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use kube_derive::CustomResource;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::is_default;
+
+/// A disk of a project.
+#[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[kube(group = "shpyrd.io", version = "v1alpha1", derive = "PartialEq", derive = "Default")]
+#[kube(kind = "Volume", namespaced, status = "VolumeStatus")]
+#[serde(rename_all = "camelCase")]
+#[kube(printcolumn = r#"{"name":"Phase","type":"string","jsonPath":".status.phase"}"#)]
+#[kube(printcolumn = r#"{"name":"Size","type":"string","jsonPath":".spec.size"}"#)]
+#[kube(printcolumn = r#"{"name":"Age","type":"date","jsonPath":".metadata.creationTimestamp"}"#)]
+pub struct VolumeSpec {
+    /// Such as `5Gi`. It can grow.
+    pub size: String,
+    /// Default: the cluster's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub storage_class: Option<String>,
+    /// With `ReadWriteOnce`, the default, a process that mounts it has one instance.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub access_mode: AccessMode,
+    /// A VolumeSnapshot to begin from.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub from_snapshot: Option<String>,
+    /// Default: `Retain`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub deletion_policy: DeletionPolicy,
+}
+
+/// Who may mount a volume.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+pub enum AccessMode {
+    /// One instance.
+    #[default]
+    ReadWriteOnce,
+    /// Any number.
+    ReadWriteMany,
+}
+
+/// What happens to data when its object is deleted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+pub enum DeletionPolicy {
+    /// It stays.
+    #[default]
+    Retain,
+    /// It is deleted.
+    Delete,
+}
+
+/// The state of a volume.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct VolumeStatus {
+    /// In one word.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub phase: Option<VolumePhase>,
+    /// `Ready`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub conditions: Vec<Condition>,
+    /// The generation that this status describes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub observed_generation: Option<i64>,
+    /// Process types that mount it.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub mounted_by: Vec<String>,
+}
+
+/// A volume in one word.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+pub enum VolumePhase {
+    /// It has no disk yet.
+    #[default]
+    Pending,
+    /// It has one.
+    Bound,
+    /// It is being filled from a snapshot.
+    Restoring,
+    /// It cannot be made, or its disk is lost.
+    Failed,
+}

@@ -1,0 +1,157 @@
+//! The installation's settings, as `cluster init` renders them for the controller and the command line. Pure.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::quantity::Amounts;
+
+/// The namespace of controller and registry. Images carry it in their names, so it is no value.
+pub const NAMESPACE: &str = "bko-apps";
+/// The ConfigMap there whose key `config.json` holds the [`Config`].
+pub const CONFIG_MAP: &str = "bko-apps";
+/// The Secret there whose key `key` derives all credentials and hashes.
+pub const KEY_SECRET: &str = "bko-apps-key";
+/// The bundled registry, as images name it.
+pub const REGISTRY: &str = "registry.bko-apps.svc:5000";
+/// Tokens and sources, as pods reach them.
+pub const STORE: &str = "https://registry.bko-apps.svc:5001";
+/// The same through the API server.
+pub const STORE_PROXY: &str = "/api/v1/namespaces/bko-apps/services/https:registry:5001/proxy";
+/// The audience of the token with which a build calls the farm.
+pub const AUDIENCE: &str = "bko-route";
+
+/// The settings.
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+pub struct Config {
+    /// Our own image.
+    pub image: String,
+    /// An image with `buildctl`.
+    pub buildctl_image: String,
+    /// The farm's routing API.
+    pub farm_url: String,
+    /// `DOMAIN:PORT` of the Services of its daemons; empty to dial what the routing API answers.
+    pub farm_daemons: String,
+    /// The namespaces of the farm's server and of its daemons.
+    pub farm_namespaces: Vec<String>,
+    /// `HOST[/PREFIX]` of a registry that replaces the bundled one; empty for none.
+    pub external_registry: String,
+    /// Registries that are spoken to without TLS.
+    pub http_registries: Vec<String>,
+    /// Authorities of registries in PEM, beside the public ones and the platform's.
+    pub ca_bundle: String,
+    /// The builder of `buildpacks` for apps that name none; empty for none.
+    pub builder: String,
+    /// Builds at once in the cluster.
+    pub max_builds: usize,
+    /// Releases and builds that an app keeps, beside the live one.
+    pub keep: usize,
+    /// The size catalog.
+    pub sizes: BTreeMap<String, Size>,
+    /// The size of a process that names none.
+    pub default_size: String,
+    /// Variables of every app.
+    pub globals: BTreeMap<String, String>,
+    /// The ResourceQuota that `app create` gives a project; empty for none.
+    pub quota: BTreeMap<String, String>,
+    /// Whether projects get network policies.
+    pub network_policy: bool,
+    /// How `web` is reached from outside.
+    pub routing: Routing,
+}
+
+/// CPU and memory of one instance.
+#[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Size {
+    /// Such as `250m`.
+    pub cpu: String,
+    /// Such as `512Mi`.
+    pub memory: String,
+}
+
+/// How `web` is reached from outside.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+pub struct Routing {
+    /// What is written.
+    pub mode: RoutingMode,
+    /// Every app is `NAME.DOMAIN`.
+    pub domain: String,
+    /// The class of Ingresses; empty for the cluster's default.
+    pub ingress_class: String,
+    /// `NAMESPACE/NAME` of the Gateway of HTTPRoutes.
+    pub gateway: String,
+    /// Namespaces whose pods may connect to every app: those of the ingress controller or gateway.
+    pub namespaces: Vec<String>,
+}
+
+/// What is written for `web`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RoutingMode {
+    /// Only a Service.
+    #[default]
+    None,
+    /// An Ingress.
+    Ingress,
+    /// An HTTPRoute.
+    GatewayApi,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        let sizes = [("tiny", "100m", "64Mi"), ("small", "250m", "256Mi"), ("standard", "1", "512Mi")];
+        let size =
+            |(name, cpu, memory): (&str, &str, &str)| (name.into(), Size { cpu: cpu.into(), memory: memory.into() });
+        Self {
+            image: String::new(),
+            buildctl_image: String::new(),
+            farm_url: String::new(),
+            farm_daemons: String::new(),
+            farm_namespaces: Vec::new(),
+            external_registry: String::new(),
+            http_registries: Vec::new(),
+            ca_bundle: String::new(),
+            builder: String::new(),
+            max_builds: 8,
+            keep: 50,
+            sizes: sizes.map(size).into(),
+            default_size: "standard".into(),
+            globals: BTreeMap::new(),
+            quota: BTreeMap::new(),
+            network_policy: true,
+            routing: Routing::default(),
+        }
+    }
+}
+
+impl std::str::FromStr for Config {
+    /// Begins with the field that is wrong.
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let config: Self = serde_json::from_str(text).map_err(|error| format!("config: {error}"))?;
+        for (name, size) in &config.sizes {
+            Amounts::parse(&size.cpu, &size.memory).map_err(|fault| format!("sizes.{name}.{fault}"))?;
+        }
+        if !config.sizes.contains_key(&config.default_size) {
+            return Err(format!("defaultSize: there is no size \"{}\"", config.default_size));
+        }
+        for name in config.globals.keys() {
+            crate::validate::variable(name).map_err(|fault| format!("globals: {fault}"))?;
+        }
+        if let Some((name, _)) = config.quota.iter().find(|(_, text)| crate::quantity::millis(text).is_none()) {
+            return Err(format!("quota.{name}: want a quantity, such as 4 or 8Gi"));
+        }
+        let routing = &config.routing;
+        if routing.mode != RoutingMode::None && routing.domain.is_empty() {
+            return Err("routing.domain: is needed for routing, such as apps.example.com".into());
+        }
+        if routing.mode == RoutingMode::GatewayApi && !routing.gateway.contains('/') {
+            return Err("routing.gateway: want NAMESPACE/NAME of a Gateway".into());
+        }
+        Ok(config)
+    }
+}

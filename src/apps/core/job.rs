@@ -1,0 +1,82 @@
+//! What the controller tells the Job of a build, and what the Job answers. Pure.
+//!
+//! The Job runs `bko-install app-agent build` in an image that has `buildctl`. It runs no code of the project.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::api::{BuildFailure, BuildPhase, BuildSettings, Source, Step, Strategy};
+
+/// The container that builds.
+pub const CONTAINER: &str = "build";
+/// The variable that holds the [`Order`] as JSON.
+pub const ORDER: &str = "BKO_BUILD";
+/// An empty folder, the only one that can be written. `app-agent install` has put the executable into its `bin`.
+pub const WORK: &str = "/work";
+/// The projected token for the farm.
+pub const TOKEN: &str = "/run/bko/identity/token";
+/// The Secret [`crate::project::PUSH_SECRET`]: `.dockerconfigjson`, `ca.pem`, and `token` for the source store.
+pub const CREDENTIALS: &str = "/run/bko/push";
+/// One file for each config var of `build.secrets`, if there is any.
+pub const SECRETS: &str = "/run/bko/secrets";
+/// The file `token`, if a Git source has credentials.
+pub const GIT: &str = "/run/bko/git";
+/// The file `.dockerconfigjson`, if the App names a pull secret.
+pub const PULL: &str = "/run/bko/pull";
+/// The kubelet keeps so many bytes of a termination message in a pod with two containers.
+pub const LONGEST_REPORT: usize = 4096;
+
+/// What to build.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Order {
+    /// The source. An archive's `url` is always set.
+    pub source: Source,
+    /// The commit of a Git source.
+    pub revision: Option<String>,
+    /// How. `arch` has one item.
+    pub settings: BuildSettings,
+    /// The installation's builder for buildpacks.
+    pub default_builder: Option<String>,
+    /// The name to push, with a tag.
+    pub image: String,
+    /// The farm's routing API.
+    pub farm_url: String,
+    /// The repository that the farm gives this Job's identity.
+    pub repo: String,
+}
+
+/// What came of it: the container's termination message, as JSON. It has a digest or a failure.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Report {
+    /// Of the image that was pushed.
+    pub digest: Option<String>,
+    /// Why none was.
+    pub failure: Option<BuildFailure>,
+    /// What was used.
+    pub strategy: Option<Strategy>,
+    /// The Procfile: process types and their shell commands.
+    pub procfile: BTreeMap<String, String>,
+    /// The steps that fit.
+    pub steps: Vec<Step>,
+    /// How many there were.
+    pub total_steps: u32,
+    /// How many came from the cache.
+    pub cached_steps: u32,
+}
+
+const PREFIXES: [(BuildPhase, &str); 3] =
+    [(BuildPhase::Fetching, "fetch | "), (BuildPhase::Building, "build | "), (BuildPhase::Pushing, "push  | ")];
+
+/// What every line of the Job's log begins with in a phase.
+pub fn prefix(phase: BuildPhase) -> &'static str {
+    PREFIXES.iter().find(|(of, _)| *of == phase).map_or("", |(_, prefix)| prefix)
+}
+
+/// The phase in which the last line of a log was written.
+pub fn phase(log: &str) -> Option<BuildPhase> {
+    let line = log.lines().next_back()?;
+    PREFIXES.iter().find(|(_, prefix)| line.starts_with(prefix.trim_end())).map(|(phase, _)| *phase)
+}

@@ -1,0 +1,28 @@
+//! The decisions of apps. One rule: nothing runs that is not a Release.
+//!
+//! In: custom resources and what was observed, as values. Out: values. IO: none.
+//!
+//! | | |
+//! |---|---|
+//! | [`api`], [`config`], [`quantity`] | the kinds, the installation's settings, amounts |
+//! | [`project`] | names, credentials and rights of a project |
+//! | [`job`] | what the controller and a build's Job tell each other |
+//! | [`image`], [`validate`] | an image's process types; what is wrong with a spec |
+//! | [`render`] | a Release or a Build → Kubernetes objects |
+//! | [`queue`] | which builds may run |
+//! | [`reconcile`] | what was observed → the next writes |
+
+// The derives of `kube-derive` name this through `kube`, which would bring its client into this crate.
+extern crate self as kube;
+use kube_core as core;
+
+pub mod api;
+pub mod config;
+pub mod image;
+pub mod job;
+pub mod project;
+pub mod quantity;
+pub mod queue;
+pub mod reconcile;
+pub mod render;
+pub mod validate;

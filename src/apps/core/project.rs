@@ -1,0 +1,259 @@
+//! A project: its names, its credentials, and the rights that the controller has in it. Pure.
+
+use ring::hmac;
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+
+use crate::api::{App, GROUP, MANAGER, label};
+use crate::config::{Config, NAMESPACE, REGISTRY};
+
+/// The longest name of an app, so that the names of its CronJobs fit.
+pub const LONGEST_NAME: usize = 30;
+/// The longest name of a process type.
+pub const LONGEST_PROCESS: usize = 20;
+/// The Secret with which a project's pods pull.
+pub const PULL_SECRET: &str = "bko-pull";
+/// The Secret with which its builds push. Its key `token` opens the project's part of the source store.
+pub const PUSH_SECRET: &str = "bko-push";
+/// The Role and the RoleBinding that open a project to the controller.
+pub const ROLE: &str = "bko-apps-controller";
+/// There is one workspace so far.
+const WORKSPACE: &str = "0000000000000000000000000";
+
+/// The namespace of an app.
+pub fn namespace(app: &str) -> String {
+    format!("app-{app}")
+}
+
+/// The Secret with an app's config vars.
+pub fn config_secret(app: &str) -> String {
+    format!("{app}-env")
+}
+
+/// A Release.
+pub fn release(app: &str, number: u32) -> String {
+    format!("{app}-v{number}")
+}
+
+/// The Secret with a release's environment.
+pub fn env_secret(app: &str, number: u32) -> String {
+    format!("{app}-v{number}-env")
+}
+
+/// The Job of a release phase.
+pub fn release_job(app: &str, number: u32) -> String {
+    format!("{app}-v{number}-release")
+}
+
+/// A Build, and its Job.
+pub fn build(app: &str, number: u32) -> String {
+    format!("{app}-b{number}")
+}
+
+/// The Deployment or CronJob of a process type, and its Service.
+pub fn workload(app: &str, process: &str) -> String {
+    format!("{app}-{process}")
+}
+
+/// The ServiceAccount by which the farm knows a project's builds.
+pub fn build_account(id: &str) -> String {
+    format!("build-{id}")
+}
+
+/// The claim of a Volume.
+pub fn claim(volume: &str) -> String {
+    format!("vol-{volume}")
+}
+
+/// A project's id: 25 characters of base 36. The namespace is part of it, since anybody can write any `spec.id`.
+pub fn id(app: &App) -> String {
+    let own = app.spec.id.as_ref().or(app.metadata.uid.as_ref()).map_or("", String::as_str);
+    let digest = Sha256::digest(format!("{}/{own}", app.metadata.namespace.as_deref().unwrap_or_default()));
+    let number = digest.iter().take(16).fold(0u128, |number, byte| number << 8 | u128::from(*byte));
+    let digit = |place| char::from_digit((number / 36u128.pow(place) % 36) as u32, 36);
+    (0..25).rev().filter_map(digit).collect()
+}
+
+/// The path of a project's repository in a registry.
+pub fn repository_path(id: &str) -> String {
+    format!("apps/{WORKSPACE}/{id}")
+}
+
+/// A project's repository, with its registry.
+pub fn repository(config: &Config, id: &str) -> String {
+    let registry = if config.external_registry.is_empty() { REGISTRY } else { &config.external_registry };
+    format!("{registry}/{}", repository_path(id))
+}
+
+/// The path of an archive in the source store.
+pub fn source_path(id: &str, sha256: &str) -> String {
+    format!("/sources/{id}/{sha256}")
+}
+
+/// Who presents a password to the registry's server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum User {
+    /// The pods of the project with this id. They pull from its repository and from `farm/…`.
+    Pull(String),
+    /// Its builds, and whoever uploads its sources. They push to its repository too.
+    Push(String),
+    /// A user of the farm with this name. They push to and pull from `farm/NAME` and below.
+    Farm(String),
+    /// Whoever holds the installation's key. They start a collection.
+    Admin,
+}
+
+impl User {
+    /// The user name.
+    pub fn name(&self) -> String {
+        match self {
+            Self::Pull(id) => format!("pull-{id}"),
+            Self::Push(id) => format!("push-{id}"),
+            Self::Farm(name) => format!("farm-{name}"),
+            Self::Admin => "admin".into(),
+        }
+    }
+
+    /// The password. It is derived, so nothing is stored for a project.
+    pub fn password(&self, key: &[u8]) -> String {
+        keyed(key, &format!("password {}", self.name()))
+    }
+
+    /// The user, if the password is theirs.
+    pub fn authenticate(key: &[u8], name: &str, password: &str) -> Option<Self> {
+        let key = hmac::Key::new(hmac::HMAC_SHA256, key);
+        hmac::verify(&key, format!("password {name}").as_bytes(), &hex::decode(password).ok()?).ok()?;
+        match name.split_once('-') {
+            Some(("pull", id)) => Some(Self::Pull(id.into())),
+            Some(("push", id)) => Some(Self::Push(id.into())),
+            Some(("farm", name)) => Some(Self::Farm(name.into())),
+            _ => (name == "admin").then_some(Self::Admin),
+        }
+    }
+
+    /// Whether the user may `pull` or `push` in the repository with this path.
+    pub fn may(&self, action: &str, repository: &str) -> bool {
+        let team = repository.strip_prefix("farm/").and_then(|rest| rest.split('/').next());
+        match (self, action) {
+            (Self::Pull(id) | Self::Push(id), "pull") => repository == repository_path(id) || team.is_some(),
+            (Self::Push(id), "push") => repository == repository_path(id),
+            (Self::Farm(name), "pull" | "push") => team == Some(name),
+            _ => false,
+        }
+    }
+
+    /// `NAME:PASSWORD`, the value of the header `X-Shpyrd-Token`.
+    pub fn token(&self, key: &[u8]) -> String {
+        format!("{}:{}", self.name(), self.password(key))
+    }
+
+    /// A Docker configuration for the bundled registry.
+    pub fn docker_config(&self, key: &[u8]) -> String {
+        use base64::Engine as _;
+        let auth = base64::engine::general_purpose::STANDARD.encode(self.token(key));
+        json!({"auths": {REGISTRY: {"auth": auth}}}).to_string()
+    }
+}
+
+/// HMAC-SHA256 in hex.
+pub fn keyed(key: &[u8], text: &str) -> String {
+    hex::encode(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, key), text.as_bytes()))
+}
+
+/// API group, resource and verbs.
+pub type Rule = (&'static str, &'static str, &'static [&'static str]);
+
+const WATCH: &[&str] = &["list", "watch"];
+const WRITE: &[&str] = &["create", "update", "delete"];
+
+/// The controller's ClusterRole. It reads no Secret and no pod, and writes nothing but the status of an App.
+pub const CLUSTER: &[Rule] = &[
+    (GROUP, "apps", &["get", "list", "watch"]),
+    (GROUP, "apps/status", &["update"]),
+    (GROUP, "builds", WATCH),
+    (GROUP, "releases", WATCH),
+    (GROUP, "volumes", WATCH),
+    ("apps", "deployments", WATCH),
+    ("batch", "jobs", WATCH),
+    ("batch", "cronjobs", WATCH),
+    ("", "services", WATCH),
+    ("", "serviceaccounts", WATCH),
+    ("", "persistentvolumeclaims", WATCH),
+    ("", "resourcequotas", WATCH),
+    ("", "limitranges", WATCH),
+    ("", "nodes", WATCH),
+    ("policy", "poddisruptionbudgets", WATCH),
+    ("autoscaling", "horizontalpodautoscalers", WATCH),
+    ("networking.k8s.io", "networkpolicies", WATCH),
+    ("networking.k8s.io", "ingresses", WATCH),
+    ("gateway.networking.k8s.io", "httproutes", WATCH),
+];
+
+/// Its Role in a project.
+pub const PROJECT: &[Rule] = &[
+    (GROUP, "builds", &["create", "delete"]),
+    (GROUP, "builds/status", &["update"]),
+    (GROUP, "releases", &["create", "delete"]),
+    (GROUP, "releases/status", &["update"]),
+    (GROUP, "volumes/status", &["update"]),
+    ("apps", "deployments", WRITE),
+    ("batch", "jobs", &["create", "delete"]),
+    ("batch", "cronjobs", WRITE),
+    ("", "services", WRITE),
+    ("", "serviceaccounts", WRITE),
+    ("", "persistentvolumeclaims", &["create", "update"]),
+    ("", "secrets", &["list", "watch", "create", "update", "delete"]),
+    ("", "pods", &["list"]),
+    ("", "pods/log", &["get"]),
+    ("", "events", &["create"]),
+    ("policy", "poddisruptionbudgets", WRITE),
+    ("autoscaling", "horizontalpodautoscalers", WRITE),
+    ("networking.k8s.io", "networkpolicies", WRITE),
+    ("networking.k8s.io", "ingresses", WRITE),
+    ("gateway.networking.k8s.io", "httproutes", WRITE),
+];
+
+/// Rules as a Role lists them.
+pub fn rules(rules: &[Rule]) -> Vec<Value> {
+    let rule = |(group, resource, verbs): &Rule| json!({"apiGroups": [group], "resources": [resource], "verbs": verbs});
+    rules.iter().map(rule).collect()
+}
+
+/// What `app create` makes before the App: the namespace, the controller's rights in it, the Role
+/// `bko-developer` for people, and the quota.
+pub fn objects(app: &str, config: &Config) -> Vec<Value> {
+    let (namespace, rbac) = (namespace(app), "rbac.authorization.k8s.io/v1");
+    let metadata = |name: &str| json!({"name": name, "namespace": namespace, "labels": {label::APP: app}});
+    let labels = json!({
+        label::APP: app,
+        "pod-security.kubernetes.io/enforce": "restricted",
+        "pod-security.kubernetes.io/warn": "restricted",
+    });
+    let mut objects = vec![
+        json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace, "labels": labels}}),
+        json!({"apiVersion": rbac, "kind": "Role", "metadata": metadata(ROLE), "rules": rules(PROJECT)}),
+        json!({
+            "apiVersion": rbac, "kind": "RoleBinding", "metadata": metadata(ROLE),
+            "roleRef": {"apiGroup": "rbac.authorization.k8s.io", "kind": "Role", "name": ROLE},
+            "subjects": [{"kind": "ServiceAccount", "name": MANAGER, "namespace": NAMESPACE}],
+        }),
+        json!({"apiVersion": rbac, "kind": "Role", "metadata": metadata("bko-developer"), "rules": rules(DEVELOPER)}),
+    ];
+    if !config.quota.is_empty() {
+        let spec = json!({"hard": config.quota});
+        objects.push(json!({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": metadata("bko"), "spec": spec}));
+    }
+    objects
+}
+
+/// What the verbs of `app` need in a project, apart from `create` and `destroy`.
+pub const DEVELOPER: &[Rule] = &[
+    (GROUP, "apps", &["get", "list", "watch", "update", "patch"]),
+    (GROUP, "builds", &["get", "list", "watch"]),
+    (GROUP, "releases", &["get", "list", "watch"]),
+    (GROUP, "volumes", &["get", "list", "watch", "create", "update", "patch", "delete"]),
+    ("", "secrets", &["get", "create", "update"]),
+    ("", "pods", &["get", "list", "watch", "create", "delete"]),
+    ("", "pods/log", &["get"]),
+    ("", "events", WATCH),
+];

@@ -1,0 +1,106 @@
+//! Amounts of CPU and memory, and lengths of time. Pure.
+
+use std::time::Duration;
+
+use bko_core::value::syntax;
+
+use crate::api::Resources;
+
+/// A quantity in thousandths of its unit.
+pub fn millis(text: &str) -> Option<i128> {
+    syntax::amount(text).filter(|amount| *amount < 1e21).map(|amount| (amount * 1000.0).round() as i128)
+}
+
+/// Thousandths as Kubernetes writes them: with a binary suffix for `memory` and `storage`.
+pub fn show(resource: &str, millis: i128) -> String {
+    if millis % 1000 != 0 {
+        return format!("{millis}m");
+    }
+    let (whole, is_bytes) = (millis / 1000, resource.ends_with("memory") || resource.ends_with("storage"));
+    let mut units = [("Gi", 1 << 30), ("Mi", 1 << 20), ("Ki", 1 << 10)].into_iter();
+    match units.find(|(_, unit)| is_bytes && whole != 0 && whole % unit == 0) {
+        Some((suffix, unit)) => format!("{}{suffix}", whole / unit),
+        None => whole.to_string(),
+    }
+}
+
+/// CPU and memory, in thousandths.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Amounts {
+    /// Of a core.
+    pub cpu: i128,
+    /// Of a byte.
+    pub memory: i128,
+}
+
+impl Amounts {
+    /// Reads both.
+    ///
+    /// # Errors
+    /// Which is wrong, and what is wanted. Less than 4Mi is taken for a missing or mistaken unit.
+    pub fn parse(cpu: &str, memory: &str) -> Result<Self, String> {
+        let cores = millis(cpu).filter(|cpu| (1..=1_000_000).contains(cpu));
+        let bytes = millis(memory).filter(|memory| *memory >= 4000 << 20);
+        Ok(Self {
+            cpu: cores.ok_or_else(|| format!("cpu: want cores, such as 250m or 2, found \"{cpu}\""))?,
+            memory: bytes.ok_or_else(|| format!("memory: want at least 4Mi, such as 512Mi, found \"{memory}\""))?,
+        })
+    }
+}
+
+impl Resources {
+    /// An amount by a name that a ResourceQuota uses, such as `limits.cpu`. `pods` is one.
+    pub fn amount(&self, name: &str) -> Option<i128> {
+        let (list, resource) = match name.split_once('.') {
+            _ if matches!(name, "pods" | "count/pods") => return Some(1000),
+            Some(("limits", resource)) => (&self.limits, resource),
+            Some(("requests", resource)) => (&self.requests, resource),
+            Some(_) => return None,
+            None => (&self.requests, name),
+        };
+        millis(&text(list.get(resource)?))
+    }
+
+    /// From amounts.
+    pub fn of(requests: Amounts, limits: Amounts) -> Self {
+        let list = |Amounts { cpu, memory }| {
+            let entry = |(name, amount): (&str, i128)| (name.to_owned(), Number::String(show(name, amount)));
+            [("cpu", cpu), ("memory", memory)].map(entry).into()
+        };
+        Self { requests: list(requests), limits: list(limits) }
+    }
+}
+
+type Number = k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+
+/// A quantity that may have been written as a number.
+pub fn text(number: &Number) -> String {
+    match number {
+        Number::Int(number) => number.to_string(),
+        Number::String(text) => text.clone(),
+    }
+}
+
+/// A duration of a spec in whole seconds, rounded up, or the default.
+pub fn seconds(text: Option<&String>, default: i32) -> i32 {
+    let whole = |duration: Duration| i32::try_from(duration.as_millis().div_ceil(1000)).unwrap_or(i32::MAX);
+    text.and_then(|text| humantime::parse_duration(text).ok()).map_or(default, whole)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn amounts_are_shown_as_kubernetes_shows_them() {
+        let shown = |resource, text| show(resource, millis(text).unwrap());
+        assert_eq!([shown("cpu", "1000m"), shown("cpu", "0.25"), shown("cpu", "1024")], ["1", "250m", "1024"]);
+        assert_eq!([shown("limits.memory", "1.5Gi"), shown("memory", "1G")], ["1536Mi", "1000000000"]);
+    }
+
+    #[test]
+    fn swapped_units_are_refused() {
+        assert!(Amounts::parse("512Mi", "512Mi").unwrap_err().starts_with("cpu"));
+        assert!(Amounts::parse("1", "512m").unwrap_err().starts_with("memory"));
+    }
+}

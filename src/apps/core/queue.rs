@@ -1,0 +1,56 @@
+//! Which builds may start. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::api::{Build, BuildPhase};
+
+/// The namespaces whose waiting build may start now, so that at most `cap` run.
+///
+/// A project runs one build at a time and has one place in the queue, however often it deploys. People come before
+/// automatic builds, and otherwise the oldest first.
+pub fn admitted<'a>(builds: impl IntoIterator<Item = &'a Build>, cap: usize) -> BTreeSet<String> {
+    let (mut running, mut waiting) = (BTreeSet::new(), BTreeMap::<&str, &Build>::new());
+    for build in builds.into_iter().filter(|build| !build.phase().has_ended()) {
+        let namespace = build.metadata.namespace.as_deref().unwrap_or_default();
+        if build.phase() != BuildPhase::Queued {
+            running.insert(namespace);
+        } else if waiting.get(namespace).is_none_or(|other| other.spec.number < build.spec.number) {
+            waiting.insert(namespace, build);
+        }
+    }
+    let mut line: Vec<_> = waiting.into_iter().filter(|(namespace, _)| !running.contains(namespace)).collect();
+    line.sort_by_key(|(_, build)| {
+        (build.spec.automatic, build.metadata.creation_timestamp.as_ref().map(|time| time.0))
+    });
+    line.into_iter().take(cap.saturating_sub(running.len())).map(|(namespace, _)| namespace.to_owned()).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn build(namespace: &str, second: u32, phase: &str, automatic: bool) -> Build {
+        serde_json::from_value(json!({
+            "metadata": {"namespace": namespace, "creationTimestamp": format!("2026-01-01T00:00:{second:02}Z")},
+            "spec": {"app": "a", "number": second, "basis": "", "source": {}, "automatic": automatic},
+            "status": {"phase": phase},
+        }))
+        .unwrap()
+    }
+
+    #[test]
+    fn a_busy_project_takes_one_place_and_people_come_first() {
+        let builds = [
+            build("busy", 1, "Building", false),
+            build("busy", 2, "Queued", false),
+            build("polled", 3, "Queued", true),
+            build("late", 5, "Queued", false),
+            build("next", 4, "Queued", false),
+            build("done", 1, "Failed", false),
+        ];
+        let first = |cap| admitted(&builds, cap).into_iter().collect::<Vec<_>>().join(" ");
+        assert_eq!([first(1), first(2), first(3), first(9)], ["", "next", "late next", "late next polled"]);
+    }
+}

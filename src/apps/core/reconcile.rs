@@ -1,0 +1,184 @@
+//! One pass over a project: what was observed → the next writes. Pure.
+//!
+//! `status` of the App is the only place that says which release is live and which rolls. A pass changes it by
+//! compare-and-swap first; the next pass makes workloads and Releases follow. So a pass can be cut anywhere.
+
+mod builds;
+mod desired;
+mod environment;
+mod images;
+mod pass;
+mod quota;
+mod releases;
+mod rollback;
+mod rollout;
+mod status;
+mod support;
+mod volumes;
+mod workloads;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::{LimitRange, PersistentVolumeClaim, Pod, ResourceQuota, Secret};
+use serde_json::Value;
+
+use crate::api::{App, Build, Git, Image, Release, Volume};
+use crate::config::Config;
+
+/// What the controller was started with.
+#[derive(Clone, Default)]
+pub struct Settings {
+    /// The installation's settings.
+    pub config: Config,
+    /// The key of credentials and hashes.
+    pub key: Vec<u8>,
+    /// The platform's authority in PEM.
+    pub authority: String,
+    /// The Docker configuration for `config.external_registry`.
+    pub external_credentials: Option<String>,
+}
+
+/// One project. The App is read first, and the four lists after it from the API server. The rest may be stale.
+#[derive(Clone, Default)]
+pub struct Observed {
+    /// The App.
+    pub app: App,
+    /// The Builds of the namespace.
+    pub builds: Vec<Build>,
+    /// Its Releases.
+    pub releases: Vec<Release>,
+    /// Its Jobs that have our label `app.kubernetes.io/managed-by`.
+    pub jobs: Vec<Job>,
+    /// All its Secrets.
+    pub secrets: Vec<Secret>,
+    /// Its objects of the [`KINDS`] that have our label, with `apiVersion` and `kind`.
+    pub objects: Vec<Arc<Value>>,
+    /// Its Volumes.
+    pub volumes: Vec<Arc<Volume>>,
+    /// All its claims.
+    pub claims: Vec<Arc<PersistentVolumeClaim>>,
+    /// Its quotas.
+    pub quotas: Vec<Arc<ResourceQuota>>,
+    /// Its limit ranges.
+    pub limit_ranges: Vec<Arc<LimitRange>>,
+    /// The architectures of the cluster's nodes, the most frequent first. Empty without nodes.
+    pub architectures: Vec<String>,
+    /// The answers to the questions of this pass so far.
+    pub answers: Answers,
+}
+
+/// The kinds in [`Observed::objects`]: `apiVersion`, kind and plural. HTTPRoutes only with `gateway-api`.
+pub const KINDS: [(&str, &str, &str); 9] = [
+    ("apps/v1", "Deployment", "deployments"),
+    ("batch/v1", "CronJob", "cronjobs"),
+    ("v1", "Service", "services"),
+    ("v1", "ServiceAccount", "serviceaccounts"),
+    ("policy/v1", "PodDisruptionBudget", "poddisruptionbudgets"),
+    ("autoscaling/v2", "HorizontalPodAutoscaler", "horizontalpodautoscalers"),
+    ("networking.k8s.io/v1", "NetworkPolicy", "networkpolicies"),
+    ("networking.k8s.io/v1", "Ingress", "ingresses"),
+    ("gateway.networking.k8s.io/v1", "HTTPRoute", "httproutes"),
+];
+
+/// What is costly to observe, and so is read only when a pass asks for it. The pass is then planned again.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Question {
+    /// The pods of the namespace that have the label `shpyrd.io/app`.
+    Pods,
+    /// The last lines of a pod's log. A log that cannot be read is empty.
+    Log {
+        /// The pod. It has one container that is no init container.
+        pod: String,
+        /// How many.
+        lines: i64,
+    },
+    /// An image. The answer is made by [`crate::image::describe`].
+    Image {
+        /// Its reference, with a tag or a digest.
+        reference: String,
+        /// Docker configurations. The first that has an entry for the registry is used.
+        credentials: Vec<String>,
+    },
+    /// The commit that a revision names. An answer may be five minutes old, while `basis` is the same.
+    Head {
+        /// Repository and revision.
+        git: Git,
+        /// The token that opens it.
+        token: Option<String>,
+        /// Changes with each request of a person.
+        basis: String,
+    },
+    /// Whether the project's waiting build may start: [`crate::queue::admitted`] over all projects.
+    Turn,
+    /// Whether an older App of another namespace has one of these hosts in `spec.domains`.
+    Hosts(Vec<String>),
+}
+
+/// The answers.
+#[derive(Clone, Default)]
+pub struct Answers {
+    /// To [`Question::Pods`].
+    pub pods: Option<Vec<Pod>>,
+    /// To [`Question::Log`], by pod.
+    pub logs: BTreeMap<String, String>,
+    /// To [`Question::Image`], by reference.
+    pub images: BTreeMap<String, Result<Image, Unavailable>>,
+    /// To [`Question::Head`].
+    pub head: Option<Result<String, Unavailable>>,
+    /// To [`Question::Turn`].
+    pub turn: Option<bool>,
+    /// To [`Question::Hosts`]: the hosts that are taken.
+    pub taken_hosts: Option<Vec<String>>,
+}
+
+/// Why a registry or a Git server gave no answer. The text holds nothing secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Unavailable {
+    /// It has no such thing, refuses us, or what it has is unusable.
+    Missing(String),
+    /// It could not be asked. That may pass.
+    Away(String),
+}
+
+/// One request. Every object has `apiVersion`, `kind`, name and namespace.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Write {
+    /// POST.
+    Create(Value),
+    /// PUT, with the resource version that was observed.
+    Update(Value),
+    /// PUT of the subresource `status`, with the resource version that was observed.
+    Status(Value),
+    /// DELETE in the background, on condition of `metadata.uid` and, if it is there, `metadata.resourceVersion`.
+    /// A 404 is a success.
+    Delete(Value),
+    /// POST of an Event. Its failure is ignored.
+    Event(Value),
+}
+
+/// What to do.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Plan {
+    /// In order. The first failure ends the pass. After any write the project needs another pass.
+    pub writes: Vec<Write>,
+    /// When it needs a pass, even if no watch tells of a change.
+    pub again: Option<Duration>,
+}
+
+/// Plans one pass.
+///
+/// # Errors
+/// A question that must be answered first. No question is asked twice.
+pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Result<Plan, Box<Question>> {
+    pass::plan(observed, settings, now)
+}
+
+/// The plan for an App that cannot be served: the controller lacks its rights (`NoAccess`), or the API server
+/// refuses a write with 403 or 422 (`WriteRefused`). It writes only the App's status, and only if that changes.
+pub fn refused(app: &App, reason: &str, message: &str, now: Timestamp) -> Plan {
+    status::refused(app, reason, message, now)
+}

@@ -1,0 +1,185 @@
+//! Each Build from the queue to its end.
+
+use bko_core::printable;
+use bko_workload::job;
+use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde_json::json;
+
+use super::pass::{POLL, Pass, Step, Stop, ask};
+use super::releases::JOBS;
+use super::rollout::PATIENCE;
+use super::{Question, Unavailable, Write, environment, images, quota, status, support};
+use crate::api::{API_VERSION, Build, BuildFailure, BuildPhase, BuildStatus};
+use crate::job::{CONTAINER, Report};
+use crate::validate::Problem;
+use crate::{image, project, render};
+
+/// How long after its timeout a build ends whatever its Job does, in seconds.
+const OVERTIME: i64 = 120;
+
+/// Records a build that the status does not know yet, so that its number is never used again.
+pub(super) fn count(pass: &mut Pass<'_>) -> Step {
+    let newest = pass.builds.last().map(|build| build.spec.number);
+    if newest <= pass.status.latest_build {
+        return Ok(());
+    }
+    pass.status.latest_build = newest;
+    Err(Stop::Commit)
+}
+
+pub(super) fn follow(pass: &mut Pass<'_>) -> Step {
+    let is_busy = pass.builds.iter().any(|build| build.phase() != BuildPhase::Queued && !build.phase().has_ended());
+    for (at, build) in pass.builds.clone().into_iter().enumerate() {
+        let (newer, mut status) = (pass.builds.len() - 1 - at, build.status.clone().unwrap_or_default());
+        let (phase, message) = match build.phase() {
+            phase if phase.has_ended() => {
+                prune(pass, build, newer);
+                continue;
+            }
+            BuildPhase::Queued if newer > 0 => (BuildPhase::Superseded, "a newer build came while it waited".into()),
+            BuildPhase::Queued if is_busy || !has_turn(pass)? => (BuildPhase::Queued, "it waits for its turn".into()),
+            BuildPhase::Queued => match startable(pass, build) {
+                Ok(()) => (BuildPhase::Fetching, String::new()),
+                Err(problem) => fail(&mut status, problem),
+            },
+            _ => running(pass, build, &mut status)?,
+        };
+        let has_started = !matches!(phase, BuildPhase::Queued | BuildPhase::Superseded);
+        status.started_at = status.started_at.or(has_started.then_some(Time(pass.now)));
+        status.ended_at = phase.has_ended().then_some(Time(pass.now));
+        let reason = status.failure.as_ref().map_or_else(|| format!("{phase:?}"), |failure| failure.reason.clone());
+        status.conditions =
+            status::ready(&status.conditions, phase == BuildPhase::Succeeded, &reason, &message, pass.now);
+        (status.phase, status.observed_generation) = (Some(phase), build.metadata.generation);
+        if build.status.as_ref() != Some(&status) {
+            pass.write(Write::Status(json!(Build { status: Some(status), ..build.clone() })));
+        }
+    }
+    Ok(())
+}
+
+fn has_turn(pass: &mut Pass<'_>) -> Step<bool> {
+    // The queue is read from a cache, which may not show this build yet.
+    pass.again(5 * POLL);
+    pass.observed.answers.turn.map_or_else(|| ask(Question::Turn), Ok)
+}
+
+/// Without these its pod would wait until the timeout.
+fn startable(pass: &Pass<'_>, build: &Build) -> Result<(), Problem> {
+    let (spec, config) = (&build.spec, environment::config_vars(pass));
+    if let Some(name) = spec.settings.secrets.iter().find(|name| !config.contains_key(*name)) {
+        return Err(Problem::new(
+            "SecretMissing",
+            format!("build.secrets names {name}, which is no config var: set it, and deploy again"),
+        ));
+    }
+    if let Some(name) =
+        spec.pull_secret.as_ref().filter(|name| pass.secret_text(name, support::DOCKER_CONFIG).is_none())
+    {
+        return Err(Problem::new(
+            "SecretMissing",
+            format!("imagePullSecret: there is no Secret \"{name}\" with a Docker configuration"),
+        ));
+    }
+    quota::check_build(pass)
+}
+
+fn fail(status: &mut BuildStatus, problem: Problem) -> (BuildPhase, String) {
+    status.failure =
+        Some(BuildFailure { reason: problem.reason.into(), cause: problem.message.clone(), step: None, line: None });
+    (BuildPhase::Failed, problem.message)
+}
+
+fn running(pass: &mut Pass<'_>, build: &Build, status: &mut BuildStatus) -> Step<(BuildPhase, String)> {
+    pass.again(POLL);
+    let timeout = render::build_timeout(build);
+    let is_overdue = pass.age(status.started_at.as_ref()) > i64::from(timeout) + OVERTIME;
+    let late = |why: &str| {
+        Problem::new("BuildTimeout", format!("it did not end within {timeout} s{why}; build.timeout allows more"))
+    };
+    let job = pass.job_of(&build.metadata);
+    if let Some((job, end)) = job.and_then(|job| Some((job, job::end(job)?))) {
+        if end.failure.is_some_and(|failure| failure.starts_with("DeadlineExceeded")) {
+            return Ok(fail(status, late("")));
+        }
+        return ended(pass, job, status, is_overdue);
+    }
+    if is_overdue {
+        return Ok(fail(status, late("")));
+    }
+    let Some(job) = job else {
+        pass.write(Write::Create(json!(render::build_job(build, &pass.id, pass.config))));
+        return Ok((build.phase(), String::new()));
+    };
+    let pods = job::pods(job, pass.pods()?);
+    if let Some(trouble) = job::obstacle(&pods) {
+        let message = format!("its pod cannot start: {}", trouble.describe());
+        if trouble.is_fatal() && pass.age(job.metadata.creation_timestamp.as_ref()) > 3 * PATIENCE {
+            return Ok(fail(status, Problem::new("BuildFailed", message)));
+        }
+        return Ok((build.phase(), message));
+    }
+    let log = pods
+        .into_iter()
+        .find(|pod| bko_workload::pod::phase(pod) == "Running")
+        .map(|pod| pass.log(pod, 1))
+        .transpose()?;
+    Ok((log.and_then(crate::job::phase).unwrap_or(build.phase()), String::new()))
+}
+
+fn ended(pass: &Pass<'_>, job: &Job, status: &mut BuildStatus, is_overdue: bool) -> Step<(BuildPhase, String)> {
+    let pods = job::pods(job, pass.pods()?);
+    let exit = job::last_exit(&pods, CONTAINER);
+    let report: Report = exit.and_then(|exit| serde_json::from_str(exit.message.as_deref()?).ok()).unwrap_or_default();
+    (status.strategy, status.steps) = (report.strategy, report.steps);
+    (status.total_steps, status.cached_steps) = (report.total_steps, report.cached_steps);
+    if let Some(failure) = report.failure {
+        let line = failure.line.map(|line| format!("line {line}: ")).unwrap_or_default();
+        let message = format!(
+            "{line}{}{}",
+            failure.step.as_ref().map(|step| format!("{step}: ")).unwrap_or_default(),
+            failure.cause
+        );
+        status.failure = Some(failure);
+        return Ok((BuildPhase::Failed, message));
+    }
+    let Some(digest) = report.digest else {
+        let how = exit.map_or("is gone".into(), |exit| {
+            format!("ended with code {} ({})", exit.exit_code, exit.reason.as_deref().unwrap_or("no reason"))
+        });
+        return Ok(fail(
+            status,
+            Problem::new("BuildFailed", format!("its pod {how} before it told a result: deploy again")),
+        ));
+    };
+    // The registry is believed, not the report.
+    let reference = format!("{}@{}", project::repository(pass.config, &pass.id), printable::line(&digest, 80));
+    status.digest = Some(digest);
+    let checked = match images::inspect(pass, &reference, None)? {
+        Ok(found) => image::check(&found, &pass.observed.architectures).map(|()| found),
+        Err(Unavailable::Missing(why)) => {
+            Err(Problem::new("ImageNotFound", format!("the image that it pushed: {why}")))
+        }
+        Err(Unavailable::Away(why)) if is_overdue => Err(Problem::new("RegistryUnavailable", why)),
+        Err(Unavailable::Away(why)) => return Ok((BuildPhase::Pushing, why)),
+    };
+    Ok(match checked {
+        Ok(found) => {
+            status.image = Some(image::with_procfile(found, &report.procfile));
+            (BuildPhase::Succeeded, String::new())
+        }
+        Err(problem) => fail(status, problem),
+    })
+}
+
+fn prune(pass: &mut Pass<'_>, build: &Build, newer: usize) {
+    if newer >= pass.config.keep.max(1) {
+        pass.delete(API_VERSION, "Build", &build.metadata);
+    } else if let Some(job) = pass.job_of(&build.metadata) {
+        let is_stray = job::end(job).is_none() && build.status.as_ref().is_some_and(|status| status.steps.is_empty());
+        if is_stray || newer >= JOBS as usize {
+            pass.delete("batch/v1", "Job", &job.metadata);
+        }
+    }
+}

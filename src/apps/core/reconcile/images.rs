@@ -1,0 +1,192 @@
+//! The image that the App asks for: built, or pinned.
+
+use serde_json::json;
+
+use super::pass::{Pass, State, Step, Stop, ask, hash};
+use super::{Question, Unavailable, Write, support};
+use crate::api::{AppPhase, Build, BuildPhase, BuildSpec, Git, Image, Pinned, Source, annotation, label};
+use crate::config::REGISTRY;
+use crate::project::{self, User};
+use crate::validate::Problem;
+use crate::{image, render};
+
+/// Between two looks at a Git repository, in seconds.
+const GIT_POLL: u64 = 300;
+/// Before a registry or a Git server that failed is asked again.
+pub(super) const RETRY: u64 = 15;
+
+/// An image, and where it is from.
+#[derive(Clone, PartialEq)]
+pub(super) struct Origin {
+    pub(super) image: Image,
+    pub(super) build: Option<u32>,
+    pub(super) revision: Option<String>,
+    pub(super) pull_secret: Option<String>,
+}
+
+/// What came of the App's request for an image. The text is for `basis.image`.
+pub(super) enum Answer {
+    Ready(String, Box<Origin>),
+    /// The latest release has answered it.
+    Released,
+    Waiting(State),
+    Failed(String, State),
+}
+
+/// A hash of all that asks for an image.
+fn request(pass: &Pass<'_>) -> String {
+    let (spec, asked) =
+        (&pass.app.spec, [annotation::DEPLOYED_AT, annotation::REBUILD_AT].map(|name| pass.annotation(name)));
+    let settings = spec.source.as_ref().map(|_| &spec.build);
+    hash(&json!([spec.source, settings, spec.image, spec.image_pull_secret, asked]))
+}
+
+/// The `basis.image` of a rollback. It holds until the request changes, whatever is built or pushed.
+pub(super) fn rolled_back(pass: &Pass<'_>) -> String {
+    format!("{}/rollback", request(pass))
+}
+
+pub(super) fn inspect(pass: &Pass<'_>, reference: &str, secret: Option<&String>) -> Step<Result<Image, Unavailable>> {
+    if let Some(answer) = pass.observed.answers.images.get(reference) {
+        return Ok(answer.clone());
+    }
+    let named = secret.and_then(|name| pass.secret_text(name, support::DOCKER_CONFIG));
+    let credentials = [support::credentials(pass, &User::Pull(pass.id.clone()))].into_iter().chain(named).collect();
+    ask(Question::Image { reference: reference.to_owned(), credentials })
+}
+
+pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Answer> {
+    let released = pass.releases.last().map_or("", |release| release.spec.basis.image.as_str());
+    let request = request(pass);
+    match (&pass.app.spec.source, &pass.app.spec.image) {
+        _ if released == rolled_back(pass) => Ok(Answer::Released),
+        (Some(source), _) => built(pass, source, request, released),
+        (None, Some(reference)) => pinned(pass, reference, request, released),
+        (None, None) if !released.is_empty() => Ok(Answer::Released),
+        (None, None) => Ok(Answer::Waiting(State::new(AppPhase::Pending, "NoSource", "nothing is deployed yet"))),
+    }
+}
+
+fn pinned(pass: &mut Pass<'_>, reference: &str, request: String, released: &str) -> Step<Answer> {
+    let pull_secret = pass.app.spec.image_pull_secret.clone();
+    if let Some(Pinned { image, .. }) = pass.status.image.clone().filter(|pinned| pinned.basis == request) {
+        return Ok(Answer::Ready(request, Box::new(Origin { image, build: None, revision: None, pull_secret })));
+    }
+    if released == request {
+        return Ok(Answer::Released);
+    }
+    // A node that has another project's image would run it without asking the registry.
+    let path = reference.strip_prefix(REGISTRY).and_then(|rest| rest.strip_prefix('/')?.split([':', '@']).next());
+    let answer = if path.is_some_and(|path| !User::Pull(pass.id.clone()).may("pull", path)) {
+        Err(Unavailable::Missing("it belongs to another project".into()))
+    } else {
+        inspect(pass, reference, pull_secret.as_ref())?
+    };
+    let problem = match answer.map(|found| image::check(&found, &pass.observed.architectures).map(|()| found)) {
+        Ok(Ok(image)) => {
+            pass.status.image = Some(Pinned { basis: request, image });
+            return Err(Stop::Commit);
+        }
+        Ok(Err(problem)) => problem,
+        Err(Unavailable::Missing(why)) => Problem::new("ImageNotFound", format!("image {reference}: {why}")),
+        Err(Unavailable::Away(why)) => {
+            pass.again(RETRY);
+            return Ok(Answer::Waiting(State::new(
+                AppPhase::Pending,
+                "RegistryUnavailable",
+                format!("image {reference}: {why}"),
+            )));
+        }
+    };
+    pass.again(GIT_POLL);
+    Ok(Answer::Failed(request, problem.into()))
+}
+
+fn head(pass: &mut Pass<'_>, git: &Git, request: &str) -> Step<Result<String, Unavailable>> {
+    let token = git.credentials_secret.as_ref().map(|name| pass.secret_text(name, "token").ok_or(name)).transpose();
+    let answer = match (token, &pass.observed.answers.head) {
+        (Err(name), _) => {
+            Err(Unavailable::Missing(format!("Secret \"{name}\" does not exist or has no key \"token\"")))
+        }
+        (Ok(_), Some(answer)) => answer.clone(),
+        (Ok(token), None) => {
+            let token = token.map(|token| token.trim().to_owned());
+            return ask(Question::Head { git: git.clone(), token, basis: request.to_owned() });
+        }
+    };
+    pass.again(if matches!(answer, Err(Unavailable::Away(_))) { RETRY } else { GIT_POLL });
+    Ok(answer)
+}
+
+fn built(pass: &mut Pass<'_>, source: &Source, request: String, released: &str) -> Step<Answer> {
+    let latest = pass.builds.last().copied().filter(|build| build.spec.basis == request);
+    let release = pass.releases.last().filter(|_| released.starts_with(&request));
+    // The revision that has answered this request, if any has.
+    let known = latest.map(|build| &build.spec.revision).or(release.map(|release| &release.spec.revision));
+    let revision = match source.git.as_ref().map(|git| head(pass, git, &request)).transpose()? {
+        None => source.blob.as_ref().and_then(|blob| blob.r#ref.clone()),
+        Some(Ok(commit)) => Some(commit),
+        Some(Err(_)) if known.is_some() => known.cloned().flatten(),
+        Some(Err(Unavailable::Away(why))) => {
+            return Ok(Answer::Waiting(State::new(AppPhase::Pending, "SourceUnavailable", why)));
+        }
+        Some(Err(Unavailable::Missing(why))) => {
+            return Ok(Answer::Failed(request, State::new(AppPhase::Failed, "SourceUnavailable", why)));
+        }
+    };
+    if known.is_none_or(|known| source.git.is_some() && *known != revision) {
+        let number = create(
+            pass,
+            BuildSpec {
+                basis: request,
+                source: source.clone(),
+                revision,
+                automatic: known.is_some(),
+                ..BuildSpec::default()
+            },
+        );
+        return Ok(Answer::Waiting(State::new(
+            AppPhase::Building,
+            "Queued",
+            format!("build {number} waits for its turn"),
+        )));
+    }
+    let Some(build) = latest else { return Ok(Answer::Released) };
+    let (number, status) = (build.spec.number, build.status.clone().unwrap_or_default());
+    let basis = format!("{request}/{number}");
+    Ok(match (build.phase(), status.image) {
+        (BuildPhase::Queued, _) => {
+            Answer::Waiting(State::new(AppPhase::Building, "Queued", format!("build {number} waits for its turn")))
+        }
+        (phase, _) if !phase.has_ended() => {
+            Answer::Waiting(State::new(AppPhase::Building, "Building", format!("build {number} runs")))
+        }
+        (BuildPhase::Succeeded, Some(image)) => Answer::Ready(
+            basis,
+            Box::new(Origin { image, build: Some(number), revision: build.spec.revision.clone(), pull_secret: None }),
+        ),
+        _ if released == basis => Answer::Released,
+        _ => {
+            let ready = status.conditions.first();
+            let (reason, why) = ready.map_or(("BuildFailed", "it has no image"), |one| (&one.reason, &one.message));
+            Answer::Failed(basis, State::new(AppPhase::Failed, reason, format!("build {number}: {why}")))
+        }
+    })
+}
+
+fn create(pass: &mut Pass<'_>, spec: BuildSpec) -> u32 {
+    let (number, mut settings) = (pass.status.latest_build.unwrap_or(0) + 1, pass.app.spec.build.clone());
+    if settings.arch.is_empty() {
+        settings.arch = vec![pass.observed.architectures.first().map_or("amd64", String::as_str).to_owned()];
+    }
+    let metadata = render::labelled(pass.metadata(project::build(pass.name, number)), label::BUILD, number);
+    let spec = BuildSpec {
+        app: pass.name.into(),
+        number,
+        settings,
+        pull_secret: pass.app.spec.image_pull_secret.clone(),
+        ..spec
+    };
+    pass.write(Write::Create(json!(Build { metadata, spec, status: None })));
+    number
+}

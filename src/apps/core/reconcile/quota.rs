@@ -1,0 +1,83 @@
+//! Quotas and limit ranges, checked before anything changes, with the exact numbers.
+
+use std::collections::BTreeMap;
+
+use super::pass::Pass;
+use super::workloads;
+use crate::api::{Process, Resources};
+use crate::quantity::{millis, show};
+use crate::render;
+use crate::validate::{Problem, RELEASE};
+
+/// Whether these processes fit, with the App's instances of them. The one more pod of a rollout is not counted.
+pub(super) fn check(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) -> Result<(), Problem> {
+    for (name, process) in processes {
+        process
+            .resources
+            .iter()
+            .try_for_each(|resources| within_range(pass, &format!("an instance of {name}"), resources))?;
+    }
+    for (quota, resource, hard, _) in limits(pass) {
+        let one = |process: &Process| process.resources.as_ref().and_then(|all| all.amount(resource)).unwrap_or(0);
+        let lasting = processes.iter().filter(|(name, process)| *name != RELEASE && process.schedule.is_none());
+        let sum: i128 =
+            lasting.map(|(name, process)| one(process) * i128::from(workloads::replicas(pass, name, process))).sum();
+        let need = processes.values().map(one).fold(sum, i128::max);
+        if need > hard {
+            let (need, hard) = (show(resource, need), show(resource, hard));
+            let message = format!(
+                "the processes need {need} of {resource}, and quota \"{quota}\" allows {hard}: scale or resize them"
+            );
+            return Err(Problem::new("QuotaExceeded", message));
+        }
+    }
+    Ok(())
+}
+
+/// Whether the pod of a build fits beside what runs.
+pub(super) fn check_build(pass: &Pass<'_>) -> Result<(), Problem> {
+    let resources = render::build_resources();
+    within_range(pass, "the pod of a build", &resources)?;
+    for (quota, resource, hard, used) in limits(pass) {
+        if let Some(need) = resources.amount(resource).filter(|need| used + need > hard) {
+            let [need, used, hard] = [need, used, hard].map(|amount| show(resource, amount));
+            let message = format!(
+                "the pod of a build needs {need} of {resource}, and {used} of the {hard} of quota \"{quota}\" are used"
+            );
+            return Err(Problem::new("QuotaExceeded", message));
+        }
+    }
+    Ok(())
+}
+
+/// Quota, resource, its limit, and what is used of it. A quota with scopes may not count our pods.
+fn limits<'a>(pass: &Pass<'a>) -> Vec<(&'a str, &'a str, i128, i128)> {
+    let mut all = Vec::new();
+    for quota in &pass.observed.quotas {
+        let spec = quota.spec.iter().filter(|spec| spec.scopes.is_none() && spec.scope_selector.is_none());
+        for (resource, hard) in spec.flat_map(|spec| spec.hard.iter().flatten()) {
+            let used = quota.status.as_ref().and_then(|status| millis(&status.used.as_ref()?.get(resource)?.0));
+            let name = quota.metadata.name.as_deref().unwrap_or_default();
+            all.extend(millis(&hard.0).map(|hard| (name, resource.as_str(), hard, used.unwrap_or(0))));
+        }
+    }
+    all
+}
+
+fn within_range(pass: &Pass<'_>, what: &str, resources: &Resources) -> Result<(), Problem> {
+    for range in &pass.observed.limit_ranges {
+        let items =
+            range.spec.iter().flat_map(|spec| &spec.limits).filter(|item| item.type_ != "PersistentVolumeClaim");
+        for (resource, most) in items.flat_map(|item| item.max.iter().flatten()) {
+            if let Some(need) =
+                resources.amount(&format!("limits.{resource}")).filter(|need| Some(*need) > millis(&most.0))
+            {
+                let (need, name) = (show(resource, need), range.metadata.name.as_deref().unwrap_or_default());
+                let message =
+                    format!("{what} needs {need} of {resource}, and limit range \"{name}\" allows {}", most.0);
+                return Err(Problem::new("QuotaExceeded", message));
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,130 @@
+//! The Releases follow the App's status: their phases, their Secrets, and which are kept.
+
+use bko_workload::job;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde_json::json;
+
+use super::environment::Environment;
+use super::pass::{Pass, Step, Stop, owns};
+use super::{Write, rollout, status};
+use crate::api::{API_VERSION, Reason, Release, ReleasePhase, RollbackAnswer};
+use crate::validate::{Problem, RELEASE};
+
+/// Ended Jobs are kept for their logs: those of so many releases, and of so many builds.
+pub(super) const JOBS: u32 = 3;
+
+/// Records a release that the status does not know yet. That cancels the one that rolls. A controller that has read
+/// an outdated App gets no further than this.
+pub(super) fn count(pass: &mut Pass<'_>) -> Step {
+    let Some(new) = pass.releases.last().map(|release| &release.spec) else { return Ok(()) };
+    if Some(new.number) <= pass.status.latest_release {
+        return Ok(());
+    }
+    pass.status.latest_release = Some(new.number);
+    if new.reason == Reason::Rollback {
+        pass.status.rollback = Some(RollbackAnswer { request: new.basis.rollback.clone(), refusal: None });
+    }
+    // A release command can take long, and the cancelled release must not stay half rolled meanwhile.
+    if pass.status.rolling_since.take().is_some() && new.processes.contains_key(RELEASE) {
+        rollout::aim(pass, pass.status.live_release);
+    }
+    Err(Stop::Commit)
+}
+
+fn phase(pass: &Pass<'_>, release: &Release) -> (ReleasePhase, Option<String>) {
+    let (status, number, now) = (&pass.status, Some(release.spec.number), release.phase());
+    let failure = status.failure.as_ref().filter(|failure| Some(failure.release) == number);
+    match failure {
+        _ if now == ReleasePhase::Live && number < status.live_release => (ReleasePhase::Superseded, None),
+        _ if !now.is_under_way() => (now, None),
+        _ if number == status.live_release => (ReleasePhase::Live, None),
+        Some(failure) if failure.returned => (ReleasePhase::RolledBack, Some(failure.message.clone())),
+        Some(failure) => (ReleasePhase::Failed, Some(failure.message.clone())),
+        None if number < status.latest_release => {
+            (ReleasePhase::Superseded, Some("a newer release has cancelled it".into()))
+        }
+        None if number == status.target_release => (ReleasePhase::RollingOut, None),
+        None if number == status.started_release && now == ReleasePhase::Pending => (ReleasePhase::Phase, None),
+        None => (now, None),
+    }
+}
+
+/// Writes the phases that the App's status implies, the oldest first, so that no two are ever `Live`.
+/// Returns whether all were up to date.
+pub(super) fn tell(pass: &mut Pass<'_>) -> bool {
+    let before = pass.plan.writes.len();
+    for release in pass.releases.clone() {
+        let (phase, cause) = phase(pass, release);
+        if phase == release.phase() {
+            continue;
+        }
+        let mut status = release.status.clone().unwrap_or_default();
+        let failure = pass.status.failure.as_ref().filter(|failure| failure.release == release.spec.number);
+        let (is_live, word) = (phase == ReleasePhase::Live, format!("{phase:?}"));
+        let reason = failure.map_or(&word, |failure| &failure.reason);
+        status.conditions =
+            status::ready(&status.conditions, is_live, reason, cause.as_deref().unwrap_or_default(), pass.now);
+        status.live_at = status.live_at.or(is_live.then_some(Time(pass.now)));
+        status.log_tail = failure.and_then(|failure| failure.log_tail.clone());
+        (status.phase, status.cause, status.observed_generation) = (Some(phase), cause, release.metadata.generation);
+        pass.write(Write::Status(json!(Release { status: Some(status), ..release.clone() })));
+    }
+    pass.plan.writes.len() == before
+}
+
+/// Whether a release's Secret is there, and holds what the release says.
+pub(super) fn has_secret(pass: &Pass<'_>, release: &Release) -> bool {
+    let secret = pass.secret(&release.spec.env_secret).filter(|secret| owns(&release.metadata, &secret.metadata));
+    secret.is_some_and(|secret| Environment::of(secret).hash(pass) == release.spec.env_hash)
+}
+
+pub(super) fn lost_secret(release: &Release) -> Problem {
+    let (name, number) = (&release.spec.env_secret, release.spec.number);
+    Problem::new(
+        "SecretMissing",
+        format!("Secret \"{name}\" is gone, so no new instance of v{number} can start: run `app redeploy`"),
+    )
+}
+
+/// Makes the Secrets of the releases that run or are about to. Tells if that of the live one cannot be made again.
+pub(super) fn keep_secrets(pass: &mut Pass<'_>) -> Option<Problem> {
+    let (live, target) = (pass.status.live_release, pass.status.target_release);
+    let coming =
+        pass.releases.last().filter(|release| release.phase().is_under_way()).map(|release| release.spec.number);
+    let mut lost = None;
+    for release in pass.releases.clone() {
+        let number = Some(release.spec.number);
+        if ![live, target, coming].contains(&number) || has_secret(pass, release) {
+            continue;
+        }
+        let Some(environment) = Environment::find(pass, &release.spec.env_hash) else {
+            lost = lost.or((number == live && coming.is_none()).then(|| lost_secret(release)));
+            continue;
+        };
+        if let Some(other) = pass.secret(&release.spec.env_secret) {
+            pass.delete("v1", "Secret", &other.metadata);
+        }
+        pass.write(Write::Create(json!(environment.secret(release))));
+    }
+    lost
+}
+
+/// Deletes the oldest releases, with what they own, and the Jobs of all but the newest.
+pub(super) fn prune(pass: &mut Pass<'_>) {
+    let (running, latest) =
+        ([pass.status.live_release, pass.status.target_release], pass.status.latest_release.unwrap_or(0));
+    for (newer, release) in pass.releases.clone().into_iter().rev().enumerate() {
+        let job = pass.job_of(&release.metadata);
+        if release.phase().is_under_way() || job.is_some_and(|job| job::end(job).is_none()) {
+            continue;
+        }
+        if newer >= pass.config.keep.max(1)
+            && !running.contains(&Some(release.spec.number))
+            && release.phase() != ReleasePhase::Live
+        {
+            pass.delete(API_VERSION, "Release", &release.metadata);
+        } else if let Some(job) = job.filter(|_| release.spec.number + JOBS <= latest) {
+            pass.delete("batch/v1", "Job", &job.metadata);
+        }
+    }
+}

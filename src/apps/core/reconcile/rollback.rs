@@ -1,0 +1,89 @@
+//! A rollback is a new release with the content of an old one.
+
+use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde_json::json;
+
+use super::environment::{self, Environment, Variables};
+use super::pass::{Pass, State, Step, Stop};
+use super::{Unavailable, Write, desired, images, quota, volumes};
+use crate::api::{AppPhase, Basis, Reason, Release, ReleaseSpec, RollbackAnswer, annotation};
+use crate::project;
+
+/// Answers the annotation, if it is new. Returns what goes on for it.
+pub(super) fn answer(pass: &mut Pass<'_>) -> Step<Option<State>> {
+    let request = pass.annotation(annotation::ROLLBACK_TO);
+    if request.is_empty() {
+        pass.status.rollback = None;
+    }
+    if request.is_empty() || pass.status.rollback.as_ref().is_some_and(|answer| answer.request == request) {
+        return Ok(None);
+    }
+    let (old, environment) = match choose(pass, request) {
+        Ok(found) => found,
+        Err(why) => return refuse(pass, request, why),
+    };
+    let (number, reference) = (old.spec.number, &old.spec.image.reference);
+    match images::inspect(pass, reference, old.spec.pull_secret.as_ref())? {
+        Ok(_) => {}
+        Err(Unavailable::Missing(why)) => {
+            return refuse(pass, request, format!("the image of v{number}, {reference}, is gone: {why}"));
+        }
+        Err(Unavailable::Away(why)) => {
+            pass.again(images::RETRY);
+            return Ok(Some(State::new(
+                AppPhase::Pending,
+                "RegistryUnavailable",
+                format!("the image of v{number}: {why}"),
+            )));
+        }
+    }
+    // Else the next `config set` would bring back the values that are left behind here.
+    let config = environment.config_vars();
+    restore(pass, &config);
+    let basis = Basis { rollback: request.to_owned(), ..desired::basis(pass, &config, images::rolled_back(pass)) };
+    let spec = ReleaseSpec { basis, reason: Reason::Rollback, rollback_to: Some(number), ..old.spec.clone() };
+    Ok(Some(desired::create(pass, spec)))
+}
+
+fn refuse<T>(pass: &mut Pass<'_>, request: &str, why: String) -> Step<T> {
+    pass.status.rollback = Some(RollbackAnswer { request: request.to_owned(), refusal: Some(why) });
+    Err(Stop::Commit)
+}
+
+fn choose<'a>(pass: &Pass<'a>, request: &str) -> Result<(&'a Release, Environment), String> {
+    let old = match request.split('@').next().unwrap_or_default() {
+        "previous" => {
+            let was_live = |release: &&Release| release.status.as_ref().is_some_and(|status| status.live_at.is_some());
+            let earlier =
+                pass.releases.iter().copied().filter(|release| Some(release.spec.number) < pass.status.live_release);
+            earlier.rev().find(was_live).ok_or("no earlier release was live")?
+        }
+        text => {
+            let number: u32 =
+                text.trim_start_matches('v').parse().map_err(|_| "want the number of a release, or \"previous\"")?;
+            pass.release(Some(number))
+                .ok_or_else(|| format!("there is no release v{number}; `app releases` lists those that are kept"))?
+        }
+    };
+    let (number, spec) = (old.spec.number, &old.spec);
+    let fits = volumes::check(pass, &spec.processes).and_then(|()| quota::check(pass, &spec.processes));
+    fits.map_err(|problem| format!("v{number} cannot run: {problem}"))?;
+    let lost = || format!("the environment of v{number}, Secret \"{}\", is gone", spec.env_secret);
+    Ok((old, Environment::find(pass, &spec.env_hash).ok_or_else(lost)?))
+}
+
+fn restore(pass: &mut Pass<'_>, config: &Variables) {
+    if environment::config_vars(pass) == *config {
+        return;
+    }
+    let (name, data) = (project::config_secret(pass.name), Some(config.clone()));
+    pass.write(match pass.secret(&name) {
+        Some(live) => Write::Update(json!(Secret { data, ..live.clone() })),
+        None => {
+            // Config vars outlive their App.
+            let metadata = ObjectMeta { owner_references: None, ..pass.metadata(name) };
+            Write::Create(json!(Secret { metadata, data, ..Secret::default() }))
+        }
+    });
+}

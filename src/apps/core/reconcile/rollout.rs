@@ -1,0 +1,178 @@
+//! The latest release on its way: release command, rollout, and then live or back.
+
+mod health;
+
+use bko_core::printable;
+use bko_workload::job;
+pub(super) use health::PATIENCE;
+use health::{Failing, Health};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use serde_json::{Value, json};
+
+use super::environment::Environment;
+use super::pass::{POLL, Pass, State, Step, Stop, label};
+use super::{Write, releases};
+use crate::api::{AppPhase, OnFailure, Release, RolloutFailure, label};
+use crate::quantity::seconds;
+use crate::render;
+use crate::validate::{Problem, RELEASE};
+
+const TAIL_LINES: i64 = 20;
+const TAIL_BYTES: usize = 2000;
+
+/// Makes a release the one that the workloads are made of.
+pub(super) fn aim(pass: &mut Pass<'_>, release: Option<u32>) {
+    if pass.status.target_release != release {
+        pass.status.target_release = release;
+        pass.status.epoch += 1;
+    }
+}
+
+fn deadline(pass: &Pass<'_>) -> i64 {
+    seconds(pass.app.spec.rollout.deadline.as_ref(), 600).into()
+}
+
+/// Takes the next decision, if the Releases show the last one (`is_told`). Returns the state of what runs.
+pub(super) fn advance(pass: &mut Pass<'_>, workloads: &[Value], is_told: bool) -> Step<State> {
+    let health = health::judge(pass, workloads)?;
+    let (live, latest) = (pass.status.live_release, pass.status.latest_release);
+    let failure = pass.status.failure.clone().filter(|failure| Some(failure.release) == latest);
+    let coming =
+        pass.release(latest).filter(|release| release.phase().is_under_way() && latest != live && failure.is_none());
+    match coming {
+        _ if !is_told => {
+            Ok(State::new(AppPhase::Deploying, "Deploying", format!("v{} rolls out", latest.unwrap_or(0))))
+        }
+        Some(release) if pass.status.target_release == latest => roll(pass, release, health),
+        Some(release) => prepare(pass, release),
+        // The latest release was deleted on its way.
+        None if failure.is_none() && pass.status.target_release != live && pass.release(latest).is_none() => {
+            pass.status.rolling_since = None;
+            aim(pass, live);
+            Err(Stop::Commit)
+        }
+        None => Ok(at_rest(pass, health, failure)),
+    }
+}
+
+fn prepare(pass: &mut Pass<'_>, release: &Release) -> Step<State> {
+    let number = release.spec.number;
+    if !releases::has_secret(pass, release) {
+        if Environment::find(pass, &release.spec.env_hash).is_none() {
+            return fail(pass, release, releases::lost_secret(release).into());
+        }
+        return Ok(State::new(AppPhase::Deploying, "Deploying", format!("v{number} is made")));
+    }
+    if release.spec.processes.contains_key(RELEASE)
+        && let Some(message) = release_command(pass, release)?
+    {
+        pass.again(POLL);
+        return Ok(State::new(AppPhase::Releasing, "Releasing", message));
+    }
+    aim(pass, Some(number));
+    pass.status.rolling_since = Some(Time(pass.now));
+    Err(Stop::Commit)
+}
+
+/// Runs it once. Returns what it does, unless it has succeeded.
+fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String>> {
+    let number = release.spec.number;
+    let failed = |how: String| Problem::new("ReleaseCommandFailed", format!("the release command {how}"));
+    let is_started = pass.status.started_release == Some(number);
+    let Some(job) = pass.job_of(&release.metadata) else {
+        if is_started {
+            return fail(pass, release, failed("has lost its Job, and is not run twice".into()).into());
+        }
+        // Migrations are not cut short, and not run side by side.
+        let mut others = pass.observed.jobs.iter().filter(|job| label(&job.metadata, label::PROCESS) == Some(RELEASE));
+        if others.any(|job| job::end(job).is_none()) {
+            return Ok(Some(format!("v{number} waits for the release command of an earlier release")));
+        }
+        pass.write(Write::Create(json!(render::release_job(release))));
+        return Ok(Some(format!("the release command of v{number} runs")));
+    };
+    if !is_started {
+        pass.status.started_release = Some(number);
+        return Err(Stop::Commit);
+    }
+    let end = job::end(job);
+    if end.as_ref().is_some_and(|end| end.failure.is_none()) {
+        return Ok(None);
+    }
+    let pods = job::pods(job, pass.pods()?);
+    if let Some(failure) = end.and_then(|end| end.failure) {
+        let exit = job::last_exit(&pods, RELEASE).filter(|_| !failure.starts_with("DeadlineExceeded"));
+        let how = exit.map_or(format!("failed: {failure}"), |exit| format!("ended with exit code {}", exit.exit_code));
+        return fail(pass, release, Failing { problem: failed(how), pod: pods.first().copied() });
+    }
+    let waited = pass.age(job.metadata.creation_timestamp.as_ref());
+    let stuck = pods.iter().find_map(|pod| health::failing(pass, pod, RELEASE, deadline(pass)));
+    let podless = || failed("has no pod: see the Events of its Job, and the project's quota".into()).into();
+    match stuck.or_else(|| (pods.is_empty() && waited > 3 * PATIENCE).then(podless)) {
+        Some(failing) if pods.iter().all(|pod| bko_workload::pod::phase(pod) == "Pending") => {
+            fail(pass, release, failing)
+        }
+        _ => Ok(Some(format!("the release command of v{number} runs"))),
+    }
+}
+
+fn roll(pass: &mut Pass<'_>, release: &Release, health: Health<'_>) -> Step<State> {
+    let (number, limit) = (release.spec.number, deadline(pass));
+    match health {
+        Health::Complete => {
+            (pass.status.live_release, pass.status.rolling_since) = (Some(number), None);
+            Err(Stop::Commit)
+        }
+        Health::Failing(failing) => fail(pass, release, failing),
+        Health::Waiting(why) if pass.age(pass.status.rolling_since.as_ref()) >= limit => fail(
+            pass,
+            release,
+            Problem::new("DeadlineExceeded", format!("it did not roll out within {limit} s: {why}")).into(),
+        ),
+        Health::Waiting(why) => {
+            pass.again(POLL);
+            Ok(State::new(AppPhase::Deploying, "Deploying", format!("v{number} rolls out: {why}")))
+        }
+    }
+}
+
+/// Records the failure. Every process then returns to the live release, unless the App holds a failed rollout.
+fn fail<T>(pass: &mut Pass<'_>, release: &Release, Failing { problem, pod }: Failing<'_>) -> Step<T> {
+    let log = pod.map(|pod| pass.log(pod, TAIL_LINES)).transpose()?;
+    let log_tail = log.zip(Environment::find(pass, &release.spec.env_hash)).map(|(log, environment)| {
+        let log = printable::printable(&environment.hide(log));
+        log[log.ceil_char_boundary(log.len().saturating_sub(TAIL_BYTES))..].to_owned()
+    });
+    let has_rolled = pass.status.rolling_since.take().is_some();
+    let is_held = has_rolled && pass.app.spec.rollout.on_failure == Some(OnFailure::Hold);
+    if !is_held {
+        aim(pass, pass.status.live_release);
+    }
+    pass.status.failure = Some(RolloutFailure {
+        release: release.spec.number,
+        reason: problem.reason.into(),
+        message: printable::line(&problem.message, 800),
+        at: Some(Time(pass.now)),
+        returned: has_rolled && !is_held,
+        log_tail: log_tail.filter(|tail| !tail.trim().is_empty()),
+    });
+    Err(Stop::Commit)
+}
+
+fn at_rest(pass: &mut Pass<'_>, health: Health<'_>, failure: Option<RolloutFailure>) -> State {
+    let live = pass.status.live_release.unwrap_or(0);
+    if !matches!(health, Health::Complete) {
+        pass.again(if matches!(health, Health::Waiting(_)) { 5 * POLL } else { 30 * POLL });
+    }
+    match (failure, health) {
+        (Some(failure), Health::Waiting(why)) if failure.returned && pass.age(failure.at.as_ref()) < deadline(pass) => {
+            State::new(AppPhase::Deploying, "Returning", format!("v{} failed, v{live} returns: {why}", failure.release))
+        }
+        (Some(failure), _) => {
+            State::new(AppPhase::Failed, &failure.reason, format!("v{}: {}", failure.release, failure.message))
+        }
+        (None, Health::Failing(failing)) => failing.problem.into(),
+        (None, Health::Waiting(why)) => State::new(AppPhase::Deploying, "Deploying", format!("v{live}: {why}")),
+        (None, Health::Complete) => State::new(AppPhase::Running, "Running", format!("v{live} runs")),
+    }
+}

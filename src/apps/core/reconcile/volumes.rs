@@ -1,0 +1,126 @@
+//! The claim of each Volume. It outlives the Volume, unless that says otherwise.
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::core::v1::{
+    PersistentVolumeClaim, PersistentVolumeClaimSpec, TypedLocalObjectReference, VolumeResourceRequirements,
+};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use serde_json::json;
+
+use super::pass::{Pass, owns};
+use super::{Write, status};
+use crate::api::{AccessMode, DeletionPolicy, Process, Volume, VolumePhase, VolumeStatus, label};
+use crate::quantity::millis;
+use crate::validate::Problem;
+use crate::{project, render};
+
+fn find<'a>(pass: &Pass<'a>, name: &str) -> Option<&'a Volume> {
+    let mut all = pass.observed.volumes.iter().map(AsRef::as_ref);
+    all.find(|volume: &&Volume| {
+        volume.metadata.name.as_deref() == Some(name) && volume.metadata.deletion_timestamp.is_none()
+    })
+}
+
+/// Whether a process mounts a volume that takes one instance.
+pub(super) fn is_single(pass: &Pass<'_>, process: &Process) -> bool {
+    process
+        .volumes
+        .iter()
+        .any(|mount| find(pass, &mount.name).is_none_or(|volume| volume.spec.access_mode == AccessMode::ReadWriteOnce))
+}
+
+fn mounted_by(processes: &BTreeMap<String, Process>, volume: &str) -> Vec<String> {
+    let mounting = processes.iter().filter(|(_, process)| process.volumes.iter().any(|mount| mount.name == volume));
+    mounting.map(|(name, _)| name.clone()).collect()
+}
+
+/// Whether the volumes of these processes exist, and take them.
+pub(super) fn check(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) -> Result<(), Problem> {
+    for name in processes.values().flat_map(|process| &process.volumes).map(|mount| &mount.name) {
+        let users = mounted_by(processes, name);
+        let Some(volume) = find(pass, name) else {
+            let message = format!(
+                "{} mounts volume \"{name}\", which does not exist: run `app volumes create {name} --size 1Gi`",
+                users[0]
+            );
+            return Err(Problem::new("VolumeMissing", message));
+        };
+        if users.len() > 1 && volume.spec.access_mode == AccessMode::ReadWriteOnce {
+            let message = format!(
+                "volume \"{name}\" takes one instance, and {} mount it: use a shared volume",
+                users.join(" and ")
+            );
+            return Err(Problem::new("InvalidSpec", message));
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn keep(pass: &mut Pass<'_>) {
+    for volume in pass.observed.volumes.iter().filter(|volume| volume.metadata.deletion_timestamp.is_none()) {
+        let name = volume.metadata.name.as_deref().unwrap_or_default();
+        let live = pass.observed.claims.iter().find(|claim| claim.metadata.name == Some(project::claim(name)));
+        let wanted = claim(pass, volume, name);
+        match live.map(|live| changed(live, volume, &wanted)) {
+            None => pass.write(Write::Create(json!(wanted))),
+            Some(Some(claim)) => pass.write(Write::Update(json!(claim))),
+            Some(None) => {}
+        }
+        let (phase, message) = match live.and_then(|claim| claim.status.as_ref()?.phase.as_deref()) {
+            Some("Bound") => (VolumePhase::Bound, ""),
+            Some("Lost") => (VolumePhase::Failed, "the disk of its claim is gone"),
+            _ if volume.spec.from_snapshot.is_some() => (VolumePhase::Restoring, ""),
+            _ => (VolumePhase::Pending, "most storage classes make the disk when a process first mounts it"),
+        };
+        let old = volume.status.as_ref().map_or(&[][..], |status| &status.conditions);
+        let running = pass.release(pass.status.target_release);
+        let status = Some(VolumeStatus {
+            phase: Some(phase),
+            conditions: status::ready(old, phase == VolumePhase::Bound, &format!("{phase:?}"), message, pass.now),
+            observed_generation: volume.metadata.generation,
+            mounted_by: running.map(|release| mounted_by(&release.spec.processes, name)).unwrap_or_default(),
+        });
+        if status != volume.status {
+            pass.write(Write::Status(json!(Volume { status, ..Volume::clone(volume) })));
+        }
+    }
+}
+
+fn claim(pass: &Pass<'_>, volume: &Volume, name: &str) -> PersistentVolumeClaim {
+    let spec = &volume.spec;
+    let mut metadata = render::labelled(render::owned_by(volume, pass.name, project::claim(name)), label::VOLUME, name);
+    metadata.owner_references.take_if(|_| spec.deletion_policy == DeletionPolicy::Retain);
+    let snapshot = |name| TypedLocalObjectReference {
+        api_group: Some("snapshot.storage.k8s.io".into()),
+        kind: "VolumeSnapshot".into(),
+        name,
+    };
+    let requests = Some([("storage".into(), Quantity(spec.size.clone()))].into());
+    let spec = PersistentVolumeClaimSpec {
+        access_modes: Some(vec![format!("{:?}", spec.access_mode)]),
+        storage_class_name: spec.storage_class.clone(),
+        data_source: spec.from_snapshot.clone().map(snapshot),
+        resources: Some(VolumeResourceRequirements { requests, limits: None }),
+        ..PersistentVolumeClaimSpec::default()
+    };
+    PersistentVolumeClaim { metadata, spec: Some(spec), status: None }
+}
+
+/// The live claim with the Volume's size and policy, unless it has them. Only a bound claim can grow.
+fn changed(
+    live: &PersistentVolumeClaim,
+    volume: &Volume,
+    wanted: &PersistentVolumeClaim,
+) -> Option<PersistentVolumeClaim> {
+    let mut new = live.clone();
+    if owns(&volume.metadata, &live.metadata) != wanted.metadata.owner_references.is_some() {
+        new.metadata.owner_references.clone_from(&wanted.metadata.owner_references);
+    }
+    let is_bound = live.status.as_ref().is_some_and(|status| status.phase.as_deref() == Some("Bound"));
+    let size = new.spec.as_mut().and_then(|spec| spec.resources.as_mut()?.requests.as_mut()?.get_mut("storage"));
+    if let Some(size) = size.filter(|size| is_bound && millis(&size.0) < millis(&volume.spec.size)) {
+        size.0.clone_from(&volume.spec.size);
+    }
+    (new != *live && live.metadata.deletion_timestamp.is_none()).then_some(new)
+}

@@ -1,0 +1,164 @@
+//! The objects of the target release, and the writes that make the live ones equal to them.
+
+use serde_json::{Value, json};
+
+use super::pass::{POLL, Pass, Step, ask, hash};
+use super::{Question, Write, quota, volumes};
+use crate::api::{Autoscale, Exposure, Process, annotation, label};
+use crate::config::RoutingMode;
+use crate::validate::{self, Problem, RELEASE, WEB};
+use crate::{project, render};
+
+fn autoscale<'a>(pass: &Pass<'a>, name: &str, process: &Process) -> Option<&'a Autoscale> {
+    pass.app.spec.processes.get(name)?.autoscale.as_ref().filter(|_| !volumes::is_single(pass, process))
+}
+
+/// How many instances the App asks for; with autoscaling, at least.
+pub(super) fn replicas(pass: &Pass<'_>, name: &str, process: &Process) -> i32 {
+    let fixed = pass.app.spec.processes.get(name).and_then(|settings| settings.replicas).unwrap_or(1);
+    let wanted = autoscale(pass, name, process).map_or(fixed, |scale| scale.min);
+    if volumes::is_single(pass, process) { wanted.min(1) } else { wanted }
+}
+
+/// The live object of the same kind and name.
+pub(super) fn live<'a>(pass: &Pass<'a>, wanted: &Value) -> Option<&'a Value> {
+    pass.observed.objects.iter().map(AsRef::as_ref).find(|live| is_same(live, wanted))
+}
+
+fn is_same(one: &Value, other: &Value) -> bool {
+    one["kind"] == other["kind"] && one["metadata"]["name"] == other["metadata"]["name"]
+}
+
+/// What the target release consists of, and what the App asks of it in vain.
+pub(super) fn objects(pass: &mut Pass<'_>) -> Step<(Vec<Value>, Option<Problem>)> {
+    let mut objects = Vec::new();
+    pass.status.url = None;
+    let Some(release) = pass.release(pass.status.target_release) else {
+        let lost = |number| {
+            Problem::new("ReleaseMissing", format!("somebody deleted v{number}, which runs: run `app redeploy`"))
+        };
+        return Ok((objects, pass.status.target_release.filter(|_| !is_coming(pass)).map(lost)));
+    };
+    let over = quota::check(pass, &release.spec.processes).err();
+    for (name, process) in release.spec.processes.iter().filter(|(name, _)| *name != RELEASE) {
+        let metadata = render::labelled(pass.metadata(project::workload(pass.name, name)), label::PROCESS, name);
+        let mut fenced = metadata.clone();
+        fenced.annotations = Some([(annotation::EPOCH.into(), pass.status.epoch.to_string())].into());
+        if let Some(cron) = &process.schedule {
+            objects.push(json!(render::cron_job(fenced, release, name, cron)));
+            continue;
+        }
+        let present = live(pass, &json!({"kind": "Deployment", "metadata": {"name": metadata.name}}));
+        let present = present.and_then(|live| i32::try_from(live["spec"]["replicas"].as_i64()?).ok());
+        let (wanted, scale) = (replicas(pass, name, process), autoscale(pass, name, process));
+        let count = match present {
+            Some(present) if scale.is_some() && present > 0 => present,
+            Some(present) if over.is_some() => wanted.min(present),
+            _ => wanted,
+        };
+        objects.extend(process.port.map(|port| json!(render::service(metadata.clone(), pass.name, name, port))));
+        objects.push(json!(render::deployment(fenced, release, name, count, volumes::is_single(pass, process))));
+        objects.extend((count >= 2).then(|| json!(render::budget(metadata.clone(), pass.name, name))));
+        objects.extend(scale.map(|scale| json!(render::autoscaler(metadata, scale))));
+    }
+    let taken = if release.spec.processes.contains_key(WEB) { route(pass, &mut objects)? } else { None };
+    Ok((objects, over.or(taken).filter(|_| !is_coming(pass))))
+}
+
+fn is_coming(pass: &Pass<'_>) -> bool {
+    pass.releases.last().is_some_and(|release| release.phase().is_under_way())
+}
+
+fn route(pass: &mut Pass<'_>, objects: &mut Vec<Value>) -> Step<Option<Problem>> {
+    let (routing, spec, service) = (&pass.config.routing, &pass.app.spec, project::workload(pass.name, WEB));
+    // An app that asks for sign-in must not be opened to everybody.
+    let is_public = spec.access.unwrap_or_default() == crate::api::Access::Public;
+    if routing.mode == RoutingMode::None || spec.exposure == Some(Exposure::Internal) || !is_public {
+        pass.status.url = Some(format!("http://{service}.{}.svc", project::namespace(pass.name)));
+        return Ok(None);
+    }
+    let mut hosts: Vec<String> =
+        spec.domains.iter().filter(|host| validate::host(host, pass.config).is_ok()).cloned().collect();
+    let taken = match &pass.observed.answers.taken_hosts {
+        _ if hosts.is_empty() => &[][..],
+        Some(taken) => taken,
+        None => return ask(Question::Hosts(hosts)),
+    };
+    hosts.retain(|host| !taken.contains(host));
+    hosts.insert(0, format!("{}.{}", pass.name, routing.domain));
+    pass.status.url = Some(format!("http://{}", hosts[0]));
+    objects.push(render::route(&pass.metadata(service), &hosts, routing));
+    Ok(taken.first().map(|host| Problem::new("HostTaken", format!("domains: {host} belongs to another project"))))
+}
+
+fn number(object: &Value, name: &str) -> Option<i64> {
+    object["metadata"]["annotations"][name].as_str()?.parse().ok()
+}
+
+/// Whether a live object is as we last wrote it, and that is what is wanted. Its content is not compared, since the
+/// API server and webhooks add to it.
+pub(super) fn is_current(live: &Value, wanted: &Value) -> bool {
+    let is_untouched = live["metadata"]["generation"].as_i64() <= number(live, annotation::GENERATION);
+    is_untouched && live["metadata"]["annotations"][annotation::HASH] == hash(wanted)
+}
+
+/// Whether a workload was written by a later status than the one that this pass has read.
+fn is_outdated(pass: &mut Pass<'_>) -> bool {
+    let own = pass
+        .observed
+        .objects
+        .iter()
+        .filter(|live| live["metadata"]["ownerReferences"][0]["uid"] == json!(pass.app.metadata.uid));
+    let is_outdated =
+        own.filter_map(|live| number(live, annotation::EPOCH)).any(|epoch| epoch > pass.status.epoch.into());
+    if is_outdated {
+        pass.again(POLL);
+    }
+    is_outdated
+}
+
+pub(super) fn keep(pass: &mut Pass<'_>, objects: &[Value]) {
+    if is_outdated(pass) {
+        return;
+    }
+    for wanted in objects {
+        let live = live(pass, wanted);
+        if live.is_some_and(|live| is_current(live, wanted) || live["metadata"]["deletionTimestamp"].is_string()) {
+            continue;
+        }
+        let mut new = wanted.clone();
+        let (metadata, old) = (&mut new["metadata"], live.map_or(&Value::Null, |live| &live["metadata"]));
+        for list in ["labels", "annotations"] {
+            for (name, value) in
+                old[list].as_object().into_iter().flatten().filter(|(name, _)| wanted["metadata"][list][name].is_null())
+            {
+                metadata[list][name] = value.clone();
+            }
+        }
+        metadata["annotations"][annotation::HASH] = json!(hash(wanted));
+        metadata["annotations"][annotation::GENERATION] =
+            json!((old["generation"].as_i64().unwrap_or(0) + 1).to_string());
+        for kept in ["resourceVersion", "finalizers"].into_iter().filter(|name| !old[name].is_null()) {
+            metadata[kept] = old[kept].clone();
+        }
+        pass.write(if live.is_some() { Write::Update(new) } else { Write::Create(new) });
+    }
+}
+
+/// Deletes what is not wanted. Process types that a release drops leave when it is live.
+pub(super) fn prune(pass: &mut Pass<'_>, wanted: &[Value]) {
+    let target = pass.status.target_release;
+    let is_settled = target == pass.status.live_release && (target.is_none() || pass.release(target).is_some());
+    if !is_settled || is_outdated(pass) {
+        return;
+    }
+    for live in &pass.observed.objects {
+        let metadata = &live["metadata"];
+        let is_own = metadata["ownerReferences"][0]["uid"] == json!(pass.app.metadata.uid);
+        if is_own && metadata["deletionTimestamp"].is_null() && !wanted.iter().any(|wanted| is_same(live, wanted)) {
+            let named = ["name", "namespace", "uid", "resourceVersion"]
+                .map(|field| (field.to_owned(), metadata[field].clone()));
+            pass.write(Write::Delete(json!({"apiVersion": live["apiVersion"], "kind": live["kind"], "metadata": Value::Object(named.into_iter().collect())})));
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! A Release or a Build → Kubernetes objects. Pure.
+//!
+//! The pods of a process are a function of its Release alone, so that returning to a release finds the same template.
+
+mod build;
+mod network;
+mod process;
+
+use std::collections::BTreeMap;
+
+pub(crate) use build::{build_job, build_resources, build_timeout};
+use k8s_openapi::api::core::v1::ResourceRequirements;
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
+use kube_core::Resource;
+pub(crate) use network::{policies, route, service};
+pub use process::one_off;
+pub(crate) use process::{autoscaler, budget, cron_job, deployment, release_job};
+
+use crate::api::{MANAGER, Resources, label};
+use crate::quantity;
+
+/// Metadata of an object of the app `app` that goes when `owner` does.
+pub(crate) fn owned_by<K: Resource<DynamicType = ()>>(owner: &K, app: &str, name: String) -> ObjectMeta {
+    let mut reference = owner.controller_owner_ref(&());
+    // Blocking the owner's deletion would need a right on its finalizers.
+    reference.iter_mut().for_each(|reference| reference.block_owner_deletion = None);
+    ObjectMeta {
+        name: Some(name),
+        namespace: owner.meta().namespace.clone(),
+        labels: Some(labels(&[(label::APP, app), (label::MANAGED_BY, MANAGER)])),
+        owner_references: Some(reference.into_iter().collect()),
+        ..ObjectMeta::default()
+    }
+}
+
+/// The same metadata with one more label.
+pub(crate) fn labelled(mut metadata: ObjectMeta, name: &str, value: impl ToString) -> ObjectMeta {
+    metadata.labels.get_or_insert_default().insert(name.into(), value.to_string());
+    metadata
+}
+
+fn labels(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+    pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+}
+
+fn selector(pairs: &[(&str, &str)]) -> LabelSelector {
+    LabelSelector { match_labels: Some(labels(pairs)), match_expressions: None }
+}
+
+fn requirements(resources: &Resources) -> ResourceRequirements {
+    let [requests, limits] = [&resources.requests, &resources.limits]
+        .map(|list| Some(list.iter().map(|(name, amount)| (name.clone(), Quantity(quantity::text(amount)))).collect()));
+    ResourceRequirements { requests, limits, claims: None }
+}

@@ -1,0 +1,146 @@
+//! The Job of a build. It drives the farm, and runs no code of the project.
+
+use bko_workload::job::Limits;
+use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::{
+    Capabilities, Container, EmptyDirVolumeSource, EnvVar, KeyToPath, PodSecurityContext, PodSpec,
+    ProjectedVolumeSource, SeccompProfile, SecretVolumeSource, SecurityContext, ServiceAccountTokenProjection, Volume,
+    VolumeMount, VolumeProjection,
+};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde_json::json;
+
+use super::{labelled, owned_by, requirements};
+use crate::api::{Build, Resources, label};
+use crate::config::{AUDIENCE, Config, STORE};
+use crate::job::{self, Order};
+use crate::project;
+use crate::quantity::{Amounts, seconds};
+
+const USER: i64 = 1000;
+
+/// What the pod takes of a project's quota. The steps run in the farm.
+pub(crate) fn build_resources() -> Resources {
+    Resources::of(Amounts { cpu: 50, memory: 64000 << 20 }, Amounts { cpu: 1000, memory: 256_000 << 20 })
+}
+
+/// In seconds.
+pub(crate) fn build_timeout(build: &Build) -> i32 {
+    seconds(build.spec.settings.timeout.as_ref(), 1800).max(1)
+}
+
+fn order(build: &Build, id: &str, config: &Config) -> Order {
+    let mut source = build.spec.source.clone();
+    if let Some(blob) = &mut source.blob {
+        blob.url.get_or_insert_with(|| format!("{STORE}{}", project::source_path(id, &blob.sha256)));
+    }
+    Order {
+        source,
+        revision: build.spec.revision.clone(),
+        settings: build.spec.settings.clone(),
+        default_builder: Some(config.builder.clone()).filter(|builder| !builder.is_empty()),
+        image: format!("{}:b{}", project::repository(config, id), build.spec.number),
+        farm_url: config.farm_url.clone(),
+        repo: format!("apps/{}/{}", project::namespace(&build.spec.app), project::build_account(id)),
+    }
+}
+
+/// Each with the folder where it is mounted.
+fn volumes(build: &Build) -> Vec<(&'static str, Volume)> {
+    let named = |name: &str| Volume { name: name.into(), ..Volume::default() };
+    let secret = |name: &str, secret: &str, keys: &[&str]| {
+        let item = |key: &&str| KeyToPath { key: (*key).into(), path: (*key).into(), mode: None };
+        let items = Some(keys.iter().map(item).collect::<Vec<_>>()).filter(|items| !items.is_empty());
+        let source = SecretVolumeSource { secret_name: Some(secret.into()), items, ..SecretVolumeSource::default() };
+        Volume { secret: Some(source), ..named(name) }
+    };
+    let (folder, file) = job::TOKEN.rsplit_once('/').unwrap_or_default();
+    let token = ServiceAccountTokenProjection {
+        audience: Some(AUDIENCE.into()),
+        expiration_seconds: Some(600),
+        path: file.into(),
+    };
+    let sources = Some(vec![VolumeProjection { service_account_token: Some(token), ..VolumeProjection::default() }]);
+    let work = EmptyDirVolumeSource { size_limit: Some(Quantity("8Gi".into())), ..EmptyDirVolumeSource::default() };
+    let mut all = vec![
+        (job::WORK, Volume { empty_dir: Some(work), ..named("work") }),
+        (
+            folder,
+            Volume { projected: Some(ProjectedVolumeSource { sources, default_mode: None }), ..named("identity") },
+        ),
+        (job::CREDENTIALS, secret("push", project::PUSH_SECRET, &[])),
+    ];
+    let spec = &build.spec;
+    let keys: Vec<&str> = spec.settings.secrets.iter().map(String::as_str).collect();
+    all.extend(
+        (!keys.is_empty()).then(|| (job::SECRETS, secret("secrets", &project::config_secret(&spec.app), &keys))),
+    );
+    let git = spec.source.git.as_ref().and_then(|git| git.credentials_secret.as_ref());
+    all.extend(git.map(|name| (job::GIT, secret("git", name, &["token"]))));
+    all.extend(spec.pull_secret.as_ref().map(|name| (job::PULL, secret("pull", name, &[".dockerconfigjson"]))));
+    all
+}
+
+pub(crate) fn build_job(build: &Build, id: &str, config: &Config) -> Job {
+    let (app, number, volumes) = (&build.spec.app, build.spec.number, volumes(build));
+    let mount = |(path, volume): &(&str, Volume)| VolumeMount {
+        name: volume.name.clone(),
+        mount_path: (*path).into(),
+        ..VolumeMount::default()
+    };
+    let container = |name: &str, image: &str, mounts: usize| Container {
+        name: name.into(),
+        image: Some(image.into()),
+        image_pull_policy: Some("IfNotPresent".into()),
+        resources: Some(requirements(&build_resources())),
+        volume_mounts: Some(volumes.iter().take(mounts).map(mount).collect()),
+        security_context: Some(SecurityContext {
+            allow_privilege_escalation: Some(false),
+            read_only_root_filesystem: Some(true),
+            capabilities: Some(Capabilities { add: None, drop: Some(vec!["ALL".into()]) }),
+            ..SecurityContext::default()
+        }),
+        ..Container::default()
+    };
+    let bin = format!("{}/bin", job::WORK);
+    // The kubelet would replace `$(NAME)` and halve `$$`.
+    let order = json!(order(build, id, config)).to_string().replace('$', "$$");
+    let mut env = vec![(job::ORDER, order.as_str())];
+    // A farm with a gateway answers with names that lead out of the cluster.
+    if let Some((domain, port)) = config.farm_daemons.split_once(':') {
+        env.extend([("BUILDKIT_OPERATOR_GATEWAY_HOST", domain), ("BUILDKIT_OPERATOR_GATEWAY_PORT", port)]);
+    }
+    let variable =
+        |(name, value): (&str, &str)| EnvVar { name: name.into(), value: Some(value.into()), value_from: None };
+    let main = Container {
+        command: Some(vec![format!("{bin}/bko-install"), "app-agent".into(), "build".into()]),
+        env: Some(env.into_iter().map(variable).collect()),
+        ..container(job::CONTAINER, &config.buildctl_image, volumes.len())
+    };
+    let install = Container {
+        args: Some(vec!["app-agent".into(), "install".into(), bin]),
+        ..container("install", &config.image, 1)
+    };
+    let pod = PodSpec {
+        init_containers: Some(vec![install]),
+        containers: vec![main],
+        service_account_name: Some(project::build_account(id)),
+        automount_service_account_token: Some(false),
+        enable_service_links: Some(false),
+        security_context: Some(PodSecurityContext {
+            run_as_non_root: Some(true),
+            run_as_user: Some(USER),
+            run_as_group: Some(USER),
+            fs_group: Some(USER),
+            seccomp_profile: Some(SeccompProfile { type_: "RuntimeDefault".into(), localhost_profile: None }),
+            ..PodSecurityContext::default()
+        }),
+        volumes: Some(volumes.into_iter().map(|(_, volume)| volume).collect()),
+        ..PodSpec::default()
+    };
+    let metadata = labelled(owned_by(build, app, project::build(app, number)), label::BUILD, number);
+    let template = ObjectMeta { labels: metadata.labels.clone(), ..ObjectMeta::default() };
+    let limits = Limits { deadline_seconds: Some(build_timeout(build).into()), ..Limits::default() };
+    Job { metadata, spec: Some(bko_workload::job::spec(template, pod, &limits)), status: None }
+}

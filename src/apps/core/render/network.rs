@@ -1,0 +1,126 @@
+//! Who reaches a project, and whom it reaches.
+
+use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
+use k8s_openapi::api::networking::v1::{
+    IPBlock, NetworkPolicy, NetworkPolicyEgressRule, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
+    NetworkPolicySpec,
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement, ObjectMeta};
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use serde_json::{Value, json};
+
+use super::process::PORT;
+use super::{labels, owned_by, selector};
+use crate::api::{App, label};
+use crate::config::{Config, NAMESPACE, Routing, RoutingMode};
+use crate::validate::WEB;
+use crate::{project, validate};
+
+/// The internet is all but the cluster and the metadata services of clouds. NAT64 leads to every IPv4 address.
+const INTERNET: [(&str, &[&str]); 2] = [
+    (
+        "0.0.0.0/0",
+        &[
+            "10.0.0.0/8",
+            "100.64.0.0/10",
+            "169.254.0.0/16",
+            "168.63.129.16/32",
+            "172.16.0.0/12",
+            "192.0.0.0/24",
+            "192.168.0.0/16",
+        ],
+    ),
+    ("::/0", &["64:ff9b::/96", "64:ff9b:1::/48", "fc00::/7", "fe80::/10"]),
+];
+
+pub(crate) fn service(metadata: ObjectMeta, app: &str, name: &str, port: i32) -> Service {
+    let port = ServicePort {
+        name: Some(PORT.into()),
+        port: if name == WEB { 80 } else { port },
+        target_port: Some(IntOrString::String(PORT.into())),
+        ..ServicePort::default()
+    };
+    let selector = Some(labels(&[(label::APP, app), (label::PROCESS, name)]));
+    Service {
+        metadata,
+        spec: Some(ServiceSpec { selector, ports: Some(vec![port]), ..ServiceSpec::default() }),
+        status: None,
+    }
+}
+
+/// The Ingress or HTTPRoute that leads these hosts to the Service of `web`, whose name it has.
+pub(crate) fn route(metadata: &ObjectMeta, hosts: &[String], routing: &Routing) -> Value {
+    let service = &metadata.name;
+    if routing.mode == RoutingMode::GatewayApi {
+        let (namespace, name) = routing.gateway.split_once('/').unwrap_or_default();
+        let spec = json!({
+            "parentRefs": [{"namespace": namespace, "name": name}],
+            "hostnames": hosts,
+            "rules": [{"backendRefs": [{"name": service, "port": 80}]}],
+        });
+        return json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": "HTTPRoute", "metadata": metadata, "spec": spec});
+    }
+    let path =
+        json!({"path": "/", "pathType": "Prefix", "backend": {"service": {"name": service, "port": {"number": 80}}}});
+    let rules: Vec<Value> = hosts.iter().map(|host| json!({"host": host, "http": {"paths": [path]}})).collect();
+    let mut spec = json!({"rules": rules});
+    if !routing.ingress_class.is_empty() {
+        spec["ingressClassName"] = json!(routing.ingress_class);
+    }
+    json!({"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": metadata, "spec": spec})
+}
+
+fn having(key: &str) -> LabelSelector {
+    let exists = LabelSelectorRequirement { key: key.into(), operator: "Exists".into(), values: None };
+    LabelSelector { match_expressions: Some(vec![exists]), match_labels: None }
+}
+
+fn namespace(name: impl AsRef<str>) -> NetworkPolicyPeer {
+    let namespace_selector = Some(selector(&[("kubernetes.io/metadata.name", name.as_ref())]));
+    NetworkPolicyPeer { namespace_selector, ..NetworkPolicyPeer::default() }
+}
+
+fn block(cidr: &str, except: &[&str]) -> NetworkPolicyPeer {
+    let except = Some(except.iter().map(|cidr| (*cidr).to_owned()).collect::<Vec<_>>()).filter(|all| !all.is_empty());
+    NetworkPolicyPeer { ip_block: Some(IPBlock { cidr: cidr.into(), except }), ..NetworkPolicyPeer::default() }
+}
+
+/// One for all pods, and one that also lets builds reach the farm and the registry.
+pub(crate) fn policies(app: &App, name: &str, config: &Config) -> [NetworkPolicy; 2] {
+    let to = |peers: Vec<NetworkPolicyPeer>| NetworkPolicyEgressRule { to: Some(peers), ports: None };
+    let own = NetworkPolicyPeer { pod_selector: Some(LabelSelector::default()), ..NetworkPolicyPeer::default() };
+    let allowed =
+        app.spec.allow.iter().filter(|other| validate::name(other).is_ok()).map(|other| project::namespace(other));
+    let from = [own.clone()].into_iter().chain(allowed.chain(config.routing.namespaces.iter().cloned()).map(namespace));
+    // Each other project decides by its own policy whom it lets in.
+    let projects = NetworkPolicyPeer { namespace_selector: Some(having(label::APP)), ..NetworkPolicyPeer::default() };
+    let dns =
+        NetworkPolicyPeer { pod_selector: Some(selector(&[("k8s-app", "kube-dns")])), ..namespace("kube-system") };
+    let port = |protocol: &str| NetworkPolicyPort {
+        port: Some(IntOrString::Int(53)),
+        protocol: Some(protocol.into()),
+        end_port: None,
+    };
+    let all = NetworkPolicySpec {
+        pod_selector: Some(LabelSelector::default()),
+        policy_types: Some(vec!["Ingress".into(), "Egress".into()]),
+        ingress: Some(vec![NetworkPolicyIngressRule { from: Some(from.collect()), ports: None }]),
+        egress: Some(vec![
+            to(vec![own, projects]),
+            NetworkPolicyEgressRule {
+                ports: Some(vec![port("UDP"), port("TCP")]),
+                ..to(vec![dns, block("169.254.20.10/32", &[])])
+            },
+            to(INTERNET.map(|(cidr, except)| block(cidr, except)).into()),
+        ]),
+    };
+    let platform = config.farm_namespaces.iter().map(String::as_str).chain([NAMESPACE]);
+    let builds = NetworkPolicySpec {
+        pod_selector: Some(having(label::BUILD)),
+        policy_types: Some(vec!["Egress".into()]),
+        egress: Some(vec![to(platform.map(namespace).collect())]),
+        ingress: None,
+    };
+    [(name.to_owned(), all), (format!("{name}-build"), builds)]
+        .map(|(policy, spec)| NetworkPolicy { metadata: owned_by(app, name, policy), spec: Some(spec) })
+}

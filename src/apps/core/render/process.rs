@@ -1,0 +1,215 @@
+//! The pods of a process type, and what runs them.
+
+use bko_workload::{deployment, job, pod};
+use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::autoscaling::v2::{
+    CrossVersionObjectReference, HorizontalPodAutoscaler, HorizontalPodAutoscalerSpec, MetricSpec, MetricTarget,
+    ResourceMetricSource,
+};
+use k8s_openapi::api::batch::v1::{CronJob, Job, JobSpec};
+use k8s_openapi::api::core::v1::{
+    Container, ContainerPort, EnvFromSource, EnvVar, ExecAction, HTTPGetAction, Lifecycle, LifecycleHandler,
+    PersistentVolumeClaimVolumeSource, Pod, PodSpec, Probe, SecretEnvSource, SleepAction, TCPSocketAction, Volume,
+    VolumeMount,
+};
+use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+
+use super::{labelled, labels, owned_by, requirements, selector};
+use crate::api::{Autoscale, MANAGER, Process, Release, label};
+use crate::project;
+use crate::quantity::seconds;
+use crate::validate::{RELEASE, WEB};
+
+/// From SIGTERM to SIGKILL.
+const GRACE_SECONDS: i64 = 30;
+/// Without a health check, an instance counts as well once it has run so long.
+const UNCHECKED_SECONDS: i32 = 5;
+/// The name of a process's port. Services use it, so that a new port loses no request during its rollout.
+pub(super) const PORT: &str = "http";
+
+fn pod(release: &Release, name: &str, process: &Process) -> (ObjectMeta, PodSpec) {
+    let (spec, number) = (&release.spec, release.spec.number.to_string());
+    let platform = [
+        ("PORT", process.port.map(|port| port.to_string())),
+        ("REVISION", spec.revision.clone()),
+        ("SHPYRD_PROJECT", Some(spec.app.clone())),
+        ("SHPYRD_PROCESS", Some(name.to_owned())),
+        ("SHPYRD_RELEASE", Some(number.clone())),
+    ];
+    let set = platform.into_iter().filter(|(_, value)| value.is_some());
+    let run = pod::Process {
+        name: name.to_owned(),
+        command: process.command.clone(),
+        env: set.map(|(name, value)| EnvVar { name: name.into(), value, value_from: None }).collect(),
+        resources: process.resources.as_ref().map(requirements),
+        grace_seconds: GRACE_SECONDS,
+        pull_secrets: [project::PULL_SECRET.to_owned()].into_iter().chain(spec.pull_secret.clone()).collect(),
+        non_root: true,
+        ..pod::Process::default()
+    };
+    // Without a digest there is no container, and the API server refuses the pod.
+    let mut pod = spec.image.reference.parse().map(|image| pod::spec(image, run)).unwrap_or_default();
+    for container in &mut pod.containers {
+        let secret_ref = Some(SecretEnvSource { name: spec.env_secret.clone(), optional: None });
+        container.env_from = Some(vec![EnvFromSource { secret_ref, ..EnvFromSource::default() }]);
+        container.args = Some(process.args.clone()).filter(|args| !args.is_empty());
+    }
+    if let [only] = spec.image.architectures.as_slice() {
+        pod.node_selector = Some(labels(&[("kubernetes.io/arch", only)]));
+    }
+    mount(&mut pod, process, &spec.image.user);
+    let pairs =
+        [(label::APP, &*spec.app), (label::PROCESS, name), (label::RELEASE, &number), (label::MANAGED_BY, MANAGER)];
+    (ObjectMeta { labels: Some(labels(&pairs)), ..ObjectMeta::default() }, pod)
+}
+
+fn mount(pod: &mut PodSpec, process: &Process, user: &str) {
+    for mount in &process.volumes {
+        let name = project::claim(&mount.name);
+        let at = VolumeMount { name: name.clone(), mount_path: mount.path.clone(), ..VolumeMount::default() };
+        pod.containers
+            .iter_mut()
+            .for_each(|container| container.volume_mounts.get_or_insert_default().push(at.clone()));
+        let volumes = pod.volumes.get_or_insert_default();
+        if volumes.iter().all(|volume| volume.name != name) {
+            let claim = PersistentVolumeClaimVolumeSource { claim_name: name.clone(), read_only: None };
+            volumes.push(Volume { name, persistent_volume_claim: Some(claim), ..Volume::default() });
+        }
+        // A new disk belongs to root.
+        let context = pod.security_context.get_or_insert_default();
+        context.fs_group = user.split(':').next().and_then(|uid| uid.parse().ok());
+        context.fs_group_change_policy = Some("OnRootMismatch".into());
+    }
+}
+
+/// Returns whether the container has a check.
+fn probe(container: &mut Container, process: &Process) -> bool {
+    let (health, port) = (process.health_check.clone().unwrap_or_default(), IntOrString::String(PORT.into()));
+    let mut probe = Probe { timeout_seconds: Some(seconds(health.timeout.as_ref(), 5).max(1)), ..Probe::default() };
+    if health.path.is_some() {
+        probe.http_get = Some(HTTPGetAction { path: health.path, port, ..HTTPGetAction::default() });
+    } else if !health.command.is_empty() {
+        probe.exec = Some(ExecAction { command: Some(health.command) });
+    } else if process.port.is_some() && !health.disabled {
+        probe.tcp_socket = Some(TCPSocketAction { port, host: None });
+    } else {
+        return false;
+    }
+    let (interval, grace) = (seconds(health.interval.as_ref(), 10), seconds(health.grace_period.as_ref(), 30));
+    let every = |period: i32, failures: i32| {
+        Some(Probe { period_seconds: Some(period.max(1)), failure_threshold: Some(failures.max(1)), ..probe.clone() })
+    };
+    container.startup_probe = every(1, grace);
+    container.readiness_probe = every(interval, 3);
+    container.liveness_probe = every(interval, 6);
+    true
+}
+
+pub(crate) fn deployment(
+    metadata: ObjectMeta,
+    release: &Release,
+    name: &str,
+    replicas: i32,
+    recreate: bool,
+) -> Deployment {
+    let process = release.spec.processes.get(name).cloned().unwrap_or_default();
+    let (template, pod) = pod(release, name, &process);
+    let selector = labels(&[(label::APP, &release.spec.app), (label::PROCESS, name)]);
+    let mut spec =
+        deployment::spec(template, pod, deployment::Service { selector, replicas, recreate, deadline_seconds: None });
+    let given = process.health_check.as_ref().and_then(|health| health.shutdown_delay.as_ref());
+    // Nobody sends requests to a process without a port.
+    let delay = i64::from(seconds(given, if process.port.is_some() { 5 } else { 0 }));
+    if let Some(pod) = &mut spec.template.spec {
+        pod.termination_grace_period_seconds = Some(GRACE_SECONDS + delay);
+        for container in &mut pod.containers {
+            let sleep = LifecycleHandler { sleep: Some(SleepAction { seconds: delay }), ..LifecycleHandler::default() };
+            container.lifecycle = (delay > 0).then(|| Lifecycle { pre_stop: Some(sleep), ..Lifecycle::default() });
+            let port = |container_port| ContainerPort { name: Some(PORT.into()), container_port, ..Default::default() };
+            container.ports = process.port.map(|number| vec![port(number)]);
+            spec.min_ready_seconds = (!probe(container, &process)).then_some(UNCHECKED_SECONDS);
+        }
+    }
+    // The App has the deadline, and the Releases are the history.
+    (spec.progress_deadline_seconds, spec.revision_history_limit) = (Some(i32::MAX), Some(2));
+    Deployment { metadata, spec: Some(spec), status: None }
+}
+
+fn once(release: &Release, name: &str, deadline_seconds: Option<i64>) -> (ObjectMeta, JobSpec) {
+    let (metadata, pod) = pod(release, name, &release.spec.processes.get(name).cloned().unwrap_or_default());
+    let spec = job::spec(metadata.clone(), pod, &job::Limits { deadline_seconds, ..job::Limits::default() });
+    // An eviction counts as the one attempt too.
+    (metadata, JobSpec { pod_failure_policy: None, ..spec })
+}
+
+pub(crate) fn cron_job(metadata: ObjectMeta, release: &Release, name: &str, cron: &str) -> CronJob {
+    let schedule = job::Schedule {
+        cron: cron.to_owned(),
+        time_zone: "Etc/UTC".into(),
+        suspend: false,
+        concurrency: "Forbid",
+        starting_deadline_seconds: 600,
+        keep_succeeded: 1,
+        keep_failed: 1,
+    };
+    let (jobs, spec) = once(release, name, None);
+    CronJob { metadata, spec: job::scheduled(jobs, spec, &schedule), status: None }
+}
+
+pub(crate) fn release_job(release: &Release) -> Job {
+    let (app, number) = (&release.spec.app, release.spec.number);
+    let metadata = labelled(owned_by(release, app, project::release_job(app, number)), label::RELEASE, number);
+    Job {
+        metadata: labelled(metadata, label::PROCESS, RELEASE),
+        spec: Some(once(release, RELEASE, Some(1800)).1),
+        status: None,
+    }
+}
+
+/// A pod that runs a command with a release's image and environment, for an hour at most. It has the size of `web`,
+/// or of the first process type, and no volume.
+pub fn one_off(release: &Release, command: Vec<String>) -> Pod {
+    let processes = &release.spec.processes;
+    let resources = processes.get(WEB).or(processes.values().next()).and_then(|process| process.resources.clone());
+    // The kubelet would replace `$(NAME)` and halve `$$`.
+    let command = command.iter().map(|word| word.replace('$', "$$")).collect();
+    let (template, spec) = pod(release, "run", &Process { command, resources, ..Process::default() });
+    let metadata = ObjectMeta {
+        name: None,
+        generate_name: Some(format!("{}-run-", release.spec.app)),
+        labels: template.labels,
+        ..owned_by(release, &release.spec.app, String::new())
+    };
+    let spec = PodSpec { restart_policy: Some("Never".into()), active_deadline_seconds: Some(3600), ..spec };
+    Pod { metadata, spec: Some(spec), status: None }
+}
+
+pub(crate) fn budget(metadata: ObjectMeta, app: &str, name: &str) -> PodDisruptionBudget {
+    let spec = PodDisruptionBudgetSpec {
+        max_unavailable: Some(IntOrString::Int(1)),
+        selector: Some(selector(&[(label::APP, app), (label::PROCESS, name)])),
+        unhealthy_pod_eviction_policy: Some("AlwaysAllow".into()),
+        min_available: None,
+    };
+    PodDisruptionBudget { metadata, spec: Some(spec), status: None }
+}
+
+pub(crate) fn autoscaler(metadata: ObjectMeta, scale: &Autoscale) -> HorizontalPodAutoscaler {
+    let average_utilization = Some(scale.cpu_percent.unwrap_or(80));
+    let target = MetricTarget { type_: "Utilization".into(), average_utilization, ..MetricTarget::default() };
+    let resource = Some(ResourceMetricSource { name: "cpu".into(), target });
+    let spec = HorizontalPodAutoscalerSpec {
+        scale_target_ref: CrossVersionObjectReference {
+            api_version: Some("apps/v1".into()),
+            kind: "Deployment".into(),
+            name: metadata.name.clone().unwrap_or_default(),
+        },
+        min_replicas: Some(scale.min),
+        max_replicas: scale.max.max(scale.min),
+        metrics: Some(vec![MetricSpec { type_: "Resource".into(), resource, ..MetricSpec::default() }]),
+        behavior: None,
+    };
+    HorizontalPodAutoscaler { metadata, spec, status: None }
+}

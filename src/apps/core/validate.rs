@@ -1,0 +1,199 @@
+//! What is wrong with an App's spec, and its process types with every default resolved. Pure.
+
+mod processes;
+
+use bko_core::{dns, printable};
+pub use processes::{RELEASE, WEB, resolve};
+
+use crate::api::{Access, AppSpec, Source, Strategy};
+use crate::config::{Config, RoutingMode};
+use crate::project::{LONGEST_NAME, LONGEST_PROCESS};
+
+/// Why something cannot go on.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub struct Problem {
+    /// In one word: the reason of the condition and of the Event.
+    pub reason: &'static str,
+    /// What, where, and how to mend it.
+    pub message: String,
+}
+
+impl Problem {
+    pub(crate) fn new(reason: &'static str, message: impl Into<String>) -> Self {
+        Self { reason, message: message.into() }
+    }
+}
+
+fn invalid<T>(message: impl Into<String>) -> Result<T, Problem> {
+    Err(Problem::new("InvalidSpec", message))
+}
+
+/// Variables that the platform sets for each process.
+const RESERVED: [&str; 6] = ["PORT", "REVISION", "SHPYRD_PROJECT", "SHPYRD_PROCESS", "SHPYRD_RELEASE", "SHPYRD_ISSUER"];
+
+/// Checks the name of a variable.
+///
+/// # Errors
+/// It is none, or reserved. What follows a `=` is not repeated: it may be a value.
+pub fn variable(name: &str) -> Result<(), String> {
+    let is_word = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
+    if !is_word || name.len() > 253 || name.bytes().next().is_none_or(|byte| byte.is_ascii_digit()) {
+        let shown = printable::line(name.split_inclusive('=').next().unwrap_or_default(), 40);
+        return Err(format!("\"{shown}\" is no name of a variable: use letters, digits and _, and no digit first"));
+    }
+    if RESERVED.contains(&name) {
+        let instead = if name == "PORT" { "; set processes.TYPE.port instead" } else { "" };
+        return Err(format!("{name} is set by the platform{instead}"));
+    }
+    Ok(())
+}
+
+/// Checks the name of an app.
+///
+/// # Errors
+/// What is wanted.
+pub fn name(app: &str) -> Result<(), String> {
+    short_label(app, LONGEST_NAME, "an app")
+}
+
+/// Checks the name of a process type.
+///
+/// # Errors
+/// What is wanted.
+pub fn process_type(name: &str) -> Result<(), String> {
+    if name == "run" {
+        return Err("the process type \"run\" is kept for `app run`: choose another name".into());
+    }
+    short_label(name, LONGEST_PROCESS, "a process type")
+}
+
+fn short_label(text: &str, longest: usize, what: &str) -> Result<(), String> {
+    if dns::is_label(text) && text.len() <= longest && text.starts_with(|c: char| c.is_ascii_lowercase()) {
+        return Ok(());
+    }
+    let shown = printable::line(text, 64);
+    Err(format!("\"{shown}\" is no name of {what}: use up to {longest} of a-z, 0-9 and -, with a letter first"))
+}
+
+/// Checks all that can be checked without the image.
+///
+/// # Errors
+/// The first problem.
+pub fn spec(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
+    let unsupported = [
+        ("bindings", !spec.bindings.is_empty()),
+        ("review", spec.review.as_ref().is_some_and(|review| review.enabled)),
+        ("maintenance", spec.maintenance),
+        ("access", spec.access.is_some_and(|access| access != Access::Public)),
+        ("processes.*.sleep", spec.processes.values().any(|process| process.sleep.is_some())),
+    ];
+    if let Some((field, _)) = unsupported.into_iter().find(|(_, is_set)| *is_set) {
+        return Err(Problem::new("Unsupported", format!("{field} is not supported yet: remove it")));
+    }
+    let wrong = |field: &str, fault| Problem::new("InvalidVariable", format!("{field}: {fault}"));
+    spec.env.iter().try_for_each(|one| variable(&one.name)).map_err(|fault| wrong("env", fault))?;
+    spec.build.secrets.iter().try_for_each(|one| variable(one)).map_err(|fault| wrong("build.secrets", fault))?;
+    let mut arguments = spec.build.env.iter().filter(|one| !RESERVED.contains(&one.name.as_str()));
+    arguments.try_for_each(|one| variable(&one.name)).map_err(|fault| wrong("build.env", fault))?;
+    spec.source.iter().try_for_each(source)?;
+    build(spec)?;
+    reach(spec, config)?;
+    spec.processes.iter().try_for_each(|(name, process)| processes::check(name, process, config))
+}
+
+fn source(source: &Source) -> Result<(), Problem> {
+    let urls = [source.git.as_ref().map(|git| &git.url), source.blob.as_ref().and_then(|blob| blob.url.as_ref())];
+    for url in urls.into_iter().flatten() {
+        let rest = url.strip_prefix("https://").or_else(|| url.strip_prefix("http://"));
+        let host = rest.and_then(|rest| rest.split('/').next()).unwrap_or_default();
+        if host.is_empty() || host.contains('@') || url.contains(|c: char| c == '#' || c.is_whitespace()) {
+            return invalid(
+                "source: want an https URL without user and password (not shown); a token goes into a Secret",
+            );
+        }
+    }
+    if source.sub_path.as_ref().is_some_and(|path| !is_inside(path)) {
+        return invalid("source.subPath: want a folder inside the source, without .. and without a leading /");
+    }
+    Ok(())
+}
+
+fn is_inside(path: &str) -> bool {
+    !path.starts_with('/') && !path.split('/').any(|part| part == "..")
+}
+
+fn build(spec: &AppSpec) -> Result<(), Problem> {
+    let build = &spec.build;
+    if build.dockerfile.as_ref().is_some_and(|path| !is_inside(path)) {
+        return invalid("build.dockerfile: want a file inside the source, without .. and without a leading /");
+    }
+    if build.arch.len() > 1 || build.arch.iter().any(|arch| !matches!(arch.as_str(), "amd64" | "arm64")) {
+        return invalid("build.arch: want [amd64] or [arm64]; one image for both is not supported yet");
+    }
+    let is_pinned = build.builder.as_ref().is_some_and(|image| image.parse::<bko_workload::pod::Image>().is_ok());
+    if build.strategy == Some(Strategy::Frontend) && !is_pinned {
+        return invalid("build.builder: a frontend is named by its digest, as NAME@sha256:…");
+    }
+    Ok(())
+}
+
+fn reach(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
+    if let Some(fault) = spec.allow.iter().find_map(|app| name(app).err()) {
+        return invalid(format!("allow: {fault}"));
+    }
+    if !spec.domains.is_empty() && config.routing.mode == RoutingMode::None {
+        return invalid("domains: this installation writes no routes; set apps.routing.mode, or remove them");
+    }
+    spec.domains.iter().try_for_each(|one| host(one, config))
+}
+
+/// Checks a further host name of an app.
+pub(crate) fn host(host: &str, config: &Config) -> Result<(), Problem> {
+    let domain = &config.routing.domain;
+    if !dns::is_name(host) || dns::is_address(host) {
+        return invalid(format!("domains: \"{}\" is no host name", printable::line(host, 64)));
+    }
+    if host.ends_with(&format!(".{domain}")) {
+        return Err(Problem::new(
+            "HostTaken",
+            format!("domains: {host} is below {domain}, where each app has its name"),
+        ));
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn problem(raw: Value) -> String {
+        let found = spec(&serde_json::from_value(raw).unwrap(), &Config::default()).unwrap_err();
+        format!("{}: {found}", found.reason)
+    }
+
+    #[test]
+    fn each_fault_has_its_reason_and_its_place() {
+        for (raw, want) in [
+            (json!({"env": [{"name": "1A"}]}), "InvalidVariable: env: \"1A\""),
+            (json!({"env": [{"name": "PORT"}]}), "InvalidVariable: env: PORT is set"),
+            (json!({"access": "authenticated"}), "Unsupported: access"),
+            (json!({"source": {"subPath": "a/../.."}}), "InvalidSpec: source.subPath"),
+            (json!({"processes": {"web": {"size": "smal"}}}), "UnknownSize: processes.web.size: there is no size"),
+            (json!({"processes": {"web": {"resources": {"limits": {"memory": 512}}}}}), "InvalidSpec: processes.web"),
+            (json!({"processes": {"release": {"replicas": 2}}}), "InvalidSpec: processes.release: replicas"),
+            (json!({"processes": {"job": {"healthCheck": {"path": "/"}}}}), "InvalidSpec: processes.job: health"),
+        ] {
+            let found = problem(raw);
+            assert!(found.starts_with(want), "{found}");
+        }
+    }
+
+    #[test]
+    fn what_may_be_secret_is_not_repeated() {
+        assert!(!problem(json!({"env": [{"name": "A=hunter2"}]})).contains("hunter2"));
+        assert!(!problem(json!({"source": {"git": {"url": "https://u:hunter2@h/r"}}})).contains("hunter2"));
+    }
+}

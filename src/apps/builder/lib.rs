@@ -7,11 +7,12 @@
 //! |---|---|
 //! | `args`, `run` | the command lines; fetch → choose → build → report |
 //! | `download`, `unpack`, `git`, `tree` | the source, and paths that stay inside it |
-//! | `choose`, `procfile` | the strategy; the process types |
+//! | `choose`, `procfile`, `buildpacks` | the strategy; the process types; Dockerfiles that run buildpacks |
 //! | `farm`, `progress`, `verdict` | one build as a child; its output; why it failed |
 //! | `log`, `report` | what people read; what the controller reads |
 
 mod args;
+mod buildpacks;
 mod choose;
 mod download;
 mod farm;

@@ -17,7 +17,7 @@ use crate::farm::{Farm, Outage, option, read};
 use crate::log::Log;
 use crate::report::{self, broken, failure};
 use crate::tree::{self, Tree};
-use crate::{BuildArgs, git, procfile, unpack, verdict};
+use crate::{BuildArgs, buildpacks, git, procfile, unpack, verdict};
 
 /// Builds, and writes the report whatever came of it.
 pub(crate) async fn run(args: &BuildArgs) -> Result<(), Failure> {
@@ -57,11 +57,12 @@ async fn build(args: &BuildArgs, log: &mut Log, report: &mut Report) -> Result<(
             // The frontend for Dockerfiles hands the whole build over, without parsing the file.
             words.extend(own(file).chain([option("--build-arg=BUILDKIT_SYNTAX", image)]));
         }
-        Choice::Buildpacks { .. } => {
-            return Err(failure("Unsupported", "buildpacks are not supported; commit a Dockerfile"));
+        Choice::Buildpacks { builder } => {
+            let words = buildpacks::prepare(&mut farm, &builder, &tree, &words, report).await?;
+            return push(&mut farm, &words, report).await.map_err(buildpacks::explain);
         }
     }
-    push(&mut farm, words, report).await
+    push(&mut farm, &words, report).await
 }
 
 /// The flags that offer the config vars of `build.secrets` as secrets.
@@ -116,22 +117,25 @@ async fn archive(farm: &mut Farm<'_>, blob: &Blob, root: &Path) -> Result<(), Bu
 }
 
 /// Builds and pushes. A push that may pass is repeated; its steps then come from the cache and are not counted.
-async fn push(farm: &mut Farm<'_>, mut words: Vec<OsString>, report: &mut Report) -> Result<(), BuildFailure> {
+async fn push(farm: &mut Farm<'_>, words: &[OsString], report: &mut Report) -> Result<(), BuildFailure> {
     let digest = farm.path("digest");
-    words.extend(["--push".into(), option("--tag", &farm.order.image), option("--digest-file", &digest)]);
-    let mut outage = Outage::default();
+    let own = ["--push".into(), option("--tag", &farm.order.image), option("--digest-file", &digest)];
+    let words = [&own, words].concat();
+    let (mut outage, mut reasons) = (Outage::default(), Vec::new());
     loop {
         let ended = farm.build(&words).await?;
         if outage.failures == 0 {
             count(report, ended.progress.steps());
         }
-        match ended.result() {
-            Ok(()) => break,
-            Err(failure) if verdict::may_pass(&failure, outage.failures + 1) => {
-                farm.wait_out(&mut outage, failure).await?;
-            }
-            Err(failure) => return Err(failure),
+        let Err(failure) = ended.result() else { break };
+        if reasons.last() != Some(&failure.reason) {
+            reasons.clear();
         }
+        reasons.push(failure.reason.clone());
+        if !verdict::may_pass(&failure, reasons.len()) {
+            return Err(failure);
+        }
+        farm.wait_out(&mut outage, failure).await?;
     }
     let digest = read(&digest)?.trim().to_owned();
     let (cached, total) = (report.cached_steps, report.total_steps);
@@ -140,8 +144,9 @@ async fn push(farm: &mut Farm<'_>, mut words: Vec<OsString>, report: &mut Report
     Ok(())
 }
 
-/// Adds steps to the report.
-pub(crate) fn count(report: &mut Report, steps: Vec<Step>) {
+/// Adds the steps that an earlier build has not had.
+pub(crate) fn count(report: &mut Report, mut steps: Vec<Step>) {
+    steps.retain(|step| report.steps.iter().all(|earlier| earlier.name != step.name));
     for step in steps {
         report.total_steps += 1;
         report.cached_steps += u32::from(step.cached);

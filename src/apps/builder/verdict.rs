@@ -10,6 +10,10 @@ use crate::report::failure;
 
 /// Distribution answers 500 when its disk is full, with the number of `ENOSPC` in the details.
 const FULL: [&str; 6] = ["no space left", "insufficient storage", "quota", "\"err\":28", "err:28", "too large"];
+/// When the disk fills in mid-upload, BuildKit sends again, and only the answer to that is told: these, by
+/// Distribution 3 and 2.8. A cut connection gives the same, but not every time.
+const BROKEN_OFF: [&str; 3] = ["invalid content range", "blob upload invalid", "blob upload unknown"];
+const LIKELY_FULL: &str = "uploads break off, as they do when the registry has no room";
 const REFUSED: [&str; 7] = [
     "401 unauthorized",
     "unauthorized:",
@@ -56,6 +60,8 @@ fn push(error: &str) -> BuildFailure {
     let has = |signs: &[&str]| signs.iter().any(|sign| said.join(" ").contains(sign));
     if has(&FULL) {
         failure("RegistryFull", format!("the registry has no room; collect its garbage or give it more: {error}"))
+    } else if has(&BROKEN_OFF) {
+        failure("RegistryFull", format!("{LIKELY_FULL}; collect its garbage or give it more: {error}"))
     } else if has(&REFUSED) {
         failure("PushRefused", format!("the registry's credentials or certificate do not fit: {error}"))
     } else {
@@ -63,12 +69,13 @@ fn push(error: &str) -> BuildFailure {
     }
 }
 
-/// Whether a build that has failed so often is worth repeating.
-pub(crate) fn may_pass(failure: &BuildFailure, failures: u32) -> bool {
+/// Whether a build that has failed so often in a row for this reason is worth repeating.
+pub(crate) fn may_pass(failure: &BuildFailure, failures: usize) -> bool {
     match failure.reason.as_str() {
         "RegistryUnavailable" => true,
         // A token that expires in mid-push looks like a wrong one. A new push gets a new token.
         "PushRefused" => failures < 3,
+        "RegistryFull" => failure.cause.starts_with(LIKELY_FULL) && failures < 3,
         _ => false,
     }
 }
@@ -102,6 +109,7 @@ mod tests {
             ("unknown: blob unknown to registry".into(), "RegistryUnavailable", [true, true]),
             (format!("{status} 401 Unauthorized"), "PushRefused", [true, false]),
             (format!("{status} 507 Insufficient Storage"), "RegistryFull", [false, false]),
+            ("unknown: invalid content range".into(), "RegistryFull", [true, false]),
             ("unknown: write /data: no space left on device".into(), "RegistryFull", [false, false]),
         ] {
             let failure = push(&format!("failed to push r/quota-denied:1: {said}"));

@@ -1,0 +1,158 @@
+//! Cloud Native Buildpacks as two builds of generated Dockerfiles (docs/adr/0022-buildpacks.md). IO: the first build.
+//!
+//! The first runs the lifecycle's detector and builder, and exports what they wrote about their work. The second
+//! finds those steps in the cache, and copies the launch layers onto the run image. BuildKit pushes it, so no step
+//! ever has a credential of the registry.
+
+mod facts;
+
+use std::ffi::OsString;
+use std::path::Path;
+
+use bko_apps_core::api::BuildFailure;
+use bko_apps_core::job::Report;
+use bko_apps_core::validate;
+use sha2::{Digest as _, Sha256};
+
+use crate::farm::{Farm, option};
+use crate::report::{failure, json};
+use crate::tree::Tree;
+use crate::{procfile, run};
+use facts::Facts;
+
+/// Lifecycles know it from 0.17 on.
+const PLATFORM_API: &str = "0.12";
+const LAUNCHER: &str = "/cnb/lifecycle/launcher";
+
+/// The words that build the image, without those that push it.
+pub(crate) async fn prepare(
+    farm: &mut Farm<'_>,
+    builder: &str,
+    tree: &Tree,
+    secrets: &[OsString],
+    report: &mut Report,
+) -> Result<Vec<OsString>, BuildFailure> {
+    if !is_image(builder) {
+        return Err(failure("InvalidSpec", format!("the builder \"{builder}\" is no name of an image")));
+    }
+    farm.log.say(&format!("with the buildpacks of {builder}"));
+    platform(farm)?;
+    let (stage, out) = (build_stage(builder, &farm.order.settings.secrets), farm.path("facts"));
+    let file = farm.write("first/Dockerfile", &format!("{stage}FROM scratch\nCOPY --from=build /tmp/facts/ /\n"))?;
+    let words = |farm: &Farm<'_>, file: &Path, own: Vec<OsString>, contexts: &[&str]| {
+        let mut words = [secrets, &own, &[option("--file", file), tree.context().into(), "--".into()]].concat();
+        for name in contexts {
+            words.push(option(&format!("--local={name}"), farm.path(name)));
+            words.push(format!("--opt=context:{name}=local:{name}").into());
+        }
+        words
+    };
+    let ended = farm.build(&words(farm, &file, vec![option("--output=type=local,dest", &out)], &["platform"])).await?;
+    run::count(report, ended.progress.steps());
+    ended.result().map_err(explain)?;
+
+    let facts = Facts::read(&out)?;
+    let mut labels: Vec<_> =
+        facts.labels.iter().map(|(key, value)| option("--label", format!("{key}={value}"))).collect();
+    if facts.processes.is_empty() {
+        launch_procfile(report)?;
+    } else {
+        report.procfile.clear();
+        labels.push(option("--label=io.buildpacks.build.metadata", json(&facts.metadata)));
+    }
+    farm.write("plan/finish.sh", include_str!("buildpacks/finish.sh"))?;
+    for (name, text) in &facts.kept {
+        farm.write(&format!("plan/keep/{name}.toml"), text)?;
+    }
+    let file = farm.write("second/Dockerfile", &(stage + &image_stages(builder, &facts)))?;
+    Ok(words(farm, &file, labels, &["platform", "plan"]))
+}
+
+/// Writes what the build sees in `/platform`.
+fn platform(farm: &Farm<'_>) -> Result<(), BuildFailure> {
+    for variable in &farm.order.settings.env {
+        validate::variable(&variable.name)
+            .map_err(|fault| failure("InvalidVariable", format!("build.env: {fault}")))?;
+        farm.write(&format!("platform/env/{}", variable.name), &variable.value)?;
+    }
+    // Buildpacks look for newer runtimes, so every Build runs them. Its tag is its own.
+    farm.write("platform/nonce", &farm.order.image)?;
+    farm.write("platform/build.sh", include_str!("buildpacks/build.sh")).map(drop)
+}
+
+/// Another builder may have another user and other libraries.
+fn cache(builder: &str) -> String {
+    let id = hex::encode(Sha256::digest(builder).split_at(4).0);
+    format!("--mount=type=cache,id=cnb-{id},target=/cache,mode=0777,sharing=locked")
+}
+
+fn build_stage(builder: &str, secrets: &[String]) -> String {
+    let mount = |name| ["--mount=type=secret,mode=0444,id=", name, ",target=/platform/env/", name, " "];
+    let secrets = std::collections::BTreeSet::from_iter(secrets.iter().map(String::as_str));
+    let (secrets, cache) = (secrets.into_iter().flat_map(mount).collect::<String>(), cache(builder));
+    let user = "${CNB_USER_ID}:${CNB_GROUP_ID}";
+    format!(
+        "FROM {builder} AS build
+USER 0:0
+RUN mkdir -p /layers /workspace /platform/env && touch /layers/analyzed.toml && chown -R {user} /layers /workspace
+COPY --chown={user} . /workspace
+COPY --from=platform / /platform/
+USER {user}
+ENV CNB_PLATFORM_API={PLATFORM_API} CNB_APP_DIR=/workspace CNB_LAYERS_DIR=/layers CNB_PLATFORM_DIR=/platform
+RUN {secrets}/cnb/lifecycle/detector
+RUN {secrets}{cache} sh /platform/build.sh
+"
+    )
+}
+
+/// What the lifecycle's exporter would make.
+fn image_stages(builder: &str, facts: &Facts) -> String {
+    let layers = facts.launched.iter().map(|layer| format!("/layers/{layer}"));
+    let paths = [LAUNCHER.into()].into_iter().chain(layers).chain(["/workspace".into(), "/layers/config".into()]);
+    let copies: Vec<_> = paths.map(|path: String| format!("COPY --link --from=build {path} {path}")).collect();
+    let entrypoint = facts.default.as_ref().map_or(LAUNCHER.into(), |name| format!("/cnb/process/{name}"));
+    let (cache, types, image, copies) =
+        (cache(builder), facts.processes.join(" "), &facts.run_image, copies.join("\n"));
+    format!(
+        "FROM build AS finish
+RUN --mount=from=plan,target=/plan {cache} sh /plan/finish.sh {types}
+FROM {image} AS image
+{copies}
+COPY --link --from=finish /tmp/process /cnb/process
+ENV CNB_PLATFORM_API={PLATFORM_API} CNB_APP_DIR=/workspace CNB_LAYERS_DIR=/layers CNB_DEPRECATION_MODE=quiet
+ENV PATH=/cnb/process:/cnb/lifecycle:$PATH
+WORKDIR /workspace
+ENTRYPOINT [\"{entrypoint}\"]
+"
+    )
+}
+
+/// Only the launcher puts the layers into the search path.
+fn launch_procfile(report: &mut Report) -> Result<(), BuildFailure> {
+    if report.procfile.is_empty() {
+        let cause = "the buildpacks declare no process type; commit a Procfile, such as web: ./server";
+        return Err(failure("BuildFailed", cause));
+    }
+    for command in report.procfile.values_mut() {
+        *command = format!("exec {LAUNCHER} -- /bin/sh -c {}", bko_core::shell::quote(command));
+    }
+    procfile::fits(&report.procfile)
+}
+
+/// Nobody has seen the lines of a generated Dockerfile.
+pub(crate) fn explain(failed: BuildFailure) -> BuildFailure {
+    let detecting = failed.step.as_ref().is_some_and(|step| step.ends_with("/cnb/lifecycle/detector"));
+    if detecting && failed.cause.lines().next().is_some_and(|line| line.ends_with("exit code: 20")) {
+        let choices = "commit a Dockerfile, name another builder in build.builder, or deploy an image";
+        return failure(
+            "NothingToBuild",
+            format!("no buildpack of the builder detects the source. The choices: {choices}"),
+        );
+    }
+    BuildFailure { line: None, ..failed }
+}
+
+fn is_image(name: &str) -> bool {
+    name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && name.chars().all(|c| c.is_ascii_alphanumeric() || "._-/:@".contains(c))
+}

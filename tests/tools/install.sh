@@ -3,7 +3,7 @@
 #
 #   1. Debian packages, when some are missing (as root, or by sudo without a password);
 #   2. Kubernetes, BuildKit, buildx, CoreDNS, rootlesskit, both majors of Helm, versitygw (S3),
-#      oras, cosign, Gitea, two registries and two controllers of Flux,
+#      oras, cosign, Gitea, two registries, the lifecycle of buildpacks and two controllers of Flux,
 #      built with Go from the module proxy, as their go.mod beside this script pins them;
 #   3. image archives: pause, busybox, a registry, and the rootless BuildKit;
 #   4. definitions of Flux, Argo CD and cert-manager, from their modules;
@@ -144,7 +144,7 @@ go_tools() {
     local cgo=(CGO_ENABLED=0) flags=()
     case $module in
     # These are large and never measured. Without optimisation they compile faster.
-    cosign | gitea | distribution | helm* | versitygw | *-controller) flags=('-gcflags=all=-N -l -dwarf=false') ;;&
+    cosign | gitea | distribution | helm* | lifecycle | versitygw | *-controller) flags=('-gcflags=all=-N -l -dwarf=false') ;;&
     gitea) cgo=(CGO_ENABLED=1 CGO_CFLAGS=-O0) flags+=(-tags 'sqlite,sqlite_unlock_notify') ;;
     referrers) flags=(-buildvcs=false) ;;
     esac
@@ -385,7 +385,7 @@ if [ "$mode" = host ]; then
     exit
 fi
 for module in kubernetes buildkit buildx coredns rootlesskit; do go_tools $module; done
-for module in oras referrers distribution gitea cosign helm3 helm4 versitygw {source,kustomize}-controller; do
+for module in oras referrers distribution gitea cosign helm3 helm4 lifecycle versitygw {source,kustomize}-controller; do
     go_tools "$module"
 done
 chdb

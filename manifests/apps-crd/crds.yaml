@@ -397,7 +397,7 @@ spec:
                 - message: "set source or image, not both"
                   rule: "!(has(self.source) && has(self.image))"
                 - message: "id cannot change: it names the project's images"
-                  rule: "self.?id == oldSelf.?id"
+                  rule: "has(self.id) ? has(oldSelf.id) && self.id == oldSelf.id : !has(oldSelf.id)"
             status:
               description: "The state of an App."
               properties:
@@ -433,7 +433,7 @@ spec:
                   type: "array"
                 epoch:
                   description: "Rises with each change of `targetRelease`. A workload is never written by a lower one."
-                  format: "uint32"
+                  format: "int64"
                   minimum: 0
                   type: "integer"
                 failure:
@@ -454,7 +454,7 @@ spec:
                       type: "string"
                     release:
                       description: "Its release."
-                      format: "uint32"
+                      format: "int64"
                       minimum: 0
                       type: "integer"
                     returned:
@@ -501,17 +501,17 @@ spec:
                   type: "object"
                 latestBuild:
                   description: "The highest number that a build has had."
-                  format: "uint32"
+                  format: "int64"
                   minimum: 0
                   type: "integer"
                 latestRelease:
                   description: "The highest number that a release has had."
-                  format: "uint32"
+                  format: "int64"
                   minimum: 0
                   type: "integer"
                 liveRelease:
                   description: "The last release that was rolled out in full."
-                  format: "uint32"
+                  format: "int64"
                   minimum: 0
                   type: "integer"
                 observedGeneration:
@@ -575,12 +575,12 @@ spec:
                   type: "string"
                 startedRelease:
                   description: "The last release whose release command was started."
-                  format: "uint32"
+                  format: "int64"
                   minimum: 0
                   type: "integer"
                 targetRelease:
                   description: "The release that the workloads are made of."
-                  format: "uint32"
+                  format: "int64"
                   minimum: 0
                   type: "integer"
                 url:
@@ -660,11 +660,11 @@ spec:
               type: "object"
               x-kubernetes-validations:
                 - message: "storageClass cannot change: make a new volume"
-                  rule: "self.?storageClass == oldSelf.?storageClass"
+                  rule: "has(self.storageClass) ? has(oldSelf.storageClass) && self.storageClass == oldSelf.storageClass : !has(oldSelf.storageClass)"
                 - message: "accessMode cannot change: make a new volume"
-                  rule: "self.?accessMode == oldSelf.?accessMode"
+                  rule: "has(self.accessMode) ? has(oldSelf.accessMode) && self.accessMode == oldSelf.accessMode : !has(oldSelf.accessMode)"
                 - message: "fromSnapshot cannot change: make a new volume"
-                  rule: "self.?fromSnapshot == oldSelf.?fromSnapshot"
+                  rule: "has(self.fromSnapshot) ? has(oldSelf.fromSnapshot) && self.fromSnapshot == oldSelf.fromSnapshot : !has(oldSelf.fromSnapshot)"
             status:
               description: "The state of a volume."
               properties:
@@ -774,7 +774,7 @@ spec:
                   type: "string"
                 number:
                   description: "Its number in that App."
-                  format: "uint32"
+                  format: "int64"
                   minimum: 0
                   type: "integer"
                 pullSecret:
@@ -885,7 +885,7 @@ spec:
               properties:
                 cachedSteps:
                   description: "How many came from the cache."
-                  format: "uint32"
+                  format: "int64"
                   minimum: 0
                   type: "integer"
                 conditions:
@@ -933,7 +933,7 @@ spec:
                       type: "string"
                     line:
                       description: "Its line in the Dockerfile."
-                      format: "uint32"
+                      format: "int64"
                       minimum: 0
                       type: "integer"
                     reason:
@@ -999,7 +999,7 @@ spec:
                         type: "boolean"
                       millis:
                         description: "How long it took."
-                        format: "uint32"
+                        format: "int64"
                         minimum: 0
                         type: "integer"
                       name:
@@ -1019,7 +1019,7 @@ spec:
                   type: "string"
                 totalSteps:
                   description: "How many steps it had."
-                  format: "uint32"
+                  format: "int64"
                   minimum: 0
                   type: "integer"
               type: "object"
@@ -1105,7 +1105,7 @@ spec:
                   type: "object"
                 build:
                   description: "The build that made the image."
-                  format: "uint32"
+                  format: "int64"
                   minimum: 0
                   type: "integer"
                 envHash:
@@ -1143,7 +1143,7 @@ spec:
                   type: "string"
                 number:
                   description: "Its number in that App."
-                  format: "uint32"
+                  format: "int64"
                   minimum: 0
                   type: "integer"
                 processes:
@@ -1298,7 +1298,7 @@ spec:
                   type: "string"
                 rollbackTo:
                   description: "The release whose content it has."
-                  format: "uint32"
+                  format: "int64"
                   minimum: 0
                   type: "integer"
               required:

@@ -17,13 +17,28 @@ pub fn installed() -> Vec<Value> {
         addon.rule("spec", "false", "this kind is not supported yet: nothing would serve it");
         all.push(addon);
     }
-    all.into_iter().map(|definition| definition.0).collect()
+    all.into_iter().map(|definition| signed(definition.0)).collect()
+}
+
+/// Kubernetes knows no unsigned formats, and warns of them.
+fn signed(value: Value) -> Value {
+    match value {
+        Value::Object(fields) => fields.into_iter().map(|(name, field)| (name, signed(field))).collect(),
+        Value::Array(items) => items.into_iter().map(signed).collect(),
+        text if text == "uint32" => json!("int64"),
+        other => other,
+    }
+}
+
+/// The API server cannot estimate the cost of comparing optional values, and refuses that.
+fn unchanged(field: &str) -> String {
+    format!("has(self.{field}) ? has(oldSelf.{field}) && self.{field} == oldSelf.{field} : !has(oldSelf.{field})")
 }
 
 fn app() -> Definition {
     let mut app = Definition::new(App::crd());
     app.rule("spec", "!(has(self.source) && has(self.image))", "set source or image, not both");
-    app.rule("spec", "self.?id == oldSelf.?id", "id cannot change: it names the project's images");
+    app.rule("spec", &unchanged("id"), "id cannot change: it names the project's images");
     app.one_of("spec.source", &["git", "blob"]);
     app.at("spec.processes")["maxProperties"] = json!(32);
     app
@@ -42,7 +57,7 @@ fn volume() -> Definition {
     );
     for field in ["storageClass", "accessMode", "fromSnapshot"] {
         let message = format!("{field} cannot change: make a new volume");
-        volume.rule("spec", &format!("self.?{field} == oldSelf.?{field}"), &message);
+        volume.rule("spec", &unchanged(field), &message);
     }
     volume
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use bko_apps_core::api::label;
+use bko_apps_core::api::{annotation, label};
 use bko_apps_core::{project, validate};
 use clap::{Args, Subcommand};
 use k8s_openapi::ByteString;
@@ -73,7 +73,7 @@ pub(super) async fn run(cli: &Cli, verb: ConfigVerb) -> Outcome {
     };
     let session = cli.open().await?;
     session.app().await?;
-    let version = write(&session, &changes, args.if_match.as_deref()).await?;
+    let version = write(&session, &changes, args.if_match.as_deref(), args.change.message.clone()).await?;
     cli.say(&format!("The config vars have version {version}"));
     follow::request(&session, &args.change, Goal { version: Some(version), ..Goal::default() }, &|_| Ok(())).await
 }
@@ -90,7 +90,9 @@ async fn list(session: &Session) -> Outcome {
     session.cli.show(&json!({"version": version, "names": names}), &format!("version {version}\n{}", names.join("\n")))
 }
 
-async fn write(session: &Session, changes: &Changes, if_match: Option<&str>) -> Outcome<String> {
+async fn write(session: &Session, changes: &Changes, if_match: Option<&str>, note: Option<String>) -> Outcome<String> {
+    // The controller may make the release before the App is written.
+    let marks = [(annotation::ACTOR, super::change::actor(session).await), (annotation::RELEASE_NOTE, note)];
     let (secrets, name, params) =
         (session.api::<Secret>(), project::config_secret(&session.name), PostParams::default());
     for _ in 0..ATTEMPTS {
@@ -110,6 +112,10 @@ async fn write(session: &Session, changes: &Changes, if_match: Option<&str>) -> 
             }
         }
         secret.labels_mut().insert(label::APP.into(), session.name.clone());
+        for (name, value) in marks.clone() {
+            secret.annotations_mut().remove(name);
+            secret.annotations_mut().extend(value.map(|value| (name.to_owned(), value)));
+        }
         let exists = secret.metadata.name.replace(name.clone()).is_some();
         let put = async {
             if exists { secrets.replace(&name, &params, &secret).await } else { secrets.create(&params, &secret).await }

@@ -26,7 +26,7 @@ const TAIL: usize = 15;
 pub(super) struct ChangeArgs {
     /// A note for the release
     #[arg(long, short, value_name = "NOTE")]
-    message: Option<String>,
+    pub(super) message: Option<String>,
     /// Return once the request is written
     #[arg(long)]
     no_wait: bool,

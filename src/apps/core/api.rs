@@ -57,9 +57,9 @@ pub mod annotation {
     pub const RESTARTED_AT: &str = "shpyrd.io/restarted-at";
     /// On an App: `N`, `vN` or `previous`, and optionally `@` and any text that makes the request a new one.
     pub const ROLLBACK_TO: &str = "shpyrd.io/rollback-to";
-    /// On an App: the note of the next release.
+    /// On an App, or on its config vars: the note of the next release.
     pub const RELEASE_NOTE: &str = "shpyrd.io/release-note";
-    /// On an App: who asks. It is the caller's own word.
+    /// On the same: who asks. It is the caller's own word.
     pub const ACTOR: &str = "shpyrd.io/actor";
     /// On what the controller makes: a hash of what it wrote.
     pub const HASH: &str = "shpyrd.io/hash";

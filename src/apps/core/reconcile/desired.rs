@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 
 use bko_core::printable;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
 use super::environment::{self, Environment, Variables};
@@ -132,13 +133,8 @@ fn settings(pass: &Pass<'_>, image: &Image) -> BTreeMap<String, Process> {
 /// Creating the Release allocates its number: of two controllers, one fails.
 pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
     let number = pass.status.latest_release.unwrap_or(0) + 1;
-    // The annotations stay on the App, but they speak of one request.
-    let is_asked = spec.reason != Reason::Globals
-        && !pass
-            .builds
-            .iter()
-            .any(|b| b.spec.automatic && Some(b.spec.number) == spec.build && spec.reason == Reason::Deploy);
-    let said = |name| Some(printable::line(pass.annotation(name), 200)).filter(|text| is_asked && !text.is_empty());
+    let asker = asker(pass, &spec).and_then(|metadata| metadata.annotations.as_ref());
+    let said = |name| asker?.get(name).map(|text| printable::line(text, 200));
     let spec = ReleaseSpec {
         app: pass.name.into(),
         number,
@@ -150,4 +146,16 @@ pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
     let metadata = render::labelled(pass.metadata(project::release(pass.name, number)), label::RELEASE, number);
     pass.write(Write::Create(json!(Release { metadata, spec, status: None })));
     State::new(AppPhase::Deploying, "Deploying", format!("v{number} is made"))
+}
+
+/// The object whose annotations tell who asked for a release. They stay there, but speak of one request.
+fn asker<'a>(pass: &Pass<'a>, spec: &ReleaseSpec) -> Option<&'a ObjectMeta> {
+    let is_automatic = pass.builds.iter().any(|build| build.spec.automatic && Some(build.spec.number) == spec.build);
+    let has_new_vars = pass.releases.last().is_some_and(|old| old.spec.basis.config != spec.basis.config);
+    match spec.reason {
+        Reason::Globals => None,
+        Reason::Deploy if is_automatic => None,
+        Reason::Config if has_new_vars => pass.secret(&project::config_secret(pass.name)).map(|found| &found.metadata),
+        _ => Some(&pass.app.metadata),
+    }
 }

@@ -115,7 +115,12 @@ pub(super) fn prune(pass: &mut Pass<'_>) {
         ([pass.status.live_release, pass.status.target_release], pass.status.latest_release.unwrap_or(0));
     for (newer, release) in pass.releases.clone().into_iter().rev().enumerate() {
         let job = pass.job_of(&release.metadata);
-        if release.phase().is_under_way() || job.is_some_and(|job| job::end(job).is_none()) {
+        let unended = job.filter(|job| job::end(job).is_none());
+        // Its pod could not start. It must not run later, when the obstacle has passed.
+        if let Some(job) = unended.filter(|_| release.phase() == ReleasePhase::Failed) {
+            pass.delete("batch/v1", "Job", &job.metadata);
+        }
+        if release.phase().is_under_way() || unended.is_some() {
             continue;
         }
         if newer >= pass.config.keep.max(1)

@@ -83,9 +83,7 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
         if is_started {
             return fail(pass, release, failed("has lost its Job, and is not run twice".into()).into());
         }
-        // Migrations are not cut short, and not run side by side.
-        let mut others = pass.observed.jobs.iter().filter(|job| label(&job.metadata, label::PROCESS) == Some(RELEASE));
-        if others.any(|job| job::end(job).is_none()) {
+        if await_others(pass)? {
             return Ok(Some(format!("v{number} waits for the release command of an earlier release")));
         }
         pass.write(Write::Create(json!(render::release_job(release))));
@@ -114,6 +112,21 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
         }
         _ => Ok(Some(format!("the release command of v{number} runs"))),
     }
+}
+
+/// Whether an earlier release command still runs. Migrations are neither cut short nor run side by side.
+/// One whose pod cannot start is given up, or it would hold back its own fix.
+fn await_others(pass: &mut Pass<'_>) -> Step<bool> {
+    let commands = pass.observed.jobs.iter().filter(|job| label(&job.metadata, label::PROCESS) == Some(RELEASE));
+    let unended: Vec<_> = commands.filter(|job| job::end(job).is_none()).collect();
+    for job in &unended {
+        let pods = job::pods(job, pass.pods()?);
+        let is_stuck = pods.is_empty() || job::obstacle(&pods).is_some();
+        if is_stuck && pass.age(job.metadata.creation_timestamp.as_ref()) >= PATIENCE {
+            pass.delete("batch/v1", "Job", &job.metadata);
+        }
+    }
+    Ok(!unended.is_empty())
 }
 
 fn roll(pass: &mut Pass<'_>, release: &Release, health: Health<'_>) -> Step<State> {

@@ -256,11 +256,15 @@ spec:
                           limits:
                             additionalProperties:
                               x-kubernetes-int-or-string: true
+                              maximum: 2147483647
+                              minimum: 0
                             description: "What it may use. Default: the default size."
                             type: "object"
                           requests:
                             additionalProperties:
                               x-kubernetes-int-or-string: true
+                              maximum: 2147483647
+                              minimum: 0
                             description: "What it reserves. Default: its limits."
                             type: "object"
                         type: "object"
@@ -650,8 +654,6 @@ spec:
                   x-kubernetes-validations:
                     - message: "want a size of at least 1Mi, such as 5Gi"
                       rule: "isQuantity(self) && quantity(self).isGreaterThan(quantity('1000000'))"
-                    - message: "a volume cannot shrink"
-                      rule: "!isQuantity(self) || !quantity(self).isLessThan(quantity(oldSelf))"
                 storageClass:
                   description: "Default: the cluster's."
                   type: "string"
@@ -725,6 +727,8 @@ spec:
           x-kubernetes-validations:
             - message: "the name has at most 59 characters"
               rule: "size(self.metadata.name) <= 59"
+            - message: "a volume cannot shrink"
+              rule: "!isQuantity(self.spec.size) || !quantity(self.spec.size).isLessThan(quantity(oldSelf.spec.size)) || has(oldSelf.status) && has(oldSelf.status.phase) && oldSelf.status.phase == 'Failed'"
       served: true
       storage: true
       subresources:
@@ -1083,7 +1087,7 @@ spec:
                       description: "The config vars alone."
                       type: "string"
                     env:
-                      description: "The environment."
+                      description: "The installation's variables, and `env`."
                       type: "string"
                     image:
                       description: "The request for an image, and its answer."

@@ -25,3 +25,13 @@ subjects:
   - kind: ServiceAccount
     name: registry
     namespace: bko-apps
+---
+# Bound to nobody. With the Role of this name in a project, it is all that `app` needs.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: bko-developer
+  namespace: bko-apps
+rules:
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [bko-apps], verbs: [get]}
+  - {apiGroups: [""], resources: [services/proxy], resourceNames: ["https:registry:5001"], verbs: [get, update]}

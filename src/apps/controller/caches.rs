@@ -151,13 +151,29 @@ impl Caches {
         names
     }
 
-    /// The hosts that an older project has. Of two that were made in one second, the first by name is the older.
+    /// The hosts that belong to other projects. Who has a route keeps its host. Where several have one, or none,
+    /// the oldest App that asks for it wins; of two that were made in one second, the first by name.
     pub(crate) fn taken(&self, own: &ObjectMeta, mut hosts: Vec<String>) -> Vec<String> {
-        let age = |metadata: &ObjectMeta| (metadata.creation_timestamp.clone(), metadata.namespace.clone());
-        let mut older = self.apps.all();
-        older.retain(|app| !app.spec.domains.is_empty() && app.metadata.namespace != own.namespace);
-        older.retain(|app| is_project(&Key::of(&app.metadata)) && age(&app.metadata) < age(own));
-        hosts.retain(|host| older.iter().flat_map(|app| &app.spec.domains).any(|has| has.eq_ignore_ascii_case(host)));
+        let rank = |app: &ObjectMeta, host: &str| {
+            let is_routed = self.routes(app.namespace.as_deref().unwrap_or_default(), host);
+            (!is_routed, app.creation_timestamp.clone(), app.namespace.clone())
+        };
+        let mut others = self.apps.all();
+        others.retain(|app| !app.spec.domains.is_empty() && is_project(&Key::of(&app.metadata)));
+        others.retain(|app| app.metadata.namespace != own.namespace);
+        hosts.retain(|host| {
+            let mut asking =
+                others.iter().filter(|app| app.spec.domains.iter().any(|has| has.eq_ignore_ascii_case(host)));
+            asking.any(|app| rank(&app.metadata, host) < rank(own, host))
+        });
         hosts
+    }
+
+    fn routes(&self, namespace: &str, host: &str) -> bool {
+        let caches = self.owned.iter().filter(|(_, kind, _)| matches!(*kind, "Ingress" | "HTTPRoute"));
+        caches.flat_map(|(.., cache)| cache.list(namespace)).any(|route| {
+            let list = |field: &str| route["spec"][field].as_array().into_iter().flatten();
+            list("hostnames").chain(list("rules").map(|rule| &rule["host"])).any(|has| has == host)
+        })
     }
 }

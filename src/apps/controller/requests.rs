@@ -7,12 +7,15 @@ use bko_apps_core::reconcile::{KINDS, Write};
 use bko_core::printable;
 use futures::future::BoxFuture;
 use http::{Method, header};
+use http_body_util::{BodyExt as _, Limited};
 use kube::Client;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// A project can make its list of Secrets as long as it likes, and must not exhaust the memory of all.
+const LONGEST_ANSWER: usize = 16 << 20;
 const LONGEST_MESSAGE: usize = 1000;
 
 /// A request that failed.
@@ -45,7 +48,7 @@ fn send<'a>(client: &'a Client, method: Method, path: &'a str, body: Vec<u8>) ->
             http::Request::builder().method(method).uri(path).header(header::CONTENT_TYPE, "application/json");
         let request = request.body(body.into()).map_err(|error| failed(&error))?;
         let (head, body) = client.send(request).await.map_err(|error| failed(&error))?.into_parts();
-        let body = body.collect_bytes().await.map_err(|error| failed(&error))?;
+        let body = Limited::new(body, LONGEST_ANSWER).collect().await.map_err(|error| failed(&error))?.to_bytes();
         if head.status.is_success() {
             return Ok(body.into());
         }

@@ -220,7 +220,7 @@ pub fn rules(rules: &[Rule]) -> Vec<Value> {
 }
 
 /// What `app create` makes before the App: the namespace, the controller's rights in it, the Role
-/// `bko-developer` for people, and the quota.
+/// `bko-developer` for people, quotas, and a network policy that denies all.
 pub fn objects(app: &str, config: &Config) -> Vec<Value> {
     let (namespace, rbac) = (namespace(app), "rbac.authorization.k8s.io/v1");
     let metadata = |name: &str| json!({"name": name, "namespace": namespace, "labels": {label::APP: app}});
@@ -239,6 +239,18 @@ pub fn objects(app: &str, config: &Config) -> Vec<Value> {
         }),
         json!({"apiVersion": rbac, "kind": "Role", "metadata": metadata("bko-developer"), "rules": rules(DEVELOPER)}),
     ];
+    // These classes would let a pod take the room of anybody else's, and `restricted` allows them.
+    let critical = ["system-node-critical", "system-cluster-critical"];
+    let scope = json!({"matchExpressions": [{"scopeName": "PriorityClass", "operator": "In", "values": critical}]});
+    let spec = json!({"hard": {"pods": "0"}, "scopeSelector": scope});
+    objects
+        .push(json!({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": metadata("bko-priority"), "spec": spec}));
+    if config.network_policy {
+        // The App's own policies add to this one, and go when the App does.
+        let spec = json!({"podSelector": {}, "policyTypes": ["Ingress", "Egress"]});
+        let (version, metadata) = ("networking.k8s.io/v1", metadata("bko.deny"));
+        objects.push(json!({"apiVersion": version, "kind": "NetworkPolicy", "metadata": metadata, "spec": spec}));
+    }
     if !config.quota.is_empty() {
         let spec = json!({"hard": config.quota});
         objects.push(json!({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": metadata("bko"), "spec": spec}));

@@ -8,6 +8,7 @@ pub use processes::{RELEASE, WEB, resolve};
 use crate::api::{Access, AppSpec, Source, Strategy};
 use crate::config::{Config, RoutingMode};
 use crate::project::{LONGEST_NAME, LONGEST_PROCESS};
+use crate::quantity;
 
 /// Why something cannot go on.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -113,6 +114,9 @@ fn source(source: &Source) -> Result<(), Problem> {
             );
         }
     }
+    if source.git.as_ref().is_some_and(|git| git.url.contains('?')) {
+        return invalid("source.git.url: want a URL without a query");
+    }
     if source.sub_path.as_ref().is_some_and(|path| !is_inside(path)) {
         return invalid("source.subPath: want a folder inside the source, without .. and without a leading /");
     }
@@ -127,6 +131,10 @@ fn build(spec: &AppSpec) -> Result<(), Problem> {
     let build = &spec.build;
     if build.dockerfile.as_ref().is_some_and(|path| !is_inside(path)) {
         return invalid("build.dockerfile: want a file inside the source, without .. and without a leading /");
+    }
+    // A build holds one of the places that all projects share.
+    if quantity::seconds(build.timeout.as_ref(), 0) > 7200 {
+        return invalid("build.timeout: want at most 2h");
     }
     if build.arch.len() > 1 || build.arch.iter().any(|arch| !matches!(arch.as_str(), "amd64" | "arm64")) {
         return invalid("build.arch: want [amd64] or [arm64]; one image for both is not supported yet");

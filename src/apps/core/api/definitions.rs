@@ -41,6 +41,13 @@ fn app() -> Definition {
     app.rule("spec", &unchanged("id"), "id cannot change: it names the project's images");
     app.one_of("spec.source", &["git", "blob"]);
     app.at("spec.processes")["maxProperties"] = json!(32);
+    // A larger number could not be read. Written as text, any amount can.
+    for list in ["requests", "limits"] {
+        let amount =
+            &mut app.at("spec.processes")["additionalProperties"]["properties"]["resources"]["properties"][list];
+        amount["additionalProperties"]["maximum"] = json!(i32::MAX);
+        amount["additionalProperties"]["minimum"] = json!(0);
+    }
     app
 }
 
@@ -51,8 +58,9 @@ fn volume() -> Definition {
     let is_size = "isQuantity(self) && quantity(self).isGreaterThan(quantity('1000000'))";
     volume.rule("spec.size", is_size, "want a size of at least 1Mi, such as 5Gi");
     volume.rule(
-        "spec.size",
-        "!isQuantity(self) || !quantity(self).isLessThan(quantity(oldSelf))",
+        "",
+        "!isQuantity(self.spec.size) || !quantity(self.spec.size).isLessThan(quantity(oldSelf.spec.size)) \
+         || has(oldSelf.status) && has(oldSelf.status.phase) && oldSelf.status.phase == 'Failed'",
         "a volume cannot shrink",
     );
     for field in ["storageClass", "accessMode", "fromSnapshot"] {

@@ -76,7 +76,8 @@ pub(super) async fn resize(session: &Session, sizes: &[(String, String)], change
         }
         check(app, Some(&config))
     };
-    request(session, change, Goal::default(), &edit).await
+    request(session, change, Goal { stamp: Some((annotation::RESIZED_AT, String::new())), ..Goal::default() }, &edit)
+        .await
 }
 
 fn check(app: &App, config: Option<&Config>) -> Outcome {

@@ -45,6 +45,12 @@ pub(super) struct Goal {
     pub(super) version: Option<String>,
 }
 
+impl Goal {
+    fn is_deploy(&self) -> bool {
+        self.stamp.as_ref().is_some_and(|(key, _)| [annotation::DEPLOYED_AT, annotation::REBUILD_AT].contains(key))
+    }
+}
+
 pub(super) async fn request(
     session: &Session,
     change: &ChangeArgs,
@@ -59,6 +65,8 @@ pub(super) async fn request(
         (annotation::RELEASE_NOTE, change.message.clone()),
     ];
     marks.extend(goal.stamp.clone().map(|(key, value)| (key, Some(value))));
+    // A rollback that still waits would be answered after this, and undo it.
+    marks.extend(goal.is_deploy().then_some((annotation::ROLLBACK_TO, None)));
     let mut stops = Stops::listen()?;
     let app = write(session, &marks, edit).await?;
     if change.no_wait {
@@ -88,6 +96,9 @@ pub(super) async fn request(
     };
     Err(Failure { code: Code::Interrupted, ..failed("interrupted; the request goes on in the cluster") }.hint(hint))
 }
+
+/// A reason and a message.
+type Problem = (String, String);
 
 struct Follower<'a> {
     session: &'a Session,
@@ -147,20 +158,61 @@ impl Follower<'_> {
                 return self.end(&status, Some(("RollbackRefused", why))).await;
             }
             self.progress(&status).await;
-            let scaled = |(name, count): (&String, &i32)| {
-                status.processes.get(name).is_none_or(|is| is.failing > 0 || (is.desired, is.ready) == (*count, *count))
+            let problem = match (status.phase.unwrap_or_default(), reason) {
+                (_, "NoAccess" | "WriteRefused" | "QuotaExceeded") => Some((reason.to_owned(), message.to_owned())),
+                (_, "NoSource") => None,
+                // The failure of an earlier request is not that of a change of instances.
+                (AppPhase::Failed | AppPhase::Running, _) if self.is_scaling(&status) => match self.scaled(&status) {
+                    Some(outcome) => outcome,
+                    None if running.get_or_insert(heard).elapsed() > 5 * PATIENCE => {
+                        Some(("DeadlineExceeded".into(), "the instances are not ready".into()))
+                    }
+                    None => continue,
+                },
+                (AppPhase::Failed, _) => Some((reason.to_owned(), message.to_owned())),
+                (AppPhase::Running | AppPhase::Sleeping, _) => self.overtaken(&app, &status).await?,
+                _ => continue,
             };
-            match (status.phase.unwrap_or_default(), reason) {
-                (AppPhase::Failed, _) | (_, "NoAccess") => return self.end(&status, Some((reason, message))).await,
-                (_, "NoSource") => return self.end(&status, None).await,
-                (AppPhase::Running | AppPhase::Sleeping, _)
-                    if self.goal.counts.iter().all(scaled) || running.get_or_insert(heard).elapsed() > PATIENCE =>
-                {
-                    return self.end(&status, None).await;
-                }
-                _ => {}
-            }
+            return self.end(&status, problem.as_ref().map(|(reason, message)| (&**reason, &**message))).await;
         }
+    }
+
+    fn is_scaling(&self, status: &AppStatus) -> bool {
+        self.goal.counts.keys().any(|name| status.processes.contains_key(name))
+    }
+
+    /// What came of `scale`, once that is known.
+    fn scaled(&self, status: &AppStatus) -> Option<Option<Problem>> {
+        let mut is_ready = true;
+        for (name, count) in &self.goal.counts {
+            let Some(is) = status.processes.get(name) else { continue };
+            if let Some(reason) = &is.reason {
+                return Some(Some((reason.clone(), format!("instances of {name} cannot start"))));
+            }
+            if is.desired != *count {
+                let why = "a volume that is not shared takes one, and a quota may allow no more";
+                return Some(Some((
+                    "NotScaled".into(),
+                    format!("{name} has {} instances, not {count}: {why}", is.desired),
+                )));
+            }
+            is_ready &= is.ready == *count;
+        }
+        is_ready.then_some(None)
+    }
+
+    /// Why what runs is not what this deploy asked for, if a later request has made it so.
+    async fn overtaken(&self, app: &App, status: &AppStatus) -> Outcome<Option<Problem>> {
+        let live = self.session.release(status.live_release.filter(|_| self.goal.is_deploy())).await?;
+        let Some(live) = live.map(|release| release.spec) else { return Ok(None) };
+        let is_own = match &app.spec.source {
+            Some(_) => live.build > self.before.latest_build,
+            None => {
+                status.image != self.before.image && status.image.as_ref().is_some_and(|new| new.image == live.image)
+            }
+        };
+        let why = format!("a later request made v{}, without the image of this deploy; see `app builds`", live.number);
+        Ok((!is_own).then(|| ("Superseded".into(), why)))
     }
 
     /// Prints a line, unless it was the last one of its topic.

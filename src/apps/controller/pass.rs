@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_apps_core::api::{API_VERSION, App, label};
+use bko_apps_core::api::{API_VERSION, App, Volume, label};
+use bko_apps_core::project;
 use bko_apps_core::reconcile::{self, Observed, Plan, Question, Write};
 use bko_engine::runtime::queue::{Key, Next};
 
@@ -212,10 +213,29 @@ impl Pass<'_> {
                     }
                 }
                 Err(error) if matches!(write, Write::Event(_)) => tracing::debug!(%error, "an Event is lost"),
-                Err(error) => return Err(self.judge(write, &error)),
+                Err(error) => {
+                    return Err(match self.judge(write, &error) {
+                        Stop::Refused(why) if kind == "PersistentVolumeClaim" => self.refuse_claim(name, &why).await,
+                        other => other,
+                    });
+                }
             }
         }
         Ok(())
+    }
+
+    /// Tells it on the Volume. The next pass goes on without the claim.
+    async fn refuse_claim(&self, claim: &str, why: &str) -> Stop {
+        let Context { process, caches, .. } = self.context;
+        let is_its =
+            |volume: &Arc<Volume>| volume.metadata.name.as_deref().is_some_and(|name| project::claim(name) == claim);
+        if let Some(volume) = caches.volumes.list(&self.key.namespace).into_iter().find(is_its) {
+            let write = reconcile::claim_refused(&volume, why, process.clock.now());
+            if let Err(error) = requests::write(&process.client, &write).await {
+                return self.judge(&write, &error);
+            }
+        }
+        Stop::Conflict
     }
 
     fn judge(&self, write: &Write, error: &Error) -> Stop {

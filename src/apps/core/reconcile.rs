@@ -114,7 +114,7 @@ pub enum Question {
     },
     /// Whether the project's waiting build may start: [`crate::queue::admitted`] over all projects.
     Turn,
-    /// Whether an older App of another namespace has one of these hosts in `spec.domains`.
+    /// Which of these hosts belong to other projects.
     Hosts(Vec<String>),
 }
 
@@ -179,6 +179,13 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Result<
 
 /// The plan for an App that cannot be served: the controller lacks its rights (`NoAccess`), or the API server
 /// refuses a write with 403 or 422 (`WriteRefused`). It writes only the App's status, and only if that changes.
+/// A refused write fails the rollout that is under way.
 pub fn refused(app: &App, reason: &str, message: &str, now: Timestamp) -> Plan {
     status::refused(app, reason, message, now)
+}
+
+/// The write for a Volume whose claim the API server refuses. Passes then leave the claim alone for a while, so that
+/// it holds nothing else back.
+pub fn claim_refused(volume: &Volume, message: &str, now: Timestamp) -> Write {
+    volumes::refused(volume, message, now)
 }

@@ -65,7 +65,7 @@ pub struct Basis {
     pub image: String,
     /// The process types.
     pub processes: String,
-    /// The environment.
+    /// The installation's variables, and `env`.
     pub env: String,
     /// The config vars alone.
     pub config: String,

@@ -44,7 +44,7 @@ pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
             let reason = if old.basis.config == basis.config { Reason::Deploy } else { Reason::Config };
             let spec = ReleaseSpec {
                 basis: Basis { image, ..basis },
-                env_hash: wanted.hash(pass),
+                env_hash: Environment::following(pass, &old.env_hash).hash(pass),
                 reason,
                 rollback_to: None,
                 ..old
@@ -68,8 +68,13 @@ pub(super) fn basis(pass: &Pass<'_>, config: &Variables, image: String) -> Basis
     let processes: Vec<_> = pass.app.spec.processes.iter().filter_map(seen).collect();
     Basis {
         image,
-        processes: hash(&json!([processes, pass.config.sizes, pass.config.default_size])),
-        env: format!("{}/{}", hash(&json!(environment::globals(pass))), Environment::wanted(pass, config).hash(pass)),
+        processes: hash(&json!([
+            processes,
+            pass.config.sizes,
+            pass.config.default_size,
+            pass.annotation(annotation::RESIZED_AT)
+        ])),
+        env: format!("{}/{}", hash(&json!(environment::globals(pass))), hash(&json!(pass.app.spec.env))),
         config: environment::keyed(pass, &json!(config)),
         restart: pass.annotation(annotation::RESTARTED_AT).to_owned(),
         rollback: String::new(),
@@ -99,6 +104,8 @@ fn next(
     let is_lost = || (is_restart || new.processes != old.processes) && Environment::find(pass, &old.env_hash).is_none();
     if is_deploy || new.basis.env != old.basis.env || is_lost() {
         new.env_hash = wanted.hash(pass);
+    } else if new.basis.config != old.basis.config {
+        new.env_hash = Environment::following(pass, &old.env_hash).hash(pass);
     }
     let globals = |basis: &Basis| basis.env.split('/').next().map(str::to_owned);
     new.reason = if is_deploy || is_restart || new.image != old.image {
@@ -113,7 +120,7 @@ fn next(
         Reason::Config
     };
     volumes::check(pass, &new.processes)?;
-    quota::check(pass, &new.processes)?;
+    quota::check_release(pass, &new.processes)?;
     Ok(Some(new))
 }
 

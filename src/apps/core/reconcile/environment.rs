@@ -54,11 +54,28 @@ impl Environment {
         Self { all: secret.data.clone().unwrap_or_default(), config }
     }
 
-    /// The environment with this hash: the wanted one, or that of any release.
+    /// The same with the present config vars. What a config var had hidden is taken from the App.
+    fn with_config(mut self, pass: &Pass<'_>) -> Self {
+        let wanted = Self::wanted(pass, &config_vars(pass));
+        self.all.retain(|name, _| !self.config.contains(name));
+        self.all.extend(
+            wanted.all.into_iter().filter(|(name, _)| self.config.contains(name) || wanted.config.contains(name)),
+        );
+        Self { all: self.all, config: wanted.config }
+    }
+
+    /// The environment of a release with the present config vars, or the wanted one if that is lost.
+    pub(super) fn following(pass: &Pass<'_>, hash: &str) -> Self {
+        Self::find(pass, hash).map_or_else(|| Self::wanted(pass, &config_vars(pass)), |old| old.with_config(pass))
+    }
+
+    /// The environment with this hash: that of any release, the wanted one, or one that follows a release's.
     pub(super) fn find(pass: &Pass<'_>, hash: &str) -> Option<Self> {
         let same = pass.releases.iter().filter(|release| release.spec.env_hash == hash);
         let kept = same.filter_map(|release| pass.secret(&release.spec.env_secret)).map(Self::of);
-        kept.chain([Self::wanted(pass, &config_vars(pass))]).find(|found| found.hash(pass) == hash)
+        let all = pass.releases.iter().rev().filter_map(|release| pass.secret(&release.spec.env_secret));
+        let following = all.map(|secret| Self::of(secret).with_config(pass));
+        kept.chain([Self::wanted(pass, &config_vars(pass))]).chain(following).find(|found| found.hash(pass) == hash)
     }
 
     pub(super) fn hash(&self, pass: &Pass<'_>) -> String {

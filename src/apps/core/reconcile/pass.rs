@@ -107,7 +107,7 @@ fn run(pass: &mut Pass<'_>) -> Step {
     workloads::keep(pass, &workloads);
     objects.extend(workloads);
     workloads::prune(pass, &objects);
-    releases::prune(pass);
+    releases::prune(pass)?;
     volumes::keep(pass);
     let trouble = secret.or(limit).map(State::from);
     status::finish(pass, wish.or(trouble).unwrap_or(course));

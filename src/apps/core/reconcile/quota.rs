@@ -18,11 +18,10 @@ pub(super) fn check(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) -> R
             .try_for_each(|resources| within_range(pass, &format!("an instance of {name}"), resources))?;
     }
     for (quota, resource, hard, _) in limits(pass) {
-        let one = |process: &Process| process.resources.as_ref().and_then(|all| all.amount(resource)).unwrap_or(0);
-        let lasting = processes.iter().filter(|(name, process)| *name != RELEASE && process.schedule.is_none());
-        let sum: i128 =
-            lasting.map(|(name, process)| one(process) * i128::from(workloads::replicas(pass, name, process))).sum();
-        let need = processes.values().map(one).fold(sum, i128::max);
+        let need = processes
+            .values()
+            .map(|process| one(process, resource))
+            .fold(lasting(pass, processes, resource), i128::max);
         if need > hard {
             let (need, hard) = (show(resource, need), show(resource, hard));
             let message = format!(
@@ -32,6 +31,35 @@ pub(super) fn check(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) -> R
         }
     }
     Ok(())
+}
+
+/// The same for a new release, whose release command runs beside the instances of the live one.
+pub(super) fn check_release(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) -> Result<(), Problem> {
+    check(pass, processes)?;
+    let (Some(command), Some(live)) = (processes.get(RELEASE), pass.release(pass.status.live_release)) else {
+        return Ok(());
+    };
+    for (quota, resource, hard, _) in limits(pass) {
+        let (need, used) = (one(command, resource), lasting(pass, &live.spec.processes, resource));
+        if need > 0 && used + need > hard {
+            let [need, used, hard] = [need, used, hard].map(|amount| show(resource, amount));
+            let message = format!(
+                "the release command needs {need} of {resource} beside the {used} that run, and quota \"{quota}\" allows {hard}"
+            );
+            return Err(Problem::new("QuotaExceeded", message));
+        }
+    }
+    Ok(())
+}
+
+fn one(process: &Process, resource: &str) -> i128 {
+    process.resources.as_ref().and_then(|all| all.amount(resource)).unwrap_or(0)
+}
+
+/// What the processes take that run all the time.
+fn lasting(pass: &Pass<'_>, processes: &BTreeMap<String, Process>, resource: &str) -> i128 {
+    let lasting = processes.iter().filter(|(name, process)| *name != RELEASE && process.schedule.is_none());
+    lasting.map(|(name, process)| one(process, resource) * i128::from(workloads::replicas(pass, name, process))).sum()
 }
 
 /// Whether the pod of a build fits beside what runs.

@@ -1,11 +1,12 @@
 //! The Releases follow the App's status: their phases, their Secrets, and which are kept.
 
 use bko_workload::job;
+use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::json;
 
 use super::environment::Environment;
-use super::pass::{Pass, Step, Stop, owns};
+use super::pass::{POLL, Pass, Step, Stop, owns};
 use super::{Write, rollout, status};
 use crate::api::{API_VERSION, Reason, Release, ReleasePhase, RollbackAnswer};
 use crate::validate::{Problem, RELEASE};
@@ -26,7 +27,8 @@ pub(super) fn count(pass: &mut Pass<'_>) -> Step {
     }
     // A release command can take long, and the cancelled release must not stay half rolled meanwhile.
     if pass.status.rolling_since.take().is_some() && new.processes.contains_key(RELEASE) {
-        rollout::aim(pass, pass.status.live_release);
+        let live = pass.status.live_release;
+        rollout::aim(&mut pass.status, live);
     }
     Err(Stop::Commit)
 }
@@ -110,15 +112,14 @@ pub(super) fn keep_secrets(pass: &mut Pass<'_>) -> Option<Problem> {
 }
 
 /// Deletes the oldest releases, with what they own, and the Jobs of all but the newest.
-pub(super) fn prune(pass: &mut Pass<'_>) {
+pub(super) fn prune(pass: &mut Pass<'_>) -> Step {
     let (running, latest) =
         ([pass.status.live_release, pass.status.target_release], pass.status.latest_release.unwrap_or(0));
     for (newer, release) in pass.releases.clone().into_iter().rev().enumerate() {
         let job = pass.job_of(&release.metadata);
         let unended = job.filter(|job| job::end(job).is_none());
-        // Its pod could not start. It must not run later, when the obstacle has passed.
-        if let Some(job) = unended.filter(|_| release.phase() == ReleasePhase::Failed) {
-            pass.delete("batch/v1", "Job", &job.metadata);
+        if let Some(job) = unended.filter(|_| !release.phase().is_under_way()) {
+            give_up(pass, job)?;
         }
         if release.phase().is_under_way() || unended.is_some() {
             continue;
@@ -132,4 +133,17 @@ pub(super) fn prune(pass: &mut Pass<'_>) {
             pass.delete("batch/v1", "Job", &job.metadata);
         }
     }
+    Ok(())
+}
+
+/// Deletes the release command of a release that is over, unless it has started. It would hold back the next release,
+/// or run late, when its obstacle has passed.
+fn give_up(pass: &mut Pass<'_>, job: &Job) -> Step {
+    let pods = job::pods(job, pass.pods()?);
+    let is_stuck = pods.is_empty() || job::obstacle(&pods).is_some();
+    if is_stuck && pass.age(job.metadata.creation_timestamp.as_ref()) >= rollout::PATIENCE {
+        pass.delete("batch/v1", "Job", &job.metadata);
+    }
+    pass.again(5 * POLL);
+    Ok(())
 }

@@ -67,7 +67,7 @@ fn choose<'a>(pass: &Pass<'a>, request: &str) -> Result<(&'a Release, Environmen
         }
     };
     let (number, spec) = (old.spec.number, &old.spec);
-    let fits = volumes::check(pass, &spec.processes).and_then(|()| quota::check(pass, &spec.processes));
+    let fits = volumes::check(pass, &spec.processes).and_then(|()| quota::check_release(pass, &spec.processes));
     fits.map_err(|problem| format!("v{number} cannot run: {problem}"))?;
     let lost = || format!("the environment of v{number}, Secret \"{}\", is gone", spec.env_secret);
     Ok((old, Environment::find(pass, &spec.env_hash).ok_or_else(lost)?))

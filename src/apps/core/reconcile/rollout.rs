@@ -6,13 +6,14 @@ use bko_core::printable;
 use bko_workload::job;
 pub(super) use health::PATIENCE;
 use health::{Failing, Health};
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
 use super::environment::Environment;
 use super::pass::{POLL, Pass, State, Step, Stop, label};
 use super::{Write, releases};
-use crate::api::{AppPhase, OnFailure, Release, RolloutFailure, label};
+use crate::api::{App, AppPhase, AppStatus, OnFailure, Release, RolloutFailure, label};
 use crate::quantity::seconds;
 use crate::render;
 use crate::validate::{Problem, RELEASE};
@@ -21,10 +22,10 @@ const TAIL_LINES: i64 = 20;
 const TAIL_BYTES: usize = 2000;
 
 /// Makes a release the one that the workloads are made of.
-pub(super) fn aim(pass: &mut Pass<'_>, release: Option<u32>) {
-    if pass.status.target_release != release {
-        pass.status.target_release = release;
-        pass.status.epoch += 1;
+pub(super) fn aim(status: &mut AppStatus, release: Option<u32>) {
+    if status.target_release != release {
+        status.target_release = release;
+        status.epoch += 1;
     }
 }
 
@@ -48,7 +49,7 @@ pub(super) fn advance(pass: &mut Pass<'_>, workloads: &[Value], is_told: bool) -
         // The latest release was deleted on its way.
         None if failure.is_none() && pass.status.target_release != live && pass.release(latest).is_none() => {
             pass.status.rolling_since = None;
-            aim(pass, live);
+            aim(&mut pass.status, live);
             Err(Stop::Commit)
         }
         None => Ok(at_rest(pass, health, failure)),
@@ -69,7 +70,7 @@ fn prepare(pass: &mut Pass<'_>, release: &Release) -> Step<State> {
         pass.again(POLL);
         return Ok(State::new(AppPhase::Releasing, "Releasing", message));
     }
-    aim(pass, Some(number));
+    aim(&mut pass.status, Some(number));
     pass.status.rolling_since = Some(Time(pass.now));
     Err(Stop::Commit)
 }
@@ -83,7 +84,9 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
         if is_started {
             return fail(pass, release, failed("has lost its Job, and is not run twice".into()).into());
         }
-        if await_others(pass)? {
+        // Migrations are neither cut short nor run side by side.
+        let mut others = pass.observed.jobs.iter().filter(|job| label(&job.metadata, label::PROCESS) == Some(RELEASE));
+        if others.any(|job| job::end(job).is_none()) {
             return Ok(Some(format!("v{number} waits for the release command of an earlier release")));
         }
         pass.write(Write::Create(json!(render::release_job(release))));
@@ -114,21 +117,6 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
     }
 }
 
-/// Whether an earlier release command still runs. Migrations are neither cut short nor run side by side.
-/// One whose pod cannot start is given up, or it would hold back its own fix.
-fn await_others(pass: &mut Pass<'_>) -> Step<bool> {
-    let commands = pass.observed.jobs.iter().filter(|job| label(&job.metadata, label::PROCESS) == Some(RELEASE));
-    let unended: Vec<_> = commands.filter(|job| job::end(job).is_none()).collect();
-    for job in &unended {
-        let pods = job::pods(job, pass.pods()?);
-        let is_stuck = pods.is_empty() || job::obstacle(&pods).is_some();
-        if is_stuck && pass.age(job.metadata.creation_timestamp.as_ref()) >= PATIENCE {
-            pass.delete("batch/v1", "Job", &job.metadata);
-        }
-    }
-    Ok(!unended.is_empty())
-}
-
 fn roll(pass: &mut Pass<'_>, release: &Release, health: Health<'_>) -> Step<State> {
     let (number, limit) = (release.spec.number, deadline(pass));
     match health {
@@ -149,27 +137,33 @@ fn roll(pass: &mut Pass<'_>, release: &Release, health: Health<'_>) -> Step<Stat
     }
 }
 
-/// Records the failure. Every process then returns to the live release, unless the App holds a failed rollout.
+/// Records the failure, with the end of the log that tells more.
 fn fail<T>(pass: &mut Pass<'_>, release: &Release, Failing { problem, pod }: Failing<'_>) -> Step<T> {
     let log = pod.map(|pod| pass.log(pod, TAIL_LINES)).transpose()?;
     let log_tail = log.zip(Environment::find(pass, &release.spec.env_hash)).map(|(log, environment)| {
         let log = printable::printable(&environment.hide(log));
         log[log.ceil_char_boundary(log.len().saturating_sub(TAIL_BYTES))..].to_owned()
     });
-    let has_rolled = pass.status.rolling_since.take().is_some();
-    let is_held = has_rolled && pass.app.spec.rollout.on_failure == Some(OnFailure::Hold);
-    if !is_held {
-        aim(pass, pass.status.live_release);
-    }
-    pass.status.failure = Some(RolloutFailure {
+    let failure = RolloutFailure {
         release: release.spec.number,
         reason: problem.reason.into(),
-        message: printable::line(&problem.message, 800),
-        at: Some(Time(pass.now)),
-        returned: has_rolled && !is_held,
+        message: problem.message,
         log_tail: log_tail.filter(|tail| !tail.trim().is_empty()),
-    });
+        ..RolloutFailure::default()
+    };
+    record(pass.app, &mut pass.status, failure, pass.now);
     Err(Stop::Commit)
+}
+
+/// Every process returns to the live release, unless the App holds a failed rollout.
+pub(super) fn record(app: &App, status: &mut AppStatus, failure: RolloutFailure, now: Timestamp) {
+    let has_rolled = status.rolling_since.take().is_some();
+    let is_held = has_rolled && app.spec.rollout.on_failure == Some(OnFailure::Hold);
+    if !is_held {
+        aim(status, status.live_release);
+    }
+    let message = printable::line(&failure.message, 800);
+    status.failure = Some(RolloutFailure { message, at: Some(Time(now)), returned: has_rolled && !is_held, ..failure });
 }
 
 fn at_rest(pass: &mut Pass<'_>, health: Health<'_>, failure: Option<RolloutFailure>) -> State {

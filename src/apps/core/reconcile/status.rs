@@ -8,8 +8,8 @@ use kube_core::Resource as _;
 use serde_json::json;
 
 use super::pass::{Pass, State};
-use super::{Plan, Write};
-use crate::api::{App, AppPhase, AppStatus, MANAGER, READY, annotation};
+use super::{Plan, Write, rollout};
+use crate::api::{App, AppPhase, AppStatus, MANAGER, READY, RolloutFailure, annotation};
 
 const LONGEST_MESSAGE: usize = 1000;
 
@@ -40,7 +40,14 @@ pub(super) fn finish(pass: &mut Pass<'_>, state: State) {
 
 pub(super) fn refused(app: &App, reason: &str, message: &str, now: Timestamp) -> Plan {
     let state = State::new(AppPhase::Failed, reason, message);
-    Plan { writes: told(app, app.status.clone().unwrap_or_default(), &state, now), again: None }
+    let mut status = app.status.clone().unwrap_or_default();
+    if let Some(release) = status.target_release.filter(|_| reason == "WriteRefused" && status.rolling_since.is_some())
+    {
+        let failure =
+            RolloutFailure { release, reason: reason.into(), message: message.into(), ..RolloutFailure::default() };
+        rollout::record(app, &mut status, failure, now);
+    }
+    Plan { writes: told(app, status, &state, now), again: None }
 }
 
 /// The status if it changes, and after it an Event for each new failure and each release that went live.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{
     PersistentVolumeClaim, PersistentVolumeClaimSpec, TypedLocalObjectReference, VolumeResourceRequirements,
 };
@@ -14,6 +15,10 @@ use crate::api::{AccessMode, DeletionPolicy, Process, Volume, VolumePhase, Volum
 use crate::quantity::millis;
 use crate::validate::Problem;
 use crate::{project, render};
+
+const REFUSED: &str = "ClaimRefused";
+/// Before a claim that was refused is written again.
+const REFUSED_SECONDS: u32 = 300;
 
 fn find<'a>(pass: &Pass<'a>, name: &str) -> Option<&'a Volume> {
     let mut all = pass.observed.volumes.iter().map(AsRef::as_ref);
@@ -57,9 +62,30 @@ pub(super) fn check(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) -> R
     Ok(())
 }
 
+/// Whether the claim for this spec was refused a short while ago.
+fn is_refused(pass: &Pass<'_>, volume: &Volume) -> bool {
+    let current = volume.status.iter().filter(|status| status.observed_generation == volume.metadata.generation);
+    let mut refusals = current.flat_map(|status| &status.conditions).filter(|ready| ready.reason == REFUSED);
+    refusals.any(|ready| pass.age(Some(&ready.last_transition_time)) < REFUSED_SECONDS.into())
+}
+
+pub(super) fn refused(volume: &Volume, message: &str, now: Timestamp) -> Write {
+    let status = VolumeStatus {
+        phase: Some(VolumePhase::Failed),
+        conditions: status::ready(&[], false, REFUSED, message, now),
+        observed_generation: volume.metadata.generation,
+        ..volume.status.clone().unwrap_or_default()
+    };
+    Write::Status(json!(Volume { status: Some(status), ..volume.clone() }))
+}
+
 pub(super) fn keep(pass: &mut Pass<'_>) {
     for volume in pass.observed.volumes.iter().filter(|volume| volume.metadata.deletion_timestamp.is_none()) {
         let name = volume.metadata.name.as_deref().unwrap_or_default();
+        if is_refused(pass, volume) {
+            pass.again(REFUSED_SECONDS.into());
+            continue;
+        }
         let live = pass.observed.claims.iter().find(|claim| claim.metadata.name == Some(project::claim(name)));
         let wanted = claim(pass, volume, name);
         match live.map(|live| changed(live, volume, &wanted)) {

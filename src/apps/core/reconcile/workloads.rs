@@ -145,17 +145,30 @@ pub(super) fn keep(pass: &mut Pass<'_>, objects: &[Value]) {
     }
 }
 
-/// Deletes what is not wanted. Process types that a release drops leave when it is live.
+/// The claims of a Deployment that has them to itself.
+fn claims(object: &Value) -> impl Iterator<Item = &str> {
+    let volumes = object["spec"]["template"]["spec"]["volumes"].as_array();
+    let single = volumes.filter(|_| object["spec"]["strategy"]["type"] == "Recreate");
+    single.into_iter().flatten().filter_map(|volume| volume["persistentVolumeClaim"]["claimName"].as_str())
+}
+
+/// Deletes what is not wanted. Process types that a release drops leave when it is live, unless another needs
+/// their volume.
 pub(super) fn prune(pass: &mut Pass<'_>, wanted: &[Value]) {
     let target = pass.status.target_release;
     let is_settled = target == pass.status.live_release && (target.is_none() || pass.release(target).is_some());
-    if !is_settled || is_outdated(pass) {
+    if is_outdated(pass) {
         return;
     }
     for live in &pass.observed.objects {
         let metadata = &live["metadata"];
         let is_own = metadata["ownerReferences"][0]["uid"] == json!(pass.app.metadata.uid);
-        if is_own && metadata["deletionTimestamp"].is_null() && !wanted.iter().any(|wanted| is_same(live, wanted)) {
+        let may_go = is_settled || claims(live).any(|claim| wanted.iter().flat_map(claims).any(|other| other == claim));
+        if is_own
+            && may_go
+            && metadata["deletionTimestamp"].is_null()
+            && !wanted.iter().any(|wanted| is_same(live, wanted))
+        {
             let named = ["name", "namespace", "uid", "resourceVersion"]
                 .map(|field| (field.to_owned(), metadata[field].clone()));
             pass.write(Write::Delete(json!({"apiVersion": live["apiVersion"], "kind": live["kind"], "metadata": Value::Object(named.into_iter().collect())})));

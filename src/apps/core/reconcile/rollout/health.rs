@@ -120,7 +120,7 @@ pub(super) fn failing<'a>(pass: &Pass<'_>, pod: &'a Pod, name: &str, deadline: i
         {
             ("VolumeZone", format!("no node with room is in the zone of its volume: {}", trouble.detail))
         }
-        Why::Unschedulable if age >= deadline => ("DeadlineExceeded", trouble.detail),
+        _ if age >= deadline && pod::phase(pod) == "Pending" => ("DeadlineExceeded", trouble.detail),
         _ => return None,
     };
     Some(Problem::new(reason, format!("{name}: {why}")).into())

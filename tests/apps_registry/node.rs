@@ -13,7 +13,7 @@ use rustix::process::Signal;
 use crate::support::{EXECUTABLE, certify, signal, until};
 
 const HOSTS: &str = "node/containerd/registry.bko-apps.svc:5000/hosts.toml";
-const DROP_IN: &str = "node/crio/registries.conf.d/50-bko-apps.conf";
+const CRIO: &str = "node/crio/certs.d/registry.bko-apps.svc:5000/ca.crt";
 
 struct Agent(Child);
 
@@ -78,15 +78,13 @@ async fn files_are_written_kept_current_and_taken_away_with_those_of_a_killed_ag
 
     let agent = Agent::start(&node, "fd00::8");
     ready(&node).await;
-    let [hosts, drop_in] = [HOSTS, DROP_IN].map(|name| read(name).parse::<toml::Table>().unwrap());
+    let hosts = read(HOSTS).parse::<toml::Table>().unwrap();
     assert_eq!(hosts["server"].as_str(), Some("https://[fd00::8]:5000"));
     assert_eq!(hosts["host"]["https://[fd00::8]:5000"]["ca"].as_str(), Some("ca.crt"));
-    assert_eq!(drop_in["registry"][0]["location"].as_str(), Some("[fd00::8]:5000"));
-    assert!(!node.folder().join("node/crio/certs.d/10.96.0.7:5000").exists());
 
     certify(node.folder());
     fs::remove_file(node.folder().join(HOSTS)).unwrap();
-    let copies = [&HOSTS.replace("hosts.toml", "ca.crt"), "node/crio/certs.d/[fd00::8]:5000/ca.crt"];
+    let copies = [&HOSTS.replace("hosts.toml", "ca.crt"), CRIO];
     let current =
         async || !read(HOSTS).is_empty() && copies.iter().all(|copy| read(copy).ends_with(&read("tls/ca.crt")));
     until("all is written again", current).await;
@@ -102,7 +100,7 @@ async fn a_file_of_somebody_else_stays_and_is_named() {
     let agent = Agent::start(&node, "10.96.0.7");
     until("it names the file", async || node.log().contains(HOSTS)).await;
     assert_eq!(get(&format!("http://{}/readyz", node.address())).await.unwrap(), "not ready: files\n");
-    assert!(node.folder().join(DROP_IN).exists(), "the other runtime is served");
+    assert!(node.folder().join(CRIO).exists(), "the other runtime is served");
     agent.end();
     assert_eq!(tree(&node.folder().join("node")), before);
 }

@@ -1,6 +1,6 @@
 //! `bko-install app-agent node`: tells a node's container runtime where the registry is and whom to trust for it.
 //!
-//! Nodes have no cluster DNS, so the registry's name is mapped to its Service's address.
+//! Nodes have no cluster DNS, so containerd is given the address of the registry's Service.
 //! In: [`NodeArgs`]. Out: files of containerd and CRI-O, for as long as it runs. IO: files, a listener, signals.
 #![expect(clippy::disallowed_methods, reason = "shell: follows the authority's file")]
 
@@ -32,7 +32,6 @@ const EVERY: Duration = Duration::from_secs(2);
 const PORT: u16 = 5000;
 /// The authority's file beside `hosts.toml`, and in CRI-O's `certs.d`.
 const AUTHORITY: &str = "ca.crt";
-const DROP_IN: &str = "registries.conf.d/50-bko-apps.conf";
 
 /// Makes this node trust the registry of apps
 #[derive(Debug, Args)]
@@ -108,25 +107,24 @@ impl NodeArgs {
     }
 
     /// The files of each runtime. The authority comes before the file that sends the runtime to the registry.
-    fn desired(&self, authority: &str) -> Vec<[(PathBuf, String); 2]> {
+    fn desired(&self, authority: &str) -> Vec<Vec<(PathBuf, String)>> {
         let host = SocketAddr::new(self.address, PORT).to_string();
         // containerd takes the path as relative to this file, and asks for tokens with the same trust.
         let hosts = format!("server = \"https://{host}\"\nca = \"{AUTHORITY}\"\n");
         let hosts = format!("{hosts}\n[host.\"https://{host}\"]\nca = \"{AUTHORITY}\"\n");
         let containerd = self.containerd_dir.as_ref().map(|root| root.join(REGISTRY));
         let containerd =
-            containerd.map(|own| [(own.join(AUTHORITY), authority.into()), (own.join("hosts.toml"), hosts)]);
-        let crio = self.crio_dir.as_ref().map(|root| {
-            let drop_in = format!("[[registry]]\nprefix = \"{REGISTRY}\"\nlocation = \"{host}\"\n");
-            [(root.join("certs.d").join(&host).join(AUTHORITY), authority.into()), (root.join(DROP_IN), drop_in)]
-        });
+            containerd.map(|own| vec![(own.join(AUTHORITY), authority.into()), (own.join("hosts.toml"), hosts)]);
+        // CRI-O withholds a pod's pull secret from an address that a name is mapped to. Its node must know the name.
+        let crio = self
+            .crio_dir
+            .as_ref()
+            .map(|root| vec![(root.join("certs.d").join(REGISTRY).join(AUTHORITY), authority.into())]);
         containerd.into_iter().chain(crio).collect()
     }
 
-    /// Where a predecessor may have written, with this address or another.
+    /// Where a predecessor may have written.
     fn places(&self) -> Vec<PathBuf> {
-        let hosts = self.crio_dir.iter().flat_map(|root| std::fs::read_dir(root.join("certs.d"))).flatten().flatten();
-        let own = self.desired("").into_iter().flatten().map(|(path, _)| path);
-        own.chain(hosts.map(|host| host.path().join(AUTHORITY))).collect()
+        self.desired("").into_iter().flatten().map(|(path, _)| path).collect()
     }
 }

@@ -48,7 +48,7 @@ async fn buildpacks_make_an_image_of_their_launch_layers_and_keep_their_cache() 
     assert_eq!(processes["worker"], ["/cnb/process/worker"]);
 
     // With a Procfile the toy declares no process type.
-    let source = world.archive(&[("app.toy", "two"), ("Procfile", "clock: toy 'a b' && echo $CNB_APP_DIR")]);
+    let source = world.archive(&[("app.toy", "two"), ("Procfile", "clock: toy 'a b' && echo $PWD")]);
     let warm = world.build(source, settings.clone()).await.succeeded();
     assert!(warm.log.contains("toy: runtime is reused"), "{}", warm.log);
     assert_eq!(world.run_in(&warm, &warm.report.procfile["clock"]).await, "hello a b TWO\n/workspace\n");

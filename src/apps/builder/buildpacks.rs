@@ -119,6 +119,7 @@ RUN --mount=from=plan,target=/plan {cache} sh /plan/finish.sh {types}
 FROM {image} AS image
 {copies}
 COPY --link --from=finish /tmp/process /cnb/process
+COPY --link --from=finish /tmp/folders /
 ENV CNB_PLATFORM_API={PLATFORM_API} CNB_APP_DIR=/workspace CNB_LAYERS_DIR=/layers CNB_DEPRECATION_MODE=quiet
 ENV PATH=/cnb/process:/cnb/lifecycle:$PATH
 WORKDIR /workspace

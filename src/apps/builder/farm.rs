@@ -23,6 +23,8 @@ use crate::verdict;
 
 /// The Job's deadline ends the wait, not this.
 const ROUTE_WAIT: &str = "24h";
+/// What the client says of a daemon that it cannot dial.
+const NOT_LISTENING: &str = "\" does not answer: ";
 
 /// `NAME=VALUE` as one word, so that no value is taken for a flag.
 pub(crate) fn option(name: &str, value: impl AsRef<OsStr>) -> OsString {
@@ -110,6 +112,20 @@ impl<'a> Farm<'a> {
 
     /// Runs `bko-install build` with these further words, and shows its progress.
     pub(crate) async fn build(&mut self, words: &[OsString]) -> Result<Ended, BuildFailure> {
+        let mut outage = Outage::default();
+        loop {
+            let ended = self.attempt(words).await?;
+            match ended.result() {
+                // This node learns later than the farm that a daemon's Service has a pod.
+                Err(failure) if ended.progress.vertexes.is_empty() && failure.cause.contains(NOT_LISTENING) => {
+                    self.wait_out(&mut outage, failure).await?;
+                }
+                _ => return Ok(ended),
+            }
+        }
+    }
+
+    async fn attempt(&mut self, words: &[OsString]) -> Result<Ended, BuildFailure> {
         let failed = |error| broken("run the farm's client", &error);
         let mut child = self.command().and_then(|mut command| command.args(words).spawn()).map_err(failed)?;
         let stderr = child.stderr.take().ok_or_else(|| failed(io::ErrorKind::BrokenPipe.into()))?;

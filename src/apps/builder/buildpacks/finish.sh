@@ -3,6 +3,10 @@ set -eu
 mkdir /tmp/process
 for type in "$@"; do ln -s /cnb/lifecycle/launcher "/tmp/process/$type"; done
 
+# COPY takes what is in a folder, but neither its owner nor its mode.
+mkdir /tmp/folders
+mkdir -m "$(stat -c %a /workspace)" /tmp/folders/workspace
+
 # Go makes folders that cannot be written. The cache has all layers or none, whenever this ends.
 [ ! -d /cache/layers ] || mv /cache/layers "$(mktemp -d /cache/old.XXXXXX)"
 chmod -R u+w /cache/* 2>/dev/null || true

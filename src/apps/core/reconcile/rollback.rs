@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::environment::{self, Environment, Variables};
 use super::pass::{Pass, State, Step, Stop};
-use super::{Unavailable, Write, desired, images, quota, volumes};
+use super::{Unavailable, Write, desired, images, quota, status, volumes};
 use crate::api::{AppPhase, Basis, Reason, Release, ReleaseSpec, RollbackAnswer, annotation};
 use crate::project;
 
@@ -77,6 +77,9 @@ fn restore(pass: &mut Pass<'_>, config: &Variables) {
     if environment::config_vars(pass) == *config {
         return;
     }
+    // The Secret was read after the App. This fails if the request has been answered meanwhile, and so the config
+    // vars that were set since then stay.
+    pass.write(status::write(pass.app, pass.app.status.clone().unwrap_or_default()));
     let (name, data) = (project::config_secret(pass.name), Some(config.clone()));
     pass.write(match pass.secret(&name) {
         Some(live) => Write::Update(json!(Secret { data, ..live.clone() })),

@@ -47,6 +47,11 @@ fn a_member_depends_only_on_those_below_it() {
             "src/delivery",
             "bko-core bko-delivery-core bko-engine bko-forge bko-registry bko-signature bko-sql bko-sql-core bko-workload",
         ),
+        ("src/apps/core", "bko-core bko-workload"),
+        ("src/apps/registry", "bko-apps-core bko-core bko-engine"),
+        ("src/apps/builder", "bko-apps-core bko-core bko-engine bko-registry"),
+        ("src/apps/controller", "bko-apps-core bko-core bko-engine bko-registry"),
+        ("src/apps", "bko-apps-builder bko-apps-controller bko-apps-core bko-apps-registry bko-core bko-engine"),
     ] {
         let ours: Vec<String> = dependencies(member).into_iter().filter(|name| name.starts_with("bko-")).collect();
         assert_eq!(ours.join(" "), below, "{member}");
@@ -57,9 +62,15 @@ fn a_member_depends_only_on_those_below_it() {
 fn the_cores_depend_on_nothing_that_does_io() {
     let io = ["tokio", "kube", "axum", "hyper", "rustix", "socket2", "tracing"];
     assert!(io.iter().all(|name| dependencies("src/farm").contains(*name)));
-    for core in
-        ["src/core", "src/sql/core", "src/farm/core", "src/farm/gateway/core", "src/workload", "src/delivery/core"]
-    {
+    for core in [
+        "src/core",
+        "src/sql/core",
+        "src/farm/core",
+        "src/farm/gateway/core",
+        "src/workload",
+        "src/delivery/core",
+        "src/apps/core",
+    ] {
         let found: Vec<_> = dependencies(core).into_iter().filter(|name| io.contains(&name.as_str())).collect();
         assert!(found.is_empty(), "{core}: {found:?}");
     }

@@ -21,7 +21,7 @@ use bko_core::certificate::{
     Usage, decide_authority, decide_leaf, secret_object,
 };
 use bko_core::object::Runlevel;
-use bko_install::PLATFORM;
+use bko_farm_core::bundle::bundle;
 use jiff::Timestamp;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
@@ -66,7 +66,7 @@ fn parse(files: &[(String, String)], domains: &[&str]) -> Result<Vec<Certificate
 
 fn specs(domains: &[&str]) -> Vec<CertificateSpec> {
     // The reference's three; ours has tests of its own.
-    let mut specs = parse(&PLATFORM.bundle().unwrap().certificates, domains).unwrap();
+    let mut specs = parse(&bundle().unwrap().certificates, domains).unwrap();
     specs.retain(|spec| spec.name != "api");
     specs
 }
@@ -162,7 +162,7 @@ fn days(n: u64) -> Duration {
 
 #[test]
 fn a_value_cannot_inject_structure_into_a_declaration() {
-    let error = parse(&PLATFORM.bundle().unwrap().certificates, &["a.example\"\nauthority: true"]).unwrap_err();
+    let error = parse(&bundle().unwrap().certificates, &["a.example\"\nauthority: true"]).unwrap_err();
     assert_eq!(error.0.len(), 2, "{error}");
     assert!(error.0.iter().all(|fault| fault.problem.contains("control character")), "{error}");
 }
@@ -555,7 +555,7 @@ fn a_missing_secret_that_nobody_can_sign_fails_with_the_command() {
 /// An installation that was adopted goes on without TLS for its API.
 #[test]
 fn the_api_s_certificate_is_issued_where_that_can_be_and_is_missed_nowhere() {
-    let all = parse(&PLATFORM.bundle().unwrap().certificates, &["a.example"]).unwrap();
+    let all = parse(&bundle().unwrap().certificates, &["a.example"]).unwrap();
     let first = materialise(&all, &BTreeMap::new(), now()).unwrap();
     let made = LiveCertificate::read_leaf(data(&first, "api")).unwrap();
     assert_eq!(made.not_after, after(365));
@@ -784,7 +784,7 @@ async fn certs(kubeconfig: &str, args: &[&str]) -> std::process::Output {
 #[tokio::test]
 async fn the_list_shows_what_is_in_the_cluster() {
     let dir = tempfile::tempdir().unwrap();
-    let specs = parse(&PLATFORM.bundle().unwrap().certificates, &["builds.example.org"]).unwrap();
+    let specs = parse(&bundle().unwrap().certificates, &["builds.example.org"]).unwrap();
     let an_hour_ago = before_by(Timestamp::now(), 3600);
     let outcomes = materialise(&specs, &BTreeMap::new(), an_hour_ago).unwrap();
     let kubeconfig = api_server(&outcomes, dir.path()).await;

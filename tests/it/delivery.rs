@@ -45,7 +45,7 @@ fn its_profile_has_nothing_of_the_farm() {
 fn beside_the_farm_it_changes_only_the_list_of_secrets() {
     for profile in PLATFORM.bundle().unwrap().profiles.keys().filter(|name| *name != "delivery") {
         let both = rendered(profile, vec!["delivery.enabled=true".into(), CELLS.into()]);
-        assert_eq!(both.families, BTreeSet::from(["delivery".to_owned(), "farm".to_owned()]));
+        assert!(both.families.is_superset(&BTreeSet::from(["delivery".to_owned(), "farm".to_owned()])));
         for object in rendered(profile, Vec::new()).objects {
             let is_same = *body(&both, &object.id.to_string()) == *object.body;
             assert_eq!(is_same, object.id.name != bko_core::names::DECLARATIONS, "{profile}: {}", object.id);

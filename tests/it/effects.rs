@@ -67,9 +67,23 @@ fn context(name: &str) -> Vec<(&'static str, Value)> {
         _ if name.starts_with("delivery.") && name != "delivery.enabled" => {
             vec![("delivery.enabled", json!(true)), ("delivery.lineage.url", json!("https://lineage.example.com"))]
         }
+        _ if name.starts_with("apps.") => apps(name),
         _ => Vec::new(),
     };
     std::iter::once(domain).chain(more).collect()
+}
+
+/// Apps render only with what they need of the farm.
+fn apps(name: &str) -> Vec<(&'static str, Value)> {
+    let rule = json!({"namespace": "app-*", "serviceAccount": "build-*", "repo": "apps/{namespace}/{serviceAccount}"});
+    let external = if name == "apps.registry.externalSecret" { "registry.example.com" } else { "" };
+    vec![
+        ("apps.enabled", json!(name != "apps.enabled")),
+        ("apps.registry.external", json!(external)),
+        ("identity.dataPath", json!("project")),
+        ("oidc.providers", json!([{"type": "kubernetes", "audience": "bko-route", "rules": [rule]}])),
+        ("registries.ownAuthority", json!(["registry.bko-apps.svc:5000"])),
+    ]
 }
 
 fn provider() -> Value {
@@ -91,6 +105,9 @@ pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
         ("autoGrow.factor", ..) => json!("2"),
         ("proxy.noProxy", ..) => json!(["intern.example.com"]),
         ("gateway.service.nodePort", ..) => json!(30_001),
+        (_, _, Some("address")) => json!("10.43.0.50"),
+        (_, _, Some("node-folder")) => json!("/etc/other"),
+        (_, _, Some("sizes")) => json!({"standard": {"cpu": "2", "memory": "1Gi"}}),
         (_, _, Some("authorities")) => json!(super::rendering::authority()),
         (_, _, Some("proxy")) => json!("http://other.example.com:3128"),
         (_, _, Some("url" | "lineage-url")) => json!("https://other.example.com"),
@@ -247,9 +264,9 @@ fn every_flag_is_read_by_somebody() {
     root.build();
     flags(&root, &mut all);
     // These are named by the family and read by their prefix; the tests of `uninstall` show their effect.
-    assert!(all.remove("cut-builds") && all.remove("delete-caches") && all.remove("cut-packages"));
+    assert!(["cut-builds", "delete-caches", "cut-packages", "cut-apps"].iter().all(|flag| all.remove(*flag)));
     assert!(all.len() > 100, "{}", all.len());
-    let source = [source(), source_of(&["src/delivery"])].concat();
+    let source = [source(), source_of(&["src/delivery", "src/apps"])].concat();
     let read = |flag: &&String| source.iter().any(|(_, code)| reads(code, flag) || takes_apart(code, flag));
     let idle: Vec<_> = all.iter().filter(|flag| !read(flag)).collect();
     assert!(idle.is_empty(), "nobody reads these: {idle:?}");

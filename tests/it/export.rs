@@ -392,6 +392,6 @@ fn show_prints_every_value_with_its_source() {
 fn list_prints_names_and_descriptions() {
     let output = bko(&["profile", "list", "--output", "json"]);
     let list: Value = serde_json::from_slice(&output.stdout).unwrap();
-    assert_eq!(list[2]["name"], "dev");
-    assert!(text(&bko(&["profile", "list"]).stdout).starts_with("default   Any cluster"));
+    assert_eq!(list[3]["name"], "dev");
+    assert!(text(&bko(&["profile", "list"]).stdout).contains("\ndefault   Any cluster"));
 }

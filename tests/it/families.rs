@@ -49,7 +49,7 @@ fn no_prefix_of_values_is_shared_by_two_families() {
 fn definitions_and_rights_of_a_group_come_with_its_family() {
     for family in PLATFORM.families() {
         let mut kinds = Vec::new();
-        for object in rendered("dev", vec![format!("{}.enabled=true", family.name)]).objects {
+        for object in rendered("apps", vec![format!("{}.enabled=true", family.name)]).objects {
             let rules = object.body["rules"].as_array().into_iter().flatten();
             let granted = rules.flat_map(|rule| rule["apiGroups"].as_array().unwrap());
             if granted.chain([&object.body["spec"]["group"]]).any(|group| group == family.group) {

@@ -10,6 +10,7 @@
 )]
 
 mod answering;
+mod apps;
 mod architecture;
 mod build;
 mod certificates;

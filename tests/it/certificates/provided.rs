@@ -1,7 +1,7 @@
 //! Certificates that somebody else makes: what is told of them.
 
 use bko_core::certificate::{Gap, Layout, misplaced, provided};
-use bko_install::PLATFORM;
+use bko_farm_core::bundle::bundle;
 
 use super::*;
 
@@ -115,7 +115,7 @@ fn a_gap_comes_with_commands_that_make_what_is_wanted() {
 
 #[test]
 fn a_secret_that_is_missing_is_fatal_unless_it_is_optional() {
-    let all = parse(&PLATFORM.bundle().unwrap().certificates, &["a.example"]).unwrap();
+    let all = parse(&bundle().unwrap().certificates, &["a.example"]).unwrap();
     let gaps = provided(&all, &LiveSecrets::new(), Layout::Pem, now());
     let secrets: Vec<_> = gaps.iter().map(|gap| (gap.fatal, gap.secret.as_str())).collect();
     assert_eq!(

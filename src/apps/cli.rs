@@ -43,7 +43,7 @@ enum Command {
     App(Box<AppArgs>),
     /// What the pods of apps run
     #[command(subcommand, hide = true)]
-    AppAgent(Agent),
+    AppAgent(Box<Agent>),
 }
 
 #[derive(Subcommand)]
@@ -160,10 +160,12 @@ impl Run for Command {
     fn run(self, global: &Global) -> ExitCode {
         match self {
             Self::App(args) => args.run(global),
-            Self::AppAgent(Agent::Install(args)) => args.run(global),
-            Self::AppAgent(Agent::Build(args)) => args.run(global),
-            Self::AppAgent(Agent::Registry(args)) => args.run(global),
-            Self::AppAgent(Agent::Node(args)) => args.run(global),
+            Self::AppAgent(agent) => match *agent {
+                Agent::Install(args) => args.run(global),
+                Agent::Build(args) => args.run(global),
+                Agent::Registry(args) => args.run(global),
+                Agent::Node(args) => args.run(global),
+            },
         }
     }
 }

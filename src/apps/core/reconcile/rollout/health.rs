@@ -4,7 +4,7 @@ use bko_core::readiness::Why;
 use bko_workload::deployment::{self, Rollout};
 use bko_workload::pod;
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use serde_json::{Value, json};
 
 use super::deadline;
@@ -64,15 +64,19 @@ fn process<'a>(pass: &Pass<'a>, name: &str, live: &Value, status: &mut ProcessSt
     let live: Deployment = serde_json::from_value(brief).unwrap_or_default();
     let counts = live.status.clone().unwrap_or_default();
     status.ready = counts.ready_replicas.unwrap_or(0).min(counts.updated_replicas.unwrap_or(0));
-    let (Rollout::Progressing(why) | Rollout::Failed(why)) = deployment::rollout(&live) else {
+    let rollout = deployment::rollout(&live);
+    if !matches!(rollout, Rollout::Progressing(_) | Rollout::Failed(_)) && pass.status.rolling_since.is_none() {
         return Ok(Health::Complete);
-    };
+    }
 
     let number = pass.status.target_release.unwrap_or(0).to_string();
     let is_own = |pod: &&Pod| {
         label(&pod.metadata, label::PROCESS) == Some(name) && label(&pod.metadata, label::RELEASE) == Some(&number)
     };
     let pods: Vec<&Pod> = pass.pods()?.iter().filter(is_own).collect();
+    let (Rollout::Progressing(why) | Rollout::Failed(why)) = rollout else {
+        return Ok(steady(pass, &pods, name));
+    };
     let mut all: Vec<Failing<'a>> = pods.iter().filter_map(|pod| failing(pass, pod, name, deadline(pass))).collect();
     status.failing = all.len().try_into().unwrap_or(i32::MAX);
     let is_patient = |since| {
@@ -96,20 +100,40 @@ fn process<'a>(pass: &Pass<'a>, name: &str, live: &Value, status: &mut ProcessSt
     Ok(all.into_iter().next().map_or(Health::Waiting(format!("{name}: {why}")), Health::Failing))
 }
 
+/// A Deployment counts an instance as available whose kubelet only ever saw it running, between its crashes.
+fn steady<'a>(pass: &Pass<'_>, pods: &[&'a Pod], name: &str) -> Health<'a> {
+    let mut health = Health::Complete;
+    for pod in pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
+        let Some(container) = container(pod).filter(|container| container.restart_count > 0) else { continue };
+        let since = container.state.as_ref().and_then(|state| state.running.as_ref()?.started_at.as_ref());
+        if container.restart_count >= RESTARTS {
+            return Health::Failing(crash_loop(pod, name));
+        } else if pass.age(since) < PATIENCE {
+            health = Health::Waiting(format!("{name}: an instance has ended once, and is watched"));
+        }
+    }
+    health
+}
+
+fn container(pod: &Pod) -> Option<&ContainerStatus> {
+    pod.status.as_ref()?.container_statuses.as_ref()?.first()
+}
+
+fn crash_loop<'a>(pod: &'a Pod, name: &str) -> Failing<'a> {
+    let exit = container(pod).and_then(|container| container.last_state.as_ref()?.terminated.as_ref());
+    let how =
+        exit.map(|exit| format!(", last with code {} ({})", exit.exit_code, exit.reason.as_deref().unwrap_or("Error")));
+    let problem = Problem::new("CrashLoop", format!("{name} ends again and again{}", how.unwrap_or_default()));
+    Failing { problem, pod: Some(pod) }
+}
+
 /// Why a pod will not become ready by itself, if it will not.
 pub(super) fn failing<'a>(pass: &Pass<'_>, pod: &'a Pod, name: &str, deadline: i64) -> Option<Failing<'a>> {
     let (trouble, age) = (pod::trouble([pod])?, pass.age(pod.metadata.creation_timestamp.as_ref()));
-    let container = pod.status.as_ref().and_then(|status| status.container_statuses.as_ref()?.first());
-    let exit = container.and_then(|container| container.last_state.as_ref()?.terminated.as_ref());
-    let is_looping = matches!(trouble.why, Why::Crash(_)) || container.is_some_and(|one| one.restart_count >= RESTARTS);
+    let is_looping =
+        matches!(trouble.why, Why::Crash(_)) || container(pod).is_some_and(|one| one.restart_count >= RESTARTS);
     let (reason, why) = match &trouble.why {
-        _ if is_looping => {
-            let how = exit.map(|exit| {
-                format!(", last with code {} ({})", exit.exit_code, exit.reason.as_deref().unwrap_or("Error"))
-            });
-            let problem = Problem::new("CrashLoop", format!("{name} ends again and again{}", how.unwrap_or_default()));
-            return Some(Failing { problem, pod: Some(pod) });
-        }
+        _ if is_looping => return Some(crash_loop(pod, name)),
         _ if age < PATIENCE => return None,
         Why::Image(_) | Why::ImagePending(_) => ("ImagePull", trouble.detail),
         Why::Config => ("Misconfigured", trouble.detail),

@@ -1,0 +1,55 @@
+//! Apps on a real node: from a checkout to a release that runs, and back.
+
+#![allow(clippy::disallowed_methods, reason = "tests read clocks, files and the environment")]
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]
+
+mod hello;
+mod load;
+mod other;
+mod policies;
+mod registry;
+mod times;
+mod world;
+
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::Result;
+use bko_testkit::{Node, repetitions, test};
+
+use crate::world::World;
+
+fn main() -> ExitCode {
+    bko_testkit::run(vec![test!(from_source_to_a_release_and_back).limit(Duration::from_secs(2400))])
+}
+
+/// One story, since each step needs what the one before it has left.
+async fn from_source_to_a_release_and_back(node: Arc<Node>) -> Result<()> {
+    let world = World::new(node).await?;
+    let told = story(&world).await;
+    if told.is_err() {
+        eprintln!("{}", world.state().await);
+    }
+    told
+}
+
+async fn story(world: &World) -> Result<()> {
+    world.stage("init on an empty cluster", world.guide("cluster init")).await?;
+    world.stage("create", hello::create(world)).await?;
+    world.stage("cold deploy", hello::first_deploy(world)).await?;
+    // Neither cuts the other short, so a run tells of both.
+    let (hello, other) = tokio::join!(hello::changes_under_load(world), other::story(world));
+    hello.and(other)?;
+    world.stage("network policies, as written", policies::keep_projects_apart(world)).await?;
+    let (hello, check) = tokio::join!(
+        world.stage("destroy and create", hello::data_outlives_the_app(world)),
+        world.stage("cluster check", registry::the_node_pulls(world)),
+    );
+    hello.and(check)?;
+    if repetitions(10) == 10 {
+        world.stage("times", times::compare(world)).await?;
+    }
+    world.stage("the DaemonSet goes", registry::trust_is_taken_back(world)).await?;
+    world.the_whole_guide_ran()
+}

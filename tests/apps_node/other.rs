@@ -1,0 +1,151 @@
+//! The project `other`: builds that fail or are disturbed, and what it cannot have of `hello`.
+
+use std::process::Stdio;
+use std::sync::Arc;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use bko_testkit::ADDRESS;
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader, Lines};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::process::{Child, ChildStdout};
+use tokio::sync::Notify;
+
+use crate::registry;
+use crate::world::{HOME, LIMIT, World, eventually, items, mentions, text, write};
+
+const APP: &str = "other";
+const DEPLOY: &str = "bko-install app deploy --working-tree";
+const BASE: &str = "FROM docker.io/library/busybox:1.37";
+/// The rest of a Dockerfile whose image may run.
+const SERVES: &str = r#"USER 1000
+CMD ["sh", "-c", "trap 'exit 0' TERM; httpd -f -p 8080 -h /etc & wait"]"#;
+
+pub(crate) async fn story(world: &World) -> Result<()> {
+    write("other/shpyrd.yaml", "name: other\nprocesses: {web: {size: tiny}}\n")?;
+    world.sh(APP, "git init --quiet; bko-install app create other").await?;
+    world.stage("other: killed in mid-upload", a_cut_upload_leaves_nothing(world)).await?;
+    world.stage("other: nothing to detect", nothing_to_detect(world)).await?;
+    world.stage("other: a step fails", a_failed_step_is_named(world)).await?;
+    world.stage("other: a root image", a_root_image_is_refused(world)).await?;
+    world.stage("other: Ctrl-C, and a collection during the push", a_build_goes_on(world)).await?;
+    world.stage("other: the repository of hello", registry::nothing_crosses_projects(world)).await?;
+    world.stage("a user of the farm pushes", registry::a_farm_user_pushes(world)).await
+}
+
+/// A command that runs, and the lines of both its outputs.
+struct Running {
+    child: Child,
+    lines: Lines<BufReader<ChildStdout>>,
+    printed: String,
+}
+
+impl Running {
+    fn start(world: &World, command: &str) -> Result<Self> {
+        let mut child = world.shell(APP, &format!("exec {command} 2>&1"))?.stdout(Stdio::piped()).spawn()?;
+        let lines = BufReader::new(child.stdout.take().context("no output")?).lines();
+        Ok(Self { child, lines, printed: String::new() })
+    }
+
+    async fn prints(&mut self, words: &str) -> Result<()> {
+        while let Ok(Ok(Some(line))) = tokio::time::timeout(LIMIT, self.lines.next_line()).await {
+            self.printed += &format!("{line}\n");
+            if line.contains(words) {
+                return Ok(());
+            }
+        }
+        bail!("want {words:?} in:\n{}", self.printed)
+    }
+}
+
+/// A way to the API server that passes the first two megabytes of each connection, and then tells.
+async fn narrow_way(stalled: Arc<Notify>) -> Result<String> {
+    let listener = TcpListener::bind((ADDRESS, 0)).await?;
+    let address = listener.local_addr()?;
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let (mut answers, mut server) = TcpStream::connect((ADDRESS, 6443)).await.unwrap().into_split();
+            let ((mut requests, mut client), stalled) = (client.into_split(), Arc::clone(&stalled));
+            tokio::spawn(async move { tokio::io::copy(&mut answers, &mut client).await });
+            tokio::spawn(async move {
+                if tokio::io::copy(&mut (&mut requests).take(2 << 20), &mut server).await? == 2 << 20 {
+                    stalled.notify_one();
+                }
+                tokio::io::copy(&mut requests, &mut tokio::io::sink()).await
+            });
+        }
+    });
+    Ok(address.to_string())
+}
+
+async fn a_cut_upload_leaves_nothing(world: &World) -> Result<()> {
+    let stalled = Arc::new(Notify::new());
+    let kubeconfig = std::fs::read_to_string(world.node.kubeconfig())?;
+    write("narrow", kubeconfig.replace(&format!("{ADDRESS}:6443"), &narrow_way(Arc::clone(&stalled)).await?))?;
+    world.sh(APP, "head -c 6000000 /dev/urandom >large").await?;
+    let mut deploy = Running::start(world, &format!("{DEPLOY} --kubeconfig {HOME}/narrow"))?;
+    tokio::select! {
+        () = stalled.notified() => {}
+        ended = deploy.prints("\0") => return ended.context("it has ended before its upload"),
+    }
+    // All other sources are small.
+    let find = format!("cd {}; find uploads sources -ignore_readdir_race -size +100k", registry::volume(world).await?);
+    let stored = async |want: bool| {
+        let files = world.sh("", &find).await?;
+        ensure!(files.is_empty() != want, "the store has: {files:?}");
+        Ok(())
+    };
+    eventually("a part is stored", async || stored(true).await).await?;
+    deploy.child.kill().await?;
+    eventually("the part is gone", async || stored(false).await).await?;
+    let (app, builds) = (world.app(APP).await?, world.object(APP, "builds").await?);
+    ensure!(app["spec"]["source"].is_null() && items(&builds["items"]).is_empty(), "{app}");
+    world.sh(APP, "rm large").await.map(drop)
+}
+
+async fn nothing_to_detect(world: &World) -> Result<()> {
+    mentions(&world.exits(1, APP, DEPLOY).await?, &["Dockerfile", "frontend", "buildpacks"])
+}
+
+async fn a_failed_step_is_named(world: &World) -> Result<()> {
+    write("other/Dockerfile", format!("{BASE}\nWORKDIR /app\nRUN echo \"it \"broke && exit 3\n{SERVES}\n"))?;
+    mentions(&world.exits(1, APP, DEPLOY).await?, &["it broke", "line 3"])?;
+    let number = world.app(APP).await?["status"]["latestBuild"].take();
+    let failure = world.object(APP, &format!("builds/other-b{number}")).await?["status"]["failure"].take();
+    ensure!(failure["line"] == 3 && text(&failure["step"]).contains("RUN echo"), "{failure}");
+    world.has_failed(APP, text(&failure["reason"])).await
+}
+
+async fn a_root_image_is_refused(world: &World) -> Result<()> {
+    write("other/Dockerfile", format!("{BASE}\nCMD [\"sleep\", \"1000\"]\n"))?;
+    mentions(&world.exits(1, APP, DEPLOY).await?, &["root", "USER"])?;
+    ensure!(items(&world.object(APP, "releases").await?["items"]).is_empty(), "it was released");
+    world.has_failed(APP, "RootImage").await
+}
+
+async fn a_build_goes_on(world: &World) -> Result<()> {
+    // A layer that takes a while to push.
+    let step = "RUN echo \"be\"gun && sleep 4 && head -c 40000000 /dev/urandom >/large";
+    write("other/Dockerfile", format!("{BASE}\n{step}\n{SERVES}\n"))?;
+    let garbage = registry::leave_garbage(world).await?;
+    let mut deploy = Running::start(world, DEPLOY)?;
+    deploy.prints("begun").await?;
+    let number = world.app(APP).await?["status"]["latestBuild"].take();
+    kill_process(deploy.child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)).context("no id")?, Signal::INT)?;
+    deploy.prints(&format!("--build {number}")).await?;
+    ensure!(deploy.child.wait().await?.code() == Some(130), "{}", deploy.printed);
+
+    let mut log = Running::start(world, &format!("bko-install app logs --build {number} --follow"))?;
+    log.prints("push  |").await?;
+    world.sh(APP, "bko-install app registry collect").await?;
+    world.sh("", &format!("test ! -e {garbage}")).await?;
+    // The node has to pull every layer for that.
+    let status = eventually("the deploy ends", async || {
+        let status = world.app(APP).await?["status"].take();
+        ensure!(status["phase"] == "Running" || status["phase"] == "Failed", "{status}");
+        Ok(status)
+    })
+    .await?;
+    ensure!(status["phase"] == "Running" && status["latestBuild"] == number, "{status}");
+    Ok(())
+}

@@ -1,0 +1,190 @@
+//! What the story's parts share: a user's shell, the guide's commands, and looks at the cluster.
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::Stdio;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use bko_testkit::Node;
+use bko_testkit::executable::executable;
+use bko_testkit::installation::DOMAIN;
+use serde_json::{Value, json};
+use tokio::process::Command;
+
+use crate::registry;
+
+/// The user's home, with a folder for each project.
+pub(crate) const HOME: &str = "/run/bko/apps";
+/// Of any wait. It has room for a busy machine.
+pub(crate) const LIMIT: Duration = Duration::from_secs(300);
+
+pub(crate) struct World {
+    pub(crate) node: Arc<Node>,
+    /// The `sh` blocks of `docs/apps.md` that have not run yet.
+    unread: Mutex<BTreeSet<String>>,
+    begun: Instant,
+}
+
+/// Polls until `look` succeeds.
+pub(crate) async fn eventually<T>(what: &str, mut look: impl AsyncFnMut() -> Result<T>) -> Result<T> {
+    let begun = Instant::now();
+    loop {
+        match look().await {
+            Err(_) if begun.elapsed() < LIMIT => tokio::time::sleep(Duration::from_millis(250)).await,
+            seen => return seen.with_context(|| format!("not within {LIMIT:?}: {what}")),
+        }
+    }
+}
+
+pub(crate) fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}
+
+pub(crate) fn items(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+pub(crate) fn name(object: &Value) -> &str {
+    text(&object["metadata"]["name"])
+}
+
+/// The condition `Ready`.
+pub(crate) fn ready(object: &Value) -> &Value {
+    items(&object["status"]["conditions"]).iter().find(|it| it["type"] == "Ready").unwrap_or(&Value::Null)
+}
+
+pub(crate) fn mentions(printed: &str, parts: &[&str]) -> Result<()> {
+    let missing: Vec<_> = parts.iter().filter(|part| !printed.contains(**part)).collect();
+    ensure!(missing.is_empty(), "want {missing:?} in:\n{printed}");
+    Ok(())
+}
+
+/// Writes a file below [`HOME`].
+pub(crate) fn write(path: &str, content: impl AsRef<[u8]>) -> Result<()> {
+    let path = Path::new(HOME).join(path);
+    std::fs::create_dir_all(path.parent().context("no folder")?)?;
+    Ok(std::fs::write(path, content)?)
+}
+
+impl World {
+    pub(crate) async fn new(node: Arc<Node>) -> Result<Self> {
+        let (registry, busybox) = (node.archive("registry.tar")?, node.archive("busybox.tar")?);
+        tokio::try_join!(node.own_image(), node.import(registry.path()), node.push(&busybox, "library/busybox:1.37"))?;
+        // The node's registry stands for Docker Hub.
+        let hub = node.registry_address();
+        let values = json!({
+            "registries": {"mirrors": {"docker.io": [hub]}, "http": [hub]},
+            "apps": {
+                "registry": {"image": registry.reference()},
+                "nodes": {"containerdPath": registry::CONTAINERD, "crioPath": registry::CRIO},
+            },
+            // Only the farm's other users need it. No pod can resolve its names.
+            "gateway": {"domains": [DOMAIN], "replicas": 1, "service": {"type": "NodePort"}},
+            "server": {"replicas": 1},
+            "cache": {"sizeGi": 1},
+            "daemon": {"requests": {"cpu": "50m"}},
+        });
+        write("values.yaml", values.to_string())?;
+        write(".gitconfig", "[user]\nname = test\nemail = test@example.org\n[init]\ndefaultBranch = main\n")?;
+        registry::leave_files_of_others()?;
+        let page = std::fs::read_to_string("docs/apps.md")?;
+        let blocks = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
+        let world = Self { node, unread: Mutex::new(blocks.map(str::to_owned).collect()), begun: Instant::now() };
+        let (program, examples) = (std::path::absolute(executable()?)?, std::path::absolute("examples")?);
+        world.sh("", &format!("mkdir bin; ln -s {program:?} bin/bko-install; cp -r {examples:?} .")).await?;
+        Ok(world)
+    }
+
+    /// Runs a part of the story, and prints its time.
+    pub(crate) async fn stage<T>(&self, what: &str, work: impl Future<Output = Result<T>>) -> Result<T> {
+        let begun = Instant::now();
+        let outcome = Box::pin(work).await;
+        let (at, took) = (self.begun.elapsed().as_secs(), begun.elapsed().as_secs_f64());
+        let failure = outcome.as_ref().err().map(|error| format!(" FAILED: {error:#}")).unwrap_or_default();
+        eprintln!("[{at:>4} s] {took:>5.1} s  {what}{failure}");
+        outcome.with_context(|| what.to_owned())
+    }
+
+    /// Runs the guide's block with these words, in the folder where its reader is by then.
+    pub(crate) async fn guide(&self, words: &str) -> Result<String> {
+        let found = self.unread.lock().unwrap().extract_if(.., |block| block.contains(words)).collect::<Vec<_>>();
+        ensure!(found.len() == 1, "docs/apps.md has {} blocks with {words:?}", found.len());
+        let folder = if Path::new(HOME).join("hello").exists() { "hello" } else { "" };
+        self.sh(folder, &found[0].replace("cluster init", "cluster init --values values.yaml")).await
+    }
+
+    pub(crate) fn the_whole_guide_ran(&self) -> Result<()> {
+        let unread = self.unread.lock().unwrap();
+        ensure!(unread.is_empty(), "no test runs these blocks of docs/apps.md: {unread:#?}");
+        Ok(())
+    }
+
+    /// The shell of a user who has nothing but a kubeconfig.
+    pub(crate) fn shell(&self, folder: &str, script: &str) -> Result<Command> {
+        let mut command = Command::new("bash");
+        command.args(["-euo", "pipefail", "-c", script]).current_dir(Path::new(HOME).join(folder));
+        command.env_clear().env("PATH", format!("{HOME}/bin:{}", std::env::var("PATH")?)).env("HOME", HOME);
+        command.env("KUBECONFIG", self.node.kubeconfig()).stdin(Stdio::null()).kill_on_drop(true);
+        Ok(command)
+    }
+
+    /// Runs a script that must end with this code. Returns its output, then its error output.
+    pub(crate) async fn exits(&self, code: i32, folder: &str, script: &str) -> Result<String> {
+        let output = tokio::time::timeout(LIMIT, self.shell(folder, script)?.output()).await;
+        let output = output.with_context(|| format!("`{script}` does not end"))??;
+        let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        ensure!(output.status.code() == Some(code), "`{script}` ended with {}, want {code}:\n{printed}", output.status);
+        Ok(printed)
+    }
+
+    pub(crate) async fn sh(&self, folder: &str, script: &str) -> Result<String> {
+        self.exits(0, folder, script).await
+    }
+
+    /// What the API server has at a path.
+    pub(crate) async fn get(&self, path: &str) -> Result<Value> {
+        let request = http::Request::get(path).body(Vec::new())?;
+        self.node.client().request(request).await.with_context(|| format!("GET {path}"))
+    }
+
+    /// An object or a list of `shpyrd.io` in a project, such as `builds/hello-b1`.
+    pub(crate) async fn object(&self, app: &str, path: &str) -> Result<Value> {
+        self.get(&format!("/apis/shpyrd.io/v1alpha1/namespaces/app-{app}/{path}")).await
+    }
+
+    pub(crate) async fn app(&self, app: &str) -> Result<Value> {
+        self.object(app, &format!("apps/{app}")).await
+    }
+
+    /// The pods of a process type, without those that are ending.
+    pub(crate) async fn pods(&self, app: &str, process: &str) -> Result<Vec<Value>> {
+        let path = format!("/api/v1/namespaces/app-{app}/pods?labelSelector=shpyrd.io/process%3D{process}");
+        let list = self.get(&path).await?;
+        Ok(items(&list["items"]).iter().filter(|pod| pod["metadata"]["deletionTimestamp"].is_null()).cloned().collect())
+    }
+
+    /// The ClusterIP of a Service.
+    pub(crate) async fn address(&self, namespace: &str, service: &str) -> Result<String> {
+        let service = self.get(&format!("/api/v1/namespaces/{namespace}/services/{service}")).await?;
+        Ok(text(&service["spec"]["clusterIP"]).to_owned())
+    }
+
+    /// The App has failed for this reason, and one kind of Event says so too.
+    pub(crate) async fn has_failed(&self, app: &str, reason: &str) -> Result<()> {
+        let object = self.app(app).await?;
+        ensure!(object["status"]["phase"] == "Failed" && ready(&object)["reason"] == reason, "{}", object["status"]);
+        let path = format!("/api/v1/namespaces/app-{app}/events?fieldSelector=type%3DWarning,reason%3D{reason}");
+        let is_told = async || items(&self.get(&path).await?["items"]).first().map(drop).context("there is none");
+        eventually(&format!("an Event {reason}"), is_told).await
+    }
+
+    /// What a person would look at after a failure.
+    pub(crate) async fn state(&self) -> String {
+        let script = "set +e; kubectl get pods,apps,builds,releases -A
+            kubectl get events -A --field-selector type=Warning | tail -n 30
+            for name in bko-apps registry; do kubectl -n bko-apps logs deployment/$name --tail=30; done; true";
+        self.sh("", script).await.unwrap_or_else(|error| error.to_string())
+    }
+}

@@ -577,6 +577,9 @@ spec:
                   description: "When `targetRelease` began to roll. Absent when it is live, or held."
                   format: "date-time"
                   type: "string"
+                startedJob:
+                  description: "The UID of the one Job that may run that command."
+                  type: "string"
                 startedRelease:
                   description: "The last release whose release command was started."
                   format: "int64"

@@ -197,7 +197,7 @@ pub const PROJECT: &[Rule] = &[
     (GROUP, "releases/status", &["update"]),
     (GROUP, "volumes/status", &["update"]),
     ("apps", "deployments", WRITE),
-    ("batch", "jobs", &["create", "delete"]),
+    ("batch", "jobs", WRITE),
     ("batch", "cronjobs", WRITE),
     ("", "services", WRITE),
     ("", "serviceaccounts", WRITE),

@@ -36,6 +36,9 @@ pub struct AppStatus {
     /// The last release whose release command was started.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub started_release: Option<u32>,
+    /// The UID of the one Job that may run that command.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub started_job: Option<String>,
     /// The last release that was rolled out in full.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub live_release: Option<u32>,

@@ -7,6 +7,7 @@ use bko_workload::job;
 pub(super) use health::PATIENCE;
 use health::{Failing, Health};
 use jiff::Timestamp;
+use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::{Value, json};
 
@@ -41,9 +42,7 @@ pub(super) fn advance(pass: &mut Pass<'_>, workloads: &[Value], is_told: bool) -
     let coming =
         pass.release(latest).filter(|release| release.phase().is_under_way() && latest != live && failure.is_none());
     match coming {
-        _ if !is_told => {
-            Ok(State::new(AppPhase::Deploying, "Deploying", format!("v{} rolls out", latest.unwrap_or(0))))
-        }
+        _ if !is_told => Ok(between(pass, failure.is_some())),
         Some(release) if pass.status.target_release == latest => roll(pass, release, health),
         Some(release) => prepare(pass, release),
         // The latest release was deleted on its way.
@@ -54,6 +53,21 @@ pub(super) fn advance(pass: &mut Pass<'_>, workloads: &[Value], is_told: bool) -
         }
         None => Ok(at_rest(pass, health, failure)),
     }
+}
+
+/// The state for the moment in which the Releases catch up with a decision.
+fn between(pass: &Pass<'_>, has_failed: bool) -> State {
+    let (status, number) = (&pass.status, pass.status.latest_release.unwrap_or(0));
+    let what = match Some(number) {
+        _ if has_failed => "has failed",
+        latest if latest == status.live_release => "is live",
+        latest if latest == status.target_release => "rolls out",
+        latest if latest == status.started_release => {
+            return State::new(AppPhase::Releasing, "Releasing", format!("the release command of v{number} runs"));
+        }
+        _ => "is made",
+    };
+    State::new(AppPhase::Deploying, "Deploying", format!("v{number} {what}"))
 }
 
 fn prepare(pass: &mut Pass<'_>, release: &Release) -> Step<State> {
@@ -75,12 +89,18 @@ fn prepare(pass: &mut Pass<'_>, release: &Release) -> Step<State> {
     Err(Stop::Commit)
 }
 
-/// Runs it once. Returns what it does, unless it has succeeded.
+fn is_suspended(job: &Job) -> bool {
+    job.spec.as_ref().is_some_and(|spec| spec.suspend == Some(true))
+}
+
+/// Runs it once: its Job is made suspended, and only the one that the status records is resumed.
+/// Returns what it does, unless it has succeeded.
 fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String>> {
     let number = release.spec.number;
     let failed = |how: String| Problem::new("ReleaseCommandFailed", format!("the release command {how}"));
     let is_started = pass.status.started_release == Some(number);
-    let Some(job) = pass.job_of(&release.metadata) else {
+    let is_recorded = |job: &&Job| !is_started || job.metadata.uid == pass.status.started_job;
+    let Some(job) = pass.job_of(&release.metadata).filter(is_recorded) else {
         if is_started {
             return fail(pass, release, failed("has lost its Job, and is not run twice".into()).into());
         }
@@ -93,10 +113,16 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
         return Ok(Some(format!("the release command of v{number} runs")));
     };
     if !is_started {
-        pass.status.started_release = Some(number);
+        (pass.status.started_release, pass.status.started_job) = (Some(number), job.metadata.uid.clone());
         return Err(Stop::Commit);
     }
     let end = job::end(job);
+    if end.is_none() && is_suspended(job) {
+        let mut resumed = json!(job);
+        resumed["spec"]["suspend"] = json!(false);
+        pass.write(Write::Update(resumed));
+        return Ok(Some(format!("the release command of v{number} runs")));
+    }
     if end.as_ref().is_some_and(|end| end.failure.is_none()) {
         return Ok(None);
     }
@@ -106,7 +132,7 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
         let how = exit.map_or(format!("failed: {failure}"), |exit| format!("ended with exit code {}", exit.exit_code));
         return fail(pass, release, Failing { problem: failed(how), pod: pods.first().copied() });
     }
-    let waited = pass.age(job.metadata.creation_timestamp.as_ref());
+    let waited = pass.age(job.status.as_ref().and_then(|status| status.start_time.as_ref()));
     let stuck = pods.iter().find_map(|pod| health::failing(pass, pod, RELEASE, deadline(pass)));
     let podless = || failed("has no pod: see the Events of its Job, and the project's quota".into()).into();
     match stuck.or_else(|| (pods.is_empty() && waited > 3 * PATIENCE).then(podless)) {

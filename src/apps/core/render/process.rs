@@ -163,7 +163,7 @@ pub(crate) fn release_job(release: &Release) -> Job {
     let metadata = labelled(owned_by(release, app, project::release_job(app, number)), label::RELEASE, number);
     Job {
         metadata: labelled(metadata, label::PROCESS, RELEASE),
-        spec: Some(once(release, RELEASE, Some(1800)).1),
+        spec: Some(JobSpec { suspend: Some(true), ..once(release, RELEASE, Some(1800)).1 }),
         status: None,
     }
 }

@@ -1,0 +1,204 @@
+//! The invariants that hold after every step, whatever the faults.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bko_apps_core::api::{App, Build, Reason, Release, ReleasePhase, ReleaseSpec, annotation, label};
+use bko_apps_core::project;
+use bko_apps_core::reconcile::Write;
+use k8s_openapi::ByteString;
+use serde_json::{Value, json};
+
+use crate::controller::{parts, title};
+use crate::kubelet::{Env, data};
+use crate::registry::Flavour::{self, NeverReady, Root, Unpullable, WorkerCrashes};
+use crate::store::{Change, Object, text};
+use crate::world::World;
+
+/// What has ever happened in a project. The cluster forgets, and this does not.
+#[derive(Default)]
+pub(crate) struct Ledger {
+    pub(crate) releases: BTreeMap<u32, ReleaseSpec>,
+    /// The environment of each `envHash`, as it was first seen.
+    pub(crate) environments: BTreeMap<String, Env>,
+    /// The releases whose command has started, and those whose command has succeeded.
+    started: BTreeSet<u32>,
+    pub(crate) migrated: BTreeSet<u32>,
+    pub(crate) builds: BTreeSet<u32>,
+}
+
+pub(crate) fn release_of(workload: &Value) -> u32 {
+    workload["spec"]["template"]["metadata"]["labels"][label::RELEASE].as_str().unwrap().parse().unwrap()
+}
+
+/// The `envHash` of an environment that consists of config vars.
+fn hash(key: &[u8], id: &str, env: &Env) -> String {
+    let values: BTreeMap<_, _> = env.iter().map(|(name, value)| (name, ByteString(value.clone().into()))).collect();
+    let content = json!([values, Vec::from_iter(env.keys())]);
+    project::keyed(key, &format!("environment {id} {content}"))[..32].into()
+}
+
+fn epoch(workload: &Object) -> u32 {
+    workload.value["metadata"]["annotations"][annotation::EPOCH].as_str().unwrap().parse().unwrap()
+}
+
+impl World {
+    pub(crate) fn ensure(&mut self, at: usize, holds: bool, otherwise: impl FnOnce() -> String) {
+        if !holds {
+            self.violate(at, otherwise());
+        }
+    }
+
+    /// A controller's write has just succeeded.
+    pub(crate) fn check_written(&mut self, at: usize, title: &str, reader: &App) {
+        let (project, status) = (&self.projects[at], self.projects[at].status());
+        if title.ends_with(&format!("Secret {}", project::config_secret(project.name))) {
+            let asked = reader.metadata.annotations.as_ref().and_then(|all| all.get(annotation::ROLLBACK_TO));
+            let is_answered = status.rollback.is_some_and(|answer| Some(&answer.request) == asked);
+            self.ensure(at, !is_answered, || "config vars are overwritten after their rollback".into());
+        }
+    }
+
+    /// The controller's roles allow it.
+    pub(crate) fn check_write(&mut self, at: usize, write: &Write) {
+        let (verb, value) = parts(write);
+        let plural = format!("{}s", text(value, "/kind").to_lowercase()).replace("ys", "ies");
+        let (resource, verb) = match verb {
+            "status" => (format!("{plural}/status"), "update"),
+            "event" => (plural, "create"),
+            _ => (plural, verb),
+        };
+        let may =
+            project::CLUSTER.iter().chain(project::PROJECT).any(|rule| rule.1 == resource && rule.2.contains(&verb));
+        self.ensure(at, may, || format!("no role allows to {}", title(write)));
+    }
+
+    pub(crate) fn check_change(&mut self, at: usize, change: &Change) {
+        let old = change.old.as_deref();
+        match (text(&change.new.as_deref().or(old).unwrap().value, "/kind"), change.new.as_deref()) {
+            ("App", Some(new)) => self.check_app(at, old.map(Object::typed), new.typed()),
+            ("Release", Some(new)) => self.check_release(at, old.map(Object::typed), new.typed()),
+            ("Build", new) => self.check_build(at, old.map(Object::typed), new.map(Object::typed)),
+            ("Deployment", Some(new)) => self.check_workload(at, old, new),
+            ("Release", None) => self.reach("a release is pruned"),
+            _ => {}
+        }
+    }
+
+    fn check_app(&mut self, at: usize, old: Option<&App>, new: &App) {
+        let (Some(old), Some(new)) = (old.and_then(|app| app.status.as_ref()), &new.status) else { return };
+        let holds = new.epoch >= old.epoch + u32::from(new.target_release != old.target_release);
+        self.ensure(at, holds, || "the App's epoch falls, or stays with a new target".into());
+        self.ensure(at, new.live_release >= old.live_release, || "an older release becomes live".into());
+        new.conditions.iter().for_each(|ready| self.reach(&format!("App: {}", ready.reason)));
+        if new.rollback.as_ref().is_some_and(|answer| answer.refusal.is_some()) {
+            self.reach("a rollback is refused");
+        }
+        if old.rolling_since.is_some() && new.latest_release > old.latest_release {
+            self.reach("a release cancels one that rolls");
+        }
+        if let Some(live) = new.live_release.filter(|_| new.live_release != old.live_release) {
+            let broken = self.cannot_run(at, live);
+            self.ensure(at, !broken, || format!("a release that cannot run becomes live: v{live}"));
+        }
+    }
+
+    /// Whether a process of a release has instances, and none could ever be ready.
+    fn cannot_run(&self, at: usize, number: u32) -> bool {
+        let ledger = &self.projects[at].ledger;
+        let Some(release) = ledger.releases.get(&number) else { return true };
+        let secret = self.projects[at].store.get("Secret", &release.env_secret);
+        let crashes = secret.is_some_and(|secret| data(secret.typed()).get("MODE").is_some_and(|mode| mode == "crash"));
+        crashes || matches!(Flavour::of(&release.image.reference), NeverReady | Root | Unpullable | WorkerCrashes)
+    }
+
+    fn check_release(&mut self, at: usize, old: Option<&Release>, new: &Release) {
+        let (project, spec, number) = (&mut self.projects[at], &new.spec, new.spec.number);
+        let live =
+            project.store.all::<Release>("Release").filter(|release| release.phase() == ReleasePhase::Live).count();
+        self.ensure(at, live <= 1, || "two releases are Live".into());
+        self.reach(&format!("Release: {:?}", new.phase()));
+        if old.is_some() {
+            return;
+        }
+        let releases = &mut self.projects[at].ledger.releases;
+        let is_reused = releases.insert(number, spec.clone()).is_some();
+        let content = |spec: &ReleaseSpec| (spec.image.clone(), spec.processes.clone(), spec.env_hash.clone());
+        let is_exact = spec.rollback_to.and_then(|to| releases.get(&to)).map(content) == Some(content(spec));
+        self.ensure(at, !is_reused, || format!("a release number is used again: v{number}"));
+        self.ensure(at, is_exact || spec.reason != Reason::Rollback, || {
+            format!("a rollback has other content: v{number}")
+        });
+        self.reach(&format!("a release for {:?}", spec.reason));
+    }
+
+    fn check_build(&mut self, at: usize, old: Option<&Build>, new: Option<&Build>) {
+        match (old, new) {
+            (Some(old), None) => {
+                self.ensure(at, old.phase().has_ended(), || format!("a build vanishes: b{}", old.spec.number));
+                self.reach("a build is pruned");
+            }
+            (Some(old), Some(new)) => {
+                let holds = !old.phase().has_ended() || old.phase() == new.phase();
+                self.ensure(at, holds, || format!("a build ends twice: b{}", old.spec.number));
+                self.reach(&format!("Build: {:?}", new.phase()));
+                if let Some(failure) = new.status.as_ref().and_then(|status| status.failure.as_ref()) {
+                    self.note(at, || format!("b{} has failed: {}", new.spec.number, failure.cause));
+                }
+            }
+            (None, new) => self.projects[at].ledger.builds.extend(new.map(|new| new.spec.number)),
+        }
+    }
+
+    fn check_workload(&mut self, at: usize, old: Option<&Object>, new: &Object) {
+        let holds = old.is_none_or(|old| epoch(old) <= epoch(new));
+        self.ensure(at, holds, || format!("a workload's epoch falls: {}", new.name()));
+        let (ledger, number) = (&self.projects[at].ledger, release_of(&new.value));
+        let Some(release) = ledger.releases.get(&number) else {
+            return self.violate(at, format!("a workload is made of no release: {}", new.name()));
+        };
+        let holds = !release.processes.contains_key("release") || ledger.migrated.contains(&number);
+        self.ensure(at, holds, || format!("a release rolls before its command has succeeded: v{number}"));
+    }
+
+    /// What is live or rolls is kept, and so is its image.
+    pub(crate) fn check_images(&mut self, at: usize) {
+        let project = &self.projects[at];
+        let Some(status) = &project.app().status else { return };
+        for number in [status.live_release, status.target_release].into_iter().flatten() {
+            let project = &self.projects[at];
+            let release = project.store.get("Release", &project::release(project.name, number));
+            let holds =
+                release.is_some_and(|release| self.registry.has(&release.typed::<Release>().spec.image.reference));
+            self.ensure(at, holds, || format!("what is live or rolls is not kept: v{number}"));
+        }
+    }
+
+    /// A pod has just read its environment.
+    pub(crate) fn check_start(&mut self, at: usize, index: usize) {
+        let project = &mut self.projects[at];
+        let pod = &project.pods[index];
+        if pod.is_build() {
+            let runs =
+                project.pods.iter().filter(|pod| pod.is_build() && pod.env.is_some() && !pod.has_exited()).count();
+            return self.ensure(at, runs == 1, || "two builds of a project run".into());
+        }
+        let (name, process, number) = (pod.name.clone(), pod.label(label::PROCESS), release_of(&pod.owner.value));
+        let runs_again = process == "release" && !project.ledger.started.insert(number);
+        let id = project::id(project.app());
+        let is_released = project.ledger.releases.get(&number).is_some_and(|release| {
+            let (container, env) = (pod.container(), pod.env.as_ref().unwrap());
+            container["image"] == release.image.reference
+                && release.processes.get(process).is_some_and(|process| container["command"] == json!(process.command))
+                && release.env_hash == hash(&self.settings.key, &id, env)
+                && project.ledger.environments.entry(release.env_hash.clone()).or_insert_with(|| env.clone()) == env
+        });
+        let config = project.store.get("Secret", &project::config_secret(project.name));
+        let is_behind =
+            config.is_some_and(|config| data(config.typed()).get("A") != pod.env.as_ref().unwrap().get("A"));
+        self.ensure(at, is_released, || format!("a pod has an unreleased value: {name}"));
+        self.ensure(at, !runs_again, || format!("a release command runs twice: v{number}"));
+        if is_behind {
+            self.reach("a pod starts with older values than the config vars");
+        }
+    }
+}

@@ -1,0 +1,133 @@
+//! Kubernetes' own controllers: of Deployments, of Jobs, and the collector of objects whose owner is gone.
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use serde_json::{Value, json};
+
+use crate::kubelet::{Pod, State};
+use crate::store::{Object, items, text};
+use crate::world::{World, seconds, time};
+
+const QUOTA: &str = "pods is forbidden: exceeded quota: bko, requested: pods=1, used: pods=9, limited: pods=9";
+
+impl World {
+    /// One round of all of them in a project.
+    pub(crate) fn run_cluster(&mut self, at: usize) {
+        self.collect_orphans(at);
+        self.run_kubelet(at);
+        for deployment in self.projects[at].store.list("Deployment").cloned().collect::<Vec<_>>() {
+            self.roll(at, &deployment);
+        }
+        for job in self.projects[at].store.list("Job").cloned().collect::<Vec<_>>() {
+            self.run_job(at, &job);
+        }
+    }
+
+    fn collect_orphans(&mut self, at: usize) {
+        let project = &mut self.projects[at];
+        let uids: BTreeSet<String> = project.store.everything().map(|object| object.uid().into()).collect();
+        let is_orphan = |object: &&Rc<Object>| {
+            let owners = items(&object.value["metadata"]["ownerReferences"]);
+            !owners.is_empty() && !owners.iter().any(|owner| uids.contains(text(owner, "/uid")))
+        };
+        for orphan in project.store.everything().filter(is_orphan).cloned().collect::<Vec<_>>() {
+            project.store.remove(&orphan);
+        }
+        project.pods.retain(|pod| uids.contains(pod.owner.uid()));
+    }
+
+    fn pods_of<'a>(&'a self, at: usize, owner: &'a Object) -> impl Iterator<Item = (usize, &'a Pod)> {
+        self.projects[at].pods.iter().enumerate().filter(|(_, pod)| pod.owner.uid() == owner.uid())
+    }
+
+    /// A rolling update with a surge of one, and none unavailable.
+    fn roll(&mut self, at: usize, deployment: &Rc<Object>) {
+        let spec = &deployment.value["spec"];
+        let wanted = spec["replicas"].as_u64().unwrap_or(1) as usize;
+        let mut is_refused = false;
+        let (total, new, ready) = loop {
+            // In the order in which they are given up: old before new, unready before ready.
+            let mut pods: Vec<_> = self
+                .pods_of(at, deployment)
+                .map(|(index, pod)| (*pod.template() == spec["template"], pod.state == State::Ready, index))
+                .collect();
+            pods.sort_unstable();
+            let (new, ready) = (pods.iter().filter(|pod| pod.0).count(), pods.iter().filter(|pod| pod.1).count());
+            let spare = pods.iter().find(|&&(is_new, is_ready, _)| match is_new {
+                true => new > wanted,
+                false => !is_ready || ready > wanted,
+            });
+            if let Some(&(.., index)) = spare {
+                self.projects[at].pods.remove(index);
+            } else if new >= wanted || pods.len() > wanted || is_refused {
+                break (pods.len(), new, ready);
+            } else if self.projects[at].is_full {
+                is_refused = true;
+            } else {
+                self.add_pod(at, deployment.clone());
+            }
+        };
+        let mut status = json!({
+            "observedGeneration": deployment.value["metadata"]["generation"], "replicas": total,
+            "updatedReplicas": new, "readyReplicas": ready, "availableReplicas": ready,
+            "unavailableReplicas": total.max(wanted) - ready,
+        });
+        status.as_object_mut().unwrap().retain(|_, count| *count != 0);
+        if is_refused {
+            let since = deployment.value["status"]["conditions"][0]["lastTransitionTime"].as_str();
+            status["conditions"] = json!([{
+                "type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": QUOTA,
+                "lastTransitionTime": since.map_or_else(|| time(self.now).to_string(), str::to_owned),
+            }]);
+        }
+        self.projects[at].store.set_status(deployment, status);
+    }
+
+    fn run_job(&mut self, at: usize, job: &Rc<Object>) {
+        let (spec, mut status) = (&job.value["spec"], job.value["status"].clone());
+        if spec["suspend"] == true || !status["conditions"].is_null() {
+            return;
+        }
+        if status.is_null() {
+            status = json!({"startTime": time(self.now).to_string()});
+        }
+        let pod = self.pods_of(at, job).next().map(|(_, pod)| pod.state.clone());
+        let is_late = deadline(job).is_some_and(|deadline| deadline <= self.now);
+        let failed = status["failed"].as_u64().unwrap_or(0);
+        match pod {
+            Some(State::Exited(0, _)) => self.end(&mut status, "Complete", "CompletionsReached"),
+            _ if is_late => {
+                self.projects[at].pods.retain(|pod| pod.owner.uid() != job.uid());
+                self.end(&mut status, "Failed", "DeadlineExceeded");
+            }
+            Some(State::Waiting(_) | State::Unready | State::Ready | State::Crashing) => {}
+            // Its pod has failed, or was deleted.
+            _ if status["active"] == 1 && failed >= spec["backoffLimit"].as_u64().unwrap_or(6) => {
+                self.end(&mut status, "Failed", "BackoffLimitExceeded");
+            }
+            _ if self.projects[at].is_full => {}
+            _ => {
+                self.projects[at].pods.retain(|pod| pod.owner.uid() != job.uid());
+                status["failed"] = json!(failed + u64::from(status["active"] == 1));
+                status["active"] = json!(1);
+                self.add_pod(at, job.clone());
+            }
+        }
+        self.projects[at].store.set_status(job, status);
+    }
+
+    fn end(&self, status: &mut Value, kind: &str, reason: &str) {
+        let now = time(self.now).to_string();
+        status["active"] = json!(0);
+        status[if kind == "Complete" { "succeeded" } else { "failed" }] = json!(1);
+        status["conditions"] = json!([{"type": kind, "status": "True", "reason": reason, "lastTransitionTime": now}]);
+    }
+}
+
+/// When a Job that runs is out of time.
+pub(crate) fn deadline(job: &Object) -> Option<i64> {
+    let job: &k8s_openapi::api::batch::v1::Job = job.typed();
+    let status = job.status.as_ref().filter(|status| status.conditions.is_none())?;
+    Some(seconds(status.start_time.as_ref()?) + job.spec.as_ref()?.active_deadline_seconds?)
+}

@@ -1,0 +1,179 @@
+//! Pods and their kubelet. What a pod does follows from its image, and from the environment that it started with.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use bko_apps_core::api::{BuildFailure, label};
+use bko_apps_core::job::{ORDER, Order, Report};
+use k8s_openapi::api::core::v1::Secret;
+use serde_json::{Value, json};
+
+use crate::registry::Flavour;
+use crate::store::{Object, items, text};
+use crate::world::{World, time};
+
+pub(crate) type Env = BTreeMap<String, String>;
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum State {
+    /// With the kubelet's reason.
+    Waiting(&'static str),
+    Unready,
+    Ready,
+    Crashing,
+    /// With its exit code and its termination message.
+    Exited(i32, String),
+}
+
+pub(crate) struct Pod {
+    pub(crate) name: String,
+    /// The Deployment or Job, in the version that it was made of.
+    pub(crate) owner: Rc<Object>,
+    pub(crate) state: State,
+    /// What it read from its Secrets, once it has started.
+    pub(crate) env: Option<Env>,
+    /// When its state changes next.
+    pub(crate) due: Option<i64>,
+    pub(crate) created: i64,
+    restarts: u32,
+}
+
+impl Pod {
+    pub(crate) fn template(&self) -> &Value {
+        &self.owner.value["spec"]["template"]
+    }
+
+    pub(crate) fn container(&self) -> &Value {
+        &self.template()["spec"]["containers"][0]
+    }
+
+    pub(crate) fn label(&self, name: &str) -> &str {
+        self.template()["metadata"]["labels"][name].as_str().unwrap_or_default()
+    }
+
+    pub(crate) fn is_build(&self) -> bool {
+        !self.label(label::BUILD).is_empty() && self.label(label::PROCESS).is_empty()
+    }
+
+    pub(crate) fn has_exited(&self) -> bool {
+        matches!(self.state, State::Exited(..))
+    }
+
+    /// As the API server shows it.
+    pub(crate) fn object(&self) -> k8s_openapi::api::core::v1::Pod {
+        let (phase, state) = match &self.state {
+            State::Waiting(reason) => ("Pending", json!({"waiting": {"reason": reason, "message": reason}})),
+            State::Unready | State::Ready => ("Running", json!({"running": {}})),
+            State::Crashing => ("Running", json!({"waiting": {"reason": "CrashLoopBackOff"}})),
+            State::Exited(code, message) => (
+                if *code == 0 { "Succeeded" } else { "Failed" },
+                json!({"terminated": {"exitCode": code, "message": message}}),
+            ),
+        };
+        let (ready, owner) = (self.state == State::Ready, &self.owner);
+        let last = if self.restarts > 0 { json!({"terminated": {"exitCode": 1}}) } else { json!({}) };
+        let kind = if owner.value["kind"] == "Job" { "Job" } else { "ReplicaSet" };
+        let pod = json!({
+            "metadata": {
+                "name": self.name, "labels": self.template()["metadata"]["labels"],
+                "creationTimestamp": time(self.created).to_string(),
+                "ownerReferences": [{"apiVersion": owner.value["apiVersion"], "kind": kind, "name": owner.name(), "uid": owner.uid()}],
+            },
+            "status": {
+                "phase": phase,
+                "conditions": [{"type": "Ready", "status": if ready { "True" } else { "False" }}],
+                "containerStatuses": [{
+                    "name": self.container()["name"], "image": "", "imageID": "", "ready": ready,
+                    "restartCount": self.restarts, "state": state, "lastState": last,
+                }],
+            },
+        });
+        serde_json::from_value(pod).unwrap()
+    }
+}
+
+pub(crate) fn data(secret: &Secret) -> Env {
+    secret.data.iter().flatten().map(|(name, value)| (name.clone(), String::from_utf8_lossy(&value.0).into())).collect()
+}
+
+impl World {
+    pub(crate) fn add_pod(&mut self, at: usize, owner: Rc<Object>) {
+        let name = format!("{}-{}", owner.name(), self.fresh());
+        let (due, state) = (Some(self.now + self.rng.i64(1..4)), State::Waiting("ContainerCreating"));
+        self.projects[at].pods.push(Pod { name, owner, state, env: None, due, created: self.now, restarts: 0 });
+    }
+
+    pub(crate) fn run_kubelet(&mut self, at: usize) {
+        for index in 0..self.projects[at].pods.len() {
+            let pod = &self.projects[at].pods[index];
+            if pod.due.is_none_or(|due| due > self.now) {
+                continue;
+            }
+            let (state, after) = if pod.env.is_none() { self.start(at, index) } else { self.go_on(at, index) };
+            let pod = &mut self.projects[at].pods[index];
+            pod.restarts += 3 * u32::from(state == State::Crashing);
+            pod.due = after.map(|after| self.now + after);
+            if pod.state != state {
+                let line = format!("pod {} is {state:?}", pod.name);
+                pod.state = state;
+                self.note(at, || line);
+            }
+        }
+    }
+
+    fn start(&mut self, at: usize, index: usize) -> (State, Option<i64>) {
+        let (project, mut env) = (&self.projects[at], Env::new());
+        let pod = &project.pods[index];
+        let image = text(pod.container(), "/image");
+        if !pod.is_build() && (!self.registry.has(image) || Flavour::of(image) == Flavour::Unpullable) {
+            return (State::Waiting("ImagePullBackOff"), Some(60));
+        }
+        for source in items(&pod.container()["envFrom"]) {
+            match project.store.get("Secret", text(source, "/secretRef/name")) {
+                Some(secret) => env.extend(data(secret.typed())),
+                None => return (State::Waiting("CreateContainerConfigError"), Some(20)),
+            }
+        }
+        let takes = if pod.is_build() { 10..40 } else { 1..8 };
+        self.projects[at].pods[index].env = Some(env);
+        self.check_start(at, index);
+        (State::Unready, Some(self.rng.i64(takes)))
+    }
+
+    fn go_on(&mut self, at: usize, index: usize) -> (State, Option<i64>) {
+        let pod = &self.projects[at].pods[index];
+        if pod.is_build() {
+            let order = items(&pod.container()["env"]).iter().find(|variable| variable["name"] == ORDER).unwrap();
+            return (self.build(&serde_json::from_str(text(order, "/value")).unwrap()), None);
+        }
+        let flavour = Flavour::of(text(pod.container(), "/image"));
+        let mode = pod.env.as_ref().and_then(|env| env.get("MODE")).map(String::as_str);
+        let state = match (pod.label(label::PROCESS), flavour, mode) {
+            ("release", Flavour::Unmigratable, _) | ("release", _, Some("unmigratable")) => {
+                State::Exited(1, String::new())
+            }
+            ("release", ..) => {
+                let number = pod.label(label::RELEASE).parse().unwrap();
+                self.projects[at].ledger.migrated.insert(number);
+                State::Exited(0, String::new())
+            }
+            ("worker", Flavour::WorkerCrashes, _) | ("web", _, Some("crash")) => State::Crashing,
+            ("web", Flavour::NeverReady, _) => State::Unready,
+            _ => State::Ready,
+        };
+        (state, None)
+    }
+
+    fn build(&mut self, order: &Order) -> State {
+        let report = match Flavour::of(&order.source.blob.as_ref().unwrap().sha256) {
+            Flavour::Hangs => return State::Unready,
+            Flavour::Unbuildable => {
+                let failure =
+                    BuildFailure { reason: "BuildFailed".into(), cause: "exit 1".into(), ..Default::default() };
+                Report { failure: Some(failure), ..Report::default() }
+            }
+            flavour => Report { digest: Some(self.push(&order.image, flavour)), ..Report::default() },
+        };
+        State::Exited(report.failure.is_some().into(), serde_json::to_string(&report).unwrap())
+    }
+}

@@ -1,0 +1,131 @@
+//! Builds, their queue, and their Git sources. The test is the build's Job.
+
+use std::future::IntoFuture as _;
+use std::process::Command;
+use std::sync::Arc;
+
+use anyhow::{Result, ensure};
+use axum::http::{HeaderMap, StatusCode};
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use bko_apps_core::api::BuildFailure;
+use bko_apps_core::job::Report;
+use bko_apps_core::project as names;
+use bko_testkit::service::finish;
+use bko_testkit::{Cluster, Test, test};
+use serde_json::{Value, json};
+use tokio::sync::Mutex;
+
+use crate::fixture::push;
+use crate::project::{Project, text};
+
+/// The cluster builds one at a time, so these tests take turns.
+static TURN: Mutex<()> = Mutex::const_new(());
+
+pub(crate) fn tests() -> Vec<Test<Cluster>> {
+    vec![
+        test!(the_newest_build_waits_for_its_turn),
+        test!(a_failed_build_and_a_root_image_release_nothing),
+        test!(a_git_source_is_built_at_its_head),
+    ]
+}
+
+fn archive(digit: &str) -> Value {
+    json!({"source": {"blob": {"sha256": digit.repeat(64)}}})
+}
+
+async fn build_is(project: &Project, number: u32, phase: &str) -> Result<Value> {
+    project.until("Build", &names::build(&project.name, number), "/status/phase", json!(phase)).await
+}
+
+/// Pushes an image, reports it, and returns its reference.
+async fn succeed(project: &Project, number: u32, user: &str) -> Result<String> {
+    let id = project.get("App", &project.name).await?["status"]["projectId"].take();
+    let repository = names::repository(&project.platform.config, text(&id));
+    let digest = push(&project.platform.own, &repository, &format!("b{number}"), "amd64", user).await?.digest;
+    let procfile = [("web", "./serve"), ("worker", "./work")].map(|(name, line)| (name.into(), line.into())).into();
+    let report =
+        Report { digest: Some(digest.to_string()), procfile, total_steps: 5, cached_steps: 4, ..Report::default() };
+    project.end(&names::build(&project.name, number), 0, &json!(report).to_string()).await?;
+    Ok(format!("{repository}@{digest}"))
+}
+
+async fn the_newest_build_waits_for_its_turn(cluster: Arc<Cluster>) -> Result<()> {
+    let (one, other) = (Project::create(&cluster, "one").await?, Project::create(&cluster, "other").await?);
+    let _turn = TURN.lock().await;
+    one.deploy(archive("a")).await?;
+    one.reaches("Building").await?;
+    other.deploy(archive("b")).await?;
+    other.reaches("Queued").await?;
+    other.deploy(archive("c")).await?;
+    build_is(&other, 1, "Superseded").await?;
+    other.reaches("Queued").await?;
+    ensure!(other.list("Job", "").await?.is_empty(), "two builds run at once");
+
+    let image = succeed(&one, 1, "1000").await?;
+    let status = &build_is(&one, 1, "Succeeded").await?["status"];
+    ensure!(status["image"]["reference"] == image && status["cachedSteps"] == 4, "{status}");
+    let spec = &one.live(1).await?["spec"];
+    ensure!(spec["image"]["reference"] == image && spec["build"] == 1, "{spec}");
+    one.runs_only(1, 2).await?;
+    succeed(&other, 2, "1000").await?;
+    ensure!(other.live(1).await?["spec"]["build"] == 2);
+    Ok(())
+}
+
+async fn a_failed_build_and_a_root_image_release_nothing(cluster: Arc<Cluster>) -> Result<()> {
+    let project = Project::create(&cluster, "broken").await?;
+    let _turn = TURN.lock().await;
+    project.deploy(archive("a")).await?;
+    let (reason, cause) = ("BuildFailed".into(), "exit code 2".into());
+    let failure = BuildFailure { reason, cause, step: Some("RUN make".into()), line: Some(7) };
+    let report = Report { failure: Some(failure), ..Report::default() };
+    project.end("broken-b1", 1, &json!(report).to_string()).await?;
+    project.fails("BuildFailed", &["exit code 2"]).await?;
+    ensure!(build_is(&project, 1, "Failed").await?["status"]["failure"]["line"] == 7);
+
+    project.deploy(archive("b")).await?;
+    succeed(&project, 2, "root").await?;
+    project.fails("RootImage", &["USER"]).await?;
+    ensure!(project.list("Release", "").await?.is_empty());
+    Ok(())
+}
+
+async fn a_git_source_is_built_at_its_head(cluster: Arc<Cluster>) -> Result<()> {
+    let folder = Arc::new(tempfile::tempdir()?);
+    let git = move |arguments: &str| {
+        let mut command = Command::new("git");
+        command.current_dir(folder.path()).args(["-c", "user.name=t", "-c", "user.email=t@example.com"]);
+        finish(command.args(arguments.split(' '))).unwrap()
+    };
+    let commit = || (git("commit --allow-empty -m change"), git("rev-parse HEAD").trim().to_owned()).1;
+    git("init --initial-branch=main");
+    let (first, served) = (commit(), git.clone());
+    git("tag --annotate -m one v1");
+    let advertise = async move |headers: HeaderMap| {
+        let login = format!("Basic {}", BASE64_STANDARD.encode("x-access-token:canary-git"));
+        if headers.get("authorization").is_none_or(|given| given != &login) {
+            return (StatusCode::UNAUTHORIZED, "canary-body".to_owned());
+        }
+        let references = served("upload-pack --stateless-rpc --advertise-refs .");
+        (StatusCode::OK, format!("001e# service=git-upload-pack\n0000{references}"))
+    };
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
+    let url = format!("http://{}/repo.git", listener.local_addr()?);
+    let routes = axum::Router::new().route("/repo.git/info/refs", axum::routing::get(advertise));
+    tokio::spawn(axum::serve(listener, routes).into_future());
+
+    let project = Project::create(&cluster, "git").await?;
+    project.deploy(json!({"source": {"git": {"url": url}}})).await?;
+    let status = project.fails("SourceUnavailable", &["401"]).await?;
+    ensure!(!status.to_string().contains("canary"), "{status}");
+    project.put("Secret", "login", json!({"stringData": {"token": "canary-git"}})).await?;
+    let _turn = TURN.lock().await;
+    for (number, revision, commit) in [(1, "main", commit()), (2, "v1", first)] {
+        project.deploy(json!({"source": {"git": {"revision": revision, "credentialsSecret": "login"}}})).await?;
+        succeed(&project, number, "1000").await?;
+        ensure!(project.live(number).await?["spec"]["revision"] == commit, "{revision}");
+    }
+    ensure!(project.platform.log("canary-git")?.is_empty(), "the log has the token");
+    Ok(())
+}

@@ -1,0 +1,123 @@
+//! The controller is killed at a write of a deploy or a rollback, and another one goes on.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, bail, ensure};
+use bko_apps_core::api::{Release, ReleasePhase, label};
+use bko_testkit::fault_proxy::{At, FaultProxy};
+use bko_testkit::{Cluster, Test, control_plane, repetitions, test};
+use futures::{StreamExt as _, TryStreamExt as _};
+use kube::api::{WatchEvent, WatchParams};
+use kube::{Api, ResourceExt as _};
+use serde_json::json;
+
+use crate::fixture::{Platform, path};
+use crate::project::{Project, text};
+
+const POINTS: usize = 50;
+
+pub(crate) fn tests() -> Vec<Test<Cluster>> {
+    let limit = Duration::from_secs(300 + 60 * repetitions(POINTS) as u64);
+    vec![test!(a_killed_controller_leaves_one_live_release_and_reuses_no_number).serial().limit(limit)]
+}
+
+async fn a_killed_controller_leaves_one_live_release_and_reuses_no_number(cluster: Arc<Cluster>) -> Result<()> {
+    let project = Project::create(&cluster, "killed").await?;
+    let proxy = FaultProxy::start(control_plane::client(&Platform::account()).await?).await?;
+    project.platform.restart(proxy.kubeconfig()).await?;
+    let none = project.platform.get(&path("Release", &project.namespace)).await?;
+    let version = text(&none["metadata"]["resourceVersion"]).to_owned();
+    let outcome = tokio::select! {
+        outcome = Box::pin(kill_at_each_point(&project, &proxy)) => outcome,
+        outcome = Box::pin(check_releases(&project, version)) => outcome,
+        outcome = Box::pin(end_release_commands(&project)) => outcome,
+    };
+    project.platform.restart(&Platform::account()).await?;
+    outcome
+}
+
+/// Even releases deploy a new image, odd ones go back to the first.
+async fn request(project: &Project, number: u32) -> Result<()> {
+    if number % 2 == 1 {
+        return project.roll_back("1").await;
+    }
+    let env = json!([{"name": "NUMBER", "value": number.to_string()}]);
+    project.deploy(json!({"image": project.image(&number.to_string()).await?, "env": env})).await
+}
+
+async fn kill_at_each_point(project: &Project, proxy: &FaultProxy) -> Result<()> {
+    let processes = json!({"web": {}, "worker": {"command": ["/work"]}, "release": {"command": ["/migrate"]}});
+    project.deploy(json!({"image": project.image("1").await?, "processes": processes})).await?;
+    let first = project.live(1).await?;
+    let (platform, seen) = (project.platform, Arc::new(AtomicUsize::new(0)));
+    let arm = |spare, at| {
+        let seen = seen.clone();
+        let is_write = move |request: &http::request::Parts, _: &[u8]| {
+            let is_write = request.method != "GET" && request.uri.path().contains("/app-killed/");
+            seen.fetch_add(is_write.into(), Ordering::Relaxed);
+            is_write
+        };
+        proxy.arm(is_write, spare, at, || platform.kill());
+    };
+    arm(usize::MAX, At::BeforeTheReply);
+    request(project, 2).await?;
+    project.live(2).await?;
+
+    let (points, mut writes) = (repetitions(POINTS), seen.load(Ordering::Relaxed));
+    let (mut point, mut number) = (0, 2);
+    while point < points {
+        number += 1;
+        let (spare, at) = (writes * (2 * point + 1) / (2 * points), At::ALL[point % 3]);
+        arm(spare, at);
+        request(project, number).await?;
+        tokio::select! {
+            () = proxy.hit(point + 1) => {
+                point += 1;
+                platform.restart(proxy.kubeconfig()).await?;
+            }
+            // This rollout took fewer writes. Another one tries an earlier point.
+            outcome = project.live(number) => writes = outcome.map(|_| spare)?,
+        }
+        let what = || format!("v{number}, killed at write {spare} {at:?}");
+        let release = project.live(number).await.with_context(what)?;
+        ensure!((release["spec"]["image"] == first["spec"]["image"]) == (number % 2 == 1), "{}: {release}", what());
+        project.runs_only(number, 2).await.with_context(what)?;
+    }
+    Ok(())
+}
+
+/// Sees every state that the Releases have had, and ends only with a fault.
+async fn check_releases(project: &Project, mut version: String) -> Result<()> {
+    let api = Api::<Release>::namespaced(project.platform.client.clone(), &project.namespace);
+    let mut known = BTreeMap::<u32, Release>::new();
+    loop {
+        let mut events = api.watch(&WatchParams::default(), &version).await?.boxed();
+        while let Some(event) = events.try_next().await? {
+            match event {
+                WatchEvent::Added(release) | WatchEvent::Modified(release) => {
+                    version = release.resource_version().unwrap_or_default();
+                    let (number, uid) = (release.spec.number, release.uid());
+                    ensure!(known.insert(number, release).is_none_or(|old| old.uid() == uid), "v{number} is reused");
+                    let live: Vec<_> = known.iter().filter(|(_, one)| one.phase() == ReleasePhase::Live).collect();
+                    ensure!(live.len() <= 1, "two are live: v{} and v{}", live[0].0, live[1].0);
+                }
+                WatchEvent::Bookmark(mark) => version = mark.metadata.resource_version,
+                WatchEvent::Deleted(_) => {}
+                WatchEvent::Error(status) => bail!("the watch has failed: {status}"),
+            }
+        }
+    }
+}
+
+async fn end_release_commands(project: &Project) -> Result<()> {
+    let query = format!("labelSelector={}=release&fieldSelector=status.phase=Running", label::PROCESS);
+    loop {
+        for pod in project.list("Pod", &query).await? {
+            project.exit(&pod, 0, "").await?;
+        }
+        tokio::time::sleep(Duration::from_millis(250)).await;
+    }
+}

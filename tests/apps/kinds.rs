@@ -1,0 +1,86 @@
+//! What the API server itself refuses, and what the controller may and may not do.
+
+use std::sync::Arc;
+
+use anyhow::{Result, ensure};
+use bko_apps_core::project::ROLE;
+use bko_testkit::{Cluster, Test, control_plane, test};
+use serde_json::{Value, json};
+
+use crate::fixture::{Platform, path};
+use crate::project::{Project, text};
+
+pub(crate) fn tests() -> Vec<Test<Cluster>> {
+    vec![
+        test!(the_schema_refuses_what_cannot_be),
+        test!(a_project_without_the_role_waits_for_it),
+        test!(a_refused_write_fails_the_rollout_and_is_told),
+        test!(an_app_outside_its_namespace_is_told_so),
+    ]
+}
+
+fn is_invalid(outcome: Result<Value>) -> Result<()> {
+    let status = outcome.as_ref().err().and_then(|error| error.downcast_ref::<kube::Error>());
+    ensure!(matches!(status, Some(kube::Error::Api(status)) if status.code == 422), "want a 422: {outcome:?}");
+    Ok(())
+}
+
+async fn the_schema_refuses_what_cannot_be(cluster: Arc<Cluster>) -> Result<()> {
+    let project = Project::running(&cluster, "schema", json!({})).await?;
+    is_invalid(project.patch("Release", "schema-v1", json!({"spec": {"envSecret": "other"}})).await)?;
+    let source = json!({"blob": {"sha256": "a".repeat(64)}});
+    is_invalid(project.patch("App", "schema", json!({"spec": {"source": source}})).await)?;
+    is_invalid(project.put("Postgres", "db", json!({"spec": {}})).await)?;
+
+    // Without an App, so that it takes no place in the queue.
+    let bare = Project::named(&cluster, "schema-bare").await?;
+    bare.grant(|kind| kind == "Namespace").await?;
+    bare.put("Build", "b1", json!({"spec": {"app": "a", "number": 1, "basis": "x", "source": source}})).await?;
+    is_invalid(bare.patch("Build", "b1", json!({"spec": {"basis": "y"}})).await)
+}
+
+async fn a_project_without_the_role_waits_for_it(cluster: Arc<Cluster>) -> Result<()> {
+    let project = Project::named(&cluster, "closed").await?;
+    project.grant(|kind| kind == "Namespace").await?;
+    project.put("App", "closed", json!({"spec": {"image": project.image("1").await?}})).await?;
+    let status = project.reaches("NoAccess").await?;
+    ensure!(status["message"].to_string().contains("bko-install app create closed"), "{status}");
+    let controller = control_plane::client(&Platform::account()).await?;
+    for kind in ["Secret", "Pod"] {
+        let answer = controller.request_text(http::Request::get(path(kind, "")).body(Vec::new())?).await;
+        ensure!(matches!(answer, Err(kube::Error::Api(status)) if status.code == 403), "it may list each {kind}");
+    }
+
+    project.grant(|_| true).await?;
+    project.live(1).await?;
+    project.delete("RoleBinding", ROLE).await?;
+    project.configure("A", "1").await?;
+    project.reaches("NoAccess").await?;
+    project.grant(|_| true).await?;
+    project.live(2).await.map(drop)
+}
+
+async fn a_refused_write_fails_the_rollout_and_is_told(cluster: Arc<Cluster>) -> Result<()> {
+    let project = Project::create(&cluster, "refused").await?;
+    project.put("ResourceQuota", "none", json!({"spec": {"hard": {"services": "0"}}})).await?;
+    project.until("ResourceQuota", "none", "/status/used/services", json!("0")).await?;
+    project.deploy(json!({"image": project.image("1").await?})).await?;
+    let status = project.reaches("WriteRefused").await?;
+    let message = text(&status["message"]);
+    ensure!(message.contains("Service \"refused-web\"") && message.contains("exceeded quota"), "{status}");
+    project.release_is(1, "RolledBack").await?;
+    project.delete("ResourceQuota", "none").await?;
+    project.deploy(json!({})).await?;
+    project.live(2).await?;
+    project.get("Service", "refused-web").await.map(drop)
+}
+
+async fn an_app_outside_its_namespace_is_told_so(cluster: Arc<Cluster>) -> Result<()> {
+    let project = Project::named(&cluster, "host").await?;
+    project.grant(|_| true).await?;
+    project.put("App", "guest", json!({"spec": {"image": project.image("1").await?}})).await?;
+    let app = project.until("App", "guest", "/status/phase", json!("Failed")).await?;
+    ensure!(app["status"]["conditions"][0]["message"].to_string().contains("app-guest"), "{app}");
+    ensure!(project.list("Release", "").await?.is_empty());
+    Ok(())
+}

@@ -1,0 +1,25 @@
+//! Apps on a real API server with its own controllers. No pod runs: the tests play the kubelet.
+
+#![allow(clippy::disallowed_methods, reason = "tests read clocks, files and the environment")]
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]
+
+mod builds;
+mod crashes;
+mod fixture;
+mod kinds;
+mod project;
+mod refusals;
+mod releases;
+mod rollouts;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+fn main() -> ExitCode {
+    let groups = [rollouts::tests(), builds::tests(), releases::tests(), refusals::tests(), kinds::tests()];
+    let tests = groups.into_iter().flatten().map(|test| test.limit(Duration::from_secs(420)));
+    let mut arguments = libtest_mimic::Arguments::from_args();
+    // They mostly wait, each in a namespace of its own.
+    arguments.test_threads.get_or_insert(8);
+    bko_testkit::run_with::<bko_testkit::Cluster>(arguments, tests.chain(crashes::tests()).collect())
+}

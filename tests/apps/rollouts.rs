@@ -1,0 +1,91 @@
+//! All processes move together, or all return.
+
+use std::sync::Arc;
+
+use anyhow::{Result, ensure};
+use bko_testkit::{Cluster, Test, test};
+use serde_json::json;
+
+use crate::project::{Project, container_status, two_processes};
+
+pub(crate) fn tests() -> Vec<Test<Cluster>> {
+    vec![
+        test!(a_quota_in_mid_rollout_returns_every_process),
+        test!(a_worker_that_crashes_returns_web_too),
+        test!(a_failed_release_command_leaves_the_old_values),
+        test!(a_newer_release_cancels_one_that_rolls),
+    ]
+}
+
+async fn a_quota_in_mid_rollout_returns_every_process(cluster: Arc<Cluster>) -> Result<()> {
+    let processes = json!({"web": {"replicas": 2}, "worker": {"command": ["/work"]}});
+    let project = Project::running(&cluster, "quota", processes).await?;
+    project.kubelet.switch_off();
+    project.deploy(json!({"image": project.image("2").await?})).await?;
+    for process in ["web", "worker"] {
+        project.pod(process, 2).await?;
+    }
+    // The second new instance of web finds no room.
+    project.put("ResourceQuota", "late", json!({"spec": {"hard": {"count/pods": "1"}}})).await?;
+    project.until("ResourceQuota", "late", "/status/used/count~1pods", json!("5")).await?;
+    project.kubelet.switch_on();
+    project.until("App", "quota", "/status/failure/reason", json!("QuotaExceeded")).await?;
+    project.delete("ResourceQuota", "late").await?;
+
+    ensure!(project.fails("QuotaExceeded", &["count/pods"]).await?["liveRelease"] == 1);
+    project.runs_only(1, 3).await?;
+    project.release_is(2, "RolledBack").await?;
+    project.release_is(1, "Live").await.map(drop)
+}
+
+async fn a_worker_that_crashes_returns_web_too(cluster: Arc<Cluster>) -> Result<()> {
+    let project = Project::running(&cluster, "crash", two_processes()).await?;
+    project.kubelet.switch_off();
+    project.configure("BROKEN", "1").await?;
+    project.pod("web", 2).await?;
+    let pod = project.pod("worker", 2).await?;
+    let mut status =
+        container_status(&pod["spec"]["containers"][0], &json!({"waiting": {"reason": "CrashLoopBackOff"}}), 4);
+    status["lastState"] = json!({"terminated": {"exitCode": 3}});
+    project.set_status(&pod, json!({"phase": "Running", "containerStatuses": [status]})).await?;
+
+    ensure!(project.fails("CrashLoop", &["worker"]).await?["liveRelease"] == 1);
+    project.runs_only(1, 2).await?;
+    project.release_is(2, "RolledBack").await.map(drop)
+}
+
+async fn a_failed_release_command_leaves_the_old_values(cluster: Arc<Cluster>) -> Result<()> {
+    let project = Project::create(&cluster, "phase").await?;
+    let processes = json!({"web": {}, "release": {"command": ["/migrate"]}});
+    project.deploy(json!({"image": project.image("1").await?, "processes": processes})).await?;
+    project.reaches("Releasing").await?;
+    ensure!(project.list("Deployment", "").await?.is_empty());
+    project.end("phase-v1-release", 0, "").await?;
+    project.live(1).await?;
+
+    project.configure("SCHEMA", "2").await?;
+    project.end("phase-v2-release", 1, "").await?;
+    ensure!(project.fails("ReleaseCommandFailed", &[]).await?["liveRelease"] == 1);
+    project.release_is(2, "Failed").await?;
+    project.delete("Pod", crate::project::text(&project.pod("web", 1).await?["metadata"]["name"])).await?;
+    let pod = project.pod("web", 1).await?;
+    ensure!(pod["spec"]["containers"][0]["envFrom"] == json!([{"secretRef": {"name": "phase-v1-env"}}]), "{pod}");
+    ensure!(project.get("Secret", "phase-v1-env").await?["data"]["SCHEMA"].is_null());
+    Ok(())
+}
+
+async fn a_newer_release_cancels_one_that_rolls(cluster: Arc<Cluster>) -> Result<()> {
+    let project = Project::running(&cluster, "newer", two_processes()).await?;
+    project.kubelet.switch_off();
+    project.configure("A", "2").await?;
+    project.release_is(2, "RollingOut").await?;
+    project.configure("A", "3").await?;
+    project.release_is(2, "Superseded").await?;
+    project
+        .until("Deployment", &project.workload("web"), "/spec/template/metadata/labels/shpyrd.io~1release", json!("3"))
+        .await?;
+    project.kubelet.switch_on();
+    project.live(3).await?;
+    ensure!(project.get("Release", "newer-v2").await?["status"]["liveAt"].is_null());
+    project.runs_only(3, 2).await
+}

@@ -27,7 +27,7 @@ help:
 	@echo 'make simulation run the simulation; with SEED=n, print one history'
 	@echo 'make build      make the static executable $(EXECUTABLE)'
 	@echo 'make tools      install what tests need: Debian packages, Kubernetes, BuildKit'
-	@echo 'make bench      measure control plane, one host, installer and delivery, for docs/performance.md'
+	@echo 'make bench      measure control plane, one host, installer, delivery and apps, for docs/performance.md'
 	@echo 'make bench-gateway  measure the gateway beside HAProxy and nginx, and write the tables; FLAGS=--quick only prints'
 	@echo 'make fuzz       fuzz the gateway: three targets for FUZZ_SECONDS each, by default an hour'
 	@echo 'make lint       check format, lints, licences and documentation'
@@ -96,7 +96,7 @@ demo-cluster:
 # The program that measures is not what is measured: any profile will do.
 bench: tools build
 	cargo bench --locked --profile dev --bench control_plane --bench one_host --bench installer
-	cargo bench --locked --profile dev --bench packages --bench promotion --bench delivery
+	cargo bench --locked --profile dev --bench packages --bench promotion --bench delivery --bench apps
 	for part in 'zero 1000 5000 10000 --quiet 600' 'bare 1000' 'cold 1000' 'route 300'; do \
 		cargo bench --locked --profile dev --bench scale -- $$part || exit; \
 	done

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Runs all tests, in five lanes beside each other. Four of them mostly
+# Runs all tests, in lanes beside each other. Most of them mostly
 # wait. The simulation needs a processor, so it gives way. A lane that fails ends no other.
 #
 #   tests/run.sh FOLDER-OF-LOGS CARGO-TEST-OF-THE-SIMULATION…
@@ -43,13 +43,19 @@ cargo test --locked --doc || failed+=("documentation examples")
 ended cluster "${lanes[1]}"
 ended node "${lanes[2]}"
 ended delivery "${lanes[3]}"
+# A third node beside the other two would starve them all.
+lane apps cargo test --locked --no-fail-fast --test apps_node
+lane apps-parts cargo test --locked --no-fail-fast --test apps --test apps_registry --test apps_builder \
+    --test apps_simulation
+ended apps "${lanes[4]}"
+ended apps-parts "${lanes[5]}"
 ended simulation "${lanes[0]}"
 # What tests have left behind shows when none runs.
 cargo test --locked --test sandbox || failed+=(sandbox)
 
 if [ ${#failed[@]} -gt 0 ]; then
     # Once more, where a shortened log still shows it.
-    for name in host cluster node delivery simulation; do
+    for name in host cluster node delivery apps apps-parts simulation; do
         grep -A 20 '^---- ' "$logs/$name.log" | cut -c 1-400 >&2 || true
     done
     printf 'error: these failed: %s\n' "$(IFS=';'; echo "${failed[*]}")" >&2

@@ -92,7 +92,8 @@ impl World {
         if status.is_null() {
             status = json!({"startTime": time(self.now).to_string()});
         }
-        let pod = self.pods_of(at, job).next().map(|(_, pod)| pod.state.clone());
+        let seen = |pod: &Pod| if pod.has_exited() && pod.due.is_some() { State::Unready } else { pod.state.clone() };
+        let pod = self.pods_of(at, job).next().map(|(_, pod)| seen(pod));
         let is_late = deadline(job).is_some_and(|deadline| deadline <= self.now);
         let failed = status["failed"].as_u64().unwrap_or(0);
         match pod {

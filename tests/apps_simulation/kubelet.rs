@@ -12,6 +12,9 @@ use crate::registry::Flavour;
 use crate::store::{Object, items, text};
 use crate::world::{World, time};
 
+/// Seconds from the success of a container until its pod and its Job tell of it.
+const TEARDOWN: i64 = 4;
+
 pub(crate) type Env = BTreeMap<String, String>;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -66,7 +69,13 @@ impl Pod {
             State::Unready | State::Ready => ("Running", json!({"running": {}})),
             State::Crashing => ("Running", json!({"waiting": {"reason": "CrashLoopBackOff"}})),
             State::Exited(code, message) => (
-                if *code == 0 { "Succeeded" } else { "Failed" },
+                if self.due.is_some() {
+                    "Running"
+                } else if *code == 0 {
+                    "Succeeded"
+                } else {
+                    "Failed"
+                },
                 json!({"terminated": {"exitCode": code, "message": message}}),
             ),
         };
@@ -111,6 +120,7 @@ impl World {
             }
             let (state, after) = if pod.env.is_none() { self.start(at, index) } else { self.go_on(at, index) };
             let pod = &mut self.projects[at].pods[index];
+            let after = if matches!(state, State::Exited(0, _)) && !pod.has_exited() { Some(TEARDOWN) } else { after };
             pod.restarts += 3 * u32::from(state == State::Crashing);
             pod.due = after.map(|after| self.now + after);
             if pod.state != state {
@@ -142,6 +152,9 @@ impl World {
 
     fn go_on(&mut self, at: usize, index: usize) -> (State, Option<i64>) {
         let pod = &self.projects[at].pods[index];
+        if pod.has_exited() {
+            return (pod.state.clone(), None);
+        }
         if pod.is_build() {
             let order = items(&pod.container()["env"]).iter().find(|variable| variable["name"] == ORDER).unwrap();
             return (self.build(&serde_json::from_str(text(order, "/value")).unwrap()), None);

@@ -105,6 +105,11 @@ fn running(pass: &mut Pass<'_>, build: &Build, status: &mut BuildStatus) -> Step
         }
         return ended(pass, job, status, is_overdue);
     }
+    if let Some(job) = job
+        && pass.has_succeeded(job, CONTAINER)?
+    {
+        return ended(pass, job, status, is_overdue);
+    }
     if is_overdue {
         return Ok(fail(status, late("")));
     }
@@ -177,7 +182,8 @@ fn prune(pass: &mut Pass<'_>, build: &Build, newer: usize) {
     if newer >= pass.config.keep.max(1) {
         pass.delete(API_VERSION, "Build", &build.metadata);
     } else if let Some(job) = pass.job_of(&build.metadata) {
-        let is_stray = job::end(job).is_none() && build.status.as_ref().is_some_and(|status| status.steps.is_empty());
+        // One that has told a digest is about to end, and has the log.
+        let is_stray = job::end(job).is_none() && build.status.as_ref().is_some_and(|status| status.digest.is_none());
         if is_stray || newer >= JOBS as usize {
             pass.delete("batch/v1", "Job", &job.metadata);
         }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bko_workload::job;
 use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{Pod, Secret};
@@ -19,6 +20,8 @@ use crate::{project, render, validate};
 
 /// Between two looks at pods, which nothing watches.
 pub(super) const POLL: u64 = 1;
+/// The same while a Job is so young, in seconds, that a pause would be much of its time.
+const BRISK: (Duration, i64) = (Duration::from_millis(250), 10);
 
 /// Why a pass ends before its last step.
 pub(super) enum Stop {
@@ -146,8 +149,22 @@ impl<'a> Pass<'a> {
     }
 
     pub(super) fn again(&mut self, seconds: u64) {
-        let pause = Duration::from_secs(seconds);
+        self.after(Duration::from_secs(seconds));
+    }
+
+    fn after(&mut self, pause: Duration) {
         self.plan.again = Some(self.plan.again.map_or(pause, |earlier| earlier.min(pause)));
+    }
+
+    /// Whether a Job's container has ended with code 0. The Job tells that seconds later, when its pod is torn down.
+    /// A failure is left to the Job, which knows whether it was the deadline or an eviction.
+    pub(super) fn has_succeeded(&mut self, job: &Job, container: &str) -> Step<bool> {
+        let pods = job::pods(job, self.pods()?);
+        let is_placed = pods.iter().any(|pod| pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some()));
+        if is_placed && self.age(job.metadata.creation_timestamp.as_ref()) < BRISK.1 {
+            self.after(BRISK.0);
+        }
+        Ok(job::last_exit(&pods, container).is_some_and(|exit| exit.exit_code == 0))
     }
 
     /// Seconds since then.

@@ -126,6 +126,9 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
     if end.as_ref().is_some_and(|end| end.failure.is_none()) {
         return Ok(None);
     }
+    if pass.has_succeeded(job, RELEASE)? {
+        return Ok(None);
+    }
     let pods = job::pods(job, pass.pods()?);
     if let Some(failure) = end.and_then(|end| end.failure) {
         let exit = job::last_exit(&pods, RELEASE).filter(|_| !failure.starts_with("DeadlineExceeded"));

@@ -14,6 +14,12 @@ values:
     max: 256
     default: 8
     description: Builds of apps that run at once in the cluster
+  apps.builds.gitPollSeconds:
+    type: int
+    min: 10
+    max: 86400
+    default: 300
+    description: Seconds between two looks at the Git repository of an app
   apps.keep:
     type: int
     min: 1

@@ -192,7 +192,8 @@ impl Pass<'_> {
             }
             Question::Head { ref git, ref token, .. } => {
                 let ask = git::head(&self.loaded.git, git, token.as_deref());
-                answers.head = Some(context.projects.head(self.key, &question, ask).await);
+                let poll = Duration::from_secs(self.loaded.settings.config.git_poll_seconds);
+                answers.head = Some(context.projects.head(self.key, &question, poll, ask).await);
             }
             Question::Turn => answers.turn = Some(context.admitted().contains(&self.key.namespace)),
             Question::Hosts(hosts) => answers.taken_hosts = Some(context.caches.taken(&self.app.metadata, hosts)),

@@ -17,7 +17,6 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::{caches, lock};
 
-const HEAD_FOUND: Duration = Duration::from_secs(300);
 const HEAD_FAILED: Duration = Duration::from_secs(30);
 const FIRST_REST: Duration = Duration::from_secs(1);
 const LONGEST_REST: Duration = Duration::from_secs(30);
@@ -87,15 +86,21 @@ impl Projects {
         });
     }
 
-    /// The answer to this question: a remembered one, or else that of `ask`.
-    pub(crate) async fn head(&self, key: &Key, question: &Question, ask: impl Future<Output = Head>) -> Head {
+    /// The answer to this question: a remembered one, no older than `poll`, or else that of `ask`.
+    pub(crate) async fn head(
+        &self,
+        key: &Key,
+        question: &Question,
+        poll: Duration,
+        ask: impl Future<Output = Head>,
+    ) -> Head {
         let now = Instant::now();
         let known = self.with(key, |memory| memory.head.clone());
         if let Some((_, head, _)) = known.filter(|(asked, _, until)| asked == question && now < *until) {
             return head;
         }
         let head = ask.await;
-        let until = now + if head.is_ok() { HEAD_FOUND } else { HEAD_FAILED };
+        let until = now + if head.is_ok() { poll } else { HEAD_FAILED.min(poll) };
         self.with(key, |memory| memory.head = Some((question.clone(), head.clone(), until)));
         head
     }

@@ -45,6 +45,8 @@ pub struct Config {
     pub builder: String,
     /// Builds at once in the cluster.
     pub max_builds: usize,
+    /// Between two looks at the Git repository of an app.
+    pub git_poll_seconds: u64,
     /// Releases and builds that an app keeps, beside the live one.
     pub keep: usize,
     /// The size catalog.
@@ -116,6 +118,7 @@ impl Default for Config {
             ca_bundle: String::new(),
             builder: String::new(),
             max_builds: 8,
+            git_poll_seconds: 300,
             keep: 50,
             sizes: sizes.map(size).into(),
             default_size: "standard".into(),
@@ -138,6 +141,9 @@ impl std::str::FromStr for Config {
         }
         if !config.sizes.contains_key(&config.default_size) {
             return Err(format!("defaultSize: there is no size \"{}\"", config.default_size));
+        }
+        if !(1..=86_400).contains(&config.git_poll_seconds) {
+            return Err("gitPollSeconds: want 1 to 86400".into());
         }
         for name in config.globals.keys() {
             crate::validate::variable(name).map_err(|fault| format!("globals: {fault}"))?;

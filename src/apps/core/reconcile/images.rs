@@ -10,8 +10,8 @@ use crate::project::{self, User};
 use crate::validate::Problem;
 use crate::{image, render};
 
-/// Between two looks at a Git repository, in seconds.
-const GIT_POLL: u64 = 300;
+/// Before an image that is missing or unusable is looked at again, in seconds.
+const RECHECK: u64 = 300;
 /// Before a registry or a Git server that failed is asked again.
 pub(super) const RETRY: u64 = 15;
 
@@ -98,7 +98,7 @@ fn pinned(pass: &mut Pass<'_>, reference: &str, request: String, released: &str)
             )));
         }
     };
-    pass.again(GIT_POLL);
+    pass.again(RECHECK);
     Ok(Answer::Failed(request, problem.into()))
 }
 
@@ -114,7 +114,8 @@ fn head(pass: &mut Pass<'_>, git: &Git, request: &str) -> Step<Result<String, Un
             return ask(Question::Head { git: git.clone(), token, basis: request.to_owned() });
         }
     };
-    pass.again(if matches!(answer, Err(Unavailable::Away(_))) { RETRY } else { GIT_POLL });
+    let poll = pass.config.git_poll_seconds;
+    pass.again(if matches!(answer, Err(Unavailable::Away(_))) { RETRY.min(poll) } else { poll });
     Ok(answer)
 }
 

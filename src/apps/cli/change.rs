@@ -76,8 +76,9 @@ pub(super) async fn resize(session: &Session, sizes: &[(String, String)], change
         }
         check(app, Some(&config))
     };
-    request(session, change, Goal { stamp: Some((annotation::RESIZED_AT, String::new())), ..Goal::default() }, &edit)
-        .await
+    let types = Vec::from_iter(sizes.iter().map(|(name, _)| name.as_str())).join(",");
+    let stamp = Some((annotation::RESIZED_AT, format!("{types}@")));
+    request(session, change, Goal { stamp, ..Goal::default() }, &edit).await
 }
 
 fn check(app: &App, config: Option<&Config>) -> Outcome {

@@ -55,7 +55,7 @@ pub mod annotation {
     pub const REBUILD_AT: &str = "shpyrd.io/rebuild-at";
     /// On an App: each new value makes a release of the same content.
     pub const RESTARTED_AT: &str = "shpyrd.io/restarted-at";
-    /// On an App: each new value releases `processes` as they are, also after a rollback.
+    /// On an App: `TYPE,TYPE@` and any text. Each new value releases the sizes of these types, also after a rollback.
     pub const RESIZED_AT: &str = "shpyrd.io/resized-at";
     /// On an App: `N`, `vN` or `previous`, and optionally `@` and any text that makes the request a new one.
     pub const ROLLBACK_TO: &str = "shpyrd.io/rollback-to";

@@ -12,6 +12,7 @@ mod quota;
 mod releases;
 mod rollback;
 mod rollout;
+mod sizes;
 mod status;
 mod support;
 mod volumes;
@@ -103,7 +104,7 @@ pub enum Question {
         /// Docker configurations. The first that has an entry for the registry is used.
         credentials: Vec<String>,
     },
-    /// The commit that a revision names. An answer may be five minutes old, while `basis` is the same.
+    /// The commit that a revision names. An answer may be `git_poll_seconds` old, while `basis` is the same.
     Head {
         /// Repository and revision.
         git: Git,

@@ -3,6 +3,7 @@
 mod processes;
 
 use bko_core::{dns, printable};
+pub(crate) use processes::sized;
 pub use processes::{RELEASE, WEB, resolve};
 
 use crate::api::{Access, AppSpec, Source, Strategy};

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::environment::{self, Environment, Variables};
 use super::images::{self, Answer, Origin};
 use super::pass::{Pass, State, Step, hash};
-use super::{Write, quota, rollback, volumes};
+use super::{Write, quota, rollback, sizes, volumes};
 use crate::api::{AppPhase, Basis, Image, Process, Reason, Release, ReleaseSpec, annotation, label};
 use crate::validate::{self, Problem};
 use crate::{project, render};
@@ -61,19 +61,9 @@ pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
 
 /// The hashes of the App with these config vars.
 pub(super) fn basis(pass: &Pass<'_>, config: &Variables, image: String) -> Basis {
-    let seen = |(name, process): (&String, &Process)| {
-        let process = Process { replicas: None, autoscale: None, ..process.clone() };
-        (process != Process::default()).then(|| json!([name, process]))
-    };
-    let processes: Vec<_> = pass.app.spec.processes.iter().filter_map(seen).collect();
     Basis {
         image,
-        processes: hash(&json!([
-            processes,
-            pass.config.sizes,
-            pass.config.default_size,
-            pass.annotation(annotation::RESIZED_AT)
-        ])),
+        processes: sizes::basis(pass),
         env: format!("{}/{}", hash(&json!(environment::globals(pass))), hash(&json!(pass.app.spec.env))),
         config: environment::keyed(pass, &json!(config)),
         restart: pass.annotation(annotation::RESTARTED_AT).to_owned(),
@@ -97,8 +87,11 @@ fn next(
         Some(Origin { image, build, revision, pull_secret }) if is_deploy || image != old.image => {
             new = ReleaseSpec { image, build, revision, pull_secret, processes: resolved.unwrap_or_default(), ..new };
         }
-        _ if new.basis.processes != old.basis.processes => new.processes = resolve(&old.image)?,
-        _ => {}
+        _ if new.basis.processes == old.basis.processes => {}
+        _ if new.basis.image == images::rolled_back(pass) && sizes::differ_alone(&new.basis, &old.basis) => {
+            new.processes = sizes::resized(pass, &old)?;
+        }
+        _ => new.processes = resolve(&old.image)?,
     }
     let is_restart = !new.basis.restart.is_empty() && new.basis.restart != old.basis.restart;
     let is_lost = || (is_restart || new.processes != old.processes) && Environment::find(pass, &old.env_hash).is_none();

@@ -74,6 +74,12 @@ fn resources(name: &str, process: &Process, config: &Config) -> Result<Resources
     Ok(Resources::of(requests, limits))
 }
 
+/// A process with its resources resolved, and with the name of its size if they are that size's.
+pub(crate) fn sized(name: &str, given: Process, config: &Config) -> Result<Process, Problem> {
+    let size = given.resources.is_none().then(|| given.size.clone().unwrap_or_else(|| config.default_size.clone()));
+    Ok(Process { size, resources: Some(resources(name, &given, config)?), ..given })
+}
+
 /// The process types of a release: those of the image, and those of the App that have a command.
 /// Where neither has any that lasts, the image's own command is `web`.
 ///
@@ -105,10 +111,8 @@ pub fn resolve(
     let mut all = BTreeMap::new();
     for (name, command) in commands {
         let given = settings.get(&name).cloned().unwrap_or_default();
-        let (port, resources) = (given.port.or((name == WEB).then_some(WEB_PORT)), resources(&name, &given, config)?);
-        let size = given.resources.is_none().then(|| given.size.clone().unwrap_or_else(|| config.default_size.clone()));
-        let process =
-            Process { command, port, size, resources: Some(resources), replicas: None, autoscale: None, ..given };
+        let port = given.port.or((name == WEB).then_some(WEB_PORT));
+        let process = sized(&name, Process { command, port, replicas: None, autoscale: None, ..given }, config)?;
         all.insert(name, process);
     }
     let web = all.get(WEB).and_then(|web| web.port);

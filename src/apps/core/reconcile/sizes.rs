@@ -1,0 +1,55 @@
+//! A change of sizes after a rollback. It must not bring back the commands and ports that the App's spec still has.
+//!
+//! `basis.processes` is a list of words: a hash of all but the sizes, one of the size catalog, `@=HASH` of the request
+//! to resize, and `TYPE=HASH` for each type that has a size of its own.
+
+use std::collections::BTreeMap;
+
+use serde_json::json;
+
+use super::pass::{Pass, hash};
+use crate::api::{Basis, Process, ReleaseSpec, annotation};
+use crate::validate::{self, Problem};
+
+const REQUEST: &str = "@";
+
+/// The `basis.processes` of the App.
+pub(super) fn basis(pass: &Pass<'_>) -> String {
+    let (mut rest, mut words) = (Vec::new(), Vec::new());
+    for (name, process) in &pass.app.spec.processes {
+        if process.size.is_some() || process.resources.is_some() {
+            words.push(format!("{name}={}", hash(&json!([process.size, process.resources]))));
+        }
+        let process = Process { replicas: None, autoscale: None, size: None, resources: None, ..process.clone() };
+        rest.extend((process != Process::default()).then(|| json!([name, process])));
+    }
+    words.push(format!("{REQUEST}={}", hash(&json!(pass.annotation(annotation::RESIZED_AT)))));
+    let catalog = hash(&json!([pass.config.sizes, pass.config.default_size]));
+    format!("{} {catalog} {}", hash(&json!(rest)), words.join(" "))
+}
+
+/// Whether the processes of two bases differ in nothing but sizes.
+pub(super) fn differ_alone(one: &Basis, other: &Basis) -> bool {
+    one.processes.split(' ').next() == other.processes.split(' ').next()
+}
+
+fn word<'a>(basis: &'a str, name: &str) -> Option<&'a str> {
+    basis.split(' ').find_map(|word| word.strip_prefix(name)?.strip_prefix('='))
+}
+
+/// The processes of a release, with the sizes that were asked for since it was made.
+pub(super) fn resized(pass: &Pass<'_>, old: &ReleaseSpec) -> Result<BTreeMap<String, Process>, Problem> {
+    let now = basis(pass);
+    let has_changed = |name: &str| word(&now, name) != word(&old.basis.processes, name);
+    // A size that the spec has already changes nothing there, so the request names its types.
+    let (named, _) = pass.annotation(annotation::RESIZED_AT).split_once('@').unwrap_or_default();
+    let mut all = old.processes.clone();
+    for (name, process) in &mut all {
+        if has_changed(name) || (has_changed(REQUEST) && named.split(',').any(|one| one == name)) {
+            let given = pass.app.spec.processes.get(name).cloned().unwrap_or_default();
+            let asked = Process { size: given.size, resources: given.resources, ..process.clone() };
+            *process = validate::sized(name, asked, pass.config)?;
+        }
+    }
+    Ok(all)
+}

@@ -48,7 +48,7 @@ pub(super) async fn run(cli: &Cli, args: DeployArgs) -> Outcome {
     let file = commit.as_ref().map_or_else(|| file::read(folder), Commit::file)?;
     let session = cli.open_or(file.as_ref().and_then(|file| file.name.clone())).await?;
     let mut app = session.app().await?;
-    let mut archive = match &commit {
+    let archive = match &commit {
         Some(commit) => Some(commit.archive()?),
         None => args.working_tree.then(|| archive::working_tree(folder)).transpose()?,
     };
@@ -71,7 +71,7 @@ pub(super) async fn run(cli: &Cli, args: DeployArgs) -> Outcome {
             usage(format!("{place}{} ({})", problem.message, problem.reason))
         })
     };
-    if let Some(archive) = &mut archive {
+    if let Some(archive) = &archive {
         edit(&mut app)?;
         store::upload(&session, &project::id(&app), archive).await?;
     }

@@ -1,6 +1,5 @@
 //! The source store and the registry, through the API server's proxy. Shell.
 
-use std::io::Read as _;
 use std::time::Duration;
 
 use bko_apps_core::config::{KEY_SECRET, NAMESPACE, REGISTRY, STORE_PROXY};
@@ -48,7 +47,7 @@ pub(super) async fn run(cli: &Cli, verb: RegistryVerb) -> Outcome {
             cli.show(&serde_json::from_str(&config)?, &config)
         }
         RegistryVerb::Collect => {
-            let answer = send(&client, Method::POST, "/collect", &User::Admin.token(&key), Vec::new()).await?;
+            let answer = send(&client, Method::POST, "/collect", &User::Admin.token(&key), None).await?;
             let said = accepted("collect", answer)?;
             cli.show(&json!({"message": said}), &said)
         }
@@ -56,7 +55,7 @@ pub(super) async fn run(cli: &Cli, verb: RegistryVerb) -> Outcome {
 }
 
 /// Uploads an archive of the project with this id, unless the store has it.
-pub(super) async fn upload(session: &Session, id: &str, archive: &mut Archive) -> Outcome {
+pub(super) async fn upload(session: &Session, id: &str, archive: &Archive) -> Outcome {
     // The Secret of an earlier app of this name opens nothing of this one.
     let user = format!("{}:", User::Push(id.into()).name());
     let token = until(|| async {
@@ -65,15 +64,12 @@ pub(super) async fn upload(session: &Session, id: &str, archive: &mut Archive) -
         Ok(token.filter(|token| token.starts_with(&user)))
     });
     let (token, path) = (token.await?, project::source_path(id, &archive.sha256));
-    if send(&session.client, Method::HEAD, &path, &token, Vec::new()).await?.0.is_success() {
+    if send(&session.client, Method::HEAD, &path, &token, None).await?.0.is_success() {
         session.cli.say("The source is uploaded already");
         return Ok(());
     }
     session.cli.say(&format!("Uploading the source, {} KiB", archive.bytes.div_ceil(1024)));
-    // The Kubernetes client takes no stream as a body.
-    let mut bytes = Vec::with_capacity(usize::try_from(archive.bytes)?);
-    archive.file.read_to_end(&mut bytes)?;
-    accepted("upload the source", send(&session.client, Method::PUT, &path, &token, bytes).await?).map(drop)
+    accepted("upload the source", send(&session.client, Method::PUT, &path, &token, Some(archive)).await?).map(drop)
 }
 
 async fn send(
@@ -81,13 +77,20 @@ async fn send(
     method: Method,
     path: &str,
     token: &str,
-    body: Vec<u8>,
+    archive: Option<&Archive>,
 ) -> Outcome<(StatusCode, String)> {
     let limit = if method == Method::HEAD { PATIENCE } else { LONGEST };
     let mut token = http::HeaderValue::from_str(token)?;
     token.set_sensitive(true);
     let request = http::Request::builder().method(method).uri(format!("{STORE_PROXY}{path}"));
-    let request = request.header("X-Shpyrd-Token", token).body(Body::from(body))?;
+    let request = request.header("X-Shpyrd-Token", token);
+    let request = match archive {
+        Some(archive) => {
+            let body = bko_apps_registry::streamed(archive.file.try_clone()?).await?;
+            request.header(http::header::CONTENT_LENGTH, archive.bytes).body(body)?
+        }
+        None => request.body(Body::empty())?,
+    };
     let answer = async {
         let (head, body) = client.send(request).await?.into_parts();
         Ok((head.status, String::from_utf8_lossy(&body.collect_bytes().await?).into_owned()))

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`RegistryArgs`] | `app-agent registry`: supervises Distribution, issues its tokens, stores sources, collects |
 //! | [`NodeArgs`] | `app-agent node`: tells containerd and CRI-O where the registry is |
+//! | [`streamed`] | an archive as the body of an upload |
 //! | [`install`] | the family's manifests and checks |
 
 mod collect;
@@ -17,6 +18,8 @@ mod node;
 mod server;
 mod sources;
 mod token;
+mod upload;
 
 pub use node::NodeArgs;
 pub use server::RegistryArgs;
+pub use upload::streamed;

@@ -32,7 +32,7 @@ const LARGEST: u64 = 512 << 20;
 /// How long an upload may be silent.
 const SILENCE: Duration = Duration::from_secs(120);
 /// Bytes of one read or write.
-const CHUNK: usize = 256 << 10;
+pub(crate) const CHUNK: usize = 256 << 10;
 
 type Refusal = (StatusCode, String);
 type Named = extract::Path<(String, String)>;

@@ -39,13 +39,15 @@ pub(super) fn finish(pass: &mut Pass<'_>, state: State) {
 }
 
 pub(super) fn refused(app: &App, reason: &str, message: &str, now: Timestamp) -> Plan {
-    let state = State::new(AppPhase::Failed, reason, message);
+    let mut state = State::new(AppPhase::Failed, reason, message);
     let mut status = app.status.clone().unwrap_or_default();
     if let Some(release) = status.target_release.filter(|_| reason == "WriteRefused" && status.rolling_since.is_some())
     {
         let failure =
             RolloutFailure { release, reason: reason.into(), message: message.into(), ..RolloutFailure::default() };
         rollout::record(app, &mut status, failure, now);
+        // As every failed rollout, it is told once, when the processes have returned.
+        state = State::new(AppPhase::Deploying, "Deploying", format!("v{release} has failed"));
     }
     Plan { writes: told(app, status, &state, now), again: None }
 }

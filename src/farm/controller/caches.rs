@@ -62,7 +62,7 @@ pub struct Caches {
     faults: Mutex<HashMap<String, (FaultId, Instant)>>,
     waiters: Mutex<HashMap<String, Weak<Notify>>>,
     triggers: Mutex<Option<mpsc::UnboundedSender<ObjectRef<BuildProject>>>>,
-    /// The version at which the watch last showed the deletion of a project.
+    /// The version up to which the watch or a list has shown every deletion of a project.
     last_deletion: AtomicU64,
     filled: watch::Sender<bool>,
     /// The user's configuration for all daemons, and the error in its newest version, if any.

@@ -27,6 +27,15 @@ use crate::packed::{Lean, Packed};
 /// Objects in one page of a list. A page is parsed whole, and the allocator keeps that memory.
 const PAGE: u32 = 25;
 
+/// A list of projects that is under way.
+#[derive(Default)]
+pub(super) struct Listing {
+    /// The highest cached version when it began. The list replaces copies up to this one even by lower
+    /// versions, since it may be of a restored cluster.
+    before: u64,
+    versions: BTreeMap<String, u64>,
+}
+
 impl Caches {
     pub(super) async fn follow_base(
         self: Arc<Self>,
@@ -73,6 +82,7 @@ impl Caches {
         // Absent, not empty: an empty list in a write would reset it.
         let mut events = Box::pin(events.modify(|project| project.metadata.managed_fields = None));
         let all = || self.projects.state().into_iter().map(|project| project.name_any());
+        let mut listing = Listing::default();
         while let Some(event) = next(&mut events, "BuildProject", &shutdown).await {
             // The store shows a list only when it is complete.
             let listed = matches!(event, Event::InitDone);
@@ -81,10 +91,7 @@ impl Caches {
                 Event::Init | Event::InitApply(_) => BTreeSet::new(),
                 Event::InitDone => all().collect(),
             };
-            {
-                let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
-                writer.apply_watcher_event(&self.newest(event));
-            }
+            self.take_project(event, &mut listing);
             if listed {
                 changed.extend(all());
             }
@@ -97,27 +104,42 @@ impl Caches {
         }
     }
 
-    /// Replaces a watched object with the cached copy if that is newer: the answer to a write may
-    /// overtake the watch, even by the deletion of a project and the creation of the next.
-    fn newest(&self, event: Event<BuildProject>) -> Event<BuildProject> {
+    /// Stores an event, but keeps a cached copy that is newer: the answer to a write may overtake a
+    /// watch or a list, even by the deletion of a project and the creation of the next.
+    pub(super) fn take_project(&self, event: Event<BuildProject>, listing: &mut Listing) {
+        let mut writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
         let newer = |p: &BuildProject| {
             let known = self.project(&p.name_any())?;
             (known.version() > p.version()).then(|| (*known).clone())
         };
-        match event {
+        let event = match event {
             Event::Apply(p) => Event::Apply(newer(&p).unwrap_or(p)),
             Event::Delete(p) => {
-                self.last_deletion.store(p.version(), Ordering::Relaxed);
+                self.last_deletion.fetch_max(p.version(), Ordering::Relaxed);
                 newer(&p).filter(|known| known.uid() != p.uid()).map_or(Event::Delete(p), Event::Apply)
             }
-            // A new list may be of a restored cluster, whose versions are lower.
             Event::Init => {
-                self.last_deletion.store(0, Ordering::Relaxed);
+                let before = self.projects.state().iter().map(|known| known.version()).max().unwrap_or(0);
+                *listing = Listing { before, versions: BTreeMap::new() };
                 Event::Init
             }
-            Event::InitApply(p) => Event::InitApply(newer(&p).filter(|known| known.uid() == p.uid()).unwrap_or(p)),
-            Event::InitDone => Event::InitDone,
-        }
+            Event::InitApply(p) => {
+                listing.versions.insert(p.name_any(), p.version());
+                Event::InitApply(p)
+            }
+            Event::InitDone => {
+                let Listing { before, versions } = std::mem::take(listing);
+                for (name, listed) in &versions {
+                    if let Some(known) = self.project(name).filter(|known| known.version() > before.max(*listed)) {
+                        writer.apply_watcher_event(&Event::InitApply((*known).clone()));
+                    }
+                }
+                // An older project that the list lacks was deleted.
+                self.last_deletion.store(versions.into_values().max().unwrap_or(0), Ordering::Relaxed);
+                Event::InitDone
+            }
+        };
+        writer.apply_watcher_event(&event);
     }
 
     /// Without permission to read Events only some reasons are missing.

@@ -1,4 +1,4 @@
-//! When a daemon takes builds.
+//! When a daemon takes builds, and which copy of a project decides that.
 
 use bko_farm_core::build;
 use serde::de::DeserializeOwned;
@@ -110,4 +110,28 @@ fn a_daemon_whose_service_leads_nowhere_takes_no_builds() {
     assert!(filled.waits_for("Service"));
     filled.service("p", json!({"app.kubernetes.io/component": "buildkitd"}));
     assert_eq!(filled.view.daemon(&daemon()), DaemonState::Ready);
+}
+
+#[test]
+fn a_list_takes_back_no_write_that_overtook_it() {
+    let (view, mut listing) = (Filled::new("p").view, follow::Listing::default());
+    let at = |name: &str, version: u64| {
+        let mut copy = project(name, &[], None);
+        (copy.metadata.namespace, copy.metadata.resource_version) = (Some(NAMESPACE.into()), Some(version.to_string()));
+        copy
+    };
+    let mut list = |version, written: Option<u64>| {
+        view.take_project(Event::Init, &mut listing);
+        view.take_project(Event::InitApply(at(KEY, version)), &mut listing);
+        written.into_iter().for_each(|written| view.publish(at(KEY, written)));
+        view.take_project(Event::InitDone, &mut listing);
+        view.project(KEY).unwrap().version()
+    };
+    assert_eq!(list(10, Some(12)), 12);
+    assert_eq!(list(20, Some(15)), 20, "the reply is older than the list");
+    assert_eq!(list(5, None), 5, "a restored cluster");
+    for (name, version, is_kept) in [("deleted", 4, false), ("created", 6, true)] {
+        view.publish(at(name, version));
+        assert_eq!(view.project(name).is_some(), is_kept, "{name}");
+    }
 }

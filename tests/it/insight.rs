@@ -4,8 +4,8 @@
 use bko_farm_core::api::{BuildProject, Phase};
 use bko_farm_core::callers::{Caller, attribute};
 use bko_farm_core::insight::{Insight, Stream, Timings, Vertex, appraise};
-use bko_farm_core::observation::Build;
-use bko_farm_core::project::remember;
+use bko_farm_core::observation::{Build, CompanionReport};
+use bko_farm_core::project::{own_builds, remember};
 use bko_farm_core::settings::Settings;
 use bko_farm_core::status_ops::{Operation, apply};
 use jiff::Timestamp;
@@ -139,6 +139,42 @@ fn work_of_an_overlapping_build_counts_once() {
     let mut timings = Timings::default();
     let shared = [5, 0, 1].map(|began| judge(&mut timings, began, vec![ran(&own[0], 2, 9)]).shared);
     assert_eq!(shared, [1, 0, 1], "three builds see one vertex under the same digest");
+}
+
+/// Names and edges are those of BuildKit 0.34.
+#[test]
+fn a_download_and_a_link_belong_to_their_steps() {
+    let all = [
+        announced("context", "[internal] load build context", &[]),
+        announced("download", "[1/3] ADD https://example.org/f /a", &[]),
+        announced("add", "[1/3] ADD https://example.org/f /a", &["download"]),
+        announced("copy", "[2/3] COPY --link f /b", &["context"]),
+        announced("link", "[2/3] LINK COPY --link f /b", &["add", "copy"]),
+        announced("run", "[3/3] RUN make", &["link"]),
+    ];
+    let mut timings = Timings::default();
+    let mut build = |began: i64, hits: &[&str]| {
+        let end = |v: &Vertex| if hits.contains(&&*v.digest) { cached(v, began) } else { ran(v, began, began + 5) };
+        judge(&mut timings, began, all.iter().cloned().chain(all.iter().map(end)).collect())
+    };
+    assert_eq!(build(0, &[]).executed, 3);
+    let warm = build(10, &["add", "copy", "link", "run"]);
+    assert_eq!((warm.cached, warm.hit_percent, warm.misses.len()), (3, Some(100), 0));
+    let changed = build(20, &["add"]);
+    assert_eq!((changed.executed, reasons(&changed)), (2, vec!["Content", "Input"]));
+    assert_eq!(changed.misses[1].input.as_deref(), Some("[2/3] COPY"));
+}
+
+#[test]
+fn a_copy_does_not_show_the_builds_of_its_project() {
+    let ended =
+        |second: i64| Build { reference: second.to_string(), completed: Some(at(second * 1000)), ..Build::default() };
+    let told = CompanionReport { finished: vec![ended(101), ended(99)], ..CompanionReport::default() };
+    for (key, own) in [("forkp41bd34a2227aca39", 1), ("p41bd34a2227aca39", 2)] {
+        let spec = json!({"key": key, "repo": "acme/shop", "arch": "amd64", "restoreFromSnapshot": "snap"});
+        let project = from_value(json!({"metadata": {"creationTimestamp": at(100_000)}, "spec": spec})).unwrap();
+        assert_eq!(own_builds(&project, &told).count(), own, "{key}");
+    }
 }
 
 #[test]

@@ -55,7 +55,8 @@ impl Controller {
     /// Notes in the status which builds ended.
     pub(super) async fn note_builds(&self, key: &str) -> Result<(), ReconcileError> {
         let Some(told) = self.figures.of(key).filter(|told| !told.finished.is_empty()) else { return Ok(()) };
-        let builds = told.finished.iter().filter_map(project::remember).collect();
+        let Some(known) = self.view.project(key) else { return Ok(()) };
+        let builds = project::own_builds(&known, &told).filter_map(project::remember).collect();
         let bytes = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
         let room = |room: CacheRoom| api::CacheRoom {
             bytes_used: bytes(room.bytes_used),

@@ -101,6 +101,7 @@ struct Judged<'a> {
     /// The longest path that ends with it, as it was and without a cache.
     actual: i64,
     cold: i64,
+    /// Of a vertex that is no step: that of its input.
     miss: Option<Miss>,
 }
 
@@ -150,8 +151,11 @@ impl Context<'_> {
         let (actual, cold) = if state == State::Cached { (0, usual.unwrap_or(0)) } else { (took, took) };
         let actual = actual.saturating_add(inputs.iter().map(|input| input.actual).max().unwrap_or(0));
         let cold = cold.saturating_add(inputs.iter().map(|input| input.cold).max().unwrap_or(0));
-        let missed = node.name.kind == Kind::Step && matches!(state, State::Executed | State::Failed | State::Shared);
-        let miss = missed.then(|| self.miss(node, usual.is_some(), inputs));
+        let miss = match state {
+            State::Cached | State::Canceled | State::Skipped => None,
+            _ if node.name.kind == Kind::Step => Some(self.miss(node, usual.is_some(), inputs)),
+            _ => inputs.iter().find_map(|input| input.miss.clone()),
+        };
         Judged { node, key, state, took, usual, actual, cold, miss }
     }
 

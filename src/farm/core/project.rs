@@ -17,7 +17,7 @@ use crate::provisioner::project::{
 };
 use crate::settings::Settings;
 use crate::status::{DEGRADED, PROGRESSING, READY};
-use crate::tenancy;
+use crate::{tenancy, volume};
 
 /// What is known of a project.
 #[derive(Clone, Copy, Debug)]
@@ -72,7 +72,7 @@ pub fn summary(known: Known<'_>, endpoint: String, settings: &Settings, now: Tim
         ready,
         in_flight: InFlight { count: entries.len(), since: entries.into_iter().min() },
         active_builds: told.and_then(|told| told.active.as_deref()).map(|builds| builds.iter().map(active).collect()),
-        last_build: ended(&status, told).into_iter().next(),
+        last_build: ended(project, &status, told).into_iter().next(),
         last_used: status.last_build_time.as_ref().map(|time| time.0),
         kept_by: kept_by(want).filter(|_| phase != Phase::Idle),
         idle_at: idle_at(project, &status, want, settings, now),
@@ -112,7 +112,7 @@ pub fn detail(known: Known<'_>, endpoint: String, settings: &Settings, now: Time
         last_snapshot: Some(status.last_snapshot.clone()).filter(|name| !name.is_empty()),
         buildkit: told.map(|told| told.buildkit.clone()).filter(|buildkit| !buildkit.version.is_empty()),
         conditions: conditions.collect(),
-        builds: ended(&status, told),
+        builds: ended(project, &status, told),
         summary,
     }
 }
@@ -181,9 +181,16 @@ pub(crate) fn room(room: api::CacheRoom) -> CacheRoom {
     CacheRoom { bytes_used: bytes(room.bytes_used), bytes_total: bytes(room.bytes_total) }
 }
 
+/// The finished builds that a companion reports, without those that a fork or clone got with its snapshot.
+pub fn own_builds<'a>(project: &BuildProject, told: &'a CompanionReport) -> impl Iterator<Item = &'a Build> + use<'a> {
+    let inherits = volume::is_copy(&project.spec.key) && project.spec.restore_from_snapshot.is_some();
+    let born = project.creation_timestamp().filter(|_| inherits).map(|born| born.0);
+    told.finished.iter().filter(move |build| build.completed >= born)
+}
+
 /// Finished builds from the companion and from the status, newest first.
-fn ended(status: &BuildProjectStatus, told: Option<&CompanionReport>) -> Vec<FinishedBuild> {
-    let told = told.iter().flat_map(|told| &told.finished);
+fn ended(project: &BuildProject, status: &BuildProjectStatus, told: Option<&CompanionReport>) -> Vec<FinishedBuild> {
+    let told = told.into_iter().flat_map(|told| own_builds(project, told));
     let noted = &status.last_builds;
     let others = told.filter(|build| noted.iter().all(|known| known.reference != build.reference));
     let others = others.filter_map(remember).filter_map(|build| {

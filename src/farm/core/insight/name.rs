@@ -34,7 +34,7 @@ pub(super) enum Kind {
     Step,
     /// Work that a cache costs.
     CacheTransfer,
-    /// An internal vertex, a base image or an export.
+    /// An internal vertex, a source, an export, or the merge of `COPY --link`.
     Other,
 }
 
@@ -49,13 +49,15 @@ pub(super) struct Name {
 }
 
 impl Name {
-    pub(super) fn new(name: &str) -> Self {
+    pub(super) fn new(name: &str, has_inputs: bool) -> Self {
         let (place, command) = name.strip_prefix('[').and_then(|rest| rest.split_once("] ")).unwrap_or(("", name));
         let mut words: Vec<_> = place.split_whitespace().collect();
         let begins = |prefixes: &[&str]| prefixes.iter().any(|prefix| name.starts_with(prefix));
+        // The download of `ADD` has the name of its step, and is never reported as cached.
+        let is_source = command.starts_with("FROM ") || (command.starts_with("ADD ") && !has_inputs);
         let kind = if begins(&TRANSFERS) {
             Kind::CacheTransfer
-        } else if begins(&OTHERS) || words.last() == Some(&"internal") || command.starts_with("FROM ") {
+        } else if begins(&OTHERS) || words.last() == Some(&"internal") || is_source || command.starts_with("LINK ") {
             Kind::Other
         } else {
             Kind::Step

@@ -108,7 +108,7 @@ impl Stream {
             self.edges += vertex.inputs.len();
             self.nodes.push(Node {
                 digest: vertex.digest,
-                name: Name::new(&vertex.name),
+                name: Name::new(&vertex.name, !vertex.inputs.is_empty()),
                 inputs: vertex.inputs.into_iter().take(PER_VERTEX).collect(),
                 cached: false,
                 announced: false,
@@ -144,7 +144,7 @@ impl Stream {
         }
         let mut order = self.inputs_first();
         let mut twins: HashMap<[u8; 32], Vec<usize>> = HashMap::new();
-        for at in order.iter().filter(|at| self.nodes[**at].announced) {
+        for at in order.iter().filter(|at| self.nodes[**at].announced && self.nodes[**at].name.kind == Kind::Step) {
             twins.entry(self.nodes[*at].name.unnumbered).or_default().push(*at);
         }
         order.retain(|at| !self.merge(*at, &twins));

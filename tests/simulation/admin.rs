@@ -13,18 +13,18 @@ impl World {
         object["apiVersion"] = version.into();
         object["kind"] = word.into();
         let id = (kind, text(&object, "/metadata/name").to_owned());
-        let _ = self.change(CLUSTER, "create", &id, &mut |model| model.create(kind, object.clone()));
+        let _ = self.change(CLUSTER, "create", &id, |model| model.create(kind, object));
     }
 
     pub(crate) fn delete(&self, kind: Kind, name: &str) {
         let id = (kind, name.to_owned());
-        let _ = self.change(CLUSTER, "delete", &id, &mut |model| model.delete(kind, name, &Preconditions::default()));
+        let _ = self.change(CLUSTER, "delete", &id, |model| model.delete(kind, name, &Preconditions::default()));
     }
 
     /// Changes some fields of a specification.
     pub(crate) fn edit(&self, kind: Kind, name: &str, spec: Value) {
         let (what, patch) = (format!("set {spec} in"), json!({"spec": spec}));
-        let _ = self.change(CLUSTER, &what, &(kind, name.to_owned()), &mut |model| model.merge(kind, name, &patch));
+        let _ = self.change(CLUSTER, &what, &(kind, name.to_owned()), |model| model.merge(kind, name, &patch));
     }
 
     pub(crate) fn grow_by_hand(&self, key: &str, gi: i64) {

@@ -97,7 +97,7 @@ fn collect(world: &Arc<World>, name: &str) -> bool {
     for kind in &garbage {
         let none = Preconditions::default();
         let id = (*kind, name.to_owned());
-        let _ = world.change(CLUSTER, "collect", &id, &mut |model| model.delete(*kind, name, &none));
+        let _ = world.change(CLUSTER, "collect", &id, |model| model.delete(*kind, name, &none));
     }
     !garbage.is_empty()
 }
@@ -126,23 +126,23 @@ pub(crate) fn owner(object: &Value) -> &str {
 /// The Service's endpoint: its daemon's pod, once that is ready, unless the
 /// Service selects nothing.
 fn connect(world: &World, name: &str) -> bool {
-    let id = (Kind::Slice, name.to_owned());
     let (addresses, known) = {
         let state = world.state();
         let Some(service) = state.model.get(Kind::Service, name) else { return false };
         let open = !is_shut(&service.value);
         let pod = state.serving(name.trim_start_matches("buildkitd-"));
-        let addresses = if open { pod.into_iter().collect() } else { Vec::new() };
-        let known = state.model.get(id.0, name).map(|slice| slice.value["endpoints"][0]["addresses"].clone());
-        (json!(addresses), known)
+        let addresses: Value = pod.filter(|_| open).into_iter().collect();
+        let known = state.model.get(Kind::Slice, name);
+        if known.is_some_and(|slice| slice.value["endpoints"][0]["addresses"] == addresses) {
+            return false;
+        }
+        (addresses, known.is_some())
     };
     let slice = json!({"metadata": {"name": name}, "addressType": "IPv4",
         "endpoints": [{"addresses": addresses}]});
-    match known {
-        Some(known) if known == slice["endpoints"][0]["addresses"] => return false,
-        Some(_) => drop(world.change(CLUSTER, "connect", &id, &mut |model| model.replace(id.0, name, slice.clone()))),
-        None => drop(world.change(CLUSTER, "connect", &id, &mut |model| model.create(id.0, slice.clone()))),
-    }
+    let _ = world.change(CLUSTER, "connect", &(Kind::Slice, name.to_owned()), |model| {
+        if known { model.replace(Kind::Slice, name, slice) } else { model.create(Kind::Slice, slice) }
+    });
     true
 }
 
@@ -163,7 +163,7 @@ fn report(world: &World, name: &str, set: &Value, revision: &str) -> bool {
     }
     let next = json!({"metadata": {"resourceVersion": text(set, "/metadata/resourceVersion")}, "status": status});
     let id = (Kind::StatefulSet, name.to_owned());
-    let _ = world.change(CLUSTER, "observe", &id, &mut |model| model.replace_status(id.0, name, &next));
+    let _ = world.change(CLUSTER, "observe", &id, |model| model.replace_status(id.0, name, &next));
     true
 }
 
@@ -203,7 +203,7 @@ pub(crate) fn kill(world: &Arc<World>, key: &str) {
 fn end(world: &Arc<World>, name: &str, pod: &Value) {
     let id = (Kind::Pod, name.to_owned());
     let exactly = Preconditions { uid: Some(text(pod, "/metadata/uid").to_owned()), version: None };
-    let _ = world.change(CLUSTER, "end", &id, &mut |model| model.delete(id.0, &id.1, &exactly));
+    let _ = world.change(CLUSTER, "end", &id, |model| model.delete(id.0, &id.1, &exactly));
     let world = Arc::clone(world);
     let uid = text(pod, "/metadata/uid").to_owned();
     tokio::spawn(async move {
@@ -214,7 +214,7 @@ fn end(world: &Arc<World>, name: &str, pod: &Value) {
             sleep(Duration::from_millis(direct - world.ms())).await;
         }
         world.pause(50, 4_000).await;
-        let _ = world.change(CLUSTER, "forget", &id, &mut |model| {
+        let _ = world.change(CLUSTER, "forget", &id, |model| {
             model.delete(id.0, &id.1, &exactly)?;
             Ok(bko_simulation::Stored::default())
         });
@@ -228,7 +228,7 @@ fn bring(world: &Arc<World>, name: &str, set: &Value, revision: &str) {
     let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata,
         "spec": {"containers": []}});
     let id = (Kind::Pod, name.to_owned());
-    let created = world.change(CLUSTER, "start", &id, &mut |model| model.create(id.0, pod.clone()));
+    let created = world.change(CLUSTER, "start", &id, |model| model.create(id.0, pod));
     let Ok(created) = created else { return };
     let (world, uid) = (Arc::clone(world), text(&created.value, "/metadata/uid").to_owned());
     tokio::spawn(async move {
@@ -238,7 +238,7 @@ fn bring(world: &Arc<World>, name: &str, set: &Value, revision: &str) {
         let ms = world.state().start_ms.unwrap_or(ms);
         sleep(Duration::from_millis(ms)).await;
         let ready = json!({"status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}});
-        let _ = world.change(CLUSTER, "ready", &id, &mut |model| {
+        let _ = world.change(CLUSTER, "ready", &id, |model| {
             let pod = model.get(id.0, &id.1).filter(|pod| text(&pod.value, "/metadata/uid") == uid);
             let mut next = (*pod.ok_or(bko_simulation::NOT_FOUND)?.value).clone();
             next["status"] = ready["status"].clone();

@@ -2,7 +2,7 @@
 //! chance, the builds that clients run, and the record of what happened.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
+use std::fmt::{self, Display, Write as _};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -103,6 +103,14 @@ pub(crate) struct Trace {
     pub(crate) digest: u64,
 }
 
+impl fmt::Write for Trace {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        self.digest =
+            text.bytes().fold(self.digest, |sum, byte| (sum ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3));
+        Ok(())
+    }
+}
+
 impl World {
     pub(crate) fn new(seed: u64, readable: bool) -> Self {
         let mut chance = fastrand::Rng::with_seed(seed);
@@ -176,17 +184,17 @@ impl World {
     }
 
     /// Does something to the model, and tells those who watch.
-    pub(crate) fn change(&self, who: &str, what: &str, id: &Id, act: Act<'_>) -> Result<Stored, ModelRefusal> {
+    pub(crate) fn change(&self, who: &str, what: &str, id: &Id, act: impl FnOnce(&mut Model) -> Written) -> Written {
         let mut state = self.state();
         let before = state.model.version();
         let old = state.model.get(id.0, &id.1).map(|stored| stored.value.clone());
         let result = act(&mut state.model);
         let version = state.model.version();
-        let outcome = match &result {
-            Ok(_) if version == before => "nothing to change".to_owned(),
-            Ok(_) => format!("version {version}"),
-            Err(refused) => format!("refused: {} {}", refused.code, refused.reason),
-        };
+        let outcome = fmt::from_fn(|f| match &result {
+            Ok(_) if version == before => f.write_str("nothing to change"),
+            Ok(_) => write!(f, "version {version}"),
+            Err(refused) => write!(f, "refused: {} {}", refused.code, refused.reason),
+        });
         state.say(who, format_args!("{what} {}: {outcome}", bko_simulation::describe(id)));
         if version != before {
             let new = result.as_ref().ok().map(|stored| stored.value.clone());
@@ -253,19 +261,16 @@ impl World {
     }
 }
 
-/// What is done to the model.
-pub(crate) type Act<'a> = &'a mut dyn FnMut(&mut Model) -> Result<Stored, ModelRefusal>;
+/// What came of a change to the model.
+pub(crate) type Written = Result<Stored, ModelRefusal>;
 
 impl State {
     /// Writes down what happened.
     pub(crate) fn say(&mut self, who: &str, what: impl Display) {
         let ms = self.model.now.ms;
-        let line = format!("{:>4}.{:03}  {who:<11} {what}", ms / 1000, ms % 1000);
-        for byte in line.bytes() {
-            self.trace.digest = (self.trace.digest ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3);
-        }
+        write!(self.trace, "{ms}{who}{what}").unwrap();
         if self.trace.readable {
-            println!("{line}");
+            println!("{:>4}.{:03}  {who:<11} {what}", ms / 1000, ms % 1000);
         }
     }
 

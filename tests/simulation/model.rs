@@ -198,7 +198,9 @@ impl Model {
     /// Replaces the status and nothing else.
     pub fn replace_status(&mut self, kind: Kind, name: &str, value: &Value) -> ModelResult {
         let old = self.check(kind, name, value)?;
-        let mut next = (*old.value).clone();
+        // The old status is often the larger part, and need not be copied.
+        let fields = old.value.as_object().unwrap().iter().filter(|(field, _)| *field != "status");
+        let mut next = fields.map(|(field, value)| (field.clone(), value.clone())).collect();
         copy(value, &mut next, "status");
         Ok(self.update((kind, name.to_owned()), &old, next))
     }
@@ -280,7 +282,13 @@ impl Model {
 
 /// The text at a pointer; empty when there is none.
 pub fn text<'a>(value: &'a Value, path: &str) -> &'a str {
-    value.pointer(path).and_then(Value::as_str).unwrap_or_default()
+    // `pointer` allocates for each step, even if it has nothing to unescape.
+    let step = |value: &'a Value, name: &str| match value {
+        Value::Array(items) => items.get(name.parse::<usize>().ok()?),
+        _ => value.get(name),
+    };
+    let found = if path.contains('~') { value.pointer(path) } else { path.split('/').skip(1).try_fold(value, step) };
+    found.and_then(Value::as_str).unwrap_or_default()
 }
 
 /// An object's `namespace/name`.

@@ -1,5 +1,5 @@
 //! The way from a replica to the API server: a client over the model, with
-//! delays, losses, refusals, and watches that lag or end.
+//! delays, losses, refusals, and watches that lag, end or expire.
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -161,16 +161,15 @@ impl Link {
             }
             ("POST", None, _) => {
                 let id = (kind, text(&parsed, "/metadata/name").to_owned());
-                self.world.change(who, "create", &id, &mut |model| model.create(kind, parsed.clone()))
+                self.world.change(who, "create", &id, |model| model.create(kind, parsed))
             }
             ("PUT", Some(name), None) => {
                 let id = (kind, (*name).to_owned());
-                self.world.change(who, "replace", &id, &mut |model| model.replace(kind, name, parsed.clone()))
+                self.world.change(who, "replace", &id, |model| model.replace(kind, name, parsed))
             }
             ("PUT", Some(name), Some(&"status")) => {
                 let id = (kind, (*name).to_owned());
-                self.world
-                    .change(who, "write the status of", &id, &mut |model| model.replace_status(kind, name, &parsed))
+                self.world.change(who, "write the status of", &id, |model| model.replace_status(kind, name, &parsed))
             }
             ("PATCH", ..)
                 if kind == Kind::Claim
@@ -180,13 +179,13 @@ impl Link {
             }
             ("PATCH", Some(name), None) => {
                 let id = (kind, (*name).to_owned());
-                self.world.change(who, "patch", &id, &mut |model| model.merge(kind, name, &parsed))
+                self.world.change(who, "patch", &id, |model| model.merge(kind, name, &parsed))
             }
             ("DELETE", Some(name), None) => {
                 let wanted = |field| Some(text(&parsed["preconditions"], field).to_owned()).filter(|s| !s.is_empty());
                 let preconditions = Preconditions { uid: wanted("/uid"), version: wanted("/resourceVersion") };
                 let id = (kind, (*name).to_owned());
-                self.world.change(who, "delete", &id, &mut |model| model.delete(kind, name, &preconditions))
+                self.world.change(who, "delete", &id, |model| model.delete(kind, name, &preconditions))
             }
             other => panic!("the model knows no {other:?}"),
         };
@@ -222,6 +221,10 @@ impl Link {
         Response::new(Body::from_stream(stream::unfold(follow, Follow::line)))
     }
 }
+
+/// Makes the client list again.
+const EXPIRED: &[u8] =
+    b"{\"type\":\"ERROR\",\"object\":{\"status\":\"Failure\",\"reason\":\"Expired\",\"code\":410}}\n";
 
 /// A watch under way.
 struct Follow {
@@ -266,6 +269,10 @@ impl Follow {
             world.pause(1, 20).await;
         }
         node.passable().await;
+        if ends && world.percent(25) {
+            world.reached("watch expired");
+            return Some((Ok(Bytes::from_static(EXPIRED)), self));
+        }
         if ends {
             return None;
         }

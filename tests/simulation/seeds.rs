@@ -33,6 +33,7 @@ impl fmt::Display for Failure {
 /// What came of many seeds.
 #[derive(Debug, Default)]
 pub(crate) struct Played {
+    seeds: usize,
     /// By seed.
     pub(crate) failures: Vec<Failure>,
     pub(crate) reached: Counts,
@@ -47,6 +48,10 @@ pub(crate) fn play(seeds: &[u64], enough: usize) -> Played {
                 while let Some(&seed) = seeds.get(next.fetch_add(1, Ordering::Relaxed)) {
                     let outcome = scenario::play(seed, false);
                     let mut played = played.lock().unwrap();
+                    played.seeds += 1;
+                    if played.seeds % 5_000 == 0 {
+                        println!("{} of {} seeds, {} failed", played.seeds, seeds.len(), played.failures.len());
+                    }
                     for (what, times) in outcome.reached {
                         *played.reached.entry(what).or_default() += times;
                     }

@@ -29,6 +29,7 @@ pub(crate) const STATES: &[&str] = &[
     "request held back",
     "route by a server whose watches stood still",
     "watch ended",
+    "watch expired",
     "watch seconds behind",
     "crash",
     "crash of a leader while a gate is closed",

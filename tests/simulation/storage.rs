@@ -96,7 +96,7 @@ pub(crate) fn step(world: &World, key: &str) -> bool {
         if is_mounted(world, key) {
             return false;
         }
-        let _ = world.change(CLUSTER, "release", &id, &mut |model| {
+        let _ = world.change(CLUSTER, "release", &id, |model| {
             model.merge(id.0, &id.1, &json!({"metadata": {"finalizers": null}}))?;
             model.delete(id.0, &id.1, &Preconditions::default())
         });
@@ -142,7 +142,7 @@ fn deliver(world: &World, claim: &Value) {
 
 fn set_status(world: &World, kind: Kind, object: &Value, what: &str, status: &Value) -> bool {
     let id = (kind, text(object, "/metadata/name").to_owned());
-    let written = world.change(CLUSTER, what, &id, &mut |model| {
+    let written = world.change(CLUSTER, what, &id, |model| {
         let version = text(&model.get(kind, &id.1).ok_or(NOT_FOUND)?.value, "/metadata/resourceVersion");
         let next =
             json!({"metadata": {"uid": object["metadata"]["uid"], "resourceVersion": version}, "status": status});

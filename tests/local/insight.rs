@@ -176,6 +176,19 @@ async fn cases(machine: &Machine, buildx: bool) -> anyhow::Result<()> {
         curl.args(["-s", "--noproxy", "*", &format!("127.0.0.1:{}/metrics", bench.farm.ports.admin)]).output().await?,
     )?;
     ensure!(metrics.contains("buildkit_operator_build_step_states_total{state=\"shared\"} 3\n"), "{metrics}");
+    // The first build ended before the restart, and the last one failed.
+    let builds = bench.told().await?;
+    let counted: Vec<_> = builds[1..builds.len() - 1].iter().filter_map(|build| build.insight.as_deref()).collect();
+    let seconds = |of: fn(&Insight) -> i64| counted.iter().map(|got| of(got)).sum::<i64>() as f64 / 1000.0;
+    for (series, want) in [
+        ("executed_seconds_total", seconds(|got| got.executed_ms)),
+        ("avoided_seconds_total", seconds(|got| got.avoided_ms)),
+        ("saved_seconds_total", seconds(|got| got.saved_ms + got.waited_ms)),
+        ("coverage_ratio_sum", 4.0),
+    ] {
+        let got = metrics.lines().find_map(|line| line.strip_prefix(&format!("buildkit_operator_build_{series} ")));
+        ensure!((got.context(series)?.parse::<f64>()? - want).abs() < 0.01, "want {series} {want}: {metrics}");
+    }
     bench.farm.complete(&bench.routed)?;
     bench.farm.stop().await
 }

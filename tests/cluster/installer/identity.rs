@@ -43,10 +43,16 @@ pub(crate) async fn further_namespaces_get_certificates_that_the_server_renews(
     std::fs::write(&file, declared.to_string())?;
     let kubeconfig = farm.as_account("buildkit-operator-buildd", scratch.path()).await?;
     let flags = ["--namespace", builds, "--pod-namespace", operator, "--renew-certificates", &file];
-    let _server = Server::through(&kubeconfig, &flags, &[]).await?;
-    while data(kept).await? == own || data(builds).await? == shared {
+    let server = Server::through(&kubeconfig, &flags, &[]).await?;
+    let days_left = async |of| {
+        let series = format!("buildkit_operator_cert_expiry_seconds{{certificate=\"{of}\"}}");
+        anyhow::Ok(server.metric(&series).await? / 86_400.0)
+    };
+    while data(kept).await? == own || data(builds).await? == shared || days_left("ca").await? == 0.0 {
         tokio::time::sleep(PAUSE).await;
     }
+    let (daemon, ca) = (days_left("daemon").await?, days_left("ca").await?);
+    assert!((364.0..366.0).contains(&daemon) && ca > daemon, "{daemon} and {ca} days");
     Ok(())
 }
 

@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use bko_testkit::installation::{BUILDS, Installation, Route, bko};
 use bko_testkit::process;
-use k8s_openapi::api::core::v1::{Pod, Secret};
-use kube::api::{DeleteParams, Patch, PatchParams};
+use k8s_openapi::api::core::v1::{Event, Pod, Secret};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::runtime::wait::await_condition;
 use kube::{Api, ResourceExt};
 use serde_json::json;
@@ -34,6 +34,11 @@ pub(super) async fn for_certificates_and_memory(farm: &Installation<'_>) -> anyh
         same_pod(farm, &busy, &busy_pod).await?;
         farm.complete(&busy).await?;
         replaced(farm, &busy, &busy_pod).await?;
+        // Its memory would have it replaced too, later.
+        let of_project = ListParams::default().fields(&format!("involvedObject.name={}", busy.key));
+        let events = Api::<Event>::namespaced(farm.node.client(), BUILDS).list(&of_project).await?;
+        let told: Vec<_> = events.into_iter().filter_map(|event| event.message).collect();
+        ensure!(told.iter().any(|message| message.contains("its certificates changed")), "{told:?}");
         let (again, _) = daemon(farm, "rotated-busy").await?;
         ensure!(presented(farm, &again).await?.contains(new), "the drained daemon has the old certificate");
         farm.complete(&again).await

@@ -6,6 +6,8 @@
 #[path = "../tests/apps/fixture.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod fixture;
+#[path = "support/process.rs"]
+mod process;
 #[path = "../tests/apps/project.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod project;
@@ -28,9 +30,11 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use fixture::Platform;
+use process::Process;
 use project::Project;
 
 const LIMIT: Duration = Duration::from_secs(900);
+const SERVER: Process = Process("--roles=apps-controller");
 const PASSES: &str = "bko_apps_passes_total";
 
 #[derive(Parser)]
@@ -90,15 +94,15 @@ async fn at_rest(cluster: &Cluster, platform: &Platform, apps: usize, quiet: Dur
         ensure!(begun.elapsed() < LIMIT, "not every app had a pass");
         sleep(Duration::from_millis(200)).await;
     }
-    let (took, busy) = ((settle(platform).await? - begun).as_secs_f64(), cpu()?);
+    let (took, busy) = ((settle(platform).await? - begun).as_secs_f64(), SERVER.cpu()?);
     sleep(quiet).await;
     let writes = cluster.audit().writes_by(MANAGER, since).await?;
     writes.iter().take(5).for_each(|write| eprintln!("{write}"));
-    let (idle, all, own, peak) = (cpu()? - busy, mib("VmRSS:")?, mib("RssAnon:")?, mib("VmHWM:")?);
-    let memory = "memory, MiB | not mapped from files | peak";
-    println!("| apps | resync, s | its CPU, s | CPU in {quiet:?} after, s | writes in both | {memory} |");
+    let (idle, memory) = (SERVER.cpu()? - busy, SERVER.memory()?);
+    let heads = "memory, MiB | not mapped from files | peak";
+    println!("| apps | resync, s | its CPU, s | CPU in {quiet:?} after, s | writes in both | {heads} |");
     println!("|---|---|---|---|---|---|---|---|");
-    println!("| {apps} | {took:.1} | {busy:.1} | {idle:.2} | {} | {all:.0} | {own:.0} | {peak:.0} |", writes.len());
+    println!("| {apps} | {took:.1} | {busy:.1} | {idle:.2} | {} | {memory} |", writes.len());
     Ok(())
 }
 
@@ -159,28 +163,6 @@ fn row(what: &str, times: &[Times]) {
     };
     let [median, worst] = [50, 99].map(|percent| percentile(percent, |one| one.updated - one.sent));
     println!("| {what} | {median:.3} | {worst:.3} | {:.3} |", percentile(100, |one| one.written));
-}
-
-/// A file in `/proc` of the controller. The sandbox has only one.
-fn procfs(file: &str) -> Result<String> {
-    for process in std::fs::read_dir("/proc")? {
-        let folder = process?.path();
-        if std::fs::read_to_string(folder.join("cmdline")).is_ok_and(|line| line.contains("--roles=apps-controller")) {
-            return Ok(std::fs::read_to_string(folder.join(file))?);
-        }
-    }
-    bail!("the controller does not run")
-}
-
-/// User and system time, in seconds.
-fn cpu() -> Result<f64> {
-    Ok(procfs("stat")?.split(' ').skip(13).take(2).flat_map(str::parse::<f64>).sum::<f64>() / 100.0)
-}
-
-fn mib(field: &str) -> Result<f64> {
-    let status = procfs("status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix(field)).context("no such figure")?;
-    Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? / 1024.0)
 }
 
 fn main() -> ExitCode {

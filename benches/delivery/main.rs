@@ -9,6 +9,8 @@
 #[allow(dead_code, reason = "the tests use the rest")]
 mod fixture;
 mod fleet;
+#[path = "../support/process.rs"]
+mod process;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -26,6 +28,9 @@ use kube::api::{ListParams, WatchEvent, WatchParams};
 use tokio::time::sleep;
 
 use fleet::{CELLS, Fleet, LIMIT};
+use process::Process;
+
+const SERVER: Process = Process("--roles=packages");
 
 #[derive(Parser)]
 struct Args {
@@ -75,16 +80,16 @@ async fn at_rest(cluster: &Cluster, fleet: &Fleet, objects: usize, quiet: Durati
     }
     let took = begun.elapsed().as_secs_f64();
     fleet.settle().await?;
-    let busy = cpu()?;
+    let busy = SERVER.cpu()?;
     sleep(quiet).await;
     let writes = cluster.audit().writes_by(MANAGER, since).await?;
     writes.iter().take(5).for_each(|write| eprintln!("{write}"));
-    let (idle, all, own, peak) = (cpu()? - busy, mib("VmRSS:")?, mib("RssAnon:")?, mib("VmHWM:")?);
+    let (idle, memory) = (SERVER.cpu()? - busy, SERVER.memory()?);
     println!(
         "| objects | resync, s | its CPU, s | CPU in {quiet:?} after, s | writes in both | memory, MiB | not mapped from files | peak |"
     );
     println!("|---|---|---|---|---|---|---|---|");
-    println!("| {objects} | {took:.1} | {busy:.1} | {idle:.2} | {} | {all:.0} | {own:.0} | {peak:.0} |", writes.len());
+    println!("| {objects} | {took:.1} | {busy:.1} | {idle:.2} | {} | {memory} |", writes.len());
     Ok(())
 }
 
@@ -148,28 +153,6 @@ fn row(what: &str, times: &[Times]) {
     let (created, released) = (both(|one| one.created - one.sent), both(|one| one.released - one.sent));
     let (written, all) = (percentile(100, |one| one.written), percentile(100, |one| one.created));
     println!("| {what} | {written} | {created} | {released} | {all} |");
-}
-
-/// A file in `/proc` of the server. The sandbox has only one.
-fn procfs(file: &str) -> Result<String> {
-    for process in std::fs::read_dir("/proc")? {
-        let folder = process?.path();
-        if std::fs::read_to_string(folder.join("cmdline")).is_ok_and(|line| line.contains("--roles=packages")) {
-            return Ok(std::fs::read_to_string(folder.join(file))?);
-        }
-    }
-    bail!("the server does not run")
-}
-
-/// User and system time, in seconds.
-fn cpu() -> Result<f64> {
-    Ok(procfs("stat")?.split(' ').skip(13).take(2).flat_map(str::parse::<f64>).sum::<f64>() / 100.0)
-}
-
-fn mib(field: &str) -> Result<f64> {
-    let status = procfs("status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix(field)).context("no such figure")?;
-    Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? / 1024.0)
 }
 
 fn main() -> ExitCode {

@@ -5,6 +5,8 @@
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]
 
 mod connection;
+#[path = "../support/process.rs"]
+mod process;
 mod routes;
 mod zero;
 
@@ -12,7 +14,7 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::build::config::Base;
 use bko_farm_core::build::{self, Resources};
@@ -26,6 +28,8 @@ use clap::{Parser, Subcommand};
 use k8s_openapi::NamespaceResourceScope;
 use kube::{Api, Resource};
 use tokio::time::sleep;
+
+use process::Process;
 
 #[derive(Parser)]
 struct Args {
@@ -61,6 +65,7 @@ enum Part {
 }
 
 const RESYNC: &str = "| projects | resync, s | CPU, s | memory, MiB | of it not mapped from files | peak |";
+const SERVER: Process = Process("--route-wait=15m");
 const LIMIT: Duration = Duration::from_secs(900);
 
 struct Bench {
@@ -92,22 +97,15 @@ impl Bench {
         let server = self.server(&[]).await?;
         while server.metric("buildkit_operator_reconciles_total").await? < projects as f64 {
             ensure!(begun.elapsed() < LIMIT, "not every project was reconciled");
-            sleep(Duration::from_millis(20)).await;
+            // Each scrape goes through all projects.
+            sleep(Duration::from_millis(50)).await;
         }
-        let took = begun.elapsed().as_secs_f64();
-        // utime and stime, in hundredths of a second.
-        let ticks: f64 = server.procfs("stat")?.split(' ').skip(13).take(2).flat_map(str::parse::<f64>).sum();
+        let (took, cpu) = (begun.elapsed().as_secs_f64(), SERVER.cpu()?);
         sleep(quiet).await;
-        let (all, own, peak) = (mib(&server, "VmRSS:")?, mib(&server, "RssAnon:")?, mib(&server, "VmHWM:")?);
+        let memory = SERVER.memory()?;
         server.kill().await?;
-        Ok(format!("| {projects} | {took:.2} | {:.2} | {all:.1} | {own:.1} | {peak:.1} |", ticks / 100.0))
+        Ok(format!("| {projects} | {took:.2} | {cpu:.2} | {memory} |"))
     }
-}
-
-fn mib(server: &Server, field: &str) -> anyhow::Result<f64> {
-    let status = server.procfs("status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix(field)).context("no such figure")?;
-    Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? / 1024.0)
 }
 
 fn repo(n: usize) -> String {

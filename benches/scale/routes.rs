@@ -14,7 +14,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use crate::connection::Connection;
-use crate::{Bench, LIMIT, RESYNC, head, key, mib, repo};
+use crate::{Bench, LIMIT, RESYNC, SERVER, head, key, repo};
 
 const CLIENTS: usize = 64;
 
@@ -45,13 +45,8 @@ pub(crate) async fn cold(bench: &Bench, keys: usize) -> anyhow::Result<()> {
     for (n, answered) in answered.iter().enumerate() {
         waits.push(answered.duration_since(ready_at(bench, n).await?));
     }
-    head("| cold keys | all answered, s | ready → answered p50, ms | p99 | entries held | peak memory, MiB |");
-    println!(
-        "| {keys} | {took:.1} | {} | {} | {:.1} |",
-        percentiles(waits),
-        entries(bench).await?,
-        mib(&server, "VmHWM:")?
-    );
+    head("| cold keys | all answered, s | ready → answered p50, ms | p99 | entries held | memory, MiB | own | peak |");
+    println!("| {keys} | {took:.1} | {} | {} | {} |", percentiles(waits), entries(bench).await?, SERVER.memory()?);
     // Its backlog would count as resync, and its changes as reconciles.
     bench.cluster.control_plane().controller_manager.kill()?;
     sleep(Duration::from_secs(2)).await;

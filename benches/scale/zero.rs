@@ -10,6 +10,7 @@ use bko_farm_core::api::{BuildProject, Phase};
 use bko_farm_core::names::GROUP;
 use bko_testkit::control_plane::ETCD;
 use bko_testkit::server;
+use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
@@ -29,7 +30,7 @@ pub(crate) async fn measure(bench: &Bench, sizes: &[usize], quiet: Duration) -> 
     let original = &Original::make(bench).await?;
     // It would write a revision and endpoints for each copy.
     bench.cluster.control_plane().controller_manager.kill()?;
-    head(&format!("{RESYNC} watched, s | writes | set-up, s |"));
+    head(&format!("{RESYNC} watched, s | writes | bare lists, s | set-up, s |"));
     let mut there = 1;
     for size in sizes {
         ensure!(*size >= there, "give the sizes in ascending order");
@@ -45,10 +46,25 @@ pub(crate) async fn measure(bench: &Bench, sizes: &[usize], quiet: Duration) -> 
         let quiet = if Some(size) == sizes.last() { quiet } else { Duration::from_secs(2) };
         let row = bench.resync(*size, quiet).await?;
         let writes = bench.cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
-        println!("{row} {} | {} | {set_up} |", quiet.as_secs(), writes.len());
+        let bare = bare_lists(bench).await?.as_secs_f64();
+        println!("{row} {} | {} | {bare:.2} | {set_up} |", quiet.as_secs(), writes.len());
         ensure!(writes.is_empty(), "the first write: {:?}", writes.first());
     }
     Ok(())
+}
+
+/// The least that a resync can take: the API server sends all objects, and nobody parses them.
+async fn bare_lists(bench: &Bench) -> anyhow::Result<Duration> {
+    let (client, begun) = (&bench.cluster.client(), Instant::now());
+    let paths = [
+        bench.api::<BuildProject>().resource_url().to_owned(),
+        bench.api::<StatefulSet>().resource_url().to_owned(),
+        bench.api::<Service>().resource_url().to_owned(),
+        bench.api::<PersistentVolumeClaim>().resource_url().to_owned(),
+    ];
+    let list = |path| async move { anyhow::Ok(client.request_text(http::Request::get(path).body(Vec::new())?).await?) };
+    try_join_all(paths.map(list)).await?;
+    Ok(begun.elapsed())
 }
 
 /// Waits until the API server's own caches have the last copy.

@@ -1,0 +1,31 @@
+//! What a server under measurement costs, from `/proc`.
+
+use anyhow::{Context as _, Result};
+
+/// The process whose command line holds this text. The sandbox has only one.
+pub(crate) struct Process(pub(crate) &'static str);
+
+impl Process {
+    /// User and system time, in seconds.
+    pub(crate) fn cpu(&self) -> Result<f64> {
+        Ok(self.read("stat")?.split(' ').skip(13).take(2).flat_map(str::parse::<f64>).sum::<f64>() / 100.0)
+    }
+
+    /// Three cells, in MiB: resident memory, the part that is not mapped from files, and the peak.
+    pub(crate) fn memory(&self) -> Result<String> {
+        let status = self.read("status")?;
+        let mib = |field| {
+            let line = status.lines().find_map(|line| line.strip_prefix(field)).context("no such figure")?;
+            anyhow::Ok(line.trim().trim_end_matches(" kB").parse::<f64>()? / 1024.0)
+        };
+        Ok(format!("{:.1} | {:.1} | {:.1}", mib("VmRSS:")?, mib("RssAnon:")?, mib("VmHWM:")?))
+    }
+
+    fn read(&self, file: &str) -> Result<String> {
+        let mut folders = std::fs::read_dir("/proc")?.flatten().map(|entry| entry.path());
+        let folder = folders
+            .find(|folder| std::fs::read_to_string(folder.join("cmdline")).is_ok_and(|line| line.contains(self.0)))
+            .with_context(|| format!("no process runs with {}", self.0))?;
+        Ok(std::fs::read_to_string(folder.join(file))?)
+    }
+}

@@ -59,6 +59,7 @@ check:
 	cargo clippy --locked --lib -- -D warnings
 	cargo test --locked --lib --quiet
 
+test test-full: export BKO_EXECUTABLE ?= $(abspath $(EXECUTABLE))
 test: export BKO_REPEAT ?= tenth
 test-full: export BKO_REPEAT = full
 test test-full: compiled

@@ -7,6 +7,8 @@ set -euo pipefail
 logs=$1
 shift
 mkdir -p "$logs"
+# Processor time is scarcer than memory, and most of it goes to programs written in Go.
+export GOGC=${GOGC:-300}
 
 # Each lane is a process group, so that what it starts ends with it. It is no session:
 # where the kernel schedules by session (autogroup), nice would have no effect.

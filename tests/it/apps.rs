@@ -112,7 +112,7 @@ fn the_executable_understands_every_command_line() {
         for container in containers {
             // Arguments are read from the left, so one that is wrong is refused before help is given.
             let args = list(&container["args"]).map(|arg| arg.as_str().unwrap());
-            let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_bko-install"));
+            let mut command = std::process::Command::new(crate::executable());
             let output = command.args(args).arg("--help").env_clear().output().unwrap();
             assert!(output.status.success(), "{}: {}", container["args"], String::from_utf8_lossy(&output.stderr));
         }

@@ -776,7 +776,7 @@ async fn api_server(outcomes: &[Outcome], dir: &std::path::Path) -> String {
 }
 
 async fn certs(kubeconfig: &str, args: &[&str]) -> std::process::Output {
-    let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_bko-install"));
+    let mut command = tokio::process::Command::new(crate::executable());
     command.arg("certs").args(args).args(["--kubeconfig", kubeconfig]).env_clear();
     command.output().await.unwrap()
 }

@@ -19,7 +19,7 @@ use bko_install::PLATFORM;
 use clap::FromArgMatches as _;
 
 fn run(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_bko-install")).args(args).env_clear().output().unwrap()
+    Command::new(crate::executable()).args(args).env_clear().output().unwrap()
 }
 
 fn stderr(output: &Output) -> String {
@@ -232,7 +232,7 @@ fn every_command_has_a_man_page_that_reads_well_and_holds_no_value_of_a_variable
     }
     let scratch = tempfile::tempdir().unwrap();
     let dir = scratch.path().join("share/man/man1");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_bko-install"));
+    let mut command = Command::new(crate::executable());
     command.arg("man").arg(&dir).env_clear();
     for name in ["TOKEN", "KEY", "BUILDD_URL", "REPO"] {
         command.env(format!("BUILDKIT_OPERATOR_{name}"), "https://user:hunter2@h/x");
@@ -349,7 +349,7 @@ fn the_gateways_file_is_checked_before_a_cluster_is_asked() {
 
 /// The executable behind `bash -c`, with `$BKO` for its path.
 fn bash(script: &str) -> Output {
-    Command::new("bash").args(["-c", script]).env("BKO", env!("CARGO_BIN_EXE_bko-install")).output().expect("bash")
+    Command::new("bash").args(["-c", script]).env("BKO", crate::executable()).output().expect("bash")
 }
 
 #[test]

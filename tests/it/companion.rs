@@ -24,7 +24,7 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tokio::time::{Instant, timeout};
 
-use fixture::{BINARY, Buildkitd, Companion, hook, output, until};
+use fixture::{Buildkitd, Companion, hook, output, until};
 
 const S: fn(u64) -> Duration = Duration::from_secs;
 const SECOND: Duration = Duration::from_secs(1);
@@ -71,7 +71,7 @@ async fn a_build_holds_its_daemon_until_it_has_ended() {
     assert!(seen < with_slack(SECOND), "seen after {seen:?}");
     assert_eq!(companion.metric("buildkit_operator_companion_active_builds").await, Some(1.0));
 
-    let mut waiting = hook(&daemon, Path::new(BINARY), 60).spawn().unwrap();
+    let mut waiting = hook(&daemon, Path::new(crate::executable()), 60).spawn().unwrap();
     companion.until("/readyz", 503).await;
     while build.runs() {
         assert!(waiting.try_wait().unwrap().is_none(), "the hook ended before the build");
@@ -168,10 +168,10 @@ async fn a_build_is_protected_though_its_companion_is_killed_or_absent() {
     let mut companion = Companion::ready(&daemon, &[]).await;
     let mut build = daemon.build(&["sleep", "5"]).await;
     until("the build is seen", S(5), async || companion.active().await == 1).await;
-    let mut asked_companion = hook(&daemon, Path::new(BINARY), 60).spawn().unwrap();
+    let mut asked_companion = hook(&daemon, Path::new(crate::executable()), 60).spawn().unwrap();
     companion.until("/readyz", 503).await;
     companion.child.kill().await.unwrap();
-    let mut asked_daemon = hook(&daemon, Path::new(BINARY), 60).spawn().unwrap();
+    let mut asked_daemon = hook(&daemon, Path::new(crate::executable()), 60).spawn().unwrap();
     while build.runs() {
         assert!(asked_companion.try_wait().unwrap().is_none() && asked_daemon.try_wait().unwrap().is_none());
         tokio::time::sleep(Duration::from_millis(100)).await;
@@ -194,7 +194,7 @@ async fn the_gate_outlives_a_restart_of_the_daemon_only_when_closed_for_good() {
     companion.until("/readyz", 200).await;
 
     // A container that is restarted runs its preStop hook, and comes back.
-    assert!(output(hook(&daemon, Path::new(BINARY), 60)).await.status.success());
+    assert!(output(hook(&daemon, Path::new(crate::executable()), 60)).await.status.success());
     assert_eq!(companion.get("/readyz").await.0, 503);
     daemon.kill().await;
     daemon.restart().await;
@@ -227,7 +227,7 @@ async fn a_stopped_daemon_makes_nothing_hang() {
     assert_eq!(companion.control("POST", "/prune").await.0, 503);
     assert_eq!(companion.control("GET", "/cache").await.0, 504);
     let begun = Instant::now();
-    let waited = output(hook(&daemon, Path::new(BINARY), 2)).await;
+    let waited = output(hook(&daemon, Path::new(crate::executable()), 2)).await;
     assert_eq!(waited.status.code(), Some(4), "{waited:?}");
     assert!(begun.elapsed() >= S(2) && begun.elapsed() < with_slack(S(5)), "took {:?}", begun.elapsed());
     assert_eq!(companion.control("POST", "/undrain").await.0, 204);
@@ -244,7 +244,7 @@ async fn a_starved_daemon_with_a_build_is_alive() {
     daemon.signal(Signal::STOP);
     companion.until("/readyz", 503).await;
     assert_eq!(companion.get("/livez").await.0, 200);
-    let waited = output(hook(&daemon, Path::new(BINARY), 3)).await;
+    let waited = output(hook(&daemon, Path::new(crate::executable()), 3)).await;
     assert_eq!(waited.status.code(), Some(4), "builds may be running: {waited:?}");
     daemon.signal(Signal::CONT);
     build.succeeds().await;

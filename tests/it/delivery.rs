@@ -21,7 +21,7 @@ fn body<'a>(rendered: &'a Rendered, id: &str) -> &'a Value {
 
 /// All that a command prints.
 fn run(code: i32, arguments: &[&str]) -> String {
-    let output = Command::new(env!("CARGO_BIN_EXE_bko-install")).args(arguments).env_clear().output().unwrap();
+    let output = Command::new(crate::executable()).args(arguments).env_clear().output().unwrap();
     let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
     assert_eq!(output.status.code(), Some(code), "{arguments:?}: {said}");
     said

@@ -138,15 +138,16 @@ const WITHOUT_OBJECTS: [(&str, &str); 0] = [];
 #[test]
 fn every_value_of_the_profiles_changes_something() {
     let bundle = PLATFORM.bundle().unwrap();
-    let mut idle = Vec::new();
+    let (mut idle, mut contexts) = (Vec::new(), BTreeMap::new());
     for (name, declared) in &bundle.values {
         let mut values: BTreeMap<String, Value> =
             context(name).into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
-        let before = rendered(&values).unwrap_or_else(|why| panic!("{name}, before: {why}"));
+        let render = || rendered(&values).unwrap_or_else(|why| panic!("{name}, before: {why}"));
+        let before = contexts.entry(json!(values).to_string()).or_insert_with(render);
         values.insert(name.clone(), other(name, &declared.spec));
         let after = rendered(&values).unwrap_or_else(|why| panic!("{name}: {why}"));
         let excused = WITHOUT_OBJECTS.iter().any(|(excused, _)| excused == name);
-        if (before == after) != excused {
+        if (*before == after) != excused {
             idle.push(name.as_str());
         }
     }

@@ -34,7 +34,7 @@ const FORMS: [&[&str]; 4] = [
 ];
 
 fn bko(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_bko-install")).args(args).output().unwrap()
+    Command::new(crate::executable()).args(args).output().unwrap()
 }
 
 fn export(dir: &Path, more: &[&str]) -> Output {

@@ -27,7 +27,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 fn bko(args: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_bko-install"))
+    Command::new(crate::executable())
         .args(args)
         .env_remove("KUBECONFIG")
         .env_remove("KUBERNETES_SERVICE_HOST")

@@ -12,7 +12,7 @@ use std::process::{Command, Output};
 use serde_json::{Value, json};
 
 fn command(args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_bko-install"));
+    let mut command = Command::new(crate::executable());
     command.arg("key").args(args).env_clear();
     command
 }

@@ -55,7 +55,7 @@ fn kubeconfig(folder: &Path, server: &str, user: &serde_json::Value) -> String {
 }
 
 async fn run(args: &[&str], kubeconfig: &str) -> (Option<i32>, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_bko-install"));
+    let mut command = Command::new(crate::executable());
     command.args(args).args(["--kubeconfig", kubeconfig]).env_clear().env("PATH", "/usr/bin:/bin").kill_on_drop(true);
     let Output { status, stdout, stderr } =
         tokio::time::timeout(Duration::from_secs(30), command.output()).await.unwrap().unwrap();
@@ -160,7 +160,7 @@ async fn what_is_handed_over_fits_together_and_what_is_not_known_is_told_with_it
 
     let server = handing_over(ours.cert.pem(), ours.signing_key.serialize_pem()).await;
     for (args, warned) in [(&["credentials"][..], true), (&["credentials", "--url=https://api.example.org"], false)] {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_bko-install"));
+        let mut command = Command::new(crate::executable());
         command.args(args).args(["--kubeconfig", &kubeconfig(folder.path(), &server, &json!({}))]);
         let output = command.env_clear().env("PATH", "/usr/bin:/bin").output().await.unwrap();
         let said = String::from_utf8(output.stderr).unwrap();

@@ -43,3 +43,10 @@ mod rendering;
 mod router;
 mod runtime;
 mod supply;
+
+/// The executable under test: this build's own, unless `$BKO_EXECUTABLE` names a faster one.
+fn executable() -> &'static str {
+    static NAMED: std::sync::LazyLock<Option<String>> =
+        std::sync::LazyLock::new(|| std::env::var("BKO_EXECUTABLE").ok());
+    NAMED.as_deref().unwrap_or(env!("CARGO_BIN_EXE_bko-install"))
+}

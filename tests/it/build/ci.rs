@@ -90,7 +90,7 @@ async fn serve_the_executable() -> SocketAddr {
                 while !head.ends_with(b"\r\n\r\n") {
                     head.push(stream.read_u8().await.unwrap());
                 }
-                let mut file = tokio::fs::File::open(env!("CARGO_BIN_EXE_bko-install")).await.unwrap();
+                let mut file = tokio::fs::File::open(crate::executable()).await.unwrap();
                 let length = file.metadata().await.unwrap().len();
                 let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n");
                 stream.write_all(head.as_bytes()).await.unwrap();
@@ -267,7 +267,7 @@ async fn a_shell_builds() {
     let image = format!("{}/acme/shop:sh", ci.registry);
     let script = std::fs::canonicalize(Path::new(FOLDER).join("build.sh")).unwrap();
     let mut command = ci.shell(&["sh"], script.to_str().unwrap());
-    command.arg("--label").arg("a=b").env("IMAGE", &image).env("BKO_INSTALL", env!("CARGO_BIN_EXE_bko-install"));
+    command.arg("--label").arg("a=b").env("IMAGE", &image).env("BKO_INSTALL", crate::executable());
     ends_with(0, command).await;
     ci.has(&image).await;
     ci.farm.is_clean();

@@ -116,7 +116,7 @@ impl Farm {
 
     /// Another command of a client.
     pub(crate) fn verb(&self, verb: &str, args: &[&str]) -> Command {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_bko-install"));
+        let mut command = Command::new(crate::executable());
         command.arg(verb).args(args).current_dir(self.path("context"));
         self.environment(&mut command);
         command.env("BUILDKIT_OPERATOR_CLIENT_CERTS", self.path("certs"));

@@ -234,7 +234,7 @@ async fn a_name_without_an_export_is_warned_of() {
 #[tokio::test]
 async fn no_help_shows_what_is_secret() {
     for command in ["build", "ps", "key", "credentials"] {
-        let mut help = Command::new(env!("CARGO_BIN_EXE_bko-install"));
+        let mut help = Command::new(crate::executable());
         help.args([command, "--help"]).env_clear();
         for name in ["BUILDD_URL", "REPO", "SECRETS", "TOKEN", "ADMIN_TOKEN", "ID_TOKEN", "CA", "CERT", "KEY", "API_CA"]
         {

@@ -14,8 +14,6 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep, timeout};
 
-pub(super) const BINARY: &str = env!("CARGO_BIN_EXE_bko-install");
-
 /// Waits until a condition holds, and says how long that took.
 pub(super) async fn until(what: &str, within: Duration, mut holds: impl AsyncFnMut() -> bool) -> Duration {
     let begun = Instant::now();
@@ -196,13 +194,13 @@ pub(super) struct Companion {
 
 impl Companion {
     pub(super) async fn start(daemon: &Buildkitd, flags: &[&str]) -> Self {
-        Self::start_by(Command::new(BINARY), daemon, flags).await
+        Self::start_by(Command::new(crate::executable()), daemon, flags).await
     }
 
     /// One that cannot see the daemon's process, as in a pod.
     pub(super) async fn apart(daemon: &Buildkitd) -> Self {
         let mut command = Command::new("unshare");
-        command.args(["--mount", "--pid", "--fork", "--kill-child", "--mount-proc", BINARY]);
+        command.args(["--mount", "--pid", "--fork", "--kill-child", "--mount-proc", crate::executable()]);
         Self::start_by(command, daemon, &[]).await
     }
 

@@ -3,10 +3,10 @@
 use tokio::process::Command;
 
 use super::S;
-use super::fixture::{BINARY, Buildkitd, Companion, output, until};
+use super::fixture::{Buildkitd, Companion, output, until};
 
 async fn probe(daemon: &Buildkitd) -> bool {
-    let mut command = Command::new(BINARY);
+    let mut command = Command::new(crate::executable());
     command.args(["companion", "started", "--buildkit-addr", &daemon.address(), "--control-socket"]);
     command.arg(daemon.path("control/control.sock"));
     output(command).await.status.success()

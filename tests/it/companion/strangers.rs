@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
 
-use super::fixture::{BINARY, until};
+use super::fixture::until;
 
 /// How long a head may take, and the time of a machine that is busy.
 const CLOSED: Duration = Duration::from_secs(20);
@@ -55,7 +55,7 @@ async fn whoever_says_nothing_to_a_companion_is_sent_away() {
     let folder = tempfile::tempdir().unwrap();
     let control = folder.path().join("control.sock");
     let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
-    let companion = tokio::process::Command::new(BINARY)
+    let companion = tokio::process::Command::new(crate::executable())
         .args(["companion", "--buildkit-addr=unix:///nowhere", "--listen", &address])
         .arg("--control-socket")
         .arg(&control)

@@ -324,7 +324,7 @@ async fn a_gateway_with_the_default_limits_lives_within_the_memory_it_gets_by_de
     let mut child = tokio::process::Command::new("/bin/sh")
         .args(["-c", "echo 0 >\"$0\"/cgroup.procs && exec \"$@\""])
         .arg(&memory.0)
-        .arg(env!("CARGO_BIN_EXE_bko-install"))
+        .arg(crate::executable())
         .args(["server", "--roles=gateway", "--domain=ci.test", "--kubeconfig"])
         .arg(&kubeconfig)
         .args([format!("--listen={gateway}"), format!("--metrics-addr={admin}")])

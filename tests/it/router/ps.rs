@@ -17,7 +17,7 @@ use super::{Server, tokens};
 use crate::answering::answering;
 
 fn ps(server: &Server, args: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_bko-install"));
+    let mut command = Command::new(crate::executable());
     command.arg("ps").args(args).env_clear().env("BUILDKIT_OPERATOR_BUILDD_URL", format!("http://{}", server.address));
     command
         .env("BUILDKIT_OPERATOR_TOKEN", "s3cret\n")
@@ -129,7 +129,7 @@ async fn no_answer_commands_the_terminal() {
     ] {
         let url = format!("http://{}", answering(move |_: &str| answer.to_owned()).await);
         for args in [&[][..], &["--format=json"]] {
-            let mut command = Command::new(env!("CARGO_BIN_EXE_bko-install"));
+            let mut command = Command::new(crate::executable());
             command.arg("ps").args(args).env_clear().env("BUILDKIT_OPERATOR_BUILDD_URL", &url);
             let output = timeout(Duration::from_secs(20), command.output()).await.unwrap().unwrap();
             let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
@@ -139,7 +139,7 @@ async fn no_answer_commands_the_terminal() {
             assert!(!said.contains(odd) && !said.contains("s3cret"), "{said:?}");
         }
     }
-    let mut watched = Command::new(env!("CARGO_BIN_EXE_bko-install"));
+    let mut watched = Command::new(crate::executable());
     watched.args(["ps", "--watch"]).env_clear().stdout(Stdio::piped()).kill_on_drop(true);
     watched.env("BUILDKIT_OPERATOR_BUILDD_URL", format!("http://{}", answering(move |_: &str| page.to_owned()).await));
     let mut child = watched.spawn().unwrap();

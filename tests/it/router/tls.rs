@@ -32,7 +32,7 @@ async fn listener(authority: &Authority, folder: &std::path::Path) -> (SocketAdd
 }
 
 async fn ps(port: u16, variables: &[(&str, &str)]) -> (Option<i32>, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_bko-install"));
+    let mut command = Command::new(crate::executable());
     command
         .args(["ps", "--all"])
         .env_clear()

@@ -14,7 +14,7 @@ use std::process::{Command, Stdio};
 
 use bko_apps_core::api::{BuildPhase, Strategy};
 use bko_apps_core::job;
-use bko_testkit::service::finish;
+use bko_testkit::service::{finish, program};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use world::{SHELL, World};
@@ -119,6 +119,20 @@ async fn a_frontend_is_handed_the_build() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_real_frontend_builds_an_image() {
+    let world = World::start().await;
+    std::fs::copy(program("dockerfile-frontend").get_program(), world.path("own/frontend")).unwrap();
+    let image = world.publish("real-frontend", "FROM scratch\nCOPY frontend /\nENTRYPOINT [\"/frontend\"]\n").await;
+    let source = world.archive(&[("recipe", &format!("{SHELL}ARG WORD\nRUN echo $WORD > /word\n"))]);
+    let env = [json!({"name": "WORD", "value": "hej"})];
+    let settings = json!({"strategy": "frontend", "builder": image, "dockerfile": "recipe", "env": env});
+    let built = world.build(source, settings).await.succeeded();
+    assert_eq!(built.report.strategy, Some(Strategy::Frontend));
+    assert!(built.log.contains(&format!("docker-image://{image}")), "the daemon's own has built it:\n{}", built.log);
+    assert_eq!(world.run_in(&built, "cat /word").await, "hej\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_push_outlasts_a_collection_and_an_expired_token_but_not_a_full_registry() {
     let world = World::start().await;
     let source = world.archive(&[("Dockerfile", "FROM scratch\nCOPY a /pushed-again\n"), ("a", "a")]);
@@ -128,6 +142,8 @@ async fn a_push_outlasts_a_collection_and_an_expired_token_but_not_a_full_regist
     assert_eq!(built.log.matches("trying again").count(), 2, "{}", built.log);
     assert_eq!((built.report.total_steps, built.report.cached_steps), (1, 0));
 
+    world.servers.state().outages = [401, 401, 401].into();
+    world.build(source.clone(), json!({})).await.failed("PushRefused");
     world.servers.state().outages = [507].into();
     world.build(source.clone(), json!({})).await.failed("RegistryFull");
 

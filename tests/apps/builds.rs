@@ -9,7 +9,7 @@ use axum::http::{HeaderMap, StatusCode};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bko_apps_core::api::BuildFailure;
-use bko_apps_core::job::Report;
+use bko_apps_core::job::{Order, Report};
 use bko_apps_core::project as names;
 use bko_testkit::service::finish;
 use bko_testkit::{Cluster, Test, test};
@@ -26,7 +26,8 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(the_newest_build_waits_for_its_turn),
         test!(a_failed_build_and_a_root_image_release_nothing),
-        test!(a_git_source_is_built_at_its_head),
+        test!(a_git_source_is_built_at_its_head_and_followed_until_a_rollback),
+        test!(an_external_registry_gets_the_image_and_its_new_password_reaches_projects),
     ]
 }
 
@@ -38,15 +39,15 @@ async fn build_is(project: &Project, number: u32, phase: &str) -> Result<Value> 
     project.until("Build", &names::build(&project.name, number), "/status/phase", json!(phase)).await
 }
 
-/// Pushes an image, reports it, and returns its reference.
+/// Pushes an image, reports it, and returns its reference. The Job has not ended yet.
 async fn succeed(project: &Project, number: u32, user: &str) -> Result<String> {
-    let id = project.get("App", &project.name).await?["status"]["projectId"].take();
-    let repository = names::repository(&project.platform.config, text(&id));
+    let id = names::id(&serde_json::from_value(project.get("App", &project.name).await?)?);
+    let repository = names::repository(&project.platform.config, &id);
     let digest = push(&project.platform.own, &repository, &format!("b{number}"), "amd64", user).await?.digest;
     let procfile = [("web", "./serve"), ("worker", "./work")].map(|(name, line)| (name.into(), line.into())).into();
     let report =
         Report { digest: Some(digest.to_string()), procfile, total_steps: 5, cached_steps: 4, ..Report::default() };
-    project.end(&names::build(&project.name, number), 0, &json!(report).to_string()).await?;
+    project.end_container(&names::build(&project.name, number), &json!(report).to_string()).await?;
     Ok(format!("{repository}@{digest}"))
 }
 
@@ -68,6 +69,7 @@ async fn the_newest_build_waits_for_its_turn(cluster: Arc<Cluster>) -> Result<()
     let spec = &one.live(1).await?["spec"];
     ensure!(spec["image"]["reference"] == image && spec["build"] == 1, "{spec}");
     one.runs_only(1, 2).await?;
+    ensure!(one.get("Job", "one-b1").await?["status"]["conditions"].is_null(), "the Job has ended");
     succeed(&other, 2, "1000").await?;
     ensure!(other.live(1).await?["spec"]["build"] == 2);
     Ok(())
@@ -84,14 +86,22 @@ async fn a_failed_build_and_a_root_image_release_nothing(cluster: Arc<Cluster>) 
     project.fails("BuildFailed", &["exit code 2"]).await?;
     ensure!(build_is(&project, 1, "Failed").await?["status"]["failure"]["line"] == 7);
 
+    for (number, reason) in (2..).zip(["NothingToBuild", "RegistryFull", "RegistryUnavailable", "PushRefused"]) {
+        project.deploy(archive("a")).await?;
+        let failure = BuildFailure { reason: reason.into(), cause: "its own words".into(), step: None, line: None };
+        let report = Report { failure: Some(failure), ..Report::default() };
+        project.end(&names::build("broken", number), 1, &json!(report).to_string()).await?;
+        project.fails(reason, &["its own words"]).await?;
+    }
+
     project.deploy(archive("b")).await?;
-    succeed(&project, 2, "root").await?;
+    succeed(&project, 6, "root").await?;
     project.fails("RootImage", &["USER"]).await?;
     ensure!(project.list("Release", "").await?.is_empty());
     Ok(())
 }
 
-async fn a_git_source_is_built_at_its_head(cluster: Arc<Cluster>) -> Result<()> {
+async fn a_git_source_is_built_at_its_head_and_followed_until_a_rollback(cluster: Arc<Cluster>) -> Result<()> {
     let folder = Arc::new(tempfile::tempdir()?);
     let git = move |arguments: &str| {
         let mut command = Command::new("git");
@@ -126,6 +136,53 @@ async fn a_git_source_is_built_at_its_head(cluster: Arc<Cluster>) -> Result<()> 
         succeed(&project, number, "1000").await?;
         ensure!(project.live(number).await?["spec"]["revision"] == commit, "{revision}");
     }
+
+    git("tag --force v1");
+    succeed(&project, 3, "1000").await?;
+    ensure!(project.get("Build", "git-b3").await?["spec"]["automatic"] == true);
+    ensure!(project.release_is(3, "Live").await?["spec"]["revision"] == git("rev-parse HEAD").trim());
+
+    project.roll_back("1").await?;
+    project.live(4).await?;
+    let last = commit();
+    git("tag --force v1");
+    // Each of its passes would find the commit, since the last answer was given before the rollback.
+    project.configure("A", "1").await?;
+    ensure!(project.live(5).await?["spec"]["build"] == 1 && project.list("Build", "").await?.len() == 3);
+    project.deploy(json!({})).await?;
+    succeed(&project, 4, "1000").await?;
+    ensure!(project.live(6).await?["spec"]["revision"] == last);
     ensure!(project.platform.log("canary-git")?.is_empty(), "the log has the token");
     Ok(())
+}
+
+async fn an_external_registry_gets_the_image_and_its_new_password_reaches_projects(
+    cluster: Arc<Cluster>,
+) -> Result<()> {
+    let project = Project::create(&cluster, "external").await?;
+    let turn = TURN.lock().await;
+    project.deploy(archive("a")).await?;
+    let (image, own) = (succeed(&project, 1, "1000").await?, &project.platform.own);
+    drop(turn);
+    let job = project.get("Job", "external-b1").await?;
+    let order: Order =
+        serde_json::from_str(text(&job["spec"]["template"]["spec"]["containers"][0]["env"][0]["value"]))?;
+    ensure!(image.starts_with(&own.prefix()) && image.starts_with(&order.image.replace(":b1", "@")), "{order:?}");
+    let pod = project.pod("web", 1).await?["spec"].take();
+    ensure!(
+        pod["containers"][0]["image"] == image && pod["imagePullSecrets"][0]["name"] == names::PULL_SECRET,
+        "{pod}"
+    );
+
+    // The other tests still need the login that is there.
+    let file = own.docker_config().join("config.json");
+    let mut logins: Value = serde_json::from_slice(&std::fs::read(&file)?)?;
+    logins["auths"]["r.example"] = json!({"auth": BASE64_STANDARD.encode("new:password")});
+    std::fs::write(file.with_extension("new"), logins.to_string())?;
+    std::fs::rename(file.with_extension("new"), file)?;
+    let encoded = json!(BASE64_STANDARD.encode(logins.to_string()));
+    for secret in [names::PULL_SECRET, names::PUSH_SECRET] {
+        project.until("Secret", secret, "/data/.dockerconfigjson", encoded.clone()).await?;
+    }
+    project.live(1).await.map(drop)
 }

@@ -1,4 +1,4 @@
-//! The controller is killed at a write of a deploy or a rollback, and another one goes on.
+//! The controller is killed in a deploy or a rollback, and another one goes on.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,22 +6,56 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use bko_apps_core::api::{Release, ReleasePhase, label};
+use bko_apps_core::api::{MANAGER, Release, ReleasePhase, label};
+use bko_apps_core::config::NAMESPACE;
 use bko_testkit::fault_proxy::{At, FaultProxy};
+use bko_testkit::process::Process;
 use bko_testkit::{Cluster, Test, control_plane, repetitions, test};
 use futures::{StreamExt as _, TryStreamExt as _};
 use kube::api::{WatchEvent, WatchParams};
 use kube::{Api, ResourceExt as _};
 use serde_json::json;
 
-use crate::fixture::{Platform, path};
+use crate::fixture::{Platform, eventually, path};
 use crate::project::{Project, text};
 
 const POINTS: usize = 50;
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     let limit = Duration::from_secs(300 + 60 * repetitions(POINTS) as u64);
-    vec![test!(a_killed_controller_leaves_one_live_release_and_reuses_no_number).serial().limit(limit)]
+    vec![
+        test!(a_killed_controller_leaves_one_live_release_and_reuses_no_number).serial().limit(limit),
+        test!(a_standby_ends_the_rollout_of_a_leader_that_dies).serial().limit(Duration::from_secs(420)),
+    ]
+}
+
+async fn a_standby_ends_the_rollout_of_a_leader_that_dies(cluster: Arc<Cluster>) -> Result<()> {
+    let project = Project::create(&cluster, "lease").await?;
+    let outcome = Box::pin(fail_over(&project)).await;
+    project.platform.restart(&Platform::account()).await?;
+    outcome
+}
+
+async fn fail_over(project: &Project) -> Result<()> {
+    let (platform, lease) = (project.platform, format!("{}/{MANAGER}", path("Lease", NAMESPACE)));
+    let holder = async || anyhow::Ok(platform.get(&lease).await?["spec"]["holderIdentity"].take());
+    // So that the first need not outwait the controller of the other tests.
+    platform.kill();
+    eventually("the Lease is deleted", async || platform.send("DELETE", &lease, &json!(null)).await).await?;
+    let leader = Process::spawn("apps", platform.command(&Platform::account(), true, "127.0.0.1:23001")?)?;
+    let first = eventually("the first leads", holder).await?;
+    platform.spawn(&Platform::account(), true)?;
+    platform.ready().await?;
+
+    project.kubelet.switch_off();
+    project.deploy(json!({"image": project.image("1").await?})).await?;
+    project.release_is(1, "RollingOut").await?;
+    ensure!(platform.metric("bko_apps_writes_total").await? == 0.0, "both write");
+    leader.kill()?;
+    project.kubelet.switch_on();
+    project.live(1).await?;
+    ensure!(holder().await? != first, "it writes without the Lease");
+    Ok(())
 }
 
 async fn a_killed_controller_leaves_one_live_release_and_reuses_no_number(cluster: Arc<Cluster>) -> Result<()> {

@@ -40,15 +40,19 @@ pub(crate) fn path(kind: &str, namespace: &str) -> String {
     let version = match kind {
         "App" | "Build" | "Release" | "Volume" | "Postgres" => API_VERSION,
         "Deployment" => "apps/v1",
-        "Job" => "batch/v1",
-        "NetworkPolicy" => "networking.k8s.io/v1",
+        "Job" | "CronJob" => "batch/v1",
+        "NetworkPolicy" | "Ingress" => "networking.k8s.io/v1",
+        "HTTPRoute" => "gateway.networking.k8s.io/v1",
+        "HorizontalPodAutoscaler" => "autoscaling/v2",
+        "Lease" => "coordination.k8s.io/v1",
         "CustomResourceDefinition" => "apiextensions.k8s.io/v1",
         _ if kind.contains("Role") => RBAC,
         _ => "v1",
     };
     let root = if version == "v1" { "api" } else { "apis" };
     let scope = if namespace.is_empty() { String::new() } else { format!("/namespaces/{namespace}") };
-    format!("/{root}/{version}{scope}/{}s", kind.to_lowercase().replace("policy", "policie").trim_end_matches('s'))
+    let stem = kind.to_lowercase().replace("policy", "policie").replace("ingress", "ingresse");
+    format!("/{root}/{version}{scope}/{}s", stem.trim_end_matches('s'))
 }
 
 /// A cluster with apps.
@@ -77,6 +81,7 @@ impl Platform {
             external_registry: own.prefix(),
             http_registries: vec![public.host()],
             max_builds: 1,
+            git_poll_seconds: 1,
             ..Config::default()
         };
         let platform = Self { client: cluster.client(), config, public, own, child: Mutex::default() };
@@ -97,7 +102,7 @@ impl Platform {
         let mut kubeconfig: Value = bko_core::yaml::from_str(&std::fs::read_to_string(KUBECONFIG)?)?;
         kubeconfig["users"][0]["user"] = json!({"token": token["status"]["token"]});
         std::fs::write(Self::account(), kubeconfig.to_string())?;
-        std::fs::write(format!("{ROOT}/apps.json"), json!(platform.config).to_string())?;
+        Self::write_config(&platform.config)?;
         std::fs::write(format!("{ROOT}/apps.key"), "the key of credentials in tests")?;
         platform.spawn(&Self::account(), true)?;
         platform.ready().await?;
@@ -109,19 +114,30 @@ impl Platform {
         format!("{ROOT}/apps.kubeconfig").into()
     }
 
-    fn spawn(&self, kubeconfig: &Path, elects: bool) -> Result<()> {
-        let log = std::fs::File::options().create(true).append(true).open(format!("{ROOT}/logs/apps.log"))?;
+    /// For the controllers that start from now on.
+    pub(crate) fn write_config(config: &Config) -> Result<()> {
+        Ok(std::fs::write(format!("{ROOT}/apps.json"), json!(config).to_string())?)
+    }
+
+    /// The command line of a controller.
+    pub(crate) fn command(&self, kubeconfig: &Path, elects: bool, admin: &str) -> Result<Command> {
         let mut command = Command::new(executable()?);
-        command.args(["server", "--roles=apps-controller", "--metrics-addr", ADMIN]);
+        command.args(["server", "--roles=apps-controller", "--metrics-addr", admin]);
         command.args([format!("--config={ROOT}/apps.json"), format!("--key-file={ROOT}/apps.key")]);
         command.arg("--ca-file").arg(self.own.ca().context("no authority")?);
         command.arg("--registry-credentials").arg(self.own.docker_config().join("config.json"));
         command.arg(format!("--leader-elect={elects}")).arg("--kubeconfig").arg(kubeconfig);
+        Ok(command)
+    }
+
+    pub(crate) fn spawn(&self, kubeconfig: &Path, elects: bool) -> Result<()> {
+        let log = std::fs::File::options().create(true).append(true).open(format!("{ROOT}/logs/apps.log"))?;
+        let mut command = self.command(kubeconfig, elects, ADMIN)?;
         *self.child.lock().unwrap() = Some(command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).spawn()?);
         Ok(())
     }
 
-    async fn ready(&self) -> Result<()> {
+    pub(crate) async fn ready(&self) -> Result<()> {
         let look = async || {
             ensure!(process::answers(&format!("http://{ADMIN}/readyz")).await, "{}", self.log("")?);
             Ok(())

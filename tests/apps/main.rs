@@ -5,18 +5,30 @@
 
 mod builds;
 mod crashes;
+mod developer;
 mod fixture;
 mod kinds;
+mod processes;
 mod project;
 mod refusals;
 mod releases;
 mod rollouts;
+mod routing;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
 fn main() -> ExitCode {
-    let groups = [rollouts::tests(), builds::tests(), releases::tests(), refusals::tests(), kinds::tests()];
+    let groups = [
+        rollouts::tests(),
+        builds::tests(),
+        releases::tests(),
+        refusals::tests(),
+        developer::tests(),
+        processes::tests(),
+        kinds::tests(),
+        routing::tests(),
+    ];
     let tests = groups.into_iter().flatten().map(|test| test.limit(Duration::from_secs(420)));
     let mut arguments = libtest_mimic::Arguments::from_args();
     // They mostly wait, each in a namespace of its own.

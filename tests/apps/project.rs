@@ -110,6 +110,12 @@ impl Project {
         self.explained(eventually(&format!("{kind} {name} has {pointer} = {wanted}"), look).await)
     }
 
+    /// Waits until there is no object of a kind.
+    pub(crate) async fn has_no(&self, kind: &str) -> Result<()> {
+        let look = async || self.list(kind, "").await?.is_empty().then_some(()).context("there is one");
+        self.explained(eventually(&format!("no {kind}"), look).await)
+    }
+
     fn explained<T>(&self, outcome: Result<T>) -> Result<T> {
         outcome.with_context(|| {
             let log = self.platform.log(&format!("{}/", self.namespace)).unwrap_or_default();
@@ -210,11 +216,22 @@ impl Project {
         self.patch("Pod", &name, json!({"status": status})).await.map(drop)
     }
 
-    /// Ends the running pod of a Job, as its container would.
-    pub(crate) async fn end(&self, job: &str, code: i32, message: &str) -> Result<()> {
+    async fn pod_of(&self, job: &str) -> Result<Value> {
         let query = format!("labelSelector=job-name={job}&fieldSelector=status.phase=Running");
         let pod = eventually(&query, async || self.list("Pod", &query).await?.pop().context("no pod runs")).await;
-        self.exit(&self.explained(pod)?, code, message).await
+        self.explained(pod)
+    }
+
+    /// Ends the running pod of a Job, as its container would.
+    pub(crate) async fn end(&self, job: &str, code: i32, message: &str) -> Result<()> {
+        self.exit(&self.pod_of(job).await?, code, message).await
+    }
+
+    /// Lets only its container succeed. The pod is not torn down, so the Job does not end.
+    pub(crate) async fn end_container(&self, job: &str, message: &str) -> Result<()> {
+        let (pod, state) = (self.pod_of(job).await?, json!({"terminated": {"exitCode": 0, "message": message}}));
+        let statuses = [container_status(&pod["spec"]["containers"][0], &state, 0)];
+        self.set_status(&pod, json!({"containerStatuses": statuses})).await
     }
 
     pub(crate) async fn exit(&self, pod: &Value, code: i32, message: &str) -> Result<()> {

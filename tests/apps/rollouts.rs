@@ -60,8 +60,9 @@ async fn a_failed_release_command_leaves_the_old_values(cluster: Arc<Cluster>) -
     project.deploy(json!({"image": project.image("1").await?, "processes": processes})).await?;
     project.reaches("Releasing").await?;
     ensure!(project.list("Deployment", "").await?.is_empty());
-    project.end("phase-v1-release", 0, "").await?;
+    project.end_container("phase-v1-release", "").await?;
     project.live(1).await?;
+    project.end("phase-v1-release", 0, "").await?;
 
     project.configure("SCHEMA", "2").await?;
     project.end("phase-v2-release", 1, "").await?;

@@ -35,13 +35,14 @@ async fn from_source_to_a_release_and_back(node: Arc<Node>) -> Result<()> {
 }
 
 async fn story(world: &World) -> Result<()> {
+    let enforcer = policies::enforce(world).await?;
     world.stage("init on an empty cluster", world.guide("cluster init")).await?;
     world.stage("create", hello::create(world)).await?;
     world.stage("cold deploy", hello::first_deploy(world)).await?;
     // Neither cuts the other short, so a run tells of both.
     let (hello, other) = tokio::join!(hello::changes_under_load(world), other::story(world));
     hello.and(other)?;
-    world.stage("network policies, as written", policies::keep_projects_apart(world)).await?;
+    world.stage("network policies", policies::keep_projects_apart(world, enforcer)).await?;
     let (hello, check) = tokio::join!(
         world.stage("destroy and create", hello::data_outlives_the_app(world)),
         world.stage("cluster check", registry::the_node_pulls(world)),
@@ -51,5 +52,8 @@ async fn story(world: &World) -> Result<()> {
         world.stage("times", times::compare(world)).await?;
     }
     world.stage("the DaemonSet goes", registry::trust_is_taken_back(world)).await?;
+    if repetitions(10) == 10 {
+        world.stage("an external registry", registry::an_external_one_takes_over(world)).await?;
+    }
     world.the_whole_guide_ran()
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result, bail, ensure};
 use bko_testkit::ADDRESS;
 use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader, Lines};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, ChildStdout};
@@ -16,6 +17,8 @@ use crate::world::{HOME, LIMIT, World, eventually, items, mentions, text, write}
 
 const APP: &str = "other";
 const DEPLOY: &str = "bko-install app deploy --working-tree";
+/// The same with nothing but the Role `bko-developer`.
+const AS_DEVELOPER: &str = "bko-install app deploy --working-tree --kubeconfig ../developer";
 const BASE: &str = "FROM docker.io/library/busybox:1.37";
 /// The rest of a Dockerfile whose image may run.
 const SERVES: &str = r#"USER 1000
@@ -24,6 +27,7 @@ CMD ["sh", "-c", "trap 'exit 0' TERM; httpd -f -p 8080 -h /etc & wait"]"#;
 pub(crate) async fn story(world: &World) -> Result<()> {
     write("other/shpyrd.yaml", "name: other\nprocesses: {web: {size: tiny}}\n")?;
     world.sh(APP, "git init --quiet; bko-install app create other").await?;
+    make_a_developer(world).await?;
     world.stage("other: killed in mid-upload", a_cut_upload_leaves_nothing(world)).await?;
     world.stage("other: nothing to detect", nothing_to_detect(world)).await?;
     world.stage("other: a step fails", a_failed_step_is_named(world)).await?;
@@ -31,6 +35,17 @@ pub(crate) async fn story(world: &World) -> Result<()> {
     world.stage("other: Ctrl-C, and a collection during the push", a_build_goes_on(world)).await?;
     world.stage("other: the repository of hello", registry::nothing_crosses_projects(world)).await?;
     world.stage("a user of the farm pushes", registry::a_farm_user_pushes(world)).await
+}
+
+/// With the commands of `docs/apps-install.md`.
+async fn make_a_developer(world: &World) -> Result<()> {
+    let page = std::fs::read_to_string("docs/apps-install.md")?;
+    let bindings: Vec<_> = page.lines().filter(|line| line.contains("create rolebinding")).collect();
+    world.sh("", &bindings.join("\n").replace("app-hello", "app-other")).await?;
+    let mut config: Value = bko_core::yaml::from_str(&std::fs::read_to_string(world.node.kubeconfig())?)?;
+    let user = &mut config["users"][0]["user"];
+    (user["as"], user["as-groups"]) = (json!("developer"), json!(["team"]));
+    write("developer", config.to_string())
 }
 
 /// A command that runs, and the lines of both its outputs.
@@ -104,12 +119,13 @@ async fn a_cut_upload_leaves_nothing(world: &World) -> Result<()> {
 }
 
 async fn nothing_to_detect(world: &World) -> Result<()> {
-    mentions(&world.exits(1, APP, DEPLOY).await?, &["Dockerfile", "frontend", "buildpacks"])
+    mentions(&world.exits(1, APP, DEPLOY).await?, &["Dockerfile", "frontend", "buildpacks"])?;
+    world.has_failed(APP, "NothingToBuild").await
 }
 
 async fn a_failed_step_is_named(world: &World) -> Result<()> {
     write("other/Dockerfile", format!("{BASE}\nWORKDIR /app\nRUN echo \"it \"broke && exit 3\n{SERVES}\n"))?;
-    mentions(&world.exits(1, APP, DEPLOY).await?, &["it broke", "line 3"])?;
+    mentions(&world.exits(1, APP, AS_DEVELOPER).await?, &["it broke", "line 3"])?;
     let number = world.app(APP).await?["status"]["latestBuild"].take();
     let failure = world.object(APP, &format!("builds/other-b{number}")).await?["status"]["failure"].take();
     ensure!(failure["line"] == 3 && text(&failure["step"]).contains("RUN echo"), "{failure}");
@@ -124,8 +140,11 @@ async fn a_root_image_is_refused(world: &World) -> Result<()> {
 }
 
 async fn a_build_goes_on(world: &World) -> Result<()> {
-    // A layer that takes a while to push.
-    let step = "RUN echo \"be\"gun && sleep 4 && head -c 40000000 /dev/urandom >/large";
+    // A layer whose push stops after 8 MB, and stays so until the collection is over.
+    let stall = "add table ip stall; add chain ip stall forward { type filter hook forward priority 0; };
+        add rule ip stall forward tcp dport 5000 ct original bytes > 8000000 drop";
+    world.sh("", &format!("nft '{stall}'")).await?;
+    let step = "RUN echo \"be\"gun && sleep 4 && head -c 12000000 /dev/urandom >/large";
     write("other/Dockerfile", format!("{BASE}\n{step}\n{SERVES}\n"))?;
     let garbage = registry::leave_garbage(world).await?;
     let mut deploy = Running::start(world, DEPLOY)?;
@@ -137,8 +156,14 @@ async fn a_build_goes_on(world: &World) -> Result<()> {
 
     let mut log = Running::start(world, &format!("bko-install app logs --build {number} --follow"))?;
     log.prints("push  |").await?;
+    let begun = format!("find {} -path '*/_uploads/*' -size +4M | grep .", registry::volume(world).await?);
+    eventually("the registry has a part of the layer", async || world.sh("", &begun).await).await?;
     world.sh(APP, "bko-install app registry collect").await?;
     world.sh("", &format!("test ! -e {garbage}")).await?;
+    let build = world.object(APP, &format!("builds/other-b{number}")).await?["status"].take();
+    ensure!(build["endedAt"].is_null(), "the push did not outlast the collection: {build}");
+    world.sh("", "nft delete table ip stall").await?;
+    log.prints("trying again").await?;
     // The node has to pull every layer for that.
     let status = eventually("the deploy ends", async || {
         let status = world.app(APP).await?["status"].take();
@@ -147,5 +172,5 @@ async fn a_build_goes_on(world: &World) -> Result<()> {
     })
     .await?;
     ensure!(status["phase"] == "Running" && status["latestBuild"] == number, "{status}");
-    Ok(())
+    world.exits(7, APP, "bko-install app run --kubeconfig ../developer -- sh -c 'exit 7'").await.map(drop)
 }

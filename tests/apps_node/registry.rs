@@ -148,3 +148,15 @@ pub(crate) async fn trust_is_taken_back(world: &World) -> Result<()> {
     .await?;
     mentions(&refusal, &["lookup registry.bko-apps.svc"])
 }
+
+/// The node's own registry replaces the bundled one, whose trust is gone by now.
+pub(crate) async fn an_external_one_takes_over(world: &World) -> Result<()> {
+    let external = format!("{}/team", world.node.registry_address());
+    write("external.yaml", json!({"apps": {"registry": {"external": external}}}).to_string())?;
+    world.sh("", "bko-install cluster init --profile apps --values values.yaml --values external.yaml").await?;
+    world.sh("other", "rm -f Dockerfile; cp -r ../examples/hello-web/{Dockerfile,Procfile,*.sh,*.txt} .").await?;
+    world.sh("other", "sed -i /worker/d Procfile; bko-install app deploy --working-tree").await?;
+    let pod = world.pods("other", "web").await?.pop().context("no pod")?;
+    ensure!(text(&pod["spec"]["containers"][0]["image"]).starts_with(&format!("{external}/apps/")), "{pod}");
+    Ok(())
+}

@@ -6,13 +6,14 @@ use anyhow::{Result, ensure};
 use bko_testkit::{Cluster, Test, test};
 use serde_json::json;
 
-use crate::project::{Project, container_status, two_processes};
+use crate::project::{Project, container_status, text, two_processes};
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(a_quota_in_mid_rollout_returns_every_process),
         test!(a_worker_that_crashes_returns_web_too),
         test!(a_failed_release_command_leaves_the_old_values),
+        test!(a_release_command_that_is_stopped_has_not_succeeded),
         test!(a_newer_release_cancels_one_that_rolls),
     ]
 }
@@ -68,10 +69,29 @@ async fn a_failed_release_command_leaves_the_old_values(cluster: Arc<Cluster>) -
     project.end("phase-v2-release", 1, "").await?;
     ensure!(project.fails("ReleaseCommandFailed", &[]).await?["liveRelease"] == 1);
     project.release_is(2, "Failed").await?;
-    project.delete("Pod", crate::project::text(&project.pod("web", 1).await?["metadata"]["name"])).await?;
+    project.delete("Pod", text(&project.pod("web", 1).await?["metadata"]["name"])).await?;
     let pod = project.pod("web", 1).await?;
     ensure!(pod["spec"]["containers"][0]["envFrom"] == json!([{"secretRef": {"name": "phase-v1-env"}}]), "{pod}");
     ensure!(project.get("Secret", "phase-v1-env").await?["data"]["SCHEMA"].is_null());
+    Ok(())
+}
+
+async fn a_release_command_that_is_stopped_has_not_succeeded(cluster: Arc<Cluster>) -> Result<()> {
+    let project = Project::create(&cluster, "stopped").await?;
+    let processes = json!({"web": {}, "release": {"command": ["/migrate"]}});
+    project.deploy(json!({"image": project.image("1").await?, "processes": processes})).await?;
+    let pod = project.pod("release", 1).await?;
+    let name = text(&pod["metadata"]["name"]);
+    project.until("Pod", name, "/status/phase", json!("Running")).await?;
+    project.kubelet.switch_off();
+    let finalizers = ["batch.kubernetes.io/job-tracking", "example.com/grace"];
+    project.patch("Pod", name, json!({"metadata": {"finalizers": finalizers}})).await?;
+    project.patch("Job", "stopped-v1-release", json!({"spec": {"activeDeadlineSeconds": 1}})).await?;
+    project.until("Job", "stopped-v1-release", "/status/terminating", json!(1)).await?;
+    // It handles SIGTERM.
+    project.exit(&pod, 0, "").await?;
+    project.fails("ReleaseCommandFailed", &["DeadlineExceeded"]).await?;
+    ensure!(project.list("Deployment", "").await?.is_empty());
     Ok(())
 }
 

@@ -164,7 +164,11 @@ impl<'a> Pass<'a> {
         if is_placed && self.age(job.metadata.creation_timestamp.as_ref()) < BRISK.1 {
             self.after(BRISK.0);
         }
-        Ok(job::last_exit(&pods, container).is_some_and(|exit| exit.exit_code == 0))
+        // A command that is told to stop may end with code 0 too.
+        let mut conditions = job.status.iter().flat_map(|status| status.conditions.iter().flatten());
+        let is_stopped = pods.iter().any(|pod| pod.metadata.deletion_timestamp.is_some())
+            || conditions.any(|one| one.status == "True" && ["Failed", "FailureTarget"].contains(&one.type_.as_str()));
+        Ok(!is_stopped && job::last_exit(&pods, container).is_some_and(|exit| exit.exit_code == 0))
     }
 
     /// Seconds since then.

@@ -16,7 +16,11 @@ use crate::project::Project;
 const ROLE: &str = "bko-developer";
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
-    vec![test!(a_developer_runs_the_verbs_of_one_project), test!(a_resize_after_a_rollback_changes_one_size)]
+    vec![
+        test!(a_developer_runs_the_verbs_of_one_project),
+        test!(a_resize_after_a_rollback_changes_one_size),
+        test!(a_resize_after_a_failed_deploy_changes_one_size),
+    ]
 }
 
 struct Developer {
@@ -118,5 +122,21 @@ async fn a_resize_after_a_rollback_changes_one_size(cluster: Arc<Cluster>) -> Re
     project.request(json!({}), json!({"processes": {"worker": {"size": "standard"}}})).await?;
     let worker = project.live(5).await?["spec"]["processes"]["worker"].take();
     ensure!(worker["command"] == json!(["/good"]) && worker["size"] == "standard", "{worker}");
+    Ok(())
+}
+
+async fn a_resize_after_a_failed_deploy_changes_one_size(cluster: Arc<Cluster>) -> Result<()> {
+    let developer = Developer::of(&cluster, "unbuilt").await?;
+    let (project, worker) = (&developer.project, |command: &str| json!({"worker": {"command": [command]}}));
+    let image = project.image("1").await?;
+    project.deploy(json!({"image": image, "processes": worker("/good")})).await?;
+    project.live(1).await?;
+    project.deploy(json!({"image": format!("{image}-missing"), "processes": worker("/bad")})).await?;
+    project.reaches("ImageNotFound").await?;
+    for (number, size) in [(2, "tiny"), (3, "small")] {
+        developer.app(&format!("resize worker={size}")).await?;
+        let worker = project.live(number).await?["spec"]["processes"]["worker"].take();
+        ensure!(worker["command"] == json!(["/good"]) && worker["size"] == size, "{worker}");
+    }
     Ok(())
 }

@@ -36,27 +36,36 @@ pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
             basis.image = image;
             Some(*origin)
         }
-        // A broken build does not keep anybody from changing a config var, or from restarting what runs.
-        Answer::Failed(image, _)
-            if latest.is_some_and(|old| (&old.basis.config, &old.basis.restart) != (&basis.config, &basis.restart)) =>
-        {
-            let old = latest.cloned().unwrap_or_default();
-            let reason = if old.basis.config == basis.config { Reason::Deploy } else { Reason::Config };
-            let spec = ReleaseSpec {
-                basis: Basis { image, ..basis },
-                env_hash: Environment::following(pass, &old.env_hash).hash(pass),
-                reason,
-                rollback_to: None,
-                ..old
-            };
-            return Ok(Some(create(pass, spec)));
+        Answer::Failed(image, state) => {
+            let made = in_spite_of_failure(pass, Basis { image, ..basis });
+            return Ok(Some(made.map_or_else(State::from, |spec| spec.map_or(state, |spec| create(pass, spec)))));
         }
-        Answer::Failed(_, state) => return Ok(Some(state)),
     };
     Ok(match next(pass, basis, origin, &wanted) {
         Ok(spec) => spec.map(|spec| create(pass, spec)),
         Err(problem) => Some(problem.into()),
     })
+}
+
+/// A broken build does not keep anybody from changing a config var, or from restarting or resizing what runs.
+fn in_spite_of_failure(pass: &Pass<'_>, basis: Basis) -> Result<Option<ReleaseSpec>, Problem> {
+    let Some(old) = pass.releases.last().map(|release| &release.spec) else { return Ok(None) };
+    let mut processes = old.processes.clone();
+    if sizes::are_requested(&basis, &old.basis) {
+        processes = sizes::resized(pass, old)?;
+        quota::check_release(pass, &processes)?;
+    }
+    let reason = if old.basis.config != basis.config {
+        Reason::Config
+    } else if old.basis.restart != basis.restart {
+        Reason::Deploy
+    } else if old.processes != processes {
+        Reason::Resize
+    } else {
+        return Ok(None);
+    };
+    let env_hash = Environment::following(pass, &old.env_hash).hash(pass);
+    Ok(Some(ReleaseSpec { basis, env_hash, processes, reason, rollback_to: None, ..old.clone() }))
 }
 
 /// The hashes of the App with these config vars.
@@ -82,15 +91,14 @@ fn next(
     let resolve = |image| validate::resolve(&settings(pass, image), image, pass.config);
     // An image that the App asks for is always held against its processes, so that `scale` with a typo is told.
     let resolved = origin.as_ref().map(|origin| resolve(&origin.image)).transpose()?;
+    let is_resize = basis.image == images::rolled_back(pass) || sizes::are_requested(&basis, &old.basis);
     let mut new = ReleaseSpec { basis, rollback_to: None, ..old.clone() };
     match origin {
         Some(Origin { image, build, revision, pull_secret }) if is_deploy || image != old.image => {
             new = ReleaseSpec { image, build, revision, pull_secret, processes: resolved.unwrap_or_default(), ..new };
         }
         _ if new.basis.processes == old.basis.processes => {}
-        _ if new.basis.image == images::rolled_back(pass) && sizes::differ_alone(&new.basis, &old.basis) => {
-            new.processes = sizes::resized(pass, &old)?;
-        }
+        _ if is_resize && sizes::differ_alone(&new.basis, &old.basis) => new.processes = sizes::resized(pass, &old)?,
         _ => new.processes = resolve(&old.image)?,
     }
     let is_restart = !new.basis.restart.is_empty() && new.basis.restart != old.basis.restart;

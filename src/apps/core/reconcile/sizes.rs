@@ -1,4 +1,4 @@
-//! A change of sizes after a rollback. It must not bring back the commands and ports that the App's spec still has.
+//! A change of sizes alone. After a rollback or a failed build, the App's spec has commands and ports that must not run.
 //!
 //! `basis.processes` is a list of words: a hash of all but the sizes, one of the size catalog, `@=HASH` of the request
 //! to resize, and `TYPE=HASH` for each type that has a size of its own.
@@ -31,6 +31,11 @@ pub(super) fn basis(pass: &Pass<'_>) -> String {
 /// Whether the processes of two bases differ in nothing but sizes.
 pub(super) fn differ_alone(one: &Basis, other: &Basis) -> bool {
     one.processes.split(' ').next() == other.processes.split(' ').next()
+}
+
+/// Whether `app resize` was run since the older basis.
+pub(super) fn are_requested(new: &Basis, old: &Basis) -> bool {
+    word(&new.processes, REQUEST) != word(&old.processes, REQUEST)
 }
 
 fn word<'a>(basis: &'a str, name: &str) -> Option<&'a str> {

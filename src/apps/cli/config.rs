@@ -59,9 +59,7 @@ pub(super) async fn run(cli: &Cli, verb: ConfigVerb) -> Outcome {
         ConfigVerb::Set { pairs, from_file, write } => {
             let mut changes = from_file.as_deref().map(read).transpose()?.unwrap_or_default();
             for (pair, at) in pairs.iter().zip(1..) {
-                let (name, value) =
-                    pair.split_once('=').ok_or_else(|| usage(format!("variable {at}: want NAME=VALUE")))?;
-                validate::variable(name).map_err(usage)?;
+                let (name, value) = assignment(pair).map_err(|why| usage(format!("variable {at}: {why}")))?;
                 changes.insert(name.into(), Some(value.into()));
             }
             (changes, write)
@@ -76,6 +74,15 @@ pub(super) async fn run(cli: &Cli, verb: ConfigVerb) -> Outcome {
     let version = write(&session, &changes, args.if_match.as_deref(), args.change.message.clone()).await?;
     cli.say(&format!("The config vars have version {version}"));
     follow::request(&session, &args.change, Goal { version: Some(version), ..Goal::default() }, &|_| Ok(())).await
+}
+
+/// After a stray space, an argument is a part of a value, so the error repeats nothing of it.
+fn assignment(pair: &str) -> Result<(&str, &str), String> {
+    let wrong = || "want NAME=VALUE, with a name of letters, digits and _, and no digit first".to_owned();
+    // Base64 ends so.
+    let (name, value) = pair.split_once('=').filter(|(_, value)| *value != "=").ok_or_else(wrong)?;
+    validate::variable(name).map_err(|why| if why.starts_with('"') { wrong() } else { why })?;
+    Ok((name, value))
 }
 
 /// A Secret that is not there yet has version 0.
@@ -155,6 +162,15 @@ fn parse(text: &str) -> Result<Changes, usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_stray_part_of_a_value_is_refused_and_not_repeated() {
+        assert_eq!(assignment("A=b=="), Ok(("A", "b==")));
+        assert!(assignment("PORT=1").unwrap_err().contains("processes.TYPE.port"));
+        for stray in ["canary", "can/canary=", "canary=="] {
+            assert!(!assignment(stray).unwrap_err().contains("canary"), "{stray}");
+        }
+    }
 
     #[test]
     fn a_file_has_comments_quotes_and_faults_by_line() {

@@ -7,6 +7,7 @@ use bko_apps_core::{project, validate};
 use clap::Args;
 
 use super::archive::{self, Commit};
+use super::file::File;
 use super::follow::{self, ChangeArgs, Goal};
 use super::session::{Cli, instant, usage};
 use super::{Outcome, file, store};
@@ -48,6 +49,11 @@ pub(super) async fn run(cli: &Cli, args: DeployArgs) -> Outcome {
     let file = commit.as_ref().map_or_else(|| file::read(folder), Commit::file)?;
     let session = cli.open_or(file.as_ref().and_then(|file| file.name.clone())).await?;
     let mut app = session.app().await?;
+    if let Some(File { place, name: Some(name), .. }) = &file
+        && *name != session.name
+    {
+        cli.say(&format!("warning: {place} is that of \"{name}\", and replaces the settings of \"{}\"", session.name));
+    }
     let archive = match &commit {
         Some(commit) => Some(commit.archive()?),
         None => args.working_tree.then(|| archive::working_tree(folder)).transpose()?,

@@ -59,8 +59,15 @@ pub(super) fn parse(place: &str, text: &str) -> Result<File, Fault> {
     name.as_deref().map_or(Ok(()), validate::name).map_err(|why| fault(&["name"], format!("name: {why}")))?;
 
     let mut raw = Value::Object(map);
-    for pointer in ["/env", "/build/env"] {
-        raw.pointer_mut(pointer).into_iter().for_each(list_variables);
+    for parents in [&["env"][..], &["build", "env"]] {
+        let Some(env) = raw.pointer_mut(&format!("/{}", parents.join("/"))) else { continue };
+        for (name, value) in env.as_object().into_iter().flatten() {
+            let path = [parents, &[name]].concat();
+            if !is_as_written(value, text.lines().nth(document.line(&path).saturating_sub(1)).unwrap_or_default()) {
+                return Err(fault(&path, format!("{}: YAML reads this as {value}; put it in quotes", path.join("."))));
+            }
+        }
+        list_variables(env);
     }
     let mut path = Vec::new();
     if let Err(why) = known(&mut raw, &schema(), &mut path) {
@@ -72,6 +79,12 @@ pub(super) fn parse(place: &str, text: &str) -> Result<File, Fault> {
         fault(&path.filter(|part| !part.is_empty()).collect::<Vec<_>>(), said.clone())
     })?;
     Ok(File { place: place.into(), name, sub_path, settings })
+}
+
+/// Whether a value stands in its line as a program would get it. `1.10`, `0x1F` and `True` do not.
+fn is_as_written(value: &Value, line: &str) -> bool {
+    !(value.is_number() || value.is_boolean())
+        || line.split([' ', '\t', ',', '}']).any(|word| word == format!("{value}"))
 }
 
 /// `{A: 1}` → `[{name: A, value: "1"}]`.
@@ -159,6 +172,8 @@ mod tests {
             ("processes:\n  web:\n    replica: 2", 3, "processes.web.replica: unknown key; did you mean \"replicas\"?"),
             ("env:\n- name: A\n- name: B\n  valeu: b", 4, "env.1.valeu: unknown key; did you mean \"value\"?"),
             ("processes:\n  web:\n    port: x", 3, "processes.web.port: want a whole number, found \"x\""),
+            ("env:\n  A: 1.5\n  V: 1.10", 3, "env.V: YAML reads this as 1.1; put it in quotes"),
+            ("build: {env: {A: true, H: 0x1F}}", 1, "build.env.H: YAML reads this as 31; put it in quotes"),
             ("name: a\nimage: b", 2, "image: unknown key"),
         ] {
             assert_eq!(parse("f", text).unwrap_err(), Fault::at("f", line, want));

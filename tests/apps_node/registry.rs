@@ -63,7 +63,8 @@ pub(crate) async fn ask(world: &World, app: &str, repository: &str, method: &str
             -H 'Accept: application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json' \
             https://{NAME}/v2/{repository}/{path}"#
     );
-    world.sh("", &script).await
+    // A collection restarts the registry twice, and the other project's story may be running one.
+    eventually("the registry answers", async || world.sh("", &script).await).await
 }
 
 pub(crate) async fn nothing_crosses_projects(world: &World) -> Result<()> {

@@ -2,7 +2,7 @@
 # Installs what `make test` and `make demo` need, into ${BKO_CACHE:-~/.cache/bko}/bin:
 #
 #   1. Debian packages, when some are missing (as root, or by sudo without a password);
-#   2. Kubernetes, BuildKit, buildx, CoreDNS, rootlesskit, both majors of Helm, versitygw (S3),
+#   2. Kubernetes, etcd, BuildKit, buildx, CoreDNS, rootlesskit, both majors of Helm, versitygw (S3),
 #      oras, cosign, Gitea, two registries, the lifecycle of buildpacks, two controllers of Flux
 #      and one of network policies,
 #      built with Go from the module proxy, as their go.mod beside this script pins them;
@@ -40,7 +40,6 @@ curl curl
 ca-certificates /etc/ssl/certs/ca-certificates.crt
 LIST
     [ "$mode" = host ] || cat <<'LIST'
-etcd-server etcd
 containerd containerd
 containerd ctr
 containernetworking-plugins /usr/lib/cni/bridge
@@ -140,8 +139,8 @@ go_tools() {
         linker+=" -X $set.gitVersion=$version -X $set.gitMajor=1 -X $set.gitMinor=$(cut -d. -f2 <<<"$version") -X $set.gitTreeState=clean"
     fi
     local out=$bin/
-    # Both majors are called helm.
-    case $module in helm*) out=$bin/$module ;; esac
+    # Both majors are called helm, and etcd's package is called server.
+    case $module in helm* | etcd) out=$bin/$module ;; esac
     local cgo=(CGO_ENABLED=0) flags=()
     case $module in
     # These are large and never measured. Without optimisation they compile faster.
@@ -386,7 +385,7 @@ if [ "$mode" = host ]; then
     for module in buildkit buildx rootlesskit; do go_tools $module; done
     exit
 fi
-for module in kubernetes buildkit buildx coredns rootlesskit; do go_tools $module; done
+for module in kubernetes etcd buildkit buildx coredns rootlesskit; do go_tools $module; done
 for module in oras referrers policies distribution gitea cosign helm3 helm4 lifecycle versitygw {source,kustomize}-controller; do
     go_tools "$module"
 done

@@ -132,6 +132,12 @@ impl CertificateSpec {
     pub fn is_authority(&self) -> bool {
         self.role == Role::Authority
     }
+
+    /// Whether it is an optional client certificate. Others may control its Secret, so that Secret
+    /// must not decide about the authority.
+    pub fn is_guest(&self) -> bool {
+        self.optional && matches!(&self.role, Role::Leaf { usages, .. } if usages == &[Usage::ClientAuth])
+    }
 }
 
 /// Durations as whole seconds.

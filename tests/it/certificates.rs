@@ -552,6 +552,18 @@ fn a_missing_secret_that_nobody_can_sign_fails_with_the_command() {
     "#);
 }
 
+#[test]
+fn a_certificate_in_a_further_namespace_keeps_no_authority_from_being_made() {
+    let (mut specs, theirs) = fresh(&[]);
+    let guest = spec(&specs, "client").clone();
+    let guest = CertificateSpec { name: "guest".into(), namespace: "ci".into(), optional: true, ..guest };
+    let planted = LiveSecret { data: data(&theirs, "client").clone(), ..LiveSecret::default() };
+    let live = [(key_of(&guest), planted)].into();
+    specs.push(guest);
+    let made = materialise(&specs, &live, now()).unwrap();
+    assert_eq!(words(&made), [("ca", "issue"), ("client", "issue"), ("daemon", "issue"), ("guest", "issue")]);
+}
+
 /// An installation that was adopted goes on without TLS for its API.
 #[test]
 fn the_api_s_certificate_is_issued_where_that_can_be_and_is_missed_nowhere() {

@@ -178,7 +178,7 @@ fn materialise_authority(
     let signed = |leaf: &&CertificateSpec| matches!(&leaf.role, Role::Leaf { issuer, .. } if *issuer == spec.name);
     let adopted = specs
         .iter()
-        .filter(signed)
+        .filter(|leaf| signed(leaf) && !leaf.is_guest())
         .filter_map(|leaf| find(live, leaf))
         .any(|secret| LiveCertificate::read_leaf(&secret.data).is_ok());
     let secret = find(live, spec);

@@ -39,6 +39,15 @@ impl Farm {
         Ok(self.certificate(&self.names.builds, "buildkit-daemon-certs").await?.0)
     }
 
+    /// The client of a namespace trusts what daemons trust, and is signed by the authority that signs now.
+    async fn client_keeps_step(&self, namespace: &str) -> anyhow::Result<()> {
+        let client = LiveCertificate::read_leaf(&self.certificate(namespace, "buildkit-client-certs").await?.0)?;
+        let daemon = LiveCertificate::read_leaf(&self.daemon().await?)?;
+        assert!(client.trusted == daemon.trusted, "{namespace} trusts other authorities");
+        assert!(client.is_signed_by(&daemon.trusted[0]), "{namespace} has another signer");
+        Ok(())
+    }
+
     async fn stage(&self) -> anyhow::Result<String> {
         let run = self.certs(&["list", "--output=json", "--namespace", &self.names.builds]).await?.expect(0);
         let rows: Value = serde_json::from_str(&run.out)?;
@@ -78,13 +87,17 @@ pub(crate) async fn a_certificate_is_renewed_when_asked_for_and_only_that(cluste
 }
 
 pub(crate) async fn an_authority_is_replaced_stage_by_stage(cluster: Arc<Cluster>) -> anyhow::Result<()> {
+    let others = cluster.namespaces("rotate-client");
+    others.create(&cluster.client()).await?;
+    let (lost, kept) = (&others.builds, &others.system);
     let farm = Farm::new(cluster, "rotate");
-    farm.init(&[]).await?.expect(0);
+    farm.init(&[&format!("--set=certs.extraClientNamespaces={lost},{kept}")]).await?.expect(0);
     let first = farm.daemon().await?;
     farm.certs(&["rotate", "--continue"]).await?.expect(5).says("no rotation has begun");
     farm.certs(&["rotate"]).await?.expect(0).says("stage 1 of 3");
     let second = farm.daemon().await?;
     assert_eq!((trusted(&second), farm.stage().await?.as_str()), (2, "stage 1"));
+    farm.client_keeps_step(kept).await?;
     // Again, and an installation in between: nothing moves.
     let run = farm.certs(&["rotate", "--output=json"]).await?.expect(0);
     let told: Value = serde_json::from_str(&run.out)?;
@@ -92,7 +105,10 @@ pub(crate) async fn an_authority_is_replaced_stage_by_stage(cluster: Arc<Cluster
     farm.certs(&["rotate", "--overlap=1h"]).await?.expect(0).says("stage 1 of 3");
     farm.changes_nothing().await?;
     farm.certs(&["rotate", "--continue"]).await?.expect(5).says("nodes show its Secrets from");
+    // A further namespace that has lost its Secret does not hold the rotation.
+    Api::<Secret>::namespaced(farm.client(), lost).delete("buildkit-client-certs", &Default::default()).await?;
     farm.certs(&["rotate", "--continue", "--force"]).await?.expect(0).says("stage 2 of 3");
+    farm.client_keeps_step(kept).await?;
     let third = farm.daemon().await?;
     assert_eq!((trusted(&third), farm.stage().await?.as_str()), (2, "stage 2"));
     let signers = |data: &SecretData| LiveCertificate::read_leaf(data).unwrap().trusted[0].clone();
@@ -102,6 +118,8 @@ pub(crate) async fn an_authority_is_replaced_stage_by_stage(cluster: Arc<Cluster
     let last = farm.daemon().await?;
     assert_eq!((trusted(&last), farm.stage().await?.as_str()), (1, ""));
     assert_ne!(signers(&first), signers(&last));
+    farm.client_keeps_step(kept).await?;
+    farm.client_keeps_step(lost).await?;
     farm.changes_nothing().await?;
     Ok(())
 }

@@ -95,7 +95,9 @@ async fn step(
     let (stage, now) = (rotate::stage(data), Timestamp::now());
     let outcomes = dry_run_issue(&declared.certificates, &live, now);
     let outcomes = outcomes.map_err(|error| session::failure(InstallError::Certificates(error)))?;
-    let cut_off = outcomes.iter().any(|outcome| !matches!(outcome.decision, Decision::Keep | Decision::Provided(_)));
+    // Otherwise a namespace could delete its Secret again and again, and so keep its certificate valid.
+    let mut counted = outcomes.iter().filter(|outcome| !(args.force && outcome.spec.is_guest()));
+    let cut_off = counted.any(|outcome| !matches!(outcome.decision, Decision::Keep | Decision::Provided(_)));
     let due = |since: Timestamp| args.overlap.is_some_and(|overlap| now.duration_since(since) >= signed(overlap));
     let next = match stage {
         // An interrupted stage is completed first: no client can have acted on it yet.

@@ -77,5 +77,9 @@ fn unsafe_settings_are_refused(provider: &Value) -> anyhow::Result<()> {
         let faults = check_providers(&[wrong]).err().context(want)?;
         ensure!(faults[0].1.starts_with(want), "{faults:?}");
     }
+    let mut wrong = provider.clone();
+    (wrong["issuer"], wrong["audience"]) = (json!("https://oidc.example.org"), json!("https://oidc.example.org/"));
+    let faults = check_providers(&[wrong]).err().context("the issuer is taken as audience")?;
+    ensure!(faults[0].1.starts_with("audience: "), "{faults:?}");
     Ok(())
 }

@@ -184,6 +184,10 @@ impl Issuers {
         let mut provider = Cow::Borrowed(provider);
         if provider.own_cluster {
             match cluster.issuer() {
+                // Every pod has a token with that audience.
+                Some(issuer) if issuer.is(&provider.audience) => {
+                    return (name, Err(IssuerRefusal::Refused(TokenRefusal::Audience)));
+                }
                 Some(issuer) if issuer.is(claimed) => provider.to_mut().issuer = issuer,
                 Some(_) => return unknown,
                 None => return (name, Err(IssuerRefusal::Unavailable { retry_after: RETRY_AFTER })),
@@ -237,6 +241,12 @@ impl Issuers {
                 timeout(timing.budget, issuer.fetcher.keys(&provider.issuer)).await
             };
             let looked = looked.unwrap_or(Err(FetchError::TimedOut));
+            if provider.own_cluster && cluster.issuer().is_some_and(|issuer| issuer.is(&provider.audience)) {
+                warn!(
+                    oidc.issuer = provider.issuer.as_str(),
+                    "the audience is the API server's own, so all its tokens are refused; give this farm an audience of its own"
+                );
+            }
             metrics.refreshed(provider.issuer.as_str(), looked.is_ok().then(now));
             failures = if looked.is_ok() { 0 } else { failures.saturating_add(1) };
             issuer.publish(provider, looked);

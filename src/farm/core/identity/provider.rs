@@ -165,8 +165,10 @@ impl Provider {
             return Err(format!("{field}: has no effect on this provider of type kubernetes; remove it"));
         }
         let audience = raw.audience.as_deref().unwrap_or_default().trim();
-        // A token for the API server would give the farm all rights of its account.
-        if audience.is_empty() || audience.starts_with(OWN_CLUSTER) {
+        let issuer: Issuer =
+            raw.issuer.as_deref().unwrap_or(OWN_CLUSTER).parse().map_err(|error| format!("issuer: {error}"))?;
+        // A token for the API server would give the farm all rights of its account. Its audience is the issuer.
+        if audience.is_empty() || audience.starts_with(OWN_CLUSTER) || issuer.is(audience) {
             return Err("audience: type kubernetes needs one that only this farm has, such as its address".to_owned());
         }
         if raw.rules.is_empty() {
@@ -177,7 +179,7 @@ impl Provider {
         Ok(Self {
             kind: Kind::Kubernetes,
             name: "kubernetes".to_owned(),
-            issuer: raw.issuer.as_deref().unwrap_or(OWN_CLUSTER).parse().map_err(|error| format!("issuer: {error}"))?,
+            issuer,
             audience: audience.to_owned(),
             repo_claim: String::new(),
             host: String::new(),

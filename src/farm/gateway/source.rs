@@ -8,6 +8,7 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bko_engine::runtime::http::{Listen, Preamble};
 use bko_engine::runtime::internal::InternalToken;
@@ -59,7 +60,23 @@ impl SourceKey {
         let Peek::Header { source: Some(client), .. } = proxy::peek(header) else { return None };
         let header = v2::Header::try_from(header).ok()?;
         let mac = header.tlvs().map_while(Result::ok).find(|field| field.kind == MAC)?;
-        hmac::verify(&self.0, &message(client), &mac.value).ok().map(|()| client)
+        let is_ours = hmac::verify(&self.0, &message(client), &mac.value).is_ok();
+        if !is_ours {
+            warn_of_another_key();
+        }
+        is_ours.then_some(client)
+    }
+}
+
+/// Anybody can send such a header, so it is told less and less often.
+fn warn_of_another_key() {
+    static SEEN: AtomicU64 = AtomicU64::new(0);
+    let headers = SEEN.fetch_add(1, Ordering::Relaxed) + 1;
+    if headers.is_power_of_two() {
+        tracing::warn!(
+            headers,
+            "a gateway has another internal token, so all its clients count as one source; restart gateways and servers"
+        );
     }
 }
 

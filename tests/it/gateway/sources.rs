@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bko_engine::runtime::http::Bounds;
 use bko_engine::runtime::tls::{Certificate, Files};
 use bko_farm::client::api_trust;
 use bko_farm::gateway::directory::API;
@@ -11,8 +12,9 @@ use bko_farm::gateway::source::{Relayed, SourceKey};
 use bko_farm::route::{self, Metrics, RateLimit, Router, Timeouts};
 use rcgen::ExtendedKeyUsagePurpose;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
 use tokio_util::sync::CancellationToken;
 
 use super::farm::{DAEMON, Farm, RawDaemon, config, ruled, within};
@@ -35,6 +37,11 @@ struct Api {
 
 impl Api {
     async fn start() -> Self {
+        Self::limited(Bounds::API).await
+    }
+
+    /// With room for so many connections.
+    async fn limited(connections: usize) -> Self {
         let (authority, folder) = (Authority::new(), tempfile::tempdir().unwrap());
         let pair = authority.issue(&[NAME], ExtendedKeyUsagePurpose::ServerAuth);
         let files = Files { certificate: folder.path().join("tls.crt"), key: folder.path().join("tls.key") };
@@ -47,7 +54,8 @@ impl Api {
         let router = Router::new(config, Arc::new(Memory::ready()), Metrics::default());
         let listener = Relayed { listener, key: key("ours").unwrap() };
         let timeouts = Timeouts { header: Duration::from_secs(60), ..Timeouts::new(Duration::ZERO) };
-        tokio::spawn(route::run(listener, router, timeouts, Some(acceptor), CancellationToken::new()));
+        let bounds = Bounds::new("api", timeouts, connections);
+        tokio::spawn(route::run(listener, router, bounds, Some(acceptor), CancellationToken::new()));
         Self { address, tls: api_trust(Some(authority.pem().as_bytes())).unwrap().into() }
     }
 
@@ -61,16 +69,25 @@ impl Api {
 
     /// The status of a call with a wrong token, from 127.0.0.`from`.
     async fn guess(&self, from: u8, to: SocketAddr, header: &[u8]) -> u16 {
+        guess_on(self.connect(from, to, header).await).await
+    }
+
+    /// A connection from 127.0.0.`from` that has shaken hands and asked nothing.
+    async fn connect(&self, from: u8, to: SocketAddr, header: &[u8]) -> TlsStream<TcpStream> {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind(([127, 0, 0, from], 0).into()).unwrap();
         let mut stream = socket.connect(to).await.unwrap();
         stream.write_all(header).await.unwrap();
-        let mut stream = within(self.tls.connect(NAME.try_into().unwrap(), stream)).await.unwrap();
-        stream.write_all(b"GET /projects HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer no\r\n\r\n").await.unwrap();
-        let mut head = [0; 12];
-        within(stream.read_exact(&mut head)).await.unwrap();
-        std::str::from_utf8(&head[9..]).unwrap().parse().unwrap()
+        within(self.tls.connect(NAME.try_into().unwrap(), stream)).await.unwrap()
     }
+}
+
+/// The status of a call with a wrong token.
+async fn guess_on(mut stream: TlsStream<TcpStream>) -> u16 {
+    stream.write_all(b"GET /projects HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer no\r\n\r\n").await.unwrap();
+    let mut head = [0; 12];
+    within(stream.read_exact(&mut head)).await.unwrap();
+    std::str::from_utf8(&head[9..]).unwrap().parse().unwrap()
 }
 
 #[tokio::test]
@@ -88,12 +105,26 @@ async fn wrong_tokens_of_one_client_lock_out_no_other() {
 }
 
 #[tokio::test]
+async fn a_client_with_many_connections_evicts_its_own_and_not_anothers() {
+    let api = Api::limited(3).await;
+    let farm = api.gateway("ours").await;
+    // The oldest: it would be the first to go if all counted as the gateway's.
+    let modest = api.connect(2, farm.address, b"").await;
+    let mut crowd = Vec::new();
+    for _ in 0..3 {
+        crowd.push(api.connect(3, farm.address, b"").await);
+    }
+    assert!(within(crowd[0].read_u8()).await.is_err(), "it has made way");
+    assert_eq!(guess_on(modest).await, 401);
+}
+
+#[tokio::test]
 async fn a_header_is_believed_from_our_gateways_only() {
     let api = Api::start().await;
     let foreign = api.gateway("theirs").await;
     // Neither holds up those that come later.
-    let _silent = tokio::net::TcpStream::connect(api.address).await.unwrap();
-    let mut halting = tokio::net::TcpStream::connect(api.address).await.unwrap();
+    let _silent = TcpStream::connect(api.address).await.unwrap();
+    let mut halting = TcpStream::connect(api.address).await.unwrap();
     halting.write_all(b"\r\n").await.unwrap();
     for (last, want) in [(2, 401), (3, 429)] {
         assert_eq!(api.guess(last, foreign.address, b"").await, want, "a wrong MAC");

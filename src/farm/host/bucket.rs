@@ -1,10 +1,12 @@
 //! The cold cache of one host: its flags, and the credentials that daemons get for it. IO: reads the environment.
 
 use std::ffi::OsString;
+use std::net::IpAddr;
 
 use bko_farm_core::cold_cache::{self, NO_METADATA};
 use bko_farm_core::config::{FarmConfig, S3, description};
 use clap::Args;
+use http::Uri;
 
 use super::environment;
 
@@ -41,6 +43,14 @@ impl BucketArgs {
         })
     }
 
+    /// The endpoint's port, if it is on this host's loopback. Builds reach that only when it is opened to them.
+    pub fn loopback_port(&self) -> Option<u16> {
+        let url: Uri = self.s3_endpoint.as_deref()?.parse().ok()?;
+        let host = url.host()?.trim_matches(['[', ']']);
+        let is_loopback = host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback());
+        is_loopback.then(|| url.port_u16().unwrap_or(if url.scheme_str() == Some("http") { 80 } else { 443 }))
+    }
+
     /// The variables for daemons that use the bucket. They are removed from `shared`, which forks get too.
     pub fn credentials(&self, shared: &mut Vec<(String, OsString)>) -> Vec<(String, OsString)> {
         if self.s3_bucket.is_none() {
@@ -54,5 +64,26 @@ impl BucketArgs {
         }
         own.push((NO_METADATA.0.to_owned(), NO_METADATA.1.into()));
         own
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Command, FromArgMatches as _};
+
+    use super::*;
+
+    #[test]
+    fn an_endpoint_on_loopback_is_known_by_its_port() {
+        for (endpoint, port) in [
+            ("http://127.0.0.1:7070", Some(7070)),
+            ("http://localhost", Some(80)),
+            ("https://[::1]:8443", Some(8443)),
+            ("https://s3.example.org:7070", None),
+        ] {
+            let words = ["up", "--s3-bucket=cache", "--s3-endpoint", endpoint];
+            let matches = BucketArgs::augment_args(Command::new("up")).try_get_matches_from(words).unwrap();
+            assert_eq!(BucketArgs::from_arg_matches(&matches).unwrap().loopback_port(), port, "{endpoint}");
+        }
     }
 }

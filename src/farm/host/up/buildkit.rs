@@ -38,6 +38,10 @@ pub(super) async fn common(
     let disk = disk::total(&layout.caches()).map_err(|error| UpError::System("measure the disk", error))?;
     let mut environment = environment::of_this_process(&args.daemons.daemon_env);
     let bucket = args.bucket.credentials(&mut environment);
+    let is_shut = |port: &u16| !args.daemons.allow_host_network && !args.daemons.host_port.contains(port);
+    if let Some(port) = args.bucket.loopback_port().filter(is_shut) {
+        tracing::warn!("--s3-endpoint is on this host, where builds cannot reach it: add --host-port {port}");
+    }
     let steps = steps::find(args, &programs, &base, &user)?;
     let (layout, port) = (layout.clone(), args.daemons.daemon_port);
     let common = Common { layout, programs, base, disk, port, environment, bucket, path, user: user.name, steps };

@@ -185,6 +185,21 @@ fn resources_that_no_api_server_takes_are_refused() {
 }
 
 #[test]
+fn a_secret_with_two_uses_and_a_size_in_thousandths_are_refused() {
+    for (set, told) in [
+        ("identity.seedSecret=buildkit-operator-token", "identity.seedSecret names a Secret"),
+        ("identity.seedSecret=buildkit-operator-internal", "identity.seedSecret names a Secret"),
+        ("identity.seedSecret=buildkit-operator-ca", "identity.seedSecret names a Secret"),
+        ("auth.tokenSecret=buildkit-operator-internal", "auth.internalTokenSecret names a Secret"),
+        ("daemon.maxIdleMemory=500m", "write Mi"),
+        ("mirror.storage=20m", "write Mi"),
+    ] {
+        let said = embedded("default", &["mirror.enabled=true", set]).err().map(|error| error.to_string());
+        assert!(said.as_ref().is_some_and(|said| said.contains(told)), "{set}: {said:?}");
+    }
+}
+
+#[test]
 fn an_open_api_issues_no_client_certificates() {
     let config = "identity: {dataPath: project}".parse().unwrap();
     let refused = flags(&["--auth-open"]).route.config(&config);

@@ -54,9 +54,11 @@ use kube::api::{DeleteParams, DynamicObject, PostParams, Preconditions};
 use kube::runtime::controller::{Action, Config, applier};
 use kube::{Api, Client, ResourceExt};
 use tokio::sync::{Semaphore, watch};
+use tokio::task::JoinError;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
 
 use caches::Caches;
 use companion_poller::CompanionPoller;
@@ -199,7 +201,7 @@ impl Controller {
             let config = Config::default().concurrency(CONCURRENCY);
             let store = self.view.projects();
             let mut results =
-                Box::pin(applier(|p, c| Box::pin(reconcile(p, c)), retry, self.clone(), store, queue, config));
+                Box::pin(applier(|p, c| Box::pin(on_any_thread(p, c)), retry, self.clone(), store, queue, config));
             let mut lost = leading.clone();
             let mut sweeping = Box::pin(self.sweep());
             loop {
@@ -230,6 +232,16 @@ impl Controller {
 
     fn error(verb: &'static str, object: String) -> impl FnOnce(kube::Error) -> ReconcileError {
         move |source| ReconcileError::Object { verb, object, source: Box::new(source) }
+    }
+}
+
+/// The queue polls all its passes in one task. As tasks of their own they can use every core.
+async fn on_any_thread(project: Arc<BuildProject>, ctx: Arc<Controller>) -> Result<Action, ReconcileError> {
+    match AbortOnDropHandle::new(tokio::spawn(reconcile(project, ctx))).await.map_err(JoinError::try_into_panic) {
+        Ok(result) => result,
+        Err(Ok(panic)) => std::panic::resume_unwind(panic),
+        // The runtime is ending.
+        Err(Err(_)) => Ok(Action::await_change()),
     }
 }
 

@@ -8,7 +8,7 @@
 //! | [`route`] | the routing API |
 //! | [`gateway`] | accept, peek, dial, relay |
 //! | [`controller`] | projects → daemons in a cluster |
-//! | [`packed`] | watched objects in little memory |
+//! | [`lean`], [`packed`] | watched objects in little time and memory |
 //! | [`companion`] | the sidecar of a daemon |
 //! | [`server`] | the roles in a cluster, composed |
 //! | [`host`] | the same farm on one host |
@@ -21,6 +21,7 @@ pub mod companion;
 pub mod controller;
 pub mod environment;
 pub mod host;
+pub mod lean;
 pub mod packed;
 pub mod probe;
 pub mod route;

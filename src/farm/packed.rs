@@ -6,8 +6,6 @@
 //! little but their names. So the store keeps each as JSON, compressed with the first one as the
 //! dictionary. Only the objects that were used last stay unpacked.
 
-mod lean;
-
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -19,8 +17,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
 
-pub use lean::Lean;
-
 /// How many objects stay unpacked.
 const RECENT: usize = 12;
 
@@ -29,7 +25,6 @@ const RECENT: usize = 12;
 pub struct Packed<K, N = ()> {
     objects: Arc<Mutex<Objects<K, N>>>,
     note: fn(&K) -> N,
-    trim: fn(&mut K),
     listed: CancellationToken,
 }
 
@@ -58,13 +53,7 @@ impl<K: Resource + Serialize + DeserializeOwned, N: Clone> Packed<K, N> {
     /// An empty store that takes this note of each object.
     pub fn noting(note: fn(&K) -> N) -> Self {
         let objects = Objects { entries: BTreeMap::new(), recent: VecDeque::new(), dictionary: None };
-        Self { objects: Arc::new(Mutex::new(objects)), note, trim: |_| (), listed: CancellationToken::new() }
-    }
-
-    /// Keeps only what `trim` leaves of each object.
-    #[must_use]
-    pub fn trimming(self, trim: fn(&mut K)) -> Self {
-        Self { trim, ..self }
+        Self { objects: Arc::new(Mutex::new(objects)), note, listed: CancellationToken::new() }
     }
 
     /// Applies an event, and returns the objects that changed or went. A list takes effect object by
@@ -72,8 +61,7 @@ impl<K: Resource + Serialize + DeserializeOwned, N: Clone> Packed<K, N> {
     pub fn apply(&self, event: Event<K>) -> Vec<Arc<K>> {
         let mut objects = self.objects();
         match event {
-            Event::Apply(mut object) | Event::InitApply(mut object) => {
-                (self.trim)(&mut object);
+            Event::Apply(object) | Event::InitApply(object) => {
                 let (name, object) = (object.name_any(), Arc::new(object));
                 objects.take_recent(&name);
                 objects.entries.insert(name, Entry { bytes: None, note: (self.note)(&object), unconfirmed: false });
@@ -213,12 +201,5 @@ mod tests {
         assert!(store.notes().len() == 39 && !store.listed.is_cancelled());
         assert_eq!(store.apply(Event::InitDone).len(), 38);
         assert_eq!((store.notes(), store.named("p01")), (vec!["p02".to_owned()], None));
-    }
-
-    #[test]
-    fn a_lean_object_lacks_only_its_managed_fields() {
-        let mut sent = serde_json::to_value(pod(0, "Running")).unwrap();
-        sent["metadata"]["managedFields"] = json!([{"manager": "m", "fieldsV1": {"f:spec": {}}}]);
-        assert_eq!(serde_json::from_str::<Lean<Pod>>(&sent.to_string()).unwrap().0, pod(0, "Running"));
     }
 }

@@ -38,8 +38,9 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::companion_poller::Companion;
+use crate::lean::{self, MANAGED_FIELDS};
 use crate::packed::Packed;
-pub(crate) use follow::next;
+pub(crate) use follow::{PAGE, next};
 
 /// The caches. Shared by all roles of a process.
 pub struct Caches {
@@ -62,8 +63,10 @@ pub struct Caches {
     faults: Mutex<HashMap<String, (FaultId, Instant)>>,
     waiters: Mutex<HashMap<String, Weak<Notify>>>,
     triggers: Mutex<Option<mpsc::UnboundedSender<ObjectRef<BuildProject>>>>,
-    /// The version up to which the watch or a list has shown every deletion of a project.
+    /// The version up to which the watch has shown every deletion of a project since the last list.
     last_deletion: AtomicU64,
+    /// How many lists of projects have been completed.
+    lists: AtomicU64,
     filled: watch::Sender<bool>,
     /// The user's configuration for all daemons, and the error in its newest version, if any.
     base: Mutex<(Base, Option<BaseError>)>,
@@ -84,7 +87,7 @@ impl Caches {
             faults: Mutex::default(),
             projects: writer.as_reader(),
             writer: Mutex::new(writer),
-            sets: Packed::default().trimming(drop_pod_spec),
+            sets: Packed::default(),
             services: Packed::default(),
             pods: Packed::noting(Companion::of),
             budgets: Packed::default(),
@@ -92,17 +95,23 @@ impl Caches {
             waiters: Mutex::default(),
             triggers: Mutex::default(),
             last_deletion: AtomicU64::new(0),
+            lists: AtomicU64::new(0),
             filled: watch::Sender::new(false),
             base: Mutex::default(),
             certificates: watch::Sender::default(),
         });
+        // The template is most of a StatefulSet, and decisions need only its hash.
+        let sets = lean::client(client, &[MANAGED_FIELDS, "template", "selector"]);
+        // Of a pod's spec only the node and the names of its sidecars are read.
+        let pods = lean::client(client, &[MANAGED_FIELDS, "containers", "volumes", "volumeMounts", "env"]);
+        let client = &lean::client(client, &[MANAGED_FIELDS]);
         let (configured, first_look) = oneshot::channel();
         tokio::spawn(view.clone().follow_base(client.clone(), config_map.to_owned(), configured, shutdown.clone()));
         tokio::spawn(view.clone().fill(first_look));
         tokio::spawn(view.clone().follow_projects(client.clone(), shutdown.clone()));
-        tokio::spawn(view.clone().follow(client.clone(), view.sets.clone(), shutdown.clone()));
+        tokio::spawn(view.clone().follow(sets, view.sets.clone(), shutdown.clone()));
         tokio::spawn(view.clone().follow(client.clone(), view.services.clone(), shutdown.clone()));
-        tokio::spawn(view.clone().follow(client.clone(), view.pods.clone(), shutdown.clone()));
+        tokio::spawn(view.clone().follow(pods, view.pods.clone(), shutdown.clone()));
         tokio::spawn(view.clone().follow(client.clone(), view.budgets.clone(), shutdown.clone()));
         tokio::spawn(view.clone().follow(client.clone(), view.claims.clone(), shutdown.clone()));
         tokio::spawn(view.clone().follow_events(client.clone(), shutdown.clone()));
@@ -147,7 +156,7 @@ impl Caches {
         self.projects.clone()
     }
 
-    /// The daemon's StatefulSet without the spec of its pod, if it is this project's.
+    /// The daemon's StatefulSet without template and selector, if it is this project's.
     pub fn stateful_set(&self, key: &ProjectKey, project: &ObjectMeta) -> Option<Arc<StatefulSet>> {
         self.own(&self.sets, key, project)
     }
@@ -157,7 +166,7 @@ impl Caches {
         self.own(&self.services, key, project)
     }
 
-    /// The daemon's pod.
+    /// The daemon's pod, without containers, volumes, mounts and environment in its spec.
     pub fn pod(&self, key: &ProjectKey) -> Option<Arc<Pod>> {
         self.pods.get(&ObjectRef::new(&format!("{}-0", key.daemon())).within(&self.namespace))
     }
@@ -197,8 +206,24 @@ impl Caches {
         found.filter(|object| !owned_by_other_uid(&**object, project))
     }
 
-    /// Stores a copy that a write returned, unless a newer one is known.
-    pub fn publish(&self, mut project: BuildProject) {
+    /// Awaits a request for a project, and stores the copy that it returns unless a newer one is known.
+    ///
+    /// # Errors
+    /// That of the request.
+    pub async fn learn<T>(&self, request: impl Future<Output = kube::Result<T>>) -> kube::Result<T>
+    where
+        T: Clone + Into<Option<BuildProject>>,
+    {
+        let lists = self.lists.load(Ordering::Relaxed);
+        let answer = request.await?;
+        if let Some(project) = answer.clone().into() {
+            self.publish(project, lists);
+        }
+        Ok(answer)
+    }
+
+    /// `lists` is how many were complete when the request began.
+    fn publish(&self, mut project: BuildProject, lists: u64) {
         project.metadata.managed_fields = None;
         let name = project.name_any();
         {
@@ -206,6 +231,8 @@ impl Caches {
             // The watch has shown every copy older than that deletion. If the project is unknown all
             // the same, it is gone, and no event would remove it again.
             let deleted = self.last_deletion.load(Ordering::Relaxed);
+            // A list in between may lack it because it was deleted. If it is new instead, the watch brings it.
+            let deleted = if self.lists.load(Ordering::Relaxed) == lists { deleted } else { u64::MAX };
             if self.project(&name).map_or(deleted, |known| known.version()) >= project.version() {
                 return;
             }
@@ -343,13 +370,6 @@ impl Caches {
         if triggers.as_ref().is_some_and(|sender| sender.send(self.reference(key)).is_err()) {
             *triggers = None;
         }
-    }
-}
-
-/// The pod's spec is most of a StatefulSet, and decisions need only its hash.
-fn drop_pod_spec(set: &mut StatefulSet) {
-    if let Some(spec) = &mut set.spec {
-        spec.template.spec = None;
     }
 }
 

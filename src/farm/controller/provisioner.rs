@@ -145,11 +145,8 @@ impl Farm {
         let deadline = Instant::now() + self.budget;
         let mut pause = Duration::from_millis(25);
         loop {
-            let error = match self.api.create(&params, &object).await {
-                Ok(created) => {
-                    self.view.publish(created.clone());
-                    return Ok(Arc::new(created));
-                }
+            let error = match self.view.learn(self.api.create(&params, &object)).await {
+                Ok(created) => return Ok(Arc::new(created)),
                 Err(kube::Error::Api(status)) if status.is_already_exists() => {
                     return self.read(key).await?.ok_or_else(|| gone(key));
                 }
@@ -168,11 +165,8 @@ impl Farm {
 
     /// The project as the API server has it.
     async fn read(&self, key: &ProjectKey) -> Result<Option<Arc<BuildProject>>, ProvisionError> {
-        match self.api.get_opt(key.as_str()).await {
-            Ok(there) => Ok(there.map(|there| {
-                self.view.publish(there.clone());
-                Arc::new(there)
-            })),
+        match self.view.learn(self.api.get_opt(key.as_str())).await {
+            Ok(there) => Ok(there.map(Arc::new)),
             Err(error) => Err(ProvisionError::Unavailable { message: describe(&error), retry_after: RETRY_AFTER }),
         }
     }
@@ -229,11 +223,8 @@ impl Farm {
             let version = &there.metadata.resource_version;
             let patch = json!({"metadata": {"resourceVersion": version, "annotations": annotations}});
             let params = PatchParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PatchParams::default() };
-            match self.api.patch(key.as_str(), &params, &Patch::Merge(patch)).await {
-                Ok(pinned) => {
-                    self.view.publish(pinned);
-                    return Ok(());
-                }
+            match self.view.learn(self.api.patch(key.as_str(), &params, &Patch::Merge(patch))).await {
+                Ok(_) => return Ok(()),
                 // Somebody was faster, perhaps with other ids.
                 Err(kube::Error::Api(status)) if status.is_conflict() => {
                     let read = self.read(&key).await?;

@@ -275,7 +275,7 @@ impl Controller {
             Ok(set)
         };
         let get = async || self.sets.get(&name).await.map_err(Self::error("get", format!("StatefulSet {name}")));
-        // A copy from the cache lacks the pod's spec.
+        // A copy from the cache lacks the template.
         let is_whole = live.spec.as_ref().is_some_and(|spec| spec.template.spec.is_some());
         let live = if is_whole { live.clone() } else { get().await? };
         match self.replace(asked_for(live)?).await {

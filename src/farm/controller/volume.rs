@@ -140,8 +140,8 @@ impl Controller {
     async fn adopt_size(&self, valid: &Valid<'_>, gi: i32) -> Result<(), ReconcileError> {
         let (key, version) = (valid.key.as_str(), &valid.project.metadata.resource_version);
         let patch = Patch::Merge(json!({"metadata": {"resourceVersion": version}, "spec": {"cacheVolumeGi": gi}}));
-        let patched = self.projects.patch(key, &patch_params(), &patch).await;
-        self.view.publish(patched.map_err(Self::error("patch", format!("BuildProject {key}")))?);
+        let patched = self.view.learn(self.projects.patch(key, &patch_params(), &patch)).await;
+        patched.map_err(Self::error("patch", format!("BuildProject {key}")))?;
         let note = format!("cacheVolumeGi is now {gi}, the size of the volume; a volume never shrinks");
         self.tell_of_volume(valid, EventType::Normal, "VolumeSizeAdopted", note);
         Ok(())

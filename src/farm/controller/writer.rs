@@ -17,6 +17,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::caches::Caches;
+use crate::lean::{self, MANAGED_FIELDS};
 
 /// Why an operation did not take effect.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -49,13 +50,18 @@ pub struct Writer {
     lanes: Mutex<HashMap<String, Vec<QueuedOperation>>>,
 }
 
+/// After a write of this many operations, the next waits this long for more. A write costs the API
+/// server about the same whatever it holds, and those who were just answered often come back at once.
+const CROWD: usize = 16;
+const GATHER: Duration = Duration::from_millis(10);
+
 const BACKOFF_FIRST: Duration = Duration::from_millis(25);
 const BACKOFF_LAST: Duration = Duration::from_secs(1);
 
 impl Writer {
     /// A writer for the projects of one namespace.
     pub fn new(client: Client, view: Arc<Caches>, settings: Arc<Settings>) -> Arc<Self> {
-        let api = Api::namespaced(client, &settings.namespace);
+        let api = Api::namespaced(lean::client(&client, &[MANAGED_FIELDS]), &settings.namespace);
         Arc::new(Self { api, view, settings, lanes: Mutex::default() })
     }
 
@@ -96,7 +102,11 @@ impl Writer {
                     }
                 }
             };
+            let is_crowded = batch.len() >= CROWD;
             self.commit(&key, batch).await;
+            if is_crowded {
+                tokio::time::sleep(GATHER).await;
+            }
         }
     }
 
@@ -128,12 +138,8 @@ impl Writer {
             if next.status == project.status {
                 return answer_each(batch, &outcomes);
             }
-            let name = key.to_owned();
-            match self.api.replace_status(&name, &post_params(), &next).await {
-                Ok(written) => {
-                    self.view.publish(written);
-                    return answer_each(batch, &outcomes);
-                }
+            match self.view.learn(self.api.replace_status(key, &post_params(), &next)).await {
+                Ok(_) => return answer_each(batch, &outcomes),
                 Err(kube::Error::Api(status)) if status.is_conflict() => {}
                 Err(kube::Error::Api(status)) if status.is_not_found() => {
                     return answer_all(batch, &Err(WriteError::Gone));
@@ -157,12 +163,8 @@ impl Writer {
         backoff: &mut Duration,
     ) -> Option<Option<Arc<BuildProject>>> {
         loop {
-            match self.api.get_opt(key).await {
-                Ok(Some(project)) => {
-                    self.view.publish(project.clone());
-                    return Some(Some(Arc::new(project)));
-                }
-                Ok(None) => return Some(None),
+            match self.view.learn(self.api.get_opt(key)).await {
+                Ok(project) => return Some(project.map(Arc::new)),
                 Err(error) if passes(&error) => {
                     *batch = wait(std::mem::take(batch), &error, backoff).await;
                     if batch.is_empty() {

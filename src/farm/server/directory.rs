@@ -14,8 +14,9 @@ use kube::runtime::watcher::{self, Event, watcher};
 use kube::{Api, Client, ResourceExt};
 use tokio_util::sync::CancellationToken;
 
-use crate::controller::caches::next;
+use crate::controller::caches::{PAGE, next};
 use crate::gateway::directory::{Backend, Directory};
+use crate::lean::{self, MANAGED_FIELDS};
 
 const SERVICE_NAME: &str = "kubernetes.io/service-name";
 
@@ -104,7 +105,9 @@ pub async fn feed(
     shutdown: CancellationToken,
 ) {
     readiness.set("directory", false);
-    let config = || watcher::Config::default().labels(DAEMON_SELECTOR);
+    // Of Services and pods only metadata and status are read, and a slice has no spec.
+    let client = lean::client(&client, &[MANAGED_FIELDS, "spec"]);
+    let config = || watcher::Config::default().labels(DAEMON_SELECTOR).page_size(PAGE);
     let services = Api::<Service>::namespaced(client.clone(), &namespace);
     let slices = Api::<EndpointSlice>::namespaced(client.clone(), &namespace);
     let pods = Api::<Pod>::namespaced(client, &namespace);

@@ -22,10 +22,11 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::Caches;
-use crate::packed::{Lean, Packed};
+use crate::packed::Packed;
 
-/// Objects in one page of a list. A page is parsed whole, and the allocator keeps that memory.
-const PAGE: u32 = 25;
+/// Objects in one page of a list. Small pages cost the API server more. Large ones cost memory: a page
+/// is parsed whole, and the allocator keeps what that took.
+pub(crate) const PAGE: u32 = 100;
 
 /// A list of projects that is under way.
 #[derive(Default)]
@@ -78,9 +79,7 @@ impl Caches {
 
     pub(super) async fn follow_projects(self: Arc<Self>, client: Client, shutdown: CancellationToken) {
         let api = Api::<BuildProject>::namespaced(client, &self.namespace);
-        let events = watcher(api, watcher::Config::default().page_size(2 * PAGE)).default_backoff();
-        // Absent, not empty: an empty list in a write would reset it.
-        let mut events = Box::pin(events.modify(|project| project.metadata.managed_fields = None));
+        let mut events = Box::pin(watcher(api, watcher::Config::default().page_size(PAGE)).default_backoff());
         let all = || self.projects.state().into_iter().map(|project| project.name_any());
         let mut listing = Listing::default();
         while let Some(event) = next(&mut events, "BuildProject", &shutdown).await {
@@ -134,8 +133,9 @@ impl Caches {
                         writer.apply_watcher_event(&Event::InitApply((*known).clone()));
                     }
                 }
-                // An older project that the list lacks was deleted.
-                self.last_deletion.store(versions.into_values().max().unwrap_or(0), Ordering::Relaxed);
+                // The versions of a restored cluster are lower.
+                self.last_deletion.store(0, Ordering::Relaxed);
+                self.lists.fetch_add(1, Ordering::Relaxed);
                 Event::InitDone
             }
         };
@@ -145,7 +145,7 @@ impl Caches {
     /// Without permission to read Events only some reasons are missing.
     pub(super) async fn follow_events(self: Arc<Self>, client: Client, shutdown: CancellationToken) {
         let api = Api::<ClusterEvent>::namespaced(client, &self.namespace);
-        let config = watcher::Config::default().fields(event_hints::SELECTOR).page_size(4 * PAGE);
+        let config = watcher::Config::default().fields(event_hints::SELECTOR).page_size(PAGE);
         let mut events = Box::pin(watcher(api, config).default_backoff());
         while let Some(event) = next(&mut events, "Event", &shutdown).await {
             let (Event::Apply(said) | Event::InitApply(said) | Event::Delete(said)) = &event else { continue };
@@ -182,14 +182,15 @@ impl Caches {
             + 'static,
         K::DynamicType: Default + Eq + Hash + Clone,
     {
-        let api = Api::<Lean<K>>::namespaced(client, &self.namespace);
+        let api = Api::<K>::namespaced(client, &self.namespace);
         let kind = K::kind(&K::DynamicType::default()).into_owned();
-        let config = watcher::Config::default().page_size(PAGE);
+        // A pod is large even so.
+        let config = watcher::Config::default().page_size(if kind == "Pod" { PAGE / 4 } else { PAGE });
         // The claim of an adopted cache may lack our labels.
         let config = if kind == CLAIM { config } else { config.labels(DAEMON_SELECTOR) };
         let mut events = Box::pin(watcher(api, config).default_backoff());
         while let Some(event) = next(&mut events, &kind, &shutdown).await {
-            for object in store.apply(Lean::plain(event)) {
+            for object in store.apply(event) {
                 if let Some(key) = object.labels().get(PROJECT_KEY).cloned().or_else(|| of_claim(&object.name_any())) {
                     self.notify(&key);
                 }

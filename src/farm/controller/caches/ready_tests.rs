@@ -47,6 +47,7 @@ impl Filled {
             waiters: Mutex::default(),
             triggers: Mutex::default(),
             last_deletion: AtomicU64::new(0),
+            lists: AtomicU64::new(0),
             filled: watch::Sender::new(true),
             base: Mutex::default(),
             certificates: watch::Sender::default(),
@@ -112,26 +113,37 @@ fn a_daemon_whose_service_leads_nowhere_takes_no_builds() {
     assert_eq!(filled.view.daemon(&daemon()), DaemonState::Ready);
 }
 
+fn at(name: &str, version: u64) -> BuildProject {
+    let mut copy = project(name, &[], None);
+    (copy.metadata.namespace, copy.metadata.resource_version) = (Some(NAMESPACE.into()), Some(version.to_string()));
+    copy
+}
+
 #[test]
 fn a_list_takes_back_no_write_that_overtook_it() {
     let (view, mut listing) = (Filled::new("p").view, follow::Listing::default());
-    let at = |name: &str, version: u64| {
-        let mut copy = project(name, &[], None);
-        (copy.metadata.namespace, copy.metadata.resource_version) = (Some(NAMESPACE.into()), Some(version.to_string()));
-        copy
-    };
     let mut list = |version, written: Option<u64>| {
         view.take_project(Event::Init, &mut listing);
         view.take_project(Event::InitApply(at(KEY, version)), &mut listing);
-        written.into_iter().for_each(|written| view.publish(at(KEY, written)));
+        written.into_iter().for_each(|written| view.publish(at(KEY, written), 0));
         view.take_project(Event::InitDone, &mut listing);
         view.project(KEY).unwrap().version()
     };
     assert_eq!(list(10, Some(12)), 12);
     assert_eq!(list(20, Some(15)), 20, "the reply is older than the list");
     assert_eq!(list(5, None), 5, "a restored cluster");
-    for (name, version, is_kept) in [("deleted", 4, false), ("created", 6, true)] {
-        view.publish(at(name, version));
-        assert_eq!(view.project(name).is_some(), is_kept, "{name}");
-    }
+}
+
+#[tokio::test]
+async fn a_reply_that_a_list_overtook_brings_back_no_deleted_project() {
+    let (view, mut listing) = (Filled::new("p").view, follow::Listing::default());
+    let late = async {
+        for event in [Event::Init, Event::InitApply(at(KEY, 5)), Event::InitDone] {
+            view.take_project(event, &mut listing);
+        }
+        Ok(at("deleted", 9))
+    };
+    view.learn(late).await.unwrap();
+    view.learn(async { Ok(at("created", 11)) }).await.unwrap();
+    assert_eq!(view.keys(), ["created", KEY]);
 }

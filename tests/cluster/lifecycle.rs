@@ -52,6 +52,18 @@ where
     Api::namespaced(cluster.client(), &farm.namespace)
 }
 
+/// Makes the quota `none`, which allows nothing of this resource.
+async fn forbid(cluster: &Cluster, farm: &Farm, resource: &str) -> anyhow::Result<Api<ResourceQuota>> {
+    let quotas = api::<ResourceQuota>(cluster, farm);
+    let quota = json!({"metadata": {"name": "none"}, "spec": {"hard": {resource: "0"}}});
+    quotas.create(&PostParams::default(), &serde_json::from_value(quota)?).await?;
+    until(quotas.clone(), "none", "in force", |q: Option<&ResourceQuota>| {
+        q.and_then(|q| q.status.as_ref()).is_some_and(|s| s.hard.is_some())
+    })
+    .await?;
+    Ok(quotas)
+}
+
 /// Says of a pod what a kubelet or scheduler would.
 async fn play_status(cluster: &Cluster, farm: &Farm, status: &Value) -> anyhow::Result<()> {
     let pods = api::<Pod>(cluster, farm);
@@ -123,6 +135,24 @@ pub(crate) async fn an_eviction_is_refused_during_a_build_and_granted_after(
     Ok(())
 }
 
+pub(crate) async fn a_budget_that_is_refused_stops_no_build_and_comes_later(
+    cluster: Arc<Cluster>,
+) -> anyhow::Result<()> {
+    let farm = farm(&cluster, "nobudget").await?;
+    let quotas = forbid(&cluster, &farm, "count/poddisruptionbudgets.policy").await?;
+    let since = Timestamp::now();
+    let server = Server::start(&cluster, &farm.flags(&[])).await?;
+    server.route(REPO).await?;
+    // A pass writes the status after the budget.
+    server::until(&cluster, &farm.namespace, KEY, "warm", |p| p.status_or_default().phase == Some(Phase::Warm)).await?;
+    let writes = cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
+    let writes: Vec<_> =
+        writes.iter().filter(|w| w.namespace == farm.namespace && w.resource == "poddisruptionbudgets").collect();
+    ensure!(!writes.is_empty() && writes.iter().all(|w| w.status == 403), "{writes:?}");
+    quotas.delete("none", &DeleteParams::default()).await?;
+    until(api(&cluster, &farm), DAEMON, "there", |budget: Option<&PodDisruptionBudget>| budget.is_some()).await
+}
+
 pub(crate) async fn builds_in_a_row_share_one_budget(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "budget").await?;
     let server = Server::start(&cluster, &farm.flags(&[])).await?;
@@ -142,13 +172,7 @@ pub(crate) async fn builds_in_a_row_share_one_budget(cluster: Arc<Cluster>) -> a
 
 pub(crate) async fn a_quota_fails_the_route_with_its_reason(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "quota").await?;
-    let quotas = api::<ResourceQuota>(&cluster, &farm);
-    let quota = json!({"metadata": {"name": "none"}, "spec": {"hard": {"pods": "0"}}});
-    quotas.create(&PostParams::default(), &serde_json::from_value(quota)?).await?;
-    until(quotas.clone(), "none", "in force", |q: Option<&ResourceQuota>| {
-        q.and_then(|q| q.status.as_ref()).is_some_and(|s| s.hard.is_some())
-    })
-    .await?;
+    let quotas = forbid(&cluster, &farm, "pods").await?;
     let server = Server::start(&cluster, &farm.flags(&["--route-wait=60s"])).await?;
     let begun = Instant::now();
     let (status, text) = server.post("/route", &body()).await?;

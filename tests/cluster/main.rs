@@ -166,6 +166,7 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(clocks::replicas_that_are_hours_apart_agree).limit(Duration::from_secs(150)),
         test!(clocks::a_time_in_the_future_holds_no_daemon),
         test!(lifecycle::builds_in_a_row_share_one_budget),
+        test!(lifecycle::a_budget_that_is_refused_stops_no_build_and_comes_later),
         test!(lifecycle::a_quota_fails_the_route_with_its_reason).limit(Duration::from_secs(150)),
         test!(lifecycle::a_claim_that_cannot_be_bound_fails_the_route),
         test!(evidence::a_claim_that_failed_before_its_class_existed_is_waited_for).limit(Duration::from_secs(180)),

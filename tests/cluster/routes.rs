@@ -20,6 +20,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::Api;
+use kube::api::PostParams;
 use serde_json::json;
 
 pub(crate) const POD: &str = "buildkitd-p41bd34a2227aca39-0";
@@ -251,10 +252,19 @@ pub(crate) async fn a_route_during_a_scale_down_gets_the_next_daemon(cluster: Ar
 
 pub(crate) async fn forks_are_apart_and_reaped_with_their_cache(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "fork").await?;
+    // None of the last four is what the server would choose.
+    let spec = json!({"key": KEY, "repo": REPO, "arch": "amd64", "storageClass": "standard", "cacheVolumeGi": 7,
+        "securityProfile": "userns", "resources": {"requests": {"memory": "3Gi"}}});
+    let projects: Api<BuildProject> = Api::namespaced(cluster.client(), &farm.namespace);
+    projects.create(&PostParams::default(), &BuildProject::new(KEY, serde_json::from_value(spec.clone())?)).await?;
     let server = Server::start(&cluster, &farm.flags(&["--fork-idle-seconds=3"])).await?;
     let body = json!({"repo": REPO, "arch": "amd64", "untrusted": true});
     let (_, fork) = server.post("/route", &body).await?;
     ensure!(fork["key"] == "forkp41bd34a2227aca39", "{fork}");
+    let inherited = serde_json::to_value(&projects.get("forkp41bd34a2227aca39").await?.spec)?;
+    for field in ["storageClass", "cacheVolumeGi", "securityProfile", "resources"] {
+        ensure!(inherited[field] == spec[field], "{field} of {inherited}");
+    }
     let canonical = server.route(REPO).await?;
     ensure!(canonical["endpoint"] != fork["endpoint"], "{canonical}");
     server.complete(&fork).await?;

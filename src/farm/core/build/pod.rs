@@ -316,6 +316,24 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::lifecycle::tests::project;
+    use crate::validate::validate;
+
+    #[test]
+    fn cert_managers_keys_are_mounted_under_the_names_that_the_daemon_reads() {
+        let project = project("p1", &[], None);
+        let items = |cert_manager_certs| {
+            let all = volumes(&validate(&project).unwrap(), &Settings { cert_manager_certs, ..Settings::default() });
+            all.into_iter().find(|volume| volume.name == "certs").unwrap().secret.unwrap().items
+        };
+        assert_eq!(items(false), None, "our own keys have those names already");
+        let (items, arguments) = (items(true).unwrap(), arguments(1234));
+        for (key, flag) in [("ca.crt", "--tlscacert"), ("tls.crt", "--tlscert"), ("tls.key", "--tlskey")] {
+            let item = items.iter().find(|item| item.key == key).expect(key);
+            let read = arguments.iter().skip_while(|argument| *argument != flag).nth(1);
+            assert_eq!(read, Some(&format!("{CERTS_DIR}/{}", item.path)), "{key}");
+        }
+    }
 
     #[test]
     fn a_drain_ends_well_before_the_pod_is_killed() {

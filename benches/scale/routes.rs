@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::build::{Resources, disruption};
 use bko_farm_core::validate::validate;
+use bko_testkit::fake_kubelet::Ready;
 use bko_testkit::server::Server;
 use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
@@ -25,8 +26,8 @@ fn percentiles(mut times: Vec<Duration>) -> String {
     format!("{:.1} | {:.1}", at(50), at(99))
 }
 
-async fn ready_at(bench: &Bench, n: usize) -> anyhow::Result<Instant> {
-    Ok(bench.play.wait_ready(&format!("{}-0", key(n).daemon()), LIMIT).await?.at)
+async fn ready(bench: &Bench, n: usize) -> anyhow::Result<Ready> {
+    bench.play.wait_ready(&format!("{}-0", key(n).daemon()), LIMIT).await
 }
 
 async fn entries(bench: &Bench) -> anyhow::Result<usize> {
@@ -40,13 +41,23 @@ pub(crate) async fn cold(bench: &Bench, keys: usize) -> anyhow::Result<()> {
     let api = &server;
     let route = |n| async move { api.route(&repo(n)).await.map(|_| Instant::now()) };
     let answered = try_join_all((0..keys).map(route)).await?;
-    let took = begun.elapsed().as_secs_f64();
-    let mut waits = Vec::new();
+    let (took, cpu) = (begun.elapsed().as_secs_f64(), SERVER.cpu()?);
+    let (mut waits, mut writes) = (Vec::new(), Vec::new());
     for (n, answered) in answered.iter().enumerate() {
-        waits.push(answered.duration_since(ready_at(bench, n).await?));
+        let ready = ready(bench, n).await?;
+        waits.push(answered.duration_since(ready.at));
+        writes.push(ready.written_in);
     }
-    head("| cold keys | all answered, s | ready → answered p50, ms | p99 | entries held | memory, MiB | own | peak |");
-    println!("| {keys} | {took:.1} | {} | {} | {} |", percentiles(waits), entries(bench).await?, SERVER.memory()?);
+    head(
+        "| cold keys | all answered, s | CPU, s | ready → answered p50, ms | p99 | the write of Ready alone, p50 | p99 \
+         | entries held | memory, MiB | own | peak |",
+    );
+    let (waits, writes) = (percentiles(waits), percentiles(writes));
+    println!(
+        "| {keys} | {took:.1} | {cpu:.1} | {waits} | {writes} | {} | {} |",
+        entries(bench).await?,
+        SERVER.memory()?
+    );
     // Its backlog would count as resync, and its changes as reconciles.
     bench.cluster.control_plane().controller_manager.kill()?;
     sleep(Duration::from_secs(2)).await;
@@ -71,7 +82,7 @@ pub(crate) async fn bare(bench: &Bench, keys: usize) -> anyhow::Result<()> {
     // As many at once as the controller.
     stream::iter(0..keys).map(Ok).try_for_each_concurrent(48, create).await?;
     for n in 0..keys {
-        ready_at(bench, n).await?;
+        ready(bench, n).await?;
     }
     head("| keys of a bare loop | all pods ready, s |");
     println!("| {keys} | {:.1} |", begun.elapsed().as_secs_f64());

@@ -54,6 +54,8 @@ pub struct Script {
 pub struct Ready {
     /// Immediately before the request that said so.
     pub at: Instant,
+    /// How long the API server took to answer that request.
+    pub written_in: Duration,
     /// The pod's address; a test can listen there.
     pub address: String,
     uid: String,
@@ -212,7 +214,7 @@ impl Shared {
         let status = json!({"status": status(pod, &address)});
         self.pods.patch_status(&name, &PatchParams::default(), &Patch::Strategic(status)).await?;
         let uid = pod.uid().unwrap_or_default();
-        self.ready().insert(name, Ready { at, address, uid });
+        self.ready().insert(name, Ready { at, written_in: at.elapsed(), address, uid });
         self.changed.send_replace(());
         Ok(())
     }

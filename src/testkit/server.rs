@@ -157,11 +157,6 @@ impl Server {
         Ok(line.unwrap_or(" 0").trim().parse()?)
     }
 
-    /// One of its files under `/proc`.
-    pub fn procfs(&self, file: &str) -> anyhow::Result<String> {
-        Ok(std::fs::read_to_string(format!("/proc/{}/{file}", self.child.id().context("it has ended")?))?)
-    }
-
     /// Ends it as a cluster would, and waits for its end.
     pub async fn terminate(mut self) -> anyhow::Result<std::process::ExitStatus> {
         let pid = self.child.id().and_then(|id| rustix::process::Pid::from_raw(i32::try_from(id).ok()?));

@@ -172,9 +172,14 @@ async fn nothing_is_read_for_a_client_that_does_not_read() {
     let (client, stream) = pair(&farm, &daemon).await;
     let sent = farm.metrics.down.get() as usize + stuff(&stream).await;
     let kept_by_the_gateway = sent as u64 - farm.metrics.down.get();
-    let in_its_socket = SockRef::from(&stream).recv_buffer_size().unwrap() as u64;
+    // The kernel grows the daemon's send buffer and the gateway's receive buffer up to these bounds.
+    let bound = |name: &str| -> u64 {
+        let sizes = std::fs::read_to_string(format!("/proc/sys/net/ipv4/{name}")).unwrap();
+        sizes.split_whitespace().last().unwrap().parse().unwrap()
+    };
+    let in_sockets = bound("tcp_wmem") + bound("tcp_rmem");
     assert!(farm.metrics.down.get() < sent as u64);
-    assert!(kept_by_the_gateway < 16 << 20, "{kept_by_the_gateway} bytes, buffers of {in_its_socket}");
+    assert!(kept_by_the_gateway < in_sockets + (4 << 20), "{kept_by_the_gateway} bytes, buffers of {in_sockets}");
     // It is told all the same when the daemon dies.
     let began = Instant::now();
     abort(stream);

@@ -54,12 +54,15 @@ impl Controller {
     /// Updates a project's standing in the queue. It is called for each change as that arrives,
     /// because passes run in no particular order.
     pub(super) fn track_start(&self, name: &str) {
-        let has_slot = self.queue().has_slot(name);
+        // Locked while the caches are read: a pass on another thread must not act in between.
+        let mut queue = self.queue();
+        let has_slot = queue.has_slot(name);
         match self.view.project(name).and_then(|project| Some((self.wanted(&project)?, project))) {
-            Some((key, project)) if !self.runs(&key, &project) => self.queue().join(name, &project.spec.repo),
+            Some((key, project)) if !self.runs(&key, &project) => queue.join(name, &project.spec.repo),
             Some((key, _)) if has_slot && self.is_starting(&key) => {}
-            _ => self.queue().leave(name),
+            _ => queue.leave(name),
         }
+        drop(queue);
         // This project's pass is due anyway. Another trigger would skip the pause after a failed one.
         self.admit().iter().filter(|key| *key != name).for_each(|key| self.view.nudge(key));
     }

@@ -11,6 +11,7 @@ use bko_testkit::repetitions;
 use bko_testkit::with_slack;
 use kube::api::{Patch, PatchParams};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
+use tokio::io::{AsyncBufReadExt, BufReader};
 
 use super::*;
 
@@ -185,14 +186,12 @@ pub(crate) async fn a_webhook_that_does_not_serve_yet_is_waited_for(cluster: Arc
         "",
         "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: guarded, namespace: NS, labels: {guarded: 'yes'}}\n",
     )?;
-    let serve = async {
-        tokio::time::sleep(Duration::from_secs(3)).await;
-        guard(port, certificate.pem(), own.serialize_pem()).await
-    };
-    let (init, server) = tokio::join!(farm.init(&[]), serve);
-    let server = server?;
-    let init = init?.expect(0);
-    assert!(init.out.contains("waiting for ValidatingWebhookConfiguration "), "{}", init.out);
+    let mut init = farm.command("init", &[]).spawn()?;
+    let mut lines = BufReader::new(init.stdout.as_mut().context("no output")?).lines();
+    let waiting = "waiting for ValidatingWebhookConfiguration ";
+    while !lines.next_line().await?.context("init did not wait for the webhook")?.contains(waiting) {}
+    let server = guard(port, certificate.pem(), own.serialize_pem()).await?;
+    Run::new(init.wait_with_output().await?)?.expect(0);
     let plan = farm.run("plan", &[]).await?.expect(0);
     drop(plan);
     server.abort();

@@ -2,6 +2,7 @@
 //! so that no reader waits for them.
 #![expect(clippy::disallowed_methods, reason = "shell: asks at intervals")]
 
+use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -34,6 +35,9 @@ const BUSY: Duration = Duration::from_secs(2);
 
 /// The poll interval for other daemons. A build without a route may go unnoticed for this long.
 const QUIET: Duration = Duration::from_secs(10);
+
+/// The most daemons that are polled in one tick. So a large farm has older figures, and no higher cost.
+const PER_TICK: usize = 20;
 
 /// How long one answer may take.
 const DEADLINE: Duration = Duration::from_secs(3);
@@ -132,11 +136,12 @@ impl CompanionPoller {
             }
             runs
         });
-        let is_due = |(key, pod): (&String, &String)| match daemons.get(key) {
-            Some(daemon) if daemon.pod == *pod => !daemon.asking && daemon.asked.elapsed() >= self.pause(key, daemon),
-            _ => true,
+        let overdue = |Companion { key, pod, .. }: &Companion| match daemons.get(key) {
+            Some(daemon) if daemon.pod == *pod && daemon.asking => None,
+            Some(daemon) if daemon.pod == *pod => daemon.asked.elapsed().checked_sub(self.pause(key, daemon)),
+            _ => Some(Duration::MAX),
         };
-        let due: Vec<_> = running.into_iter().filter(|companion| is_due((&companion.key, &companion.pod))).collect();
+        let due = most_overdue(running, overdue);
         due.iter().for_each(|companion| begin(&mut daemons, &companion.key, &companion.pod));
         due
     }
@@ -171,6 +176,13 @@ impl CompanionPoller {
             self.view.nudge(key);
         }
     }
+}
+
+/// Those to poll in one tick. `overdue` is `None` for one that is not due.
+fn most_overdue<T>(all: Vec<Arc<T>>, overdue: impl Fn(&T) -> Option<Duration>) -> Vec<Arc<T>> {
+    let mut due: Vec<_> = all.into_iter().filter_map(|one| Some((overdue(&one)?, one))).collect();
+    due.sort_by_key(|(overdue, _)| Reverse(*overdue));
+    due.into_iter().take(PER_TICK).map(|(_, one)| one).collect()
 }
 
 /// Notes that a daemon is being asked; another pod's answers are forgotten.
@@ -253,4 +265,17 @@ fn clipped(mut build: Build) -> Build {
 /// Printable, and no longer than it has to be.
 fn clip(text: String) -> String {
     text.chars().filter(|c| !c.is_control()).take(TEXT).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_tick_polls_a_bounded_number_and_the_most_overdue_first() {
+        let all = (0..1000).map(Arc::new).collect();
+        let polled = most_overdue(all, |n: &u64| n.is_multiple_of(2).then(|| Duration::from_secs(*n)));
+        let wanted: Vec<_> = (480..500).rev().map(|n| Arc::new(2 * n)).collect();
+        assert_eq!(polled, wanted);
+    }
 }

@@ -315,6 +315,13 @@ impl Controller {
             // The StatefulSet may have changed during that write.
             observed = self.view.observe(valid);
         }
+        // So may a new project, whose first build comes right after it. Without that build the
+        // StatefulSet would be created at zero, and woken by the next pass.
+        let newest = self.view.project(valid.key.as_str()).filter(|newest| {
+            let (new, old) = (&newest.metadata, &valid.project.metadata);
+            observed.set.is_none() && (&new.uid, new.generation) == (&old.uid, old.generation)
+        });
+        let observed = Observed { project: newest.as_deref().unwrap_or(valid.project), ..observed };
         let now = self.settings.clock.now();
         let step = pass::decide(&observed, &stateful_set, &self.settings, now);
         if let (Step::Revive(_), Some(left)) = (step, self.stays_paused(valid, now)) {

@@ -14,7 +14,7 @@ values:
     default: docker.io/library/registry:3.0.0
     description: Image of the registry, CNCF Distribution with the program registry on its PATH
   apps.registry.storage:
-    type: quantity
+    type: size
     default: 20Gi
     description: Size of the volume with images and sources
   apps.registry.storageClass:
@@ -44,10 +44,10 @@ values:
     default: 50m
     description: CPU that the registry reserves
   apps.registry.resources.requests.memory:
-    type: quantity
+    type: size
     default: 128Mi
     description: Memory that it reserves
   apps.registry.resources.limits.memory:
-    type: quantity
+    type: size
     default: 1Gi
     description: Memory that it may use at most

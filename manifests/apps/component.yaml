@@ -95,11 +95,11 @@ values:
     default: 50m
     description: CPU that a pod of the apps controller reserves
   apps.resources.requests.memory:
-    type: quantity
+    type: size
     default: 128Mi
     description: Memory that it reserves
   apps.resources.limits.memory:
-    type: quantity
+    type: size
     default: 1Gi
     description: Memory that it may use at most
   apps.nodeSelector:

@@ -88,11 +88,11 @@ values:
     default: 50m
     description: CPU that a pod of the delivery server reserves
   delivery.resources.requests.memory:
-    type: quantity
+    type: size
     default: 128Mi
     description: Memory that it reserves
   delivery.resources.limits.memory:
-    type: quantity
+    type: size
     default: 1Gi
     description: Memory that it may use at most
   delivery.nodeSelector:

@@ -127,7 +127,7 @@ values:
     default: 50m
     description: CPU request of the gateway
   gateway.resources.requests.memory:
-    type: quantity
+    type: size
     default: 64Mi
     description: Memory request of the gateway
   gateway.resources.limits.cpu:
@@ -136,7 +136,7 @@ values:
     default: 500m
     description: CPU limit of the gateway; empty means none
   gateway.resources.limits.memory:
-    type: quantity
+    type: size
     optional: true
     default: 128Mi
     description: Memory limit of the gateway; empty means none

@@ -24,7 +24,7 @@ values:
     default: docker.io/library/registry:3.0.0
     description: Image of the mirror, CNCF Distribution 2 or 3
   mirror.storage:
-    type: quantity
+    type: size
     default: 20Gi
     description: Size of the mirror's volume
   mirror.storageClass:
@@ -38,7 +38,7 @@ values:
     default: 50m
     description: CPU request of the mirror
   mirror.resources.requests.memory:
-    type: quantity
+    type: size
     default: 128Mi
     description: Memory request of the mirror
   mirror.resources.limits.cpu:
@@ -46,6 +46,6 @@ values:
     default: "1"
     description: CPU limit of the mirror
   mirror.resources.limits.memory:
-    type: quantity
+    type: size
     default: 512Mi
     description: Memory limit of the mirror

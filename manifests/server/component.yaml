@@ -14,7 +14,7 @@ values:
     default: 100m
     description: CPU request of the server
   server.resources.requests.memory:
-    type: quantity
+    type: size
     default: 128Mi
     description: Memory request of the server
   server.resources.limits.cpu:
@@ -23,7 +23,7 @@ values:
     default: 500m
     description: CPU limit of the server; empty means none
   server.resources.limits.memory:
-    type: quantity
+    type: size
     optional: true
     default: 512Mi
     description: Memory limit of the server; empty means none
@@ -195,12 +195,12 @@ values:
     default: ""
     description: CPU that each daemon asks for; empty means 250m, or 500m for a hot project
   daemon.requests.memory:
-    type: quantity
+    type: size
     optional: true
     default: ""
     description: Memory that each daemon asks for; empty means 512Mi, or 1Gi for a hot project
   daemon.maxIdleMemory:
-    type: quantity
+    type: size
     optional: true
     default: 2Gi
     description: Resident memory of buildkitd above which an idle daemon is restarted; empty or 0 means never

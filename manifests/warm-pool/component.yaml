@@ -20,6 +20,6 @@ values:
     default: "1"
     description: CPU that each placeholder holds
   warmPool.requests.memory:
-    type: quantity
+    type: size
     default: 2Gi
     description: Memory that each placeholder holds

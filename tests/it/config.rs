@@ -185,14 +185,24 @@ fn resources_that_no_api_server_takes_are_refused() {
 }
 
 #[test]
+fn snapshots_that_cannot_be_taken_are_refused() {
+    let with = |more: &[&str]| embedded("default", &[&["snapshots.everySeconds=60"][..], more].concat());
+    let said = |more: &[&str]| with(more).err().map(|error| error.to_string()).unwrap_or_default();
+    assert!(said(&[]).contains("set snapshots.class"));
+    assert!(said(&["snapshots.class=csi", "cache.kind=emptyDir"]).contains("set cache.kind=pvc"));
+    assert!(with(&["snapshots.class=csi"]).is_ok());
+}
+
+#[test]
 fn a_secret_with_two_uses_and_a_size_in_thousandths_are_refused() {
     for (set, told) in [
         ("identity.seedSecret=buildkit-operator-token", "identity.seedSecret names a Secret"),
         ("identity.seedSecret=buildkit-operator-internal", "identity.seedSecret names a Secret"),
         ("identity.seedSecret=buildkit-operator-ca", "identity.seedSecret names a Secret"),
         ("auth.tokenSecret=buildkit-operator-internal", "auth.internalTokenSecret names a Secret"),
-        ("daemon.maxIdleMemory=500m", "write Mi"),
-        ("mirror.storage=20m", "write Mi"),
+        ("daemon.maxIdleMemory=500m", "want a size"),
+        ("server.resources.limits.memory=512m", "want a size"),
+        ("mirror.storage=20m", "want a size"),
     ] {
         let said = embedded("default", &["mirror.enabled=true", set]).err().map(|error| error.to_string());
         assert!(said.as_ref().is_some_and(|said| said.contains(told)), "{set}: {said:?}");

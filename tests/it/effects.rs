@@ -60,6 +60,7 @@ fn context(name: &str) -> Vec<(&'static str, Value)> {
             vec![("storage.class.create", json!(true)), ("storage.class.provisioner", json!("csi.example.com"))]
         }
         "network.serviceCidrs" | "proxy.noProxy" => vec![("proxy.https", json!("http://proxy.example.com:3128"))],
+        "snapshots.everySeconds" => vec![("snapshots.class", json!("csi"))],
         "warmPool.requests.cpu" | "warmPool.requests.memory" => vec![("warmPool.replicas", json!(1))],
         _ if name.starts_with("mirror.") && name != "mirror.enabled" => vec![("mirror.enabled", json!(true))],
         _ if name.starts_with("s3.") => vec![("s3.bucket", json!("cold")), ("s3.credsSecret", json!("s3"))],
@@ -121,6 +122,7 @@ pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
         (_, Type::Enum, _) => json!(spec.choices.iter().find(|choice| json!(choice) != spec.default).unwrap()),
         (_, Type::Duration, _) => json!("77s"),
         (_, Type::Quantity, _) => json!("0.333"),
+        (_, Type::Size, _) => json!("333Mi"),
         (_, Type::Image, _) => json!("registry.example.com/other:9"),
         (_, Type::Host, _) => json!("other.example.org"),
         (_, Type::String, _) => json!("another"),

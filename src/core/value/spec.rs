@@ -24,6 +24,8 @@ pub enum Type {
     Duration,
     /// A Kubernetes quantity: `500m`, `2Gi`.
     Quantity,
+    /// A quantity of bytes: `512Mi`, `20G`.
+    Size,
     /// A DNS name without wildcard.
     Host,
     /// A pinned image reference: with a digest, or a tag other than `latest`.
@@ -171,8 +173,9 @@ impl ValueSpec {
                 self.within(seconds).then(|| format!("{seconds}s").into()).ok_or_else(problem)
             }
             // A CPU count is a number to people, and a string to the API server.
-            Type::Quantity if raw.is_u64() => Ok(raw.to_string().into()),
+            Type::Quantity | Type::Size if raw.is_u64() => Ok(raw.to_string().into()),
             Type::Quantity => syntax::is_quantity(text()?).then(|| raw.clone()).ok_or_else(problem),
+            Type::Size => syntax::is_size(text()?).then(|| raw.clone()).ok_or_else(problem),
             Type::Host => dns::is_name(text()?).then(|| raw.clone()).ok_or_else(problem),
             Type::Image => syntax::image(text()?).map(|()| raw.clone()).map_err(|_| problem()),
             Type::List => self.accept_list(raw),
@@ -235,6 +238,7 @@ impl ValueSpec {
             Type::Bool => "true or false",
             Type::Duration => return format!("a duration such as \"90s\" or \"5m\"{bounds}"),
             Type::Quantity => "a quantity such as \"500m\" or \"2Gi\"",
+            Type::Size => "a size such as \"512Mi\" or \"2Gi\"",
             Type::Host => "a DNS name in lower case, without scheme, port or wildcard",
             Type::Image => "an image with a digest, or a tag other than latest",
             Type::List => "a list",
@@ -254,6 +258,7 @@ impl fmt::Display for Type {
             Self::Bool => "bool",
             Self::Duration => "duration",
             Self::Quantity => "quantity",
+            Self::Size => "size",
             Self::Host => "host",
             Self::Image => "image",
             Self::List => "list",
@@ -330,6 +335,8 @@ mod tests {
             ),
             ("type: quantity", json!(2), Ok(json!("2"))),
             ("type: quantity", json!("1.5Gi"), Ok(json!("1.5Gi"))),
+            ("type: size", json!("1.5Gi"), Ok(json!("1.5Gi"))),
+            ("type: size", json!("500m"), Err("want a size such as \"512Mi\" or \"2Gi\", found \"500m\"")),
             ("type: quantity", json!("1.5 Gi"), Err("want a quantity such as \"500m\" or \"2Gi\", found \"1.5 Gi\"")),
             (
                 "type: host",

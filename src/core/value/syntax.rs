@@ -14,6 +14,11 @@ pub fn is_quantity(text: &str) -> bool {
     digits && number.matches('.').count() <= 1 && (suffix.is_empty() || exponent || SUFFIXES.contains(&suffix))
 }
 
+/// A quantity of bytes. Kubernetes would take `500m` for half a byte.
+pub(crate) fn is_size(text: &str) -> bool {
+    is_quantity(text) && !text.ends_with(['m', 'u', 'n'])
+}
+
 /// What a quantity amounts to, for comparisons.
 pub fn amount(text: &str) -> Option<f64> {
     if !is_quantity(text) {

@@ -79,10 +79,10 @@ fn process<'a>(pass: &Pass<'a>, name: &str, live: &Value, status: &mut ProcessSt
     };
     let mut all: Vec<Failing<'a>> = pods.iter().filter_map(|pod| failing(pass, pod, name, deadline(pass))).collect();
     status.failing = all.len().try_into().unwrap_or(i32::MAX);
-    let is_patient = |since| {
-        pass.age(since) < PATIENCE
-            || pass.status.rolling_since.as_ref().is_some_and(|since| pass.age(Some(since)) < PATIENCE)
-    };
+    // A Deployment still shows the refusals of its last change when a rollout or a return begins.
+    let returning_since = pass.status.failure.as_ref().filter(|one| one.returned).and_then(|one| one.at.as_ref());
+    let began = pass.status.rolling_since.as_ref().or(returning_since);
+    let is_patient = |since| pass.age(since) < PATIENCE || (began.is_some() && pass.age(began) < PATIENCE);
     let mut refusals =
         counts.conditions.iter().flatten().filter(|one| one.type_ == "ReplicaFailure" && one.status == "True");
     if let Some(refusal) = refusals.find(|one| !is_patient(one.last_transition_time.as_ref())) {

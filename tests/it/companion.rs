@@ -24,17 +24,21 @@ use rustix::process::Signal;
 use serde_json::Value;
 use tokio::time::{Instant, timeout};
 
+use crate::held::Held;
 use fixture::{Buildkitd, Companion, hook, output, until};
 
 const S: fn(u64) -> Duration = Duration::from_secs;
 const SECOND: Duration = Duration::from_secs(1);
+
+/// How long a held build is watched: twice the quiet time of a drain, and two samples of the volume.
+const WATCHED: Duration = Duration::from_secs(4);
 
 #[tokio::test]
 async fn an_idle_daemon_is_let_go_at_once() {
     let daemon = Buildkitd::start().await;
     let companion = Companion::ready(&daemon, &[]).await;
     for path in ["/healthz", "/readyz", "/livez"] {
-        assert_eq!(companion.get(path).await.0, 200, "{path}");
+        companion.until(path, 200).await;
     }
 
     let begun = Instant::now();
@@ -42,7 +46,8 @@ async fn an_idle_daemon_is_let_go_at_once() {
     assert!(waited.status.success(), "{waited:?}");
     assert!(begun.elapsed() < with_slack(S(2)), "took {:?}", begun.elapsed());
     assert_eq!(companion.get("/readyz").await, (503, "draining\n".to_owned()));
-    assert_eq!(companion.get("/livez").await.0, 200, "a daemon that drains is alive");
+    // A daemon that drains is alive.
+    companion.until("/livez", 200).await;
 
     companion.terminate();
     let (status, took) = companion.ended(S(5)).await;
@@ -57,7 +62,8 @@ async fn a_daemon_with_another_snapshotter_than_wanted_is_not_ready() {
     let said = async || companion.get("/readyz").await.1.contains("the daemon uses the snapshotter \"overlayfs\"");
     until("it is told", S(10), said).await;
     assert_eq!(companion.get("/readyz").await.0, 503);
-    assert_eq!(companion.get("/livez").await.0, 200, "a restart would not mend it");
+    // A restart would not mend it.
+    companion.until("/livez", 200).await;
     drop(companion);
     Companion::ready(&daemon, &["--expect-snapshotter=overlayfs,fuse-overlayfs"]).await;
 }
@@ -66,20 +72,23 @@ async fn a_daemon_with_another_snapshotter_than_wanted_is_not_ready() {
 async fn a_build_holds_its_daemon_until_it_has_ended() {
     let daemon = Buildkitd::start().await;
     let companion = Companion::ready(&daemon, &[]).await;
-    let mut build = daemon.build(&["sleep", "5"]).await;
+    let held = Held::new();
+    let build = daemon.build(&["sh", "-c", &held.step()]).await;
     let seen = until("the build is seen", S(5), async || companion.active().await == 1).await;
     assert!(seen < with_slack(SECOND), "seen after {seen:?}");
     assert_eq!(companion.metric("buildkit_operator_companion_active_builds").await, Some(1.0));
 
     let mut waiting = hook(&daemon, Path::new(crate::executable()), 60).spawn().unwrap();
-    companion.until("/readyz", 503).await;
-    while build.runs() {
+    companion.until_unready("draining").await;
+    let begun = Instant::now();
+    while begun.elapsed() < WATCHED {
         assert!(waiting.try_wait().unwrap().is_none(), "the hook ended before the build");
         assert_eq!((companion.get("/readyz").await.0, companion.get("/livez").await.0), (503, 200));
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    let ended = Instant::now();
+    held.release().await;
     build.succeeds().await;
+    let ended = Instant::now();
     assert!(timeout(with_slack(S(10)), waiting.wait()).await.expect("the hook ends").unwrap().success());
     let let_go = Timestamp::now();
     assert!(ended.elapsed() < with_slack(S(4)), "the hook ended {:?} after the build", ended.elapsed());
@@ -103,8 +112,10 @@ async fn a_build_holds_its_daemon_until_it_has_ended() {
 async fn a_build_tells_its_steps_while_it_runs_and_what_the_cache_answered_after() {
     let daemon = Buildkitd::start().await;
     let companion = Companion::ready(&daemon, &[]).await;
-    let build = daemon.build(&["sleep", "6"]).await;
+    let held = Held::new();
+    let build = daemon.build(&["sh", "-c", &held.step()]).await;
     let mut told = serde_json::Value::Null;
+    held.reached().await;
     until("the step is told", S(5), async || {
         told = companion.json("/builds").await["active"][0].clone();
         told["step"].as_str().is_some_and(|step| step.ends_with("RUN"))
@@ -113,8 +124,9 @@ async fn a_build_tells_its_steps_while_it_runs_and_what_the_cache_answered_after
     assert_eq!(told["step"], "[2/2] RUN", "without its command: {told}");
     assert!(told["stepsTotal"].as_u64() >= Some(3) && told["stepsCompleted"].as_u64() >= Some(1), "{told}");
     assert!(told["stepsCompleted"].as_u64() < told["stepsTotal"].as_u64(), "{told}");
+    held.release().await;
     build.succeeds().await;
-    daemon.build_again(&["sleep", "6"]).await.succeeds().await;
+    daemon.build_again(&["sh", "-c", &held.step()]).await.succeeds().await;
     until("both builds have ended", S(5), async || {
         companion.json("/builds").await["finished"].as_array().unwrap().len() == 2
     })
@@ -148,15 +160,18 @@ async fn a_failed_build_is_told_without_its_command() {
 async fn a_companion_that_is_told_to_end_answers_until_the_build_has_ended() {
     let daemon = Buildkitd::start().await;
     let mut companion = Companion::ready(&daemon, &[]).await;
-    let mut build = daemon.build(&["sleep", "6"]).await;
+    let held = Held::new();
+    let build = daemon.build(&["sh", "-c", &held.step()]).await;
     until("the build is seen", S(5), async || companion.active().await == 1).await;
     companion.terminate();
-    companion.until("/readyz", 503).await;
-    while build.runs() {
+    companion.until_unready("draining").await;
+    let begun = Instant::now();
+    while begun.elapsed() < WATCHED {
         assert!(companion.child.try_wait().unwrap().is_none(), "ended before the build");
         assert_eq!(companion.get("/livez").await.0, 200);
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
+    held.release().await;
     build.succeeds().await;
     let (status, took) = companion.ended(S(10)).await;
     assert!(status.success() && took < with_slack(S(4)), "{status} after {took:?}");
@@ -166,16 +181,19 @@ async fn a_companion_that_is_told_to_end_answers_until_the_build_has_ended() {
 async fn a_build_is_protected_though_its_companion_is_killed_or_absent() {
     let daemon = Buildkitd::start().await;
     let mut companion = Companion::ready(&daemon, &[]).await;
-    let mut build = daemon.build(&["sleep", "5"]).await;
+    let held = Held::new();
+    let build = daemon.build(&["sh", "-c", &held.step()]).await;
     until("the build is seen", S(5), async || companion.active().await == 1).await;
     let mut asked_companion = hook(&daemon, Path::new(crate::executable()), 60).spawn().unwrap();
-    companion.until("/readyz", 503).await;
+    companion.until_unready("draining").await;
     companion.child.kill().await.unwrap();
     let mut asked_daemon = hook(&daemon, Path::new(crate::executable()), 60).spawn().unwrap();
-    while build.runs() {
+    let begun = Instant::now();
+    while begun.elapsed() < WATCHED {
         assert!(asked_companion.try_wait().unwrap().is_none() && asked_daemon.try_wait().unwrap().is_none());
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
+    held.release().await;
     build.succeeds().await;
     for waiting in [&mut asked_companion, &mut asked_daemon] {
         assert!(timeout(with_slack(S(10)), waiting.wait()).await.expect("the hook ends").unwrap().success());
@@ -187,9 +205,7 @@ async fn the_gate_outlives_a_restart_of_the_daemon_only_when_closed_for_good() {
     let mut daemon = Buildkitd::start().await;
     let companion = Companion::ready(&daemon, &[]).await;
     daemon.kill().await;
-    assert!(companion.until("/readyz", 503).await < with_slack(S(2)));
-    let (_, reason) = companion.get("/readyz").await;
-    assert_eq!(reason, "nothing listens on the daemon's socket\n");
+    assert!(companion.until_unready("nothing listens on the daemon's socket").await < with_slack(S(2)));
     daemon.restart().await;
     companion.until("/readyz", 200).await;
 
@@ -208,7 +224,7 @@ async fn the_gate_outlives_a_restart_of_the_daemon_only_when_closed_for_good() {
     companion.until("/livez", 200).await;
     assert_eq!(companion.get("/readyz").await, (503, "draining\n".to_owned()));
     assert_eq!(companion.control("POST", "/undrain").await.0, 204);
-    assert_eq!(companion.get("/readyz").await.0, 200);
+    companion.until("/readyz", 200).await;
 }
 
 #[tokio::test]
@@ -239,7 +255,8 @@ async fn a_stopped_daemon_makes_nothing_hang() {
 async fn a_starved_daemon_with_a_build_is_alive() {
     let daemon = Buildkitd::start().await;
     let companion = Companion::ready(&daemon, &[]).await;
-    let build = daemon.build(&["sleep", "6"]).await;
+    let held = Held::new();
+    let build = daemon.build(&["sh", "-c", &held.step()]).await;
     until("the build is seen", S(5), async || companion.active().await == 1).await;
     daemon.signal(Signal::STOP);
     companion.until("/readyz", 503).await;
@@ -247,6 +264,7 @@ async fn a_starved_daemon_with_a_build_is_alive() {
     let waited = output(hook(&daemon, Path::new(crate::executable()), 3)).await;
     assert_eq!(waited.status.code(), Some(4), "builds may be running: {waited:?}");
     daemon.signal(Signal::CONT);
+    held.release().await;
     build.succeeds().await;
     until("the build has ended", S(5), async || companion.active().await == 0).await;
 }
@@ -265,7 +283,8 @@ async fn only_the_own_user_controls() {
     let refused = output(refused).await;
     let said = String::from_utf8_lossy(&refused.stderr);
     assert!(said.contains("asking the daemon instead") && said.contains("cannot connect"), "{said}");
-    assert_eq!(companion.get("/readyz").await.0, 200, "the gate is as it was");
+    // The gate is as it was.
+    companion.until("/readyz", 200).await;
     for (method, path) in [("POST", "/drain"), ("POST", "/undrain"), ("POST", "/prune"), ("GET", "/cache")] {
         let (status, _) = companion.get(path).await;
         assert_eq!(status, 404, "{method} {path} is not served to the network");
@@ -297,10 +316,12 @@ async fn usage_is_what_the_file_system_says() {
 async fn a_prune_by_hand_waits_for_no_build_and_cuts_none() {
     let daemon = Buildkitd::start().await;
     let companion = Companion::ready(&daemon, &[]).await;
-    let build = daemon.build(&["sleep", "6"]).await;
+    let held = Held::new();
+    let build = daemon.build(&["sh", "-c", &held.step()]).await;
     until("the build is seen", S(5), async || companion.active().await == 1).await;
     let (status, body) = companion.control("POST", "/prune").await;
     assert_eq!(status, 409, "{body}");
+    held.release().await;
     build.succeeds().await;
     until("the build has ended", S(5), async || companion.active().await == 0).await;
 
@@ -350,7 +371,7 @@ async fn a_cache_that_is_too_large_to_tell_is_no_error() {
         let path = folder.path().join(name);
         answering(path.clone(), status, body).await;
         let daemon = Daemon::new(format!("unix://{}", path.display()).parse().unwrap());
-        let cache = daemon.cache(S(5)).await;
+        let cache = daemon.cache(with_slack(S(10))).await;
         assert_eq!(matches!(cache, Ok(None)), tolerated, "{name}: {cache:?}");
         assert_eq!(matches!(cache, Err(AskDaemon::Refused(..))), !tolerated, "{name}: {cache:?}");
     }
@@ -367,14 +388,16 @@ async fn filled_while_building(volume: &'static str, flags: &[&str], fill: &str,
         let (used, total) = (usage["bytesUsed"].as_f64().unwrap(), usage["bytesTotal"].as_f64().unwrap());
         if reason == "bytes" { used / total } else { usage["inodeRatio"].as_f64().unwrap() }
     };
-    let mut build = daemon.build(&["sh", "-c", &format!("{fill}; /bin/busybox sleep 6")]).await;
+    let held = Held::new();
+    let build = daemon.build(&["sh", "-c", &format!("{fill}; {}", held.step())]).await;
+    held.reached().await;
     until("the volume fills", S(10), async || usage().await > 0.5).await;
-    while build.runs() {
-        // In this order: the build may end between the two questions.
-        let pruned = companion.metric(&prunes).await;
-        assert!(pruned.is_none() || companion.active().await == 0, "pruned under a build");
+    let begun = Instant::now();
+    while begun.elapsed() < WATCHED {
+        assert!(companion.metric(&prunes).await.is_none(), "pruned under a build");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
+    held.release().await;
     build.succeeds().await;
     until("the volume is pruned", S(10), async || usage().await < 0.5).await;
     // It is counted when it has ended, and one that comes too soon after the build frees only a part.
@@ -383,7 +406,7 @@ async fn filled_while_building(volume: &'static str, flags: &[&str], fill: &str,
         companion.metric(&prunes).await >= Some(1.0) && companion.metric(bytes).await > Some(0.0)
     })
     .await;
-    assert_eq!(companion.get("/readyz").await.0, 200);
+    companion.until("/readyz", 200).await;
 }
 
 /// A database that a kill left broken is begun anew: the daemon serves, and it is told that its cache is lost.
@@ -416,7 +439,7 @@ async fn a_full_volume_fails_the_build_and_nothing_hangs() {
     })
     .await;
     daemon.build(&["dd", "if=/dev/zero", "of=/small", "bs=1M", "count=5"]).await.succeeds().await;
-    assert_eq!(companion.get("/readyz").await.0, 200);
+    companion.until("/readyz", 200).await;
 }
 
 #[tokio::test]

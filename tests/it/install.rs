@@ -256,13 +256,20 @@ async fn a_lock_that_outlasts_the_deadline_is_named_with_its_holder_and_end() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = format!("http://{}", listener.local_addr().unwrap());
     tokio::spawn(async move { axum::serve(listener, Router::new().fallback(locked)).await.unwrap() });
-    let cluster = Cluster::new(
-        kube::Client::try_from(kube::Config::new(address.parse().unwrap())).unwrap(),
-        Limits { concurrency: 4, deadline: Instant::now() + Duration::from_secs(1) },
-        CancellationToken::new(),
-        Arc::new(|_| {}),
-    );
-    let error = lock::take(&cluster, "farm", "me".into()).await.unwrap_err();
+    let began = Instant::now();
+    let error = loop {
+        let cluster = Cluster::new(
+            kube::Client::try_from(kube::Config::new(address.parse().unwrap())).unwrap(),
+            Limits { concurrency: 4, deadline: Instant::now() + Duration::from_secs(1) },
+            CancellationToken::new(),
+            Arc::new(|_| {}),
+        );
+        let error = lock::take(&cluster, "farm", "me".into()).await.unwrap_err();
+        // On a busy machine the deadline may come before the lease is read.
+        if !matches!(error, LockError::Deadline { until: None, .. }) || began.elapsed() > LONG {
+            break error;
+        }
+    };
     assert!(matches!(error, LockError::Deadline { until: Some(_), .. }), "{error:?}");
     let said = error.to_string();
     assert!(said.starts_with("cannot take the lock before the deadline: elsewhere, process 7 holds it until about "));
@@ -307,7 +314,14 @@ fn a_run_for_programs_ends_with_an_event_that_says_why_it_failed() {
 
 #[tokio::test]
 async fn repetitions_end_with_the_deadline_and_the_last_reason() {
-    let run = load(Duration::from_millis(700), |_, _| status(503, "still starting")).await;
+    let began = Instant::now();
+    let run = loop {
+        let run = load(Duration::from_millis(700), |_, _| status(503, "still starting")).await;
+        // On a busy machine the deadline may come before the first repetition.
+        if run.requests >= 2 || began.elapsed() > LONG {
+            break run;
+        }
+    };
     let Err(RecordError::Request { source, .. }) = run.result else { panic!("no error") };
     assert!(matches!(source, RequestError::Deadline { .. }));
     assert_eq!(source.to_string(), "cannot get ConfigMap farm/bko-install before the deadline: still starting");

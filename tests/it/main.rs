@@ -25,6 +25,7 @@ mod export;
 mod failures;
 mod families;
 mod gateway;
+mod held;
 mod image;
 mod insight;
 mod install;
@@ -49,4 +50,13 @@ fn executable() -> &'static str {
     static NAMED: std::sync::LazyLock<Option<String>> =
         std::sync::LazyLock::new(|| std::env::var("BKO_EXECUTABLE").ok());
     NAMED.as_deref().unwrap_or(env!("CARGO_BIN_EXE_bko-install"))
+}
+
+/// An address for another process to listen on. Nobody else is given its port while the socket lives.
+fn reserved() -> (tokio::net::TcpSocket, std::net::SocketAddr) {
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let address = socket.local_addr().unwrap();
+    (socket, address)
 }

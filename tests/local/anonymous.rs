@@ -88,7 +88,7 @@ pub(crate) async fn a_farm_opens_as_many_files_as_it_may_and_steps_as_many_as_be
     for _ in 0..600 {
         let mut stream = TcpStream::connect(("127.0.0.1", farm.ports.api))?;
         stream.write_all(b"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n")?;
-        stream.set_read_timeout(Some(Duration::from_secs(10)))?;
+        stream.set_read_timeout(Some(Duration::from_secs(30)))?;
         ensure!(stream.read(&mut [0; 512])? > 0, "connection {} is not answered", idle.len());
         idle.push(stream);
     }

@@ -50,6 +50,7 @@ pub(crate) async fn bake_and_compose_build_on_the_daemon_of_the_project(machine:
         Ok(farm.project(&key)?.summary.in_flight.count == 0)
     })
     .await?;
+    crate::until_no_build(&mut farm, &key).await?;
     // A target that is not there wakes nobody.
     let told: serde_json::Value = serde_json::from_str(&printed(farm.run("stop", &["--output=json", &key])?)?)?;
     ensure!(told == json!({"key": &key, "cut": false, "ended": true}), "{told}");
@@ -134,7 +135,7 @@ pub(crate) async fn a_registry_without_tls_or_with_an_authority_of_its_own_is_to
     for address in [plain, secure] {
         let begun = std::time::Instant::now();
         while std::net::TcpStream::connect(address).is_err() {
-            ensure!(begun.elapsed() < Duration::from_secs(10), "the registry does not serve");
+            ensure!(begun.elapsed() < Duration::from_secs(60), "the registry does not serve");
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }

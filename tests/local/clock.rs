@@ -9,6 +9,7 @@ use anyhow::{Context as _, ensure};
 use bko_testkit::host::{Farm, Who, printed};
 
 use crate::Machine;
+use crate::held::Held;
 
 const SOON: Duration = Duration::from_secs(30);
 
@@ -57,7 +58,9 @@ pub(crate) async fn a_clock_that_jumps_under_a_running_farm_cuts_nothing_and_los
 
     // Forward, under a build: it counts as older than any build may be, but it runs.
     let routed = farm.route("github.com/acme/shop")?;
-    let mut build = tokio::process::Command::from(farm.buildctl(&routed.endpoint, "jumped", 20.0)?).spawn()?;
+    let end = Held::new();
+    let step = format!("/bin/busybox sleep 20; {}", end.step());
+    let mut build = tokio::process::Command::from(farm.buildctl_step(&routed.endpoint, "jumped", &step)?).spawn()?;
     farm.until("the build runs", SOON, |farm| {
         Ok(farm.project(&routed.key)?.summary.active_builds.is_some_and(|active| !active.is_empty()))
     })
@@ -67,8 +70,11 @@ pub(crate) async fn a_clock_that_jumps_under_a_running_farm_cuts_nothing_and_los
     farm.until("it is told", SOON, |farm| Ok(farm.said().contains("clock of this host went forward by 11months")))
         .await?;
     farm.until("certificates that end by now are renewed", SOON, |_| Ok(std::fs::read(&certificate)? != first)).await?;
-    ensure!(build.wait().await?.success(), "the build was cut\n{}", farm.said());
+    // While the build still runs: after it, the daemon may go.
+    end.reached().await;
     ensure!(farm.daemons() == before, "its daemon was taken away\n{}", farm.said());
+    end.release().await;
+    ensure!(build.wait().await?.success(), "the build was cut\n{}", farm.said());
     farm.complete(&routed)?;
     // What is noted now lies ahead of what comes.
     let held = farm.route("github.com/acme/other")?;

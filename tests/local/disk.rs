@@ -160,6 +160,7 @@ pub(crate) async fn garbage_collection_knows_the_disk_that_there_is(machine: Arc
     ensure!(floor < ceiling && ceiling <= size - margin, "{workers}");
 
     // With less than the margin free, and no build anywhere, BuildKit trims by itself when it starts; not to nothing.
+    crate::until_no_build(&mut farm, &routed.key).await?;
     printed(farm.run("stop", &[&routed.key])?)?;
     farm.until("the daemon goes to zero", Duration::from_secs(30), |farm| Ok(farm.daemons().is_empty())).await?;
     let before = farm.project(&routed.key)?.summary.cache.context("no cache")?.bytes_used;

@@ -167,7 +167,7 @@ fn be_ahead(farm: &Farm) -> anyhow::Result<()> {
 }
 
 pub(crate) async fn a_clock_that_was_put_back_is_told_and_keeps_no_daemon(machine: Arc<Machine>) -> anyhow::Result<()> {
-    let flags = ["--idle-seconds=1", "--adaptive-idle-max-seconds=0", "--max-build-seconds=4"];
+    let flags = ["--idle-seconds=1", "--adaptive-idle-max-seconds=0"];
     let mut farm = Farm::up(&machine.tools, Who::Root, &flags).await?;
     let routed = farm.route(REPO)?;
     farm.kill()?;
@@ -179,6 +179,8 @@ pub(crate) async fn a_clock_that_was_put_back_is_told_and_keeps_no_daemon(machin
     farm.route(REPO)?;
     farm.kill()?;
     be_ahead(&farm)?;
+    // Only now: until here, no build may expire.
+    farm.set_flags(&[flags[0], flags[1], "--max-build-seconds=4"]);
     farm.start().await?;
     farm.until("the daemon goes to zero", Duration::from_secs(30), |farm| Ok(farm.daemons().is_empty())).await
 }

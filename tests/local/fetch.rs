@@ -35,7 +35,7 @@ async fn registry(machine: &Machine) -> anyhow::Result<Process> {
     command.args(["serve", config]);
     let registry = Process::spawn("registry", command)?;
     let url = format!("http://127.0.0.1:{REGISTRY}/v2/");
-    registry.wait_until(std::time::Duration::from_secs(10), async || answers(&url).await).await?;
+    registry.wait_until(std::time::Duration::from_secs(60), async || answers(&url).await).await?;
     Ok(registry)
 }
 

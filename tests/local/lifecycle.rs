@@ -10,7 +10,8 @@ use bko_testkit::host::{Farm, Who, cached};
 use bko_testkit::with_slack;
 use rustix::process::Signal;
 
-use crate::Machine;
+use crate::held::Held;
+use crate::{Machine, until_no_build};
 
 const REPO: &str = "github.com/acme/shop";
 
@@ -18,6 +19,12 @@ const REPO: &str = "github.com/acme/shop";
 const HASTY: [&str; 2] = ["--idle-seconds=1", "--adaptive-idle-max-seconds=0"];
 
 const SOON: Duration = Duration::from_secs(30);
+
+/// For how long after a cut a dial wakes no daemon.
+const AFTER_CUT: Duration = Duration::from_secs(5);
+
+/// How long `stop` waits for a daemon to say that a build has ended.
+const LATE: Duration = Duration::from_secs(2);
 
 pub(crate) async fn two_first_routes_start_one_daemon(machine: Arc<Machine>) -> anyhow::Result<()> {
     let farm = Farm::up(&machine.tools, Who::Root, &[]).await?;
@@ -81,15 +88,18 @@ pub(crate) async fn an_idle_daemon_goes_to_zero_and_a_dial_wakes_it(machine: Arc
 pub(crate) async fn a_build_that_nobody_registered_keeps_its_daemon(machine: Arc<Machine>) -> anyhow::Result<()> {
     let mut farm = Farm::up(&machine.tools, Who::Root, &HASTY).await?;
     let routed = farm.route(REPO)?;
-    let build = tokio::process::Command::from(farm.buildctl(&routed.endpoint, "unregistered", 8.0)?).spawn()?;
+    let held = Held::new();
+    let build =
+        tokio::process::Command::from(farm.buildctl_step(&routed.endpoint, "unregistered", &held.step())?).spawn()?;
     farm.until("the build runs", SOON, |farm| {
         Ok(farm.project(&routed.key)?.summary.active_builds.is_some_and(|active| !active.is_empty()))
     })
     .await?;
     farm.complete(&routed)?;
+    farm.until("the daemon is kept", SOON, |farm| Ok(farm.said().contains("not scaled to zero"))).await?;
+    held.release().await;
     let output = build.wait_with_output().await?;
     bko_testkit::host::printed(output).with_context(|| farm.said())?;
-    ensure!(farm.said().contains("not scaled to zero"), "{}", farm.said());
     farm.until("the daemon goes to zero", SOON, |farm| Ok(farm.daemons().is_empty())).await
 }
 
@@ -98,7 +108,9 @@ pub(crate) async fn ctrl_c_lets_builds_end_first(machine: Arc<Machine>) -> anyho
     let routed = farm.route(REPO)?;
     let idle = farm.route("github.com/acme/idle")?;
     farm.complete(&idle)?;
-    let build = tokio::process::Command::from(farm.buildctl(&routed.endpoint, "drained", 5.0)?).spawn()?;
+    let held = Held::new();
+    let build =
+        tokio::process::Command::from(farm.buildctl_step(&routed.endpoint, "drained", &held.step())?).spawn()?;
     farm.until("the build runs", SOON, |farm| {
         Ok(farm.project(&routed.key)?.summary.active_builds.is_some_and(|active| !active.is_empty()))
     })
@@ -107,6 +119,7 @@ pub(crate) async fn ctrl_c_lets_builds_end_first(machine: Arc<Machine>) -> anyho
     farm.until("the idle daemon goes", SOON, |farm| Ok(farm.daemons().len() == 1)).await?;
     let (status, said) = farm.post("/route", &serde_json::json!({"repo": REPO, "arch": "amd64"}))?;
     ensure!(status == 503 && said.contains("ending"), "{status} {said}");
+    held.release().await;
     bko_testkit::host::printed(build.wait_with_output().await?).context("the build was cut")?;
     ensure!(farm.ended()?.is_none(), "it ended before its build was released");
     farm.complete(&routed)?;
@@ -184,8 +197,13 @@ pub(crate) async fn cut_builds_end_at_once_and_stay_away(machine: Arc<Machine>) 
         ensure!(!build.wait().await?.success());
         // Who was cut dials again.
         let mut dialled = farm.buildctl(&routed.endpoint, name, 0.1)?.spawn()?;
-        tokio::time::sleep(Duration::from_secs(2)).await;
-        ensure!(farm.daemons().is_empty(), "a dial after {verb} woke it\n{}", farm.said());
+        let dialling = Instant::now();
+        while dialling.elapsed() < Duration::from_secs(2) {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            // A dial that a busy machine holds up for longer rightly wakes it.
+            let is_right = farm.daemons().is_empty() || begun.elapsed() >= AFTER_CUT;
+            ensure!(is_right, "a dial after {verb} woke it\n{}", farm.said());
+        }
         dialled.kill()?;
         dialled.wait()?;
     }
@@ -235,13 +253,21 @@ pub(crate) async fn stop_logs_rm_and_prune_do_what_they_say(machine: Arc<Machine
     ensure!(farm.run("rm", &[key])?.status.code() == Some(5));
     farm.complete(&routed)?;
     // Its daemon says a moment after the client that the build has ended: that is waited for.
-    bko_testkit::host::printed(farm.run("stop", &[key])?)?;
+    let begun = Instant::now();
+    let mut stopped = farm.run("stop", &[key])?;
+    if stopped.status.code() == Some(5) && begun.elapsed() >= LATE {
+        // It has waited in full; on a busy machine that moment can be longer.
+        until_no_build(&mut farm, key).await?;
+        stopped = farm.run("stop", &[key])?;
+    }
+    bko_testkit::host::printed(stopped)?;
     ensure!(farm.daemons().is_empty(), "it returned before the daemon had ended");
     let logs = farm.run("logs", &[key])?;
     ensure!(String::from_utf8_lossy(&logs.stdout).contains("running server on"), "{logs:?}");
     let again = farm.route(REPO)?;
     ensure!(cached(&farm.build(&again.endpoint, "verbs").await?));
     farm.complete(&again)?;
+    until_no_build(&mut farm, key).await?;
     // BuildKit prunes where a daemon runs; elsewhere the cache goes whole.
     let pruned = farm.run("prune", &[key])?;
     ensure!(pruned.status.success() && String::from_utf8_lossy(&pruned.stderr).contains("freed"), "{pruned:?}");

@@ -14,6 +14,8 @@ mod cold_cache;
 mod disk;
 mod faults;
 mod fetch;
+#[path = "../it/held.rs"]
+mod held;
 mod identities;
 mod insight;
 mod killed;
@@ -71,6 +73,14 @@ impl bko_testkit::Tier for Machine {
         host::furnish(&tools)?;
         Ok(Self { tools })
     }
+}
+
+/// Waits until the farm has heard that no build of a project runs. A daemon says so later than its client.
+pub(crate) async fn until_no_build(farm: &mut host::Farm, key: &str) -> anyhow::Result<()> {
+    farm.until("no build runs", Duration::from_secs(30), |farm| {
+        Ok(farm.project(key)?.summary.active_builds.is_none_or(|active| active.is_empty()))
+    })
+    .await
 }
 
 fn tests() -> Vec<Test<Machine>> {

@@ -23,8 +23,8 @@ pub(crate) async fn the_builder_line_that_is_printed_builds(machine: Arc<Machine
             farm.said()
                 .lines()
                 .rev()
-                .find_map(|line| Some(line.split_once(": ")?.1.to_owned()))
-                .filter(|line| line.starts_with(&begin))
+                .filter_map(|line| Some(line.split_once(": ")?.1.to_owned()))
+                .find(|line| line.starts_with(&begin))
         };
         farm.until("the line is printed", SOON, |farm| Ok(line(farm).is_some())).await?;
         let line = line(&farm).context("no line")?.replacen("docker buildx", &buildx, 1);

@@ -7,8 +7,8 @@ use std::os::unix::net::SocketAddr as UnixAddress;
 use std::os::unix::net::UnixListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
@@ -27,11 +27,17 @@ const IDLE: [&str; 2] = ["--idle-seconds=1", "--adaptive-idle-max-seconds=0"];
 
 /// The program whose arguments are attempts.
 fn attacker() -> anyhow::Result<PathBuf> {
+    // Once: another test may be copying it.
+    static IS_MADE: Mutex<bool> = Mutex::new(false);
     let program = Path::new("/tmp/hostpath_pv/attacker");
-    let source = program.with_extension("c");
-    std::fs::write(&source, include_str!("steps.c"))?;
-    let compiled = Command::new("cc").args(["-Os", "-static", "-o"]).arg(program).arg(&source).output()?;
-    printed(compiled).context("cc")?;
+    let mut is_made = IS_MADE.lock().unwrap();
+    if !*is_made {
+        let source = program.with_extension("c");
+        std::fs::write(&source, include_str!("steps.c"))?;
+        let compiled = Command::new("cc").args(["-Os", "-static", "-o"]).arg(program).arg(&source).output()?;
+        printed(compiled).context("cc")?;
+        *is_made = true;
+    }
     Ok(program.to_owned())
 }
 
@@ -169,7 +175,8 @@ pub(crate) async fn a_step_cannot_take_the_address_of_another_project(machine: A
     for who in [Who::Root, Who::Ordinary] {
         let mut farm = Farm::up(&machine.tools, who, &IDLE).await?;
         let (endpoint, sleeping) = two_projects(&mut farm).await?;
-        let attempt = format!("take {sleeping} {} 8", farm.ports.daemon);
+        let attempt = format!("take {sleeping} {} 100", farm.ports.daemon);
+        let running = format!("/attacker\0{attempt}");
         let mut command = tokio::process::Command::from(farm.buildctl(&endpoint, "take", 0.0)?);
         let context = Path::new("/tmp/hostpath_pv/contexts/take");
         std::fs::copy(attacker()?, context.join("attacker"))?;
@@ -177,7 +184,7 @@ pub(crate) async fn a_step_cannot_take_the_address_of_another_project(machine: A
         let mut taking = command.kill_on_drop(true).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
         farm.until("the step runs", SOON, |_| {
             let lines = std::fs::read_dir("/proc")?.flatten().map(|entry| entry.path().join("cmdline"));
-            Ok(lines.filter_map(|file| std::fs::read(file).ok()).any(|line| line.starts_with(b"/attacker\0take")))
+            Ok(lines.filter_map(|file| std::fs::read(file).ok()).any(|line| line.starts_with(running.as_bytes())))
         })
         .await?;
         tokio::time::sleep(Duration::from_millis(300)).await;

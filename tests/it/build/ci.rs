@@ -29,8 +29,7 @@ struct Ci {
 impl Ci {
     async fn start() -> Self {
         let farm = Farm::start().await;
-        // The listener is closed before the registry binds: nobody else takes the port meanwhile.
-        let registry = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
+        let (_reserved, registry) = crate::reserved();
         let config = format!(
             "version: 0.1\nlog: {{level: error}}\nstorage: {{filesystem: {{rootdirectory: {}}}}}\nhttp: {{addr: '{registry}'}}\n",
             farm.path("registry").display()

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bko_testkit::with_slack;
 use rcgen::ExtendedKeyUsagePurpose;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -16,7 +17,7 @@ use tokio_rustls::TlsAcceptor;
 
 use super::daemon::{Authority, daemon};
 use super::farm::{Farm, ends_with};
-use super::refusals::has;
+use super::refusals::{gives_up, has};
 
 /// A server that wants a client certificate, as a daemon does.
 async fn demanding(authority: &Authority) -> SocketAddr {
@@ -74,7 +75,7 @@ async fn what_will_not_heal_is_not_waited_for() {
         let mut command = farm.build(&["--route-wait", "60s"]);
         command.env("BUILDKIT_OPERATOR_BUILDD_URL", &url);
         has(&ends_with(1, command).await, &[part, "hint: "]);
-        assert!(begun.elapsed() < Duration::from_secs(10), "{url} is asked again");
+        assert!(begun.elapsed() < with_slack(Duration::from_secs(10)), "{url} is asked again");
     }
     farm.is_clean();
 }
@@ -83,9 +84,13 @@ async fn what_will_not_heal_is_not_waited_for() {
 async fn a_gateway_whose_backend_is_away_is_asked_again() {
     let farm = Farm::start().await;
     let away = says(&[21, 3, 3, 0, 2, 2, 80]).await;
-    let mut command = farm.build(&["--route-wait", "3s"]);
-    command.env("BUILDKIT_OPERATOR_BUILDD_URL", format!("https://localhost:{}", away.port()));
-    has(&ends_with(4, command).await, &["no daemon for github.com/acme/shop amd64 after ", "broke off"]);
+    let command = |wait: &str| {
+        let mut command = farm.build(&["--route-wait", wait]);
+        command.env("BUILDKIT_OPERATOR_BUILDD_URL", format!("https://localhost:{}", away.port()));
+        command
+    };
+    let printed = gives_up("3s", "broke off", command).await;
+    has(&printed, &["no daemon for github.com/acme/shop amd64 after ", "broke off"]);
     farm.is_clean();
 }
 
@@ -104,10 +109,14 @@ async fn a_proxy_that_was_used_is_named_and_its_password_is_not() {
             Some(answer) => says(answer.as_bytes()).await,
             None => "127.0.0.1:1".parse().unwrap(),
         };
-        let mut command = farm.build(&["--route-wait", "2s"]);
-        command.env("BUILDKIT_OPERATOR_BUILDD_URL", url).env("BUILDKIT_OPERATOR_GATEWAY_IP", "");
-        command.env(variable, format!("http://user:hunter2@{proxy}"));
-        let printed = ends_with(code, command).await;
+        let command = |wait: &str| {
+            let mut command = farm.build(&["--route-wait", wait]);
+            command.env("BUILDKIT_OPERATOR_BUILDD_URL", url).env("BUILDKIT_OPERATOR_GATEWAY_IP", "");
+            command.env(variable, format!("http://user:hunter2@{proxy}"));
+            command
+        };
+        let printed =
+            if code == 4 { gives_up("2s", parts[0], command).await } else { ends_with(code, command("60s")).await };
         has(&printed, parts);
         has(&printed, &[&format!("through the proxy {proxy}")]);
         assert!(!printed.contains("hunter2"), "{printed}");

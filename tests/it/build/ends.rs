@@ -94,7 +94,7 @@ async fn a_release_is_tried_again() {
     let away = || ProvisionError::Unavailable { message: "away".into(), retry_after: Duration::from_secs(1) };
     farm.memory.fail(Step::End, away);
     let build = Running::start(farm.build(&[]));
-    farm.memory.until(|seen| seen.calls.get(&Step::End) == Some(&1)).await;
+    farm.memory.until(|seen| seen.calls.contains_key(&Step::End)).await;
     farm.memory.mend(Step::End);
     let (ended, printed) = build.ends().await;
     assert_eq!(ended, Some(0), "{printed}");

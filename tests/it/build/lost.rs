@@ -10,6 +10,7 @@ use tokio::sync::watch;
 
 use super::daemon::daemon;
 use super::farm::{Farm, Running, ends_with};
+use crate::held::Held;
 
 /// Stands before the daemon: relays so many connections, then cuts all.
 struct Cutter {
@@ -94,18 +95,26 @@ async fn a_builder_that_finds_no_daemon_has_begun_nothing() {
     }
 }
 
-const SLOW: &str = "RUN echo \"be\"gun && sleep 3 && echo x > /result";
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_build_that_began_is_not_repeated_unless_wanted() {
     for (retries, want) in [("0", 1), ("1", 2)] {
         let cutter = Cutter::start(100).await;
         let farm = Farm::behind(cutter.address).await;
-        farm.dockerfile(SLOW);
+        let held = Held::new();
+        farm.dockerfile(&format!("RUN echo \"be\"gun && echo x > /result && {}", held.step()));
         let mut build = Running::start(farm.build(&["--no-cache", "--retries", retries]));
         build.until("begun").await;
         cutter.cut();
-        let (code, printed) = build.ends().await;
+        // The step that was cut, and its repetition.
+        let releasing = async {
+            loop {
+                held.release().await;
+            }
+        };
+        let (code, printed) = tokio::select! {
+            ended = build.ends() => ended,
+            () = releasing => panic!("the loop has ended"),
+        };
         assert_eq!(farm.memory.seen().persisted, want, "{printed}");
         assert_eq!(code == Some(0), want == 2, "{printed}");
         farm.is_clean();

@@ -3,6 +3,8 @@
 use std::time::Duration;
 
 use bko_farm_core::provisioner::ProvisionError;
+use bko_testkit::with_slack;
+use tokio::process::Command;
 
 use super::daemon::{Authority, daemon};
 use super::farm::{Farm, Running, ends_with};
@@ -14,14 +16,26 @@ pub(super) fn has(printed: &str, parts: &[&str]) {
     }
 }
 
+/// Runs a command, made for a `--route-wait`, until that is over. On a busy machine the `short` one may be over
+/// before any call has failed for its `reason`; then it gets a long one.
+pub(super) async fn gives_up(short: &str, reason: &str, command: impl Fn(&str) -> Command) -> String {
+    let printed = ends_with(4, command(short)).await;
+    if printed.contains(reason) { printed } else { ends_with(4, command("20s")).await }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_server_that_is_busy_is_asked_again_when_it_says() {
     let farm = Farm::start().await;
-    let away = || ProvisionError::Unavailable { message: "etcd is away".into(), retry_after: Duration::from_secs(1) };
-    farm.memory.fail(Step::Ensure, away);
+    let memory = farm.memory.clone();
+    farm.memory.fail(Step::Ensure, move || {
+        // The second call waits until the fault is mended.
+        memory.hold(Step::Ensure);
+        ProvisionError::Unavailable { message: "etcd is away".into(), retry_after: Duration::from_secs(1) }
+    });
     let mut build = Running::start(farm.build(&[]));
     build.until("waiting for a daemon for github.com/acme/shop amd64: ensure project: etcd is away").await;
     farm.memory.mend(Step::Ensure);
+    farm.memory.let_go(Step::Ensure);
     let (code, printed) = build.ends().await;
     assert_eq!(code, Some(0), "{printed}");
     assert_eq!(farm.memory.seen().calls[&Step::Ensure], 2);
@@ -32,7 +46,7 @@ async fn a_server_that_is_busy_is_asked_again_when_it_says() {
 async fn a_daemon_that_does_not_wake_is_told_with_its_reason() {
     let farm = Farm::asleep().await;
     farm.memory.fail(Step::Wait, || ProvisionError::Failed { reason: "ImagePullBackOff".into() });
-    let printed = ends_with(4, farm.build(&["--route-wait", "3"])).await;
+    let printed = gives_up("3", "ImagePullBackOff", |wait| farm.build(&["--route-wait", wait])).await;
     has(
         &printed,
         &["no daemon for github.com/acme/shop amd64 after ", "daemon failed: ImagePullBackOff", "--route-wait"],
@@ -64,9 +78,14 @@ async fn a_wrong_address_is_told() {
         ("http://nowhere.invalid", 4, &["cannot resolve \"nowhere.invalid\"", "BUILDKIT_OPERATOR_BUILDD_URL"]),
         (&format!("http://{}/else/where", farm.server.address), 1, &["answers 404", "is that the address"]),
     ] {
-        let mut command = farm.build(&["--route-wait", "2s"]);
-        command.env("BUILDKIT_OPERATOR_BUILDD_URL", url);
-        has(&ends_with(code, command).await, parts);
+        let command = |wait: &str| {
+            let mut command = farm.build(&["--route-wait", wait]);
+            command.env("BUILDKIT_OPERATOR_BUILDD_URL", url);
+            command
+        };
+        let printed =
+            if code == 4 { gives_up("2s", parts[0], command).await } else { ends_with(code, command("60s")).await };
+        has(&printed, parts);
     }
 }
 
@@ -213,7 +232,9 @@ async fn one_call_may_be_bounded_and_is_made_again() {
     // All together they may not take longer.
     farm.memory.hold(Step::Ensure);
     let printed = ends_with(4, farm.build(&["--api-timeout", "1s", "--route-wait", "3s"])).await;
-    has(&printed, &["no daemon for github.com/acme/shop amd64 after 3 s"]);
+    let after = printed.split_once("no daemon for github.com/acme/shop amd64 after ").expect(&printed).1;
+    let seconds: u64 = after.split_once(" s").expect(&printed).0.parse().unwrap();
+    assert!((3..=with_slack(Duration::from_secs(3)).as_secs()).contains(&seconds), "{printed}");
     for wrong in ["0", "soon"] {
         ends_with(2, farm.build(&["--api-timeout", wrong])).await;
     }

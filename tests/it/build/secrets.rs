@@ -1,6 +1,7 @@
 //! What is secret reaches the build and nothing else.
 
 use super::farm::{Farm, Running, TOKEN};
+use crate::held::Held;
 
 const VALUE: &str = "hunter2-of-this-test";
 
@@ -32,8 +33,9 @@ fn environment_of_builders(farm: &Farm) -> Vec<String> {
 async fn a_secret_is_in_no_process_list_no_output_and_no_image() {
     for builder in ["buildx", "buildctl"] {
         let farm = Farm::start().await;
-        let step = "RUN --mount=type=secret,id=npm echo \"be\"gun && wc -c < /run/secrets/npm > /result && sleep 2";
-        farm.dockerfile(step);
+        let step = "RUN --mount=type=secret,id=npm echo \"be\"gun && wc -c < /run/secrets/npm > /result";
+        let held = Held::new();
+        farm.dockerfile(&format!("{step} && {}", held.step()));
         let mut command = farm.build(&["--builder", builder, "--no-cache", "--output", "type=local,dest=out"]);
         command.env("BUILDKIT_OPERATOR_SECRETS", format!("npm={VALUE}\n"));
         farm.certificates_in_variables(&mut command);
@@ -49,6 +51,7 @@ async fn a_secret_is_in_no_process_list_no_output_and_no_image() {
                 assert!(!environment.contains(secret), "{builder} is given {secret}");
             }
         }
+        held.release().await;
         let (code, printed) = build.ends().await;
         assert_eq!(code, Some(0), "{printed}");
         for secret in [VALUE, TOKEN, "PRIVATE KEY"] {
@@ -65,7 +68,8 @@ async fn a_secret_is_in_no_process_list_no_output_and_no_image() {
 async fn files_of_a_build_can_be_read_by_their_owner_only() {
     use std::os::unix::fs::PermissionsExt as _;
     let farm = Farm::start().await;
-    farm.dockerfile("RUN echo \"be\"gun && sleep 1 && echo x > /result");
+    let held = Held::new();
+    farm.dockerfile(&format!("RUN echo \"be\"gun && echo x > /result && {}", held.step()));
     let mut command = farm.build(&["--no-cache", "--secret", "id=file,src=Dockerfile", "--secret", "npm=another"]);
     farm.certificates_in_variables(&mut command);
     let mut build = Running::start(command);
@@ -76,6 +80,7 @@ async fn files_of_a_build_can_be_read_by_their_owner_only() {
     let files: Vec<_> = folder.read_dir().unwrap().map(|entry| entry.unwrap().path()).collect();
     assert_eq!(files.len(), 4, "{files:?}");
     assert!(files.iter().all(|file| mode(file) == 0o600), "{files:?}");
+    held.release().await;
     assert_eq!(build.ends().await.0, Some(0));
     farm.is_clean();
 }

@@ -282,6 +282,12 @@ impl Companion {
         until(&what, Duration::from_secs(15), async || self.get(path).await.0 == status).await
     }
 
+    /// Waits until it is not ready for this reason. A daemon that answers late is another reason.
+    pub(super) async fn until_unready(&self, reason: &str) -> Duration {
+        let want = (503, format!("{reason}\n"));
+        until(reason, Duration::from_secs(15), async || self.get("/readyz").await == want).await
+    }
+
     pub(super) fn terminate(&self) {
         let pid = i32::try_from(self.child.id().unwrap()).unwrap();
         kill_process(Pid::from_raw(pid).unwrap(), Signal::TERM).unwrap();

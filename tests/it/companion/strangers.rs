@@ -54,7 +54,8 @@ fn peak(pid: u32) -> u64 {
 async fn whoever_says_nothing_to_a_companion_is_sent_away() {
     let folder = tempfile::tempdir().unwrap();
     let control = folder.path().join("control.sock");
-    let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+    let (_reserved, address) = crate::reserved();
+    let address = address.to_string();
     let companion = tokio::process::Command::new(crate::executable())
         .args(["companion", "--buildkit-addr=unix:///nowhere", "--listen", &address])
         .arg("--control-socket")

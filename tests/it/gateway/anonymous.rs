@@ -306,11 +306,6 @@ async fn healthy(admin: SocketAddr) -> bool {
     tokio::time::timeout(with_slack(Duration::from_secs(5)), answer).await.is_ok_and(|answer| answer.is_some())
 }
 
-/// An address of this host that is free now.
-fn free() -> SocketAddr {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_gateway_with_the_default_limits_lives_within_the_memory_it_gets_by_default() {
     let memory = Memory::of(quantity("gateway", "gateway.resources.limits.memory"));
@@ -320,7 +315,7 @@ async fn a_gateway_with_the_default_limits_lives_within_the_memory_it_gets_by_de
     let cluster = "{apiVersion: v1, kind: Config, current-context: x, contexts: [{name: x, context: {cluster: x, user: x}}], \
          clusters: [{name: x, cluster: {server: 'http://API'}}], users: [{name: x, user: {}}]}";
     std::fs::write(&kubeconfig, cluster.replace("API", &listing(daemon.address).await.to_string())).unwrap();
-    let (gateway, admin) = (free(), free());
+    let ((_gateway, gateway), (_admin, admin)) = (crate::reserved(), crate::reserved());
     let mut child = tokio::process::Command::new("/bin/sh")
         .args(["-c", "echo 0 >\"$0\"/cgroup.procs && exec \"$@\""])
         .arg(&memory.0)

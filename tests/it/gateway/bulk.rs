@@ -104,7 +104,7 @@ async fn a_congestion_control_is_used_on_both_ways_to_a_daemon_and_an_unknown_on
         let (farm, daemon) = (Farm::start(config).await, RawDaemon::start().await);
         farm.list(DAEMON, &[daemon.address]);
         let _short = proven_pair(farm.address, &daemon).await;
-        farm.list(DAEMON, &[super::farm::refusing().await, daemon.address]);
+        farm.list(DAEMON, &[super::farm::refusing(), daemon.address]);
         let _long = proven_pair(farm.address, &daemon).await;
         let told = dialled(&daemon);
         assert_eq!(told.split_whitespace().filter(|word| *word == used).count(), 2, "{told}");

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::num::NonZeroU16;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bko_farm::gateway::directory::{Backend, Directory};
 use bko_farm::gateway::metrics::{CloseLabels, Metrics, RefusalLabels};
@@ -240,9 +240,32 @@ pub(super) fn noise(length: usize) -> Vec<u8> {
     bytes
 }
 
-/// An address that refuses connections.
-pub(super) async fn refusing() -> SocketAddr {
-    TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap()
+/// An address that refuses connections. No other test is given this port.
+pub(super) fn refusing() -> SocketAddr {
+    SocketAddr::from(([127, 0, 0, 1], 1))
+}
+
+/// Passes ten bytes to the client, for longer than `limit` and with far shorter pauses, the first from `since`.
+/// Returns when the last was sent; `None` if a busy machine made a pause so long that the round shows nothing.
+pub(super) async fn keep_talking(
+    daemon: &mut TcpStream,
+    client: &mut TcpStream,
+    mut since: Instant,
+    limit: Duration,
+) -> Option<Instant> {
+    for byte in 0..10_u8 {
+        tokio::time::sleep(limit / 8).await;
+        let sent = Instant::now();
+        let written = daemon.write_all(&[byte]).await;
+        let read = within(client.read_u8()).await;
+        if since.elapsed() >= limit * 3 / 4 {
+            return None;
+        }
+        written.unwrap();
+        assert_eq!(read.unwrap(), byte);
+        since = sent;
+    }
+    Some(since)
 }
 
 /// Passes records through a stream as those of a TLS 1.3 handshake pass: a

@@ -139,7 +139,8 @@ async fn the_count_of_open_sockets_sees_both_sides_of_a_stream() {
     let (farm, daemon) = (Farm::start(config()).await, RawDaemon::start().await);
     farm.list(DAEMON, &[daemon.address]);
     let stream = (farm.send(&hellos::captured()[0].2).await, daemon.accept().await);
-    assert_eq!(open_sockets(farm.address.port(), daemon.address.port()), 2);
+    // One reading of the kernel's table may miss a line while other sockets come and go.
+    until(|| open_sockets(farm.address.port(), daemon.address.port()) == 2).await;
     drop(stream);
     farm.ended().await;
 }

@@ -13,7 +13,9 @@ use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use super::farm::{DAEMON, Farm, RawDaemon, alert, config, limited, read_all, ruled, shake_hands, within};
+use super::farm::{
+    DAEMON, Farm, RawDaemon, alert, config, keep_talking, limited, read_all, ruled, shake_hands, within,
+};
 use super::hellos::{self, Made};
 
 const UNRECOGNIZED_NAME: u8 = 112;
@@ -177,24 +179,26 @@ async fn a_changed_file_is_taken_and_a_bad_one_is_not() {
 #[tokio::test]
 async fn a_stream_without_a_byte_is_ended_where_that_is_limited() {
     let idle = Duration::from_secs(4);
-    let (farm, daemon) = (Farm::start(Config { idle: Some(idle), ..config() }).await, RawDaemon::start().await);
-    farm.list(DAEMON, &[daemon.address]);
-    let (mut client, mut stream) = (farm.send(&hello()).await, daemon.accept().await);
-    within(stream.read_exact(&mut vec![0; hello().len()])).await.unwrap();
-    let mut began = Instant::now();
-    for _ in 0..10 {
-        tokio::time::sleep(idle / 8).await;
-        began = Instant::now();
-        stream.write_all(b"!").await.unwrap();
-        within(client.read_u8()).await.unwrap();
+    for _ in 0..5 {
+        let (farm, daemon) = (Farm::start(Config { idle: Some(idle), ..config() }).await, RawDaemon::start().await);
+        farm.list(DAEMON, &[daemon.address]);
+        let began = Instant::now();
+        let (mut client, mut stream) = (farm.send(&hello()).await, daemon.accept().await);
+        within(stream.read_exact(&mut vec![0; hello().len()])).await.unwrap();
+        let Some(last) = keep_talking(&mut stream, &mut client, began, idle).await else {
+            farm.shut_down();
+            continue;
+        };
+        for side in [&mut client, &mut stream] {
+            assert_eq!(read_all(side).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
+        }
+        assert!(last.elapsed() >= idle / 2, "{:?}", last.elapsed());
+        farm.at_rest().await;
+        assert_eq!(farm.closed(Close::Idle), 1);
+        farm.ended().await;
+        return;
     }
-    for side in [&mut client, &mut stream] {
-        assert_eq!(read_all(side).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
-    }
-    assert!(began.elapsed() >= idle / 2, "{:?}", began.elapsed());
-    farm.at_rest().await;
-    assert_eq!(farm.closed(Close::Idle), 1);
-    farm.ended().await;
+    panic!("every round was held up");
 }
 
 #[tokio::test]

@@ -11,8 +11,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 use super::farm::{
-    DAEMON, Farm, RawDaemon, config, narrow, noise, prove, proven_pair, read_all, repetitions, shake_hands, stuff,
-    until, within,
+    DAEMON, Farm, RawDaemon, config, keep_talking, narrow, noise, prove, proven_pair, read_all, repetitions,
+    shake_hands, stuff, until, within,
 };
 use super::hellos;
 
@@ -247,16 +247,21 @@ async fn a_silent_surviving_half_is_freed() {
 #[tokio::test]
 async fn a_surviving_half_that_speaks_lives_on() {
     let half_close = Duration::from_secs(4);
-    let (farm, daemon) = (Farm::start(Config { half_close, ..config() }).await, RawDaemon::start().await);
-    let (mut client, mut stream) = pair(&farm, &daemon).await;
-    client.shutdown().await.unwrap();
-    for byte in 0..10 {
-        tokio::time::sleep(half_close / 8).await;
-        stream.write_all(&[byte]).await.unwrap();
+    for _ in 0..5 {
+        let (farm, daemon) = (Farm::start(Config { half_close, ..config() }).await, RawDaemon::start().await);
+        let (mut client, mut stream) = pair(&farm, &daemon).await;
+        let began = Instant::now();
+        client.shutdown().await.unwrap();
+        if keep_talking(&mut stream, &mut client, began, half_close).await.is_none() {
+            farm.shut_down();
+            continue;
+        }
+        stream.shutdown().await.unwrap();
+        assert_eq!(read_all(&mut client).await.unwrap(), b"");
+        farm.at_rest().await;
+        assert_eq!(farm.closed(Close::Finished), 1);
+        farm.ended().await;
+        return;
     }
-    stream.shutdown().await.unwrap();
-    assert_eq!(read_all(&mut client).await.unwrap(), [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
-    farm.at_rest().await;
-    assert_eq!(farm.closed(Close::Finished), 1);
-    farm.ended().await;
+    panic!("every round was held up");
 }

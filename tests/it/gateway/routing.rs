@@ -194,7 +194,7 @@ async fn a_client_is_held_until_its_daemon_is_ready() {
     let waking = async {
         until(|| farm.metrics.held.get() == 1).await;
         // News of somebody else changes nothing.
-        farm.list("buildkitd-two", &[refusing().await]);
+        farm.list("buildkitd-two", &[refusing()]);
         tokio::time::sleep(Duration::from_millis(300)).await;
         assert_eq!(farm.metrics.held.get(), 1);
         farm.list("buildkitd-one", &[daemon.address]);
@@ -260,7 +260,7 @@ async fn clients_that_wait_are_limited_in_number() {
 #[tokio::test]
 async fn the_next_address_is_dialled_when_one_refuses() {
     let (farm, daemon) = (Farm::start(config()).await, RawDaemon::start().await);
-    farm.list(DAEMON, &[refusing().await, daemon.address]);
+    farm.list(DAEMON, &[refusing(), daemon.address]);
     let _client = farm.send(&hellos::captured()[0].2).await;
     daemon.accept().await;
     until(|| farm.metrics.routed.get() == 1).await;
@@ -270,7 +270,7 @@ async fn the_next_address_is_dialled_when_one_refuses() {
 #[tokio::test]
 async fn a_daemon_that_moved_just_now_is_found() {
     let (farm, daemon) = (Farm::start(config()).await, RawDaemon::start().await);
-    farm.list(DAEMON, &[refusing().await]);
+    farm.list(DAEMON, &[refusing()]);
     let _client = farm.send(&hellos::captured()[0].2).await;
     until(|| farm.metrics.peeking.get() == 0 && farm.metrics.accepted.get() == 1).await;
     tokio::task::yield_now().await;
@@ -284,7 +284,7 @@ async fn a_daemon_that_moved_just_now_is_found() {
 #[tokio::test]
 async fn a_daemon_that_refuses_and_stays_is_down() {
     let farm = Farm::start(config()).await;
-    farm.list(DAEMON, &[refusing().await]);
+    farm.list(DAEMON, &[refusing()]);
     let began = Instant::now();
     let mut client = farm.send(&hellos::captured()[0].2).await;
     assert_eq!(read_all(&mut client).await.unwrap(), alert(INTERNAL_ERROR));

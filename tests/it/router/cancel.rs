@@ -165,7 +165,7 @@ async fn queue_and_wait_share_one_budget_and_the_queue_says_its_place() {
     assert_eq!((memory.inflight(SHOP_KEY), memory.inflight(OTHER_KEY)), (Some(0), Some(0)));
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_stuck_cold_start_holds_no_other_daemon_back() {
     let memory = Arc::new(Memory::new());
     let router = impatient(&memory);

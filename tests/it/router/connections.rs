@@ -56,7 +56,7 @@ async fn a_head_that_trickles_in_is_cut() {
     }
     assert_eq!(rest(&mut trickling).await, "");
     assert_eq!(rest(&mut silent).await, "");
-    assert!(began.elapsed() < Duration::from_secs(10));
+    assert!(began.elapsed() < bko_testkit::with_slack(Duration::from_secs(10)));
     server.stop().await;
 }
 

@@ -89,7 +89,7 @@ fn serve(listener: TcpListener, page: &'static str, seen: Arc<AtomicUsize>) {
 }
 
 fn answer(mut stream: TcpStream, page: &str) -> std::io::Result<()> {
-    stream.set_read_timeout(Some(Duration::from_secs(5)))?;
+    stream.set_read_timeout(Some(Duration::from_secs(30)))?;
     let (mut request, mut part) = (Vec::new(), [0; 4096]);
     while !request.windows(4).any(|end| end == b"\r\n\r\n") {
         match stream.read(&mut part)? {

@@ -77,21 +77,29 @@ async fn unknown_key_ids_are_looked_up_once_a_minute_at_most() {
 async fn keys_stay_good_while_their_issuer_is_away_but_not_for_ever() {
     let key = Key::curve("k1", "ES256");
     let issuer = Issuer::start(&[&key]).await;
+    // Keys stay good for a day with the first, and for a moment with the second.
+    let lasting = Api::start(providers(&json!([issuer.provider("github")])), eager(10)).await;
     let timing = Timing { stale: millis(1500), ..eager(10) };
     let api = Api::start(providers(&json!([issuer.provider("github")])), timing).await;
+    lasting.until_known(&issuer.url).await;
     api.until_known(&issuer.url).await;
     let token = key.token(&issuer.claims(&json!({})));
     issuer.change(|answers| answers.down = true);
     let failures = format!("buildkit_operator_oidc_refreshes_total{{issuer=\"{}\",result=\"failure\"}}", issuer.url);
-    api.until_metric(&failures, 3).await;
-    assert_eq!(api.route(&token).await.status, 200, "stale while revalidating");
+    lasting.until_metric(&failures, 3).await;
+    assert_eq!(lasting.route(&token).await.status, 200, "stale while revalidating");
+    drop(lasting);
 
+    api.until_metric(&failures, 3).await;
     tokio::time::sleep(millis(1600)).await;
     let answer = api.route(&token).await;
     assert_eq!((answer.status.as_u16(), answer.body.as_str()), (503, UNAVAILABLE));
     issuer.change(|answers| answers.down = false);
-    issuer.until_asked(KEYS, issuer.asked() + 2).await;
-    assert_eq!(api.route(&token).await.status, 200, "and back");
+    let began = std::time::Instant::now();
+    while api.route(&token).await.status != 200 {
+        assert!(began.elapsed() < Duration::from_secs(30), "the keys do not come back");
+        tokio::time::sleep(millis(50)).await;
+    }
 }
 
 #[tokio::test]

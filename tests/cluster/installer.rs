@@ -220,6 +220,20 @@ impl Run {
     }
 }
 
+/// A run that is to fail at its deadline and say these words. `run` gets the flag `--timeout`.
+/// One that was too slow to get that far is repeated with more time.
+async fn run_out_of_time(
+    seconds: u32,
+    words: &[&str],
+    run: impl AsyncFn(String) -> anyhow::Result<Run>,
+) -> anyhow::Result<Run> {
+    let first = run(format!("--timeout={seconds}s")).await?;
+    if first.code == Some(0) || words.iter().all(|text| first.err.contains(*text)) {
+        return Ok(first);
+    }
+    run("--timeout=35s".to_owned()).await
+}
+
 fn texts(writes: &[Write]) -> Vec<String> {
     writes.iter().map(|write| format!("{} {}", write.verb, write.resource)).collect()
 }

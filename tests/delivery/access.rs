@@ -148,8 +148,13 @@ async fn a_server_needs_its_roles_and_the_lease(cluster: Arc<Cluster>) -> Result
     ensure!(!second.log()?.contains("controllers start") || first.log()?.contains("lost the lease"));
     ensure!(first.stop(Signal::TERM).await?.success());
     logs(&second, "watching a cell").await?;
-    let lease = delivery.api::<Lease>(NAMESPACE).get(LEASE).await?.spec.unwrap_or_default();
-    ensure!(lease.lease_transitions >= Some(1), "{lease:?}");
+    // There are two leases, and this one may change hands later.
+    eventually("the lease has changed hands", async || {
+        let lease = delivery.api::<Lease>(NAMESPACE).get(LEASE).await?.spec.unwrap_or_default();
+        ensure!(lease.lease_transitions >= Some(1), "{lease:?}");
+        Ok(())
+    })
+    .await?;
     second.stop(Signal::TERM).await?;
     delivery.remove("Lease", NAMESPACE, MIGRATIONS_LEASE).await?;
     delivery.remove("Lease", NAMESPACE, LEASE).await

@@ -11,7 +11,6 @@ use bko_testkit::repetitions;
 use bko_testkit::with_slack;
 use kube::api::{Patch, PatchParams};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
-use tokio::io::{AsyncBufReadExt, BufReader};
 
 use super::*;
 
@@ -187,9 +186,7 @@ pub(crate) async fn a_webhook_that_does_not_serve_yet_is_waited_for(cluster: Arc
         "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: guarded, namespace: NS, labels: {guarded: 'yes'}}\n",
     )?;
     let mut init = farm.command("init", &[]).spawn()?;
-    let mut lines = BufReader::new(init.stdout.as_mut().context("no output")?).lines();
-    let waiting = "waiting for ValidatingWebhookConfiguration ";
-    while !lines.next_line().await?.context("init did not wait for the webhook")?.contains(waiting) {}
+    wait_for_output(&mut init, "waiting for ValidatingWebhookConfiguration ").await?;
     let server = guard(port, certificate.pem(), own.serialize_pem()).await?;
     Run::new(init.wait_with_output().await?)?.expect(0);
     let plan = farm.run("plan", &[]).await?.expect(0);
@@ -244,11 +241,13 @@ pub(crate) async fn a_lease_of_another_clock_is_judged_by_ours(cluster: Arc<Clus
         // One that is renewed, whatever its clock says, is respected.
         let mut held = lease.clone();
         held.metadata.resource_version = None;
+        // Long enough that a late renewal does not let it expire.
+        held.spec.as_mut().context("no spec")?.lease_duration_seconds = Some(60);
         leases.create(&PostParams::default(), &held).await?;
         farm.component("rc1", "map", "", "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a, namespace: NS}\n")?;
         let renew = async {
-            for second in 0..20 {
-                let time = format!("2001-01-01T00:00:{second:02}.000000Z");
+            for count in 0..120 {
+                let time = format!("2001-01-01T00:{:02}:{:02}.000000Z", count / 60, count % 60);
                 let patch = Patch::Merge(json!({"spec": {"renewTime": time}}));
                 leases.patch("bko-install", &PatchParams::default(), &patch).await?;
                 tokio::time::sleep(Duration::from_millis(500)).await;
@@ -329,11 +328,18 @@ pub(crate) async fn a_webhook_that_is_down_is_named_once(cluster: Arc<Cluster>) 
          rules: [{{apiGroups: [''], apiVersions: [v1], operations: ['*'], resources: [configmaps]}}]\n"
     );
     farm.kubectl(&["create", "--filename=-"], &hook).await?;
+    // The API server learns of the webhook a moment later.
+    let trial: ConfigMap = serde_json::from_value(json!({"metadata": {"name": "trial", "labels": {"hook": name}}}))?;
+    let maps: Api<ConfigMap> = Api::namespaced(farm.client(), "default");
+    while maps.create(&PostParams { dry_run: true, field_manager: None }, &trial).await.is_ok() {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
     let map = |n| {
         format!("---\napiVersion: v1\nkind: ConfigMap\nmetadata: {{name: m{n}, namespace: NS, labels: {{hook: NS}}}}\n")
     };
     farm.component("rc1", "maps", "", &(0..6).map(map).collect::<String>())?;
-    let run = farm.init(&["--timeout=5s"]).await?.expect(4);
+    let words = ["trying again", "the requests that it must check"];
+    let run = run_out_of_time(5, &words, async |limit: String| farm.init(&[&limit]).await).await?.expect(4);
     farm.kubectl(&["delete", "validatingwebhookconfiguration", &name], "").await?;
     let named = format!("webhook \"down.example.org\" of ValidatingWebhookConfiguration \"{name}\" does not answer");
     run.says(&format!(

@@ -277,12 +277,13 @@ pub(crate) async fn cert_manager_is_waited_for(cluster: Arc<Cluster>) -> anyhow:
     for name in ["buildkit-operator-selfsigned", "buildkit-operator-ca"] {
         tell_ready(&Api::all_with(farm.client(), &kind("ClusterIssuer")), name).await?;
     }
+    // A certificate that is ready before the run looks is not waited for.
+    wait_for_output(&mut run, "waiting for Certificate").await?;
     for (namespace, name) in certificates {
         assert!(run.try_wait()?.is_none(), "it waits for every one");
         tell_ready(&Api::namespaced_with(farm.client(), namespace, &kind("Certificate")), name).await?;
     }
-    let output = Run::new(run.wait_with_output().await?)?.expect(0);
-    assert!(output.out.contains("waiting for Certificate"), "{}", output.out);
+    Run::new(run.wait_with_output().await?)?.expect(0);
     assert!(farm.secrets().await?.keys().all(|key| !key.contains("certs")), "we make none");
     let get = ["-n", &farm.names.operator, "get", "deploy", "buildkit-operator-buildd", "-o", "yaml"];
     let deployment = farm.kubectl(&get).await?.expect(0).out;

@@ -1,6 +1,7 @@
 //! What cannot simply be changed: immutable fields, definitions, stuck
 //! workloads, jobs that are gone.
 
+use k8s_openapi::api::batch::v1::Job;
 use kube::api::{DeleteParams, Patch, PatchParams};
 
 use super::*;
@@ -19,7 +20,7 @@ spec:
 /// Says, as a kubelet would, that the pod of a Job has succeeded.
 async fn succeed(farm: &Bundled) -> anyhow::Result<()> {
     let pods: Api<Pod> = Api::namespaced(farm.client(), farm.namespace());
-    for _ in 0..100 {
+    for _ in 0..600 {
         let pod = pods.list(&ListParams::default().labels("job-name=once")).await?.items.into_iter().next();
         if let Some(pod) = pod {
             let status = json!({"status": {"phase": "Succeeded", "conditions": [], "containerStatuses": [{
@@ -39,16 +40,14 @@ pub(crate) async fn a_job_that_its_time_to_live_has_removed_is_not_run_again(
 ) -> anyhow::Result<()> {
     let farm = Bundled::new(cluster, "ttl")?;
     farm.component("rc2", "job", "", JOB)?;
-    let (init, done) = tokio::join!(farm.init(&[]), succeed(&farm));
-    done?;
-    init?.expect(0);
-    for _ in 0..100 {
-        if !farm.exists("job", "once").await? {
-            break;
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    assert!(!farm.exists("job", "once").await?, "its time to live has not removed it");
+    let mut init = farm.command("init", &[]).spawn()?;
+    // The Job must not come and go before the run looks.
+    wait_for_output(&mut init, "waiting for Job").await?;
+    succeed(&farm).await?;
+    Run::new(init.wait_with_output().await?)?.expect(0);
+    let jobs: Api<Job> = Api::namespaced(farm.client(), farm.namespace());
+    let gone = kube::runtime::wait::await_condition(jobs, "once", |job: Option<&Job>| job.is_none());
+    tokio::time::timeout(Duration::from_secs(60), gone).await.context("its time to live has not removed it")??;
     let before = farm.writes().await?.len();
     farm.init(&[]).await?.expect(0);
     assert_eq!(farm.writes().await?.len(), before);

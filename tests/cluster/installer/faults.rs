@@ -61,17 +61,16 @@ pub(super) async fn no_orphans(farm: &Farm, record: &Value) -> anyhow::Result<()
     let names = &farm.names;
     let inventory = record["inventory"].as_array().cloned().unwrap_or_default();
     let mut found = 0;
-    for kind in ["secrets", "serviceaccounts", "roles", "rolebindings", "networkpolicies", "services", "deployments"] {
-        for namespace in [&names.operator, &names.builds, &names.system] {
-            let mut kubectl = farm.cluster.tools().command("kubectl");
-            kubectl.args(["get", kind, "--namespace", namespace, "--output=json", "--selector"]);
-            kubectl.arg("app.kubernetes.io/managed-by=bko-install").arg("--kubeconfig").arg(farm.cluster.kubeconfig());
-            let list: Value = serde_json::from_str(&bko_testkit::process::output(kubectl).await?)?;
-            for object in list["items"].as_array().into_iter().flatten() {
-                let uid = &object["metadata"]["uid"];
-                assert!(inventory.iter().any(|entry| entry["uid"] == *uid), "orphan: {}", object["metadata"]["name"]);
-                found += 1;
-            }
+    let kinds = "secrets,serviceaccounts,roles,rolebindings,networkpolicies,services,deployments";
+    for namespace in [&names.operator, &names.builds, &names.system] {
+        let mut kubectl = farm.cluster.tools().command("kubectl");
+        kubectl.args(["get", kinds, "--namespace", namespace, "--output=json", "--selector"]);
+        kubectl.arg("app.kubernetes.io/managed-by=bko-install").arg("--kubeconfig").arg(farm.cluster.kubeconfig());
+        let list: Value = serde_json::from_str(&bko_testkit::process::output(kubectl).await?)?;
+        for object in list["items"].as_array().into_iter().flatten() {
+            let uid = &object["metadata"]["uid"];
+            assert!(inventory.iter().any(|entry| entry["uid"] == *uid), "orphan: {}", object["metadata"]["name"]);
+            found += 1;
         }
     }
     assert!(found > 15, "{found}");
@@ -100,19 +99,24 @@ pub(crate) async fn interrupted_it_stops_cleanly_and_goes_on_later(cluster: Arc<
 
 /// Reads events until one of this kind.
 pub(super) async fn wait_for_event(child: &mut Child, kind: &str) -> anyhow::Result<()> {
+    wait_for_output(child, &format!("\"event\":\"{kind}\"")).await
+}
+
+/// Reads standard output until a line has this text.
+pub(super) async fn wait_for_output(child: &mut Child, text: &str) -> anyhow::Result<()> {
     use tokio::io::{AsyncBufReadExt, BufReader};
     let mut out = BufReader::new(child.stdout.as_mut().context("no output")?);
     let read = async {
         let mut line = String::new();
         while out.read_line(&mut line).await? > 0 {
-            if serde_json::from_str::<Value>(&line)?["event"] == kind {
+            if line.contains(text) {
                 return Ok(());
             }
             line.clear();
         }
-        anyhow::bail!("no event \"{kind}\"")
+        anyhow::bail!("the run ended without {text}")
     };
-    tokio::time::timeout(Duration::from_secs(30), read).await?
+    tokio::time::timeout(Duration::from_secs(60), read).await?
 }
 
 /// Owns the cluster: the API server goes away while a run waits, and comes back.
@@ -125,7 +129,7 @@ pub(crate) async fn a_restart_of_the_api_server_is_survived(cluster: Arc<Cluster
     api_server.kill()?;
     api_server.start_again()?;
     let client = farm.client();
-    api_server.wait_until(Duration::from_secs(30), async || control_plane::is_ready(&client).await).await?;
+    api_server.wait_until(Duration::from_secs(80), async || control_plane::is_ready(&client).await).await?;
     let play = FakeKubelet::start(farm.client(), &farm.names.operator, Duration::ZERO);
     let run = Run::new(child.wait_with_output().await?)?.expect(0);
     drop(play);

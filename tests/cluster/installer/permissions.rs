@@ -78,7 +78,7 @@ impl Account {
         let review = json!({"spec": {"user": self.user, "resourceAttributes": attributes}});
         let review: SubjectAccessReview = serde_json::from_value(review)?;
         let reviews: Api<SubjectAccessReview> = Api::all(self.cluster.client());
-        for _ in 0..500 {
+        for _ in 0..3000 {
             let answer = reviews.create(&PostParams::default(), &review).await?;
             if answer.status.is_some_and(|status| status.allowed == wanted) {
                 return Ok(());

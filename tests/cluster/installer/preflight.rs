@@ -106,7 +106,8 @@ pub(crate) async fn without_a_default_class_nothing_is_written(cluster: Arc<Clus
 pub(crate) async fn every_profile_is_taken_where_its_storage_classes_are(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = Farm::new(Arc::clone(&cluster), "profiled");
     let classes: Api<StorageClass> = Api::all(cluster.client());
-    for name in ["premium-rwo", "csi-cinder-high-speed-gen2"] {
+    let names = ["premium-rwo", "csi-cinder-high-speed-gen2"];
+    for name in names {
         let class = json!({"metadata": {"name": name}, "provisioner": "csi.example", "allowVolumeExpansion": true});
         classes.create(&PostParams::default(), &serde_json::from_value(class)?).await?;
     }
@@ -119,6 +120,10 @@ pub(crate) async fn every_profile_is_taken_where_its_storage_classes_are(cluster
         assert!(check.out.contains(" 0 failed"), "{profile}: {}", check.out);
     }
     assert_eq!(texts(&farm.writes().await?), [""; 0]);
+    // Another test reads which classes there are.
+    for name in names {
+        classes.delete(name, &DeleteParams::default()).await?;
+    }
     Ok(())
 }
 

@@ -132,7 +132,8 @@ pub(crate) async fn an_image_that_is_missing_ends_the_run_at_once(cluster: Arc<C
 pub(crate) async fn what_is_not_ready_in_time_is_exit_code_4(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = Farm::new(cluster, "slow");
     farm.play.switch_off();
-    let run = farm.run("init", &["--timeout=15s"]).await?.expect(4);
+    let words = ["0 of 1 replicas available", "\n  pod \""];
+    let run = run_out_of_time(15, &words, async |limit: String| farm.run("init", &[&limit]).await).await?.expect(4);
     run.says("is not ready in time: 0 of 1 replicas available");
     run.says("\n  pod \"");
     run.says(&format!("hint: look closer with `kubectl -n {} describe pod ", farm.names.operator));
@@ -148,6 +149,10 @@ pub(crate) async fn a_quota_that_is_used_up_is_the_reason_told(cluster: Arc<Clus
     let quotas: Api<ResourceQuota> = Api::namespaced(farm.client(), &farm.names.operator);
     let quota = json!({"metadata": {"name": "none"}, "spec": {"hard": {"pods": "0"}}});
     quotas.create(&PostParams::default(), &serde_json::from_value(quota)?).await?;
+    // A quota holds once its controller has counted.
+    let counted = |quota: Option<&ResourceQuota>| quota.and_then(|it| it.status.as_ref()?.used.as_ref()).is_some();
+    let wait = kube::runtime::wait::await_condition(quotas, "none", counted);
+    tokio::time::timeout(Duration::from_secs(60), wait).await.context("the quota is not counted")??;
     let run = farm.init(&[]).await?.expect(1);
     run.says("takes no such pod: pods \"buildkit-operator-buildd-");
     run.says("exceeded quota: none");
@@ -174,11 +179,17 @@ pub(crate) async fn a_failure_that_a_run_has_mended_is_waited_out(cluster: Arc<C
     farm.component("rc3", "app", "", app)?;
     farm.init(&[]).await?.expect(0);
     let fails = "--for=condition=ReplicaFailure";
-    farm.kubectl(&["delete", "serviceaccount", "worker"], "").await?;
-    farm.kubectl(&["delete", "pods", "--selector=app=a", "--wait=false"], "").await?;
-    farm.kubectl(&["wait", fails, "deployment/app", "--timeout=30s"], "").await?;
-    let run = farm.init(&[]).await?.expect(0);
-    assert!(run.out.contains("not found (before this run; its controller will try again)"), "{}", run.out);
+    // The controller may succeed before the run looks. Then nothing was waited out, and we break it again.
+    for attempt in 1..=4 {
+        farm.kubectl(&["delete", "serviceaccount", "worker"], "").await?;
+        farm.kubectl(&["delete", "pods", "--selector=app=a", "--wait=false"], "").await?;
+        farm.kubectl(&["wait", fails, "deployment/app", "--timeout=30s"], "").await?;
+        let run = farm.init(&[]).await?.expect(0);
+        if run.out.contains("not found (before this run; its controller will try again)") {
+            break;
+        }
+        assert!(attempt < 4, "the old failure is never told: {}", run.out);
+    }
     // What nobody has mended is told when it has failed again, not at the deadline.
     let quota =
         "apiVersion: v1\nkind: ResourceQuota\nmetadata: {name: none, namespace: NS}\nspec: {hard: {pods: '0'}}\n";

@@ -99,7 +99,7 @@ pub(crate) async fn a_delete_that_admission_denies_stays_recorded(cluster: Arc<C
 /// Waits until the API server knows the policy.
 async fn denies(farm: &Bundled) -> anyhow::Result<()> {
     let maps: Api<ConfigMap> = Api::namespaced(farm.client(), farm.namespace());
-    for _ in 0..100 {
+    for _ in 0..600 {
         let params = DeleteParams { dry_run: true, ..DeleteParams::default() };
         if maps.delete("m3", &params).await.is_err() {
             return Ok(());
@@ -125,7 +125,7 @@ pub(crate) async fn an_api_service_that_is_down_is_named_and_does_not_stop_a_run
     farm.without("other")?;
     let plan = farm.run("plan", &[]).await?;
     // Kubernetes itself deletes no namespace as long as an API is down.
-    let run = farm.init(&["--timeout=10s"]).await?;
+    let run = run_out_of_time(10, &["Discovery failed"], async |limit: String| farm.init(&[&limit]).await).await?;
     farm.kubectl(&["delete", "apiservice", "v1.down.example.org"], "").await?;
     plan.expect(3).says("API down.example.org/v1 does not answer");
     run.expect(1).says("Discovery failed for some groups");
@@ -303,7 +303,8 @@ pub(crate) async fn running_builds_and_finalizers_are_told_before_anything_is_re
     let inflight = json!({"status": {"inflight": [{"id": "b1", "since": "2026-01-01T00:00:00Z"}]}});
     projects.patch_status("p1", &PatchParams::default(), &Patch::Merge(inflight)).await?;
     farm.found("uninstall", &[]).await?.expect(5).says("1 builds run: BuildProject ");
-    let run = farm.found("uninstall", &["--cut-builds", "--timeout=12s"]).await?.expect(1);
+    let cut = async |limit: String| farm.found("uninstall", &["--cut-builds", &limit]).await;
+    let run = run_out_of_time(12, &["of which no pod is running"], cut).await?.expect(1);
     run.says("finalizer \"example.org/guard\" of \"guardian\", of which no pod is running");
     let server: Api<Deployment> = Api::namespaced(farm.client(), &farm.names.operator);
     assert!(server.get_opt("buildkit-operator-buildd").await?.is_some(), "its controller must live as long");

@@ -15,11 +15,13 @@ pub(crate) async fn init_installs_on_an_empty_cluster_and_then_writes_nothing(
 
     let init = farm.init(&[]).await?.expect(0);
     assert!(init.out.contains(&format!("installed profile dev in namespace {}", farm.names.operator)), "{}", init.out);
-    let writes = farm.writes().await?;
+    let mut writes = farm.writes().await?;
+    // The lock is renewed by the clock, between any two writes, and a slow renewal is given up.
+    writes.retain(|write| write.verb != "update" || write.resource != "leases");
     let order = texts(&writes);
     assert_eq!(order[..3], ["patch namespaces", "create leases", "patch configmaps"], "{order:?}");
     // Parts of the record that nothing names any more go last.
-    let end: Vec<_> = order.iter().rev().filter(|write| *write != "update leases").take(3).collect();
+    let end: Vec<_> = order.iter().rev().take(3).collect();
     assert_eq!(end, ["delete leases", "delete configmaps", "patch configmaps"], "{order:?}");
     assert!(writes.iter().all(|write| write.status < 300), "{writes:?}");
 
@@ -164,14 +166,14 @@ pub(crate) async fn what_changed_before_the_lock_ends_the_run_before_its_intent(
     let farm = Farm::new(cluster, "meanwhile");
     farm.init(&[]).await?.expect(0);
     let lease: Lease = serde_json::from_value(json!({
-        "metadata": {"name": "bko-install"}, "spec": {"holderIdentity": "crashed", "leaseDurationSeconds": 5},
+        "metadata": {"name": "bko-install"}, "spec": {"holderIdentity": "crashed", "leaseDurationSeconds": 60},
     }))?;
     let leases: Api<Lease> = Api::namespaced(farm.client(), &farm.names.operator);
     leases.create(&PostParams::default(), &lease).await?;
     let (record, before) = (farm.record().await?, farm.writes().await?.len());
     let args = ["--timeout=60s", "--output=json", "--set=server.resources.limits.memory=600Mi"];
     let mut run = farm.spawn("init", &args)?;
-    wait_for_event(&mut run, "warning").await?;
+    wait_for_output(&mut run, "another installer holds the lock").await?;
     let deployments: Api<Deployment> = Api::namespaced(farm.client(), &farm.names.operator);
     let name = "buildkit-operator-buildd";
     let live = serde_json::to_value(deployments.get(name).await?)?;
@@ -183,6 +185,8 @@ pub(crate) async fn what_changed_before_the_lock_ends_the_run_before_its_intent(
         ]}}},
     });
     deployments.patch(name, &PatchParams::apply("somebody").force(), &Patch::Apply(theirs)).await?;
+    // Only now the lock is free.
+    leases.delete("bko-install", &Default::default()).await?;
     let run = Run::new(run.wait_with_output().await?)?.expect(1);
     run.says("\"somebody\"");
     assert_eq!(farm.record().await?, record);

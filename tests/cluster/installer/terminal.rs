@@ -4,10 +4,10 @@ use std::time::Instant;
 
 use super::*;
 
+const WAITS: &str = "… server            Deployment buildkit-operator-buildd";
+
 pub(crate) async fn runs_draw_on_a_terminal_and_leave_their_last_state(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = Farm::new(cluster, "terminal");
-    // Somebody who watches has to see something that is waited for.
-    farm.play.set_delay(Duration::from_secs(2));
     let scratch = tempfile::tempdir()?;
     for (number, colour) in [true, false].into_iter().enumerate() {
         let shown = scratch.path().join(format!("shown-{number}"));
@@ -23,7 +23,18 @@ pub(crate) async fn runs_draw_on_a_terminal_and_leave_their_last_state(cluster: 
             command.env("NO_COLOR", "1");
         }
         let began = Instant::now();
-        let status = command.stdout(Stdio::null()).status().await?;
+        // Somebody who watches has to see something that is waited for: no pod is ready until that is drawn.
+        farm.play.switch_off();
+        let mut child = command.stdout(Stdio::null()).spawn()?;
+        while child.try_wait()?.is_none() {
+            let so_far = without_colour(&String::from_utf8_lossy(&std::fs::read(&shown).unwrap_or_default()));
+            if so_far.contains(WAITS) && so_far.matches("\x1b[?2026h").count() > 3 {
+                break;
+            }
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        farm.play.switch_on();
+        let status = child.wait().await?;
         let text = String::from_utf8_lossy(&std::fs::read(&shown)?).into_owned();
         assert!(status.success() && began.elapsed() < Duration::from_secs(60), "{text}");
         assert_eq!(text.contains("\x1b[32m✓\x1b[0m rc0"), colour, "{text}");
@@ -32,7 +43,7 @@ pub(crate) async fn runs_draw_on_a_terminal_and_leave_their_last_state(cluster: 
         assert!(drawings.len() > 3, "{text}");
         assert!(drawings.iter().all(|drawing| drawing.contains("\x1b[?2026l")), "{text}");
         let plain = without_colour(&text);
-        assert!(plain.contains("… server            Deployment buildkit-operator-buildd"), "{plain}");
+        assert!(plain.contains(WAITS), "{plain}");
         // No line of events beside it, and the last state stays, with what to do next below.
         assert!(!plain.contains("waiting for Deployment"), "{plain}");
         let last = plain.rsplit("\x1b[?2026h").next().unwrap_or_default();

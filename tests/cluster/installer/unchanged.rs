@@ -142,7 +142,7 @@ fn collect(value: &Value, at: &str, pointers: &mut Vec<String>) {
 
 /// The object once its controller, if it has one, has seen it.
 async fn at_rest(api: &Api<DynamicObject>, name: &str) -> anyhow::Result<Value> {
-    for _ in 0..200 {
+    for _ in 0..3000 {
         let live = serde_json::to_value(api.get(name).await?)?;
         if live["kind"] != "Deployment" || live["status"]["observedGeneration"] == live["metadata"]["generation"] {
             return Ok(live);

@@ -7,6 +7,7 @@ use anyhow::{Context, ensure};
 use bko_farm_core::api::{BuildProject, Phase};
 use bko_testkit::Cluster;
 use bko_testkit::server::{self, KEY, REPO, Server};
+use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Service};
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
@@ -89,6 +90,9 @@ async fn make(cluster: &Cluster, farm: &Farm, tier: &str) -> anyhow::Result<()> 
     };
     let project: BuildProject = serde_yaml::from_str(&fill(include_str!("installer/reference-project.yaml")))?;
     let project = api::<BuildProject>(cluster, farm).create(&theirs, &project).await?;
+    // It was used just now. Otherwise nothing wants it, and it is taken down unless the route is quick.
+    let used = Patch::Merge(json!({"status": {"lastBuildTime": Timestamp::now(), "replicas": 1, "inflightBuilds": 0}}));
+    api::<BuildProject>(cluster, farm).patch_status(KEY, &PatchParams::default(), &used).await?;
     let daemon =
         fill(include_str!("installer/reference-daemon.yaml")).replace("UID", &project.uid().context("no uid")?);
     for document in serde_yaml::Deserializer::from_str(&daemon) {

@@ -12,10 +12,11 @@ use bko_testkit::Cluster;
 use bko_testkit::server::{self, KEY, REPO, Server};
 use bko_testkit::with_slack;
 use futures::future::try_join_all;
+use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim, Pod};
 use k8s_openapi::api::storage::v1::StorageClass;
-use kube::api::{DeleteParams, Patch, PatchParams, PostParams};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::runtime::wait::await_condition;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
@@ -43,6 +44,13 @@ async fn bound(cluster: &Cluster, namespace: &str) -> anyhow::Result<Instant> {
     Ok(Instant::now())
 }
 
+/// Whether the claim's controller has told of a failure in this second, or later.
+async fn failed_since(cluster: &Cluster, namespace: &str, since: Timestamp) -> anyhow::Result<bool> {
+    let failures = ListParams::default().fields("reason=ProvisioningFailed");
+    let events = Api::<Event>::namespaced(cluster.client(), namespace).list(&failures).await?;
+    Ok(events.iter().filter_map(|event| event.last_timestamp.as_ref()).any(|at| at.0.as_second() >= since.as_second()))
+}
+
 pub(crate) async fn a_claim_that_failed_before_its_class_existed_is_waited_for(
     cluster: Arc<Cluster>,
 ) -> anyhow::Result<()> {
@@ -63,7 +71,13 @@ pub(crate) async fn a_claim_that_failed_before_its_class_existed_is_waited_for(
         anyhow::Ok(bound)
     };
     let route = async {
-        let answer = server.post("/route", &body).await?;
+        let asked = Timestamp::now();
+        let mut answer = server.post("/route", &body).await?;
+        // The failure is told every 15 s, dated to the second. One that is as new as the route is believed.
+        if answer.0 == 503 && failed_since(&cluster, &farm.namespace, asked).await? {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            answer = server.post("/route", &body).await?;
+        }
         anyhow::Ok((answer, Instant::now()))
     };
     let (bound, route) = tokio::join!(volume, route);

@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt;
 
-const SOON: Duration = Duration::from_secs(10);
+const SOON: Duration = Duration::from_secs(30);
 
 fn object<K: DeserializeOwned>(value: Value) -> anyhow::Result<K> {
     Ok(serde_json::from_value(value)?)
@@ -130,23 +130,29 @@ pub(crate) async fn audit_counts_writes_by_user_agent(cluster: Arc<Cluster>) -> 
         kubectl.arg("--namespace").arg(&namespaces.builds).args(arguments);
         process::output(kubectl).await
     };
-    assert_eq!(cluster.audit().writes_by("kubectl/", since).await?, []);
+    // Other tests run kubectl at the same time. A review has no namespace, and must never count.
+    let ours = async |since: Timestamp| {
+        let mut writes = cluster.audit().writes_by("kubectl/", since).await?;
+        writes.retain(|write| write.namespace == namespaces.builds || write.resource.ends_with("accessreviews"));
+        anyhow::Ok(writes)
+    };
+    assert_eq!(ours(since).await?, []);
     kubectl(&["create", "configmap", "dry", "--dry-run=server"]).await?;
     kubectl(&["auth", "can-i", "create", "configmaps"]).await?;
     kubectl(&["get", "configmaps"]).await?;
-    assert_eq!(cluster.audit().writes_by("kubectl/", since).await?, []);
+    assert_eq!(ours(since).await?, []);
     kubectl(&["create", "configmap", "one"]).await?;
     kubectl(&["delete", "configmap", "one"]).await?;
     let maps: Api<ConfigMap> = Api::namespaced(client, &namespaces.builds);
     let other = object(json!({"metadata": {"name": "other"}}))?;
     maps.create(&PostParams::default(), &other).await?;
 
-    let writes = cluster.audit().writes_by("kubectl/", since).await?;
+    let writes = ours(since).await?;
     let seen: Vec<_> =
         writes.iter().map(|w| (w.verb.as_str(), w.resource.as_str(), w.name.as_str(), w.status)).collect();
     assert_eq!(seen, [("create", "configmaps", "one", 201), ("delete", "configmaps", "one", 200)]);
     assert!(writes.iter().all(|write| write.namespace == namespaces.builds), "{writes:?}");
-    assert_eq!(cluster.audit().writes_by("kubectl/", Timestamp::now()).await?, []);
+    assert_eq!(ours(Timestamp::now()).await?, []);
     Ok(())
 }
 

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use bko_core::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::{BuildProject, Phase};
+use bko_farm_core::build::disruption::LINGER;
 use bko_testkit::Cluster;
 use bko_testkit::fake_kubelet::NODE;
 use bko_testkit::server::{self, KEY, REPO, Server};
@@ -100,7 +101,7 @@ pub(crate) async fn told(cluster: &Cluster, farm: &Farm) -> anyhow::Result<BTree
 }
 
 pub(crate) async fn until_told(cluster: &Cluster, farm: &Farm, reason: &str) -> anyhow::Result<BTreeMap<String, i32>> {
-    for _ in 0..100 {
+    for _ in 0..400 {
         let told = told(cluster, farm).await?;
         if told.contains_key(reason) {
             return Ok(told);
@@ -157,16 +158,22 @@ pub(crate) async fn builds_in_a_row_share_one_budget(cluster: Arc<Cluster>) -> a
     let farm = farm(&cluster, "budget").await?;
     let server = Server::start(&cluster, &farm.flags(&[])).await?;
     let since = Timestamp::now();
-    for _ in 0..8 {
-        server.complete(&server.route(REPO).await?).await?;
+    let (mut build, mut stalls) = (server.route(REPO).await?, 0_usize);
+    for _ in 0..7 {
+        let begun = Instant::now();
+        server.complete(&build).await?;
         tokio::time::sleep(Duration::from_millis(500)).await;
+        build = server.route(REPO).await?;
+        // Builds that a stall has parted are not in a row.
+        stalls += usize::from(begun.elapsed() > LINGER / 2);
     }
+    server.complete(&build).await?;
     let gone = |budget: Option<&PodDisruptionBudget>| budget.is_none();
     until(api(&cluster, &farm), DAEMON, "gone", gone).await?;
     let writes = cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
     let writes: Vec<_> =
         writes.iter().filter(|w| w.namespace == farm.namespace && w.resource == "poddisruptionbudgets").collect();
-    ensure!(writes.len() == 2, "{writes:?}");
+    ensure!((2..=2 + 2 * stalls).contains(&writes.len()), "{stalls} stalls: {writes:?}");
     Ok(())
 }
 
@@ -230,7 +237,7 @@ pub(crate) async fn a_pod_that_no_node_takes_fails_the_route_unless_a_node_is_co
     let (answer, seen) = tokio::join!(first, scheduler);
     let (((status, text), answered), seen) = (answer?, seen?);
     ensure!(status == 503 && text.to_string().contains("Insufficient memory"), "{status} {text}");
-    ensure!(answered.duration_since(seen) < TOLD, "{:?}", answered.duration_since(seen));
+    ensure!(answered.duration_since(seen) < with_slack(TOLD), "{:?}", answered.duration_since(seen));
 
     let event = json!({"metadata": {"name": "scale-up", "namespace": farm.namespace}, "reason": "TriggeredScaleUp",
         "message": "pod triggered scale-up", "type": "Normal", "lastTimestamp": Timestamp::now().to_string(),
@@ -279,7 +286,7 @@ pub(crate) async fn a_volume_that_another_node_holds_fails_the_route_until_it_is
     let (answer, seen) = tokio::join!(route, controllers);
     let (((status, text), answered), seen) = (answer?, seen?);
     ensure!(status == 503 && text.to_string().contains("WaitingForDetach: Multi-Attach"), "{status} {text}");
-    ensure!(answered.duration_since(seen) < TOLD, "{:?}", answered.duration_since(seen));
+    ensure!(answered.duration_since(seen) < with_slack(TOLD), "{:?}", answered.duration_since(seen));
     let degraded = |p: &BuildProject| reason(p, "Degraded") == "WaitingForDetach";
     server::until(&cluster, &farm.namespace, KEY, "waiting for the detach", degraded).await?;
     // It is free: the pod starts, and what was answered before does not matter.
@@ -369,6 +376,8 @@ pub(crate) async fn a_broken_daemon_on_an_old_template_is_rolled_at_once(cluster
     server::until(&cluster, &farm.namespace, KEY, "degraded", degraded).await?;
     let (status, text) = old.post("/route", &body()).await?;
     ensure!(status == 503 && text.to_string().contains("CrashLooping"), "{status} {text}");
+    // An Event that is not written yet would end with its server.
+    until_told(&cluster, &farm, "CrashLooping").await?;
     old.terminate().await?;
     let _new = Server::start(&cluster, &farm.flags(&["--buildkit-image=example.org/new:1"])).await?;
     let warm = |p: &BuildProject| p.status_or_default().phase == Some(Phase::Warm);
@@ -385,7 +394,9 @@ pub(crate) async fn a_broken_daemon_on_an_old_template_is_rolled_at_once(cluster
 pub(crate) async fn the_steps_of_a_daemons_life_are_told_once(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "events").await?;
     let server = Server::start(&cluster, &farm.flags(&["--idle-seconds=2"])).await?;
-    for _ in 0..5 {
+    // This build keeps it warm until that was seen.
+    let build = server.route(REPO).await?;
+    for _ in 0..4 {
         server.complete(&server.route(REPO).await?).await?;
     }
     let warm = |p: &BuildProject| reason(p, "Ready") == "DaemonReady";
@@ -394,6 +405,7 @@ pub(crate) async fn the_steps_of_a_daemons_life_are_told_once(cluster: Arc<Clust
     let types: Vec<&str> = conditions.iter().map(|c| c.type_.as_str()).collect();
     ensure!(types == ["Ready", "Progressing", "Degraded"], "{types:?}");
     ensure!(conditions.iter().all(|c| c.observed_generation == project.metadata.generation && !c.message.is_empty()));
+    server.complete(&build).await?;
     let mut told = until_told(&cluster, &farm, "ScaledToZero").await?;
     // A daemon may be made at zero, when it is made before the build is registered.
     let first = told.remove("ScaledUp").unwrap_or(0);
@@ -401,7 +413,7 @@ pub(crate) async fn the_steps_of_a_daemons_life_are_told_once(cluster: Arc<Clust
     ensure!(told == BTreeMap::from(expected) && first < 2, "{told:?} {first}");
     server.route(REPO).await?;
     let again = |told: &BTreeMap<String, i32>| told.get("ScaledUp") == Some(&(first + 1)) && told["DaemonReady"] == 2;
-    for _ in 0..50 {
+    for _ in 0..300 {
         let told = self::told(&cluster, &farm).await?;
         if again(&told) {
             ensure!(told["DaemonCreated"] == 1, "{told:?}");

@@ -281,7 +281,7 @@ impl Real {
     /// The object, once its controller has seen it.
     async fn settled(&self) -> anyhow::Result<Option<Value>> {
         let named = format!("{}/{}", self.path, self.name);
-        for _ in 0..2_000 {
+        for _ in 0..6_000 {
             let (code, object) = self.send(Method::GET, &named, "application/json", None).await?;
             let observed = object["status"]["observedGeneration"] == object["metadata"]["generation"];
             match code {

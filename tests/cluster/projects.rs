@@ -125,7 +125,9 @@ pub(crate) async fn an_architecture_without_a_companion_is_refused(cluster: Arc<
 /// would refuse to move a cache.
 pub(crate) async fn a_cache_stays_where_its_daemon_was_made(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = routes::farm(&cluster, "ephemeral").await?;
-    let ephemeral = farm.flags(&["--cache-kind=emptyDir", "--cache-volume-gi=3", "--idle-seconds=1"]);
+    // With an election, the second server would wait for the Lease of the first.
+    let alone = "--leader-elect=false";
+    let ephemeral = farm.flags(&["--cache-kind=emptyDir", "--cache-volume-gi=3", "--idle-seconds=1", alone]);
     let server = Server::start(&cluster, &ephemeral).await?;
     let answer = server.route(server::REPO).await?;
     ensure!(server::names::<PersistentVolumeClaim>(&cluster, &farm.namespace).await?.is_empty());
@@ -134,10 +136,10 @@ pub(crate) async fn a_cache_stays_where_its_daemon_was_made(cluster: Arc<Cluster
     let volumes = pod["volumes"].as_array().context("no volumes")?;
     ensure!(volumes.iter().any(|v| v["name"] == "cache" && v["emptyDir"]["sizeLimit"] == "3Gi"), "{pod}");
     server.complete(&answer).await?;
-    drop(server);
+    server.kill().await?;
 
     // New daemons get volumes; this one takes a changed template, and keeps its place.
-    let server = Server::start(&cluster, &farm.flags(&["--daemon-no-proxy=a.test"])).await?;
+    let server = Server::start(&cluster, &farm.flags(&["--daemon-no-proxy=a.test", alone])).await?;
     let sets: Api<StatefulSet> = Api::namespaced(cluster.client(), &farm.namespace);
     let changed = |set: Option<&StatefulSet>| {
         let spec = set.and_then(|set| set.spec.as_ref());

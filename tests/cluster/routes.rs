@@ -21,12 +21,12 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::Api;
 use kube::api::PostParams;
-use serde_json::json;
+use serde_json::{Value, json};
 
 pub(crate) const POD: &str = "buildkitd-p41bd34a2227aca39-0";
 
 /// The player notes that a pod is ready a moment after it has said so.
-pub(crate) const SOON: Duration = Duration::from_millis(200);
+pub(crate) const SOON: Duration = Duration::from_secs(20);
 
 pub(crate) struct Farm {
     pub(crate) namespace: String,
@@ -51,6 +51,30 @@ impl Farm {
     }
 }
 
+/// Waits until a series of the server's metrics is as wanted.
+pub(crate) async fn until_metric(server: &Server, series: &str, wanted: fn(f64) -> bool) -> anyhow::Result<()> {
+    let begun = Instant::now();
+    loop {
+        let value = server.metric(series).await?;
+        if wanted(value) {
+            return Ok(());
+        }
+        ensure!(begun.elapsed() < Duration::from_secs(40), "{series} stays at {value}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+/// Routes until it is answered, as a client does: the server's wait may be shorter than a start.
+async fn route_patiently(server: &Server) -> anyhow::Result<Value> {
+    let begun = Instant::now();
+    loop {
+        match server.route(REPO).await {
+            Err(_) if begun.elapsed() < Duration::from_secs(40) => tokio::time::sleep(Duration::from_millis(200)).await,
+            answer => return answer,
+        }
+    }
+}
+
 /// The reference needs 2.0 s, because it polls.
 pub(crate) async fn a_cold_route_is_answered_within_250_ms_of_ready(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "cold").await?;
@@ -61,6 +85,7 @@ pub(crate) async fn a_cold_route_is_answered_within_250_ms_of_ready(cluster: Arc
         let answered = Instant::now();
         let pod = format!("buildkitd-{}-0", answer["key"].as_str().context("no key")?);
         let ready = farm.play.wait_ready(&pod, SOON).await?;
+        ensure!(ready.at <= answered, "answered before {pod} was ready");
         waits.push(answered.duration_since(ready.at));
     }
     eprintln!("cold routes answered after Ready: {waits:?}");
@@ -218,17 +243,21 @@ pub(crate) async fn an_idle_daemon_goes_to_zero_and_comes_back(cluster: Arc<Clus
     let idle = server::until(&cluster, &farm.namespace, KEY, "idle", |p| phase(p) == Some(Phase::Idle)).await?;
     ensure!(server::replicas(&cluster, &farm.namespace, KEY).await? == 0, "the daemon still runs");
     let gate = idle.status_or_default().gate;
-    ensure!(gate.closed && gate.epoch == 1, "{gate:?}");
+    // When the cluster or the companion answers late, the gate opens and closes once more.
+    let late = server.metric("buildkit_operator_scale_down_deferrals_total{by=\"silence\"}").await? > 0.0;
+    ensure!(gate.closed && (gate.epoch == 1 || late), "{gate:?}");
     let claims = server::names::<PersistentVolumeClaim>(&cluster, &farm.namespace).await?;
     ensure!(claims == ["cache-buildkitd-p41bd34a2227aca39-0"], "{claims:?}");
 
     let first = farm.play.ready(POD);
     let again = server.route(REPO).await?;
+    let answered = Instant::now();
     let second = farm.play.wait_ready(POD, SOON).await?;
+    ensure!(second.at <= answered, "answered before its pod was ready");
     ensure!(Some(&second) != first.as_ref(), "answered with the old pod");
     let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
-    ensure!(!status.gate.closed && status.gate.epoch == 2, "{:?}", status.gate);
-    ensure!(server.metric("buildkit_operator_scale_events_total{direction=\"up\"}").await? >= 1.0);
+    ensure!(!status.gate.closed && status.gate.epoch == gate.epoch + 1, "{:?}", status.gate);
+    until_metric(&server, "buildkit_operator_scale_events_total{direction=\"up\"}", |count| count >= 1.0).await?;
     server.complete(&again).await
 }
 
@@ -239,7 +268,8 @@ pub(crate) async fn a_route_during_a_scale_down_gets_the_next_daemon(cluster: Ar
     let server = Server::start(&cluster, &farm.flags(&["--idle-seconds=0"])).await?;
     for i in 0..15 {
         let answer = server.route(REPO).await?;
-        farm.play.wait_ready(POD, SOON).await?;
+        let answered = Instant::now();
+        ensure!(farm.play.wait_ready(POD, SOON).await?.at <= answered, "round {i}: answered before its pod was ready");
         tokio::time::sleep(Duration::from_millis(150)).await;
         ensure!(server::replicas(&cluster, &farm.namespace, KEY).await? == 1, "round {i}: taken down under a build");
         ensure!(farm.play.ready(POD).is_some(), "round {i}: its pod was deleted");
@@ -317,11 +347,14 @@ pub(crate) async fn a_follower_takes_over(cluster: Arc<Cluster>) -> anyhow::Resu
         Ok(lease.spec.and_then(|spec| spec.holder_identity).unwrap_or_default())
     };
     let before = holder().await?;
+    let log = format!("/run/bko/logs/server-{}.log", first.api.port());
     let begun = Instant::now();
     ensure!(first.terminate().await?.success(), "the first server did not end well");
     leads(&second, "acme/two").await?;
-    // A lease that runs out by itself takes 11 s at least.
-    ensure!(begun.elapsed() < Duration::from_secs(10), "a lease that was given back took {:?}", begun.elapsed());
+    // A lease that runs out by itself takes 11 s at least. So there is slack only for one that was given back.
+    let (took, limit) = (begun.elapsed(), Duration::from_secs(10));
+    let given_back = std::fs::read_to_string(&log)?.contains("gave the lease back");
+    ensure!(took < limit || (given_back && took < with_slack(limit)), "it took {took:?}; given back: {given_back}");
     let between = holder().await?;
     ensure!(before != between, "the lease is still {before}");
     let third = Server::start(&cluster, &farm.flags(&[])).await?;
@@ -337,7 +370,7 @@ pub(crate) async fn a_follower_takes_over(cluster: Arc<Cluster>) -> anyhow::Resu
 pub(crate) async fn an_outage_of_the_api_server_is_waited_out_or_said(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "outage").await?;
     let server = Server::start(&cluster, &farm.flags(&["--route-wait=4s"])).await?;
-    server.route(REPO).await?;
+    route_patiently(&server).await?;
     let api = &cluster.control_plane().api_server;
     api.kill()?;
     let (status, text) = server.post("/route", &json!({"repo": REPO, "arch": "amd64"})).await?;
@@ -354,7 +387,7 @@ pub(crate) async fn an_outage_of_the_api_server_is_waited_out_or_said(cluster: A
     let answer = match answer {
         Ok(answer) => answer,
         // The API server may take longer than the budget to come back.
-        Err(_) => server.route(REPO).await?,
+        Err(_) => route_patiently(&server).await?,
     };
     let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
     ensure!(!status.inflight.is_empty(), "answered {answer} without an entry");

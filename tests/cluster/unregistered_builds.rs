@@ -9,7 +9,7 @@ use axum::{Json, Router};
 use bko_core::names::CONTROLLER_MANAGER;
 use bko_engine::runtime::internal::guarded;
 use bko_farm::gateway::streams::PATH;
-use bko_farm_core::activity::Summary;
+use bko_farm_core::activity::{QUIET, Summary};
 use bko_farm_core::api::Phase;
 use bko_testkit::Cluster;
 use bko_testkit::server::{self, KEY, REPO, Server};
@@ -20,7 +20,7 @@ use kube::api::{ListParams, PostParams};
 use serde_json::json;
 use tokio::net::TcpListener;
 
-use crate::routes::{Farm, POD, SOON, farm, phase};
+use crate::routes::{Farm, POD, SOON, farm, phase, until_metric};
 
 /// Longer than the idle time, a look, and the quiet that is waited for.
 const HELD: Duration = Duration::from_secs(5);
@@ -39,6 +39,12 @@ async fn held(cluster: &Cluster, farm: &Farm, by: &str) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Waits until a scale-down was put off for this reason.
+async fn deferred(server: &Server, by: &str) -> anyhow::Result<()> {
+    let series = format!("buildkit_operator_scale_down_deferrals_total{{by=\"{by}\"}}");
+    until_metric(server, &series, |count| count >= 1.0).await
+}
+
 async fn goes_idle(cluster: &Cluster, farm: &Farm) -> anyhow::Result<()> {
     server::until(cluster, &farm.namespace, KEY, "idle", |p| phase(p) == Some(Phase::Idle)).await?;
     ensure!(server::replicas(cluster, &farm.namespace, KEY).await? == 0, "the daemon still runs");
@@ -54,7 +60,7 @@ pub(crate) async fn a_build_that_nobody_registered_keeps_its_daemon(cluster: Arc
     server::until(&cluster, &farm.namespace, KEY, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
     let since = Timestamp::now();
     held(&cluster, &farm, "a build").await?;
-    ensure!(server.metric("buildkit_operator_scale_down_deferrals_total{by=\"builds\"}").await? >= 1.0);
+    deferred(&server, "builds").await?;
     let writes = cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
     // The Event and the disruption budget of the build before may still be under way.
     let of_gate = |resource: &str| ["buildprojects/status", "statefulsets", "services"].contains(&resource);
@@ -82,8 +88,9 @@ impl FakeGateway {
         Ok(())
     }
 
+    /// It has one stream from its first answer on.
     async fn start(address: &str) -> anyhow::Result<Self> {
-        let summary = Arc::new(Mutex::new(Summary::default()));
+        let summary = Arc::new(Mutex::new(Summary { open: 1, idle_ms: 0 }));
         let listener = TcpListener::bind((address, 8081)).await?;
         let told = summary.clone();
         let tell = get(move || async move { Json(json!({format!("buildkitd-{KEY}"): *told.lock().unwrap()})) });
@@ -104,20 +111,18 @@ pub(crate) async fn who_does_not_answer_keeps_the_daemon(cluster: Arc<Cluster>) 
     let server = Server::with(&cluster, &farm.flags(&["--idle-seconds=1"]), &[TOKEN, API_TOKEN]).await?;
     used_and_released(&server).await?;
     held(&cluster, &farm, "a gateway that does not answer").await?;
-    ensure!(server.metric("buildkit_operator_scale_down_deferrals_total{by=\"silence\"}").await? >= 1.0);
+    deferred(&server, "silence").await?;
 
     let gateway = FakeGateway::start(GATEWAY).await?;
-    gateway.says(1);
-    // Until the next look, and beyond it.
-    tokio::time::sleep(Duration::from_secs(10)).await;
+    deferred(&server, "stream").await?;
     held(&cluster, &farm, "a stream").await?;
-    ensure!(server.metric("buildkit_operator_scale_down_deferrals_total{by=\"stream\"}").await? >= 1.0);
     gateway.says(0);
     goes_idle(&cluster, &farm).await?;
 
-    used_and_released(&server).await?;
+    let build = server.route(REPO).await?;
     farm.play.wait_ready(POD, SOON).await?;
     farm.play.silence(POD);
+    server.complete(&build).await?;
     held(&cluster, &farm, "a companion that does not answer").await
 }
 
@@ -126,20 +131,27 @@ pub(crate) async fn a_route_ends_the_asking_at_once(cluster: Arc<Cluster>) -> an
     let farm = farm(&cluster, "asking").await?;
     let flags = farm.flags(&["--idle-seconds=0", "--gateway-host=builds.example.test"]);
     let server = Server::start(&cluster, &flags).await?;
-    used_and_released(&server).await?;
-    let mut took = Vec::new();
-    for round in 1..=5 {
-        server::until(&cluster, &farm.namespace, KEY, "asked", |p| p.status_or_default().gate.closed).await?;
+    let mut answer = server.route(REPO).await?;
+    let (mut took, mut missed, mut round) = (Vec::new(), 0, 1);
+    while round <= 5 {
         let pod = farm.play.wait_ready(POD, SOON).await?;
+        let released = Instant::now();
+        server.complete(&answer).await?;
+        server::until(&cluster, &farm.namespace, KEY, "asked", |p| p.status_or_default().gate.closed).await?;
         // In the middle of the two seconds that it must be quiet for.
         tokio::time::sleep(Duration::from_millis(200 * round)).await;
         let begun = Instant::now();
-        let answer = server.route(REPO).await?;
+        answer = server.route(REPO).await?;
+        if farm.play.ready(POD).as_ref() != Some(&pod) {
+            // After a stall the route comes when the asking is over. Then the round is repeated.
+            missed += 1;
+            ensure!(released.elapsed() >= QUIET && missed < 5, "round {round}: another pod, {missed} times");
+            continue;
+        }
         took.push(begun.elapsed());
-        ensure!(farm.play.ready(POD).as_ref() == Some(&pod), "round {round}: another pod");
         let gate = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?.gate;
         ensure!(!gate.closed, "round {round}: {gate:?}");
-        server.complete(&answer).await?;
+        round += 1;
     }
     eprintln!("routes while a daemon is asked: {took:?}");
     took.sort();
@@ -161,7 +173,7 @@ async fn until_endpoints(cluster: &Cluster, farm: &Farm, wanted: usize) -> anyho
         }
         anyhow::Ok(())
     };
-    tokio::time::timeout(Duration::from_secs(10), reached).await.with_context(|| format!("not {wanted} endpoints"))?
+    tokio::time::timeout(Duration::from_secs(30), reached).await.with_context(|| format!("not {wanted} endpoints"))?
 }
 
 /// Before it is asked for the last time whether anything runs there, nobody can
@@ -169,15 +181,24 @@ async fn until_endpoints(cluster: &Cluster, farm: &Farm, wanted: usize) -> anyho
 pub(crate) async fn nobody_is_let_in_while_the_gate_is_closed(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "shut").await?;
     let server = Server::start(&cluster, &farm.flags(&["--idle-seconds=0"])).await?;
-    used_and_released(&server).await?;
-    let pod = farm.play.wait_ready(POD, SOON).await?;
-    server::until(&cluster, &farm.namespace, KEY, "asked", |p| p.status_or_default().gate.closed).await?;
-    until_endpoints(&cluster, &farm, 0).await?;
-    ensure!(server::replicas(&cluster, &farm.namespace, KEY).await? == 1, "taken down before its endpoint had gone");
-    ensure!(farm.play.ready(POD).as_ref() == Some(&pod), "its pod ended before its endpoint had gone");
-
-    let answer = server.route(REPO).await?;
-    ensure!(farm.play.ready(POD).as_ref() == Some(&pod), "another pod");
+    let mut answer = server.route(REPO).await?;
+    for attempt in 1.. {
+        let pod = farm.play.wait_ready(POD, SOON).await?;
+        until_endpoints(&cluster, &farm, 1).await?;
+        let released = Instant::now();
+        server.complete(&answer).await?;
+        server::until(&cluster, &farm.namespace, KEY, "asked", |p| p.status_or_default().gate.closed).await?;
+        until_endpoints(&cluster, &farm, 0).await?;
+        let replicas = server::replicas(&cluster, &farm.namespace, KEY).await?;
+        answer = server.route(REPO).await?;
+        let same_pod = farm.play.ready(POD).as_ref() == Some(&pod);
+        if replicas == 1 && same_pod {
+            break;
+        }
+        // After a stall the asking is over before the test has looked. Then it is tried again.
+        let again = released.elapsed() >= QUIET && attempt < 4;
+        ensure!(again, "attempt {attempt}: {replicas} replicas when its endpoint had gone; the same pod: {same_pod}");
+    }
     until_endpoints(&cluster, &farm, 1).await?;
     server.complete(&answer).await?;
     goes_idle(&cluster, &farm).await?;

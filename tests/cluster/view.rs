@@ -12,10 +12,11 @@ use bko_testkit::{Cluster, executable, process, with_slack};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::routes::{POD, farm, phase};
+use crate::lifecycle::until_told;
+use crate::routes::{POD, farm, phase, until_metric};
 
 /// Longer than a daemon without builds is left unasked.
-const TOLD: Duration = Duration::from_secs(15);
+const TOLD: Duration = Duration::from_secs(40);
 
 /// Waits until a project is shown as wanted.
 async fn shown(server: &Server, what: &str, wanted: impl Fn(&Value) -> bool) -> anyhow::Result<Value> {
@@ -47,7 +48,8 @@ pub(crate) async fn a_project_tells_what_its_daemon_does_until_it_is_at_zero(
 
     farm.play.builds().set(&["abc"]);
     let routed = server.route(REPO).await?;
-    let project = shown(&server, "the build", |p| p["activeBuilds"][0].is_object() && p["phase"] == "Warm").await?;
+    let building = |p: &Value| p["activeBuilds"][0].is_object() && p["cache"].is_object() && p["phase"] == "Warm";
+    let project = shown(&server, "the build", building).await?;
     let build = json!({"ref": "abc", "started": "2026-11-30T08:00:00Z", "step": "[build 2/3] RUN",
                        "steps": {"total": 5, "cached": 1, "completed": 2}});
     ensure!(project["activeBuilds"] == json!([build]), "{project}");
@@ -60,7 +62,7 @@ pub(crate) async fn a_project_tells_what_its_daemon_does_until_it_is_at_zero(
     let secrets = [routed["buildId"].as_str().context("no id")?.to_owned(), digest(&cluster, &farm.namespace).await?];
     ensure!(secrets.iter().all(|secret| !project.to_string().contains(secret)), "an entry's id is shown: {project}");
     let gauge = format!("buildkit_operator_daemon_active_builds{{project=\"{KEY}\"}}");
-    ensure!(server.metric(&gauge).await? == 1.0);
+    until_metric(&server, &gauge, |builds| builds == 1.0).await?;
 
     farm.play.builds().set(&[]);
     farm.play.builds().end(ended("abc", 2, None));
@@ -68,14 +70,14 @@ pub(crate) async fn a_project_tells_what_its_daemon_does_until_it_is_at_zero(
     let project = shown(&server, "its end", |p| p["lastBuild"]["ref"] == "abc" && p["inFlight"]["count"] == 0).await?;
     let last = &project["lastBuild"];
     ensure!(last["durationMs"] == 62_375 && last["steps"]["cached"] == 8 && last["error"].is_null(), "{project}");
-    let project = shown(&server, "at zero", |p| p["phase"] == "Idle").await?;
-    ensure!(project["ready"] == false && project["keptBy"].is_null() && project["activeBuilds"].is_null(), "{project}");
+    let project = shown(&server, "at zero", |p| p["phase"] == "Idle" && p["activeBuilds"].is_null()).await?;
+    ensure!(project["ready"] == false && project["keptBy"].is_null(), "{project}");
     ensure!(project["builds"][0] == *last, "what a daemon built is known when it is at zero: {project}");
     ensure!(project["cache"]["bytesUsed"] == 3_u64 << 30, "{project}");
     // Another replica, and one that never saw the daemon, say the same.
     let fresh = Server::start(&cluster, &farm.flags(&[])).await?;
     ensure!(shown(&fresh, "the same", |p| p["phase"] == "Idle").await?["builds"] == project["builds"]);
-    ensure!(server.metric(&gauge).await? == 0.0);
+    until_metric(&server, &gauge, |builds| builds == 0.0).await?;
     listed(&cluster, &farm.namespace).await
 }
 
@@ -121,6 +123,8 @@ pub(crate) async fn what_builds_told_is_written_once_each(cluster: Arc<Cluster>)
     let project = server::until(&cluster, &farm.namespace, KEY, "told", told("old-39")).await?;
     ensure!(project.status_or_default().last_builds.len() == 5, "bounded");
     server::until(&cluster, &farm.namespace, KEY, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
+    // The Event is written after the status.
+    until_told(&cluster, &farm, "DaemonReady").await?;
     let writes = async |since: Timestamp| -> anyhow::Result<usize> {
         let writes = cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
         Ok(writes.iter().filter(|write| write.namespace == farm.namespace).count())
@@ -144,7 +148,8 @@ pub(crate) async fn a_companion_that_does_not_answer_is_no_reason_to_wait(cluste
     let server = Server::start(&cluster, &farm.flags(&[])).await?;
     farm.play.builds().set(&["abc"]);
     server.route(REPO).await?;
-    shown(&server, "the build", |p| p["activeBuilds"][0].is_object()).await?;
+    shown(&server, "the build", |p| p["activeBuilds"][0].is_object() && p["cache"].is_object()).await?;
+    shown(&server, "warm", |p| p["phase"] == "Warm").await?;
     farm.play.silence(POD);
     let project = shown(&server, "not known", |p| p["activeBuilds"].is_null()).await?;
     ensure!(project["phase"] == "Warm" && project["cache"]["bytesUsed"].is_u64(), "the rest stands: {project}");

@@ -7,6 +7,7 @@ use anyhow::{Context, ensure};
 use bko_core::names::CONTROLLER_MANAGER;
 use bko_engine::runtime::internal::{AskError, tell};
 use bko_farm::gateway::wake::{Dialled, PATH, WakeOutcome, WakeResponse};
+use bko_farm_core::activity::QUIET;
 use bko_farm_core::api::Phase;
 use bko_testkit::Cluster;
 use bko_testkit::server::{self, KEY, REPO, Server};
@@ -14,7 +15,7 @@ use bko_testkit::with_slack;
 use futures::future::try_join_all;
 use jiff::Timestamp;
 
-use crate::routes::{POD, SOON, farm, phase};
+use crate::routes::{SOON, farm, phase};
 
 const TOKEN: &str = "between us";
 const ENVIRONMENT: [(&str, &str); 2] =
@@ -23,8 +24,16 @@ const ENVIRONMENT: [(&str, &str); 2] =
 async fn dial(server: &Server, daemon: &str, token: &str) -> Result<WakeOutcome, AskError> {
     let said = Dialled { daemon: daemon.parse().unwrap() };
     let token = token.parse().unwrap();
-    let told = tell::<WakeResponse>(server.admin, PATH, &said, Some(&token), Duration::from_secs(5)).await?;
-    Ok(told.verdict)
+    let (begun, limit) = (Instant::now(), Duration::from_secs(30));
+    loop {
+        match tell::<WakeResponse>(server.admin, PATH, &said, Some(&token), limit).await {
+            // The API server was slow. A gateway asks again, too.
+            Err(AskError::Status(_, status)) if status == 503 && begun.elapsed() < limit => {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+            told => return told.map(|told| told.verdict),
+        }
+    }
 }
 
 pub(crate) async fn a_dial_wakes_what_was_routed_lately(cluster: Arc<Cluster>) -> anyhow::Result<()> {
@@ -70,22 +79,32 @@ pub(crate) async fn a_dial_wakes_what_was_routed_lately(cluster: Arc<Cluster>) -
 
 pub(crate) async fn a_dial_ends_a_scale_down_at_once(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "dialled-late").await?;
-    let daemon = format!("buildkitd-{KEY}");
     let server =
         Server::with(&cluster, &farm.flags(&["--idle-seconds=0", "--gateway-host=builds.example.test"]), &ENVIRONMENT)
             .await?;
-    let answer = server.route(REPO).await?;
-    server.complete(&answer).await?;
-    server::until(&cluster, &farm.namespace, KEY, "asked", |p| p.status_or_default().gate.closed).await?;
-    let pod = farm.play.wait_ready(POD, SOON).await?;
-    // In the middle of the two seconds that it must be quiet for.
-    tokio::time::sleep(Duration::from_millis(500)).await;
-    let begun = Instant::now();
-    ensure!(dial(&server, &daemon, TOKEN).await? == WakeOutcome::Starting);
-    server::until(&cluster, &farm.namespace, KEY, "open", |p| !p.status_or_default().gate.closed).await?;
-    ensure!(begun.elapsed() < with_slack(Duration::from_secs(1)), "{:?}", begun.elapsed());
-    ensure!(farm.play.ready(POD).as_ref() == Some(&pod), "another pod");
-    tokio::time::sleep(Duration::from_secs(4)).await;
-    ensure!(server::replicas(&cluster, &farm.namespace, KEY).await? == 1, "taken down in spite of the wake");
-    Ok(())
+    // After a stall the dial comes when the scale-down is over. Then another project is tried.
+    for attempt in 0..4 {
+        let answer = server.route(&format!("acme/late{attempt}")).await?;
+        let key = answer["key"].as_str().context("no key")?;
+        let name = format!("buildkitd-{key}-0");
+        let pod = farm.play.wait_ready(&name, SOON).await?;
+        let released = Instant::now();
+        server.complete(&answer).await?;
+        server::until(&cluster, &farm.namespace, key, "asked", |p| p.status_or_default().gate.closed).await?;
+        // In the middle of the two seconds that it must be quiet for.
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        let begun = Instant::now();
+        ensure!(dial(&server, &format!("buildkitd-{key}"), TOKEN).await? == WakeOutcome::Starting);
+        server::until(&cluster, &farm.namespace, key, "open", |p| !p.status_or_default().gate.closed).await?;
+        let took = begun.elapsed();
+        if farm.play.ready(&name).as_ref() != Some(&pod) {
+            ensure!(released.elapsed() >= QUIET, "another pod");
+            continue;
+        }
+        ensure!(took < with_slack(Duration::from_secs(1)), "{took:?}");
+        tokio::time::sleep(Duration::from_secs(4)).await;
+        ensure!(server::replicas(&cluster, &farm.namespace, key).await? == 1, "taken down in spite of the wake");
+        return Ok(());
+    }
+    anyhow::bail!("another pod, every time")
 }

@@ -15,7 +15,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-const SOON: Duration = Duration::from_secs(30);
+const SOON: Duration = Duration::from_secs(60);
 
 async fn create<K>(node: &Node, namespace: &str, object: Value) -> anyhow::Result<()>
 where
@@ -70,7 +70,9 @@ pub(crate) async fn pod_runs_resolves_names_and_keeps_its_volume(node: Arc<Node>
         "volumes": [{"name": "cache", "persistentVolumeClaim": {"claimName": "cache"}}],
     });
     run_pod(&node, namespace, "one", spec).await?;
-    assert_eq!(node.exec(namespace, "one", ["cat", "/cache/user"]).await?, "1000\n");
+    // Without a probe it is ready before its shell has written anything.
+    let read = "for _ in $(seq 300); do [ -s /cache/user ] && break; sleep 0.1; done; cat /cache/user";
+    assert_eq!(node.exec(namespace, "one", ["sh", "-c", read]).await?, "1000\n");
     let kubernetes = "kubernetes.default.svc.cluster.local";
     let found = node.exec(namespace, "one", ["nslookup", kubernetes]).await?;
     assert!(found.contains("10.96.0.1"), "{found}");

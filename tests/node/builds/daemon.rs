@@ -29,8 +29,9 @@ pub(super) async fn an_entry_that_is_deleted_by_hand(farm: &Installation<'_>) ->
 
 pub(super) async fn an_unregistered_build_through_the_gateway(farm: &Installation<'_>) -> anyhow::Result<()> {
     let (route, uid) = daemon(farm, "through").await?;
-    farm.complete(&route).await?;
     let build = farm.begin(&route.endpoint, "through", BEYOND_IDLE).await?;
+    // Released only now: the daemon might go before a slow client has dialled it.
+    farm.complete(&route).await?;
     build.succeeds("the idle timeout, unregistered").await?;
     same_pod(farm, &route, &uid).await?;
     goes_idle(farm, &route).await
@@ -40,8 +41,9 @@ pub(super) async fn an_unregistered_build_through_the_gateway(farm: &Installatio
 pub(super) async fn an_unregistered_build_past_the_gateway(farm: &Installation<'_>) -> anyhow::Result<()> {
     let (route, uid) = daemon(farm, "past").await?;
     let address = farm.direct(BUILDS, &format!("buildkitd-{}", route.key)).await?;
-    farm.complete(&route).await?;
     let build = farm.begin_direct(&address, "past", BEYOND_IDLE).await?;
+    // Released only now: the daemon might go before a slow client has dialled it.
+    farm.complete(&route).await?;
     build.succeeds("the idle timeout, unregistered, past the gateway").await?;
     same_pod(farm, &route, &uid).await?;
     goes_idle(farm, &route).await
@@ -93,6 +95,10 @@ pub(super) async fn an_eviction_of_its_pod(farm: &Installation<'_>) -> anyhow::R
     }
     build.succeeds("an eviction").await?;
     same_pod(farm, &route, &uid).await?;
+    // Its idle time is over: the pod must not go by itself before it is evicted.
+    let idle = |seconds: i32| Patch::Merge(json!({"spec": {"idleTimeoutSec": seconds}}));
+    let usual = projects(farm).get(&route.key).await?.spec.idle_timeout_sec;
+    projects(farm).patch(&route.key, &PatchParams::default(), &idle(3600)).await?;
     farm.complete(&route).await?;
     let budget = Api::<PodDisruptionBudget>::namespaced(farm.node.client(), BUILDS);
     let gone = |budget: Option<&PodDisruptionBudget>| budget.is_none();
@@ -100,6 +106,7 @@ pub(super) async fn an_eviction_of_its_pod(farm: &Installation<'_>) -> anyhow::R
     let gone = await_condition(budget, &name_of_budget, gone);
     tokio::time::timeout(SOON, gone).await.context("the budget stays")??;
     pods.evict(&name, &EvictParams::default()).await.context("an idle daemon was not evicted")?;
+    projects(farm).patch(&route.key, &PatchParams::default(), &idle(usual)).await?;
     Ok(())
 }
 

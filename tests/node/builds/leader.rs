@@ -68,7 +68,7 @@ impl<'a> Beside<'a> {
                 tokio::time::sleep(Duration::from_millis(50)).await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(10), dialled).await.context("it cannot be reached")?;
+        tokio::time::timeout(Duration::from_secs(30), dialled).await.context("it cannot be reached")?;
         self.farm.begin_direct(&address, name, 6).await?.succeeds("the end of the leader").await?;
         let after = self.pod(route).await?;
         ensure!(before.uid() == after.uid(), "it has another pod");

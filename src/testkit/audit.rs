@@ -127,13 +127,13 @@ impl Audit {
         let marker = format!("/version?settled={}", COUNT.fetch_add(1, Ordering::Relaxed));
         self.client.request_text(Request::get(&marker).body(Vec::new())?).await?;
         let quoted = format!("\"{marker}\"");
-        for _ in 0..200 {
+        for attempt in 1..=80 {
             let log = tokio::fs::read_to_string(LOG).await?;
             if log.contains(&quoted) {
                 // Up to the last whole line: the next may be half written.
                 return Ok(log[..log.rfind('\n').unwrap_or(0)].to_owned());
             }
-            tokio::time::sleep(Duration::from_millis(10)).await;
+            tokio::time::sleep(Duration::from_millis(10 * attempt)).await;
         }
         bail!("the audit log does not show {marker}")
     }

@@ -207,7 +207,7 @@ fn hierarchies() -> Vec<PathBuf> {
 fn remove_cgroup(name: &str) {
     for folder in hierarchies().iter().map(|hierarchy| hierarchy.join(name)) {
         // The kernel frees the last processes a moment after their end is reported.
-        for _ in 0..100 {
+        for _ in 0..1000 {
             remove_tree(&folder);
             if !folder.exists() {
                 break;

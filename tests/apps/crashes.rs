@@ -15,6 +15,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use kube::api::{WatchEvent, WatchParams};
 use kube::{Api, ResourceExt as _};
 use serde_json::json;
+use tokio::sync::oneshot;
 
 use crate::fixture::{Platform, eventually, path};
 use crate::project::{Project, text};
@@ -94,9 +95,14 @@ async fn kill_at_each_point(project: &Project, proxy: &FaultProxy) -> Result<()>
             seen.fetch_add(is_write.into(), Ordering::Relaxed);
             is_write
         };
-        proxy.arm(is_write, spare, at, || platform.kill());
+        let (tell, killed) = oneshot::channel::<()>();
+        proxy.arm(is_write, spare, at, move || {
+            platform.kill();
+            let _ = tell.send(());
+        });
+        killed
     };
-    arm(usize::MAX, At::BeforeTheReply);
+    drop(arm(usize::MAX, At::BeforeTheReply));
     request(project, 2).await?;
     project.live(2).await?;
 
@@ -105,15 +111,20 @@ async fn kill_at_each_point(project: &Project, proxy: &FaultProxy) -> Result<()>
     while point < points {
         number += 1;
         let (spare, at) = (writes * (2 * point + 1) / (2 * points), At::ALL[point % 3]);
-        arm(spare, at);
+        let killed = arm(spare, at);
         request(project, number).await?;
         tokio::select! {
-            () = proxy.hit(point + 1) => {
-                point += 1;
-                platform.restart(proxy.kubeconfig()).await?;
-            }
+            () = proxy.hit(point + 1) => {}
+            outcome = project.live(number) => outcome.map(drop)?,
+        }
+        // The last writes can come after the release is seen live, so only now it is known whether one has killed.
+        proxy.disarm();
+        if killed.await.is_ok() {
+            point += 1;
+            platform.restart(proxy.kubeconfig()).await?;
+        } else {
             // This rollout took fewer writes. Another one tries an earlier point.
-            outcome = project.live(number) => writes = outcome.map(|_| spare)?,
+            writes = spare;
         }
         let what = || format!("v{number}, killed at write {spare} {at:?}");
         let release = project.live(number).await.with_context(what)?;

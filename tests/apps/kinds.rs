@@ -7,7 +7,7 @@ use bko_apps_core::project::ROLE;
 use bko_testkit::{Cluster, Test, control_plane, test};
 use serde_json::{Value, json};
 
-use crate::fixture::{Platform, path};
+use crate::fixture::{Platform, eventually, path};
 use crate::project::{Project, text};
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
@@ -54,6 +54,14 @@ async fn a_project_without_the_role_waits_for_it(cluster: Arc<Cluster>) -> Resul
     project.grant(|_| true).await?;
     project.live(1).await?;
     project.delete("RoleBinding", ROLE).await?;
+    // The API server decides from a cache. A write that it refused in mid-rollout would fail the release.
+    let is_denied = async || {
+        let request = http::Request::get(path("Secret", &project.namespace)).body(Vec::new())?;
+        let answer = controller.request_text(request).await;
+        ensure!(matches!(answer, Err(kube::Error::Api(status)) if status.code == 403), "it may still list Secrets");
+        Ok(())
+    };
+    eventually("the right is gone", is_denied).await?;
     project.configure("A", "1").await?;
     project.reaches("NoAccess").await?;
     project.grant(|_| true).await?;

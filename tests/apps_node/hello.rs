@@ -6,6 +6,7 @@ use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use kube::api::{DeleteParams, EvictParams};
 use serde_json::Value;
+use tokio_util::sync::DropGuard;
 
 use crate::load::{Load, page};
 use crate::registry;
@@ -30,12 +31,14 @@ pub(crate) async fn first_deploy(world: &World) -> Result<()> {
     mentions(&eventually("a page", async || page(&address).await).await?, &["Hello from a release.", "greeting: hello"])
 }
 
-pub(crate) async fn changes_under_load(world: &World) -> Result<()> {
+/// Drops `pulling` when the node has its last image.
+pub(crate) async fn changes_under_load(world: &World, pulling: DropGuard) -> Result<()> {
     world.stage("scale, logs and run", everyday_verbs(world)).await?;
     let load = Load::start(format!("{}:80", world.address(NAMESPACE, "hello-web").await?));
     for round in 0..repetitions(10).max(2) {
         world.stage("warm deploy, one line changed", warm_deploy(world, round)).await?;
     }
+    drop(pulling);
     let deployed = live(world).await?;
     world.stage("config set", a_config_change_is_one_release(world)).await?;
     world.stage("a release phase fails", a_failed_phase_changes_nothing(world)).await?;

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use bko_testkit::{Node, repetitions, test};
+use tokio_util::sync::CancellationToken;
 
 use crate::world::World;
 
@@ -39,8 +40,10 @@ async fn story(world: &World) -> Result<()> {
     world.stage("init on an empty cluster", world.guide("cluster init")).await?;
     world.stage("create", hello::create(world)).await?;
     world.stage("cold deploy", hello::first_deploy(world)).await?;
+    let pulled = CancellationToken::new();
+    let pulling = pulled.clone().drop_guard();
     // Neither cuts the other short, so a run tells of both.
-    let (hello, other) = tokio::join!(hello::changes_under_load(world), other::story(world));
+    let (hello, other) = tokio::join!(hello::changes_under_load(world, pulling), other::story(world, &pulled));
     hello.and(other)?;
     world.stage("network policies", policies::keep_projects_apart(world, enforcer)).await?;
     let (hello, check) = tokio::join!(

@@ -11,6 +11,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader, Lines};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::process::{Child, ChildStdout};
 use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
 
 use crate::registry;
 use crate::world::{HOME, LIMIT, World, eventually, items, mentions, text, write};
@@ -24,7 +25,7 @@ const BASE: &str = "FROM docker.io/library/busybox:1.37";
 const SERVES: &str = r#"USER 1000
 CMD ["sh", "-c", "trap 'exit 0' TERM; httpd -f -p 8080 -h /etc & wait"]"#;
 
-pub(crate) async fn story(world: &World) -> Result<()> {
+pub(crate) async fn story(world: &World, hello_has_pulled: &CancellationToken) -> Result<()> {
     write("other/shpyrd.yaml", "name: other\nprocesses: {web: {size: tiny}}\n")?;
     world.sh(APP, "git init --quiet; bko-install app create other").await?;
     make_a_developer(world).await?;
@@ -32,6 +33,8 @@ pub(crate) async fn story(world: &World) -> Result<()> {
     world.stage("other: nothing to detect", nothing_to_detect(world)).await?;
     world.stage("other: a step fails", a_failed_step_is_named(world)).await?;
     world.stage("other: a root image", a_root_image_is_refused(world)).await?;
+    // A collection restarts the registry. After a failed pull, a slow kubelet may try again too late for a rollout.
+    hello_has_pulled.cancelled().await;
     world.stage("other: Ctrl-C, and a collection during the push", a_build_goes_on(world)).await?;
     world.stage("other: the repository of hello", registry::nothing_crosses_projects(world)).await?;
     world.stage("a user of the farm pushes", registry::a_farm_user_pushes(world)).await

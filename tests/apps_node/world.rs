@@ -7,9 +7,9 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use bko_testkit::Node;
 use bko_testkit::executable::executable;
 use bko_testkit::installation::DOMAIN;
+use bko_testkit::{Node, repetitions};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
@@ -94,6 +94,12 @@ impl World {
         let world = Self { node, unread: Mutex::new(blocks.map(str::to_owned).collect()), begun: Instant::now() };
         let (program, examples) = (std::path::absolute(executable()?)?, std::path::absolute("examples")?);
         world.sh("", &format!("mkdir bin; ln -s {program:?} bin/bko-install; cp -r {examples:?} .")).await?;
+        if repetitions(10) < 10 {
+            // On a busy machine kube-proxy may send requests to an ending pod for longer than the example allows.
+            // No rollout waits for those pods.
+            let longer = "sed -i 's/shutdownDelay: 3s/shutdownDelay: 15s/' shpyrd.yaml; grep -q 15s shpyrd.yaml";
+            world.sh("examples/hello-web", longer).await?;
+        }
         Ok(world)
     }
 

@@ -29,7 +29,13 @@ async fn an_archive_is_stored_under_its_hash_for_its_project_alone() {
 
     for user in [User::Push(BLOG.into()), User::Pull(SHOP.into()), User::Admin] {
         assert_eq!(status(server.call(&user, Method::GET, &path)).await, 401);
-        assert_eq!(status(server.call(&user, Method::PUT, &path).body(archive.clone())).await, 401);
+        let put = || server.call(&user, Method::PUT, &path).body(archive.clone());
+        // The server reads a refused upload for only two seconds. A client that stalls longer sees a broken pipe.
+        let refusal = match put().send().await {
+            Ok(answer) => answer.status().as_u16(),
+            Err(_) => status(put()).await,
+        };
+        assert_eq!(refusal, 401);
     }
     assert_eq!(
         status(server.call(&User::Push(BLOG.into()), Method::GET, &source_path(BLOG, &hash(&archive)))).await,

@@ -68,7 +68,7 @@ echo "Building examples/hello there: bko-install build, with docker buildx …"
 began=$(now); build; cold=$(since "$began")
 began=$(now); build; cached; warm=$(since "$began")
 # Its daemon says a moment after the client that a build has ended.
-for _ in $(seq 50); do
+for _ in $(seq 300); do
     "$executable" ps --state-dir "$state" >"$work/ps"
     grep -q '^  build' "$work/ps" || break
     sleep 0.1

@@ -56,8 +56,8 @@ fn loses_its_keeper() -> anyhow::Result<()> {
 }
 
 fn is_interrupted_before_it_is_up() -> anyhow::Result<()> {
-    let victim = Victim::start_only("node", PASSES)?;
-    std::thread::sleep(std::time::Duration::from_millis(1500));
+    let mut victim = Victim::start_only("node", PASSES)?;
+    victim.wait_for_first_programs()?;
     victim.interrupt_group()?;
     assert_eq!(victim.end()?, Some(130));
     Ok(())

@@ -18,7 +18,7 @@ const TOLD: &str = "BKO_VICTIM_TOLD";
 const UP: &str = "the victim is up";
 
 /// How long the last process may take to go: the kernel frees its memory first.
-const LIMIT: Duration = Duration::from_secs(15);
+const LIMIT: Duration = Duration::from_secs(60);
 
 /// The other side: says that it is up, waits to be told, and ends as asked.
 pub(crate) fn live() -> ExitCode {
@@ -68,6 +68,17 @@ impl Victim {
             .process_group(0)
             .spawn()?;
         Ok(Self { child, before, started: Vec::new(), folder })
+    }
+
+    /// Returns when its cluster has begun to start. By then it listens for signals.
+    pub(crate) fn wait_for_first_programs(&mut self) -> anyhow::Result<()> {
+        let deadline = Instant::now() + Duration::from_secs(180);
+        // The four roles, and two programs.
+        while descendants(self.child.id()).len() < 6 {
+            ensure!(self.child.try_wait()?.is_none() && Instant::now() < deadline, "the victim starts no cluster");
+            std::thread::sleep(Duration::from_millis(100));
+        }
+        Ok(())
     }
 
     /// Lets it go on to its end.

@@ -19,6 +19,7 @@ pub mod executable;
 pub mod fake_kubelet;
 pub mod fault_proxy;
 pub mod gitea;
+pub mod held;
 pub mod host;
 pub mod http_proxy;
 pub mod image;

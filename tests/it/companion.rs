@@ -18,13 +18,13 @@ use std::path::Path;
 use std::time::Duration;
 
 use bko_farm::companion::daemon::{AskDaemon, Daemon};
+use bko_testkit::held::Held;
 use bko_testkit::with_slack;
 use jiff::Timestamp;
 use rustix::process::Signal;
 use serde_json::Value;
 use tokio::time::{Instant, timeout};
 
-use crate::held::Held;
 use fixture::{Buildkitd, Companion, hook, output, until};
 
 const S: fn(u64) -> Duration = Duration::from_secs;

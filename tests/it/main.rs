@@ -25,7 +25,6 @@ mod export;
 mod failures;
 mod families;
 mod gateway;
-mod held;
 mod image;
 mod insight;
 mod install;

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use bko_testkit::held::Held;
 use bko_testkit::host::{Farm, Who, printed};
 
 use crate::Machine;
-use crate::held::Held;
 
 const SOON: Duration = Duration::from_secs(30);
 

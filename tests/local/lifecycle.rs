@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use bko_farm_core::provisioner::project::Phase;
+use bko_testkit::held::Held;
 use bko_testkit::host::{Farm, Who, cached};
 use bko_testkit::with_slack;
 use rustix::process::Signal;
 
-use crate::held::Held;
 use crate::{Machine, until_no_build};
 
 const REPO: &str = "github.com/acme/shop";

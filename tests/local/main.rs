@@ -14,8 +14,6 @@ mod cold_cache;
 mod disk;
 mod faults;
 mod fetch;
-#[path = "../it/held.rs"]
-mod held;
 mod identities;
 mod insight;
 mod killed;

@@ -5,12 +5,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use bko_testkit::held::Held;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 use super::daemon::daemon;
 use super::farm::{Farm, Running, ends_with};
-use crate::held::Held;
 
 /// Stands before the daemon: relays so many connections, then cuts all.
 struct Cutter {

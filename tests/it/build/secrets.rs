@@ -1,7 +1,8 @@
 //! What is secret reaches the build and nothing else.
 
+use bko_testkit::held::Held;
+
 use super::farm::{Farm, Running, TOKEN};
-use crate::held::Held;
 
 const VALUE: &str = "hunter2-of-this-test";
 

@@ -1,20 +1,21 @@
-//! A step of a build that runs until the test lets it end. `tests/local` uses this file too.
+//! A step of a build that runs until the test lets it end.
 
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 /// The step makes a file of this name, and runs while that is there.
-pub(crate) struct Held(String);
+pub struct Held(String);
 
 impl Held {
-    pub(crate) fn new() -> Self {
+    #[expect(clippy::new_without_default, reason = "each one has a name of its own")]
+    pub fn new() -> Self {
         static NEXT: AtomicUsize = AtomicUsize::new(0);
         Self(format!("held-{}-{}", std::process::id(), NEXT.fetch_add(1, Ordering::Relaxed)))
     }
 
     /// Its line of shell. It fails after three minutes.
-    pub(crate) fn step(&self) -> String {
+    pub fn step(&self) -> String {
         let name = &self.0;
         format!(
             "/bin/busybox touch /{name}; n=0; while [ -e /{name} ]; do n=$((n+1)); [ $n -lt 900 ] || exit 9; \
@@ -23,7 +24,7 @@ impl Held {
     }
 
     /// Returns when the step runs, with its file as seen from here.
-    pub(crate) async fn reached(&self) -> PathBuf {
+    pub async fn reached(&self) -> PathBuf {
         let begun = Instant::now();
         loop {
             let found = std::fs::read_dir("/proc")
@@ -40,7 +41,7 @@ impl Held {
     }
 
     /// Lets the step end, once it runs.
-    pub(crate) async fn release(&self) {
+    pub async fn release(&self) {
         // The process that showed the file may have ended since.
         while std::fs::remove_file(self.reached().await).is_err() {
             tokio::time::sleep(Duration::from_millis(50)).await;

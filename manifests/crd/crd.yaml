@@ -518,7 +518,7 @@ spec:
                   format: "int32"
                   type: "integer"
                 wakeUntil:
-                  description: "Until when a client that dialled the gateway keeps the daemon, though nobody routed a build."
+                  description: "Until when a dial of the gateway, or a route that ended in the queue, keeps the daemon without a build."
                   format: "date-time"
                   nullable: true
                   type: "string"

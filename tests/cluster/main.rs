@@ -154,6 +154,7 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(queue::cap_and_order_hold_over_three_replicas_and_the_death_of_the_leader)
             .limit(Duration::from_secs(600)),
         test!(queue::a_daemon_that_does_not_wait_never_has_a_ticket),
+        test!(queue::a_refused_route_keeps_its_place_beyond_the_idle_time),
         test!(routes::the_controller_owns_what_it_makes),
         test!(routes::an_outage_of_the_api_server_is_waited_out_or_said).serial(),
         test!(model_conformance::the_model_answers_as_the_api_server_does).limit(Duration::from_secs(600)),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use bko_farm_core::api::{BuildProject, Phase};
@@ -17,7 +17,7 @@ use futures::TryStreamExt;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
-use kube::api::{ListParams, WatchEvent, WatchParams};
+use kube::api::{ListParams, PostParams, WatchEvent, WatchParams};
 use kube::{Api, Resource, ResourceExt};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -29,6 +29,8 @@ use crate::routes::farm;
 const CAP: usize = 4;
 const MATRICES: usize = 3;
 const PAUSE: Duration = Duration::from_millis(100);
+/// The Lease lasts 15 s. The rest is for a busy machine, and is less than the time for which a slot is held.
+const TAKEOVER: Duration = Duration::from_secs(60);
 
 /// Records, for `count` projects, the first version of their object that `matches`.
 async fn first<K>(
@@ -139,7 +141,9 @@ pub(crate) async fn cap_and_order_hold_over_three_replicas_and_the_death_of_the_
             servers[0].killer()?();
             let starting = async |n: usize| servers[n].metric("buildkit_operator_daemons_starting").await;
             let all_ready = || (0..keys).all(|n| farm.play.ready(&format!("buildkitd-{}-0", key(n))).is_some());
+            let killed = Instant::now();
             while starting(1).await? + starting(2).await? < 1.0 && !all_ready() {
+                ensure!(killed.elapsed() < TAKEOVER, "nobody has taken over the queue");
                 sleep(5 * PAUSE).await;
             }
             farm.play.switch_on();
@@ -174,4 +178,34 @@ pub(crate) async fn a_daemon_that_does_not_wait_never_has_a_ticket(cluster: Arc<
     let seen = seen.await??;
     ensure!(seen.values().all(|project| queue::ticket(project).is_none()), "{seen:?}");
     Ok(())
+}
+
+pub(crate) async fn a_refused_route_keeps_its_place_beyond_the_idle_time(cluster: Arc<Cluster>) -> anyhow::Result<()> {
+    let farm = farm(&cluster, "held-place").await?;
+    farm.play.switch_off();
+    let flags = ["--max-cold-starts=1", "--route-wait=2s", "--idle-seconds=1", "--adaptive-idle-max-seconds=0"];
+    let server = Server::start(&cluster, &farm.flags(&flags)).await?;
+    let projects = Api::<BuildProject>::namespaced(cluster.client(), &farm.namespace);
+    let key = |repo| Project::new(repo, "", "", "amd64", false).unwrap().key().to_string();
+
+    // A hot daemon that never gets ready has the only slot.
+    let hot = key("acme/hot");
+    let spec = json!({"key": hot, "repo": "acme/hot", "arch": "amd64", "tier": "hot"});
+    projects.create(&PostParams::default(), &BuildProject::new(&hot, serde_json::from_value(spec)?)).await?;
+    server::until(&cluster, &farm.namespace, &hot, "starting", |p: &BuildProject| p.status_or_default().replicas == 1)
+        .await?;
+    for attempt in 0.. {
+        let (status, said) = server.post("/route", &json!({"repo": REPO, "arch": "amd64"})).await?;
+        if said.to_string().contains("place 1 in the queue") {
+            break;
+        }
+        ensure!(attempt < 10, "{status} {said}");
+    }
+    let released = |p: &BuildProject| p.status_or_default().inflight.is_empty();
+    server::until(&cluster, &farm.namespace, &key(REPO), "released", released).await?;
+    sleep(Duration::from_secs(3)).await;
+
+    // No client has come back, and the daemon starts in its turn.
+    farm.play.switch_on();
+    farm.play.wait_ready(&format!("buildkitd-{}-0", key(REPO)), Duration::from_secs(60)).await.map(drop)
 }

@@ -298,6 +298,10 @@ impl Provisioner for Farm {
         self.submit(key, Operation::Touch).await.map(|_| ())
     }
 
+    async fn hold(&self, key: &ProjectKey) -> Result<(), ProvisionError> {
+        self.submit(key, Operation::Hold).await.map(|_| ())
+    }
+
     async fn begin(&self, key: &ProjectKey, build: &BuildId) -> Result<(), ProvisionError> {
         match self.submit(key, Operation::Begin { id: build.digest() }.by(build.caller())).await? {
             Outcome::Saturated(inflight) => Err(ProvisionError::Saturated { inflight }),

@@ -179,7 +179,7 @@ pub struct BuildProjectStatus {
     /// Number of `inflight` entries, for printing.
     #[serde(default)]
     pub inflight_builds: i32,
-    /// Until when a client that dialled the gateway keeps the daemon, though nobody routed a build.
+    /// Until when a dial of the gateway, or a route that ended in the queue, keeps the daemon without a build.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wake_until: Option<Time>,
     /// The daemon's ticket, while it waits in the cold-start queue.

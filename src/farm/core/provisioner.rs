@@ -184,6 +184,10 @@ pub trait Provisioner: Send + Sync + 'static {
     /// period, and starts when it is at zero. Registers no build.
     async fn touch(&self, key: &ProjectKey) -> Result<(), ProvisionError>;
 
+    /// Keeps the daemon wanted, and so in the cold-start queue, for longer than any
+    /// [`retry_after`](Position::retry_after), whatever its idle time.
+    async fn hold(&self, key: &ProjectKey) -> Result<(), ProvisionError>;
+
     /// Registers a build. When this returns `Ok`, the entry is persisted.
     async fn begin(&self, key: &ProjectKey, build: &BuildId) -> Result<(), ProvisionError>;
 

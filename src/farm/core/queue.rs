@@ -110,6 +110,9 @@ pub fn ticket(project: &BuildProject) -> Option<Ticket> {
     project.status.as_ref()?.queue
 }
 
+/// A place is held for [`WAKE`](crate::lifecycle::WAKE), so a client must be back before that ends.
+const LONGEST_RETRY: Duration = Duration::from_secs(120);
+
 /// A place in the queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Position {
@@ -131,7 +134,7 @@ impl Position {
         let moved = earlier.map_or(0, |earlier| earlier.place.saturating_sub(self.place));
         let measured = elapsed.saturating_mul(count(self.place)).checked_div(count(moved));
         let assumed = TYPICAL_START.saturating_mul(count(self.place.div_ceil(self.slots.get())));
-        measured.unwrap_or(assumed).clamp(Duration::from_secs(1), Duration::from_secs(300))
+        measured.unwrap_or(assumed).clamp(Duration::from_secs(1), LONGEST_RETRY)
     }
 }
 
@@ -200,7 +203,8 @@ mod tests {
     fn the_wait_follows_the_pace_of_the_queue() {
         let at = |place| Position { place, slots: 8.try_into().unwrap() };
         let wait = |from: Option<usize>, to| at(to).retry_after(from.map(at), Duration::from_secs(60)).as_secs();
-        assert_eq!([1, 8, 9, 10_000].map(|place| wait(None, place)), [10, 10, 20, 300]);
+        assert_eq!([1, 8, 9, 10_000].map(|place| wait(None, place)), [10, 10, 20, 120]);
+        assert!(LONGEST_RETRY < crate::lifecycle::WAKE);
         assert_eq!([wait(Some(30), 10), wait(Some(900), 1), wait(Some(7), 9)], [30, 1, 20]);
     }
 }

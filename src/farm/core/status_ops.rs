@@ -47,6 +47,8 @@ pub enum Operation {
     GrantExport,
     /// A client dialled the daemon through the gateway.
     Wake,
+    /// The daemon is wanted for [`lifecycle::WAKE`], whatever its idle time. This counts as no use.
+    Hold,
     /// What the reconcile observed.
     Report(Box<Report>),
     /// What the daemon's history says of builds that ended.
@@ -171,6 +173,7 @@ pub fn apply(project: &mut BuildProject, operation: &Operation, settings: &Setti
             }
         }
         Operation::Wake => wake(project, settings, now),
+        Operation::Hold => hold(status(project), now),
         Operation::Report(report) => {
             let max_build = settings.max_build;
             let status = status(project);
@@ -259,7 +262,11 @@ fn wake(project: &mut BuildProject, settings: &Settings, now: Timestamp) -> Outc
     if !lifecycle::wakeable(project, settings, now) {
         return Outcome::Forgotten;
     }
-    status(project).wake_until = Some(Time(now + lifecycle::WAKE));
+    hold(status(project), now)
+}
+
+fn hold(status: &mut BuildProjectStatus, now: Timestamp) -> Outcome {
+    status.wake_until = Some(Time(now + lifecycle::WAKE));
     Outcome::Done
 }
 

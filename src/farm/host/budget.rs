@@ -13,6 +13,7 @@ use std::time::Duration;
 use bko_farm_core::api::CacheRoom;
 use bko_farm_core::health::DaemonState;
 use bko_farm_core::lifecycle;
+use bko_farm_core::status_ops::Operation;
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -73,7 +74,7 @@ async fn prune(core: &HostState, key: &str, bytes: u64) -> Result<u64, String> {
     let said = |error: &dyn std::error::Error| error.to_string();
     if core.index.live(key).is_none() {
         // Wake it without counting a use, or its cache would become the most recently used.
-        core.writer.submit(key, Change::Wake).await.map_err(|error| said(&error))?;
+        core.writer.submit(key, Change::Apply(Operation::Hold)).await.map_err(|error| said(&error))?;
         ready(core, key).await?;
     }
     let daemon = core.common.client(key)?;

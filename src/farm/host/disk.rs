@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use bko_farm_core::api::CacheRoom;
 use bko_farm_core::build::room::size;
+use bko_farm_core::status_ops::Operation;
 use bko_farm_core::{lifecycle, queue};
 use jiff::Timestamp;
 use tokio::sync::Mutex;
@@ -309,7 +310,8 @@ async fn take(core: &HostState, step: &Step, free: Option<u64>) -> Result<Freed,
                 // Nothing is started any more.
                 return remove(core, key).await;
             }
-            let woken = core.writer.submit(key, Change::Wake).await.map_err(|error| error.to_string());
+            let woken =
+                core.writer.submit(key, Change::Apply(Operation::Hold)).await.map_err(|error| error.to_string());
             let woken = async { woken.and(ready(core, key).await) }.await;
             match woken {
                 Ok(()) => ask(core, key, free).await,

@@ -185,6 +185,10 @@ impl Provisioner for Farm {
         self.submit(key, Change::Apply(Operation::Touch)).await.map(drop)
     }
 
+    async fn hold(&self, key: &ProjectKey) -> Result<(), ProvisionError> {
+        self.submit(key, Change::Apply(Operation::Hold)).await.map(drop)
+    }
+
     async fn begin(&self, key: &ProjectKey, build: &BuildId) -> Result<(), ProvisionError> {
         self.register(key, Operation::Begin { id: build.digest() }.by(build.caller())).await
     }

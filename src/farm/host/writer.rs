@@ -19,7 +19,6 @@ use bko_farm_core::status_ops::{self, Operation, Outcome};
 use bko_farm_core::tenancy::{self, TenancyRefusal};
 use bko_farm_core::{clones, lifecycle};
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use tokio::sync::oneshot;
 
 use super::address;
@@ -48,8 +47,6 @@ pub enum Change {
     },
     /// What its cache holds.
     Room(CacheRoom),
-    /// Its daemon is wanted for a moment, whenever it was last used.
-    Wake,
     /// Resets the project's future timestamps to now.
     Rewind,
     /// Removes the project if it is a fork or a retiring clone that nothing wants.
@@ -268,12 +265,6 @@ impl Desk {
             (Change::Room(room), Some(known)) => {
                 let mut record = (*known).clone();
                 record.project.status.get_or_insert_default().cache = Some(room);
-                (Some(record), Outcome::Done)
-            }
-            (Change::Wake, Some(known)) => {
-                let mut record = (*known).clone();
-                let until = Time(now + lifecycle::WAKE);
-                record.project.status.get_or_insert_default().wake_until = Some(until);
                 (Some(record), Outcome::Done)
             }
             (Change::Rest { cut }, Some(known)) => {

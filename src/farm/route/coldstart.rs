@@ -9,6 +9,9 @@ use bko_farm_core::provisioner::{ProvisionError, Provisioner};
 use bko_farm_core::queue::Position;
 use tokio::time::timeout;
 
+/// How long the answer waits for its place to be held. The write goes on after that.
+const HOLD_BUDGET: Duration = Duration::from_secs(1);
+
 /// Why a cold start did not end in a ready daemon.
 #[derive(Debug)]
 pub(super) enum ColdStartError {
@@ -25,8 +28,13 @@ pub(super) async fn wait(farm: &dyn Provisioner, key: &ProjectKey, budget: Durat
         Ok(result) => (None, result),
         Err(_) => (farm.position(key), ready.await),
     };
-    result.map_err(|error| match (error, farm.position(key)) {
-        (ProvisionError::NotReady { .. }, Some(now)) => ColdStartError::Queued(now, now.retry_after(earlier, half)),
-        (error, _) => ColdStartError::Provision(error),
-    })
+    let Err(error) = result else { return Ok(()) };
+    let (ProvisionError::NotReady { .. }, Some(now)) = (&error, farm.position(key)) else {
+        return Err(ColdStartError::Provision(error));
+    };
+    // The route's entry is about to be released, and the idle time may end before the retry comes.
+    if let Ok(Err(error)) = timeout(HOLD_BUDGET, farm.hold(key)).await {
+        tracing::warn!(project.key = %key, %error, "a project may lose its place in the queue");
+    }
+    Err(ColdStartError::Queued(now, now.retry_after(earlier, half)))
 }

@@ -186,6 +186,10 @@ impl Provisioner for Memory {
         Ok(())
     }
 
+    async fn hold(&self, _: &ProjectKey) -> Result<(), ProvisionError> {
+        Ok(())
+    }
+
     /// As a store with a writer of its own has it: what was handed over is
     /// written, whether or not anybody still waits for it.
     async fn begin(&self, key: &ProjectKey, build: &BuildId) -> Result<(), ProvisionError> {

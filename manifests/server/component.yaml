@@ -249,6 +249,7 @@ values:
   autoGrow.maxGi:
     type: int
     min: 1
+    max: 65536
     default: 240
     description: Size in GiB up to which a volume grows for its usage
   sweep.mode:
@@ -279,6 +280,7 @@ values:
   cache.sizeGi:
     type: int
     min: 1
+    max: 65536
     default: 60
     description: Size of new caches in GiB; with emptyDir, the most that one may take of its node's disk
   daemon.image:

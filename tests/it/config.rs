@@ -161,7 +161,7 @@ fn a_wrong_file_is_refused_with_the_name_of_its_field() {
         ("gateway: {replicas: 1}", "unknown field `gateway.replicas`"),
         ("daemon: {scheduling: {pin: true}}", "daemon.scheduling: pin: unknown field"),
         ("daemon: {requests: {cpu: much}}", "daemon.requests.cpu: want a quantity"),
-        ("cache: {sizeGi: 0}", "cache.sizeGi: want an integer of at least 1, found 0"),
+        ("cache: {sizeGi: 0}", "cache.sizeGi: want an integer from 1 to 65536, found 0"),
         ("cache: 1", "cache: want a mapping"),
     ] {
         let error = file.parse::<FarmConfig>().unwrap_err().to_string();
@@ -194,7 +194,7 @@ fn snapshots_that_cannot_be_taken_are_refused() {
 }
 
 #[test]
-fn a_secret_with_two_uses_and_a_size_in_thousandths_are_refused() {
+fn a_secret_with_two_uses_and_a_size_that_is_a_slip_are_refused() {
     for (set, told) in [
         ("identity.seedSecret=buildkit-operator-token", "identity.seedSecret names a Secret"),
         ("identity.seedSecret=buildkit-operator-internal", "identity.seedSecret names a Secret"),
@@ -203,10 +203,32 @@ fn a_secret_with_two_uses_and_a_size_in_thousandths_are_refused() {
         ("daemon.maxIdleMemory=500m", "want a size"),
         ("server.resources.limits.memory=512m", "want a size"),
         ("mirror.storage=20m", "want a size"),
+        ("mirror.storage=20", "want a size"),
+        ("warmPool.requests.memory=2", "want a size"),
+        ("cache.sizeGi=65537", "from 1 to 65536"),
+        ("autoGrow.maxGi=65537", "from 1 to 65536"),
     ] {
         let said = embedded("default", &["mirror.enabled=true", set]).err().map(|error| error.to_string());
         assert!(said.as_ref().is_some_and(|said| said.contains(told)), "{set}: {said:?}");
     }
+}
+
+#[test]
+fn the_seed_has_a_secret_of_its_own() {
+    for other in ["api.tlsSecret=mine", "oidc.adminTokenSecret=mine"] {
+        let said = embedded("default", &["identity.seedSecret=mine", other]).err().map(|error| error.to_string());
+        assert!(said.as_ref().is_some_and(|said| said.contains("seedSecret names a Secret")), "{other}: {said:?}");
+    }
+}
+
+#[test]
+fn a_cold_cache_that_expires_between_exports_is_refused() {
+    let said = |interval: &str| {
+        let set = ["s3.bucket=cold", "s3.credsSecret=s3", "s3.lifecycle.expireDays=1", interval];
+        embedded("default", &set).err().map(|error| error.to_string())
+    };
+    assert_eq!(said("s3.cacheExportInterval=23h"), None);
+    assert!(said("s3.cacheExportInterval=24h").unwrap().contains("expire between two exports"));
 }
 
 #[test]

@@ -948,7 +948,7 @@ fn scalars_are_rendered_unescaped() {
 #[test]
 fn what_a_server_would_refuse_is_not_rendered() {
     let domain = "gateway.domains=a.test";
-    for name in ["gateway.wakesPerSource", "cache.sizeGi", "projects.idleSeconds", "api.rateBurst"] {
+    for name in ["gateway.wakesPerSource", "projects.idleSeconds", "api.rateBurst"] {
         let set = &format!("{name}=99999999999");
         let faults = server_config::check(&embedded("default", &[domain, set]).unwrap()).unwrap_err().to_string();
         assert!(faults.contains(&format!("its server would refuse \"config.json\": {name}: ")), "{faults}");

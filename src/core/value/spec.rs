@@ -173,7 +173,8 @@ impl ValueSpec {
                 self.within(seconds).then(|| format!("{seconds}s").into()).ok_or_else(problem)
             }
             // A CPU count is a number to people, and a string to the API server.
-            Type::Quantity | Type::Size if raw.is_u64() => Ok(raw.to_string().into()),
+            Type::Quantity if raw.is_u64() => Ok(raw.to_string().into()),
+            Type::Size if raw.is_u64() && syntax::is_size(&raw.to_string()) => Ok(raw.to_string().into()),
             Type::Quantity => syntax::is_quantity(text()?).then(|| raw.clone()).ok_or_else(problem),
             Type::Size => syntax::is_size(text()?).then(|| raw.clone()).ok_or_else(problem),
             Type::Host => dns::is_name(text()?).then(|| raw.clone()).ok_or_else(problem),
@@ -238,7 +239,7 @@ impl ValueSpec {
             Type::Bool => "true or false",
             Type::Duration => return format!("a duration such as \"90s\" or \"5m\"{bounds}"),
             Type::Quantity => "a quantity such as \"500m\" or \"2Gi\"",
-            Type::Size => "a size such as \"512Mi\" or \"2Gi\"",
+            Type::Size => "a size of at least 1M, such as \"2Gi\"",
             Type::Host => "a DNS name in lower case, without scheme, port or wildcard",
             Type::Image => "an image with a digest, or a tag other than latest",
             Type::List => "a list",
@@ -336,7 +337,12 @@ mod tests {
             ("type: quantity", json!(2), Ok(json!("2"))),
             ("type: quantity", json!("1.5Gi"), Ok(json!("1.5Gi"))),
             ("type: size", json!("1.5Gi"), Ok(json!("1.5Gi"))),
-            ("type: size", json!("500m"), Err("want a size such as \"512Mi\" or \"2Gi\", found \"500m\"")),
+            ("type: size", json!(0), Ok(json!("0"))),
+            ("type: size", json!(1_000_000), Ok(json!("1000000"))),
+            ("type: size", json!(20), Err("want a size of at least 1M, such as \"2Gi\", found 20")),
+            ("type: size", json!("2e9"), Ok(json!("2e9"))),
+            ("type: size", json!("0.5"), Err("want a size of at least 1M, such as \"2Gi\", found \"0.5\"")),
+            ("type: size", json!("500m"), Err("want a size of at least 1M, such as \"2Gi\", found \"500m\"")),
             ("type: quantity", json!("1.5 Gi"), Err("want a quantity such as \"500m\" or \"2Gi\", found \"1.5 Gi\"")),
             (
                 "type: host",

@@ -14,9 +14,10 @@ pub fn is_quantity(text: &str) -> bool {
     digits && number.matches('.').count() <= 1 && (suffix.is_empty() || exponent || SUFFIXES.contains(&suffix))
 }
 
-/// A quantity of bytes. Kubernetes would take `500m` for half a byte.
+/// A quantity of bytes: none, or at least a megabyte. Less is a slip, such as `512m` for `512Mi` or
+/// `20` for `20Gi`, which Kubernetes would take.
 pub(crate) fn is_size(text: &str) -> bool {
-    is_quantity(text) && !text.ends_with(['m', 'u', 'n'])
+    amount(text).is_some_and(|bytes| bytes == 0.0 || bytes >= 1e6) && !text.ends_with(['m', 'u', 'n'])
 }
 
 /// What a quantity amounts to, for comparisons.

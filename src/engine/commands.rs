@@ -65,23 +65,29 @@ impl Run for Verb {
 pub fn run(platform: &'static Platform, words: impl IntoIterator<Item = OsString>) -> ExitCode {
     let words: Vec<OsString> = words.into_iter().collect();
     let roles = roles(platform, first_role(&words));
-    let matches = with_roles(platform, roles).get_matches_from(words);
+    let matches = parser(platform, roles, words.get(1).and_then(|word| word.to_str())).get_matches_from(words);
     dispatch(platform, roles, &matches).unwrap_or_else(|error| error.format(&mut command(platform)).exit())
 }
 
 /// The definition of the command line, with the default roles of `server`.
 pub fn command(platform: &Platform) -> Command {
-    with_roles(platform, roles(platform, None))
+    parser(platform, roles(platform, None), None)
 }
 
-fn with_roles(platform: &Platform, roles: Option<Roles>) -> Command {
+/// If the first word is a verb, the verbs of others are left out. Defining their flags takes time,
+/// and maps megabytes of the executable that a server would keep in memory.
+fn parser(platform: &Platform, roles: Option<Roles>, first: Option<&str>) -> Command {
+    let is_verb = |word: &&str| (*word == SERVER && roles.is_some()) || verbs(platform).any(|verbs| (verbs.has)(word));
+    let verb = first.filter(is_verb);
+    let needed = verbs(platform).filter(|verbs| verb.is_none_or(verbs.has));
     let root = Command::new("bko-install").version(VERSION).propagate_version(true);
-    let root = verbs(platform).fold(Global::augment_args(root), |root, verbs| (verbs.add)(root));
+    let root = needed.fold(Global::augment_args(root), |root, verbs| (verbs.add)(root));
     let rank = |name: &str| platform.order.iter().position(|verb| *verb == name).unwrap_or(platform.order.len());
     root.subcommands(roles.map(|roles| Command::new(SERVER).about(about_server(platform)).defer(roles.add)))
-        .mut_subcommand("cluster", |verb| cluster::consents::add(verb, &platform.families()))
         .mut_subcommands(|verb| {
             let rank = rank(verb.get_name());
+            let is_cluster = verb.get_name() == "cluster";
+            let verb = if is_cluster { cluster::consents::add(verb, &platform.families()) } else { verb };
             verb.display_order(rank)
         })
         .about(platform.about)

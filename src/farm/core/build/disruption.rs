@@ -7,7 +7,7 @@ use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec}
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
-use super::{labels, metadata};
+use super::{PROJECT_KEY, metadata};
 use crate::settings::Settings;
 use crate::validate::Valid;
 
@@ -41,11 +41,13 @@ pub fn change(exists: bool, builds: bool, running: bool, quiet: Duration) -> Cha
 /// The budget: the one pod must stay. Evicting an unready pod needs a healthy
 /// budget too: a daemon that a build keeps from answering is not evicted either.
 pub fn budget(project: &Valid<'_>, settings: &Settings) -> PodDisruptionBudget {
+    // One label is enough. At each change of any pod, Kubernetes validates every label of every budget again.
+    let own_pod = [(PROJECT_KEY.to_owned(), project.key.to_string())];
     PodDisruptionBudget {
         metadata: metadata(project, settings),
         spec: Some(PodDisruptionBudgetSpec {
             min_available: Some(IntOrString::Int(1)),
-            selector: Some(LabelSelector { match_labels: Some(labels(project)), ..LabelSelector::default() }),
+            selector: Some(LabelSelector { match_labels: Some(own_pod.into()), ..LabelSelector::default() }),
             unhealthy_pod_eviction_policy: Some("IfHealthyBudget".to_owned()),
             ..PodDisruptionBudgetSpec::default()
         }),

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::fs::File;
+use std::io::{Read, Seek, SeekFrom};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -13,6 +15,9 @@ use serde::Deserialize;
 
 /// Where the API server writes its audit log.
 pub const LOG: &str = "/run/bko/logs/audit.json";
+
+/// Events are written in the order in which their requests end, give or take less than this.
+const DISORDER: Duration = Duration::from_secs(10);
 
 /// The audit log of the cluster.
 #[derive(Clone)]
@@ -58,6 +63,7 @@ struct Event {
     #[serde(default)]
     response_status: Status,
     request_received_timestamp: Timestamp,
+    stage_timestamp: Timestamp,
 }
 
 #[derive(Default, Deserialize)]
@@ -89,16 +95,8 @@ impl Audit {
     /// # Errors
     /// The log cannot be read.
     pub async fn writes_by(&self, user_agent: &str, since: Timestamp) -> anyhow::Result<Vec<Write>> {
-        let log = self.settled().await?;
-        let mut writes = Vec::new();
-        for line in log.lines().filter(|line| line.contains(user_agent)) {
-            let event: Event = serde_json::from_str(line).with_context(|| format!("reading audit event {line}"))?;
-            let recent = event.request_received_timestamp >= since;
-            if recent && event.user_agent.contains(user_agent) && event.is_write() {
-                writes.push(event.into_write());
-            }
-        }
-        Ok(writes)
+        let events = self.events_by(user_agent, since).await?;
+        Ok(events.into_iter().filter(Event::is_write).map(Event::into_write).collect())
     }
 
     /// How many requests of each verb everyone whose user agent contains
@@ -107,35 +105,64 @@ impl Audit {
     /// # Errors
     /// The log cannot be read.
     pub async fn requests_by(&self, user_agent: &str, since: Timestamp) -> anyhow::Result<BTreeMap<String, usize>> {
-        let log = self.settled().await?;
         let mut counts = BTreeMap::new();
-        for line in log.lines().filter(|line| line.contains(user_agent)) {
-            let event: Event = serde_json::from_str(line).with_context(|| format!("reading audit event {line}"))?;
-            if event.request_received_timestamp >= since && event.user_agent.contains(user_agent) {
-                let verb = if event.is_dry_run() { "dry run".to_owned() } else { event.verb };
-                *counts.entry(verb).or_default() += 1;
-            }
+        for event in self.events_by(user_agent, since).await? {
+            let verb = if event.is_dry_run() { "dry run".to_owned() } else { event.verb };
+            *counts.entry(verb).or_default() += 1;
         }
         Ok(counts)
     }
 
-    /// The log, when it holds all that was answered before: an event is written
-    /// after its answer, so the log is complete once a later request of ours is
-    /// in it.
-    async fn settled(&self) -> anyhow::Result<String> {
+    async fn events_by(&self, user_agent: &str, since: Timestamp) -> anyhow::Result<Vec<Event>> {
+        let log = self.settled(since).await?;
+        let mut events = Vec::new();
+        for line in log.lines().filter(|line| line.contains(user_agent)) {
+            let event: Event = serde_json::from_str(line).with_context(|| format!("reading audit event {line}"))?;
+            if event.request_received_timestamp >= since && event.user_agent.contains(user_agent) {
+                events.push(event);
+            }
+        }
+        Ok(events)
+    }
+
+    /// The log from before `since`, when it holds all that was answered before: an event is written
+    /// after its answer, so the log is complete once a later request of ours is in it.
+    async fn settled(&self, since: Timestamp) -> anyhow::Result<String> {
         static COUNT: AtomicUsize = AtomicUsize::new(1);
         let marker = format!("/version?settled={}", COUNT.fetch_add(1, Ordering::Relaxed));
         self.client.request_text(Request::get(&marker).body(Vec::new())?).await?;
         let quoted = format!("\"{marker}\"");
         for attempt in 1..=80 {
-            let log = tokio::fs::read_to_string(LOG).await?;
-            if log.contains(&quoted) {
-                // Up to the last whole line: the next may be half written.
-                return Ok(log[..log.rfind('\n').unwrap_or(0)].to_owned());
+            let log = tokio::task::spawn_blocking(move || tail(since)).await??;
+            if log.lines().rev().any(|line| line.contains(&quoted)) {
+                return Ok(log);
             }
             tokio::time::sleep(Duration::from_millis(10 * attempt)).await;
         }
         bail!("the audit log does not show {marker}")
+    }
+}
+
+/// The whole lines at the end of the log, from one that ended well before `since`. The log grows to
+/// tens of megabytes, and most tests ask about its last seconds.
+fn tail(since: Timestamp) -> anyhow::Result<String> {
+    let (mut file, mut length) = (File::open(LOG)?, 1 << 18);
+    loop {
+        let (start, mut bytes) = (file.metadata()?.len().saturating_sub(length), Vec::new());
+        file.seek(SeekFrom::Start(start))?;
+        file.read_to_end(&mut bytes)?;
+        // The last line may be half written, and the first one half read.
+        bytes.truncate(bytes.iter().rposition(|byte| *byte == b'\n').unwrap_or(0));
+        if start == 0 {
+            return Ok(String::from_utf8(bytes)?);
+        }
+        let first = bytes.iter().position(|byte| *byte == b'\n').map_or(bytes.len(), |end| end + 1);
+        let text = String::from_utf8(bytes.split_off(first))?;
+        let oldest = text.lines().next().map(serde_json::from_str::<Event>).transpose()?;
+        if oldest.is_some_and(|event| event.stage_timestamp + DISORDER < since.min(Timestamp::now())) {
+            return Ok(text);
+        }
+        length *= 2;
     }
 }
 

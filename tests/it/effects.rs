@@ -4,7 +4,7 @@
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::Path;
 
 use bko_core::manifest;
@@ -235,21 +235,18 @@ fn source_of(members: &[&str]) -> Vec<(String, String)> {
     all
 }
 
-/// Whether `.field` is read, not as a part of a longer word and not as a call.
-fn reads(code: &str, field: &str) -> bool {
-    let dotted = format!(".{field}");
-    code.match_indices(&dotted).any(|(at, _)| {
-        let next = code[at + dotted.len()..].chars().next().unwrap_or(' ');
-        !next.is_alphanumeric() && next != '_' && next != '('
-    })
-}
-
-/// Whether it is taken out of its struct by a pattern: `let Args { field, .. } = args`, or an arm of a `match`.
-fn takes_apart(code: &str, field: &str) -> bool {
-    code.match_indices("} =").chain(code.match_indices("}) =>")).any(|(end, _)| {
+/// The fields that this code reads: as `.field` that is no call, or taken out of their struct by a
+/// pattern, as in `let Args { field, .. } = args` or an arm of a `match`.
+fn fields_read(code: &str) -> impl Iterator<Item = &str> {
+    let dotted = code.split('.').skip(1).filter_map(|rest| {
+        let end = rest.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(rest.len());
+        (!rest[end..].starts_with('(')).then(|| &rest[..end])
+    });
+    let patterns = code.match_indices("} =").chain(code.match_indices("}) =>")).flat_map(|(end, _)| {
         let start = code[..end].rfind('{').unwrap_or(0);
-        code[start + 1..end].split(',').any(|part| part.split(':').next().is_some_and(|name| name.trim() == field))
-    })
+        code[start + 1..end].split(',').filter_map(|part| Some(part.split(':').next()?.trim()))
+    });
+    dotted.chain(patterns)
 }
 
 #[test]
@@ -270,8 +267,8 @@ fn every_flag_is_read_by_somebody() {
     assert!(["cut-builds", "delete-caches", "cut-packages", "cut-apps"].iter().all(|flag| all.remove(*flag)));
     assert!(all.len() > 100, "{}", all.len());
     let source = [source(), source_of(&["src/delivery", "src/apps"])].concat();
-    let read = |flag: &&String| source.iter().any(|(_, code)| reads(code, flag) || takes_apart(code, flag));
-    let idle: Vec<_> = all.iter().filter(|flag| !read(flag)).collect();
+    let read: HashSet<_> = source.iter().flat_map(|(_, code)| fields_read(code)).collect();
+    let idle: Vec<_> = all.iter().filter(|flag| !read.contains(flag.as_str())).collect();
     assert!(idle.is_empty(), "nobody reads these: {idle:?}");
 }
 
@@ -287,18 +284,17 @@ const PARSED: [(&str, &str); 5] = [
 #[test]
 fn whatever_flags_are_parsed_into_is_read_by_a_role() {
     let source = source();
+    // Where it is parsed does not count.
+    let readers = source.iter().filter(|(file, _)| !file.ends_with("/args.rs") && !file.ends_with("/settings.rs"));
+    let read: HashSet<_> = readers.flat_map(|(_, code)| fields_read(code)).collect();
     for (path, name) in PARSED {
         let (_, code) = source.iter().find(|(file, _)| file == path).unwrap();
         let body = code.split_once(&format!("pub struct {name} {{")).unwrap().1.split_once("\n}").unwrap().0;
         let fields: Vec<&str> =
             body.lines().filter_map(|line| Some(line.trim().strip_prefix("pub ")?.split_once(':')?.0)).collect();
         assert!(!fields.is_empty(), "{path}");
-        // Where it is parsed does not count.
-        let readers =
-            || source.iter().filter(|(file, _)| !file.ends_with("/args.rs") && !file.ends_with("/settings.rs"));
         for field in fields {
-            let read = readers().any(|(_, code)| reads(code, field) || takes_apart(code, field));
-            assert!(read, "{name}.{field} ({path}) is filled, and nobody reads it");
+            assert!(read.contains(field), "{name}.{field} ({path}) is filled, and nobody reads it");
         }
     }
 }

@@ -136,12 +136,21 @@ impl Bundled {
 
     /// One object as the API server has it.
     pub(super) async fn get(&self, kind: &str, name: &str) -> anyhow::Result<Value> {
+        // The most frequent kind is spared a run of `kubectl`.
+        if kind == "configmap" {
+            let maps: Api<ConfigMap> = Api::namespaced(self.client(), self.namespace());
+            return Ok(serde_json::to_value(maps.get(name).await?)?);
+        }
         Ok(serde_json::from_str(
             &self.kubectl(&["get", kind, name, "--output=json", "--show-managed-fields"], "").await?,
         )?)
     }
 
     pub(super) async fn exists(&self, kind: &str, name: &str) -> anyhow::Result<bool> {
+        if kind == "configmap" {
+            let maps: Api<ConfigMap> = Api::namespaced(self.client(), self.namespace());
+            return Ok(maps.get_opt(name).await?.is_some());
+        }
         let out = self.kubectl(&["get", kind, name, "--ignore-not-found", "--output=name"], "").await?;
         Ok(!out.trim().is_empty())
     }

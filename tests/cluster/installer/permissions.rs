@@ -3,7 +3,7 @@
 
 use k8s_openapi::api::authorization::v1::SubjectAccessReview;
 use k8s_openapi::api::core::v1::ServiceAccount;
-use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, PostParams};
+use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, Patch, PatchParams, PostParams};
 use serde_json::json;
 
 use super::reference::{Helm, Release};
@@ -44,11 +44,13 @@ impl Account {
     /// Runs a command without this verb, which must be named, and gives it back.
     async fn refused(&self, command: Command, taken: Taken<'_>) -> anyhow::Result<Run> {
         let (verb, resource, namespace) = taken;
-        let mut less = self.documents.clone();
-        let role = less.iter_mut().find(|d| d["rules"].is_array() && d["metadata"]["namespace"].as_str() == namespace);
-        let (group, name) = take(role.context("no role")?, resource, verb)?;
-        kubectl_apply(&self.cluster, &less)?;
+        let is_role = |d: &&Value| d["rules"].is_array() && d["metadata"]["namespace"].as_str() == namespace;
+        let role = self.documents.iter().find(is_role).context("no role")?;
+        let mut less = role.clone();
+        let (group, name) = take(&mut less, resource, verb)?;
         let asked = (namespace, group.as_str(), resource, name.as_deref(), verb);
+        self.until_allowed(asked, true).await?;
+        self.apply_role(&less).await?;
         self.until_allowed(asked, false).await?;
         let run = self.run(command).await?.expect(1);
         let resource = if group.is_empty() { resource.to_owned() } else { format!("{resource}.{group}") };
@@ -59,9 +61,22 @@ impl Account {
         let account = self.user.replace("system:serviceaccount:", "").replacen(':', "/", 1);
         run.says("cluster check --print-rbac");
         run.says(&format!("--service-account {account} | kubectl apply"));
-        kubectl_apply(&self.cluster, &self.documents)?;
+        self.apply_role(role).await?;
         self.until_allowed(asked, true).await?;
         Ok(run)
+    }
+
+    /// Applies one Role or ClusterRole as `kubectl` does, at a fraction of its cost.
+    async fn apply_role(&self, role: &Value) -> anyhow::Result<()> {
+        let gvk = GroupVersionKind::gvk("rbac.authorization.k8s.io", "v1", role["kind"].as_str().context("no kind")?);
+        let resource = ApiResource::from_gvk(&gvk);
+        let roles: Api<DynamicObject> = match role["metadata"]["namespace"].as_str() {
+            Some(namespace) => Api::namespaced_with(self.cluster.client(), namespace, &resource),
+            None => Api::all_with(self.cluster.client(), &resource),
+        };
+        let name = role["metadata"]["name"].as_str().context("no name")?;
+        roles.patch(name, &PatchParams::apply("kubectl").force(), &Patch::Apply(role)).await?;
+        Ok(())
     }
 
     /// The API server learns of changed roles a moment later.

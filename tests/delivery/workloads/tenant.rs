@@ -1,10 +1,11 @@
 //! A cell with a place in a registry, and what a user and a kubelet do there.
 
 use std::ops::Deref;
+use std::sync::LazyLock;
 
 use anyhow::{Context as _, Result, ensure};
 use bko_delivery_core::api::{API_VERSION, label};
-use bko_registry::{Blob, Descriptor, IMAGE_MANIFEST, Manifest, Repository};
+use bko_registry::{Blob, Client, Descriptor, IMAGE_MANIFEST, Manifest, Repository};
 use bko_testkit::Cluster;
 use bko_testkit::registries::{Kind, Registry};
 use kube::api::{ListParams, Patch, PatchParams};
@@ -66,7 +67,9 @@ impl Tenant {
 
     /// Pushes an image without layers as `image:<user>`, and returns its reference by digest.
     pub(crate) async fn image(&self, user: &str) -> Result<String> {
-        let (client, repository) = (registry().client(), self.repository("image")?);
+        // Each new client parses all authorities of the system.
+        static CLIENT: LazyLock<Client> = LazyLock::new(|| registry().client());
+        let (client, repository) = (&*CLIENT, self.repository("image")?);
         let bytes = json!({"os": "linux", "architecture": "amd64", "config": {"User": user}}).to_string();
         let config = Descriptor::of("application/vnd.oci.image.config.v1+json", bytes.as_bytes());
         client.put_blob(&repository, &config, Blob::Bytes(bytes.into())).await?;

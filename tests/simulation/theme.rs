@@ -16,13 +16,13 @@ pub(crate) enum Theme {
 }
 
 impl Theme {
-    /// Of a hundred seeds, 77 have one project, 3 last for hours, 10 have several projects and 10 are plots.
+    /// Of a hundred seeds, 79 have one project, one lasts for hours, 10 have several projects and 10 are plots.
     pub(crate) fn of(seed: u64) -> Self {
         let (turn, plots) = (seed / 10, PLOTS.len() as u64);
         match seed % 10 {
             9 => Self::Plot(&PLOTS[usize::try_from(turn % plots).unwrap()], turn / plots),
             8 => Self::Several,
-            7 if turn % 10 < 3 => Self::Hours,
+            7 if turn % 10 == 0 => Self::Hours,
             _ => Self::One,
         }
     }

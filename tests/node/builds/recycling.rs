@@ -47,7 +47,9 @@ pub(super) async fn for_certificates_and_memory(farm: &Installation<'_>) -> anyh
         replaced(farm, &idle, &idle_pod).await?;
         let (again, pod) = daemon(farm, "rotated-idle").await?;
         ensure!(presented(farm, &again).await?.contains(new), "the idle daemon has the old certificate");
-        eprintln!("an idle daemon had the new certificate after {:.0?}", rotated.elapsed());
+        let took = rotated.elapsed();
+        eprintln!("an idle daemon had the new certificate after {took:.0?}");
+        ensure!(took < Duration::from_secs(60), "an idle daemon had the new certificate only after {took:.0?}");
         farm.begin(&again.endpoint, "large", 0).await?.succeeds("nothing").await?;
         farm.complete(&again).await?;
         replaced(farm, &idle, &pod).await.context("above its bound of memory")?;

@@ -42,19 +42,20 @@ pub(crate) async fn cold(bench: &Bench, keys: usize) -> anyhow::Result<()> {
     let route = |n| async move { api.route(&repo(n)).await.map(|_| Instant::now()) };
     let answered = try_join_all((0..keys).map(route)).await?;
     let (took, cpu) = (begun.elapsed().as_secs_f64(), SERVER.cpu()?);
-    let (mut waits, mut writes) = (Vec::new(), Vec::new());
+    // The pod became ready at some time during the write that says so.
+    let (mut from_sent, mut from_written) = (Vec::new(), Vec::new());
     for (n, answered) in answered.iter().enumerate() {
         let ready = ready(bench, n).await?;
-        waits.push(answered.duration_since(ready.at));
-        writes.push(ready.written_in);
+        from_sent.push(answered.duration_since(ready.at));
+        from_written.push(answered.duration_since(ready.at + ready.written_in));
     }
     head(
-        "| cold keys | all answered, s | CPU, s | ready → answered p50, ms | p99 | the write of Ready alone, p50 | p99 \
+        "| cold keys | all answered, s | CPU, s | Ready sent → answered p50, ms | p99 | Ready written → answered p50 | p99 \
          | entries held | memory, MiB | own | peak |",
     );
-    let (waits, writes) = (percentiles(waits), percentiles(writes));
+    let (sent, written) = (percentiles(from_sent), percentiles(from_written));
     println!(
-        "| {keys} | {took:.1} | {cpu:.1} | {waits} | {writes} | {} | {} |",
+        "| {keys} | {took:.1} | {cpu:.1} | {sent} | {written} | {} | {} |",
         entries(bench).await?,
         SERVER.memory()?
     );

@@ -315,8 +315,8 @@ impl Controller {
             // The StatefulSet may have changed during that write.
             observed = self.view.observe(valid);
         }
-        // So may a new project, whose first build comes right after it. Without that build the
-        // StatefulSet would be created at zero, and woken by the next pass.
+        // A new project's first build is registered just after the project is created, so read the
+        // project again. Otherwise its StatefulSet would be created at zero, and woken by the next pass.
         let newest = self.view.project(valid.key.as_str()).filter(|newest| {
             let (new, old) = (&newest.metadata, &valid.project.metadata);
             observed.set.is_none() && (&new.uid, new.generation) == (&old.uid, old.generation)

@@ -191,7 +191,8 @@ pub(crate) async fn a_quota_fails_the_route_with_its_reason(cluster: Arc<Cluster
     let degraded = |p: &BuildProject| reason(p, "Degraded") == "QuotaExceeded";
     let project = server::until(&cluster, &farm.namespace, KEY, "degraded", degraded).await?;
     ensure!(project.status_or_default().phase == Some(Phase::Failed));
-    ensure!(project.status_or_default().inflight.is_empty(), "the failed route still holds the daemon");
+    // A failed route is answered without waiting for the release of its entry.
+    server::until(&cluster, &farm.namespace, KEY, "released", |p| p.status_or_default().inflight.is_empty()).await?;
     until_told(&cluster, &farm, "QuotaExceeded").await?;
     quotas.delete("none", &DeleteParams::default()).await?;
     server::until(&cluster, &farm.namespace, KEY, "warm", |p| p.status_or_default().phase == Some(Phase::Warm)).await?;

@@ -249,8 +249,6 @@ async fn nobody_is_refused_during_a_rolling_update(farm: &Installation<'_>) -> a
                 .await
                 .with_context(|| format!("dial {}", dials.load(Ordering::Relaxed)))?;
             dials.fetch_add(1, Ordering::Relaxed);
-            // Without a pause, this and the gateway take a whole processor.
-            tokio::time::sleep(Duration::from_millis(2)).await;
         }
         anyhow::Ok(())
     };

@@ -293,9 +293,7 @@ spec:
                     type: "object"
                   maxItems: 2000
                   type: "array"
-                  x-kubernetes-list-map-keys:
-                    - "id"
-                  x-kubernetes-list-type: "map"
+                  x-kubernetes-list-type: "atomic"
                 inflightBuilds:
                   default: 0
                   description: "Number of `inflight` entries, for printing."

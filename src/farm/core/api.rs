@@ -174,7 +174,8 @@ pub struct BuildProjectStatus {
     pub last_pause: Option<Pause>,
     /// Builds that hold the daemon, one entry each.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 2000), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["id"]))]
+    // Only whole statuses are written. As a map, each entry would also be tracked in `managedFields`.
+    #[schemars(length(max = 2000), extend("x-kubernetes-list-type" = "atomic"))]
     pub inflight: Vec<InflightEntry>,
     /// Number of `inflight` entries, for printing.
     #[serde(default)]

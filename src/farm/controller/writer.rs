@@ -50,7 +50,7 @@ pub struct Writer {
     lanes: Mutex<HashMap<String, Vec<QueuedOperation>>>,
 }
 
-/// After a write of this many operations, the next waits this long for more. A write costs the API
+/// After a write of this many operations, the next waits up to this long for as many. A write costs the API
 /// server about the same whatever it holds, and those who were just answered often come back at once.
 const CROWD: usize = 16;
 const GATHER: Duration = Duration::from_millis(10);
@@ -102,11 +102,20 @@ impl Writer {
                     }
                 }
             };
-            let is_crowded = batch.len() >= CROWD;
+            let answered = batch.len();
             self.commit(&key, batch).await;
-            if is_crowded {
-                tokio::time::sleep(GATHER).await;
+            if answered >= CROWD {
+                self.gather(&key, answered).await;
             }
+        }
+    }
+
+    /// Waits until `more` further operations are queued, for at most [`GATHER`].
+    async fn gather(&self, key: &str, more: usize) {
+        let queued = || self.lanes.lock().unwrap_or_else(PoisonError::into_inner).get(key).map_or(0, Vec::len);
+        let (enough, deadline) = (queued() + more, Instant::now() + GATHER);
+        while queued() < enough && Instant::now() < deadline {
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
     }
 

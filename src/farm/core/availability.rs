@@ -68,19 +68,16 @@ pub fn decide(observed: &Observed, unschedulable: Duration, now: Timestamp) -> S
     if pod.is_some_and(|pod| owned_by_other_uid(pod, &set.metadata)) {
         return Step::Wait("waiting for the pod");
     }
-    let status = project.status_or_default();
     let evidence = Evidence {
         pod,
         set: &set.metadata,
         claim: observed.claim.as_deref(),
         hints: &observed.hints,
-        waits_since: waits_since(&status),
+        waits_since: project.status.as_ref().and_then(waits_since),
         unschedulable,
     };
     match health::find(evidence, now) {
-        Some(fault) => {
-            Step::NoteFault((fault.reason, status.gate.epoch, pod.and_then(|pod| pod.metadata.uid.clone())), fault)
-        }
+        Some(fault) => Step::NoteFault((fault.reason, gate.epoch, pod.and_then(|pod| pod.metadata.uid.clone())), fault),
         None => Step::ClearFault(progress(set, pod, observed.service.as_deref())),
     }
 }

@@ -29,6 +29,7 @@ use kube::api::{Patch, PatchParams, PostParams};
 use kube::runtime::events::Recorder;
 use kube::{Api, Client, Resource, ResourceExt};
 use serde_json::json;
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 
 use super::caches::Caches;
@@ -46,6 +47,8 @@ pub struct Farm {
     recorder: Recorder,
     /// Projects that are being made, and their repositories: the caches do not have them yet.
     making: Mutex<HashMap<String, String>>,
+    /// Turns to create a project.
+    creating: Semaphore,
     /// When each project last got an Event about a denied build.
     told: Mutex<HashMap<String, Instant>>,
     /// How long an API outage is waited out before the caller gets an error.
@@ -54,6 +57,10 @@ pub struct Farm {
 
 /// When to try again after an outage of the API server.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
+
+/// How many projects are created at once. Each request under way has a connection of its own, which
+/// costs this process and the API server a handshake and memory.
+const CREATING: usize = 16;
 
 /// Least time from one Event about a denied build to the next about the same project.
 const TELL_AGAIN: Duration = Duration::from_secs(60);
@@ -89,7 +96,18 @@ impl Farm {
         let api = Api::namespaced(client.clone(), &settings.namespace);
         let recorder = Recorder::new(client, CONTROLLER_MANAGER.into());
         let (making, told) = (Mutex::default(), Mutex::default());
-        Self { api, view, writer, figures, settings, recorder, making, told, budget }
+        Self {
+            api,
+            view,
+            writer,
+            figures,
+            settings,
+            recorder,
+            making,
+            creating: Semaphore::new(CREATING),
+            told,
+            budget,
+        }
     }
 
     /// Where the project's daemon is reached, and whether it takes builds now.
@@ -143,6 +161,14 @@ impl Farm {
         }
         let params = PostParams { field_manager: Some(CONTROLLER_MANAGER.to_owned()), ..PostParams::default() };
         let deadline = Instant::now() + self.budget;
+        let Ok(_turn) = timeout_at(deadline, self.creating.acquire()).await else {
+            let message = "the API server is still busy with other new projects".to_owned();
+            return Err(ProvisionError::Unavailable { message, retry_after: RETRY_AFTER });
+        };
+        // Another route to the same project may have had its turn before.
+        if let Some(there) = self.view.project(key.as_str()) {
+            return Ok(there);
+        }
         let mut pause = Duration::from_millis(25);
         loop {
             let error = match self.view.learn(self.api.create(&params, &object)).await {

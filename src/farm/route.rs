@@ -26,7 +26,7 @@ mod spread;
 mod strangers;
 mod tokens;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bko_farm_core::provisioner::Provisioner;
@@ -74,15 +74,15 @@ struct Shared {
     strangers: Arc<strangers::Strangers>,
     pending: spread::Pending,
     releases: TaskTracker,
-    /// The document of `/openapi.json`.
-    document: axum::body::Bytes,
+    /// The document of `/openapi.json`, made when it is first asked for.
+    document: OnceLock<axum::body::Bytes>,
 }
 
 impl Router {
     /// Builds the API over a provisioner.
     pub fn new(config: Config, provisioner: Arc<dyn Provisioner>, metrics: Metrics) -> Self {
         let releases = TaskTracker::new();
-        let document = openapi::document(&config).into();
+        let document = OnceLock::new();
         let strangers = Arc::new(strangers::Strangers::new(metrics.clone()));
         metrics.saturated().watch(&provisioner);
         let pending = spread::Pending::default();

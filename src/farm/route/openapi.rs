@@ -37,7 +37,8 @@ pub(super) async fn serve(State(shared): State<Arc<Shared>>, request: Request) -
     if request.method() != Method::GET && request.method() != Method::HEAD {
         return HttpRefusal::read_only().into_response();
     }
-    ([(header::CONTENT_TYPE, "application/json")], shared.document.clone()).into_response()
+    let document = shared.document.get_or_init(|| document(&shared.config).into());
+    ([(header::CONTENT_TYPE, "application/json")], document.clone()).into_response()
 }
 
 /// `/healthz`: by any method that there is, as load balancers differ.

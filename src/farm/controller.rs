@@ -13,6 +13,7 @@ mod disruption_budget;
 mod endpoint;
 mod export_grant;
 mod fanout;
+mod first_round;
 pub mod gateways;
 pub mod metrics;
 mod notify;
@@ -51,7 +52,7 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Service};
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{DeleteParams, DynamicObject, PostParams, Preconditions};
-use kube::runtime::controller::{Action, Config, applier};
+use kube::runtime::controller::{Action, Config, Error as Failure, applier};
 use kube::{Api, Client, ResourceExt};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinError;
@@ -63,6 +64,7 @@ use tokio_util::task::AbortOnDropHandle;
 use caches::Caches;
 use companion_poller::CompanionPoller;
 use dedup::Dedup;
+use first_round::FirstRound;
 use metrics::Metrics;
 use notify::Notifier;
 use scale::Scaled;
@@ -193,7 +195,9 @@ impl Controller {
                 () = shutdown.cancelled() => return,
                 lead = leading.wait_for(|leads| *leads) => if lead.is_err() { return },
             }
-            let queue = UnboundedReceiverStream::new(self.view.reconcile_queue());
+            let (queue, known) = self.view.reconcile_queue();
+            let mut first_round = FirstRound::new(known, CONCURRENCY.into(), |key| self.is_active(key));
+            let queue = UnboundedReceiverStream::new(queue);
             let queue = queue.inspect(|changed| self.track_start(&changed.name)).map(Ok::<_, Infallible>);
             self.restore_queue();
             let mut ticks = interval(cold_starts::TICK);
@@ -205,13 +209,21 @@ impl Controller {
             let mut lost = leading.clone();
             let mut sweeping = Box::pin(self.sweep());
             loop {
+                std::iter::from_fn(|| first_round.next()).for_each(|key| self.view.nudge(&key));
                 tokio::select! {
                     biased;
                     () = shutdown.cancelled() => return,
                     Ok(_) = lost.wait_for(|leads| !*leads) => break,
                     _ = ticks.tick() => self.hand_out_slots(),
                     result = results.next() => match result {
-                        Some(result) => _ = self.metrics.reconciles.inc_by(result.is_ok().into()),
+                        Some(Ok((project, _))) => {
+                            self.metrics.reconciles.inc();
+                            first_round.ended(&project.name);
+                        }
+                        Some(Err(Failure::ObjectNotFound(project) | Failure::ReconcilerFailed(_, project))) => {
+                            first_round.ended(&project.name);
+                        }
+                        Some(Err(_)) => {}
                         None => break,
                     },
                     () = &mut sweeping => break,

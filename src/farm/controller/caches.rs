@@ -274,16 +274,12 @@ impl Caches {
         notify
     }
 
-    /// Sends the key of everything that changes to the reconcile queue, from
-    /// now until the receiver is dropped; first every known project.
-    pub fn reconcile_queue(&self) -> mpsc::UnboundedReceiver<ObjectRef<BuildProject>> {
+    /// Sends the key of everything that changes to the reconcile queue, from now until the receiver is
+    /// dropped. Also returns the keys that are known now: nothing is sent for those until they change.
+    pub fn reconcile_queue(&self) -> (mpsc::UnboundedReceiver<ObjectRef<BuildProject>>, Vec<String>) {
         let (sender, receiver) = mpsc::unbounded_channel();
-        let mut triggers = self.triggers.lock().unwrap_or_else(PoisonError::into_inner);
-        for key in self.keys() {
-            let _ = sender.send(self.reference(&key));
-        }
-        *triggers = Some(sender);
-        receiver
+        *self.triggers.lock().unwrap_or_else(PoisonError::into_inner) = Some(sender);
+        (receiver, self.keys())
     }
 
     /// Reads what one pass of the controller decides on.

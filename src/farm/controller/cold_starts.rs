@@ -122,6 +122,12 @@ impl Controller {
         self.cold_starts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Whether a daemon runs, or should.
+    pub(super) fn is_active(&self, key: &str) -> bool {
+        let runs = |project: &BuildProject| project.status.as_ref().is_some_and(|status| status.replicas > 0);
+        self.view.project(key).is_some_and(|project| runs(&project) || self.wanted(&project).is_some())
+    }
+
     /// The key of a project whose daemon should run.
     fn wanted(&self, project: &BuildProject) -> Option<ProjectKey> {
         let wanted = lifecycle::want(project, &self.settings, self.settings.clock.now()).replicas() > 0;

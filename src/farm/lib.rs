@@ -8,7 +8,7 @@
 //! | [`route`] | the routing API |
 //! | [`gateway`] | accept, peek, dial, relay |
 //! | [`controller`] | projects → daemons in a cluster |
-//! | [`lean`], [`packed`] | watched objects in little time and memory |
+//! | [`lean`], [`protobuf`], [`packed`] | watched objects in little time and memory |
 //! | [`companion`] | the sidecar of a daemon |
 //! | [`server`] | the roles in a cluster, composed |
 //! | [`host`] | the same farm on one host |
@@ -24,6 +24,7 @@ pub mod host;
 pub mod lean;
 pub mod packed;
 pub mod probe;
+pub mod protobuf;
 pub mod route;
 pub mod server;
 

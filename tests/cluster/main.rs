@@ -147,8 +147,11 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(routes::a_route_during_a_scale_down_gets_the_next_daemon),
         test!(routes::forks_are_apart_and_reaped_with_their_cache).limit(Duration::from_secs(150)),
         test!(clones::builds_beyond_the_mark_go_to_clones_and_busy_clones_stay).limit(Duration::from_secs(300)),
+        test!(clones::an_idle_clone_gets_a_new_certificate_and_a_busy_hot_daemon_after_its_build)
+            .limit(Duration::from_secs(300)),
         test!(clones::a_clone_begins_from_the_last_snapshot_and_follows_its_project).limit(Duration::from_secs(180)),
         test!(routes::a_steady_farm_causes_no_writes),
+        test!(scale::a_list_in_protobuf_has_what_is_kept_of_one_in_json).limit(Duration::from_secs(180)),
         test!(scale::a_restart_over_many_projects_at_zero_writes_nothing).limit(Duration::from_secs(300)),
         test!(routes::a_follower_takes_over),
         test!(queue::cap_and_order_hold_over_three_replicas_and_the_death_of_the_leader)

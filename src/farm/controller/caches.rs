@@ -40,6 +40,7 @@ use tokio_util::sync::CancellationToken;
 use super::companion_poller::Companion;
 use crate::lean::{self, MANAGED_FIELDS};
 use crate::packed::Packed;
+use crate::protobuf::{self, Listed};
 pub(crate) use follow::{PAGE, next};
 
 /// The caches. Shared by all roles of a process.
@@ -101,7 +102,9 @@ impl Caches {
             certificates: watch::Sender::default(),
         });
         // The template is most of a StatefulSet, and decisions need only its hash.
-        let sets = lean::client(client, &[MANAGED_FIELDS, "template", "selector"]);
+        let sets = lean::client(&protobuf::client::<StatefulSet>(client), &[MANAGED_FIELDS, "template", "selector"]);
+        let services = lean::client(&protobuf::client::<Service>(client), &[MANAGED_FIELDS]);
+        let claims = lean::client(&protobuf::client::<PersistentVolumeClaim>(client), &[MANAGED_FIELDS]);
         // Of a pod's spec only the node and the names of its sidecars are read.
         let pods = lean::client(client, &[MANAGED_FIELDS, "containers", "volumes", "volumeMounts", "env"]);
         let client = &lean::client(client, &[MANAGED_FIELDS]);
@@ -109,11 +112,11 @@ impl Caches {
         tokio::spawn(view.clone().follow_base(client.clone(), config_map.to_owned(), configured, shutdown.clone()));
         tokio::spawn(view.clone().fill(first_look));
         tokio::spawn(view.clone().follow_projects(client.clone(), shutdown.clone()));
-        tokio::spawn(view.clone().follow(sets, view.sets.clone(), shutdown.clone()));
-        tokio::spawn(view.clone().follow(client.clone(), view.services.clone(), shutdown.clone()));
-        tokio::spawn(view.clone().follow(pods, view.pods.clone(), shutdown.clone()));
-        tokio::spawn(view.clone().follow(client.clone(), view.budgets.clone(), shutdown.clone()));
-        tokio::spawn(view.clone().follow(client.clone(), view.claims.clone(), shutdown.clone()));
+        tokio::spawn(view.clone().follow(sets, view.sets.clone(), Listed::cut, shutdown.clone()));
+        tokio::spawn(view.clone().follow(services, view.services.clone(), Listed::cut, shutdown.clone()));
+        tokio::spawn(view.clone().follow(pods, view.pods.clone(), |_| (), shutdown.clone()));
+        tokio::spawn(view.clone().follow(client.clone(), view.budgets.clone(), |_| (), shutdown.clone()));
+        tokio::spawn(view.clone().follow(claims, view.claims.clone(), Listed::cut, shutdown.clone()));
         tokio::spawn(view.clone().follow_events(client.clone(), shutdown.clone()));
         if !settings.snapshots.class.is_empty() {
             tokio::spawn(view.clone().follow_snapshots(client.clone(), shutdown.clone()));
@@ -156,12 +159,12 @@ impl Caches {
         self.projects.clone()
     }
 
-    /// The daemon's StatefulSet without template and selector, if it is this project's.
+    /// The daemon's StatefulSet, if it is this project's. It has only the fields that [`Listed::cut`] leaves.
     pub fn stateful_set(&self, key: &ProjectKey, project: &ObjectMeta) -> Option<Arc<StatefulSet>> {
         self.own(&self.sets, key, project)
     }
 
-    /// The daemon's Service, if it is this project's.
+    /// The daemon's Service, if it is this project's. It has only the fields that [`Listed::cut`] leaves.
     pub fn service(&self, key: &ProjectKey, project: &ObjectMeta) -> Option<Arc<Service>> {
         self.own(&self.services, key, project)
     }
@@ -171,7 +174,7 @@ impl Caches {
         self.pods.get(&ObjectRef::new(&format!("{}-0", key.daemon())).within(&self.namespace))
     }
 
-    /// The claim of the daemon's cache.
+    /// The claim of the daemon's cache. It has only the fields that [`Listed::cut`] leaves.
     pub fn claim(&self, key: &ProjectKey) -> Option<Arc<PersistentVolumeClaim>> {
         self.claims.get(&ObjectRef::new(&key.cache_claim()).within(&self.namespace))
     }

@@ -26,7 +26,7 @@ use crate::packed::Packed;
 
 /// Objects in one page of a list. Small pages cost the API server more. Large ones cost memory: a page
 /// is parsed whole, and the allocator keeps what that took.
-pub(crate) const PAGE: u32 = 100;
+pub(crate) const PAGE: u32 = 50;
 
 /// A list of projects that is under way.
 #[derive(Default)]
@@ -124,7 +124,8 @@ impl Caches {
             }
             Event::InitApply(p) => {
                 listing.versions.insert(p.name_any(), p.version());
-                Event::InitApply(p)
+                // Parsing leaves spare room in every list. A copy has none.
+                Event::InitApply(p.clone())
             }
             Event::InitDone => {
                 let Listing { before, versions } = std::mem::take(listing);
@@ -170,6 +171,7 @@ impl Caches {
         self: Arc<Self>,
         client: Client,
         store: Packed<K, N>,
+        cut: fn(&mut K),
         shutdown: CancellationToken,
     ) where
         K: Resource<Scope = k8s_openapi::NamespaceResourceScope>
@@ -185,10 +187,10 @@ impl Caches {
         let api = Api::<K>::namespaced(client, &self.namespace);
         let kind = K::kind(&K::DynamicType::default()).into_owned();
         // A pod is large even so.
-        let config = watcher::Config::default().page_size(if kind == "Pod" { PAGE / 4 } else { PAGE });
+        let config = watcher::Config::default().page_size(if kind == "Pod" { PAGE / 2 } else { PAGE });
         // The claim of an adopted cache may lack our labels.
         let config = if kind == CLAIM { config } else { config.labels(DAEMON_SELECTOR) };
-        let mut events = Box::pin(watcher(api, config).default_backoff());
+        let mut events = Box::pin(watcher(api, config).default_backoff().modify(cut));
         while let Some(event) = next(&mut events, &kind, &shutdown).await {
             for object in store.apply(event) {
                 if let Some(key) = object.labels().get(PROJECT_KEY).cloned().or_else(|| of_claim(&object.name_any())) {

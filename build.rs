@@ -1,14 +1,25 @@
-//! Packs the relocations of the static executable, which saves 2 MB. The C
-//! library that is linked in applies them at start; glibc can do so from 2.36 on.
+//! Links the static executable so that it takes less room.
+//!
+//! Packed relocations save 2 MB of the file. The C library that is linked in applies them at start;
+//! glibc can do so from 2.36 on. `src/rare.ld` saves 2 to 3 MiB of a server's memory.
 #![expect(clippy::disallowed_methods, reason = "cargo describes the target in the environment")]
 
 use std::process::Command;
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
+    println!("cargo::rerun-if-changed=src/rare.ld");
     let is_native = ["HOST", "TARGET"].iter().all(|name| variable(name) == "x86_64-unknown-linux-gnu");
-    if is_native && variable("CARGO_ENCODED_RUSTFLAGS").contains("+crt-static") && glibc_minor() >= Some(36) {
+    let flags = variable("CARGO_ENCODED_RUSTFLAGS");
+    if !is_native || !flags.contains("+crt-static") {
+        return;
+    }
+    if glibc_minor() >= Some(36) {
         println!("cargo::rustc-link-arg-bins=-Wl,-z,pack-relative-relocs,-O2");
+    }
+    // Not every linker understands scripts.
+    if variable("RUSTC_LINKER").is_empty() && !flags.contains("-ld") && !flags.contains("linker") {
+        println!("cargo::rustc-link-arg-bins=-T{}/src/rare.ld", variable("CARGO_MANIFEST_DIR"));
     }
 }
 

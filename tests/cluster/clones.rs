@@ -7,15 +7,19 @@ use anyhow::{Context, ensure};
 use bko_farm_core::api::{BuildProject, Tier};
 use bko_farm_core::build::PROJECT_KEY;
 use bko_farm_core::clones::{CLONE_OF, is_retiring};
+use bko_farm_core::recycle::CERTIFICATES;
+use bko_farm_core::settings::Settings;
 use bko_testkit::Cluster;
+use bko_testkit::pki::Authority;
 use bko_testkit::server::{self, KEY, REPO, Server};
 use futures::future::try_join_all;
-use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
 use kube::api::{Patch, PatchParams};
+use kube::runtime::wait::await_condition;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
-use crate::routes::farm;
+use crate::routes::{POD, farm, until_metric};
 
 const FIRST: &str = "c1p41bd34a2227aca39";
 const SECOND: &str = "c2p41bd34a2227aca39";
@@ -117,4 +121,40 @@ pub(crate) async fn a_clone_begins_from_the_last_snapshot_and_follows_its_projec
     let project = edit(&projects, json!({"resources": {"limits": {"cpu": null, "memory": "3Gi"}}})).await?;
     let follows = |clone: &BuildProject| clone.spec.resources == project.spec.resources;
     server::until(&cluster, &farm.namespace, FIRST, "as its project", follows).await.map(drop)
+}
+
+pub(crate) async fn an_idle_clone_gets_a_new_certificate_and_a_busy_hot_daemon_after_its_build(
+    cluster: Arc<Cluster>,
+) -> anyhow::Result<()> {
+    let farm = farm(&cluster, "clone-certs").await?;
+    let folder = tempfile::tempdir()?;
+    let (ca, name) = (Authority::new(folder.path(), "ca")?, Settings::default().certs_secret);
+    let secrets = Api::<Secret>::namespaced(cluster.client(), &farm.namespace);
+    let renewed = || {
+        ca.sign("daemon", ("", "daemon"), &["daemon.test"])?;
+        let read = |file| std::fs::read_to_string(folder.path().join(file));
+        let data = json!({"ca.pem": read("ca.crt")?, "cert.pem": read("daemon.crt")?, "key.pem": read("daemon.key")?});
+        let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"name": name}, "stringData": data});
+        anyhow::Ok(Patch::Apply(secret))
+    };
+    secrets.patch(&name, &PatchParams::apply("test"), &renewed()?).await?;
+    let server = Server::start(&cluster, &farm.flags(&[])).await?;
+    until_metric(&server, r#"buildkit_operator_cert_expiry_seconds{certificate="daemon"}"#, |left| left > 0.0).await?;
+    let build = server.route(REPO).await?;
+    edit(&Api::namespaced(cluster.client(), &farm.namespace), json!({"fanout": 1, "tier": "hot"})).await?;
+    shows(&server, FIRST, "/ready", json!(true)).await?;
+
+    let pods = Api::<Pod>::namespaced(cluster.client(), &farm.namespace);
+    let (own, clone) = (pods.get(POD).await?, format!("buildkitd-{FIRST}-0"));
+    let digest = |pod: &Pod| pod.annotations().get(CERTIFICATES).cloned();
+    let old = digest(&own).context("the pod has no digest")?;
+    ensure!(digest(&pods.get(&clone).await?).as_ref() == Some(&old));
+    let has_new = |pod: Option<&Pod>| pod.and_then(digest).is_some_and(|digest| digest != old);
+    secrets.patch(&name, &PatchParams::apply("test"), &renewed()?).await?;
+    await_condition(pods.clone(), &clone, has_new).await?;
+    shows(&server, FIRST, "/ready", json!(true)).await?;
+    ensure!(pods.get(POD).await?.uid() == own.uid(), "a daemon with a build was restarted");
+    server.complete(&build).await?;
+    await_condition(pods, POD, has_new).await?;
+    shows(&server, KEY, "/ready", json!(true)).await
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bko_core::arch::Arch;
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::build::config::Base;
-use bko_farm_core::build::{as_made, build};
+use bko_farm_core::build::{PROJECT_KEY, as_made, build, disruption};
 use bko_farm_core::settings::{CacheKind, Sandbox, Settings};
 use bko_farm_core::validate::{Invalid, servable, validate};
 
@@ -206,4 +206,14 @@ fn daemons_run_where_they_are_told_to_on_nodes_of_their_architecture() {
     assert_eq!((selector["pool"].as_str(), selector["kubernetes.io/arch"].as_str()), ("builds", "arm64"));
     assert_eq!(pod.tolerations.unwrap()[0].key.as_deref(), Some("builds"));
     assert!(pod.affinity.unwrap().node_affinity.is_some());
+}
+
+#[test]
+fn a_disruption_budget_selects_its_daemon_by_one_label() {
+    let (project, settings) = (project(CANONICAL), Settings::default());
+    let valid = validate(&project).unwrap();
+    let selected = disruption::budget(&valid, &settings).spec.unwrap().selector.unwrap().match_labels.unwrap();
+    let template = build(&valid, &settings, &Base::default(), None).stateful_set.spec.unwrap().template;
+    let key = template.metadata.unwrap().labels.unwrap().remove_entry(PROJECT_KEY).unwrap();
+    assert_eq!(selected, [key].into());
 }

@@ -21,11 +21,13 @@ use bko_farm_core::build::{self, Resources};
 use bko_farm_core::key::{Project, ProjectKey};
 use bko_farm_core::settings::Settings;
 use bko_farm_core::validate::validate;
-use bko_testkit::Cluster;
 use bko_testkit::fake_kubelet::FakeKubelet;
 use bko_testkit::server::{self, Server};
+use bko_testkit::{Cluster, control_plane};
 use clap::{Parser, Subcommand};
 use k8s_openapi::NamespaceResourceScope;
+use k8s_openapi::api::core::v1::ServiceAccount;
+use kube::runtime::wait::await_condition;
 use kube::{Api, Resource};
 use tokio::time::sleep;
 
@@ -35,6 +37,9 @@ use process::Process;
 struct Args {
     #[command(subcommand)]
     part: Part,
+    /// Run the controller manager with its default of 20 requests a second for each controller, not 500
+    #[arg(long, global = true)]
+    default_limits: bool,
     /// Cargo passes this
     #[arg(long = "bench", global = true, hide = true)]
     _bench: bool,
@@ -70,6 +75,8 @@ const LIMIT: Duration = Duration::from_secs(900);
 
 struct Bench {
     cluster: Arc<Cluster>,
+    /// Replaces the cluster's own controller manager.
+    limited: Option<bko_testkit::process::Process>,
     /// As the server has them.
     settings: Settings,
     play: FakeKubelet,
@@ -85,6 +92,10 @@ impl Bench {
 
     fn api<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(&self) -> Api<K> {
         Api::namespaced(self.cluster.client(), &self.settings.namespace)
+    }
+
+    fn stop_controllers(&self) -> anyhow::Result<()> {
+        self.limited.as_ref().unwrap_or(&self.cluster.control_plane().controller_manager).kill()
     }
 
     fn objects(&self, project: &BuildProject) -> anyhow::Result<Resources> {
@@ -120,15 +131,27 @@ fn head(columns: &str) {
     println!("\n{columns}\n|{}", "---|".repeat(columns.matches('|').count() - 1));
 }
 
-async fn measure(cluster: Arc<Cluster>, part: Part) -> anyhow::Result<()> {
+async fn measure(cluster: Arc<Cluster>, args: Args) -> anyhow::Result<()> {
+    let limited = args.default_limits.then(|| {
+        cluster.control_plane().controller_manager.kill()?;
+        control_plane::start_limited_controller_manager(cluster.tools())
+    });
+    let limited = limited.transpose()?;
     server::define(&cluster).await?;
     let namespaces = cluster.namespaces("bench");
     namespaces.create(&cluster.client()).await?;
+    // The controllers have started when the namespace has its service account.
+    let accounts = Api::<ServiceAccount>::namespaced(cluster.client(), &namespaces.builds);
+    await_condition(accounts, "default", |account: Option<&ServiceAccount>| account.is_some()).await?;
     let play = FakeKubelet::start(cluster.client(), &namespaces.builds, Duration::ZERO);
     let companion = Some("bko-install:test".to_owned());
-    let bench =
-        Bench { cluster, play, settings: Settings { namespace: namespaces.builds, companion, ..Settings::default() } };
-    match part {
+    let bench = Bench {
+        cluster,
+        limited,
+        play,
+        settings: Settings { namespace: namespaces.builds, companion, ..Settings::default() },
+    };
+    match args.part {
         Part::Zero { projects, quiet } => zero::measure(&bench, &projects, Duration::from_secs(quiet)).await,
         Part::Cold { keys } => routes::cold(&bench, keys).await,
         Part::Bare { keys } => routes::bare(&bench, keys).await,
@@ -137,9 +160,9 @@ async fn measure(cluster: Arc<Cluster>, part: Part) -> anyhow::Result<()> {
 }
 
 fn main() -> ExitCode {
-    let part = Args::parse().part;
+    let args = Args::parse();
     bko_engine::runtime::descriptors::raise();
-    bko_testkit::enter::<Cluster>(|cluster, runtime| match runtime.block_on(measure(cluster, part)) {
+    bko_testkit::enter::<Cluster>(|cluster, runtime| match runtime.block_on(measure(cluster, args)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error:#}");

@@ -60,7 +60,7 @@ pub(crate) async fn cold(bench: &Bench, keys: usize) -> anyhow::Result<()> {
         SERVER.memory()?
     );
     // Its backlog would count as resync, and its changes as reconciles.
-    bench.cluster.control_plane().controller_manager.kill()?;
+    bench.stop_controllers()?;
     sleep(Duration::from_secs(2)).await;
     server.kill().await?;
     head(&RESYNC.replace("projects", "projects with pods"));

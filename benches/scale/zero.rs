@@ -29,7 +29,7 @@ const BATCH: usize = 25;
 pub(crate) async fn measure(bench: &Bench, sizes: &[usize], quiet: Duration) -> anyhow::Result<()> {
     let original = &Original::make(bench).await?;
     // It would write a revision and endpoints for each copy.
-    bench.cluster.control_plane().controller_manager.kill()?;
+    bench.stop_controllers()?;
     head(&format!("{RESYNC} watched, s | writes | bare lists, s | set-up, s |"));
     let mut there = 1;
     for size in sizes {

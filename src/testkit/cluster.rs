@@ -19,7 +19,8 @@ pub const KUBECONFIG: &str = "/run/bko/admin.kubeconfig";
 
 /// Without nodes there is nothing to keep alive: the node controllers would
 /// only declare played nodes dead.
-const CONTROLLERS: &str = "*,-node-ipam-controller,-node-lifecycle-controller,-cloud-node-lifecycle-controller";
+pub(crate) const CONTROLLERS: &str =
+    "*,-node-ipam-controller,-node-lifecycle-controller,-cloud-node-lifecycle-controller";
 
 /// A Kubernetes that answers. By itself it has no node: pods are created but
 /// run nowhere, and [`fake_kubelet`](super::fake_kubelet) plays the kubelet.

@@ -26,7 +26,7 @@ use crate::packed::Packed;
 
 /// Objects in one page of a list. Small pages cost the API server more. Large ones cost memory: a page
 /// is parsed whole, and the allocator keeps what that took.
-pub(crate) const PAGE: u32 = 50;
+pub(crate) const PAGE: u32 = 100;
 
 /// A list of projects that is under way.
 #[derive(Default)]
@@ -187,7 +187,7 @@ impl Caches {
         let api = Api::<K>::namespaced(client, &self.namespace);
         let kind = K::kind(&K::DynamicType::default()).into_owned();
         // A pod is large even so.
-        let config = watcher::Config::default().page_size(if kind == "Pod" { PAGE / 2 } else { PAGE });
+        let config = watcher::Config::default().page_size(if kind == "Pod" { PAGE / 4 } else { PAGE });
         // The claim of an adopted cache may lack our labels.
         let config = if kind == CLAIM { config } else { config.labels(DAEMON_SELECTOR) };
         let mut events = Box::pin(watcher(api, config).default_backoff().modify(cut));

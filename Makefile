@@ -86,7 +86,7 @@ demo-tools:
 demo:
 	@$(MAKE) --no-print-directory --jobs=2 demo-executable demo-tools
 	@echo 'demo: running a farm, building three times (half a minute) …'
-	@PATH="$(BKO_CACHE)/bin:$$PATH" tests/demo/host.sh $(TARGET_DIR)/debug/bko-install
+	@PATH="$(BKO_CACHE)/bin:$$PATH" tests/farm/demo/host.sh $(TARGET_DIR)/debug/bko-install
 
 demo-cluster:
 	@echo 'demo: compiling bko-install, and Kubernetes and BuildKit with Go beside it (alone 10 and 12 minutes on two cores, once) …'

@@ -3,12 +3,12 @@
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]
 
-#[path = "../tests/apps/fixture.rs"]
+#[path = "../tests/apps/cluster/fixture.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod fixture;
 #[path = "support/process.rs"]
 mod process;
-#[path = "../tests/apps/project.rs"]
+#[path = "../tests/apps/cluster/project.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod project;
 

@@ -8,7 +8,7 @@
 
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, clippy::print_stdout, reason = "a benchmark")]
 
-#[path = "../tests/migrations/runner.rs"]
+#[path = "../tests/delivery/migrations/runner.rs"]
 mod runner;
 
 use std::process::{Command, ExitCode};

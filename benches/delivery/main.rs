@@ -5,7 +5,7 @@
 #![allow(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]
 
-#[path = "../../tests/delivery/fixture.rs"]
+#[path = "../../tests/delivery/cluster/fixture.rs"]
 #[allow(dead_code, reason = "the tests use the rest")]
 mod fixture;
 mod fleet;

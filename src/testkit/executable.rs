@@ -4,19 +4,23 @@ use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
 
-/// The release executable: what users run, and what goes into the image.
-/// `$BKO_EXECUTABLE` names another.
+/// The executable of the dev profile, which also goes into the image. `$BKO_EXECUTABLE` names another.
 ///
 /// # Errors
 /// It is not built.
 pub fn executable() -> anyhow::Result<PathBuf> {
-    let path = std::env::var_os("BKO_EXECUTABLE").map_or_else(|| target().join("release/bko-install"), PathBuf::from);
+    let path = std::env::var_os("BKO_EXECUTABLE").map_or_else(dynamic, PathBuf::from);
     ensure!(
         path.is_file(),
-        "\"{}\" does not exist\n\nhint: run `make build`, or set BKO_EXECUTABLE to the executable to test",
+        "\"{}\" does not exist\n\nhint: run `cargo build`, or set BKO_EXECUTABLE to the executable to test",
         path.display()
     );
     Ok(path)
+}
+
+/// The executable of the dev profile, whichever is under test. It is dynamically linked, so `LD_PRELOAD` works.
+pub fn dynamic() -> PathBuf {
+    target().join("debug/bko-install")
 }
 
 /// Cargo's target folder. A test runs from `<target>/<profile>/deps`.

@@ -10,7 +10,6 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
-use bko_farm::host::procfs;
 use bko_farm_core::provisioner::project::{Detail, Page};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
@@ -515,7 +514,7 @@ impl Farm {
         }
         // A child that has not become another program yet looks like its daemon.
         let pids: Vec<_> = found.iter().map(|(pid, _)| *pid).collect();
-        found.retain(|(pid, _)| procfs::one(*pid).is_some_and(|seen| !pids.contains(&seen.parent)));
+        found.retain(|(pid, _)| parent(*pid).is_some_and(|parent| !pids.contains(&parent)));
         found.sort();
         found
     }
@@ -569,4 +568,12 @@ pub fn printed(output: Output) -> anyhow::Result<String> {
 pub fn cached(printed: &str) -> bool {
     let step = printed.lines().find(|line| line.contains("[2/2] RUN")).and_then(|line| line.split(' ').next());
     step.is_some_and(|step| printed.contains(&format!("{step} CACHED")))
+}
+
+/// The parent of a process that lives.
+fn parent(pid: u32) -> Option<u32> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let field = |name: &str| status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
+    field("State:").filter(|state| !state.starts_with(['Z', 'X']))?;
+    field("PPid:")?.parse().ok()
 }

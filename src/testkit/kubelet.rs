@@ -43,6 +43,8 @@ fn configuration() -> serde_json::Value {
     json!({
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
         "kind": "KubeletConfiguration",
+        // Kubernetes 1.34 takes two of the fields below only with these.
+        "featureGates": {"KubeletCrashLoopBackOffMax": true, "KubeletEnsureSecretPulledImages": true},
         "address": ADDRESS,
         "authentication": {
             "anonymous": {"enabled": false},

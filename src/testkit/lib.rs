@@ -31,6 +31,7 @@ pub mod lineage;
 pub mod namespaces;
 pub mod network;
 pub mod node;
+mod part;
 pub mod pki;
 pub mod postgres;
 pub mod process;
@@ -45,6 +46,7 @@ pub mod service;
 pub mod tcp_proxy;
 pub mod tools;
 pub mod volumes;
+mod wait;
 pub mod zookeeper;
 
 use std::process::ExitCode;
@@ -55,10 +57,12 @@ use anyhow::Context;
 use libtest_mimic::{Arguments, Trial};
 
 pub use cluster::Cluster;
-pub use layout::{ADDRESS, ROOT};
+pub use layout::{ADDRESS, ROOT, repository};
 pub use node::Node;
+pub use part::{Part, repetitions};
 pub use registration::{Stage, Test, test};
 use tools::Tools;
+pub use wait::{DEADLINE, Late, eventually, in_time};
 
 /// How much of a cluster runs.
 pub trait Tier: Send + Sync + Sized + 'static {
@@ -78,7 +82,15 @@ pub fn run<T: Tier>(tests: Vec<Test<T>>) -> ExitCode {
 }
 
 /// The same, with other arguments than the command line's.
-pub fn run_with<T: Tier>(arguments: Arguments, tests: Vec<Test<T>>) -> ExitCode {
+///
+/// `BKO_HALF=shared` leaves out the serial tests and `BKO_HALF=serial` the others, so that two tiers can share the work.
+pub fn run_with<T: Tier>(arguments: Arguments, mut tests: Vec<Test<T>>) -> ExitCode {
+    match std::env::var("BKO_HALF").as_deref() {
+        Ok("shared") => tests.retain(|test| !test.is_serial()),
+        Ok("serial") => tests.retain(Test::is_serial),
+        // A serial test among the others would make all threads wait for the slowest.
+        _ => tests.sort_by_key(Test::is_serial),
+    }
     let stage = Arc::new(OnceLock::new());
     let trials: Vec<Trial> = tests.into_iter().map(|test| test.into_trial(&stage)).collect();
     let selected = |trial: &Trial| !arguments.is_filtered_out(trial) && !arguments.is_ignored(trial);
@@ -99,6 +111,7 @@ pub fn enter<T: Tier>(body: impl FnOnce(Arc<T>, &tokio::runtime::Runtime) -> Exi
         Err(error) => return fail(&error),
     };
     let outcome = sandbox::run(T::NAME, &tools.environment(), || {
+        std::env::set_current_dir(repository()).context("entering the checkout")?;
         let runtime = tokio::runtime::Runtime::new()?;
         let begin = Instant::now();
         let tier = runtime.block_on(T::start(Arc::new(tools))).context("starting the cluster")?;
@@ -113,15 +126,6 @@ pub fn enter<T: Tier>(body: impl FnOnce(Arc<T>, &tokio::runtime::Runtime) -> Exi
 pub fn with_slack(limit: std::time::Duration) -> std::time::Duration {
     let is_quiet = std::env::var("BKO_QUIET_MACHINE").as_deref() == Ok("1");
     limit + std::time::Duration::from_secs(if is_quiet { 0 } else { 10 })
-}
-
-/// How often a long test repeats: in full when `BKO_REPEAT` is `full`, else a
-/// tenth, at least once.
-pub fn repetitions(full: usize) -> usize {
-    match std::env::var("BKO_REPEAT").as_deref() {
-        Ok("full") => full,
-        _ => full.div_ceil(10),
-    }
 }
 
 fn fail(error: &anyhow::Error) -> ExitCode {

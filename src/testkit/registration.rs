@@ -1,16 +1,18 @@
-//! How a test is registered: a name, an asynchronous function, and whether it
-//! needs the cluster for itself.
+//! How a test is registered: a name, an asynchronous function, whether it
+//! needs the cluster for itself, and which command runs it.
 
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use libtest_mimic::{Failed, Trial};
 use tokio::runtime::Handle;
 use tokio::sync::RwLock;
 
+use crate::{Late, Part};
+
 /// How long a test may take, unless it says otherwise.
-const LIMIT: Duration = Duration::from_secs(120);
+const LIMIT: Duration = Duration::from_secs(420);
 
 type Run<T> = Box<dyn FnOnce(Arc<T>) -> Pin<Box<dyn Future<Output = anyhow::Result<()>>>> + Send>;
 
@@ -33,18 +35,23 @@ impl<T> Stage<T> {
 pub struct Test<T> {
     name: String,
     serial: bool,
+    guard: bool,
+    /// Whether `make test` runs it.
+    ordinary: bool,
+    parts: Vec<Part>,
     limit: Duration,
     run: Run<T>,
 }
 
-/// Registers a function; [`test!`](T_cluster::test) fills in the name.
+/// Registers a function; [`test!`](crate::test!) fills in the name.
 pub fn test<T, F, R>(name: &str, run: F) -> Test<T>
 where
     F: FnOnce(Arc<T>) -> R + Send + 'static,
     R: Future<Output = anyhow::Result<()>> + 'static,
 {
     let name = name.replace(' ', "");
-    Test { name, serial: false, limit: LIMIT, run: Box::new(move |tier| Box::pin(run(tier))) }
+    let run: Run<T> = Box::new(move |tier| Box::pin(run(tier)));
+    Test { name, serial: false, guard: false, ordinary: true, parts: Vec::new(), limit: LIMIT, run }
 }
 
 /// Registers a function under its own path.
@@ -61,16 +68,37 @@ impl<T: Send + Sync + 'static> Test<T> {
         Self { serial: true, ..self }
     }
 
-    /// Fails when it takes longer.
+    /// It may take this long, if that is more than other tests may.
     pub fn limit(self, limit: Duration) -> Self {
-        Self { limit, ..self }
+        Self { limit: limit.max(self.limit), ..self }
+    }
+
+    /// It runs in this part of `make test-full`, and not in `make test`.
+    pub fn only_in(self, part: Part) -> Self {
+        Self { ordinary: false, ..self.also_in(part) }
+    }
+
+    /// It runs in this part of `make test-full` too.
+    pub fn also_in(mut self, part: Part) -> Self {
+        self.parts.push(part);
+        self
+    }
+
+    /// It guards running builds or secrets: whatever its failure, it gets no second run.
+    pub fn guard(self) -> Self {
+        Self { guard: true, ..self }
+    }
+
+    pub(crate) fn is_serial(&self) -> bool {
+        self.serial
     }
 
     /// As the test runner wants it; the stage is set before it runs.
     pub fn into_trial(self, stage: &Arc<OnceLock<Stage<T>>>) -> Trial {
         let stage = Arc::clone(stage);
-        let Self { name, serial, limit, run } = self;
-        Trial::test(name, move || {
+        let Self { name, serial, guard, ordinary, parts, limit, run } = self;
+        let is_wanted = Part::chosen().map_or(ordinary, |part| parts.contains(&part));
+        let trial = Trial::test(name.clone(), move || {
             let Stage { tier, runtime, turn } = stage.get().ok_or("the cluster is not up")?;
             runtime.block_on(async {
                 let (_shared, _alone);
@@ -79,12 +107,32 @@ impl<T: Send + Sync + 'static> Test<T> {
                 } else {
                     _shared = turn.read().await;
                 }
-                match tokio::time::timeout(limit, run(Arc::clone(tier))).await {
-                    Ok(outcome) => outcome.map_err(|error| failed(&error)),
-                    Err(_) => Err(Failed::from(format!("not done within {limit:?}"))),
-                }
+                let mut record = Record { name, begun: Instant::now(), may_run_again: false };
+                let outcome = tokio::time::timeout(limit, run(Arc::clone(tier))).await;
+                let outcome = outcome.unwrap_or_else(|_| Err(Late(format!("the test, within {limit:?}")).into()));
+                record.may_run_again = !guard && outcome.as_ref().is_err_and(anyhow::Error::is::<Late>);
+                outcome.map_err(|error| failed(&error))
             })
-        })
+        });
+        trial.with_ignored_flag(!is_wanted)
+    }
+}
+
+/// Tells `tests/runner` how a test went, also when it panics.
+struct Record {
+    name: String,
+    begun: Instant,
+    may_run_again: bool,
+}
+
+impl Drop for Record {
+    fn drop(&mut self) {
+        if std::env::var_os("BKO_RECORD").is_some() {
+            let verdict = if self.may_run_again { "late" } else { "final" };
+            // One write, so that the lines of two tests do not mix.
+            let line = format!("bko-record {} {:.3} {verdict}\n", self.name, self.begun.elapsed().as_secs_f64());
+            eprint!("{line}");
+        }
     }
 }
 

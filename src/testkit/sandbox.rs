@@ -144,6 +144,7 @@ fn init(tier: &str) -> anyhow::Result<ExitCode> {
     if !status.success() {
         keep_logs(&keep);
     }
+    end_the_rest();
     Ok(exit_code(status))
 }
 
@@ -160,8 +161,25 @@ fn reap_until(runner: i32) -> anyhow::Result<ExitStatus> {
     }
 }
 
-/// Where the logs of a failed run are kept: `target/tmp/<binary>`.
+/// Ends and reaps the other processes of the namespace. The kernel would end them too, but then their
+/// processor time would be added to nobody's.
+fn end_the_rest() {
+    loop {
+        let names = std::fs::read_dir("/proc").into_iter().flatten().flatten().map(|entry| entry.file_name());
+        for pid in names.filter_map(|name| Pid::from_raw(name.to_str()?.parse().ok()?)).filter(|pid| !pid.is_init()) {
+            let _ = kill_process(pid, Signal::KILL);
+        }
+        if rustix::process::wait(WaitOptions::empty()).is_err() {
+            return;
+        }
+    }
+}
+
+/// Where the logs of a failed run are kept: `$BKO_LOGS`, or `target/tmp/<binary>-logs`.
 fn logs_folder() -> PathBuf {
+    if let Some(named) = std::env::var_os("BKO_LOGS") {
+        return named.into();
+    }
     let test = std::env::current_exe().unwrap_or_default();
     // Cargo names a test `<name>-<hash>`.
     let name = test.file_name().and_then(|name| name.to_str()?.split('-').next()).unwrap_or("test");

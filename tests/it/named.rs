@@ -7,12 +7,21 @@ use std::path::{Path, PathBuf};
 /// Tiers whose tests are listed in their `main.rs`, or called by one that is.
 const LISTED: [&str; 3] = ["cluster", "node", "local"];
 
+/// The folder that a tier is in.
+fn folder(tier: &str) -> &'static Path {
+    Path::new(match tier {
+        "src" => "",
+        "it" => "tests",
+        _ => "tests/farm",
+    })
+}
+
 /// Why a name is no test that runs.
 pub(crate) fn fault(name: &str) -> Option<String> {
     let (tier, _) = name.split_once("::")?;
     let (module, function) = name.rsplit_once("::")?;
     let path = PathBuf::from(format!("{}.rs", module.replace("::", "/")));
-    let path = if tier == "src" { path } else { Path::new("tests").join(path) };
+    let path = folder(tier).join(path);
     let Ok(source) = std::fs::read_to_string(&path) else { return Some(format!("there is no {}", path.display())) };
     let lines: Vec<&str> = source.lines().map(str::trim).collect();
     let Some(at) = lines.iter().position(|line| declares(line, function)) else {
@@ -59,7 +68,7 @@ fn has_attribute(above: &[&str]) -> bool {
 /// Whether the tier's list names it, or something of the tier calls it.
 fn is_listed(tier: &str, function: &str) -> bool {
     let mut files = Vec::new();
-    sources(&Path::new("tests").join(tier), &mut files);
+    sources(&folder(tier).join(tier), &mut files);
     files.iter().any(|source| {
         let code = source.lines().map(str::trim).filter(|line| !line.starts_with("//") && !line.starts_with("use "));
         code.filter(|line| !declares(line, function)).any(|line| {

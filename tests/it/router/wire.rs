@@ -86,7 +86,7 @@ async fn every_recorded_exchange_comes_out_the_same_or_differs_as_wanted() {
     assert!(differed.iter().eq(wanted.iter().copied()), "{differed:?} and {wanted:?}");
 }
 
-/// What only `tests/cluster/wire.rs` replays is known, and the page tells it.
+/// What only `tests/farm/cluster/wire.rs` replays is known, and the page tells it.
 #[test]
 fn every_recorded_group_is_replayed_or_named_with_its_reason() {
     let recorded = replay::recorded();

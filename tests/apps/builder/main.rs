@@ -1,0 +1,166 @@
+//! The Job of a build, outside of a pod: `app-agent build` against a real buildkitd and a real registry.
+
+#![allow(clippy::disallowed_methods, reason = "tests read clocks, files and the environment")]
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
+
+mod buildpacks;
+#[expect(dead_code, reason = "one daemon is enough here")]
+#[path = "../../it/build/daemon.rs"]
+mod daemon;
+mod servers;
+mod world;
+
+use std::process::{Command, Stdio};
+
+use bko_apps_core::api::{BuildPhase, Strategy};
+use bko_apps_core::job;
+use bko_testkit::service::{finish, program};
+use serde_json::json;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
+use world::{SHELL, World};
+
+#[test]
+fn the_executable_installs_itself() {
+    let work = tempfile::tempdir().unwrap();
+    let mut install = Command::new(bko_testkit::executable::executable().unwrap());
+    finish(install.args(["app-agent", "install"]).arg(work.path().join("bin"))).unwrap();
+    finish(Command::new(work.path().join("bin/bko-install")).arg("--version")).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_archive_is_built_cold_and_warm_and_no_change_is_missed() {
+    let world = World::start().await;
+    let dockerfile = format!("{SHELL}COPY version /\nARG WORDS\nRUN echo \"$WORDS\" > /words\n");
+    let build = async |version| {
+        let files = [("Dockerfile", dockerfile.as_str()), ("Procfile", "web: a && b $PORT\n"), ("version", version)];
+        world.build(world.archive(&files), json!({"env": [{"name": "WORDS", "value": "a,b=\"c\" --d"}]})).await
+    };
+    world.servers.state().busy = 1;
+    let cold = build("1").await.succeeded();
+    assert_eq!((cold.report.strategy, cold.report.total_steps), (Some(Strategy::Dockerfile), 4));
+    assert_eq!(cold.report.procfile["web"], "a && b $PORT");
+    assert_eq!(job::phase(&cold.log), Some(BuildPhase::Pushing));
+    assert_eq!(world.run_in(&cold, "cat /version /words").await, "1a,b=\"c\" --d\n");
+
+    // The same size, and in the archive the same time.
+    let warm = build("2").await.succeeded();
+    assert_eq!(warm.report.steps.iter().map(|step| step.cached).collect::<Vec<_>>(), [true, true, false, false]);
+    assert!(warm.log.contains(" CACHED\n"), "{}", warm.log);
+    assert_eq!(world.run_in(&warm, "cat /version").await, "2");
+
+    let back = build("1").await.succeeded();
+    assert_eq!((back.report.cached_steps, &back.report.digest), (4, &cold.report.digest));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failing_step_is_told_with_its_line_and_without_the_secret_that_it_printed() {
+    let world = World::start().await;
+    world.write("secrets/NPM_TOKEN", "canary-npm-token");
+    let step =
+        "RUN --mount=type=secret,id=NPM_TOKEN \\\n  wc -c < /run/secrets/NPM_TOKEN; cat /run/secrets/NPM_TOKEN; exit 3";
+    let source = world.archive(&[("Dockerfile", &format!("{SHELL}{step}\nRUN true\n"))]);
+    let built = world.build(source, json!({"secrets": ["NPM_TOKEN"]})).await;
+    let failure = built.failed("BuildFailed");
+    assert_eq!((failure.line, failure.cause.as_str()), (Some(5), "the command ended with exit code: 3\n16\n***"));
+    assert!(failure.step.unwrap().starts_with("[stage-0 3/4] RUN --mount"), "{}", built.log);
+    assert_eq!(job::phase(&built.log), Some(BuildPhase::Building));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_is_wrong_with_a_source_wakes_no_daemon() {
+    let world = World::start().await;
+    let source = world.archive(&[("Procfile", "web: a")]);
+    assert!(world.build(source.clone(), json!({})).await.failed("NothingToBuild").cause.contains("The choices"));
+    world.build(source.clone(), json!({"secrets": ["UNSET"]})).await.failed("SecretMissing");
+    let mut other = source.clone();
+    other["blob"]["sha256"] = "0".repeat(64).into();
+    assert!(world.build(other, json!({})).await.failed("InvalidSource").cause.contains("SHA-256"));
+    world.servers.state().archive.clear();
+    world.build(source, json!({})).await.failed("SourceUnavailable");
+    assert_eq!(world.servers.state().routed, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_commit_is_fetched_with_a_token_and_its_links_reach_no_credential() {
+    let world = World::start().await;
+    world.write("repository/app/Dockerfile", "FROM scratch\nCOPY Procfile /\n");
+    world.write("repository/app/Procfile", "worker: first\n");
+    world.write("repository/evil/Dockerfile", "FROM scratch\n");
+    std::os::unix::fs::symlink(world.path("push/token"), world.path("repository/evil/Procfile")).unwrap();
+    let git = |words: &str| {
+        let mut git = Command::new("git");
+        git.env("GIT_CONFIG_GLOBAL", "/dev/null").args(["-c", "user.name=a", "-c", "user.email=a@example.org"]);
+        finish(git.current_dir(world.path("repository")).args(words.split(' '))).unwrap()
+    };
+    let commit = ["init", "add .", "commit -m first", "rev-parse HEAD"].map(git)[3].trim().to_owned();
+    world.write("repository/app/Procfile", "worker: later\n");
+    git("commit -am later");
+    let url = format!("http://{}/shop", world.servers.plain);
+    let source =
+        |folder| json!({"git": {"url": url, "revision": commit, "credentialsSecret": "git"}, "subPath": folder});
+
+    world.write("git/token", "canary-wrong");
+    world.build(source("app"), json!({})).await.failed("SourceUnavailable");
+    world.write("git/token", &format!("{}\n", servers::GIT_TOKEN));
+    let built = world.build(source("app"), json!({})).await.succeeded();
+    assert_eq!((built.report.procfile["worker"].as_str(), built.report.total_steps), ("first", 1));
+    assert!(world.build(source("evil"), json!({})).await.failed("InvalidSource").cause.contains("leads out"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_frontend_is_handed_the_build() {
+    let world = World::start().await;
+    let toy = format!("{SHELL}ENTRYPOINT env | grep -o 'filename=.*' >&2; exit 7\n");
+    let image = world.publish("frontend", &toy).await;
+    let source = world.archive(&[("railpack-plan.json", "{}")]);
+    let built = world.build(source, json!({"builder": image})).await;
+    assert!(built.failed("BuildFailed").cause.contains("exit code: 7"), "{}", built.log);
+    assert_eq!(built.report.strategy, Some(Strategy::Frontend));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_real_frontend_builds_an_image() {
+    let world = World::start().await;
+    std::fs::copy(program("dockerfile-frontend").get_program(), world.path("own/frontend")).unwrap();
+    let image = world.publish("real-frontend", "FROM scratch\nCOPY frontend /\nENTRYPOINT [\"/frontend\"]\n").await;
+    let source = world.archive(&[("recipe", &format!("{SHELL}ARG WORD\nRUN echo $WORD > /word\n"))]);
+    let env = [json!({"name": "WORD", "value": "hej"})];
+    let settings = json!({"strategy": "frontend", "builder": image, "dockerfile": "recipe", "env": env});
+    let built = world.build(source, settings).await.succeeded();
+    assert_eq!(built.report.strategy, Some(Strategy::Frontend));
+    assert!(built.log.contains(&format!("docker-image://{image}")), "the daemon's own has built it:\n{}", built.log);
+    assert_eq!(world.run_in(&built, "cat /word").await, "hej\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_push_outlasts_a_collection_and_an_expired_token_but_not_a_full_registry() {
+    let world = World::start().await;
+    let source = world.archive(&[("Dockerfile", "FROM scratch\nCOPY a /pushed-again\n"), ("a", "a")]);
+    // One answer for each build that is routed.
+    world.servers.state().outages = [405, 401].into();
+    let built = world.build(source.clone(), json!({})).await.succeeded();
+    assert_eq!(built.log.matches("trying again").count(), 2, "{}", built.log);
+    assert_eq!((built.report.total_steps, built.report.cached_steps), (1, 0));
+
+    world.servers.state().outages = [401, 401, 401].into();
+    world.build(source.clone(), json!({})).await.failed("PushRefused");
+    world.servers.state().outages = [507].into();
+    world.build(source.clone(), json!({})).await.failed("RegistryFull");
+
+    let mut order = world.order(source, json!({}));
+    order["image"] = "127.0.0.1:1/apps/shop:1".into();
+    world.finish(world.job(&order).arg("--patience=1s")).await.failed("RegistryUnavailable");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_that_is_ended_releases_its_daemon_and_reports() {
+    let world = World::start().await;
+    let source = world.archive(&[("Dockerfile", &format!("{SHELL}RUN echo asleep; sleep 600\n"))]);
+    let mut child = world.job(&world.order(source, json!({}))).stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+    while !lines.next_line().await.unwrap().unwrap().ends_with(" asleep") {}
+    let pid = rustix::process::Pid::from_raw(child.id().unwrap().try_into().unwrap()).unwrap();
+    rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
+    while lines.next_line().await.unwrap().is_some() {}
+    world.judge(child.wait_with_output().await.unwrap()).failed("Interrupted");
+}

@@ -1,0 +1,45 @@
+//! Delivery on a real node: packages are built, promoted and run.
+
+#![allow(clippy::disallowed_methods, reason = "tests read clocks, files and the environment")]
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]
+
+mod app;
+mod farm;
+#[path = "../cluster/fixture.rs"]
+#[allow(dead_code, reason = "here the server is a pod, so only the helpers for objects are used")]
+mod fixture;
+mod flux;
+mod golden;
+mod guide;
+mod images;
+mod runs;
+mod schemas;
+mod signatures;
+mod stores;
+mod streaming;
+mod world;
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use bko_testkit::test;
+use libtest_mimic::Arguments;
+
+fn main() -> ExitCode {
+    let tests = [
+        test!(guide::its_commands_run),
+        test!(golden::through_the_farm_gitea_and_flux),
+        test!(golden::without_git),
+        test!(runs::a_schedule_changes_and_pauses_without_cutting_a_run),
+        test!(streaming::no_request_is_lost),
+        test!(signatures::what_runs_goes_on_until_a_version_is_verified),
+        test!(stores::a_rotation_rolls_services_spares_runs_and_shows_no_secret),
+        test!(streaming::the_old_mode_goes_when_the_new_is_ready),
+        test!(runs::an_eviction_is_no_attempt),
+        test!(runs::failures_are_told),
+    ];
+    let mut arguments = Arguments::from_args();
+    // These tests mostly wait, for the next minute for example.
+    arguments.test_threads.get_or_insert(4);
+    bko_testkit::run_with(arguments, tests.map(|test| test.limit(Duration::from_secs(1500))).into())
+}

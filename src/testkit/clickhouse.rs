@@ -3,11 +3,10 @@
 use std::path::Path;
 use std::process::Command;
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::time::Duration;
 
-use crate::ADDRESS;
 use crate::pki::Authority;
 use crate::process::{Process, answers};
+use crate::{ADDRESS, DEADLINE};
 
 static NEXT: AtomicU16 = AtomicU16::new(18_123);
 
@@ -60,7 +59,7 @@ impl ClickHouse {
         command.current_dir(&folder).arg(format!("--config-file={folder}/config.xml"));
         let server = Process::spawn("clickhouse", command)?;
         let ping = format!("http://{ADDRESS}:{http_port}/ping");
-        server.wait_until(Duration::from_secs(180), async move || answers(&ping).await).await?;
+        server.wait_until(DEADLINE, async move || answers(&ping).await).await?;
         let ca = std::fs::read_to_string(format!("{folder}/ca.crt"))?;
         Ok(Self { http_port, https_port, ca, password: password.to_owned(), server })
     }
@@ -112,7 +111,7 @@ impl ClickHouse {
 
     async fn ready(&self) -> anyhow::Result<()> {
         let ping = format!("http://{ADDRESS}:{}/ping", self.http_port);
-        self.server.wait_until(Duration::from_secs(300), async move || answers(&ping).await).await
+        self.server.wait_until(DEADLINE, async move || answers(&ping).await).await
     }
 }
 

@@ -5,13 +5,12 @@ use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::time::Duration;
 
 use anyhow::Context as _;
 
-use crate::ADDRESS;
 use crate::pki::Authority;
 use crate::process::{Process, output};
+use crate::{ADDRESS, DEADLINE, eventually};
 
 /// PostgreSQL refuses to run as root.
 const NOBODY: u32 = 65534;
@@ -49,7 +48,7 @@ impl Postgres {
         let server = Process::spawn("postgres", command)?;
         let state = folder.join("data/postmaster.pid");
         let ready = async move || std::fs::read_to_string(&state).is_ok_and(|text| text.contains("ready"));
-        server.wait_until(Duration::from_secs(180), ready).await?;
+        server.wait_until(DEADLINE, ready).await?;
         Ok(Self { port, ca, folder, server })
     }
 
@@ -66,7 +65,7 @@ impl Postgres {
         let mut command = Command::new("pgbouncer");
         command.arg("pooler.ini").current_dir(&self.folder).uid(NOBODY).gid(NOBODY);
         let ready = async move || tokio::net::TcpStream::connect((ADDRESS, port)).await.is_ok();
-        Process::spawn("pgbouncer", command)?.wait_until(Duration::from_secs(180), ready).await.map(|()| port)
+        Process::spawn("pgbouncer", command)?.wait_until(DEADLINE, ready).await.map(|()| port)
     }
 
     /// Ends it by SIGKILL and starts it again, as a standby if asked.
@@ -77,14 +76,11 @@ impl Postgres {
             chown(self.folder.join("data/standby.signal"), Some(NOBODY), Some(NOBODY))?;
         }
         // It refuses to start until the last of its old children has ended.
-        loop {
-            tokio::time::sleep(Duration::from_millis(300)).await;
+        eventually("PostgreSQL starts again", async || {
             self.server.start_again()?;
-            let ready = async || self.sql("postgres", "select").await.is_ok();
-            if self.server.wait_until(Duration::from_secs(180), ready).await.is_ok() {
-                return Ok(());
-            }
-        }
+            self.server.wait_until(DEADLINE, async || self.sql("postgres", "select").await.is_ok()).await
+        })
+        .await
     }
 
     /// Makes a role, and a database of the same name that it owns.

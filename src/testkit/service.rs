@@ -12,7 +12,7 @@ use anyhow::{Context as _, ensure};
 use tempfile::TempDir;
 use tokio::net::TcpSocket;
 
-use crate::tools;
+use crate::{DEADLINE, Late, tools};
 
 /// Runs the server until standard input ends, which it does however the test ends.
 const GUARD: &str = r#"exec 3<&0; "$@" 3<&- & server=$!
@@ -74,10 +74,10 @@ impl Service {
         guard.args(["-c", GUARD]).arg(self.folder()).arg(server.get_program()).args(server.get_args());
         guard.envs(server.get_envs().filter_map(|(name, value)| Some((name, value?))));
         self.guard = Some(guard.process_group(0).stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log).spawn()?);
-        let deadline = Instant::now() + Duration::from_secs(300);
+        let deadline = Instant::now() + DEADLINE;
         while self.greet().is_err() {
-            let hope = Instant::now() < deadline && !self.folder().join("ended").exists();
-            ensure!(hope, "{server:?} does not answer:\n{}", self.log());
+            ensure!(!self.folder().join("ended").exists(), "{server:?} has ended:\n{}", self.log());
+            ensure!(Instant::now() < deadline, Late(format!("{server:?} answers:\n{}", self.log())));
             std::thread::sleep(Duration::from_millis(20));
         }
         Ok(())

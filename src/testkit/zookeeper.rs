@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
+use crate::DEADLINE;
 use crate::process::Process;
 
 /// How ClickHouse's configuration names it.
@@ -18,7 +19,7 @@ pub async fn start() -> anyhow::Result<()> {
     command.args(["-Dzookeeper.admin.enableServer=false", "org.apache.zookeeper.server.ZooKeeperServerMain"]);
     command.args(["2181", "/run/zookeeper", "1000"]);
     let ready = async || matches!(tokio::time::timeout(Duration::from_secs(5), serves()).await, Ok(Ok(true)));
-    Process::spawn("zookeeper", command)?.wait_until(Duration::from_secs(300), ready).await
+    Process::spawn("zookeeper", command)?.wait_until(DEADLINE, ready).await
 }
 
 async fn serves() -> std::io::Result<bool> {

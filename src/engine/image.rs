@@ -1,13 +1,17 @@
 //! An executable as an OCI image, without Docker: an archive that
 //! `ctr images import`, `docker load`, `skopeo` and `kind load` read.
 //!
-//! In: static Linux executables. Out: a tar archive, the same bytes for the same input. IO: reads
-//! files twice, once for digests and once to copy, and holds none of them in memory.
+//! In: Linux executables, and the libraries of a dynamic one. Out: a tar archive, the same bytes for the
+//! same input. IO: reads executables twice, once for digests and once to copy, and holds none of them in memory.
 
 mod archive;
 pub mod elf;
 mod layer;
+mod libraries;
 mod reference;
+mod relink;
+mod search;
+mod transplant;
 
 use std::fs::File;
 use std::io::{self, Read, Seek, Write};
@@ -19,7 +23,9 @@ use serde::Serialize;
 use sha2::{Digest, Sha256};
 
 use layer::ExecutableLayer;
+pub use libraries::LibraryError;
 pub use reference::{ReferenceError, normalize_reference};
+pub use transplant::transplant;
 
 /// User and group that the image runs as.
 pub const USER: u32 = 65_532;
@@ -64,7 +70,7 @@ pub enum ImageError {
         #[source]
         source: io::Error,
     },
-    /// It is no executable that can run in an empty image.
+    /// It is no executable that can run in an image.
     #[error("executable \"{path}\" cannot be the image of {arch}")]
     Unfit {
         /// The path.
@@ -74,6 +80,15 @@ pub enum ImageError {
         /// The cause.
         #[source]
         source: elf::ElfError,
+    },
+    /// It is dynamically linked, and what it needs cannot be put beside it.
+    #[error("cannot put the libraries of executable \"{path}\" into the image")]
+    Libraries {
+        /// The path.
+        path: String,
+        /// The cause.
+        #[source]
+        source: LibraryError,
     },
     /// It changed between its two readings.
     #[error("executable \"{path}\" changed while it was read")]
@@ -92,11 +107,12 @@ pub enum ImageError {
 impl ImageError {
     /// How to mend it, where there is a way.
     pub fn hint(&self) -> Option<String> {
-        let Self::Unfit { arch, source, .. } = self else { return None };
+        let (arch, source) = match self {
+            Self::Unfit { arch, source, .. } => (arch, source),
+            Self::Libraries { source, .. } => return Some(source.hint()),
+            _ => return None,
+        };
         Some(match source {
-            elf::ElfError::Dynamic { .. } => {
-                "build a static executable with `make build`; it is at target/release/bko-install".to_owned()
-            }
             elf::ElfError::Machine { .. } => {
                 "name each executable's own architecture: --executable ARCH=PATH".to_owned()
             }
@@ -139,7 +155,7 @@ fn shown(path: &Path) -> String {
 pub fn default_reference(executable: &Path) -> Result<String, ImageError> {
     let error = |source| ImageError::Read { path: shown(executable), source };
     let mut hash = Sha256::new();
-    io::copy(&mut File::open(executable).map_err(error)?, &mut hash).map_err(error)?;
+    copy(&mut File::open(executable).map_err(error)?, |bytes| hash.write_all(bytes)).map_err(error)?;
     Ok(reference_of(&hash.finalize()))
 }
 
@@ -174,6 +190,8 @@ struct Executable {
     layer: ExecutableLayer,
     /// Digest of the layer, hexadecimal.
     layer_digest: String,
+    /// The layer of its loader and libraries, unless it is static.
+    libraries: Option<Vec<u8>>,
 }
 
 fn open(platform: &Platform) -> Result<Executable, ImageError> {
@@ -185,7 +203,10 @@ fn open(platform: &Platform) -> Result<Executable, ImageError> {
         return Err(error(io::ErrorKind::IsADirectory.into()));
     }
     let unfit = |source| ImageError::Unfit { path: path.clone(), arch: platform.arch, source };
-    elf::check(&mut file, platform.arch).map_err(error)?.map_err(unfit)?;
+    let elf = elf::check(&mut file, platform.arch).map_err(error)?.map_err(unfit)?;
+    let libraries = libraries::find(&platform.executable, &mut file, &elf, platform.arch);
+    let libraries = libraries.map_err(|source| ImageError::Libraries { path: path.clone(), source })?;
+    let libraries = libraries.as_ref().map(layer::libraries).transpose().map_err(ImageError::Write)?;
     let layer = ExecutableLayer::new(metadata.len());
     let (mut executable_hash, mut layer_hash) = (Sha256::new(), Sha256::new());
     layer_hash.update(layer.head());
@@ -204,6 +225,7 @@ fn open(platform: &Platform) -> Result<Executable, ImageError> {
         executable_digest: executable_hash.finalize().into(),
         layer,
         layer_digest: hex::encode(layer_hash.finalize()),
+        libraries,
         path,
     })
 }

@@ -9,6 +9,8 @@
     reason = "a test fails by panicking"
 )]
 
+mod dynamic;
+
 use std::collections::BTreeMap;
 use std::io::{Cursor, Read};
 use std::os::unix::fs::PermissionsExt as _;
@@ -171,7 +173,7 @@ fn the_layout_reads_back_with_every_digest_size_and_type() {
     assert_eq!((&config["architecture"], &config["os"]), (&native().as_str().into(), &"linux".into()));
     let run = &config["config"];
     assert_eq!((&run["User"], &run["Entrypoint"][0]), (&"65532:65532".into(), &"/bko-install".into()));
-    assert_eq!(run["Env"][1], "SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt");
+    assert_eq!(run["Env"], serde_json::json!(["PATH=/", "SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt"]));
     assert_eq!(run["Labels"]["org.opencontainers.image.version"], bko_core::VERSION);
 
     let docker = layout.file("manifest.json");
@@ -252,7 +254,7 @@ fn the_default_reference_is_version_and_digest_of_the_executable() {
 }
 
 #[test]
-fn only_static_linux_executables_of_the_right_architecture_are_fit() {
+fn only_linux_executables_of_the_right_architecture_are_fit() {
     const INTERP: u32 = 3;
     let static_one = elf(AMD64, &[1, 6], b"code");
     let with = |at: usize, bytes: &[u8]| {
@@ -261,14 +263,14 @@ fn only_static_linux_executables_of_the_right_architecture_are_fit() {
         elf
     };
     let malformed = |why| Err(ElfError::Malformed(why));
-    let interpreter = |path: &str| Err(ElfError::Dynamic { interpreter: path.to_owned() });
+    let no_loader = || malformed("its loader has no absolute, printable path");
     let built_for = |found: &str| Err(ElfError::Machine { found: found.to_owned() });
     for (name, bytes, want) in [
-        ("static", static_one.clone(), Ok(())),
-        ("static, position independent", with(16, &[3, 0]), Ok(())),
-        ("dynamic", elf(AMD64, &[6, INTERP, 1], b"/lib64/ld.so\0"), interpreter("/lib64/ld.so")),
-        ("dynamic, cut", elf(AMD64, &[INTERP], b""), interpreter("")),
-        ("dynamic, hostile path", elf(AMD64, &[INTERP], b"\x1b[2J"), interpreter("\\x1b[2J")),
+        ("static", static_one.clone(), Ok(None)),
+        ("static, position independent", with(16, &[3, 0]), Ok(None)),
+        ("dynamic", elf(AMD64, &[6, INTERP, 1], b"/lib64/ld.so\0"), Ok(Some("/lib64/ld.so".to_owned()))),
+        ("dynamic, cut", elf(AMD64, &[INTERP], b""), no_loader()),
+        ("dynamic, hostile path", elf(AMD64, &[INTERP], b"/\x1b[2J"), no_loader()),
         ("other machine", elf(ARM64, &[1], b""), built_for("arm64")),
         ("unknown machine", elf(8, &[1], b""), built_for("ELF machine 8")),
         (
@@ -287,12 +289,7 @@ fn only_static_linux_executables_of_the_right_architecture_are_fit() {
         ("offset overflow", with(32, &[0xff; 8]), malformed("its program headers are out of range")),
     ] {
         let got = check(&mut Cursor::new(bytes), Arch::Amd64);
-        if name == "offset overflow" {
-            // The first header is beyond any file; what seeking there says is the system's.
-            assert!(!matches!(got, Ok(Ok(()))), "{got:?}");
-            continue;
-        }
-        assert_eq!(got.unwrap(), want, "{name}");
+        assert_eq!(got.unwrap().map(|elf| elf.loader), want, "{name}");
     }
 }
 
@@ -334,24 +331,6 @@ fn run(args: &[&str]) -> Output {
 
 fn stderr(output: &Output) -> String {
     String::from_utf8(output.stderr.clone()).unwrap()
-}
-
-#[test]
-fn this_test_build_is_dynamic_and_is_refused_with_the_way_out() {
-    let fixture = Fixture::new();
-    let tar = fixture.path("image.tar");
-    let output = run(&["--output", tar.to_str().unwrap()]);
-    assert_eq!(output.status.code(), Some(1));
-    let text = stderr(&output);
-    assert!(
-        text.contains("executable \"/")
-            && !text.contains("/proc/self")
-            && text.contains("dynamically linked")
-            && text.contains("hint: ")
-            && text.contains("make build"),
-        "{text}"
-    );
-    assert_eq!(fixture.dir.path().read_dir().unwrap().count(), 0, "no half-written file stays");
 }
 
 #[test]

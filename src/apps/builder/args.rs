@@ -9,6 +9,7 @@ use bko_apps_core::{config, job};
 use bko_engine::cli::exit::{Code, Failure, finish};
 use bko_engine::cli::platform::Run;
 use bko_engine::cli::{Global, block_on};
+use bko_engine::image;
 
 /// Copy this executable into a folder, for a container of another image
 #[derive(Debug, clap::Args)]
@@ -22,11 +23,7 @@ impl Run for InstallArgs {
     fn run(self, _: &Global) -> ExitCode {
         let copy = || {
             std::fs::create_dir_all(&self.folder)?;
-            // A container may still run the old file, which cannot be written then.
-            let new = self.folder.join("bko-install.new");
-            std::fs::copy(std::env::current_exe()?, &new)?;
-            crate::tree::set_mode(&new, 0o755)?;
-            std::fs::rename(new, self.folder.join("bko-install"))
+            image::transplant(&image::running_executable()?, &self.folder.join("bko-install"))
         };
         let copied = copy().with_context(|| format!("cannot copy the executable to \"{}\"", self.folder.display()));
         finish(copied.map_err(|error| Failure::new(Code::Failed, error)))

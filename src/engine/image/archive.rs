@@ -10,7 +10,7 @@ use serde::Serialize;
 use sha2::{Digest, Sha256};
 use tar::EntryType;
 
-use super::layer::{self, CERTIFICATES};
+use super::layer::{self, CERTIFICATES, LIBRARIES};
 use super::{ENTRYPOINT, Executable, ImageError, USER, copy};
 
 const INDEX: &str = "application/vnd.oci.image.index.v1+json";
@@ -124,8 +124,9 @@ impl Image {
         for (place, executable) in executables.iter().enumerate() {
             let own = Descriptor::new(LAYER, &executable.layer_digest, executable.layer.size());
             image.blobs.insert(executable.layer_digest.clone(), Blob::Executable(place));
-            let layers = vec![base.clone(), own];
-            let config = image.add(CONFIG, json(&config(executable.arch, &layers)));
+            let libraries = executable.libraries.clone().map(|layer| image.add(LAYER, layer));
+            let layers: Vec<_> = [base.clone()].into_iter().chain(libraries).chain([own]).collect();
+            let config = image.add(CONFIG, json(&config(executable, &layers)));
             docker.push(DockerImage {
                 config: config.path(),
                 // Docker's list allows one image per name: the native one, else the first.
@@ -211,14 +212,20 @@ fn write_executable(executable: &mut Executable, path: &str, out: &mut Counting<
     out.write_all(&executable.layer.tail()).and_then(|()| out.pad(size)).map_err(ImageError::Write)
 }
 
-fn config(arch: Arch, layers: &[Descriptor]) -> Config {
+fn config(executable: &Executable, layers: &[Descriptor]) -> Config {
+    let mut env = vec!["PATH=/".to_owned(), format!("SSL_CERT_FILE={CERTIFICATES}")];
+    let mut steps = vec!["bko-install image: certificates, users", "bko-install image: executable"];
+    if executable.libraries.is_some() {
+        env.push(format!("LD_LIBRARY_PATH={LIBRARIES}"));
+        steps.insert(1, "bko-install image: loader, libraries");
+    }
     Config {
         created: EPOCH,
-        architecture: arch,
+        architecture: executable.arch,
         os: "linux",
         config: RunConfig {
             user: format!("{USER}:{USER}"),
-            env: vec!["PATH=/".to_owned(), format!("SSL_CERT_FILE={CERTIFICATES}")],
+            env,
             entrypoint: vec![ENTRYPOINT],
             working_dir: "/",
             labels: BTreeMap::from([
@@ -230,10 +237,7 @@ fn config(arch: Arch, layers: &[Descriptor]) -> Config {
             ]),
         },
         rootfs: RootFs { r#type: "layers", diff_ids: layers.iter().map(|layer| layer.digest.clone()).collect() },
-        history: vec![
-            History { created: EPOCH, created_by: "bko-install image: certificates, users" },
-            History { created: EPOCH, created_by: "bko-install image: executable" },
-        ],
+        history: steps.into_iter().map(|created_by| History { created: EPOCH, created_by }).collect(),
     }
 }
 

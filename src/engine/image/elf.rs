@@ -1,5 +1,5 @@
-//! Whether a file can run in an image that holds nothing but it: a static
-//! 64-bit Linux executable of the wanted architecture. Reads headers only.
+//! The headers of a 64-bit Linux executable or library: what it runs on, and
+//! what it asks of a loader. Reads headers only.
 
 use std::io::{self, Read, Seek, SeekFrom};
 
@@ -20,50 +20,136 @@ pub enum ElfError {
         /// What it is built for.
         found: String,
     },
-    /// It needs a dynamic loader, which the image does not have.
-    #[error("it is dynamically linked: it needs \"{interpreter}\", which the image does not have")]
-    Dynamic {
-        /// The loader.
-        interpreter: String,
-    },
 }
 
-const PT_INTERP: u32 = 3;
-const HEADER: usize = 64;
-const ENTRY: u16 = 56;
+pub(super) const PT_LOAD: u32 = 1;
+pub(super) const PT_DYNAMIC: u32 = 2;
+pub(super) const PT_INTERP: u32 = 3;
+pub(super) const DT_NEEDED: u64 = 1;
+pub(super) const DT_STRTAB: u64 = 5;
+pub(super) const DT_STRSZ: u64 = 10;
+pub(super) const DT_SONAME: u64 = 14;
+pub(super) const DT_RPATH: u64 = 15;
+pub(super) const DT_RUNPATH: u64 = 29;
+pub(super) const HEADER: usize = 64;
+pub(super) const ENTRY: u16 = 56;
 /// Far beyond any real loader's path.
 const INTERPRETER_MAX: u64 = 4096;
 
-/// Checks a file.
+/// The headers of a file that is fit for an architecture.
+#[derive(Clone, Debug)]
+pub struct Elf {
+    pub(super) header: [u8; HEADER],
+    pub(super) segments: Vec<Segment>,
+    /// The absolute path of its loader. A static executable has none.
+    pub loader: Option<String>,
+}
+
+/// A program header.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Segment {
+    pub(super) kind: u32,
+    pub(super) flags: u32,
+    pub(super) offset: u64,
+    pub(super) address: u64,
+    pub(super) file_size: u64,
+    pub(super) memory_size: u64,
+    pub(super) align: u64,
+}
+
+impl Segment {
+    fn parse(entry: &[u8]) -> Self {
+        let [offset, address, file_size, memory_size, align] = [8, 16, 32, 40, 48].map(|at| u64_at(entry, at));
+        Self { kind: u32_at(entry, 0), flags: u32_at(entry, 4), offset, address, file_size, memory_size, align }
+    }
+
+    pub(super) fn bytes(&self) -> Vec<u8> {
+        let words = [self.offset, self.address, self.address, self.file_size, self.memory_size, self.align];
+        let halves = [self.kind, self.flags].into_iter().flat_map(u32::to_le_bytes);
+        halves.chain(words.into_iter().flat_map(u64::to_le_bytes)).collect()
+    }
+}
+
+/// What a file asks of the loader: its dynamic section.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Dynamic {
+    /// Tags and their values, without the end mark.
+    pub(super) entries: Vec<(u64, u64)>,
+    pub(super) strings: Vec<u8>,
+}
+
+impl Dynamic {
+    /// The texts of all entries with this tag, in order.
+    pub(super) fn texts(&self, tag: u64) -> io::Result<Vec<String>> {
+        let one = |(_, at): &(u64, u64)| text(self.strings.get(usize::try_from(*at).ok()?..)?);
+        let all: Option<_> = self.entries.iter().filter(|entry| entry.0 == tag).map(one).collect();
+        all.ok_or_else(|| malformed("a name in its dynamic section is no printable text"))
+    }
+
+    fn value(&self, tag: u64) -> Option<u64> {
+        self.entries.iter().find(|entry| entry.0 == tag).map(|entry| entry.1)
+    }
+}
+
+impl Elf {
+    pub(super) fn loaded(&self) -> impl Iterator<Item = &Segment> {
+        self.segments.iter().filter(|segment| segment.kind == PT_LOAD)
+    }
+
+    /// Reads the dynamic section. Without one, the file asks for nothing.
+    pub(super) fn dynamic(&self, file: &mut (impl Read + Seek)) -> io::Result<Dynamic> {
+        let Some(section) = self.segments.iter().find(|segment| segment.kind == PT_DYNAMIC) else {
+            return Ok(Dynamic::default());
+        };
+        let section = part(file, section.offset, section.file_size)?;
+        let entries = section.chunks_exact(16).map(|entry| (u64_at(entry, 0), u64_at(entry, 8)));
+        let mut dynamic = Dynamic { entries: entries.take_while(|entry| entry.0 != 0).collect(), strings: Vec::new() };
+        let offset = dynamic.value(DT_STRTAB).and_then(|address| self.offset_of(address));
+        let place = offset.zip(dynamic.value(DT_STRSZ));
+        let (offset, size) = place.ok_or_else(|| malformed("its dynamic section has no strings"))?;
+        dynamic.strings = part(file, offset, size)?;
+        Ok(dynamic)
+    }
+
+    fn offset_of(&self, address: u64) -> Option<u64> {
+        self.loaded().find_map(|segment| {
+            let within = address.checked_sub(segment.address).filter(|within| *within < segment.file_size)?;
+            segment.offset.checked_add(within)
+        })
+    }
+}
+
+/// Reads and checks the headers of a file.
 ///
 /// # Errors
 /// Outer: it cannot be read. Inner: it is unfit.
-pub fn check(file: &mut (impl Read + Seek), arch: Arch) -> io::Result<Result<(), ElfError>> {
-    let mut header = [0; HEADER];
-    file.rewind()?;
-    if read_full(file, &mut header)? < HEADER {
-        let is_elf = header.starts_with(b"\x7fELF");
+pub fn check(file: &mut (impl Read + Seek), arch: Arch) -> io::Result<Result<Elf, ElfError>> {
+    let start = part(file, 0, HEADER as u64)?;
+    let Ok(header) = <[u8; HEADER]>::try_from(&start[..]) else {
+        let is_elf = start.starts_with(b"\x7fELF");
         return Ok(Err(if is_elf { ElfError::Malformed("it is cut short") } else { ElfError::NotElf }));
-    }
+    };
     let (offset, count) = match program_headers(&header, arch) {
         Ok(found) => found,
         Err(error) => return Ok(Err(error)),
     };
-    for index in 0..u64::from(count) {
-        let mut entry = [0; ENTRY as usize];
-        let Some(at) = offset.checked_add(index * u64::from(ENTRY)) else {
-            return Ok(Err(ElfError::Malformed("its program headers are out of range")));
-        };
-        file.seek(SeekFrom::Start(at))?;
-        if read_full(file, &mut entry)? < entry.len() {
-            return Ok(Err(ElfError::Malformed("its program headers are cut short")));
-        }
-        if u32_at(&entry, 0) == PT_INTERP {
-            let interpreter = interpreter(file, u64_at(&entry, 8), u64_at(&entry, 32))?;
-            return Ok(Err(ElfError::Dynamic { interpreter }));
+    let size = u64::from(count) * u64::from(ENTRY);
+    if offset.checked_add(size).is_none() {
+        return Ok(Err(ElfError::Malformed("its program headers are out of range")));
+    }
+    let table = part(file, offset, size)?;
+    if (table.len() as u64) < size {
+        return Ok(Err(ElfError::Malformed("its program headers are cut short")));
+    }
+    let segments: Vec<_> = table.chunks_exact(ENTRY.into()).map(Segment::parse).collect();
+    let mut loader = None;
+    if let Some(named) = segments.iter().find(|segment| segment.kind == PT_INTERP) {
+        loader = text(&part(file, named.offset, named.file_size.min(INTERPRETER_MAX))?);
+        if !loader.as_ref().is_some_and(|path| path.starts_with('/')) {
+            return Ok(Err(ElfError::Malformed("its loader has no absolute, printable path")));
         }
     }
-    Ok(Ok(()))
+    Ok(Ok(Elf { header, segments, loader }))
 }
 
 /// Offset and number of the program headers.
@@ -100,25 +186,22 @@ fn machine_of(arch: Arch) -> u16 {
     }
 }
 
-fn interpreter(file: &mut (impl Read + Seek), at: u64, size: u64) -> io::Result<String> {
-    let mut path = Vec::new();
-    file.seek(SeekFrom::Start(at))?;
-    file.take(size.min(INTERPRETER_MAX)).read_to_end(&mut path)?;
-    let path = path.split(|byte| *byte == 0).next().unwrap_or_default();
-    Ok(path.escape_ascii().to_string())
+pub(super) fn malformed(why: &'static str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, ElfError::Malformed(why))
 }
 
-fn read_full(file: &mut impl Read, buffer: &mut [u8]) -> io::Result<usize> {
-    let mut read = 0;
-    while read < buffer.len() {
-        match file.read(&mut buffer[read..]) {
-            Ok(0) => break,
-            Ok(n) => read += n,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(read)
+/// The text before the first zero, if a message can show it.
+pub(super) fn text(bytes: &[u8]) -> Option<String> {
+    let text = str::from_utf8(bytes.split(|byte| *byte == 0).next()?).ok()?;
+    (!text.contains(char::is_control)).then(|| text.to_owned())
+}
+
+/// A part of a file, or less where the file ends.
+fn part(file: &mut (impl Read + Seek), at: u64, size: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    file.seek(SeekFrom::Start(at))?;
+    file.take(size).read_to_end(&mut bytes)?;
+    Ok(bytes)
 }
 
 fn bytes_at<const N: usize>(bytes: &[u8], at: usize) -> [u8; N] {
@@ -129,10 +212,10 @@ fn u16_at(bytes: &[u8], at: usize) -> u16 {
     u16::from_le_bytes(bytes_at(bytes, at))
 }
 
-fn u32_at(bytes: &[u8], at: usize) -> u32 {
+pub(super) fn u32_at(bytes: &[u8], at: usize) -> u32 {
     u32::from_le_bytes(bytes_at(bytes, at))
 }
 
-fn u64_at(bytes: &[u8], at: usize) -> u64 {
+pub(super) fn u64_at(bytes: &[u8], at: usize) -> u64 {
     u64::from_le_bytes(bytes_at(bytes, at))
 }

@@ -1,10 +1,15 @@
-//! The two layers: what every version shares, and the executable. Both are
-//! plain tar, so that no compressor's version changes a digest. Pure.
+//! The layers: what every version shares, the libraries of a dynamic executable, and the
+//! executable. All are plain tar, so that no compressor's version changes a digest. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::path::{Component, Path, PathBuf};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use tar::{EntryType, Header};
 
+use super::libraries::Libraries;
 use super::{ENTRYPOINT, USER};
 
 const BLOCK: u64 = 512;
@@ -12,7 +17,10 @@ const BLOCK: u64 = 512;
 /// Where TLS libraries look for authorities, and what `SSL_CERT_FILE` says.
 pub(super) const CERTIFICATES: &str = "/etc/ssl/certs/ca-certificates.crt";
 
-/// The layer below the executable, the same for every version and architecture:
+/// Where the libraries are, and what `LD_LIBRARY_PATH` says: loaders differ in where they look by themselves.
+pub(super) const LIBRARIES: &str = "/lib";
+
+/// The lowest layer, the same for every version and architecture:
 /// public authorities, the users, and a folder for scratch files.
 pub(super) fn base() -> Vec<u8> {
     let passwd = format!("root:x:0:0:root:/:/sbin/nologin\nnonroot:x:{USER}:{USER}:nonroot:/tmp:/sbin/nologin\n");
@@ -53,6 +61,37 @@ fn authorities() -> Vec<u8> {
         pem.push_str("\n-----END CERTIFICATE-----\n");
     }
     pem.into_bytes()
+}
+
+/// The layer of a dynamic executable's loader and libraries. It has regular files only, whatever is a link here.
+pub(super) fn libraries(libraries: &Libraries) -> io::Result<Vec<u8>> {
+    let shared = libraries.shared.iter().map(|one| (format!("{LIBRARIES}/{}", one.name), 0o755, &one.content[..]));
+    let loader = (libraries.loader.name.clone(), 0o755, &libraries.loader.content[..]);
+    // Without this file, an older glibc asks DNS before it reads /etc/hosts.
+    let lookup = ("/etc/nsswitch.conf".to_owned(), 0o644, &b"passwd: files\ngroup: files\nhosts: files dns\n"[..]);
+    let (mut folders, mut files) = (BTreeSet::new(), BTreeMap::new());
+    for (path, mode, content) in shared.chain([loader, lookup]) {
+        let mut walked = PathBuf::new();
+        for component in Path::new(&path).components() {
+            folders.insert(walked.clone());
+            match component {
+                Component::Normal(name) => walked.push(name),
+                Component::ParentDir => drop(walked.pop()),
+                _ => {}
+            }
+        }
+        files.insert(walked, (mode, content));
+    }
+    // The builder writes a path of any length.
+    let mut tar = tar::Builder::new(Vec::new());
+    // The lowest layer has given /tmp its mode.
+    for folder in folders.iter().filter(|folder| !["", "tmp"].map(Path::new).contains(&folder.as_path())) {
+        tar.append_data(&mut header("", EntryType::Directory, 0o755, 0), folder, io::empty())?;
+    }
+    for (path, (mode, content)) in files {
+        tar.append_data(&mut header("", EntryType::Regular, mode, content.len() as u64), path, content)?;
+    }
+    tar.into_inner()
 }
 
 /// The layer that holds the executable, but for its content.

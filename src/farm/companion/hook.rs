@@ -2,11 +2,10 @@
 //! to make a request with, so the companion leaves its own executable in a
 //! shared volume.
 
-use std::fs::{Permissions, copy, rename, set_permissions};
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bko_engine::image;
 use bko_farm_core::names::EXECUTABLE;
 use clap::Args;
 use http::{Request, header};
@@ -84,15 +83,12 @@ async fn ask(socket: &Path, seconds: u64) -> Result<bool, AskCompanion> {
     Ok(drained.is_none_or(|drained| drained.outcome.cuts()))
 }
 
-/// Copies the running executable into a folder, in place of what was there.
+/// Copies the running executable into a folder, in place of what was there. The copy runs in any image.
 ///
 /// # Errors
 /// When the folder is missing, read-only or full.
 pub fn install(folder: &Path) -> std::io::Result<PathBuf> {
     let target = folder.join(EXECUTABLE);
-    let part = folder.join(format!(".{EXECUTABLE}.{}", std::process::id()));
-    copy("/proc/self/exe", &part)?;
-    set_permissions(&part, Permissions::from_mode(0o755))?;
-    rename(&part, &target)?;
+    image::transplant(&image::running_executable()?, &target)?;
     Ok(target)
 }

@@ -8,5 +8,5 @@ use bko_engine::commands;
 use bko_install::PLATFORM;
 
 fn main() -> ExitCode {
-    commands::run(&PLATFORM, std::env::args_os())
+    commands::run_as(&PLATFORM, env!("BKO_VERSION_LINE"), std::env::args_os())
 }

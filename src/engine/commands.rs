@@ -63,9 +63,19 @@ impl Run for Verb {
 
 /// Runs a command line, program name first, to its exit code. `--help` and wrong usage end the process.
 pub fn run(platform: &'static Platform, words: impl IntoIterator<Item = OsString>) -> ExitCode {
+    run_as(platform, VERSION, words)
+}
+
+/// Like [`run`], with the text that `--version` prints after the name.
+pub fn run_as(
+    platform: &'static Platform,
+    version: &'static str,
+    words: impl IntoIterator<Item = OsString>,
+) -> ExitCode {
     let words: Vec<OsString> = words.into_iter().collect();
     let roles = roles(platform, first_role(&words));
-    let matches = parser(platform, roles, words.get(1).and_then(|word| word.to_str())).get_matches_from(words);
+    let parser = parser(platform, roles, words.get(1).and_then(|word| word.to_str()));
+    let matches = parser.version(version).get_matches_from(words);
     dispatch(platform, roles, &matches).unwrap_or_else(|error| error.format(&mut command(platform)).exit())
 }
 

@@ -12,7 +12,7 @@ command -v c++ >/dev/null || { printf 'error: libFuzzer needs a C++ compiler\n\n
 host=$(rustc -vV | sed -n 's/^host: //p')
 flags=-Cpasses=sancov-module
 for flag in level=4 inline-8bit-counters pc-table trace-compares; do flags+=" -Cllvm-args=-sanitizer-coverage-$flag"; done
-RUSTFLAGS=$flags cargo build --quiet --locked --release --manifest-path "$here/Cargo.toml" --target "$host" --target-dir "$folder"
+RUSTFLAGS=$flags cargo build --quiet --locked --release --examples --manifest-path "$here/Cargo.toml" --target "$host" --target-dir "$folder"
 for target in hello proxy relay; do
     mkdir -p "$folder/corpus/$target"
     number=0
@@ -21,7 +21,7 @@ for target in hello proxy relay; do
         base64 --decode <<<"$input" >"$folder/corpus/$target/committed-$number"
     done <"$here/corpus/$target.txt"
     log=$folder/$target.log
-    if ! "$folder/$host/release/$target" -max_total_time="$seconds" -artifact_prefix="$folder/$target-" \
+    if ! "$folder/$host/release/examples/$target" -max_total_time="$seconds" -artifact_prefix="$folder/$target-" \
         "$folder/corpus/$target" >"$log" 2>&1; then
         tail -n 30 "$log" >&2
         exit 1

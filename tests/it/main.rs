@@ -28,6 +28,7 @@ mod gateway;
 mod image;
 mod insight;
 mod install;
+mod installing;
 mod key_command;
 mod keys;
 mod kube_errors;

@@ -8,27 +8,30 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
-use bko_farm_core::api::BuildProject;
+use bko_farm_core::api::{BuildProject, Phase};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Bytes;
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioExecutor;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret, Service};
-use kube::api::{ListParams, PostParams};
-use kube::runtime::wait::await_condition;
+use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::process::ChildStderr;
 
-use crate::{Node, executable, process};
+use crate::held::Held;
+use crate::{Node, eventually, executable, in_time, process};
 
 pub const OPERATOR: &str = "buildkit-operator";
 pub const BUILDS: &str = "buildkit-builds";
 /// What a wildcard record would point at the gateway.
 pub const DOMAIN: &str = "builds.example.test";
+
+/// The context of a build with one step.
+const ONE_STEP: &str = "/run/bko/one-step";
 
 /// The installed farm.
 pub struct Installation<'a> {
@@ -53,7 +56,7 @@ pub fn bko(node: &Node, arguments: &[&str]) -> anyhow::Result<Command> {
 
 /// Flags of `cluster init` and `cluster plan` that every test uses: idle times
 /// that a test can wait for, caches that a test machine can hold.
-pub const FLAGS: [&str; 12] = [
+pub const FLAGS: [&str; 14] = [
     "--profile=dev",
     "--set",
     "gateway.domains=[builds.example.test]",
@@ -66,7 +69,9 @@ pub const FLAGS: [&str; 12] = [
     // More daemons at once than the node has room for by default.
     "--set",
     "daemon.requests.cpu=50m",
-    "--timeout=2m",
+    "--set",
+    "daemon.requests.memory=64Mi",
+    "--timeout=5m",
 ];
 
 impl<'a> Installation<'a> {
@@ -83,6 +88,11 @@ impl<'a> Installation<'a> {
     pub async fn open(node: &'a Node) -> anyhow::Result<Self> {
         let base = node.push(&node.archive("busybox.tar")?, "library/busybox:1").await?;
         Self::trust_the_registry(node).await?;
+        std::fs::create_dir_all(ONE_STEP)?;
+        // The step's own command does not read like what it prints.
+        let run =
+            "RUN --mount=type=cache,target=/shared echo \"be\"gun $NAME && eval \"$WORK\" && echo \"en\"ded $NAME";
+        std::fs::write(format!("{ONE_STEP}/Dockerfile"), format!("ARG BASE\nFROM ${{BASE}}\nARG NAME WORK\n{run}\n"))?;
 
         let certificates = PathBuf::from("/run/bko/client");
         // What an installation before it had left there is of another authority.
@@ -96,7 +106,8 @@ impl<'a> Installation<'a> {
             token: String::from_utf8(token.0)?,
             gateway: address_of(node, "buildkit-operator-gateway").await?,
             certificates,
-            http: Client::builder(TokioExecutor::new()).build_http(),
+            // A connection that is kept may be to a server that a test has ended since.
+            http: Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build_http(),
             base,
         })
     }
@@ -203,22 +214,24 @@ impl<'a> Installation<'a> {
         self.step(address, None, name, &format!("sleep {seconds}"))
     }
 
+    /// Begins a build with a step that runs until [`Running::succeeds`], and returns when that step runs.
+    pub async fn hold(&self, address: &str, name: &str) -> anyhow::Result<Running> {
+        self.held(address, None, name).await
+    }
+
     /// The same past the gateway, for which the daemon has another name.
-    pub async fn begin_direct(&self, address: &str, name: &str, seconds: u32) -> anyhow::Result<Running> {
-        let server = format!("any.{BUILDS}.svc.cluster.local");
-        let build = self.step(address, Some(&server), name, &format!("sleep {seconds}"))?;
-        build.has_printed(&format!("begun {name}")).await
+    pub async fn hold_direct(&self, address: &str, name: &str) -> anyhow::Result<Running> {
+        self.held(address, Some(&format!("any.{BUILDS}.svc.cluster.local")), name).await
+    }
+
+    async fn held(&self, address: &str, server: Option<&str>, name: &str) -> anyhow::Result<Running> {
+        let held = Held::new();
+        let build = self.step(address, server, name, &held.step())?.has_printed(&format!("begun {name}")).await?;
+        Ok(Running { held: Some(held), ..build })
     }
 
     /// A build with one step, which runs `work`. It has a cache mount at `/shared`.
     pub fn step(&self, address: &str, server: Option<&str>, name: &str, work: &str) -> anyhow::Result<Running> {
-        let context = PathBuf::from("/run/bko/slow");
-        std::fs::create_dir_all(&context)?;
-        // The step's own command does not read like what it prints.
-        let run =
-            "RUN --mount=type=cache,target=/shared echo \"be\"gun $NAME && eval \"$WORK\" && echo \"en\"ded $NAME";
-        std::fs::write(context.join("Dockerfile"), format!("ARG BASE\nFROM ${{BASE}}\nARG NAME WORK\n{run}\n"))?;
-        let context = context.display().to_string();
         let mut build = self.node.tools().command("buildctl");
         build.arg("--addr").arg(address);
         for (flag, file) in [("--tlscacert", "ca.pem"), ("--tlscert", "cert.pem"), ("--tlskey", "key.pem")] {
@@ -228,7 +241,7 @@ impl<'a> Installation<'a> {
             build.args(["--tlsservername", server]);
         }
         build.args(["build", "--progress=plain", "--frontend=dockerfile.v0"]);
-        build.args(["--local", &format!("context={context}"), "--local", &format!("dockerfile={context}")]);
+        build.args(["--local", &format!("context={ONE_STEP}"), "--local", &format!("dockerfile={ONE_STEP}")]);
         for (argument, value) in [("BASE", self.base.as_str()), ("NAME", name), ("WORK", work)] {
             build.args(["--opt", &format!("build-arg:{argument}={value}")]);
         }
@@ -241,12 +254,7 @@ impl<'a> Installation<'a> {
         let address = service.spec.and_then(|spec| spec.cluster_ip).context("the daemon has no address")?;
         let address = format!("{address}:1234");
         // kube-proxy refuses until it has learned, up to a second after everybody else, that the pod is ready.
-        let learned = async {
-            while TcpStream::connect(&address).await.is_err() {
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        };
-        tokio::time::timeout(Duration::from_secs(20), learned).await.context("nobody is behind the Service")?;
+        eventually("somebody is behind the Service", async || Ok(TcpStream::connect(&address).await?)).await?;
         Ok(format!("tcp://{address}"))
     }
 
@@ -266,19 +274,36 @@ impl<'a> Installation<'a> {
     }
 
     /// Waits until the project looks as wanted.
-    pub async fn until(
-        &self,
-        key: &str,
-        what: &str,
-        limit: Duration,
-        wanted: impl Fn(&BuildProject) -> bool + Send,
-    ) -> anyhow::Result<()> {
+    pub async fn until(&self, key: &str, what: &str, wanted: impl Fn(&BuildProject) -> bool) -> anyhow::Result<()> {
         let api = Api::<BuildProject>::namespaced(self.node.client(), BUILDS);
-        let condition = |project: Option<&BuildProject>| project.is_some_and(&wanted);
-        match tokio::time::timeout(limit, await_condition(api.clone(), key, condition)).await {
-            Ok(found) => found.map(|_| ()).map_err(Into::into),
-            Err(_) => bail!("{key} is not {what} within {limit:?}: {:?}", api.get_opt(key).await?.map(|p| p.status)),
+        eventually(&format!("{key} is {what}"), async || {
+            let project = api.get(key).await?;
+            ensure!(wanted(&project), "{:?}", project.status);
+            Ok(())
+        })
+        .await
+    }
+
+    /// Waits until the project's daemon is at zero.
+    pub async fn goes_idle(&self, key: &str) -> anyhow::Result<()> {
+        eventually(&format!("{key} is idle"), async || {
+            let status = self.without_wake(key).await?.status_or_default();
+            ensure!(status.phase == Some(Phase::Idle), "{status:?}");
+            Ok(())
+        })
+        .await
+    }
+
+    /// Ends the project's wake, if it has one, and returns the project. A dial in the moment in which a daemon
+    /// becomes ready wakes it, and so keeps it for minutes.
+    pub async fn without_wake(&self, key: &str) -> anyhow::Result<BuildProject> {
+        let api = Api::<BuildProject>::namespaced(self.node.client(), BUILDS);
+        let project = api.get(key).await?;
+        if project.status_or_default().wake_until.is_none() {
+            return Ok(project);
         }
+        let no_wake = Patch::Merge(json!({"status": {"wakeUntil": null}}));
+        Ok(api.patch_status(key, &PatchParams::default(), &no_wake).await?)
     }
 }
 
@@ -287,6 +312,7 @@ pub struct Running {
     child: tokio::process::Child,
     lines: tokio::io::Lines<BufReader<ChildStderr>>,
     printed: String,
+    held: Option<Held>,
 }
 
 impl Running {
@@ -295,7 +321,7 @@ impl Running {
         command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).kill_on_drop(true);
         let mut child = command.spawn()?;
         let lines = BufReader::new(child.stderr.take().context("no output")?).lines();
-        Ok(Self { child, lines, printed: String::new() })
+        Ok(Self { child, lines, printed: String::new(), held: None })
     }
 
     pub async fn has_printed(mut self, marker: &str) -> anyhow::Result<Self> {
@@ -308,7 +334,7 @@ impl Running {
             }
             bail!("the build ended before its step ran:\n{}", self.printed)
         };
-        tokio::time::timeout(Duration::from_secs(60), begun).await.context("the step does not run")??;
+        in_time("the step runs", begun).await??;
         Ok(self)
     }
 
@@ -320,9 +346,18 @@ impl Running {
         Ok((self.child.wait().await?.code(), self.printed))
     }
 
-    /// It must end well.
-    pub async fn succeeds(self, in_spite_of: &str) -> anyhow::Result<()> {
-        let (code, printed) = self.ends().await?;
+    /// Lets a held step end. The build must end well.
+    pub async fn succeeds(mut self, in_spite_of: &str) -> anyhow::Result<()> {
+        let held = self.held.take();
+        let mut ends = std::pin::pin!(self.ends());
+        if let Some(held) = held {
+            tokio::select! {
+                biased;
+                ended = &mut ends => bail!("cut by {in_spite_of}:\n{}", ended?.1),
+                () = held.release() => {}
+            }
+        }
+        let (code, printed) = ends.await?;
         ensure!(code == Some(0) && printed.contains("ended "), "cut by {in_spite_of}, exit code {code:?}:\n{printed}");
         Ok(())
     }

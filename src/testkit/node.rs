@@ -11,6 +11,7 @@ use std::sync::Arc;
 use anyhow::{Context, ensure};
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
+use kube::api::LogParams;
 use kube::runtime::wait::await_condition;
 use kube::runtime::wait::conditions::is_pod_running;
 use tokio::sync::OnceCell;
@@ -62,7 +63,6 @@ impl Tier for Node {
         "ctr",
         "runc",
         "docker-registry",
-        "versitygw",
         "nft",
         "iptables",
         "conntrack",
@@ -170,14 +170,16 @@ impl Node {
         self.runtime.kill(&id.with_context(|| format!("container \"{container}\" does not run"))?).await
     }
 
-    /// What a pod's first container printed.
+    /// What a pod's default container printed, or else its first.
     ///
     /// # Errors
     /// There is no such pod.
     pub async fn logs(&self, namespace: &str, pod: &str) -> anyhow::Result<String> {
-        let mut kubectl = self.tools().command("kubectl");
-        kubectl.args(["--namespace", namespace, "logs", pod]);
-        output(kubectl).await
+        let pods = Api::<Pod>::namespaced(self.client(), namespace);
+        let Pod { metadata, spec, .. } = pods.get(pod).await?;
+        let default = metadata.annotations.and_then(|mut all| all.remove("kubectl.kubernetes.io/default-container"));
+        let container = default.or_else(|| Some(spec?.containers.into_iter().next()?.name));
+        Ok(pods.logs(pod, &LogParams { container, ..LogParams::default() }).await?)
     }
 
     /// Waits until a pod runs and passes its probes.

@@ -5,10 +5,9 @@
 
 use std::process::ExitCode;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::ensure;
-use bko_farm_core::api::Phase;
 use bko_testkit::Node;
 use bko_testkit::installation::Installation;
 use serde_json::json;
@@ -32,9 +31,7 @@ async fn tell(node: Arc<Node>) -> anyhow::Result<()> {
     farm.complete(&cold).await?;
 
     println!("Waiting until the idle daemon is at zero; its cache stays …");
-    let idle =
-        |p: &bko_farm_core::api::BuildProject| p.status.as_ref().and_then(|status| status.phase) == Some(Phase::Idle);
-    farm.until(&cold.key, "at zero", Duration::from_secs(60), idle).await?;
+    farm.goes_idle(&cold.key).await?;
     let woken = farm.route(&body).await?;
     let third = farm.buildx(&woken, &image).await?;
     ensure!(third.cached(), "the cache was lost at zero:\n{}", third.printed);

@@ -89,6 +89,24 @@ values:
     choices: [none, prefer, require]
     default: none
     description: Whether pods of the server and of the gateway are spread over zones
+  leaderElection.leaseDurationSeconds:
+    type: int
+    min: 3
+    max: 3600
+    default: 15
+    description: Seconds that the replicas of a server wait for a leader that has stopped renewing its Lease
+  leaderElection.renewDeadlineSeconds:
+    type: int
+    min: 2
+    max: 3600
+    default: 10
+    description: Seconds that a leader which cannot renew goes on leading; at most the lease duration less the retry period
+  leaderElection.retryPeriodSeconds:
+    type: int
+    min: 1
+    max: 3600
+    default: 4
+    description: Seconds between two renewals of a leader's Lease; less than the renew deadline
   maxBuildSeconds:
     type: int
     min: 60

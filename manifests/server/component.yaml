@@ -204,6 +204,18 @@ values:
     optional: true
     default: 2Gi
     description: Resident memory of buildkitd above which an idle daemon is restarted; empty or 0 means never
+  daemon.memorySettleSeconds:
+    type: int
+    min: 1
+    max: 3600
+    default: 30
+    description: Seconds after a daemon's last build at which its memory is compared with the bound for idle daemons, from 1 to 3600
+  daemon.volumeWaitSeconds:
+    type: int
+    min: 1
+    max: 3600
+    default: 30
+    description: Seconds that a daemon's volume may take to be made, attached or mounted before routes are told, from 1 to 3600
   daemon.unschedulableWaitSeconds:
     type: int
     min: 0

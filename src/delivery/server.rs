@@ -9,6 +9,7 @@ use std::time::Duration;
 use bko_core::clock::Clock;
 use bko_delivery_core::config::Config;
 use bko_engine::runtime::admin::{self, Readiness};
+use bko_engine::runtime::election::Timing;
 use bko_engine::runtime::lease;
 use bko_engine::runtime::shutdown::{self, Shutdown};
 use futures::future::{BoxFuture, join_all};
@@ -52,6 +53,8 @@ pub struct Setup {
     pub key: Vec<u8>,
     /// Its name in the election. Without one it always leads.
     pub identity: Option<String>,
+    /// The timers of the election.
+    pub timing: Timing,
     /// Where lineage goes, if anywhere.
     pub lineage: Option<Lineage>,
 }
@@ -91,7 +94,7 @@ pub enum ServeError {
 /// # Errors
 /// See [`ServeError`].
 pub async fn serve(setup: Setup, client: Client, listener: TcpListener) -> Result<(), ServeError> {
-    let Setup { roles, config, namespace, key, identity, lineage } = setup;
+    let Setup { roles, config, namespace, key, identity, timing, lineage } = setup;
     let mut registry = Registry::default();
     let monitor = Arc::new(Monitor::register(&mut registry, lineage));
     let config = Arc::new(config);
@@ -106,7 +109,7 @@ pub async fn serve(setup: Setup, client: Client, listener: TcpListener) -> Resul
     tokio::spawn(admin::serve(listener, Arc::new(registry), readiness.clone(), axum::Router::new(), closing));
     let signals = shutdown::on_signal(shutdown.clone(), readiness.clone(), Duration::ZERO);
     let work = async {
-        work(&process, &roles, identity, &readiness, shutdown.leaving).await;
+        work(&process, &roles, identity, timing, &readiness, shutdown.leaving).await;
         process.monitor.flush().await;
         Ok(())
     };
@@ -117,6 +120,7 @@ async fn work(
     process: &Process,
     roles: &[Role],
     identity: Option<String>,
+    timing: Timing,
     readiness: &Readiness,
     leaving: CancellationToken,
 ) {
@@ -129,8 +133,8 @@ async fn work(
     let shift = Arc::new(Shift::new(identity.clone().unwrap_or_else(alone), leaving.clone()));
     let migrate = |context: &Arc<Context>| vec![migrations::run(context.clone(), shift.clone())];
     let parts = roles.iter().map(|role| match role {
-        Role::Packages => play(process, *role, identity.clone(), leaving.clone(), &controllers),
-        Role::Migrations => play(process, *role, identity.clone(), shift.drained.clone(), &migrate),
+        Role::Packages => play(process, *role, identity.clone(), timing, leaving.clone(), &controllers),
+        Role::Migrations => play(process, *role, identity.clone(), timing, shift.drained.clone(), &migrate),
     });
     futures::join!(join_all(parts), shift.drain());
 }
@@ -139,6 +143,7 @@ async fn play(
     process: &Process,
     role: Role,
     identity: Option<String>,
+    timing: Timing,
     leaving: CancellationToken,
     start: Controllers<'_>,
 ) {
@@ -148,7 +153,8 @@ async fn play(
     };
     if let Some(identity) = identity {
         let (namespace, clock) = (process.namespace.clone(), process.clock.clone());
-        lead(process, role, lease::Config { namespace, name: name.to_owned(), identity, clock }, leaving, start).await;
+        let lease = lease::Config { namespace, name: name.to_owned(), identity, clock };
+        lead_with(process, role, lease, timing, leaving, start).await;
     } else {
         leaving.run_until_cancelled(term(process, role, start)).await;
     }
@@ -170,6 +176,17 @@ pub async fn lead(
     leaving: CancellationToken,
     start: Controllers<'_>,
 ) {
+    lead_with(process, role, lease, Timing::default(), leaving, start).await;
+}
+
+async fn lead_with(
+    process: &Process,
+    role: Role,
+    lease: lease::Config,
+    timing: Timing,
+    leaving: CancellationToken,
+    start: Controllers<'_>,
+) {
     let (sender, mut leading) = watch::channel(false);
     let terms = async {
         while leading.wait_for(|leads| *leads).await.is_ok() {
@@ -180,7 +197,7 @@ pub async fn lead(
             }
         }
     };
-    futures::join!(lease::run(process.client.clone(), lease, sender, leaving), terms);
+    futures::join!(lease::run_with(process.client.clone(), lease, timing, sender, leaving), terms);
 }
 
 /// Fills new caches and runs the controllers over them, until it is dropped.

@@ -45,6 +45,8 @@ pub struct Cluster {
     client: kube::Client,
     kinds: Arc<kinds::Kinds>,
     limits: Limits,
+    lock_duration: Duration,
+    optional_timeout: Duration,
     interrupt: CancellationToken,
     report: Reporter,
     families: Arc<[Family]>,
@@ -69,6 +71,8 @@ impl Cluster {
             kinds: Arc::new(kinds::Kinds::new(client.clone())),
             client,
             limits,
+            lock_duration: lock::DURATION,
+            optional_timeout: wait::OPTIONAL_TIMEOUT,
             interrupt,
             report,
             families: Arc::default(),
@@ -80,6 +84,18 @@ impl Cluster {
     #[must_use]
     pub fn with_families(self, families: Vec<Family>) -> Self {
         Self { families: families.into(), ..self }
+    }
+
+    /// The same cluster, for a run whose lock lives this long without renewal: whole seconds, a minute at most.
+    #[must_use]
+    pub(crate) fn with_lock_duration(self, lock_duration: Duration) -> Self {
+        Self { lock_duration, ..self }
+    }
+
+    /// The same cluster, for a run that waits this long for an optional object.
+    #[must_use]
+    pub(crate) fn with_optional_timeout(self, optional_timeout: Duration) -> Self {
+        Self { optional_timeout, ..self }
     }
 
     /// The installer's families, whether they are installed or not.

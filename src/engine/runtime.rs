@@ -9,6 +9,7 @@ pub mod admin;
 pub mod cluster_time;
 pub mod crowd;
 pub mod descriptors;
+pub mod election;
 pub mod http;
 pub mod internal;
 pub mod lease;

@@ -20,6 +20,7 @@ use bko_core::VERSION;
 use bko_core::clock::Clock;
 use bko_core::names::OPERATOR_NAMESPACE;
 use bko_engine::runtime::admin::{self, Readiness};
+use bko_engine::runtime::election::{ElectionArgs, Timing, TimingError};
 use bko_engine::runtime::internal::{self, InternalToken};
 use bko_engine::runtime::listen::ListenAddress;
 use bko_engine::runtime::shutdown::{Shutdown, on_signal};
@@ -96,6 +97,9 @@ pub struct ServerArgs {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           default_value_t = true, action = clap::ArgAction::Set)]
     pub leader_elect: bool,
+    /// Timers of the election.
+    #[command(flatten)]
+    pub election: ElectionArgs,
     /// Namespace of the leader's Lease
     #[arg(long, env = "POD_NAMESPACE", value_name = "NAME", default_value = OPERATOR_NAMESPACE)]
     pub pod_namespace: String,
@@ -134,6 +138,9 @@ pub enum ServerSetupError {
     /// The build farm.
     #[error(transparent)]
     Farm(#[from] FarmError),
+    /// The timers of the election.
+    #[error(transparent)]
+    Election(#[from] TimingError),
     /// The gateway's domains.
     #[error("--domain: {0}")]
     Domains(DomainsError),
@@ -183,6 +190,7 @@ pub struct ServerSetup {
     args: ServerArgs,
     config: FarmConfig,
     settings: Arc<Settings>,
+    timing: Timing,
     route: Option<route::Config>,
     gateway: Option<GatewayConfig>,
 }
@@ -204,6 +212,7 @@ impl TryFrom<ServerArgs> for ServerSetup {
         let gateway = roles.contains(&Role::Gateway).then(|| told(&args));
         Ok(Self {
             settings: Arc::new(settings),
+            timing: args.election.timing()?,
             route: route.transpose().map_err(ServerSetupError::Route)?,
             gateway: gateway.transpose()?,
             roles,
@@ -236,7 +245,7 @@ fn told(args: &ServerArgs) -> Result<GatewayConfig, ServerSetupError> {
 /// When an address cannot be bound.
 pub async fn run(plan: ServerSetup, client: Client) -> Result<(), ServerError> {
     descriptors::raise();
-    let ServerSetup { roles, args, config, mut settings, route, gateway } = plan;
+    let ServerSetup { roles, args, config, mut settings, timing, route, gateway } = plan;
     let (shutdown, readiness, tasks) = (Shutdown::default(), Readiness::default(), TaskTracker::new());
     let mut registry = Registry::default();
     if let Some(issuers) = route.as_ref().and_then(|route| route.auth.issuers.as_ref()) {
@@ -282,7 +291,7 @@ pub async fn run(plan: ServerSetup, client: Client) -> Result<(), ServerError> {
             }
             let metrics = Arc::new(ControllerMetrics::default());
             metrics.register(&mut registry);
-            let leading = elect(&client, &args, &shutdown, &tasks)?;
+            let leading = elect(&client, &args, timing, &shutdown, &tasks)?;
             if let Some(file) = &args.renew_certificates {
                 let leaving = shutdown.leaving.clone();
                 tasks.spawn(renewal::run(client.clone(), file.clone(), leading.clone(), leaving));
@@ -355,6 +364,7 @@ async fn synced(view: Arc<Caches>, readiness: Readiness, shutdown: CancellationT
 fn elect(
     client: &Client,
     args: &ServerArgs,
+    timing: Timing,
     shutdown: &Shutdown,
     tasks: &TaskTracker,
 ) -> Result<watch::Receiver<bool>, ServerError> {
@@ -369,7 +379,7 @@ fn elect(
             identity: format!("{host}_{}", hex::encode(random)),
             clock: Clock::default(),
         };
-        tasks.spawn(lease::run(client.clone(), config, sender, shutdown.leaving.clone()));
+        tasks.spawn(lease::run_with(client.clone(), config, timing, sender, shutdown.leaving.clone()));
     }
     Ok(receiver)
 }

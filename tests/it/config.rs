@@ -79,8 +79,9 @@ fn the_reference_lists_every_field() {
 
 #[test]
 fn the_installer_writes_every_field() {
-    // This one is written only when set.
-    let rendered = embedded("dev", &["registries.ownAuthority=a.test"]).unwrap();
+    // These are written only when set.
+    let set = ["registries.ownAuthority=a.test", "daemon.memorySettleSeconds=1", "daemon.volumeWaitSeconds=1"];
+    let rendered = embedded("dev", &set).unwrap();
     let file = |map| serde_json::from_str(object(&rendered, "ConfigMap", map)["data"][FILE].as_str().unwrap()).unwrap();
     let mut written = [SERVER_CONFIG_MAP, GATEWAY_CONFIG_MAP].map(|map| names(&file(map), "")).concat();
     written.sort();
@@ -205,12 +206,46 @@ fn a_secret_with_two_uses_and_a_size_that_is_a_slip_are_refused() {
         ("mirror.storage=20m", "want a size"),
         ("mirror.storage=20", "want a size"),
         ("warmPool.requests.memory=2", "want a size"),
+        ("daemon.memorySettleSeconds=0", "from 1 to 3600"),
+        ("daemon.volumeWaitSeconds=0", "from 1 to 3600"),
         ("cache.sizeGi=65537", "from 1 to 65536"),
         ("autoGrow.maxGi=65537", "from 1 to 65536"),
     ] {
         let said = embedded("default", &["mirror.enabled=true", set]).err().map(|error| error.to_string());
         assert!(said.as_ref().is_some_and(|said| said.contains(told)), "{set}: {said:?}");
     }
+}
+
+#[test]
+fn the_timers_of_the_election_reach_the_servers_of_all_families() {
+    let families = [
+        "delivery.enabled=true",
+        "apps.enabled=true",
+        "identity.dataPath=project",
+        "registries.ownAuthority=registry.bko-apps.svc:5000",
+        r#"oidc.providers=[{"type": "kubernetes", "audience": "bko-route", "rules": [{"namespace": "app-*",
+           "serviceAccount": "build-*", "repo": "apps/{namespace}/{serviceAccount}"}]}]"#,
+    ];
+    let timers = |set: &[&str]| -> Vec<String> {
+        let rendered = embedded("default", &[&families[..], set].concat()).unwrap();
+        let args =
+            rendered.objects.iter().map(|object| &object.body["spec"]["template"]["spec"]["containers"][0]["args"]);
+        let args = args.filter_map(Value::as_array).flatten().filter_map(Value::as_str);
+        args.filter_map(|arg| arg.strip_prefix("--leader-elect-")).map(str::to_owned).collect()
+    };
+    assert_eq!(timers(&[]), [""; 0]);
+    let each = ["lease-duration=60s", "renew-deadline=10s", "retry-period=4s"];
+    assert_eq!(timers(&["leaderElection.leaseDurationSeconds=60"]), each.repeat(3));
+    for set in ["leaderElection.renewDeadlineSeconds=15", "leaderElection.renewDeadlineSeconds=4"] {
+        let said = embedded("default", &[set]).err().map(|error| error.to_string());
+        assert!(said.as_ref().is_some_and(|said| said.contains("leaderElection: want")), "{set}: {said:?}");
+    }
+}
+
+#[test]
+fn the_default_timers_of_daemons_are_the_published_constants() {
+    let Settings { memory_settle, volume_wait, .. } = Settings::default();
+    assert_eq!((memory_settle, volume_wait), (bko_farm_core::recycle::SETTLED, bko_farm_core::health::PROVISIONING));
 }
 
 #[test]

@@ -11,6 +11,7 @@ use bko_engine::cli::exit::{Code, Failure, finish};
 use bko_engine::cli::log::LogArgs;
 use bko_engine::cli::platform::Run;
 use bko_engine::cli::{Global, block_on};
+use bko_engine::runtime::election::ElectionArgs;
 use bko_engine::runtime::listen::ListenAddress;
 use clap::Args;
 
@@ -49,6 +50,8 @@ pub struct ServerArgs {
           default_value_t = true, action = clap::ArgAction::Set)]
     leader_elect: bool,
     #[command(flatten)]
+    election: ElectionArgs,
+    #[command(flatten)]
     log: LogArgs,
 }
 
@@ -57,10 +60,11 @@ impl Run for ServerArgs {
         self.log.start(global);
         finish(block_on(async {
             let files = self.files().map_err(|error| Failure::new(Code::Usage, error))?;
+            let timing = self.election.timing().map_err(|error| Failure::new(Code::Usage, anyhow!(error)))?;
             let identity = self.leader_elect.then(identity).transpose()?;
             let client = connect_as(MANAGER, global).await?;
             let listener = self.metrics_addr.bind().with_context(|| format!("listen on {}", self.metrics_addr))?;
-            Ok(server::serve(files, identity, client, listener).await.context("listen for signals")?)
+            Ok(server::serve(files, identity, timing, client, listener).await.context("listen for signals")?)
         }))
     }
 }

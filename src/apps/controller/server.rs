@@ -9,6 +9,7 @@ use bko_apps_core::api::MANAGER;
 use bko_apps_core::config::NAMESPACE;
 use bko_core::clock::Clock;
 use bko_engine::runtime::admin::{self, Readiness};
+use bko_engine::runtime::election::Timing;
 use bko_engine::runtime::shutdown::{self, Shutdown};
 use bko_engine::runtime::watches::Signal;
 use bko_engine::runtime::{descriptors, lease};
@@ -35,6 +36,7 @@ const REREAD: Duration = Duration::from_secs(5);
 pub(crate) async fn serve(
     files: Files,
     identity: Option<String>,
+    timing: Timing,
     client: Client,
     listener: TcpListener,
 ) -> std::io::Result<()> {
@@ -49,7 +51,7 @@ pub(crate) async fn serve(
     let signals = shutdown::on_signal(shutdown.clone(), readiness, Duration::ZERO);
     let work = async {
         match identity {
-            Some(identity) => lead(&process, identity, shutdown.leaving).await,
+            Some(identity) => lead(&process, identity, timing, shutdown.leaving).await,
             None => drop(shutdown.leaving.run_until_cancelled(term(&process)).await),
         }
         Ok(())
@@ -57,7 +59,7 @@ pub(crate) async fn serve(
     tokio::try_join!(signals, work).map(drop)
 }
 
-async fn lead(process: &Arc<Process>, identity: String, leaving: CancellationToken) {
+async fn lead(process: &Arc<Process>, identity: String, timing: Timing, leaving: CancellationToken) {
     let lease =
         lease::Config { namespace: NAMESPACE.into(), name: MANAGER.into(), identity, clock: process.clock.clone() };
     let (sender, mut leading) = watch::channel(false);
@@ -70,7 +72,7 @@ async fn lead(process: &Arc<Process>, identity: String, leaving: CancellationTok
             }
         }
     };
-    futures::join!(lease::run(process.client.clone(), lease, sender, leaving), terms);
+    futures::join!(lease::run_with(process.client.clone(), lease, timing, sender, leaving), terms);
 }
 
 /// Fills new caches and runs passes, until it is dropped.

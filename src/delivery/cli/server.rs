@@ -14,6 +14,7 @@ use bko_engine::cli::exit::{Code, Failure, finish};
 use bko_engine::cli::log::LogArgs;
 use bko_engine::cli::platform::Run;
 use bko_engine::cli::{Global, block_on};
+use bko_engine::runtime::election::ElectionArgs;
 use bko_engine::runtime::listen::ListenAddress;
 use clap::Args;
 
@@ -50,6 +51,8 @@ pub struct ServerArgs {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           default_value_t = true, action = clap::ArgAction::Set)]
     leader_elect: bool,
+    #[command(flatten)]
+    election: ElectionArgs,
     /// Base URL of an OpenLineage server, unless the configuration names one; $OPENLINEAGE_API_KEY is its token
     #[arg(long, value_name = "URL", env = "OPENLINEAGE_URL", hide_env_values = true)]
     lineage_url: Option<String>,
@@ -81,12 +84,13 @@ impl ServerArgs {
         let flag = || format!("--key-file {}", self.key_file.display());
         let key = std::fs::read(&self.key_file).with_context(flag)?;
         ensure!(key.len() >= SHORTEST_KEY, "{}: want at least {SHORTEST_KEY} bytes, found {}", flag(), key.len());
+        let timing = self.election.timing()?;
         let identity = self.leader_elect.then(identity).transpose()?;
         let lineage = self.lineage(&config).transpose().context("configure lineage")?;
         let roles = [(PACKAGES, Role::Packages), (MIGRATIONS, Role::Migrations)].into_iter();
         let roles =
             roles.filter(|(name, _)| self.roles.iter().any(|given| given == name)).map(|(_, role)| role).collect();
-        Ok(Setup { roles, config, namespace: self.namespace.clone(), key, identity, lineage })
+        Ok(Setup { roles, config, namespace: self.namespace.clone(), key, identity, timing, lineage })
     }
 
     fn lineage(&self, config: &Config) -> Option<anyhow::Result<Lineage>> {

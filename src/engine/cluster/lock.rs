@@ -17,10 +17,13 @@ use tokio_util::sync::CancellationToken;
 use super::Cluster;
 use super::record::NAME;
 
-/// How long a lease lives without renewal. Short, because a run after a crash
+/// How long a lease lives without renewal, by default. Short, because a run after a crash
 /// has to wait for it.
-const DURATION: Duration = Duration::from_secs(10);
-const RENEWAL: Duration = Duration::from_secs(3);
+pub(crate) const DURATION: Duration = Duration::from_secs(10);
+/// No installer honours a lease for longer, whatever it states.
+pub(crate) const LONGEST_SECONDS: u64 = 60;
+/// How long a request to renew or to release may take.
+const REQUEST: Duration = Duration::from_secs(3);
 
 /// Why the lock could not be taken or kept.
 #[derive(Debug, thiserror::Error)]
@@ -76,14 +79,16 @@ pub async fn take(cluster: &Cluster, namespace: &str, holder: String) -> Result<
     let leases: Api<Lease> = Api::namespaced(cluster.client.clone(), namespace);
     let failed = |source| LockError::Request { what: "take", namespace: namespace.into(), source: Box::new(source) };
     let lease = loop {
-        match in_time(cluster, leases.create(&PostParams::default(), &new_lease(&holder))).await? {
+        match in_time(cluster, leases.create(&PostParams::default(), &new_lease(&holder, cluster.lock_duration)))
+            .await?
+        {
             Ok(lease) => break lease,
             Err(kube::Error::Api(status)) if status.code == 409 => {}
             Err(error) => return Err(failed(error)),
         }
         let Some(stale) = wait_for_expiry(cluster, &leases, namespace).await? else { continue };
         let mut ours = stale;
-        ours.spec = new_lease(&holder).spec;
+        ours.spec = new_lease(&holder, cluster.lock_duration).spec;
         match in_time(cluster, leases.replace(NAME, &PostParams::default(), &ours)).await? {
             Ok(lease) => break lease,
             // Another installer was faster: read the holder again.
@@ -92,7 +97,7 @@ pub async fn take(cluster: &Cluster, namespace: &str, holder: String) -> Result<
         }
     };
     let (stop, lost) = (CancellationToken::new(), CancellationToken::new());
-    let renewal = tokio::spawn(renew(leases.clone(), lease, stop.clone(), lost.clone()));
+    let renewal = tokio::spawn(renew(leases.clone(), lease, cluster.lock_duration, stop.clone(), lost.clone()));
     Ok(Lock { leases, holder, stop, lost, renewal })
 }
 
@@ -116,7 +121,7 @@ impl Lock {
         let preconditions =
             Preconditions { uid: lease.metadata.uid, resource_version: lease.metadata.resource_version };
         let params = DeleteParams { preconditions: Some(preconditions), ..DeleteParams::default() };
-        let _ = tokio::time::timeout(RENEWAL, self.leases.delete(NAME, &params)).await;
+        let _ = tokio::time::timeout(REQUEST, self.leases.delete(NAME, &params)).await;
     }
 }
 
@@ -125,29 +130,31 @@ impl Lock {
 async fn renew(
     leases: Api<Lease>,
     mut lease: Lease,
+    duration: Duration,
     stop: CancellationToken,
     lost: CancellationToken,
 ) -> Option<Lease> {
+    let renewal = duration * 3 / 10;
     let mut failures = Duration::ZERO;
     loop {
         tokio::select! {
             () = stop.cancelled() => return Some(lease),
-            () = tokio::time::sleep(RENEWAL) => {}
+            () = tokio::time::sleep(renewal) => {}
         }
         if let Some(spec) = &mut lease.spec {
             spec.renew_time = Some(now());
         }
-        match tokio::time::timeout(RENEWAL, leases.replace(NAME, &PostParams::default(), &lease)).await {
+        match tokio::time::timeout(REQUEST, leases.replace(NAME, &PostParams::default(), &lease)).await {
             Ok(Ok(renewed)) => (lease, failures) = (renewed, Duration::ZERO),
             Ok(Err(kube::Error::Api(status))) if matches!(status.code, 404 | 409) => break,
             // A lost answer leaves us with an old version, so that the next
             // renewal would be a conflict with ourselves.
             _ => {
-                failures += RENEWAL;
+                failures += renewal;
                 match leases.get(NAME).await {
                     Ok(live) if is_same_holder(&live, &lease) => lease = live,
                     Ok(_) => break,
-                    Err(_) if failures >= DURATION => break,
+                    Err(_) if failures >= duration => break,
                     Err(_) => {}
                 }
             }
@@ -179,7 +186,8 @@ async fn wait_for_expiry(cluster: &Cluster, leases: &Api<Lease>, namespace: &str
                         format!("another installer holds the lock: {holder}; waiting until it renews or expires");
                     cluster.report(super::Event::Warning { message });
                     let duration = lease.spec.as_ref().and_then(|spec| spec.lease_duration_seconds).unwrap_or(10);
-                    let duration = Duration::from_secs(u64::try_from(duration).unwrap_or(10)).min(DURATION * 6);
+                    let duration = Duration::from_secs(u64::try_from(duration).unwrap_or(10))
+                        .min(Duration::from_secs(LONGEST_SECONDS));
                     expiry.as_mut().reset(super::request::now() + duration);
                     first = Some(lease);
                 }
@@ -215,12 +223,12 @@ fn is_same_holder(a: &Lease, b: &Lease) -> bool {
     a.metadata.uid == b.metadata.uid && holder(a) == holder(b)
 }
 
-fn new_lease(holder: &str) -> Lease {
+fn new_lease(holder: &str, duration: Duration) -> Lease {
     Lease {
         metadata: ObjectMeta { name: Some(NAME.into()), ..ObjectMeta::default() },
         spec: Some(LeaseSpec {
             holder_identity: Some(holder.into()),
-            lease_duration_seconds: Some(i32::try_from(DURATION.as_secs()).unwrap_or(i32::MAX)),
+            lease_duration_seconds: Some(i32::try_from(duration.as_secs()).unwrap_or(i32::MAX)),
             acquire_time: Some(now()),
             renew_time: Some(now()),
             ..LeaseSpec::default()

@@ -20,8 +20,8 @@ use super::apply::Applied;
 use super::observe::Policies;
 use super::{Cluster, Event, RequestError, retry};
 
-/// How long to wait for an optional object: a load balancer may never get an address.
-const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long to wait for an optional object by default: a load balancer may never get an address.
+pub(crate) const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Why waiting ended without success.
 #[derive(Debug, thiserror::Error)]
@@ -188,8 +188,11 @@ async fn one(cluster: &Cluster, applied: &Applied, declared: Option<&Declared>) 
         cluster.report(Event::Warning { message: format!("{}: {why}", applied.id) });
         return Ok(());
     }
-    let deadline =
-        if optional { optional_deadline(applied).min(cluster.limits.deadline) } else { cluster.limits.deadline };
+    let deadline = if optional {
+        optional_deadline(cluster, applied).min(cluster.limits.deadline)
+    } else {
+        cluster.limits.deadline
+    };
     let mut said = None;
     loop {
         let step = tokio::select! {
@@ -240,8 +243,8 @@ async fn deferred(cluster: &Cluster, id: &ObjectId) -> Result<Option<String>, Re
 }
 
 /// The deadline for an optional object. One that this run did not write has already had its time.
-fn optional_deadline(applied: &Applied) -> tokio::time::Instant {
-    super::request::now() + if applied.written { OPTIONAL_TIMEOUT } else { Duration::from_millis(200) }
+fn optional_deadline(cluster: &Cluster, applied: &Applied) -> tokio::time::Instant {
+    super::request::now() + if applied.written { cluster.optional_timeout } else { Duration::from_millis(200) }
 }
 
 /// What is waited for; nothing when it is ready, and when waiting is of no use.

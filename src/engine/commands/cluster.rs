@@ -21,10 +21,11 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 
 use crate::cli::bundle::BundleArgs;
+use crate::cli::duration::{at_most_an_hour, whole_seconds};
 use crate::cli::exit::Failure;
 use crate::cli::screen::TerminalArgs;
-use crate::cli::{Global, OutputArgs, block_on, report};
-use crate::cluster::Reporter;
+use crate::cli::{Global, OutputArgs, block_on, report, session};
+use crate::cluster::{Cluster, Reporter, lock};
 use view::Live;
 
 /// Install, plan, check and inspect the platform in a cluster.
@@ -71,6 +72,26 @@ pub struct RunArgs {
     /// How long the whole run may take
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = humantime::parse_duration)]
     pub timeout: Duration,
+    /// How long the lock outlives a run that crashed; whole seconds, at most 1m
+    #[arg(long, value_name = "DURATION", default_value = "10s",
+          value_parser = whole_seconds::<{ lock::LONGEST_SECONDS }>)]
+    pub lock_duration: Duration,
+}
+
+impl RunArgs {
+    /// Connects for a run within these limits.
+    async fn open(&self, global: &Global, reporter: Reporter) -> Result<Cluster, Failure> {
+        let cluster = session::open(global, self.limits.concurrency, self.timeout, reporter).await?;
+        Ok(cluster.with_lock_duration(self.lock_duration))
+    }
+}
+
+/// How a run waits for what it has applied.
+#[derive(Clone, Copy, Debug, Args)]
+pub struct WaitArgs {
+    /// How long to wait for an optional object, such as a load balancer's address, before warning; at most 1h
+    #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = at_most_an_hour)]
+    pub optional_timeout: Duration,
 }
 
 /// Bundle, output and limits of a run that only reads.

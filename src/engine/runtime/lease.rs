@@ -20,6 +20,8 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use crate::runtime::election::Timing;
+
 /// Which lease, and who asks for it.
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -33,24 +35,28 @@ pub struct Config {
     pub clock: Clock,
 }
 
-/// How long a lease is honoured after its last change.
-const DURATION: Duration = Duration::from_secs(15);
-/// How often the holder renews it.
-const RENEW: Duration = Duration::from_secs(4);
-/// A holder that could not renew for this long steps down, well before others
-/// may take over.
-const DEADLINE: Duration = Duration::from_secs(10);
-/// Pause after a failed request.
+/// Pause after a failed request, unless the retry period is shorter.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Takes part in the election until `shutdown`, and tells `leading` how it
 /// stands. Gives the lease back at the end, so that a successor need not wait.
 pub async fn run(client: Client, config: Config, leading: watch::Sender<bool>, shutdown: CancellationToken) {
+    run_with(client, config, Timing::default(), leading, shutdown).await;
+}
+
+/// Like [`run`], with other timers than the default ones.
+pub async fn run_with(
+    client: Client,
+    config: Config,
+    timing: Timing,
+    leading: watch::Sender<bool>,
+    shutdown: CancellationToken,
+) {
     let api = Api::<Lease>::namespaced(client, &config.namespace);
     while !shutdown.is_cancelled() {
         let (held, deadline) = tokio::select! {
             biased;
-            held = acquire(&api, &config) => held,
+            held = acquire(&api, &config, timing) => held,
             () = shutdown.cancelled() => return,
         };
         // An answer that took this long may be about a lease that others have by now.
@@ -59,7 +65,7 @@ pub async fn run(client: Client, config: Config, leading: watch::Sender<bool>, s
         }
         tracing::info!(lease.holder = config.identity, "leading");
         let _ = leading.send(true);
-        let last = hold(&api, &config, held, deadline, &shutdown).await;
+        let last = hold(&api, &config, timing, held, deadline, &shutdown).await;
         let _ = leading.send(false);
         if shutdown.is_cancelled() {
             release(&api, &config, last).await;
@@ -71,7 +77,7 @@ pub async fn run(client: Client, config: Config, leading: watch::Sender<bool>, s
 
 /// Waits until the lease is free, and takes it. Also returns its deadline. Others count from the
 /// write, so we count from just before it.
-async fn acquire(api: &Api<Lease>, config: &Config) -> (Lease, Instant) {
+async fn acquire(api: &Api<Lease>, config: &Config, timing: Timing) -> (Lease, Instant) {
     let mut changes = Box::pin(watch_object(api.clone(), &config.name).default_backoff());
     let mut observed: Option<Lease> = None;
     let mut expires = None;
@@ -82,8 +88,8 @@ async fn acquire(api: &Api<Lease>, config: &Config) -> (Lease, Instant) {
             () = sleep_until(expires.unwrap_or_else(Instant::now)), if expires.is_some() => {
                 tracing::info!("the lease has not been renewed, taking over");
                 let begun = Instant::now();
-                match take(api, config, observed.as_ref()).await {
-                    Some(held) => return (held, begun + DEADLINE),
+                match take(api, config, timing, observed.as_ref()).await {
+                    Some(held) => return (held, begun + timing.renew_deadline()),
                     None => { expires = Some(Instant::now() + PAUSE); continue }
                 }
             }
@@ -92,11 +98,12 @@ async fn acquire(api: &Api<Lease>, config: &Config) -> (Lease, Instant) {
             Some(Ok(lease)) => {
                 let free = lease.as_ref().is_none_or(|l| holder(l).is_none_or(|h| h == config.identity));
                 let begun = Instant::now();
-                if free && let Some(held) = take(api, config, lease.as_ref()).await {
-                    return (held, begun + DEADLINE);
+                if free && let Some(held) = take(api, config, timing, lease.as_ref()).await {
+                    return (held, begun + timing.renew_deadline());
                 }
                 let duration = lease.as_ref().and_then(|l| l.spec.as_ref()?.lease_duration_seconds);
-                let duration = duration.and_then(|s| u64::try_from(s).ok()).map_or(DURATION, Duration::from_secs);
+                let duration =
+                    duration.and_then(|s| u64::try_from(s).ok()).map_or(timing.lease_duration(), Duration::from_secs);
                 expires = Some(Instant::now() + if free { PAUSE } else { duration });
                 observed = lease;
             }
@@ -112,31 +119,31 @@ fn holder(lease: &Lease) -> Option<&str> {
 
 /// Writes this process into the lease; `None` when somebody else was faster or
 /// the API server did not answer.
-async fn take(api: &Api<Lease>, config: &Config, lease: Option<&Lease>) -> Option<Lease> {
+async fn take(api: &Api<Lease>, config: &Config, timing: Timing, lease: Option<&Lease>) -> Option<Lease> {
     let now = MicroTime(config.clock.now());
     let result = match lease {
         None => {
             let lease = Lease {
                 metadata: ObjectMeta { name: Some(config.name.clone()), ..ObjectMeta::default() },
-                spec: Some(claim(config, None, now)),
+                spec: Some(claim(config, timing, None, now)),
             };
             api.create(&PostParams::default(), &lease).await
         }
         Some(lease) => {
             let mut lease = lease.clone();
-            lease.spec = Some(claim(config, lease.spec.as_ref(), now));
+            lease.spec = Some(claim(config, timing, lease.spec.as_ref(), now));
             api.replace(&config.name, &PostParams::default(), &lease).await
         }
     };
     result.inspect_err(|error| tracing::debug!(%error, "did not get the lease")).ok()
 }
 
-fn claim(config: &Config, old: Option<&LeaseSpec>, now: MicroTime) -> LeaseSpec {
+fn claim(config: &Config, timing: Timing, old: Option<&LeaseSpec>, now: MicroTime) -> LeaseSpec {
     let same = old.and_then(|o| o.holder_identity.as_deref()) == Some(config.identity.as_str());
     let transitions = old.and_then(|o| o.lease_transitions).unwrap_or(0);
     LeaseSpec {
         holder_identity: Some(config.identity.clone()),
-        lease_duration_seconds: Some(i32::try_from(DURATION.as_secs()).unwrap_or(i32::MAX)),
+        lease_duration_seconds: Some(i32::try_from(timing.lease_duration().as_secs()).unwrap_or(i32::MAX)),
         acquire_time: old.filter(|_| same).and_then(|o| o.acquire_time.clone()).or_else(|| Some(now.clone())),
         renew_time: Some(now),
         lease_transitions: Some(if same { transitions } else { transitions + i32::from(old.is_some()) }),
@@ -148,11 +155,12 @@ fn claim(config: &Config, old: Option<&LeaseSpec>, now: MicroTime) -> LeaseSpec 
 async fn hold(
     api: &Api<Lease>,
     config: &Config,
+    timing: Timing,
     mut lease: Lease,
     mut deadline: Instant,
     shutdown: &CancellationToken,
 ) -> Lease {
-    let mut pause = RENEW;
+    let mut pause = timing.retry_period();
     loop {
         tokio::select! {
             biased;
@@ -160,9 +168,9 @@ async fn hold(
             () = sleep(pause) => {}
         }
         let begun = Instant::now();
-        match timeout_at(deadline, take(api, config, Some(&lease))).await {
+        match timeout_at(deadline, take(api, config, timing, Some(&lease))).await {
             Ok(Some(renewed)) => {
-                (lease, deadline, pause) = (renewed, begun + DEADLINE, RENEW);
+                (lease, deadline, pause) = (renewed, begun + timing.renew_deadline(), timing.retry_period());
                 continue;
             }
             Ok(None) => {}
@@ -174,7 +182,7 @@ async fn hold(
             Ok(Ok(_)) | Err(_) => return lease,
             Ok(Err(error)) => tracing::warn!(%error, "cannot renew the lease, trying again"),
         }
-        pause = PAUSE;
+        pause = PAUSE.min(timing.retry_period());
         if Instant::now() + pause >= deadline {
             return lease;
         }

@@ -58,6 +58,10 @@ pub struct Caches {
     claims: Packed<PersistentVolumeClaim>,
     /// How long a pod may wait where no node can ever take it.
     unschedulable: Duration,
+    /// How long a volume may take to be made, attached or mounted.
+    volume_wait: Duration,
+    /// How long after its last build a daemon's memory is judged.
+    pub(super) memory_settle: Duration,
     snapshots: Mutex<Result<snapshots::ByKey, snapshots::Unknown>>,
     hints: Mutex<HashMap<String, EventHints>>,
     /// The last fault of each daemon, and when it was first seen.
@@ -81,6 +85,8 @@ impl Caches {
         let view = Arc::new(Self {
             namespace: settings.namespace.clone(),
             unschedulable: settings.unschedulable,
+            volume_wait: settings.volume_wait,
+            memory_settle: settings.memory_settle,
             clock: settings.clock.clone(),
             seeds: super::seeds::Seeds::default(),
             snapshots: Mutex::new(Err(snapshots::Unknown::Unread)),
@@ -310,7 +316,7 @@ impl Caches {
             hints,
             project,
         };
-        match availability::decide(&observed, self.unschedulable, self.clock.now()) {
+        match availability::decide_with(&observed, self.unschedulable, self.volume_wait, self.clock.now()) {
             Step::Wait(why) => DaemonState::Starting(why.to_owned()),
             Step::NoteFault(id, fault) => first_seen(&mut self.faults(), key.as_str(), id, fault, Instant::now()),
             Step::ClearFault(state) => {

@@ -14,7 +14,6 @@ use bko_farm_core::build::pod::COMPANION_PORT;
 use bko_farm_core::insight::{MISSES, Miss};
 use bko_farm_core::observation::{Build, CompanionReport, Identity};
 use bko_farm_core::provisioner::project::{BuildKit, CacheRoom};
-use bko_farm_core::recycle::SETTLED;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
@@ -56,7 +55,7 @@ struct Daemon {
     pod: String,
     asked: Instant,
     asking: bool,
-    /// Whether it has built, and not within [`SETTLED`].
+    /// Whether it has built, and its memory has had time to settle since.
     settled: bool,
 }
 
@@ -160,7 +159,7 @@ impl CompanionPoller {
             ask::<CacheRoom>(address, "/usage", None, DEADLINE),
         );
         let idle = builds.as_ref().ok().and_then(|builds| builds.idle_ms);
-        let settled = idle.is_some_and(|ms| Duration::from_millis(ms) >= SETTLED);
+        let settled = idle.is_some_and(|ms| Duration::from_millis(ms) >= self.view.memory_settle);
         let news = {
             let mut daemons = self.daemons();
             // Ignore the answer of a pod that is gone.

@@ -52,6 +52,11 @@ pub enum Step {
 /// Service leads to it, and the pod of the current revision is ready and stays.
 /// `unschedulable` is how long a pod may wait where no node can ever take it.
 pub fn decide(observed: &Observed, unschedulable: Duration, now: Timestamp) -> Step {
+    decide_with(observed, unschedulable, health::PROVISIONING, now)
+}
+
+/// Like [`decide`], where a volume may take `volume_wait` to be made, attached or mounted.
+pub fn decide_with(observed: &Observed, unschedulable: Duration, volume_wait: Duration, now: Timestamp) -> Step {
     let (project, pod) = (&observed.project, observed.pod.as_deref());
     let gate = project.status.as_ref().map(|status| status.gate).unwrap_or_default();
     if gate.closed {
@@ -75,6 +80,7 @@ pub fn decide(observed: &Observed, unschedulable: Duration, now: Timestamp) -> S
         hints: &observed.hints,
         waits_since: project.status.as_ref().and_then(waits_since),
         unschedulable,
+        volume_wait,
     };
     match health::find(evidence, now) {
         Some(fault) => Step::NoteFault((fault.reason, gate.epoch, pod.and_then(|pod| pod.metadata.uid.clone())), fault),

@@ -73,7 +73,16 @@ groups! {
     }
     Namespaces { builds: String }
     Images { architectures: Vec<Arch> }
-    Daemon { image: String, port: u16, requests: Requests, max_idle_memory: String, scheduling: Scheduling, unschedulable_wait_seconds: u32 }
+    Daemon {
+        image: String,
+        port: u16,
+        requests: Requests,
+        max_idle_memory: String,
+        memory_settle_seconds: u32,
+        scheduling: Scheduling,
+        unschedulable_wait_seconds: u32,
+        volume_wait_seconds: u32,
+    }
     Requests { cpu: String, memory: String }
     Cache { kind: CacheKind, size_gi: i32, storage_class: String }
     Snapshots { class: String, keep: usize, every_seconds: i32, seed_forks: bool }

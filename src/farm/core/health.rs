@@ -72,8 +72,8 @@ impl DaemonFault {
 /// Long enough for what a cluster mends within seconds: a Secret that is being
 /// made, a webhook that is being rolled.
 const SHORT: Duration = Duration::from_secs(5);
-/// For a volume that is being made.
-const PROVISIONING: Duration = Duration::from_secs(30);
+/// For a volume that is being made, unless `daemon.volumeWaitSeconds` says otherwise.
+pub const PROVISIONING: Duration = Duration::from_secs(30);
 /// Controllers repeat a lasting failure within this time: they check a claim every 15 s.
 const SAID_AGAIN: Duration = Duration::from_secs(30);
 /// A pod that failed is made anew by its controller.
@@ -101,6 +101,8 @@ pub struct Evidence<'a> {
     /// How long a pod may wait for a node where none can ever take it, as
     /// long as no autoscaler is known to be making one.
     pub unschedulable: Duration,
+    /// How long a volume may take to be made, attached or mounted.
+    pub volume_wait: Duration,
 }
 
 /// What is wrong with a daemon that is wanted; `None` while nothing is.
@@ -121,7 +123,7 @@ pub fn find(seen: Evidence<'_>, now: Timestamp) -> Option<DaemonFault> {
         .filter_map(container_fault)
         .next()
         .or_else(|| unscheduled(pod, seen, now))
-        .or_else(|| unmounted(pod, seen.hints, now))
+        .or_else(|| unmounted(pod, seen, now))
 }
 
 /// Detects a pod that is stuck terminating on a lost node. Its StatefulSet makes no other until the
@@ -140,17 +142,17 @@ fn node_lost(pod: &Pod) -> Option<DaemonFault> {
 }
 
 /// Detects a scheduled pod that does not get its volumes. Only Events report this.
-fn unmounted(pod: &Pod, hints: &EventHints, now: Timestamp) -> Option<DaemonFault> {
+fn unmounted(pod: &Pod, seen: Evidence<'_>, now: Timestamp) -> Option<DaemonFault> {
     let status = pod.status.as_ref()?;
     // Once the sandbox exists, all volumes are mounted and the pod waits only for images.
     let stands = |c: &PodCondition| c.type_ == "PodReadyToStartContainers" && c.status == "True";
     let waits = status.phase.as_deref() == Some("Pending") && !status.conditions.iter().flatten().any(stands);
     pod.spec.as_ref()?.node_name.as_ref().filter(|_| waits)?;
-    let about = &pod.metadata;
+    let (about, hints) = (&pod.metadata, seen.hints);
     let (sign, reason, tolerate_for) = match (hints.attach_failed(about, now), hints.mount_failed(about, now)) {
         (Some(sign), _) if sign.message.contains("Multi-Attach") => (sign, "WaitingForDetach", SHORT),
-        (Some(sign), _) => (sign, "VolumeNotAttached", PROVISIONING),
-        (None, Some(sign)) => (sign, "VolumeNotMounted", PROVISIONING),
+        (Some(sign), _) => (sign, "VolumeNotAttached", seen.volume_wait),
+        (None, Some(sign)) => (sign, "VolumeNotMounted", seen.volume_wait),
         (None, None) => return None,
     };
     Some(told(reason, sign, tolerate_for))
@@ -186,7 +188,12 @@ fn unscheduled(pod: &Pod, seen: Evidence<'_>, now: Timestamp) -> Option<DaemonFa
         }
         // A volume that is bound at once is being made; one that waits for its
         // first consumer does not keep a pod from being scheduled.
-        return Some(DaemonFault { reason: "VolumeNotBound", message, tolerate_for: Some(PROVISIONING), heard: None });
+        return Some(DaemonFault {
+            reason: "VolumeNotBound",
+            message,
+            tolerate_for: Some(seen.volume_wait),
+            heard: None,
+        });
     }
     // Resources that other pods use may become free at any time.
     let never = unplaced::is_hopeless(&message) && !seen.hints.scaling_up(&pod.metadata, now);
@@ -306,6 +313,7 @@ mod tests {
 
     use super::*;
 
+    const VOLUME_WAIT: Duration = Duration::from_secs(41);
     const NODE_WAIT: Duration = Duration::from_secs(8);
 
     fn now() -> Timestamp {
@@ -362,7 +370,15 @@ mod tests {
             json!({"metadata": {"uid": "c", "creationTimestamp": "2026-01-01T00:00:00Z"}, "status": {"phase": phase}});
         let claim = serde_json::from_value(claim).unwrap();
         let set = ObjectMeta { uid: Some("s".into()), ..ObjectMeta::default() };
-        let seen = Evidence { pod, set: &set, claim: Some(&claim), hints, waits_since: None, unschedulable: NODE_WAIT };
+        let seen = Evidence {
+            pod,
+            set: &set,
+            claim: Some(&claim),
+            hints,
+            waits_since: None,
+            unschedulable: NODE_WAIT,
+            volume_wait: VOLUME_WAIT,
+        };
         super::find(seen, now())
     }
 
@@ -424,7 +440,7 @@ mod tests {
             ("no node", Some(unscheduled(nodes)), &none, "Unschedulable", secs(8)),
             ("a node is being made", Some(unscheduled(nodes)), &autoscaler, "Unschedulable", Some(None)),
             ("no node, and an old word of a claim", Some(unscheduled(nodes)), &claim, "Unschedulable", secs(8)),
-            ("volume being made", Some(unscheduled(immediate)), &none, "VolumeNotBound", secs(30)),
+            ("volume being made", Some(unscheduled(immediate)), &none, "VolumeNotBound", Some(Some(VOLUME_WAIT))),
             ("no such class", Some(unscheduled(immediate)), &claim, "VolumeNotBound", secs(5)),
             (
                 "no such class, not looked at yet",
@@ -507,8 +523,8 @@ mod tests {
         let sandbox = json!([{"type": "PodReadyToStartContainers", "status": "True"}]);
         for (name, conditions, hints, reason, tolerate_for) in [
             ("held by another node", json!([]), &multi, "WaitingForDetach", Some(SHORT)),
-            ("no more volumes on this node", json!([]), &other, "VolumeNotAttached", Some(PROVISIONING)),
-            ("a Secret is missing", json!([]), &mount, "VolumeNotMounted", Some(PROVISIONING)),
+            ("no more volumes on this node", json!([]), &other, "VolumeNotAttached", Some(VOLUME_WAIT)),
+            ("a Secret is missing", json!([]), &mount, "VolumeNotMounted", Some(VOLUME_WAIT)),
             ("said of an earlier pod", json!([]), &before, "", None),
             ("got them since, the image is pulled", sandbox, &multi, "", None),
         ] {

@@ -15,8 +15,8 @@ use sha2::{Digest, Sha256};
 /// Annotation of a daemon's pod: the digest of the certificates that it was started with.
 pub const CERTIFICATES: &str = "buildkit-operator.socialgouv.github.io/certificates";
 
-/// Memory is judged this long after a build. A daemon that never built is not judged: a restart
-/// would free nothing.
+/// Memory is judged this long after a build, unless `daemon.memorySettleSeconds` says otherwise. A
+/// daemon that never built is not judged: a restart would free nothing.
 pub const SETTLED: Duration = Duration::from_secs(30);
 
 /// A reason that never cuts a build.
@@ -69,7 +69,7 @@ pub fn stamp(set: &mut StatefulSet, digest: Option<&str>) {
     };
 }
 
-/// Whether memory that has [`SETTLED`] is above the bound, both in bytes.
+/// Whether memory that has settled is above the bound, both in bytes.
 pub fn for_memory(settled: Option<u64>, bound: Option<u64>) -> Option<Recycle> {
     (settled? > bound?).then_some(Recycle::Memory)
 }

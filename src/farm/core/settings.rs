@@ -11,6 +11,9 @@ use crate::config::{AutoGrow, CertsLayout, FarmConfig, Identity, Proxy, S3, Snap
 use crate::defaults::ProjectDefaults;
 use crate::scheduling::Scheduling;
 
+/// The default of [`Settings::host_min_uptime`].
+pub const HOST_MIN_UPTIME_SECONDS: u32 = 10;
+
 /// Settings of the controller and of the projects that it makes.
 #[derive(Clone, Debug)]
 pub struct Settings {
@@ -30,6 +33,8 @@ pub struct Settings {
     pub memory_request: Option<String>,
     /// Bytes of memory above which an idle daemon is recycled; never when absent.
     pub max_idle_memory: Option<u64>,
+    /// How long after its last build that memory is judged.
+    pub memory_settle: Duration,
     /// Image of the companion beside each daemon; none runs when absent.
     pub companion: Option<String>,
     /// Architectures of that image; any when empty.
@@ -72,6 +77,8 @@ pub struct Settings {
     pub fork_idle: Duration,
     /// How long a pod that no node could ever take waits before routes are told.
     pub unschedulable: Duration,
+    /// How long a volume may take to be made, attached or mounted before routes are told.
+    pub volume_wait: Duration,
     /// Longest idle timeout that a busy project may earn; zero switches that off.
     pub adaptive_idle_max: Duration,
     /// Age at which an in-flight entry expires.
@@ -84,6 +91,8 @@ pub struct Settings {
     pub max_inflight: usize,
     /// Clones that a busy project gets on one host. In a cluster each project has its `spec.fanout`.
     pub host_fanout: u32,
+    /// A daemon on one host that crashes sooner than this counts as unable to start.
+    pub host_min_uptime: Duration,
     /// Projects that one repository may have, and forks at once; any number when zero.
     pub max_projects_per_repository: usize,
     /// Daemons that may start at once.
@@ -114,6 +123,7 @@ impl From<&FarmConfig> for Settings {
             cpu_request: some(&daemon.requests.cpu),
             memory_request: some(&daemon.requests.memory),
             max_idle_memory: crate::build::room::quantity(&daemon.max_idle_memory).filter(|bytes| *bytes > 0),
+            memory_settle: seconds(daemon.memory_settle_seconds),
             scheduling: daemon.scheduling.clone(),
             companion: some(&config.image),
             companion_architectures: config.images.architectures.clone(),
@@ -136,12 +146,14 @@ impl From<&FarmConfig> for Settings {
             pull_secrets: config.image_pull_secrets.clone(),
             fork_idle: seconds(forks.idle_seconds),
             unschedulable: seconds(daemon.unschedulable_wait_seconds),
+            volume_wait: seconds(daemon.volume_wait_seconds),
             adaptive_idle_max: seconds(config.adaptive_idle.max_seconds),
             max_build: seconds(config.max_build_seconds),
             unused_entry: Some(seconds(config.unused_entry_seconds)).filter(|age| !age.is_zero()),
             gateway: gateway.domains.first().map(|domain| (domain.clone(), gateway.external_port)),
             max_inflight: super::api::MAX_INFLIGHT,
             host_fanout: 0,
+            host_min_uptime: seconds(HOST_MIN_UPTIME_SECONDS),
             max_projects_per_repository: projects.max_per_repository.into(),
             max_cold_starts: config.max_cold_starts,
             wake_window: gateway.wake_window,

@@ -12,7 +12,7 @@ use bko_core::names::domain_or_nothing;
 use bko_engine::runtime::listen::ListenAddress;
 use bko_farm_core::config::{FarmConfig, description};
 use bko_farm_core::names::DAEMON_PORT;
-use bko_farm_core::settings::Settings;
+use bko_farm_core::settings::{HOST_MIN_UPTIME_SECONDS, Settings};
 use clap::Args;
 
 use super::bucket::BucketArgs;
@@ -202,6 +202,14 @@ pub struct LifeArgs {
     #[arg(long, value_name = "QUANTITY", default_value = FarmConfig::defaults().daemon.max_idle_memory.as_str(),
           value_parser = values::memory, help = description("daemon.maxIdleMemory"))]
     pub max_idle_memory: u64,
+    /// The value `daemon.memorySettleSeconds`.
+    #[arg(long, value_name = "SECONDS", default_value_t = FarmConfig::defaults().daemon.memory_settle_seconds,
+          value_parser = clap::value_parser!(u32).range(1..=3600), help = description("daemon.memorySettleSeconds"))]
+    pub memory_settle_seconds: u32,
+    /// A daemon that crashes within this many seconds of its start counts as unable to start, from 1 to 3600
+    #[arg(long, value_name = "SECONDS", default_value_t = HOST_MIN_UPTIME_SECONDS,
+          value_parser = clap::value_parser!(u32).range(1..=3600))]
+    pub min_uptime_seconds: u32,
     /// The value `maxBuildSeconds`.
     #[arg(long, value_name = "SECONDS", default_value_t = FarmConfig::defaults().max_build_seconds,
           value_parser = clap::value_parser!(u32).range(1..),
@@ -242,6 +250,8 @@ impl UpArgs {
             fork_idle: seconds(fork_idle_seconds),
             adaptive_idle_max: seconds(self.life.adaptive_idle_max_seconds),
             max_idle_memory: Some(self.life.max_idle_memory).filter(|bytes| *bytes > 0),
+            memory_settle: seconds(self.life.memory_settle_seconds),
+            host_min_uptime: seconds(self.life.min_uptime_seconds),
             max_build: seconds(self.life.max_build_seconds),
             unused_entry: Some(seconds(self.life.unused_entry_seconds)).filter(|age| !age.is_zero()),
             max_inflight: self.life.max_inflight.into(),

@@ -41,8 +41,14 @@ pub struct FarmArgs {
     daemon_memory_request: Option<String>,
     #[arg(long, value_name = "QUANTITY", value_parser = quantity_or_nothing, help = help("daemon.maxIdleMemory"))]
     max_idle_memory: Option<String>,
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=3600),
+          help = help("daemon.memorySettleSeconds"))]
+    memory_settle_seconds: Option<u32>,
     #[arg(long, value_name = "SECONDS", help = help("daemon.unschedulableWaitSeconds"))]
     unschedulable_wait_seconds: Option<u32>,
+    #[arg(long, value_name = "SECONDS", value_parser = clap::value_parser!(u32).range(1..=3600),
+          help = help("daemon.volumeWaitSeconds"))]
+    volume_wait_seconds: Option<u32>,
     /// Whether a companion runs beside each daemon; without it nothing knows of builds that nobody registered
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           default_value_t = true, action = clap::ArgAction::Set)]
@@ -274,6 +280,8 @@ impl FarmArgs {
         set(&mut config.daemon.requests.memory, &self.daemon_memory_request);
         set(&mut config.daemon.max_idle_memory, &self.max_idle_memory);
         set(&mut config.daemon.unschedulable_wait_seconds, &self.unschedulable_wait_seconds);
+        set(&mut config.daemon.memory_settle_seconds, &self.memory_settle_seconds);
+        set(&mut config.daemon.volume_wait_seconds, &self.volume_wait_seconds);
         set(&mut config.image, &self.companion_image);
         set(&mut config.images.architectures, &self.companion_architectures);
         set(&mut config.proxy.http, &self.daemon_http_proxy);

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use super::consents::Consents;
 use super::options::{AllowArgs, ChoiceArgs, options};
-use super::{LIVE, RunArgs, bundle, told};
+use super::{LIVE, RunArgs, WaitArgs, bundle, told};
 use crate::cli::bundle::BundleArgs;
 use crate::cli::exit::Failure;
 use crate::cli::{Global, Output, report, session};
@@ -24,6 +24,9 @@ pub struct InitArgs {
     /// Output and limits.
     #[command(flatten)]
     pub run: RunArgs,
+    /// How long to wait.
+    #[command(flatten)]
+    pub wait: WaitArgs,
     /// What is allowed.
     #[command(flatten)]
     pub allow: AllowArgs,
@@ -77,7 +80,7 @@ pub(super) async fn run(args: InitArgs, global: &Global) -> Result<(), Failure> 
 }
 
 async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Result<Installed, Failure> {
-    let cluster = session::open(global, args.run.limits.concurrency, args.run.timeout, reporter).await?;
+    let cluster = args.run.open(global, reporter).await?.with_optional_timeout(args.wait.optional_timeout);
     let wanted = bundle::Source::new(&cluster, global, &args.bundle)?.wanted(args.allow.adopt).await?;
     for message in wanted.release.iter().flat_map(ReleaseValues::warnings) {
         cluster.report(Event::Warning { message });

@@ -4,7 +4,7 @@ use clap::Args;
 
 use super::consents::Consents;
 use super::options::{AllowArgs, ChoiceArgs, options};
-use super::{LIVE, RunArgs, WhereArgs, bundle, told};
+use super::{LIVE, RunArgs, WaitArgs, WhereArgs, bundle, told};
 use crate::cli::exit::{Code, Failure};
 use crate::cli::{Global, Output, report, session};
 use crate::cluster::{Cluster, Reporter};
@@ -23,6 +23,9 @@ pub struct RollbackArgs {
     /// Output and limits.
     #[command(flatten)]
     pub run: RunArgs,
+    /// How long to wait.
+    #[command(flatten)]
+    pub wait: WaitArgs,
     /// What is allowed.
     #[command(flatten)]
     pub allow: AllowArgs,
@@ -72,7 +75,7 @@ async fn prepared(
     global: &Global,
     reporter: Reporter,
 ) -> Result<(Cluster, Installation), Failure> {
-    let cluster = session::open(global, args.run.limits.concurrency, args.run.timeout, reporter).await?;
+    let cluster = args.run.open(global, reporter).await?.with_optional_timeout(args.wait.optional_timeout);
     let Some(wanted) = bundle::Source::new(&cluster, global, &args.place.bundle())?.installed().await? else {
         let error = anyhow::anyhow!("nothing is installed in this cluster");
         return Err(Failure::new(Code::Failed, error).hint("`bko-install cluster init` installs it"));

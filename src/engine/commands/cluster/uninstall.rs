@@ -79,7 +79,7 @@ async fn found(
     global: &Global,
     reporter: Reporter,
 ) -> Result<Option<(Cluster, String)>, Failure> {
-    let cluster = session::open(global, args.run.limits.concurrency, args.run.timeout, reporter).await?;
+    let cluster = args.run.open(global, reporter).await?;
     let namespace = bundle::Source::new(&cluster, global, &args.place.bundle())?.locate().await?;
     Ok(namespace.map(|namespace| (cluster, namespace)))
 }

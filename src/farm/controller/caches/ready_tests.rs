@@ -42,6 +42,8 @@ impl Filled {
             budgets: Packed::default(),
             claims: Packed::default(),
             unschedulable: Duration::from_secs(8),
+            volume_wait: Duration::from_secs(30),
+            memory_settle: Duration::from_secs(30),
             hints: Mutex::default(),
             faults: Mutex::default(),
             waiters: Mutex::default(),

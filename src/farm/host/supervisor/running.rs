@@ -6,7 +6,6 @@ use bko_farm_core::api::EndedBuild;
 use bko_farm_core::observation::{DaemonObservation, Gate, Uptime};
 use bko_farm_core::project::remember;
 use bko_farm_core::provisioner::project::CacheRoom;
-use bko_farm_core::recycle::SETTLED;
 use tokio::sync::{OwnedMutexGuard, watch};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -33,6 +32,8 @@ pub(super) struct Running {
     pub(super) kept_up: Option<Instant>,
     /// The newest build that was noted as ended.
     pub(super) noted: Option<String>,
+    /// How long after a build its memory is judged.
+    memory_settle: Duration,
     observer: JoinHandle<()>,
     _cache: OwnedMutexGuard<()>,
 }
@@ -65,6 +66,7 @@ impl Running {
             cache: None,
             kept_up: None,
             noted: None,
+            memory_settle: core.settings.memory_settle,
             observer,
             _cache: cache,
         }
@@ -84,7 +86,7 @@ impl Running {
     /// How long until its memory has settled after the last build; `None` if this process never built.
     pub(super) fn settles_in(&self, now: Uptime) -> Option<Duration> {
         let idle = now.saturating_sub(self.observation.borrow().last_activity?);
-        (idle < self.age()).then(|| SETTLED.saturating_sub(idle))
+        (idle < self.age()).then(|| self.memory_settle.saturating_sub(idle))
     }
 
     /// Its resident memory, once that has settled.

@@ -35,9 +35,6 @@ const STOP: Duration = Duration::from_secs(10);
 /// The first and the longest poll interval for a starting daemon.
 const LOOK: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
 
-/// A daemon that crashes sooner than this counts as unable to start.
-const CANNOT_START: Duration = Duration::from_secs(10);
-
 /// The first and the longest pause after a failed start.
 const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
 
@@ -273,7 +270,7 @@ impl Supervisor {
         let Some(record) = self.core.index.get(self.key.as_str()) else { return };
         self.state = DaemonState::Starting("waiting for the daemon to be started again".to_owned());
         self.publish(&record, Some(self.live()), Announced::Away);
-        if age < CANNOT_START {
+        if age < self.core.settings.host_min_uptime {
             let why = format!("buildkitd {exit}: {word}");
             let _ = self.failed(&record, &why).await;
         }

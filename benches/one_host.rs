@@ -111,7 +111,7 @@ async fn routes(machine: &Machine, who: Who) -> anyhow::Result<()> {
     api.complete(&held).await?;
     let (mut routed, mut served) = (Vec::new(), Vec::new());
     for _ in 0..WAKES {
-        farm.until("the daemon goes to zero", Duration::from_secs(60), |farm| Ok(farm.daemons().is_empty())).await?;
+        farm.until("the daemon goes to zero", |farm| Ok(farm.daemons().is_empty())).await?;
         let begun = Instant::now();
         let held = api.route().await?;
         routed.push(begun.elapsed().as_secs_f64() * 1e3);
@@ -142,7 +142,7 @@ async fn idle(machine: &Machine) -> anyhow::Result<()> {
     let routed = farm.route(REPO)?;
     farm.complete(&routed)?;
     ensure!(farm.run("stop", &[&routed.key])?.status.success());
-    farm.until("the daemon goes to zero", Duration::from_secs(60), |farm| Ok(farm.daemons().is_empty())).await?;
+    farm.until("the daemon goes to zero", |farm| Ok(farm.daemons().is_empty())).await?;
     println!(
         "\n| projects at zero | memory, MiB | threads | open files | daemons | state file, KiB |\n|---|---|---|---|---|---|"
     );

@@ -1,13 +1,12 @@
 //! A farm on this machine, run by root or by an ordinary user.
 
 use std::ffi::OsString;
-use std::io::{Read as _, Write as _};
+use std::io::{ErrorKind, Read as _, Write as _};
 use std::os::unix::fs::{PermissionsExt as _, chown};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
 use bko_farm_core::provisioner::project::{Detail, Page};
@@ -15,8 +14,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use crate::executable::executable;
-use crate::sandbox;
 use crate::tools::Tools;
+use crate::{DEADLINE, Late, eventually, sandbox};
 
 /// Where overlays can be made, which the sandbox's own folders are.
 pub const ROOM: &str = "/tmp/hostpath_pv";
@@ -26,6 +25,9 @@ pub const USER: u32 = 4242;
 
 /// Programs that the ordinary user can reach.
 pub const PROGRAMS: &str = "/tmp/hostpath_pv/bin";
+
+/// The seconds of a step that outlasts every test.
+pub const ENDLESS: f32 = 3600.0;
 
 /// Makes the ordinary user, and what builds need.
 pub fn furnish(tools: &Tools) -> anyhow::Result<()> {
@@ -274,15 +276,11 @@ impl Farm {
         let mut command = self.up_command();
         command.stdout(log.try_clone()?).stderr(log);
         self.child = Some(command.spawn()?);
-        let begun = Instant::now();
-        while self.post("/healthz", &json!({})).is_err() {
-            if let Some(status) = self.child.as_mut().and_then(|child| child.try_wait().ok().flatten()) {
-                bail!("up ended with {status}: {}", self.said());
-            }
-            ensure!(begun.elapsed() < Duration::from_secs(30), "up does not serve: {}", self.said());
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        Ok(())
+        self.until("up serves", |farm| match farm.ended()? {
+            Some(status) => bail!("up ended with {status}: {}", farm.said()),
+            None => Ok(farm.post("/healthz", &json!({})).is_ok()),
+        })
+        .await
     }
 
     fn log(&self) -> PathBuf {
@@ -321,24 +319,30 @@ impl Farm {
     /// Ends it as Ctrl-C does, and returns when it has ended.
     pub async fn stop(&mut self) -> anyhow::Result<()> {
         self.signal(Signal::INT)?;
-        self.until("up ends", Duration::from_secs(40), |farm| Ok(farm.ended()?.is_some())).await?;
+        self.until("up ends", |farm| Ok(farm.ended()?.is_some())).await?;
         self.child = None;
         Ok(())
     }
 
-    /// Returns when something holds.
+    /// Returns when something holds. An error of `holds` ends the wait.
     pub async fn until(
         &mut self,
         what: &str,
-        within: Duration,
         mut holds: impl FnMut(&mut Self) -> anyhow::Result<bool>,
     ) -> anyhow::Result<()> {
-        let begun = Instant::now();
-        while !holds(self)? {
-            ensure!(begun.elapsed() < crate::with_slack(within), "not within {within:?}: {what}\n{}", self.said());
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        Ok(())
+        let look = async || match holds(self) {
+            Ok(false) => bail!("it does not hold"),
+            end => Ok(end.map(drop)),
+        };
+        eventually(what, look).await.with_context(|| self.said())?
+    }
+
+    /// The sum of the series whose lines begin so.
+    pub fn metric(&self, series: &str) -> anyhow::Result<f64> {
+        let (status, text) = self.request_on("control.sock", "", "GET", "/metrics", "")?;
+        ensure!(status == 200, "/metrics answers {status}: {text}");
+        let lines = text.lines().filter(|line| line.starts_with(series));
+        lines.map(|line| Ok(line.rsplit(' ').next().unwrap_or_default().parse::<f64>()?)).sum()
     }
 
     /// One request; status and body.
@@ -366,7 +370,7 @@ impl Farm {
         body: &str,
     ) -> anyhow::Result<(u16, String)> {
         let mut stream = UnixStream::connect(self.state.join(socket))?;
-        stream.set_read_timeout(Some(Duration::from_secs(60)))?;
+        stream.set_read_timeout(Some(DEADLINE))?;
         let request = format!(
             "{method} {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\nAuthorization: Bearer {}\r\nContent-Length: {}\r\n\r\n{body}",
             token.trim(),
@@ -375,7 +379,10 @@ impl Farm {
         // In one piece: some requests are answered, and the connection closed, before their body is read.
         stream.write_all(request.as_bytes())?;
         let mut answer = String::new();
-        stream.read_to_string(&mut answer)?;
+        match stream.read_to_string(&mut answer) {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => bail!(Late(format!("the answer to {path}"))),
+            read => read?,
+        };
         let status = answer.split_whitespace().nth(1).context("no status")?.parse()?;
         let body = answer.split_once("\r\n\r\n").context("no body")?.1.to_owned();
         Ok((status, body))

@@ -4,12 +4,14 @@ use std::io::{Read as _, Write as _};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use bko_farm::host::layout::Layout;
+use bko_testkit::held::Held;
 use bko_testkit::host::{Farm, Who, printed};
+use bko_testkit::{DEADLINE, Part, in_time};
 use socket2::{Domain, Socket, Type};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::Machine;
 
@@ -37,34 +39,28 @@ pub(crate) fn address(endpoint: &str) -> anyhow::Result<SocketAddr> {
     Ok(endpoint.trim_start_matches("tcp://").parse()?)
 }
 
+/// Whether the gateway answers a hello with an alert.
+pub(crate) async fn is_refused(endpoint: &str) -> anyhow::Result<bool> {
+    const ALERT: u8 = 21;
+    let mut stream = tokio::net::TcpStream::connect(address(endpoint)?).await?;
+    stream.write_all(&hello("127.0.0.1")?).await?;
+    Ok(in_time("a hello is answered", stream.read_u8()).await?? == ALERT)
+}
+
 /// Nobody who only said hello is a client of a daemon.
 pub(crate) async fn a_hello_keeps_no_daemon_from_zero(machine: Arc<Machine>) -> anyhow::Result<()> {
     let mut farm = Farm::up(&machine.tools, Who::Root, &["--idle-seconds=1", "--adaptive-idle-max-seconds=0"]).await?;
     let routed = farm.route(REPO)?;
     farm.build(&routed.endpoint, "hello").await?;
-    // Comes again whenever it is ended.
-    let (stop, address) = (Arc::new(AtomicBool::new(false)), address(&routed.endpoint)?);
-    let stopped = stop.clone();
-    let bytes = hello("127.0.0.1")?;
-    let mut first = TcpStream::connect(address)?;
-    first.write_all(&bytes)?;
-    let lobbing = std::thread::spawn(move || {
-        let mut silent = first;
-        while !stopped.load(Ordering::Relaxed) {
-            let _ = silent.set_read_timeout(Some(Duration::from_millis(200)));
-            if !matches!(silent.read(&mut [0; 4096]), Ok(1..) | Err(_)) {
-                // A daemon at zero is woken by whoever dials: that is what a dial is for.
-                break;
-            }
-        }
-    });
+    let mut silent = tokio::net::TcpStream::connect(address(&routed.endpoint)?).await?;
+    silent.write_all(&hello("127.0.0.1")?).await?;
+    ensure!(in_time("the daemon answers", silent.read_u8()).await?? == 22, "the hello did not reach the daemon");
     farm.complete(&routed)?;
-    // Sooner than the gateway ends a handshake that does not end, after 30 s; buildkitd itself waits 20 s for it.
-    let zero = farm.until("the daemon goes to zero", Duration::from_secs(28), |farm| Ok(farm.daemons().is_empty()));
-    let zero = zero.await;
-    stop.store(true, Ordering::Relaxed);
-    let _ = lobbing.join();
-    zero
+    // The daemon is told to end before the gateway gives up the handshake, and then waits 20 s for it by itself.
+    let log = Layout::new(farm.state.clone())?.log(&routed.key);
+    farm.until("the daemon is told to end", |_| Ok(std::fs::read_to_string(&log)?.contains("stopping server"))).await?;
+    ensure!(farm.metric("buildkit_operator_gateway_handshaking")? > 0.0, "it was kept while the hello was there");
+    farm.until("the daemon goes to zero", |farm| Ok(farm.daemons().is_empty())).await
 }
 
 fn soft_limit(pid: u32) -> anyhow::Result<(String, String)> {
@@ -88,7 +84,7 @@ pub(crate) async fn a_farm_opens_as_many_files_as_it_may_and_steps_as_many_as_be
     for _ in 0..600 {
         let mut stream = TcpStream::connect(("127.0.0.1", farm.ports.api))?;
         stream.write_all(b"GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n")?;
-        stream.set_read_timeout(Some(Duration::from_secs(30)))?;
+        stream.set_read_timeout(Some(DEADLINE))?;
         ensure!(stream.read(&mut [0; 512])? > 0, "connection {} is not answered", idle.len());
         idle.push(stream);
     }
@@ -126,7 +122,7 @@ fn come(farm: &Farm, door: Where, number: usize, begin: &[u8]) -> Option<Strange
             let socket = Socket::new(Domain::IPV4, Type::STREAM, None).ok()?;
             let source = Ipv4Addr::new(127, 1, 0, u8::try_from(1 + number % 20).ok()?);
             socket.bind(&SocketAddr::from((source, 0)).into()).ok()?;
-            socket.connect_timeout(&address.into(), Duration::from_secs(5)).ok()?;
+            socket.connect_timeout(&address.into(), DEADLINE).ok()?;
             let mut stream = TcpStream::from(socket);
             stream.set_nonblocking(true).ok()?;
             let _ = stream.write(begin);
@@ -148,10 +144,19 @@ fn peak(pid: u32) -> anyhow::Result<u64> {
     Ok(line.split_whitespace().nth(1).context("no figure")?.parse::<u64>()? << 10)
 }
 
-/// At each in turn, 15,000 at once, while a build runs.
+/// More than any listener has places for.
+pub(crate) async fn strangers_at_each_listener_stop_no_build(machine: Arc<Machine>) -> anyhow::Result<()> {
+    crowds_of(&machine, 4500).await
+}
+
 pub(crate) async fn fifteen_thousand_strangers_at_each_listener_stop_no_build(
     machine: Arc<Machine>,
 ) -> anyhow::Result<()> {
+    crowds_of(&machine, 15_000).await
+}
+
+/// At each listener in turn, so many at once, while a build runs.
+async fn crowds_of(machine: &Machine, count: usize) -> anyhow::Result<()> {
     let farm = Farm::up(&machine.tools, Who::Root, &[]).await?;
     let routed = farm.route(REPO)?;
     farm.build(&routed.endpoint, "crowd").await?;
@@ -168,37 +173,38 @@ pub(crate) async fn fifteen_thousand_strangers_at_each_listener_stop_no_build(
         ("half heads at the control socket", Where::Unix("control.sock"), half.as_slice(), SERVER),
         ("half heads at the API socket", Where::Unix("api.sock"), half.as_slice(), SERVER),
     ];
-    withstand(&farm, &crowds, |name| farm.buildctl(&routed.endpoint, name, 8.0)).await?;
+    withstand(&farm, &crowds, count, |name, step| farm.buildctl_step(&routed.endpoint, name, step)).await?;
     drop(farm);
 
     // Only a farm with a domain serves the API over TLS, behind its gateway.
     let farm = Farm::up(&machine.tools, Who::Root, &["--domain=builds.example.test"]).await?;
     let daemon = format!("buildkitd-{}.builds.example.test", farm.route(REPO)?.key);
     let crowds = [("whole hellos at the TLS API", local(farm.ports.gateway), api_hello.as_slice(), SERVER)];
-    let build = |name: &str| {
-        let unnamed = farm.buildctl(&format!("tcp://127.0.0.1:{}", farm.ports.gateway), name, 8.0)?;
+    let build = |name: &str, step: &str| {
+        let unnamed = farm.buildctl_step(&format!("tcp://127.0.0.1:{}", farm.ports.gateway), name, step)?;
         let mut named = std::process::Command::new(unnamed.get_program());
         named.env_clear().env("HOME", "/tmp").args(["--tlsservername", &daemon]).args(unnamed.get_args());
         Ok(named)
     };
-    withstand(&farm, &crowds, build).await
+    withstand(&farm, &crowds, count, build).await
 }
 
 /// Sends each crowd while a build runs. A crowd is its name, its listener, its bytes, and the farm's memory limit.
 async fn withstand(
     farm: &Farm,
     crowds: &[(&str, Where, &[u8], u64)],
-    build: impl Fn(&str) -> anyhow::Result<std::process::Command>,
+    count: usize,
+    build: impl Fn(&str, &str) -> anyhow::Result<std::process::Command>,
 ) -> anyhow::Result<()> {
     let pid = farm.pid().context("it does not run")?;
     for &(what, door, begin, memory) in crowds {
         let name = format!("crowd{}", what.replace(' ', ""));
-        let mut build = tokio::process::Command::from(build(&name)?);
+        let held = Held::new();
+        let mut build = tokio::process::Command::from(build(&name, &held.step())?);
         let build = tokio::spawn(async move { build.output().await });
-        let began = Instant::now();
-        let strangers: Vec<_> = (0..15_000).filter_map(|number| come(farm, door, number, begin)).collect();
-        eprintln!("{what}: {} came within {:?}", strangers.len(), began.elapsed());
-        ensure!(strangers.len() > 14_000, "{what}: only {} came", strangers.len());
+        held.reached().await;
+        let strangers: Vec<_> = (0..count).filter_map(|number| come(farm, door, number, begin)).collect();
+        ensure!(strangers.len() > count * 14 / 15, "{what}: only {} came", strangers.len());
         // Others are served meanwhile.
         let (status, _) = farm.post("/healthz", &serde_json::json!({})).with_context(|| what.to_owned())?;
         ensure!(status == 200, "{what}: the routing API answers {status}");
@@ -206,10 +212,12 @@ async fn withstand(
         farm.complete(&again)?;
         let ps = farm.run("ps", &[])?;
         ensure!(ps.status.success(), "{what}: ps: {}", String::from_utf8_lossy(&ps.stderr));
+        held.release().await;
         printed(build.await??).with_context(|| format!("{what}\n{}", farm.said()))?;
         let peak = peak(pid)?;
         eprintln!("{what}: at its most {} MiB", peak >> 20);
-        ensure!(peak < memory, "{what}: {} MiB", peak >> 20);
+        // The limits are for the optimised executable.
+        ensure!(peak < memory || !Part::Release.runs(), "{what}: {} MiB", peak >> 20);
         drop(strangers);
     }
     Ok(())

@@ -1,33 +1,29 @@
 //! The main job.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use bko_testkit::host::{Farm, Who, cached, printed};
 use serde_json::json;
 
 use crate::Machine;
+use crate::anonymous::is_refused;
 
 const REPO: &str = "github.com/acme/shop";
 
 async fn main_job(machine: &Machine, who: Who) -> anyhow::Result<()> {
     let mut farm = Farm::up(&machine.tools, who, &[]).await?;
-    let begun = Instant::now();
     let routed = farm.route(REPO)?;
-    let cold = begun.elapsed();
     ensure!(routed.endpoint.starts_with("tcp://127."), "{}", routed.endpoint);
     ensure!(routed.endpoint.ends_with(&format!(":{}", farm.ports.gateway)), "{}", routed.endpoint);
     let first = farm.build(&routed.endpoint, "main").await?;
     let second = farm.buildx(&routed.endpoint, "main").await?;
     ensure!(!cached(&first) && cached(&second), "first:\n{first}\nsecond:\n{second}");
     farm.complete(&routed)?;
-    let warm = Instant::now();
     let again = farm.route(REPO)?;
-    eprintln!("{who:?}: first route {} ms, warm {:.1} ms", cold.as_millis(), warm.elapsed().as_secs_f64() * 1e3);
     ensure!(again.endpoint == routed.endpoint);
     farm.complete(&again)?;
-    farm.until("the builds are told", Duration::from_secs(10), |farm| {
+    farm.until("the builds are told", |farm| {
         let project = farm.project(&routed.key)?;
         Ok(project.builds.len() == 2 && project.builds[0].steps.is_some_and(|steps| steps.cached > 0))
     })
@@ -105,7 +101,7 @@ pub(crate) async fn untrusted_builds_are_refused_unless_they_are_allowed(machine
     let routed = farm.route(REPO)?;
     farm.build(&routed.endpoint, "fork").await?;
     farm.complete(&routed)?;
-    farm.until("the daemon goes to zero", Duration::from_secs(30), |farm| Ok(farm.daemons().is_empty())).await?;
+    farm.until("the daemon goes to zero", |farm| Ok(farm.daemons().is_empty())).await?;
     let fork = farm.route_as(REPO, true)?;
     ensure!(fork.key == format!("fork{}", routed.key) && fork.endpoint != routed.endpoint, "{fork:?}");
     let seeded = farm.build(&fork.endpoint, "fork").await?;
@@ -124,11 +120,8 @@ pub(crate) async fn untrusted_builds_are_refused_unless_they_are_allowed(machine
     farm.set_flags(&[]);
     farm.start().await?;
     let routed = farm.route(REPO)?;
-    let mut dialled = farm.buildctl(&fork.endpoint, "fork", 0.1)?.spawn()?;
-    tokio::time::sleep(Duration::from_secs(3)).await;
+    ensure!(is_refused(&fork.endpoint).await?, "a dial of the fork was served");
     let keys: Vec<_> = farm.daemons().into_iter().map(|(_, key)| key).collect();
     ensure!(keys == [routed.key], "{keys:?}");
-    dialled.kill()?;
-    dialled.wait()?;
     Ok(())
 }

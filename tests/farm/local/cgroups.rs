@@ -2,17 +2,15 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use bko_testkit::host::{Farm, USER, Who};
+use bko_testkit::host::{ENDLESS, Farm, USER, Who};
 use bko_testkit::sandbox;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::Machine;
 
 const REPO: &str = "github.com/acme/shop";
-const SOON: Duration = Duration::from_secs(30);
 
 /// Mount points of what a farm uses.
 fn hierarchies() -> Vec<PathBuf> {
@@ -50,13 +48,13 @@ fn end(pid: u32) -> anyhow::Result<()> {
 /// Starts a build that runs on, and returns when its step is in the cgroup of its daemon.
 async fn building(farm: &mut Farm, who: Who) -> anyhow::Result<(String, tokio::process::Child)> {
     let routed = farm.route(REPO)?;
-    let command = farm.buildctl(&routed.endpoint, &format!("grouped-{who:?}"), 60.0)?;
+    let command = farm.buildctl(&routed.endpoint, &format!("grouped-{who:?}"), ENDLESS)?;
     let build = tokio::process::Command::from(command).kill_on_drop(true).spawn()?;
-    let key = routed.key.clone();
-    farm.until("the step runs in the cgroup", SOON, |farm| {
+    let (key, sleep) = (routed.key.clone(), format!("sleep\0{ENDLESS}\0"));
+    farm.until("the step runs in the cgroup", |farm| {
         let found = groups(farm, &key);
         let sleeps = |pid: &u32| {
-            std::fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| line.ends_with(b"sleep\x0060\x00"))
+            std::fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| line.ends_with(sleep.as_bytes()))
         };
         Ok(!found.is_empty() && found.iter().all(|group| members(group).iter().any(sleeps)))
     })
@@ -71,24 +69,24 @@ async fn ends_with_its_cgroup(farm: &mut Farm, who: Who) -> anyhow::Result<()> {
     let [(daemon, _)] = farm.daemons()[..] else { anyhow::bail!("{:?}", farm.daemons()) };
     let before = members(&groups(farm, &key)[0]);
     end(daemon)?;
-    farm.until("everything of before has ended", SOON, |_| {
+    farm.until("everything of before has ended", |_| {
         Ok(before.iter().all(|pid| !Path::new(&format!("/proc/{pid}/exe")).exists()))
     })
     .await?;
     // Both die: the next `up` ends what they left.
-    farm.until("it is started again", SOON, |farm| Ok(farm.daemons().len() == 1)).await?;
+    farm.until("it is started again", |farm| Ok(farm.daemons().len() == 1)).await?;
     let (key, _build) = building(farm, who).await?;
     farm.kill()?;
     let [(daemon, _)] = farm.daemons()[..] else { anyhow::bail!("{:?}", farm.daemons()) };
     let before = members(&groups(farm, &key)[0]);
     end(daemon)?;
     farm.start().await?;
-    farm.until("what the dead daemon left has ended", SOON, |_| {
+    farm.until("what the dead daemon left has ended", |_| {
         Ok(before.iter().all(|pid| !Path::new(&format!("/proc/{pid}/exe")).exists()))
     })
     .await?;
     farm.run("stop", &["--cut-builds", &key])?;
-    farm.until("its cgroups go with it", SOON, |farm| Ok(groups(farm, &key).is_empty())).await
+    farm.until("its cgroups go with it", |farm| Ok(groups(farm, &key).is_empty())).await
 }
 
 pub(crate) async fn each_daemon_has_its_own_and_ends_with_all_that_is_in_it(

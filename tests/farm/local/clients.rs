@@ -4,9 +4,9 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
+use bko_testkit::eventually;
 use bko_testkit::host::{Farm, Who, cached, context, printed};
 use bko_testkit::process::Process;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
@@ -46,15 +46,12 @@ pub(crate) async fn bake_and_compose_build_on_the_daemon_of_the_project(machine:
     let keys: Vec<_> = farm.daemons().into_iter().map(|(_, key)| key).collect();
     let [key] = &keys[..] else { anyhow::bail!("{keys:?}") };
     let key = key.clone();
-    farm.until("both are released", Duration::from_secs(10), |farm| {
-        Ok(farm.project(&key)?.summary.in_flight.count == 0)
-    })
-    .await?;
+    farm.until("both are released", |farm| Ok(farm.project(&key)?.summary.in_flight.count == 0)).await?;
     crate::until_no_build(&mut farm, &key).await?;
     // A target that is not there wakes nobody.
     let told: serde_json::Value = serde_json::from_str(&printed(farm.run("stop", &["--output=json", &key])?)?)?;
     ensure!(told == json!({"key": &key, "cut": false, "ended": true}), "{told}");
-    farm.until("the daemon goes to zero", Duration::from_secs(30), |farm| Ok(farm.daemons().is_empty())).await?;
+    farm.until("the daemon goes to zero", |farm| Ok(farm.daemons().is_empty())).await?;
     let output = bake(&farm, &folder, &["nothing"])?;
     ensure!(output.status.code() == Some(2) && farm.daemons().is_empty(), "{output:?}");
     let told: serde_json::Value = serde_json::from_str(&printed(farm.run("prune", &["--output=json", &key])?)?)?;
@@ -68,16 +65,21 @@ pub(crate) async fn bake_and_compose_build_on_the_daemon_of_the_project(machine:
 
 pub(crate) async fn no_builder_is_left_that_wakes_a_daemon(machine: Arc<Machine>) -> anyhow::Result<()> {
     let mut farm = Farm::up(&machine.tools, Who::Root, &["--idle-seconds=1", "--adaptive-idle-max-seconds=0"]).await?;
+    // Other tests have builders in the home that they share.
+    let home = farm.state.with_extension("home");
+    farm.set_env(&[("HOME", &home)]);
     let folder = furnished("left")?;
     let text = printed(farm.run("build", &["--repo", REPO, "--progress", "plain", &folder.display().to_string()])?)?;
     ensure!(text.contains("[2/2] RUN"), "{text}");
     printed(bake(&farm, &folder, &[])?)?;
-    farm.until("the daemon goes to zero", Duration::from_secs(30), |farm| Ok(farm.daemons().is_empty())).await?;
+    farm.until("the daemon goes to zero", |farm| Ok(farm.daemons().is_empty())).await?;
     let mut list = Command::new("/tmp/hostpath_pv/bin/buildx");
-    list.arg("ls").env_clear().env("HOME", "/tmp/hostpath_pv/home").env("PATH", "/usr/bin:/bin");
+    list.arg("ls").env_clear().env("HOME", &home).env("PATH", "/usr/bin:/bin");
+    let dials = || farm.metric("buildkit_operator_gateway_accepted_total");
+    let before = dials()?;
     let listed = printed(list.output()?)?;
     ensure!(!listed.contains("bko-"), "{listed}");
-    tokio::time::sleep(Duration::from_secs(2)).await;
+    ensure!(before > 0.0 && dials()? <= before, "listing the builders dialled the gateway");
     ensure!(farm.daemons().is_empty(), "listing the builders woke {:?}", farm.daemons());
     Ok(())
 }
@@ -133,11 +135,7 @@ pub(crate) async fn a_registry_without_tls_or_with_an_authority_of_its_own_is_to
     std::fs::write(&key, own.serialize_pem())?;
     let _registries = [registry(&machine, plain, None)?, registry(&machine, secure, Some([&cert, &key]))?];
     for address in [plain, secure] {
-        let begun = std::time::Instant::now();
-        while std::net::TcpStream::connect(address).is_err() {
-            ensure!(begun.elapsed() < Duration::from_secs(60), "the registry does not serve");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        eventually("the registry serves", async || Ok(std::net::TcpStream::connect(address)?)).await?;
     }
     let folder = furnished("pushed")?.display().to_string();
     let push = |farm: &Farm, address: &str, builder: &str| {

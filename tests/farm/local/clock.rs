@@ -3,15 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use bko_testkit::held::Held;
 use bko_testkit::host::{Farm, Who, printed};
 
 use crate::Machine;
-
-const SOON: Duration = Duration::from_secs(30);
 
 /// Longer than what is left of a new certificate when it is renewed, and far longer than any build.
 const AHEAD: i64 = 340 * 86_400;
@@ -59,19 +56,20 @@ pub(crate) async fn a_clock_that_jumps_under_a_running_farm_cuts_nothing_and_los
     // Forward, under a build: it counts as older than any build may be, but it runs.
     let routed = farm.route("github.com/acme/shop")?;
     let end = Held::new();
-    let step = format!("/bin/busybox sleep 20; {}", end.step());
+    let step = end.step();
     let mut build = tokio::process::Command::from(farm.buildctl_step(&routed.endpoint, "jumped", &step)?).spawn()?;
-    farm.until("the build runs", SOON, |farm| {
+    farm.until("the build runs", |farm| {
         Ok(farm.project(&routed.key)?.summary.active_builds.is_some_and(|active| !active.is_empty()))
     })
     .await?;
+    end.reached().await;
     let before = farm.daemons();
     clock.set(AHEAD)?;
-    farm.until("it is told", SOON, |farm| Ok(farm.said().contains("clock of this host went forward by 11months")))
-        .await?;
-    farm.until("certificates that end by now are renewed", SOON, |_| Ok(std::fs::read(&certificate)? != first)).await?;
-    // While the build still runs: after it, the daemon may go.
-    end.reached().await;
+    farm.until("it is told", |farm| Ok(farm.said().contains("clock of this host went forward by 11months"))).await?;
+    farm.until("certificates that end by now are renewed", |_| Ok(std::fs::read(&certificate)? != first)).await?;
+    // Another route comes and goes, so that the farm judges the project by the new time.
+    farm.complete(&farm.route("github.com/acme/shop")?)?;
+    farm.until("the daemon is kept", |farm| Ok(farm.said().contains("not scaled to zero"))).await?;
     ensure!(farm.daemons() == before, "its daemon was taken away\n{}", farm.said());
     end.release().await;
     ensure!(build.wait().await?.success(), "the build was cut\n{}", farm.said());
@@ -81,10 +79,10 @@ pub(crate) async fn a_clock_that_jumps_under_a_running_farm_cuts_nothing_and_los
     let ahead = std::fs::read(&certificate)?;
 
     clock.set(0)?;
-    farm.until("it is told", SOON, |farm| Ok(farm.said().contains("clock of this host went back by 11months"))).await?;
-    farm.until("certificates of the future are made anew", SOON, |_| Ok(std::fs::read(&certificate)? != ahead)).await?;
+    farm.until("it is told", |farm| Ok(farm.said().contains("clock of this host went back by 11months"))).await?;
+    farm.until("certificates of the future are made anew", |_| Ok(std::fs::read(&certificate)? != ahead)).await?;
     ensure!(farm.is_registered(&held)?, "{held:?} is lost");
-    farm.until("no daemon is kept for what lay ahead", SOON, |farm| Ok(farm.daemons().is_empty())).await?;
+    farm.until("no daemon is kept for what lay ahead", |farm| Ok(farm.daemons().is_empty())).await?;
     for repo in ["github.com/acme/shop", "github.com/acme/other"] {
         let routed = farm.route(repo)?;
         farm.build(&routed.endpoint, "after-the-jump").await?;

@@ -2,7 +2,6 @@
 
 use std::process::Command;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::ensure;
 use bko_testkit::host::{Farm, Routed, Who, cached, printed};
@@ -11,7 +10,6 @@ use crate::Machine;
 use crate::storage::{mount, shares_blocks};
 
 const REPO: &str = "github.com/acme/shop";
-const LATER: Duration = Duration::from_secs(90);
 
 pub(crate) async fn a_saturated_project_builds_on_copies_of_its_cache(machine: Arc<Machine>) -> anyhow::Result<()> {
     let folder = mount("clones", &["mkfs.btrfs", "-q"], 600 << 20)?;
@@ -33,7 +31,7 @@ pub(crate) async fn a_saturated_project_builds_on_copies_of_its_cache(machine: A
         routes.push(farm.route(REPO)?);
     }
     ensure!(routes.iter().all(|routed| routed.key == key), "{routes:?}");
-    farm.until("both clones are ready", LATER, |farm| {
+    farm.until("both clones are ready", |farm| {
         Ok(farm.project(&first)?.summary.ready && farm.project(&second)?.summary.ready)
     })
     .await?;
@@ -47,11 +45,11 @@ pub(crate) async fn a_saturated_project_builds_on_copies_of_its_cache(machine: A
     // The project goes idle. Its idle clone goes; the other waits for its build.
     routes.iter().try_for_each(|routed| farm.complete(routed))?;
     let caches = farm.state.join("caches");
-    farm.until("the idle clone is gone", LATER, |_| Ok(!caches.join(&second).exists())).await?;
+    farm.until("the idle clone is gone", |_| Ok(!caches.join(&second).exists())).await?;
     ensure!(cached(&farm.build(&spilled.endpoint, "cloned").await?), "the clone began without a cache");
     ensure!(shares_blocks(&caches.join(&first))?, "the copy takes room of its own");
     ensure!(farm.is_registered(&Routed { key: key.clone(), ..spilled })?, "not found under the project's key");
-    farm.until("the last clone is gone", LATER, |_| Ok(!caches.join(&first).exists())).await?;
+    farm.until("the last clone is gone", |_| Ok(!caches.join(&first).exists())).await?;
     ensure!(farm.projects()?.projects.len() == 1 && caches.join(&key).exists());
     farm.stop().await?;
     printed(Command::new("umount").arg("--lazy").arg(&folder).output()?).map(drop)

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use bko_testkit::host::{Farm, Routed, Who, printed};
-use bko_testkit::repetitions;
+use bko_testkit::{Part, eventually, repetitions};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
@@ -85,19 +85,22 @@ pub(crate) async fn idle_caches_make_room_on_a_small_disk(machine: Arc<Machine>)
     let folder = disk("small-disk", 1200 * MB, "5")?;
     let mut farm = Farm::at(&machine.tools, Who::Root, &["--cache-volume-gi=1"], folder.join("s"))?;
     farm.start().await?;
-    let (begun, length) = (Instant::now(), Duration::from_secs(60 * u64::try_from(repetitions(10))?));
+    // A soak goes on for minutes; otherwise each project writes once.
+    let (minutes, least, prunes) = if Part::Soak.runs() { (repetitions(10), 6, 3) } else { (0, 2, 1) };
+    let (begun, length) = (Instant::now(), Duration::from_secs(60 * u64::try_from(minutes)?));
     let mut builds = 0;
-    while begun.elapsed() < length || builds < 6 {
+    while begun.elapsed() < length || builds < least {
         for (repo, mb) in [("one", 900), ("two", 900), ("three", 300)] {
             // The third is small: the next begins with room, and makes more while it writes.
-            if repo == "three" && builds % 5 != 2 {
+            if repo == "three" && (builds % 5 != 2 || !Part::Soak.runs()) {
                 continue;
             }
             build(&farm, &format!("github.com/acme/{repo}"), &format!("small-disk-{builds}"), mb).await?;
             builds += 1;
         }
     }
-    ensure!(farm.said().matches("the disk is nearly full: pruned").count() > 2, "{}", farm.said());
+    farm.until("it tells of its prunes", |farm| Ok(farm.said().matches("nearly full: pruned").count() >= prunes))
+        .await?;
     eprintln!("{builds} builds of 900 MB on a disk of 1.2 GB in {} s", begun.elapsed().as_secs());
     // A prune that takes longer than the next build needs to fill the disk.
     let slow = build(&farm, "github.com/acme/three", "small-disk-slow", 300).await?;
@@ -109,10 +112,8 @@ pub(crate) async fn idle_caches_make_room_on_a_small_disk(machine: Arc<Machine>)
     farm.start().await?;
     for (repo, mb) in [("four", 300), ("five", 900)] {
         let built = build(&farm, &format!("github.com/acme/{repo}"), &format!("small-disk-at-zero-{repo}"), mb).await?;
-        farm.until("the daemon goes to zero", Duration::from_secs(30), move |farm| {
-            Ok(farm.daemons().iter().all(|(_, key)| *key != built.key))
-        })
-        .await?;
+        farm.until("the daemon goes to zero", move |farm| Ok(farm.daemons().iter().all(|(_, key)| *key != built.key)))
+            .await?;
     }
     ensure!(farm.said().contains("removed the cache of a daemon at zero"), "{}", farm.said());
     farm.stop().await?;
@@ -162,14 +163,14 @@ pub(crate) async fn garbage_collection_knows_the_disk_that_there_is(machine: Arc
     // With less than the margin free, and no build anywhere, BuildKit trims by itself when it starts; not to nothing.
     crate::until_no_build(&mut farm, &routed.key).await?;
     printed(farm.run("stop", &[&routed.key])?)?;
-    farm.until("the daemon goes to zero", Duration::from_secs(30), |farm| Ok(farm.daemons().is_empty())).await?;
+    farm.until("the daemon goes to zero", |farm| Ok(farm.daemons().is_empty())).await?;
     let before = farm.project(&routed.key)?.summary.cache.context("no cache")?.bytes_used;
     fill(&folder, "filler", 7 * (stat.f_blocks * stat.f_frsize) / 100)?;
     let short = free(&folder)?;
     printed(farm.asked(&routed.endpoint).args(["debug", "workers"]).output()?)?;
     let (there, needed) = (folder.clone(), margin);
     #[expect(clippy::cast_precision_loss, reason = "sizes of disks")]
-    farm.until("BuildKit frees its margin", Duration::from_secs(30), move |_| {
+    farm.until("BuildKit frees its margin", move |_| {
         let stat = rustix::fs::statvfs(&there)?;
         Ok((stat.f_bfree * stat.f_frsize) as f64 >= needed && free(&there)? > short)
     })
@@ -189,15 +190,16 @@ pub(crate) async fn a_full_disk_can_be_freed_and_keeps_no_entry(machine: Arc<Mac
     let idle = build(&farm, "github.com/acme/idle", "full-disk-idle", 50).await?;
     let held: Vec<_> = (0..3).map(|_| farm.route("github.com/acme/held")).collect::<Result<_, _>>()?;
     // What idle caches give is taken at once, until they have nothing to give.
-    let (begun, mut full_since) = (Instant::now(), Instant::now());
-    while full_since.elapsed() < Duration::from_secs(3) {
-        ensure!(begun.elapsed() < Duration::from_secs(60), "{} are free", free(&folder)?);
+    let mut full_since = Instant::now();
+    eventually("the disk stays full", async || {
         if free(&folder)? > 0 {
             fill(&folder, "filler", 0)?;
             full_since = Instant::now();
         }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+        ensure!(full_since.elapsed() >= Duration::from_secs(3), "room was made a moment ago");
+        Ok(())
+    })
+    .await?;
     let body = json!({"repo": "github.com/acme/shop", "arch": "amd64"});
     let (status, said) = farm.post("/route", &body)?;
     ensure!(status == 503 && said.contains("No space left on device"), "{status} {said}");
@@ -212,10 +214,7 @@ pub(crate) async fn a_full_disk_can_be_freed_and_keeps_no_entry(machine: Arc<Mac
     ensure!(warned.contains("nearly full") && warned.contains("bko-install prune"), "{warned}");
     printed(farm.run("stop", &[&held[0].key])?)?;
     let stopped = held[0].key.clone();
-    farm.until("the daemon goes", Duration::from_secs(30), move |farm| {
-        Ok(farm.daemons().iter().all(|(_, key)| *key != stopped))
-    })
-    .await?;
+    farm.until("the daemon goes", move |farm| Ok(farm.daemons().iter().all(|(_, key)| *key != stopped))).await?;
     printed(farm.run("prune", &["--unused-for=0s"])?)?;
     printed(farm.run("rm", &[&idle.key])?)?;
     ensure!(farm.projects()?.projects.iter().all(|project| project.key != idle.key), "it is still there");

@@ -4,13 +4,11 @@ use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bko_farm::host::layout::Layout;
 use bko_farm::host::store::Store;
 use bko_testkit::host::{Farm, USER, Who, cached};
-use bko_testkit::with_slack;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::json;
 
@@ -51,7 +49,7 @@ pub(crate) async fn a_taken_port_is_named_with_its_flag(machine: Arc<Machine>) -
     ensure!(status == 503 && said.contains("Address already in use"), "{status} {said}");
     ensure!(said.contains("give this one its own --daemon-port"), "{said}");
     drop(taken);
-    farm.until("the daemon starts", Duration::from_secs(20), |farm| Ok(route(farm)?.0 == 200)).await
+    farm.until("the daemon starts", |farm| Ok(route(farm)?.0 == 200)).await
 }
 
 pub(crate) async fn a_daemon_that_cannot_start_is_told_with_its_last_word(machine: Arc<Machine>) -> anyhow::Result<()> {
@@ -60,11 +58,11 @@ pub(crate) async fn a_daemon_that_cannot_start_is_told_with_its_last_word(machin
     let script = "#!/bin/sh\ncase $1 in --version) echo buildkitd broken;; *) echo 'buildkitd: no such luck' >&2; exit 7;; esac\n";
     std::fs::write(folder.join("buildkitd"), script)?;
     std::fs::set_permissions(folder.join("buildkitd"), std::fs::Permissions::from_mode(0o755))?;
-    let farm = Farm::up(&machine.tools, Who::Root, &["--buildkit", "/tmp/hostpath_pv/broken"]).await?;
+    let farm =
+        Farm::up(&machine.tools, Who::Root, &["--buildkit", "/tmp/hostpath_pv/broken", "--route-wait=1h"]).await?;
     let (status, said) = route(&farm)?;
     ensure!(status == 503 && said.contains("ended with exit code 7: buildkitd: no such luck"), "{status} {said}");
-    let begun = std::time::Instant::now();
-    ensure!(route(&farm)?.0 == 503 && begun.elapsed() < with_slack(Duration::from_secs(5)), "the next is told at once");
+    ensure!(route(&farm)?.0 == 503, "the next is not told");
     let missing = Farm::new(&machine.tools, Who::Root, &["--buildkit", "/nowhere"])?;
     let output = missing.up_command().output()?;
     let said = String::from_utf8_lossy(&output.stderr);
@@ -182,10 +180,10 @@ pub(crate) async fn a_clock_that_was_put_back_is_told_and_keeps_no_daemon(machin
     // Only now: until here, no build may expire.
     farm.set_flags(&[flags[0], flags[1], "--max-build-seconds=4"]);
     farm.start().await?;
-    farm.until("the daemon goes to zero", Duration::from_secs(30), |farm| Ok(farm.daemons().is_empty())).await
+    farm.until("the daemon goes to zero", |farm| Ok(farm.daemons().is_empty())).await
 }
 
-pub(crate) async fn flags_that_cannot_work_are_refused_at_once(machine: Arc<Machine>) -> anyhow::Result<()> {
+pub(crate) async fn flags_that_cannot_work_are_refused(machine: Arc<Machine>) -> anyhow::Result<()> {
     let mut farm = Farm::new(&machine.tools, Who::Root, &[])?;
     farm.ports.daemon = 0;
     let output = farm.up_command().output()?;

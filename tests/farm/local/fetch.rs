@@ -35,7 +35,7 @@ async fn registry(machine: &Machine) -> anyhow::Result<Process> {
     command.args(["serve", config]);
     let registry = Process::spawn("registry", command)?;
     let url = format!("http://127.0.0.1:{REGISTRY}/v2/");
-    registry.wait_until(std::time::Duration::from_secs(60), async || answers(&url).await).await?;
+    registry.wait_until(bko_testkit::DEADLINE, async || answers(&url).await).await?;
     Ok(registry)
 }
 
@@ -55,7 +55,7 @@ async fn push(machine: &Machine) -> anyhow::Result<String> {
         }
         let archive = root.join(format!("{n}.tar.gz"));
         let mut tar = Command::new("tar");
-        printed(tar.arg("-C").arg(&folder).arg("-czf").arg(&archive).arg("usr").output()?)?;
+        printed(tar.arg("-C").arg(&folder).args(["-I", "gzip -1", "-cf"]).arg(&archive).arg("usr").output()?)?;
         pushed.push(ImageLayer::oci_v1_gzip(std::fs::read(archive)?, None));
     }
     let registry = format!("127.0.0.1:{REGISTRY}");

@@ -3,7 +3,6 @@
 use std::path::Path;
 use std::process::Output;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bko_farm::host::layout::Layout;
@@ -14,6 +13,9 @@ use bko_testkit::process;
 use serde_json::{Value, json};
 
 use crate::Machine;
+
+/// Forks run, and routes that a test never releases do not hold up the farm's end.
+const FORKS: [&str; 2] = ["--allow-unisolated-forks", "--unused-entry-seconds=1"];
 
 struct Jobs {
     issuer: Issuer,
@@ -40,10 +42,10 @@ impl Jobs {
         self.farm.start().await?;
         self.issuer.until_asked(KEYS, 1).await;
         let probe = json!({"key": "p0000000000000000", "buildId": "0123456789abcdef"}).to_string();
-        while self.farm.request_as(&self.token(&json!({})), "POST", "/complete", &probe)?.0 == 503 {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        Ok(())
+        let token = self.token(&json!({}));
+        self.farm
+            .until("it knows the keys", |farm| Ok(farm.request_as(&token, "POST", "/complete", &probe)?.0 != 503))
+            .await
     }
 
     /// One call of a job; status and answer.
@@ -80,9 +82,7 @@ pub(crate) async fn a_job_builds_with_its_identity_and_nothing_else(machine: Arc
     let repos: Vec<_> = page.projects.iter().map(|project| (project.repo.as_str(), project.in_flight.count)).collect();
     ensure!(repos == [("github.com/acme/shop", 0)], "{repos:?}");
     let key = &page.projects[0].key;
-    jobs.farm
-        .until("the build is told", Duration::from_secs(60), |farm| Ok(!farm.project(key)?.builds.is_empty()))
-        .await?;
+    jobs.farm.until("the build is told", |farm| Ok(!farm.project(key)?.builds.is_empty())).await?;
     let by = json!(jobs.farm.project(key)?.builds[0].by);
     ensure!(by == json!({"provider": "github", "subject": jobs.issuer.claims(&json!({}))["sub"]}), "{by}");
 
@@ -143,7 +143,7 @@ pub(crate) async fn a_pull_request_finds_no_way_into_the_cache_of_main(machine: 
     jobs.farm.stop().await?;
 
     // Where they run, what it is told is its own.
-    jobs.begin(&["--allow-unisolated-forks"]).await?;
+    jobs.begin(&FORKS).await?;
     let (status, prewarmed) = jobs.ask(&pull(7), "/prewarm", "")?;
     ensure!(status == 202 && text(&prewarmed, "key")? == "fork7-p41bd34a2227aca39", "{status} {prewarmed}");
     step(&jobs.farm, text(&prewarmed, "endpoint")?, "evil", "echo evil > /c/lib.a")?;
@@ -171,7 +171,7 @@ pub(crate) async fn many_targets_make_no_more_projects_than_a_repository_may_hav
         ensure!(status == 202 || answer.to_string().contains("forks of projects already"), "{status} {answer}");
     }
     ensure!(statuses[0] == 202 && statuses[1..].iter().all(|status| *status == 429), "{statuses:?}");
-    jobs.farm.until("its one daemon runs", Duration::from_secs(20), |farm| Ok(farm.daemons().len() == 1)).await?;
+    jobs.farm.until("its one daemon runs", |farm| Ok(farm.daemons().len() == 1)).await?;
     // What it makes up takes nothing from the others.
     for (target, want) in [("a", 202), ("b", 202), ("c", 202), ("d", 403), ("a", 202)] {
         let (status, answer) = jobs.ask(&json!({}), "/prewarm", target)?;
@@ -189,7 +189,7 @@ pub(crate) async fn a_repository_that_took_anothers_name_gets_its_cache_only_whe
     machine: Arc<Machine>,
 ) -> anyhow::Result<()> {
     const KEY: &str = "p41bd34a2227aca39";
-    let mut jobs = Jobs::start(&machine, &["--allow-unisolated-forks"]).await?;
+    let mut jobs = Jobs::start(&machine, &FORKS).await?;
     let ids = |repository: u32, owner: &str| {
         let mut claims = json!({"repository_id": repository.to_string(), "repository_owner_id": owner});
         claims.as_object_mut().unwrap().retain(|_, id| id != "");
@@ -230,7 +230,7 @@ pub(crate) async fn a_repository_that_took_anothers_name_gets_its_cache_only_whe
     knows(&jobs, &ids(74, "65"), true)?;
     asks(&jobs, &fork(ids(74, "65")), 200)?;
     jobs.farm.stop().await?;
-    jobs.begin(&["--allow-unisolated-forks"]).await?;
+    jobs.begin(&FORKS).await?;
     asks(&jobs, &ids(99, "65"), 403)?;
     let said = printed(jobs.farm.run("accept", &[KEY])?)?;
     ensure!(said.contains("goes to the next verified repository of that name"), "{said}");

@@ -5,7 +5,6 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Stdio;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use bko_farm_core::insight::Insight;
@@ -18,7 +17,6 @@ use tokio::process::{Child, Command};
 use crate::Machine;
 
 const REPO: &str = "github.com/acme/shop";
-const SOON: Duration = Duration::from_secs(120);
 
 /// Five steps. `src.txt` is a script, so that its content decides what the fourth one does.
 const DOCKERFILE: &str = r#"FROM scratch AS base
@@ -113,7 +111,7 @@ impl Bench {
             self.ended.extend(builds.into_iter().map(|build| (build.reference.clone(), build)));
             Ok(self.ended.len() == self.builds)
         };
-        self.farm.until("the builds are told", SOON, all_told).await?;
+        self.farm.until("the builds are told", all_told).await?;
         let mut builds: Vec<_> = self.ended.values().cloned().collect();
         builds.sort_by_key(|build| std::cmp::Reverse(build.started));
         Ok(builds)
@@ -205,17 +203,14 @@ async fn two_at_once(bench: &mut Bench, head: i64) -> anyhow::Result<()> {
         processes.map(|process| process.path().join(format!("root{marker}"))).find(|file| file.exists())
     };
     let mut first = bench.begin()?;
-    bench.farm.until("the step is held", SOON, |_| Ok(held().is_some())).await?;
+    bench.farm.until("the step is held", |_| Ok(held().is_some())).await?;
     let (mut second, key) = (bench.begin()?, bench.routed.key.clone());
     let joined = |farm: &mut Farm| {
         let observed = farm.project(&key)?.summary.active_builds.is_some_and(|active| active.len() == 2);
         Ok(observed && second.events(STEPS[3]).iter().any(|event| event["started"].is_string()))
     };
-    bench.farm.until("the second build has joined", SOON, joined).await?;
-    bench
-        .farm
-        .until("the step goes on", SOON, |_| Ok(held().is_some_and(|file| fs::remove_file(file).is_ok())))
-        .await?;
+    bench.farm.until("the second build has joined", joined).await?;
+    bench.farm.until("the step goes on", |_| Ok(held().is_some_and(|file| fs::remove_file(file).is_ok()))).await?;
     first.ends(true).await?;
     second.ends(true).await?;
     let builds = bench.told().await?;

@@ -13,7 +13,6 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::Machine;
 
 const REPO: &str = "github.com/acme/shop";
-const SOON: Duration = Duration::from_secs(30);
 
 /// Different in every round, the same in every run.
 fn dither(round: usize) -> Duration {
@@ -63,11 +62,17 @@ pub(crate) async fn whoever_is_killed_nothing_is_lost(machine: Arc<Machine>) -> 
         held.extend(more);
         let before = farm.daemons();
         drop(farm.kill());
-        ensure!(before == farm.daemons(), "round {round}: daemons went with the process that started them");
+        // One that was being started may have joined them.
+        let after = farm.daemons();
+        ensure!(
+            before.iter().all(|daemon| after.contains(daemon)),
+            "round {round}: daemons went with the process that started them"
+        );
         farm.start().await?;
         // Every daemon is the same process as before, and none is there twice.
-        let keys: HashSet<_> = farm.daemons().into_iter().map(|(_, key)| key).collect();
-        ensure!(keys.len() == farm.daemons().len(), "round {round}: {:?}", farm.daemons());
+        let daemons = farm.daemons();
+        let keys: HashSet<_> = daemons.iter().map(|(_, key)| key).collect();
+        ensure!(keys.len() == daemons.len(), "round {round}: {daemons:?}");
         for daemon in &before {
             ensure!(farm.daemons().contains(daemon), "round {round}: {daemon:?} was restarted\n{}", farm.said());
         }
@@ -102,7 +107,7 @@ pub(crate) async fn a_daemon_that_no_project_knows_of_is_ended(machine: Arc<Mach
         std::fs::remove_file(farm.state.join(file))?;
     }
     farm.start().await?;
-    farm.until("the orphan ends", SOON, |farm| Ok(farm.daemons().is_empty())).await?;
+    farm.until("the orphan ends", |farm| Ok(farm.daemons().is_empty())).await?;
     ensure!(farm.projects()?.projects.is_empty());
     let again = farm.route(REPO)?;
     ensure!(again.endpoint == routed.endpoint, "an address follows from its key");
@@ -111,14 +116,14 @@ pub(crate) async fn a_daemon_that_no_project_knows_of_is_ended(machine: Arc<Mach
 
 pub(crate) async fn a_daemon_that_dies_is_started_again(machine: Arc<Machine>) -> anyhow::Result<()> {
     for who in [Who::Root, Who::Ordinary] {
-        let mut farm = Farm::up(&machine.tools, who, &[]).await?;
+        let mut farm = Farm::up(&machine.tools, who, &["--min-uptime-seconds=1"]).await?;
         let routed = farm.route(REPO)?;
         farm.build(&routed.endpoint, "dies").await?;
         let [(pid, _)] = farm.daemons()[..] else { anyhow::bail!("{:?}", farm.daemons()) };
         // Long enough for a daemon that ran well.
-        tokio::time::sleep(Duration::from_secs(11)).await;
+        tokio::time::sleep(Duration::from_secs(1)).await;
         kill_process(Pid::from_raw(i32::try_from(pid)?).unwrap(), Signal::KILL)?;
-        farm.until("another is there", SOON, |farm| {
+        farm.until("another is there", |farm| {
             Ok(farm.daemons().iter().any(|(other, _)| *other != pid) && farm.project(&routed.key)?.summary.ready)
         })
         .await?;
@@ -126,7 +131,7 @@ pub(crate) async fn a_daemon_that_dies_is_started_again(machine: Arc<Machine>) -
         ensure!(cached(&again), "{who:?}: {again}");
         // Off a terminal there is a line for that, too: the second that it is warm.
         let warm = format!("Z  {REPO}  warm");
-        farm.until("a line tells of it", SOON, |farm| Ok(farm.said().matches(&warm).count() >= 2)).await?;
+        farm.until("a line tells of it", |farm| Ok(farm.said().matches(&warm).count() >= 2)).await?;
     }
     Ok(())
 }

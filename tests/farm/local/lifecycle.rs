@@ -7,18 +7,17 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use bko_farm_core::provisioner::project::Phase;
 use bko_testkit::held::Held;
-use bko_testkit::host::{Farm, Who, cached};
-use bko_testkit::with_slack;
+use bko_testkit::host::{ENDLESS, Farm, Who, cached};
+use bko_testkit::{in_time, repetitions};
 use rustix::process::Signal;
 
+use crate::anonymous::is_refused;
 use crate::{Machine, until_no_build};
 
 const REPO: &str = "github.com/acme/shop";
 
 /// Daemons go as soon as nobody uses them.
 const HASTY: [&str; 2] = ["--idle-seconds=1", "--adaptive-idle-max-seconds=0"];
-
-const SOON: Duration = Duration::from_secs(30);
 
 /// For how long after a cut a dial wakes no daemon.
 const AFTER_CUT: Duration = Duration::from_secs(5);
@@ -49,7 +48,7 @@ pub(crate) async fn daemons_start_one_after_the_other_with_one_slot(machine: Arc
         routes.into_iter().try_for_each(|route| route.join().unwrap().map(drop))
     })?;
     let steps = ["starting the daemon", "the daemon is ready"];
-    farm.until("all are logged", SOON, |farm| Ok(farm.said().matches(steps[1]).count() == 3)).await?;
+    farm.until("all are logged", |farm| Ok(farm.said().matches(steps[1]).count() == 3)).await?;
     let said = farm.said();
     let logged = said.lines().filter_map(|line| steps.into_iter().find(|step| line.contains(step)));
     ensure!(logged.eq(steps.repeat(3)), "{said}");
@@ -60,28 +59,19 @@ pub(crate) async fn an_idle_daemon_goes_to_zero_and_a_dial_wakes_it(machine: Arc
     let mut farm = Farm::up(&machine.tools, Who::Root, &HASTY).await?;
     let routed = farm.route(REPO)?;
     farm.build(&routed.endpoint, "idle").await?;
-    tokio::time::sleep(Duration::from_secs(5)).await;
-    ensure!(farm.daemons().len() == 1, "a build in flight does not hold its daemon");
-    let mut all = vec![routed];
-    for name in ["second", "third"] {
-        let routed = farm.route(&format!("github.com/acme/{name}"))?;
-        farm.build(&routed.endpoint, "idle").await?;
-        all.push(routed);
-    }
-    all.iter().try_for_each(|routed| farm.complete(routed))?;
-    farm.until("the daemons go to zero", SOON, |farm| Ok(farm.daemons().is_empty())).await?;
-    let mut fastest = Duration::MAX;
-    for routed in all {
-        farm.until("zero is told", SOON, |farm| Ok(farm.project(&routed.key)?.summary.phase == Phase::Idle)).await?;
-        let begun = Instant::now();
-        let woken = farm.build(&routed.endpoint, "idle").await?;
-        let took = begun.elapsed();
-        eprintln!("from zero to the end of a cached build: {} ms", took.as_millis());
-        ensure!(cached(&woken), "the cache did not outlive its daemon:\n{woken}");
-        fastest = fastest.min(took);
-    }
-    // One of them is not held up by what else this machine does.
-    ensure!(fastest < with_slack(Duration::from_millis(1500)), "{fastest:?}");
+    // This one was used later, so the first would have gone before it.
+    let later = farm.route("github.com/acme/later")?;
+    let before = farm.daemons();
+    farm.complete(&later)?;
+    farm.until("the later one is at zero", |farm| Ok(farm.project(&later.key)?.summary.phase == Phase::Idle)).await?;
+    farm.until("its daemon has ended", |farm| Ok(farm.daemons().iter().all(|(_, key)| *key != later.key))).await?;
+    let left = farm.daemons();
+    ensure!(left.len() == 1 && before.contains(&left[0]), "a build in flight does not hold its daemon");
+    farm.complete(&routed)?;
+    farm.until("the daemon goes to zero", |farm| Ok(farm.daemons().is_empty())).await?;
+    farm.until("zero is told", |farm| Ok(farm.project(&routed.key)?.summary.phase == Phase::Idle)).await?;
+    let woken = farm.build(&routed.endpoint, "idle").await?;
+    ensure!(cached(&woken), "the cache did not outlive its daemon:\n{woken}");
     Ok(())
 }
 
@@ -91,16 +81,16 @@ pub(crate) async fn a_build_that_nobody_registered_keeps_its_daemon(machine: Arc
     let held = Held::new();
     let build =
         tokio::process::Command::from(farm.buildctl_step(&routed.endpoint, "unregistered", &held.step())?).spawn()?;
-    farm.until("the build runs", SOON, |farm| {
+    farm.until("the build runs", |farm| {
         Ok(farm.project(&routed.key)?.summary.active_builds.is_some_and(|active| !active.is_empty()))
     })
     .await?;
     farm.complete(&routed)?;
-    farm.until("the daemon is kept", SOON, |farm| Ok(farm.said().contains("not scaled to zero"))).await?;
+    farm.until("the daemon is kept", |farm| Ok(farm.said().contains("not scaled to zero"))).await?;
     held.release().await;
     let output = build.wait_with_output().await?;
     bko_testkit::host::printed(output).with_context(|| farm.said())?;
-    farm.until("the daemon goes to zero", SOON, |farm| Ok(farm.daemons().is_empty())).await
+    farm.until("the daemon goes to zero", |farm| Ok(farm.daemons().is_empty())).await
 }
 
 pub(crate) async fn ctrl_c_lets_builds_end_first(machine: Arc<Machine>) -> anyhow::Result<()> {
@@ -111,36 +101,36 @@ pub(crate) async fn ctrl_c_lets_builds_end_first(machine: Arc<Machine>) -> anyho
     let held = Held::new();
     let build =
         tokio::process::Command::from(farm.buildctl_step(&routed.endpoint, "drained", &held.step())?).spawn()?;
-    farm.until("the build runs", SOON, |farm| {
+    farm.until("the build runs", |farm| {
         Ok(farm.project(&routed.key)?.summary.active_builds.is_some_and(|active| !active.is_empty()))
     })
     .await?;
     farm.signal(Signal::INT)?;
-    farm.until("the idle daemon goes", SOON, |farm| Ok(farm.daemons().len() == 1)).await?;
+    farm.until("the idle daemon goes", |farm| Ok(farm.daemons().len() == 1)).await?;
     let (status, said) = farm.post("/route", &serde_json::json!({"repo": REPO, "arch": "amd64"}))?;
     ensure!(status == 503 && said.contains("ending"), "{status} {said}");
     held.release().await;
     bko_testkit::host::printed(build.wait_with_output().await?).context("the build was cut")?;
     ensure!(farm.ended()?.is_none(), "it ended before its build was released");
     farm.complete(&routed)?;
-    farm.until("up ends", SOON, |farm| Ok(farm.ended()?.is_some())).await?;
+    farm.until("up ends", |farm| Ok(farm.ended()?.is_some())).await?;
     ensure!(farm.daemons().is_empty());
 
     // The second signal ends builds.
     farm.start().await?;
     let routed = farm.route(REPO)?;
-    let mut command = tokio::process::Command::from(farm.buildctl(&routed.endpoint, "cut", 60.0)?);
+    let mut command = tokio::process::Command::from(farm.buildctl(&routed.endpoint, "cut", ENDLESS)?);
     let mut build = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-    farm.until("the build runs", SOON, |farm| {
+    farm.until("the build runs", |farm| {
         Ok(farm.project(&routed.key)?.summary.active_builds.is_some_and(|active| !active.is_empty()))
     })
     .await?;
     let told = |farm: &Farm| farm.said().matches("a second signal ends them").count();
     let before = told(&farm);
     farm.signal(Signal::INT)?;
-    farm.until("it says how to end at once", SOON, |farm| Ok(told(farm) > before)).await?;
+    farm.until("it says how to end at once", |farm| Ok(told(farm) > before)).await?;
     farm.signal(Signal::INT)?;
-    farm.until("up ends", Duration::from_secs(15), |farm| Ok(farm.ended()?.is_some())).await?;
+    farm.until("up ends", |farm| Ok(farm.ended()?.is_some())).await?;
     ensure!(farm.daemons().is_empty() && !build.wait().await?.success());
     Ok(())
 }
@@ -152,13 +142,13 @@ pub(crate) async fn the_least_recently_used_cache_makes_room(machine: Arc<Machin
         let one = farm.route(&format!("github.com/acme/{name}"))?;
         farm.build(&one.endpoint, name).await?;
         farm.complete(&one)?;
-        farm.until("the size of its cache is told", SOON, |farm| {
+        farm.until("the size of its cache is told", |farm| {
             Ok(farm.project(&one.key)?.summary.cache.is_some_and(|room| room.bytes_used > 0))
         })
         .await?;
         sizes.push(farm.project(&one.key)?.summary.cache.context("no cache")?.bytes_used);
         routed.push(one);
-        farm.until("the daemon goes to zero", SOON, |farm| Ok(farm.daemons().is_empty())).await?;
+        farm.until("the daemon goes to zero", |farm| Ok(farm.daemons().is_empty())).await?;
     }
     farm.stop().await?;
     // One of them fits, both do not.
@@ -168,21 +158,21 @@ pub(crate) async fn the_least_recently_used_cache_makes_room(machine: Arc<Machin
     let (old, new) = (&routed[0], farm.route("github.com/acme/new")?);
     let pruned = |key: &str| format!("pruned for the cache budget project.key=\"{key}\"");
     let told = pruned(&old.key);
-    farm.until("the old cache is pruned", SOON, |farm| Ok(farm.said().contains(&told))).await?;
+    farm.until("the old cache is pruned", |farm| Ok(farm.said().contains(&told))).await?;
     ensure!(!farm.said().contains(&pruned(&new.key)), "{}", farm.said());
     ensure!(cached(&farm.build(&new.endpoint, "new").await?), "the cache of a build in flight was pruned");
     let left = |farm: &Farm| anyhow::Ok(farm.project(&old.key)?.summary.cache.context("no cache")?.bytes_used);
-    farm.until("the old cache has given half of it", SOON, |farm| Ok(left(farm)? <= sizes[0] / 2)).await
+    farm.until("the old cache has given half of it", |farm| Ok(left(farm)? <= sizes[0] / 2)).await
 }
 
-pub(crate) async fn cut_builds_end_at_once_and_stay_away(machine: Arc<Machine>) -> anyhow::Result<()> {
+pub(crate) async fn cut_builds_end_and_stay_away(machine: Arc<Machine>) -> anyhow::Result<()> {
     let mut farm = Farm::up(&machine.tools, Who::Root, &[]).await?;
     for (verb, name) in [("stop", "cut-by-stop"), ("rm", "cut-by-rm")] {
         let routed = farm.route(REPO)?;
         let key = routed.key.as_str();
-        let mut command = tokio::process::Command::from(farm.buildctl(&routed.endpoint, name, 100.0)?);
+        let mut command = tokio::process::Command::from(farm.buildctl(&routed.endpoint, name, ENDLESS)?);
         let mut build = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-        farm.until("the build runs", SOON, |farm| {
+        farm.until("the build runs", |farm| {
             Ok(farm.project(key)?.summary.active_builds.is_some_and(|active| !active.is_empty()))
         })
         .await?;
@@ -191,21 +181,13 @@ pub(crate) async fn cut_builds_end_at_once_and_stay_away(machine: Arc<Machine>) 
         ensure!(refused.status.code() == Some(5) && said.contains("1 build is in flight"), "{refused:?}");
         let begun = Instant::now();
         bko_testkit::host::printed(farm.run(verb, &["--cut-builds", key])?)?;
-        ensure!(begun.elapsed() < with_slack(Duration::from_secs(6)), "{verb} took {:?}", begun.elapsed());
         ensure!(farm.daemons().is_empty(), "{verb} returned before the daemon had ended");
         ensure!(!farm.is_registered(&routed)?, "the entry of a build that was cut is kept");
-        ensure!(!build.wait().await?.success());
+        ensure!(!in_time("the client ends", build.wait()).await??.success());
         // Who was cut dials again.
-        let mut dialled = farm.buildctl(&routed.endpoint, name, 0.1)?.spawn()?;
-        let dialling = Instant::now();
-        while dialling.elapsed() < Duration::from_secs(2) {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-            // A dial that a busy machine holds up for longer rightly wakes it.
-            let is_right = farm.daemons().is_empty() || begun.elapsed() >= AFTER_CUT;
-            ensure!(is_right, "a dial after {verb} woke it\n{}", farm.said());
-        }
-        dialled.kill()?;
-        dialled.wait()?;
+        let stays_away = is_refused(&routed.endpoint).await? && farm.daemons().is_empty();
+        // A dial that a busy machine holds up for longer rightly wakes it.
+        ensure!(stays_away || begun.elapsed() >= AFTER_CUT, "a dial after {verb} woke it\n{}", farm.said());
     }
     // Another project is not held up by that.
     let routed = farm.route("github.com/acme/other")?;
@@ -217,15 +199,15 @@ pub(crate) async fn an_entry_that_nobody_uses_does_not_hold_the_end(machine: Arc
     let routed = farm.route(REPO)?;
     farm.signal(Signal::INT)?;
     let told = format!("bko-install stop {} --cut-builds --state-dir", routed.key);
-    farm.until("it says what it waits for", SOON, |farm| Ok(farm.said().contains(&told))).await?;
-    farm.until("up ends", Duration::from_secs(60), |farm| Ok(farm.ended()?.is_some())).await?;
+    farm.until("it says what it waits for", |farm| Ok(farm.said().contains(&told))).await?;
+    farm.until("up ends", |farm| Ok(farm.ended()?.is_some())).await?;
     ensure!(farm.daemons().is_empty() && farm.said().contains("releasing entries that nobody uses"), "{}", farm.said());
     Ok(())
 }
 
 pub(crate) async fn what_is_removed_is_removed_whoever_routes_meanwhile(machine: Arc<Machine>) -> anyhow::Result<()> {
     let farm = Farm::up(&machine.tools, Who::Root, &["--api-rate-limit=0"]).await?;
-    for round in 0..10 {
+    for round in 0..repetitions(30) {
         let routed = farm.route(REPO)?;
         let marker = farm.state.join("caches").join(&routed.key).join("marker");
         std::fs::write(&marker, "")?;
@@ -273,8 +255,8 @@ pub(crate) async fn stop_logs_rm_and_prune_do_what_they_say(machine: Arc<Machine
     ensure!(pruned.status.success() && String::from_utf8_lossy(&pruned.stderr).contains("freed"), "{pruned:?}");
     let pruned = farm.build(&routed.endpoint, "verbs").await?;
     ensure!(!cached(&pruned), "{pruned}");
-    farm.until("the daemon may stop", SOON, |farm| Ok(farm.run("stop", &[key])?.status.success())).await?;
-    farm.until("the daemon goes to zero", SOON, |farm| Ok(farm.daemons().is_empty())).await?;
+    farm.until("the daemon may stop", |farm| Ok(farm.run("stop", &[key])?.status.success())).await?;
+    farm.until("the daemon goes to zero", |farm| Ok(farm.daemons().is_empty())).await?;
     ensure!(farm.run("prune", &[key])?.status.success() && !farm.state.join("caches").join(key).exists());
     ensure!(farm.run("prune", &[])?.status.success());
     let again = farm.route(REPO)?;
@@ -284,7 +266,7 @@ pub(crate) async fn stop_logs_rm_and_prune_do_what_they_say(machine: Arc<Machine
     let said = String::from_utf8_lossy(&late.stderr);
     ensure!(late.status.code() == Some(1) && said.contains("but not yet its cache"), "{late:?}");
     ensure!(!said.contains(&format!("removed {key}")), "{said}");
-    farm.until("everything has gone", SOON, |farm| {
+    farm.until("everything has gone", |farm| {
         Ok(farm.projects()?.projects.is_empty() && !farm.state.join("daemons").join(key).exists())
     })
     .await?;

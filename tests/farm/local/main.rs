@@ -33,11 +33,8 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_testkit::host;
-
-use bko_testkit::Test;
-use bko_testkit::test;
 use bko_testkit::tools::Tools;
+use bko_testkit::{Part, Test, host, test};
 
 /// A machine with BuildKit and nothing else.
 pub(crate) struct Machine {
@@ -48,7 +45,6 @@ impl bko_testkit::Tier for Machine {
     const NAME: &'static str = "local";
     const PROGRAMS: &'static [&'static str] = &[
         "docker-registry",
-        "versitygw",
         "buildkitd",
         "buildctl",
         "buildx",
@@ -75,7 +71,7 @@ impl bko_testkit::Tier for Machine {
 
 /// Waits until the farm has heard that no build of a project runs. A daemon says so later than its client.
 pub(crate) async fn until_no_build(farm: &mut host::Farm, key: &str) -> anyhow::Result<()> {
-    farm.until("no build runs", Duration::from_secs(30), |farm| {
+    farm.until("no build runs", |farm| {
         Ok(farm.project(key)?.summary.active_builds.is_none_or(|active| active.is_empty()))
     })
     .await
@@ -83,90 +79,96 @@ pub(crate) async fn until_no_build(farm: &mut host::Farm, key: &str) -> anyhow::
 
 fn tests() -> Vec<Test<Machine>> {
     vec![
-        test!(builds::a_stock_client_builds_without_dns_and_the_second_time_from_the_cache),
-        test!(builds::an_ordinary_user_runs_a_farm),
+        // The longest come first, so that none of them runs alone at the end.
+        test!(disk::idle_caches_make_room_on_a_small_disk).also_in(Part::Soak).limit(Duration::from_secs(1200)),
+        test!(storage::every_file_system_keeps_and_copies_caches),
+        test!(lifecycle::an_entry_that_nobody_uses_does_not_hold_the_end),
+        test!(anonymous::a_hello_keeps_no_daemon_from_zero),
+        test!(fetch::buildkit_comes_out_of_its_image_however_often_the_registry_cuts),
+        test!(disk::garbage_collection_knows_the_disk_that_there_is),
+        test!(clock::a_clock_that_jumps_under_a_running_farm_cuts_nothing_and_loses_nothing).guard(),
+        test!(insight::builds_by_buildctl_tell_what_the_cache_saved),
+        test!(insight::builds_by_buildx_tell_what_the_cache_saved),
+        test!(mounts::what_a_killed_daemon_left_is_in_nobodys_way),
+        test!(cold_cache::builds_succeed_when_the_bucket_is_slow_forbidden_or_away),
+        // The others, by module.
+        test!(builds::a_stock_client_builds_without_dns_and_the_second_time_from_the_cache).also_in(Part::Release),
+        test!(builds::an_ordinary_user_runs_a_farm).also_in(Part::Release),
         test!(builds::names_below_a_domain_lead_there_too),
-        test!(builds::untrusted_builds_are_refused_unless_they_are_allowed),
-        test!(insight::builds_by_buildctl_tell_what_the_cache_saved).limit(Duration::from_secs(400)),
-        test!(insight::builds_by_buildx_tell_what_the_cache_saved).limit(Duration::from_secs(400)),
+        test!(builds::untrusted_builds_are_refused_unless_they_are_allowed).guard(),
         test!(clients::bake_and_compose_build_on_the_daemon_of_the_project),
-        // Others have builders of their own meanwhile.
-        test!(clients::no_builder_is_left_that_wakes_a_daemon).serial(),
+        test!(clients::no_builder_is_left_that_wakes_a_daemon),
         test!(clients::a_registry_without_tls_or_with_an_authority_of_its_own_is_told_and_then_used),
-        test!(clients::a_password_in_a_malformed_url_is_kept_nowhere),
-        test!(clones::a_saturated_project_builds_on_copies_of_its_cache).limit(Duration::from_secs(300)),
-        test!(cold_cache::a_cold_daemon_builds_from_what_another_exported).limit(Duration::from_secs(300)),
-        test!(cold_cache::builds_succeed_when_the_bucket_is_slow_forbidden_or_away).limit(Duration::from_secs(300)),
-        test!(cold_cache::lifecycle_rules_are_signed_and_written_once).limit(Duration::from_secs(300)),
+        test!(clients::a_password_in_a_malformed_url_is_kept_nowhere).guard(),
+        test!(clones::a_saturated_project_builds_on_copies_of_its_cache),
+        test!(cold_cache::a_cold_daemon_builds_from_what_another_exported).guard(),
+        test!(cold_cache::lifecycle_rules_are_signed_and_written_once),
         test!(lifecycle::two_first_routes_start_one_daemon),
         test!(lifecycle::daemons_start_one_after_the_other_with_one_slot),
-        test!(lifecycle::an_idle_daemon_goes_to_zero_and_a_dial_wakes_it),
-        test!(lifecycle::a_build_that_nobody_registered_keeps_its_daemon),
-        test!(memory::an_idle_daemon_above_its_bound_is_recycled_and_stays_warm).limit(Duration::from_secs(400)),
-        test!(lifecycle::ctrl_c_lets_builds_end_first),
-        test!(lifecycle::the_least_recently_used_cache_makes_room),
-        test!(lifecycle::cut_builds_end_at_once_and_stay_away),
-        test!(lifecycle::an_entry_that_nobody_uses_does_not_hold_the_end),
-        test!(lifecycle::what_is_removed_is_removed_whoever_routes_meanwhile),
+        test!(lifecycle::an_idle_daemon_goes_to_zero_and_a_dial_wakes_it).guard(),
+        test!(lifecycle::a_build_that_nobody_registered_keeps_its_daemon).guard(),
+        test!(memory::an_idle_daemon_above_its_bound_is_recycled_and_stays_warm).guard(),
+        test!(lifecycle::ctrl_c_lets_builds_end_first).guard(),
+        test!(lifecycle::the_least_recently_used_cache_makes_room).guard(),
+        test!(lifecycle::cut_builds_end_and_stay_away),
+        test!(lifecycle::what_is_removed_is_removed_whoever_routes_meanwhile).also_in(Part::Soak),
         test!(lifecycle::stop_logs_rm_and_prune_do_what_they_say),
-        test!(killed::whoever_is_killed_nothing_is_lost).serial().limit(Duration::from_secs(900)),
+        test!(killed::whoever_is_killed_nothing_is_lost).guard().also_in(Part::Soak).limit(Duration::from_secs(900)),
         test!(killed::a_daemon_that_no_project_knows_of_is_ended),
         test!(killed::a_daemon_that_dies_is_started_again),
         test!(faults::the_second_on_a_folder_is_told_who_has_it),
-        test!(faults::flags_that_cannot_work_are_refused_at_once),
-        test!(faults::a_given_token_is_handed_to_clients_on_the_host),
+        test!(faults::flags_that_cannot_work_are_refused),
+        test!(faults::a_given_token_is_handed_to_clients_on_the_host).guard(),
         test!(faults::a_taken_port_is_named_with_its_flag),
         test!(faults::a_daemon_that_cannot_start_is_told_with_its_last_word),
-        test!(faults::a_state_folder_is_its_owners_alone),
+        test!(faults::a_state_folder_is_its_owners_alone).guard(),
         test!(faults::the_routing_api_without_tls_is_for_this_host),
         test!(faults::a_damaged_state_is_told_and_caches_are_found_again),
         test!(faults::a_full_disk_refuses_routes_and_loses_nothing),
         test!(faults::a_clock_that_was_put_back_is_told_and_keeps_no_daemon),
-        test!(clock::a_clock_that_jumps_under_a_running_farm_cuts_nothing_and_loses_nothing),
-        test!(identities::a_job_builds_with_its_identity_and_nothing_else),
-        test!(identities::a_pull_request_finds_no_way_into_the_cache_of_main),
+        test!(identities::a_job_builds_with_its_identity_and_nothing_else).guard(),
+        test!(identities::a_pull_request_finds_no_way_into_the_cache_of_main).guard(),
         test!(identities::many_targets_make_no_more_projects_than_a_repository_may_have),
-        test!(identities::a_repository_that_took_anothers_name_gets_its_cache_only_when_that_is_accepted),
-        test!(identities::a_key_that_is_anothers_opens_no_other_cache),
-        test!(silent::a_large_context_arrives_whole_beside_silent_sockets),
-        test!(anonymous::a_hello_keeps_no_daemon_from_zero),
+        test!(identities::a_repository_that_took_anothers_name_gets_its_cache_only_when_that_is_accepted).guard(),
+        test!(identities::a_key_that_is_anothers_opens_no_other_cache).guard(),
+        test!(silent::a_large_context_arrives_whole_beside_silent_sockets).also_in(Part::Soak),
         test!(anonymous::a_farm_opens_as_many_files_as_it_may_and_steps_as_many_as_before),
+        test!(anonymous::strangers_at_each_listener_stop_no_build).guard(),
         test!(anonymous::fifteen_thousand_strangers_at_each_listener_stop_no_build)
             .serial()
-            .limit(Duration::from_secs(400)),
+            .guard()
+            .only_in(Part::Release),
         test!(cgroups::each_daemon_has_its_own_and_ends_with_all_that_is_in_it),
         test!(cgroups::v2_alone_will_do),
         test!(cgroups::an_ordinary_user_has_some_where_it_may_make_them),
-        test!(steps::a_step_of_roots_reaches_nothing_of_this_host_and_the_network).serial(),
-        test!(steps::a_step_of_an_ordinary_users_reaches_nothing_of_this_host_and_the_network).serial(),
-        test!(steps::a_step_sees_and_ends_no_process_but_its_own).serial(),
-        test!(steps::a_step_cannot_take_the_address_of_another_project),
-        test!(steps::what_buildkit_fetches_for_a_build_is_kept_from_this_host_too).serial(),
-        test!(steps::nothing_of_a_daemons_network_outlives_it).limit(Duration::from_secs(240)),
-        test!(steps::the_hosts_network_is_given_only_to_who_accepts_that),
-        test!(mounts::what_a_killed_daemon_left_is_in_nobodys_way).limit(Duration::from_secs(240)),
+        test!(steps::a_step_of_roots_reaches_nothing_of_this_host_and_the_network).serial().guard(),
+        test!(steps::a_step_of_an_ordinary_users_reaches_nothing_of_this_host_and_the_network).serial().guard(),
+        test!(steps::a_step_sees_and_ends_no_process_but_its_own).serial().guard(),
+        test!(steps::a_step_cannot_take_the_address_of_another_project).guard(),
+        test!(steps::what_buildkit_fetches_for_a_build_is_kept_from_this_host_too).serial().guard(),
+        test!(steps::nothing_of_a_daemons_network_outlives_it),
+        test!(steps::the_hosts_network_is_given_only_to_who_accepts_that).guard(),
         test!(mounts::a_cache_that_cannot_be_removed_keeps_nothing_down),
         test!(terminal::up_draws_on_a_terminal_and_tells_elsewhere),
         test!(unit::systemd_finds_nothing_wrong_with_the_units),
         test!(unit::nothing_in_the_units_reaches_the_steps_of_builds),
-        test!(fetch::buildkit_comes_out_of_its_image_however_often_the_registry_cuts).limit(Duration::from_secs(240)),
-        test!(disk::idle_caches_make_room_on_a_small_disk).serial().limit(Duration::from_secs(1200)),
-        test!(disk::garbage_collection_knows_the_disk_that_there_is).serial().limit(Duration::from_secs(300)),
-        test!(disk::a_full_disk_can_be_freed_and_keeps_no_entry).serial(),
-        test!(neighbours::a_folder_that_others_could_have_planted_in_is_refused_and_left_as_it_is),
-        test!(neighbours::a_registry_names_no_file_outside_the_download_folder),
-        test!(neighbours::a_process_that_only_looks_like_a_daemon_is_left_alone_and_delays_nothing),
-        test!(neighbours::daemons_get_named_variables_and_nothing_else),
-        test!(neighbours::a_fork_sees_no_cache_mount_and_no_history_of_its_project).limit(Duration::from_secs(240)),
-        test!(sockets::the_routing_api_is_a_socket_of_its_owner_and_nothing_listens_beside_it),
-        test!(sockets::a_client_whose_farm_is_killed_is_told_and_ends_soon),
+        test!(disk::a_full_disk_can_be_freed_and_keeps_no_entry),
+        test!(neighbours::a_folder_that_others_could_have_planted_in_is_refused_and_left_as_it_is).guard(),
+        test!(neighbours::a_registry_names_no_file_outside_the_download_folder).guard(),
+        test!(neighbours::a_process_that_only_looks_like_a_daemon_is_left_alone),
+        test!(neighbours::daemons_get_named_variables_and_nothing_else).guard(),
+        test!(neighbours::a_fork_sees_no_cache_mount_and_no_history_of_its_project).guard(),
+        test!(sockets::the_routing_api_is_a_socket_of_its_owner_and_nothing_listens_beside_it).guard(),
+        test!(sockets::a_client_whose_farm_is_killed_is_told_and_ends),
         test!(rows::the_builder_line_that_is_printed_builds),
         test!(rows::what_cannot_begin_says_what_to_set),
         test!(rows::names_are_whole_off_a_terminal_and_kept_caches_are_told),
-        test!(storage::every_file_system_keeps_and_copies_caches).serial(),
     ]
 }
 
 fn main() -> ExitCode {
-    bko_testkit::run(tests())
+    let mut arguments = libtest_mimic::Arguments::from_args();
+    // They mostly wait, each with a farm of its own.
+    arguments.test_threads.get_or_insert(4);
+    bko_testkit::run_with(arguments, tests())
 }

@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use bko_testkit::host::{Farm, Routed, Who};
@@ -12,7 +11,6 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::Machine;
 
 const REPO: &str = "github.com/acme/shop";
-const SOON: Duration = Duration::from_secs(30);
 
 /// Mount points below the caches of a farm.
 fn mounted(farm: &Farm) -> anyhow::Result<Vec<String>> {
@@ -33,7 +31,7 @@ fn sleeping(seconds: u32) -> Vec<PathBuf> {
 async fn building(farm: &mut Farm, seconds: u32) -> anyhow::Result<(Routed, tokio::process::Child)> {
     // A daemon that died young is not started again at once.
     let mut answer = None;
-    farm.until("a route is answered", SOON, |farm| {
+    farm.until("a route is answered", |farm| {
         answer = farm.route(REPO).ok();
         Ok(answer.is_some())
     })
@@ -46,7 +44,7 @@ async fn building(farm: &mut Farm, seconds: u32) -> anyhow::Result<(Routed, toki
     )?);
     command.stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
     let build = command.spawn()?;
-    farm.until("the step runs", SOON, |farm| Ok(!sleeping(seconds).is_empty() && !mounted(farm)?.is_empty())).await?;
+    farm.until("the step runs", |farm| Ok(!sleeping(seconds).is_empty() && !mounted(farm)?.is_empty())).await?;
     Ok((routed, build))
 }
 
@@ -73,18 +71,17 @@ pub(crate) async fn what_a_killed_daemon_left_is_in_nobodys_way(machine: Arc<Mac
         signal_daemons(&farm, Signal::STOP)?;
         farm.kill()?;
         signal_daemons(&farm, Signal::KILL)?;
-        farm.until("the daemon ends", SOON, |farm| Ok(farm.daemons().is_empty())).await?;
+        farm.until("the daemon ends", |farm| Ok(farm.daemons().is_empty())).await?;
         ensure!(!mounted(&farm)?.is_empty(), "nothing was left: this tests nothing");
         farm.start().await?;
-        farm.until("the daemon runs on a cache where nothing is mounted", SOON, |farm| {
+        farm.until("the daemon runs on a cache where nothing is mounted", |farm| {
             Ok(!farm.daemons().is_empty() && mounted(farm)?.is_empty() && sleeping(seconds).is_empty())
         })
         .await?;
         // The daemon alone dies.
         let (_, _build) = building(&mut farm, seconds + 10).await?;
         signal_daemons(&farm, Signal::KILL)?;
-        farm.until("its step ends", SOON, |farm| Ok(mounted(farm)?.is_empty() && sleeping(seconds + 10).is_empty()))
-            .await?;
+        farm.until("its step ends", |farm| Ok(mounted(farm)?.is_empty() && sleeping(seconds + 10).is_empty())).await?;
         // `rm` in the midst of a build leaves nothing.
         let (_, _build) = building(&mut farm, seconds + 20).await?;
         signal_daemons(&farm, Signal::KILL)?;
@@ -95,10 +92,9 @@ pub(crate) async fn what_a_killed_daemon_left_is_in_nobodys_way(machine: Arc<Mac
         // Nor does the second Ctrl-C.
         let (_, _build) = building(&mut farm, seconds + 30).await?;
         farm.signal(Signal::INT)?;
-        farm.until("it says how to end at once", SOON, |farm| Ok(farm.said().contains("a second signal ends them")))
-            .await?;
+        farm.until("it says how to end at once", |farm| Ok(farm.said().contains("a second signal ends them"))).await?;
         farm.signal(Signal::INT)?;
-        farm.until("up ends", SOON, |farm| Ok(farm.ended()?.is_some())).await?;
+        farm.until("up ends", |farm| Ok(farm.ended()?.is_some())).await?;
         ensure!(mounted(&farm)?.is_empty() && sleeping(seconds + 30).is_empty(), "{:?}", mounted(&farm)?);
     }
     Ok(())
@@ -129,8 +125,8 @@ pub(crate) async fn a_cache_that_cannot_be_removed_keeps_nothing_down(machine: A
     // And where it cannot be removed at all, that is said.
     let kept = farm.route("github.com/acme/kept")?;
     farm.complete(&kept)?;
-    farm.until("the daemon stops", SOON, |farm| Ok(farm.run("stop", &[&kept.key])?.status.success())).await?;
-    farm.until("it has gone", SOON, |farm| Ok(farm.daemons().is_empty())).await?;
+    farm.until("the daemon stops", |farm| Ok(farm.run("stop", &[&kept.key])?.status.success())).await?;
+    farm.until("it has gone", |farm| Ok(farm.daemons().is_empty())).await?;
     pin(&caches.join(&kept.key))?;
     let removed = farm.run("rm", &[&kept.key])?;
     let said = String::from_utf8_lossy(&removed.stderr).into_owned();

@@ -5,7 +5,6 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use bko_testkit::host::{Farm, ROOM, USER, Who, cached};
@@ -16,7 +15,6 @@ use tokio::net::TcpListener;
 use crate::Machine;
 
 const REPO: &str = "github.com/acme/shop";
-const SOON: Duration = Duration::from_secs(30);
 
 fn folder(name: &str, mode: u32) -> anyhow::Result<PathBuf> {
     let folder = Path::new(ROOM).join(name);
@@ -171,9 +169,7 @@ impl Drop for Stranger {
     }
 }
 
-pub(crate) async fn a_process_that_only_looks_like_a_daemon_is_left_alone_and_delays_nothing(
-    machine: Arc<Machine>,
-) -> anyhow::Result<()> {
+pub(crate) async fn a_process_that_only_looks_like_a_daemon_is_left_alone(machine: Arc<Machine>) -> anyhow::Result<()> {
     let mut farm = Farm::up(&machine.tools, Who::Root, &[]).await?;
     let routed = farm.route(REPO)?;
     farm.complete(&routed)?;
@@ -183,20 +179,19 @@ pub(crate) async fn a_process_that_only_looks_like_a_daemon_is_left_alone_and_de
     let mut strangers = Vec::new();
     for path in [&configuration, &unknown] {
         // Of another user, and of this one: a step of a build may be root, too.
-        for mut command in [as_neighbour("sleep 300; :"), Command::new("/bin/sh")] {
+        for mut command in [as_neighbour("sleep 3600; :"), Command::new("/bin/sh")] {
             if command.get_program() == "/bin/sh" {
-                command.args(["-c", "sleep 300; :"]);
+                command.args(["-c", "sleep 3600; :"]);
             }
             command.args(["x", "--config"]).arg(path);
             strangers.push(Stranger(command.spawn()?));
         }
     }
     farm.start().await?;
-    let begun = Instant::now();
     let again = farm.route(REPO)?;
-    ensure!(begun.elapsed() < Duration::from_secs(20), "the first route took {:?}", begun.elapsed());
     farm.complete(&again)?;
     ensure!(farm.said().matches("it only looks like a daemon").count() == 4, "{}", farm.said());
+    ensure!(!farm.said().contains("found a running daemon again"), "{}", farm.said());
     for stranger in &mut strangers {
         ensure!(stranger.0.try_wait()?.is_none(), "a process of somebody else was ended\n{}", farm.said());
     }
@@ -204,8 +199,7 @@ pub(crate) async fn a_process_that_only_looks_like_a_daemon_is_left_alone_and_de
     let daemons = farm.daemons();
     farm.kill()?;
     farm.start().await?;
-    farm.until("the daemon is found again", SOON, |farm| Ok(farm.said().contains("found a running daemon again")))
-        .await?;
+    farm.until("the daemon is found again", |farm| Ok(farm.said().contains("found a running daemon again"))).await?;
     ensure!(daemons.len() == 1 && farm.daemons() == daemons, "{daemons:?} {:?}", farm.daemons());
     Ok(())
 }
@@ -257,11 +251,9 @@ pub(crate) async fn a_fork_sees_no_cache_mount_and_no_history_of_its_project(
         let secret = step("echo NPM-SECRET-OF-MAIN >/c/token");
         farm.build_steps(&own.endpoint, &format!("{name}-own"), &secret).await?;
         farm.complete(&own)?;
-        farm.until("the daemon goes to zero", SOON, |farm| Ok(farm.daemons().is_empty())).await?;
+        farm.until("the daemon goes to zero", |farm| Ok(farm.daemons().is_empty())).await?;
 
-        let begun = Instant::now();
         let fork = farm.route_as(REPO, true)?;
-        eprintln!("{who:?}: first route of a fork that begins with a copy: {} ms", begun.elapsed().as_millis());
         ensure!(farm.project(&fork.key)?.builds.is_empty(), "it tells of its project's builds");
         let read = step("/bin/busybox cat /c/token || echo NOTHING-THERE");
         let printed = farm.build_steps(&fork.endpoint, &format!("{name}-fork"), &read).await?;

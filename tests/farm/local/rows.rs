@@ -3,7 +3,6 @@
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use bko_testkit::host::{Farm, PROGRAMS, ROOM, USER, Who, printed};
@@ -11,7 +10,6 @@ use bko_testkit::host::{Farm, PROGRAMS, ROOM, USER, Who, printed};
 use crate::Machine;
 
 const REPO: &str = "github.com/acme/shop";
-const SOON: Duration = Duration::from_secs(30);
 
 pub(crate) async fn the_builder_line_that_is_printed_builds(machine: Arc<Machine>) -> anyhow::Result<()> {
     let buildx = machine.tools.file("buildx").display().to_string();
@@ -26,7 +24,7 @@ pub(crate) async fn the_builder_line_that_is_printed_builds(machine: Arc<Machine
                 .filter_map(|line| Some(line.split_once(": ")?.1.to_owned()))
                 .find(|line| line.starts_with(&begin))
         };
-        farm.until("the line is printed", SOON, |farm| Ok(line(farm).is_some())).await?;
+        farm.until("the line is printed", |farm| Ok(line(farm).is_some())).await?;
         let line = line(&farm).context("no line")?.replacen("docker buildx", &buildx, 1);
         let config = farm.state.with_extension("buildx");
         farm.build_context("line")?;
@@ -39,7 +37,7 @@ pub(crate) async fn the_builder_line_that_is_printed_builds(machine: Arc<Machine
         // At its next start it is known.
         farm.start().await?;
         let known = format!("Builders of the projects that are known:\n  {REPO} (");
-        farm.until("the greeting has it", SOON, |farm| Ok(farm.said().contains(&known))).await?;
+        farm.until("the greeting has it", |farm| Ok(farm.said().contains(&known))).await?;
     }
     Ok(())
 }

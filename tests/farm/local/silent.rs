@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use bko_testkit::host::{Farm, Who, context, printed};
-use bko_testkit::repetitions;
+use bko_testkit::{DEADLINE, repetitions};
 use socket2::SockRef;
 
 use crate::Machine;
@@ -77,7 +77,7 @@ fn keep(
         }
         let began = Instant::now();
         let (_, mut client) = connect(gateway)?;
-        client.set_read_timeout(Some(Duration::from_secs(30)))?;
+        client.set_read_timeout(Some(DEADLINE))?;
         client.write_all(&hello)?;
         let mut kind = [0];
         client.read_exact(&mut kind)?;

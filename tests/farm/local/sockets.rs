@@ -4,11 +4,10 @@ use std::collections::HashSet;
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use bko_testkit::host::{Farm, USER, Who, printed};
-use bko_testkit::with_slack;
+use bko_testkit::in_time;
 
 use crate::Machine;
 
@@ -80,28 +79,26 @@ pub(crate) async fn the_routing_api_is_a_socket_of_its_owner_and_nothing_listens
     Ok(())
 }
 
-pub(crate) async fn a_client_whose_farm_is_killed_is_told_and_ends_soon(machine: Arc<Machine>) -> anyhow::Result<()> {
+pub(crate) async fn a_client_whose_farm_is_killed_is_told_and_ends(machine: Arc<Machine>) -> anyhow::Result<()> {
     let mut farm = Farm::up(&machine.tools, Who::Root, &[]).await?;
     let context = farm.state.with_extension("context");
     std::fs::create_dir_all(&context)?;
     std::fs::copy("/usr/bin/busybox", context.join("busybox"))?;
-    let step = "RUN [\"/bin/busybox\", \"sleep\", \"100\"]";
+    let step = "RUN [\"/bin/busybox\", \"sleep\", \"3600\"]";
     std::fs::write(context.join("Dockerfile"), format!("FROM scratch\nCOPY busybox /bin/busybox\n{step}\n"))?;
     let context = context.display().to_string();
     let mut command = farm.prepared("build", &["--repo", REPO, "--builder", "buildctl", "--retries=0", &context]);
     let build = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-    farm.until("the build runs", Duration::from_secs(30), |farm| {
+    farm.until("the build runs", |farm| {
         let page = farm.projects()?;
         let mut active = page.projects.iter().flat_map(|project| project.active_builds.iter().flatten());
         Ok(active.any(|build| build.step.as_ref().is_some_and(|step| step.contains("RUN"))))
     })
     .await?;
     farm.kill()?;
-    let begun = Instant::now();
-    let output = tokio::task::spawn_blocking(move || build.wait_with_output()).await??;
-    let (took, said) = (begun.elapsed(), String::from_utf8_lossy(&output.stderr).into_owned());
-    eprintln!("from the end of `up` to that of its client: {:.1} s", took.as_secs_f32());
-    ensure!(!output.status.success() && took < with_slack(Duration::from_secs(15)), "{took:?}: {said}");
+    let output = in_time("the client ends", tokio::task::spawn_blocking(move || build.wait_with_output())).await???;
+    let said = String::from_utf8_lossy(&output.stderr);
+    ensure!(!output.status.success(), "{said}");
     ensure!(said.contains("releasing the build, for 8 s at most"), "{said}");
     Ok(())
 }

@@ -9,10 +9,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use bko_testkit::host::{Farm, USER, Who, printed};
+use bko_testkit::host::{ENDLESS, Farm, Routed, USER, Who, printed};
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::Machine;
@@ -20,7 +19,6 @@ use outside::{HOST, Names, Outside, Service};
 
 const REPO: &str = "github.com/acme/shop";
 const OTHER: &str = "github.com/acme/other";
-const SOON: Duration = Duration::from_secs(30);
 
 /// Every attempt has a step of its own kind, whatever was built before.
 const IDLE: [&str; 2] = ["--idle-seconds=1", "--adaptive-idle-max-seconds=0"];
@@ -76,11 +74,11 @@ fn ip_and_port(endpoint: &str) -> anyhow::Result<(&str, &str)> {
 }
 
 /// A farm with a project at zero and another that builds: its route, and the address of the first.
-async fn two_projects(farm: &mut Farm) -> anyhow::Result<(String, String)> {
+async fn two_projects(farm: &mut Farm) -> anyhow::Result<(Routed, String)> {
     let other = farm.route(OTHER)?;
     farm.complete(&other)?;
-    farm.until("the other is at zero", SOON, |farm| Ok(farm.daemons().is_empty())).await?;
-    Ok((farm.route(REPO)?.endpoint, ip_and_port(&other.endpoint)?.0.to_owned()))
+    farm.until("the other is at zero", |farm| Ok(farm.daemons().is_empty())).await?;
+    Ok((farm.route(REPO)?, ip_and_port(&other.endpoint)?.0.to_owned()))
 }
 
 async fn steps_are_strangers(machine: &Machine, who: Who) -> anyhow::Result<()> {
@@ -92,8 +90,8 @@ async fn steps_are_strangers(machine: &Machine, who: Who) -> anyhow::Result<()> 
         UnixAddress::from_abstract_name(&name)?
     })?;
     let mut farm = Farm::up(&machine.tools, who, &IDLE).await?;
-    let (endpoint, sleeping) = two_projects(&mut farm).await?;
-    let ports = farm.ports;
+    let (routed, sleeping) = two_projects(&mut farm).await?;
+    let (endpoint, ports) = (routed.endpoint.clone(), farm.ports);
 
     let closed: Vec<String> = here
         .iter()
@@ -117,6 +115,7 @@ async fn steps_are_strangers(machine: &Machine, who: Who) -> anyhow::Result<()> 
     for service in &here {
         ensure!(service.seen.load(Ordering::Relaxed) == 0, "{} was reached:\n{printed}", service.address);
     }
+    farm.complete(&routed)?;
     farm.stop().await
 }
 
@@ -174,20 +173,16 @@ pub(crate) async fn a_step_sees_and_ends_no_process_but_its_own(machine: Arc<Mac
 pub(crate) async fn a_step_cannot_take_the_address_of_another_project(machine: Arc<Machine>) -> anyhow::Result<()> {
     for who in [Who::Root, Who::Ordinary] {
         let mut farm = Farm::up(&machine.tools, who, &IDLE).await?;
-        let (endpoint, sleeping) = two_projects(&mut farm).await?;
-        let attempt = format!("take {sleeping} {} 100", farm.ports.daemon);
-        let running = format!("/attacker\0{attempt}");
+        let (Routed { endpoint, .. }, sleeping) = two_projects(&mut farm).await?;
+        let attempt = format!("take {sleeping} {} {ENDLESS}", farm.ports.daemon);
+        let (holding, log) = (format!("holding {sleeping} "), farm.state.with_extension("take"));
         let mut command = tokio::process::Command::from(farm.buildctl(&endpoint, "take", 0.0)?);
         let context = Path::new("/tmp/hostpath_pv/contexts/take");
         std::fs::copy(attacker()?, context.join("attacker"))?;
         std::fs::write(context.join("Dockerfile"), step(&[attempt]))?;
-        let mut taking = command.kill_on_drop(true).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-        farm.until("the step runs", SOON, |_| {
-            let lines = std::fs::read_dir("/proc")?.flatten().map(|entry| entry.path().join("cmdline"));
-            Ok(lines.filter_map(|file| std::fs::read(file).ok()).any(|line| line.starts_with(running.as_bytes())))
-        })
-        .await?;
-        tokio::time::sleep(Duration::from_millis(300)).await;
+        let mut taking =
+            command.kill_on_drop(true).stdout(Stdio::null()).stderr(std::fs::File::create(&log)?).spawn()?;
+        farm.until("the step has tried", |_| Ok(std::fs::read_to_string(&log)?.contains(&holding))).await?;
         // Answered, by that project's own daemon.
         let routed = farm.route(OTHER)?;
         farm.build(&routed.endpoint, "beside-who-takes").await?;
@@ -270,12 +265,12 @@ pub(crate) async fn nothing_of_a_daemons_network_outlives_it(machine: Arc<Machin
         for (pid, _) in farm.daemons() {
             kill_process(Pid::from_raw(i32::try_from(pid)?).context("no process id")?, Signal::KILL)?;
         }
-        farm.until("what a killed daemon had has ended", SOON, |_| Ok(!first.iter().any(|pid| runs(*pid)))).await?;
-        farm.until("it is there again", SOON, |farm| Ok(helpers(farm).len() == 2)).await?;
+        farm.until("what a killed daemon had has ended", |_| Ok(!first.iter().any(|pid| runs(*pid)))).await?;
+        farm.until("it is there again", |farm| Ok(helpers(farm).len() == 2)).await?;
         let second = helpers(&farm);
         farm.complete(&routed)?;
         farm.stop().await?;
-        farm.until("what an ended daemon had has ended", SOON, |_| Ok(!second.iter().any(|pid| runs(*pid)))).await?;
+        farm.until("what an ended daemon had has ended", |_| Ok(!second.iter().any(|pid| runs(*pid)))).await?;
         ensure!(devices()? == before, "{who:?}: a network device is left");
     }
     Ok(())

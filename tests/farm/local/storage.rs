@@ -3,7 +3,6 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use bko_testkit::host::{Farm, Who, cached, printed};
@@ -59,8 +58,7 @@ pub(crate) async fn every_file_system_keeps_and_copies_caches(machine: Arc<Machi
         let mut farm = Farm::at(&machine.tools, Who::Root, &flags, folder.join("s"))?;
         farm.start().await?;
         let told = format!("caches: {kind}");
-        farm.until("it says how caches are kept", Duration::from_secs(5), |farm| Ok(farm.said().contains(&told)))
-            .await?;
+        farm.until("it says how caches are kept", |farm| Ok(farm.said().contains(&told))).await?;
         let key = {
             let routed = farm.route(REPO)?;
             farm.build(&routed.endpoint, "stored").await?;
@@ -69,13 +67,11 @@ pub(crate) async fn every_file_system_keeps_and_copies_caches(machine: Arc<Machi
         };
         let snapshots = farm.state.join("snapshots").join(&key);
         for round in 1..=3 {
-            farm.until("the daemon goes to zero", Duration::from_secs(30), |farm| Ok(farm.daemons().is_empty()))
-                .await?;
+            farm.until("the daemon goes to zero", |farm| Ok(farm.daemons().is_empty())).await?;
             let count = move |folder: &Path| std::fs::read_dir(folder).map_or(0, |entries| entries.flatten().count());
             let wanted = round.min(2);
             let snapshots = snapshots.clone();
-            farm.until("a snapshot is there", Duration::from_secs(30), move |_| Ok(count(&snapshots) == wanted))
-                .await?;
+            farm.until("a snapshot is there", move |_| Ok(count(&snapshots) == wanted)).await?;
             let routed = farm.route(REPO)?;
             ensure!(cached(&farm.build(&routed.endpoint, "stored").await?), "{name}");
             farm.complete(&routed)?;

@@ -1,10 +1,11 @@
-//! A real S3 server, versitygw, behind a relay that injects faults.
+//! A real S3 server behind a relay that injects faults: the prebuilt MinIO, or else versitygw.
 //!
-//! versitygw checks the signature of a lifecycle request and then answers 501. The relay can store the rules in its
-//! place.
+//! Both check the signature of a lifecycle request. MinIO then keeps the rules. versitygw answers 501, and the relay
+//! keeps them in its place.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -16,11 +17,11 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
 use crate::host::ROOM;
-use crate::process::Process;
+use crate::process::{Process, START, answers};
 use crate::tools::Tools;
 
 /// The one bucket.
@@ -32,10 +33,10 @@ pub const CREDENTIALS: [(&str, &str); 2] = [("AWS_ACCESS_KEY_ID", "farm"), ("AWS
 /// What the relay does.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Mode {
-    /// It passes everything on.
+    /// It passes everything on, but knows no lifecycle rules.
     #[default]
     Plain,
-    /// It also stores lifecycle rules.
+    /// Lifecycle rules are kept too.
     Lifecycle,
     /// It holds each request for a second.
     Slow,
@@ -52,7 +53,7 @@ struct State {
 /// A running server.
 pub struct S3 {
     pub address: SocketAddr,
-    /// The folder that holds the bucket's objects.
+    /// The bucket's folder, in which each object and each prefix has an entry.
     pub objects: PathBuf,
     state: Arc<Mutex<State>>,
     server: Process,
@@ -66,11 +67,9 @@ impl S3 {
         let port = NEXT.fetch_add(2, Ordering::Relaxed);
         let (root, behind) = (PathBuf::from(format!("{ROOM}/s3-{port}")), SocketAddr::from(([127, 0, 0, 1], port + 1)));
         std::fs::create_dir_all(root.join(BUCKET))?;
-        let mut command = tools.command("versitygw");
-        command.args(["--access", CREDENTIALS[0].1, "--secret", CREDENTIALS[1].1, "--port", &behind.to_string()]);
-        command.arg("posix").arg(&root);
-        let server = Process::spawn("versitygw", command)?;
-        server.wait_until(Duration::from_secs(60), async move || TcpStream::connect(behind).await.is_ok()).await?;
+        let server = Process::spawn("s3", command(tools, &root, behind))?;
+        let health = format!("http://{behind}{HEALTH}");
+        server.wait_until(START, async move || answers(&health).await).await?;
         let (listener, state) = (TcpListener::bind((ip, port)).await?, Arc::<Mutex<State>>::default());
         let (address, shared) = (listener.local_addr()?, state.clone());
         let relay = tokio::spawn(async move {
@@ -94,6 +93,24 @@ impl S3 {
     }
 }
 
+/// MinIO answers here when it takes requests, and versitygw is told to.
+const HEALTH: &str = "/minio/health/cluster";
+
+fn command(tools: &Tools, root: &Path, address: SocketAddr) -> Command {
+    let [(_, key), (_, secret)] = CREDENTIALS;
+    let (minio, address) = (tools.file("minio"), address.to_string());
+    if !minio.exists() {
+        let mut command = tools.command("versitygw");
+        command.args(["--access", key, "--secret", secret, "--port", &address, "--health", HEALTH, "posix"]).arg(root);
+        return command;
+    }
+    let mut command = Command::new(minio);
+    command.envs([("MINIO_ROOT_USER", key), ("MINIO_ROOT_PASSWORD", secret)]);
+    command.envs(["MINIO_UPDATE", "MINIO_BROWSER", "MINIO_CALLHOME_ENABLE"].map(|name| (name, "off")));
+    command.args(["server", "--quiet", "--address", &address]).arg(root);
+    command
+}
+
 impl Drop for S3 {
     fn drop(&mut self) {
         self.relay.abort();
@@ -108,6 +125,7 @@ async fn relay(
 ) -> anyhow::Result<Response<Full<Bytes>>> {
     let mode = state.lock().unwrap().mode;
     let (mut head, body) = request.into_parts();
+    let is_lifecycle = head.uri.query().is_some_and(|query| query.starts_with("lifecycle"));
     let (sent, method) = (body.collect().await?.to_bytes(), head.method.clone());
     let spoiled = if mode == Mode::Forbidden { "x" } else { "" };
     head.uri = format!("http://{behind}{}{spoiled}", head.uri).parse()?;
@@ -116,12 +134,19 @@ async fn relay(
     }
     let client = Client::builder(TokioExecutor::new()).build_http();
     let (head, body) = client.request(Request::from_parts(head, Full::new(sent.clone()))).await?.into_parts();
-    if mode != Mode::Lifecycle || head.status != StatusCode::NOT_IMPLEMENTED {
-        return Ok(Response::from_parts(head, Full::new(body.collect().await?.to_bytes())));
+    let answer = Response::from_parts(head, Full::new(body.collect().await?.to_bytes()));
+    if !is_lifecycle || answer.status() == StatusCode::FORBIDDEN {
+        return Ok(answer);
+    }
+    if mode != Mode::Lifecycle {
+        return Ok(Response::builder().status(501).body("<Error><Code>NotImplemented</Code></Error>".into())?);
     }
     let mut state = state.lock().unwrap();
     if method == Method::PUT {
         state.rules.push(String::from_utf8(sent.to_vec())?);
+    }
+    if answer.status() != StatusCode::NOT_IMPLEMENTED {
+        return Ok(answer);
     }
     Ok(match state.rules.last() {
         Some(rules) => Response::new(rules.clone().into()),

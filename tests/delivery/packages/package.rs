@@ -31,7 +31,7 @@ fn shell(folder: &Path, script: &str) -> String {
     let executable = std::path::absolute(bko().get_program()).unwrap();
     let mut bash = Command::new("bash");
     bash.env_clear().env("PATH", std::env::var_os("PATH").unwrap()).env("HOME", folder).env("BKO", executable);
-    bash.env("REPOSITORY", std::env::current_dir().unwrap()).current_dir(folder);
+    bash.env("REPOSITORY", bko_testkit::repository()).current_dir(folder);
     run(bash.args(["-euxo", "pipefail", "-c", &format!("bko-install() {{ \"$BKO\" \"$@\"; }}\n{script}")])).ok().stdout
 }
 

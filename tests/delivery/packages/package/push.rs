@@ -1,7 +1,6 @@
 //! Packages in real registries, beside `oras` and `skopeo`.
 
 use std::sync::{Condvar, Mutex};
-use std::time::Duration;
 
 use bko_delivery::package::fetch;
 use bko_testkit::http_proxy::{Fault, HttpProxy};
@@ -154,7 +153,7 @@ fn of_pushes_that_all_found_the_tag_free_each_loser_knows() {
             let step = usize::from(request.method != "PUT");
             arrived[step] += 1;
             changed.notify_all();
-            drop(changed.wait_timeout_while(arrived, Duration::from_secs(120), |arrived| arrived[step] < COUNT));
+            drop(changed.wait_timeout_while(arrived, bko_testkit::DEADLINE, |arrived| arrived[step] < COUNT));
         }
         Fault::None
     });

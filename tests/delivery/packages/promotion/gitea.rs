@@ -1,27 +1,21 @@
 //! Pull requests and branch protection at a real Gitea.
 
-use std::time::{Duration, Instant};
-
+use anyhow::bail;
+use bko_testkit::eventually;
 use bko_testkit::gitea::{Gitea, USER};
 use serde_json::{Value, json};
 
 use super::tree::{DEV, DIGESTS, Tree};
 
-fn call(method: &str, path: &str, body: Value) -> (u16, Value) {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-    runtime.block_on(Gitea::shared().api(method, path, body)).unwrap()
-}
-
 /// Gitea learns of a push, and whether a request can be merged, in the background.
 fn until_accepted(method: &str, path: &str, body: Value) -> Value {
-    let begun = Instant::now();
-    loop {
-        match call(method, path, body.clone()) {
-            (200..300, answer) => return answer,
-            other => assert!(begun.elapsed() < Duration::from_secs(300), "{method} {path}: {other:?}"),
-        }
-        std::thread::sleep(Duration::from_millis(500));
-    }
+    let gitea = Gitea::shared();
+    let look = async || match gitea.api(method, path, body.clone()).await? {
+        (200..300, answer) => Ok(answer),
+        other => bail!("{other:?}"),
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime.block_on(eventually(&format!("{method} {path}"), look)).unwrap()
 }
 
 fn hosted(name: &str) -> Tree {

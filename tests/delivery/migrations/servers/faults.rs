@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use bko_sql_core::State;
-use bko_testkit::repetitions;
 use bko_testkit::tcp_proxy::Moment::{self, AfterSend, BeforeReply, BeforeSend};
+use bko_testkit::{in_time, repetitions};
 use futures::future::try_join_all;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
@@ -126,7 +126,7 @@ pub(crate) async fn a_frozen_holder_is_refused(first: Database) -> Result<()> {
         let (proxy, victim) = database.proxied().await?;
         let (trap, wanted) = (proxy.trap(text, 0, BeforeSend), victim.wanted(&[form.0]));
         let frozen = tokio::spawn(async move { victim.apply(&wanted).await });
-        let held = trap.await?;
+        let held = in_time(text, trap).await??;
         converge(&database, form, true).await?;
         held.resume();
         frozen.await??;

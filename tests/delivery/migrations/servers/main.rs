@@ -17,9 +17,8 @@ mod texts;
 mod traces;
 
 use std::process::ExitCode;
-use std::time::Duration;
 
-use bko_testkit::test;
+use bko_testkit::{Part, Test, test};
 use support::Kind::{Current, Old, Pooled, Postgres};
 
 /// Registers a function once for each kind of server, with a new database.
@@ -32,13 +31,18 @@ macro_rules! on {
     };
 }
 
+/// For the tests that repeat.
+fn soaked(tests: Vec<Test<support::Servers>>) -> Vec<Test<support::Servers>> {
+    tests.into_iter().map(|test| test.also_in(Part::Soak)).collect()
+}
+
 fn main() -> ExitCode {
     if let Some(code) = runner::main() {
         return code;
     }
     let all = [Postgres, Pooled, Old, Current];
     let tests = [
-        on!([Old], clickhouse::a_host_that_is_down_is_waited_for),
+        soaked(on!([Old], clickhouse::a_host_that_is_down_is_waited_for)),
         on!([Old], clickhouse::a_mutation_is_waited_for),
         on!([Old], clickhouse::a_body_that_is_cut_short_does_not_run),
         on!([Old, Current], clickhouse::a_failure_halfway_is_not_retried),
@@ -54,18 +58,18 @@ fn main() -> ExitCode {
         on!([Postgres], postgres::a_standby_is_named_and_passed_over),
         on!([Postgres, Old], common::each_failure_to_connect_has_its_reason),
         on!(all, common::two_clusters_run_each_statement_once),
-        on!(all, common::one_of_eight_wins_the_lock),
-        on!(all, common::a_secret_arrives_whole_and_is_never_told),
+        soaked(on!(all, common::one_of_eight_wins_the_lock)),
+        on!(all, common::a_secret_arrives_whole_and_is_never_told).into_iter().map(Test::guard).collect(),
         on!([Postgres, Old], common::a_restored_ledger_is_the_truth),
-        on!([Postgres, Current], common::the_server_splits_as_we_do),
-        on!(all, traces::the_model_answers_as_the_server_does),
-        on!(all, faults::every_form_survives_every_fault),
-        on!(all, faults::random_kills_repeat_nothing),
+        soaked(on!([Postgres, Current], common::the_server_splits_as_we_do)),
+        soaked(on!(all, traces::the_model_answers_as_the_server_does)),
+        soaked(on!(all, faults::every_form_survives_every_fault)),
+        soaked(on!(all, faults::random_kills_repeat_nothing)),
         on!(all, faults::a_frozen_holder_is_refused),
         vec![test!(faults::a_server_is_killed_in_between).serial()],
     ];
     let mut arguments = libtest_mimic::Arguments::from_args();
     // They mostly wait for locks to expire.
     arguments.test_threads.get_or_insert(8);
-    bko_testkit::run_with(arguments, tests.into_iter().flatten().map(|it| it.limit(Duration::from_secs(900))).collect())
+    bko_testkit::run_with(arguments, tests.into_iter().flatten().collect())
 }

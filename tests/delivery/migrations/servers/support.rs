@@ -12,14 +12,13 @@ use bko_testkit::clickhouse::ClickHouse;
 use bko_testkit::postgres::Postgres;
 use bko_testkit::tcp_proxy::TcpProxy;
 use bko_testkit::tools::Tools;
-use bko_testkit::{ADDRESS, Tier, zookeeper};
+use bko_testkit::{ADDRESS, DEADLINE, Late, Tier, eventually, zookeeper};
 
 use crate::runner::{self, PASSWORD};
 
 pub(crate) const TTL: Duration = Duration::from_secs(4);
 /// The value of `${SECRET}`. `${WORD}` is its first word.
 pub(crate) const SECRET: &str = "Xylo9Kanarie '\\;\"Jq8wv";
-const PATIENCE: Duration = Duration::from_secs(150);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Kind {
@@ -120,12 +119,7 @@ impl Database {
     }
 
     pub(crate) async fn until_any(&self, from: &str) -> Result<()> {
-        let deadline = Instant::now() + PATIENCE;
-        while self.count(from).await? == 0 {
-            ensure!(Instant::now() < deadline, "nothing in {from}");
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }
-        Ok(())
+        eventually(from, async || (self.count(from).await? > 0).then_some(()).context("there is no row")).await
     }
 
     /// The same database, for another holder at another port.
@@ -159,7 +153,7 @@ impl Database {
 
     /// Makes passes until the first open migration has one of these reasons. `Applied` means that none is open.
     pub(crate) async fn until(&self, wanted: &[Migration], reasons: &str) -> Result<Problem> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + DEADLINE;
         loop {
             let report = self.pass(wanted).await;
             let rests = report.as_ref().is_ok_and(|report| report.retry_after.is_none());
@@ -169,8 +163,9 @@ impl Database {
                 return Ok(found);
             }
             let lasting = rests || found.reason == "ExecutionFailed";
-            ensure!(!lasting && Instant::now() < deadline, "want {reasons}, got {found:?}");
-            tokio::time::sleep(Duration::from_secs(2)).await;
+            ensure!(!lasting, "want {reasons}, got {found:?}");
+            ensure!(Instant::now() < deadline, Late(format!("want {reasons}, got {found:?}")));
+            tokio::time::sleep(bko_sql_core::plan::POLL).await;
         }
     }
 

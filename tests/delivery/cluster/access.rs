@@ -1,31 +1,28 @@
 //! The server works where it has all its rights, names those that it lacks, and leads alone.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use bko_delivery::server::{LEASE, MIGRATIONS_LEASE};
 use bko_delivery_core::api::MANAGER;
 use bko_delivery_core::rights;
-use bko_testkit::{Cluster, Test, repetitions, test};
+use bko_testkit::{Cluster, Part, Test, eventually, repetitions, test};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::fixture::{Delivery, NAMESPACE, Server, condition, eventually, resource};
+use crate::fixture::{Delivery, NAMESPACE, Server, condition, resource};
 use crate::workloads::tenant::{KIND, ORDERS, Tenant};
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
-    [
-        test("access::a_cell_alone_opens_no_namespace", a_cell_alone_opens_no_namespace),
-        test("access::a_second_cell_shares_no_grant", a_second_cell_shares_no_grant),
-        test("access::each_missing_rule_is_named", each_missing_rule_is_named),
+    vec![
+        test("access::a_cell_alone_opens_no_namespace", a_cell_alone_opens_no_namespace).guard(),
+        test("access::a_second_cell_shares_no_grant", a_second_cell_shares_no_grant).guard(),
+        test("access::each_missing_rule_is_named", each_missing_rule_is_named).also_in(Part::Soak),
         test("access::access_begins_and_ends_with_the_binding", access_begins_and_ends_with_the_binding),
         test("access::a_server_needs_its_roles_and_the_lease", a_server_needs_its_roles_and_the_lease).serial(),
     ]
-    .map(|test| test.limit(Duration::from_secs(400)))
-    .into()
 }
 
 /// Waits until a condition has this status, and this text in its message.
@@ -145,7 +142,7 @@ async fn a_server_needs_its_roles_and_the_lease(cluster: Arc<Cluster>) -> Result
     second.ready().await?;
     delivery.cell("led").await?;
     told(&delivery, ["Cell", "", "led"], "True", "").await?;
-    ensure!(!second.log()?.contains("controllers start") || first.log()?.contains("lost the lease"));
+    ensure!(!second.log()?.contains("controllers start"));
     ensure!(first.stop(Signal::TERM).await?.success());
     logs(&second, "watching a cell").await?;
     // There are two leases, and this one may change hands later.

@@ -6,43 +6,29 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use bko_core::profile::{self, Request};
-use bko_core::{manifest, yaml};
+use bko_core::yaml;
 use bko_delivery_core::api::{API_VERSION, MANAGER, definitions};
 use bko_delivery_core::rights;
-use bko_engine::cli::platform::Platform;
 use bko_testkit::cluster::KUBECONFIG;
 use bko_testkit::executable::executable;
-use bko_testkit::{Cluster, ROOT, process};
+use bko_testkit::{Cluster, ROOT, eventually, in_time, process};
 use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::{Value, json};
 use tokio::process::{Child, Command};
-use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
+use tokio::sync::{Mutex, OnceCell, Semaphore, SemaphorePermit};
 
 /// The shared server speaks plain HTTP to this registry.
 pub(crate) const REGISTRY: &str = "127.0.0.1:5000";
 /// The server's own namespace.
 pub(crate) const NAMESPACE: &str = rights::NAMESPACE;
-const LIMIT: Duration = Duration::from_secs(180);
 const SEATS: u32 = 1024;
 
 static TURN: Semaphore = Semaphore::const_new(SEATS as usize);
 static SHARED: Mutex<Option<Arc<Server>>> = Mutex::const_new(None);
-
-/// Polls until `look` succeeds. The error has its last failure.
-pub(crate) async fn eventually<T>(what: &str, mut look: impl AsyncFnMut() -> Result<T>) -> Result<T> {
-    let begun = Instant::now();
-    loop {
-        match look().await {
-            Err(_) if begun.elapsed() < LIMIT => tokio::time::sleep(Duration::from_millis(150)).await,
-            seen => return seen.with_context(|| format!("not within {LIMIT:?}: {what}")),
-        }
-    }
-}
 
 /// A server process. It ends with the value.
 pub(crate) struct Server {
@@ -67,6 +53,8 @@ impl Server {
         command
             .args(["server", "--roles=packages,migrations", "-v", "--config", &config, "--key-file", &key])
             .args(flags);
+        // A busy machine must not cost a leader its Lease, and no test may pass by outwaiting one.
+        command.args(["--leader-elect-lease-duration=1h", "--leader-elect-renew-deadline=30m"]);
         command.arg(format!("--metrics-addr=127.0.0.1:{}", self.port)).arg("--kubeconfig").arg(kubeconfig);
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log).kill_on_drop(true);
         *self.child.lock().await = Some(command.spawn()?);
@@ -78,12 +66,13 @@ impl Server {
     }
 
     pub(crate) async fn ready(&self) -> Result<()> {
-        let begun = Instant::now();
-        while !self.is_ready().await {
+        let look = async || {
             let ended = self.child.lock().await.as_mut().context("it was not started")?.try_wait()?;
-            ensure!(ended.is_none() && begun.elapsed() < LIMIT, "the server is not ready:\n{}", self.log()?);
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
+            ensure!(ended.is_some() || self.is_ready().await, "{}", self.log()?);
+            Ok(ended)
+        };
+        let ended = eventually("the server is ready", look).await?;
+        ensure!(ended.is_none(), "the server has ended:\n{}", self.log()?);
         Ok(())
     }
 
@@ -92,7 +81,7 @@ impl Server {
         if let Some(pid) = child.id().and_then(|id| rustix::process::Pid::from_raw(id.cast_signed())) {
             rustix::process::kill_process(pid, signal)?;
         }
-        Ok(child.wait().await?)
+        Ok(in_time("the server ends", child.wait()).await??)
     }
 
     pub(crate) fn log(&self) -> Result<String> {
@@ -172,17 +161,30 @@ impl Delivery {
 
     /// Applies the definitions, and the account and roles of the profile `delivery`.
     pub(crate) async fn install(&self) -> Result<()> {
-        let secrets = self.server.config.get("pullSecrets");
-        let set = secrets.map(|names| format!("delivery.pullSecrets={names}")).into_iter().collect();
-        static PLATFORM: Platform = Platform::new("Delivery alone", &[bko_delivery::DELIVERY], &[]);
-        let bundle = PLATFORM.bundle()?;
-        let (profile, values) = profile::resolve(bundle, &Request { set, ..Request::named("delivery", "i:1") })?;
-        for object in manifest::render(bundle, &profile, &values)?.objects {
-            if object.id.name == MANAGER && !matches!(object.id.kind.as_str(), "Deployment" | "ConfigMap") {
-                self.put("", &object.body).await?;
-            }
+        static RIGHTS: OnceCell<Vec<Value>> = OnceCell::const_new();
+        for object in RIGHTS.get_or_try_init(|| Box::pin(self.exported_rights())).await? {
+            self.put("", object).await?;
         }
         self.define(&definitions::installed()).await
+    }
+
+    async fn exported_rights(&self) -> Result<Vec<Value>> {
+        let folder = format!("{ROOT}/delivery-export");
+        let run =
+            self.bko(&["export", "--format=plain", "--profile=delivery", "--image=i:1", "--dir", &folder]).await?;
+        ensure!(run.code == 0, "{run:?}");
+        let mut files = std::fs::read_dir(folder)?.map(|file| Ok(file?.path())).collect::<Result<Vec<_>>>()?;
+        files.retain(|file| file.extension().is_some_and(|extension| extension == "yaml"));
+        files.sort();
+        let mut objects = Vec::new();
+        for file in files {
+            for object in yaml::documents::<Value>(&std::fs::read_to_string(file)?) {
+                objects.push(object?);
+            }
+        }
+        objects
+            .retain(|it| it["metadata"]["name"] == MANAGER && it["kind"] != "Deployment" && it["kind"] != "ConfigMap");
+        Ok(objects)
     }
 
     pub(crate) async fn define(&self, definitions: &[Value]) -> Result<()> {
@@ -365,11 +367,24 @@ impl Delivery {
         Ok(condition(&object, type_)["message"].as_str().unwrap_or_default().to_owned())
     }
 
+    /// Gives a wrong write the time to happen: a second, and until the controller of `marker`'s kind has made a pass
+    /// over that new object.
+    pub(crate) async fn linger(&self, namespace: &str, marker: Value) -> Result<()> {
+        let second = tokio::time::sleep(Duration::from_secs(1));
+        let kind = marker["kind"].as_str().context("no kind")?;
+        let name = marker["metadata"]["name"].as_str().context("no name")?;
+        self.put(namespace, &marker).await?;
+        self.until(kind, namespace, name, "judged", |object| condition(object, "Ready").is_object()).await?;
+        self.remove(kind, namespace, name).await?;
+        second.await;
+        Ok(())
+    }
+
     /// Runs the executable as the cluster's administrator.
     pub(crate) async fn bko(&self, arguments: &[&str]) -> Result<Run> {
         let mut command = Command::new(executable()?);
         command.args(arguments).env("KUBECONFIG", KUBECONFIG).stdin(Stdio::null()).kill_on_drop(true);
-        let output = command.output().await?;
+        let output = in_time(&arguments.join(" "), command.output()).await??;
         let code = output.status.code().context("ended by a signal")?;
         Ok(Run { code, out: String::from_utf8(output.stdout)?, err: String::from_utf8(output.stderr)? })
     }

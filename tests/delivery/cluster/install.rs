@@ -6,12 +6,12 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use bko_delivery_core::api::{FINALIZER, MANAGER};
 use bko_testkit::fake_kubelet::FakeKubelet;
-use bko_testkit::{Cluster, Test, test};
+use bko_testkit::{Cluster, Test, eventually, test};
 use jiff::Timestamp;
 use kube::api::{Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 
-use crate::fixture::{Delivery, Server, eventually, resource};
+use crate::fixture::{Delivery, Server, resource};
 
 const DEFINITION: &str = "CustomResourceDefinition";
 const PACKAGES: &str = "packagedeployments.datakit.infoblox.dev";
@@ -22,7 +22,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         test("install::it_is_switched_off_beside_a_farm", it_is_switched_off_beside_a_farm),
         test("install::the_reference_is_adopted_and_uninstalled", the_reference_is_adopted_and_uninstalled),
     ]
-    .map(|test| test.serial().limit(Duration::from_secs(600)))
+    .map(Test::serial)
     .into()
 }
 

@@ -1,7 +1,6 @@
 //! What the API server accepts and refuses of our kinds.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use bko_core::value::strict;
@@ -14,13 +13,11 @@ use serde_json::{Value, json};
 use crate::fixture::{Delivery, resource};
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
-    [
+    vec![
         test("kinds::a_bad_spec_is_refused_with_its_reason", a_bad_spec_is_refused_with_its_reason),
         test("kinds::a_migration_keeps_its_place", a_migration_keeps_its_place),
         test("kinds::objects_of_the_reference_keep_every_field", objects_of_the_reference_keep_every_field).serial(),
     ]
-    .map(|test| test.limit(Duration::from_secs(600)))
-    .into()
 }
 
 async fn refuses(delivery: &Delivery, object: &Value, why: &str) -> Result<()> {

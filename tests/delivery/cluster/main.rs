@@ -30,5 +30,8 @@ fn main() -> ExitCode {
     tests.extend(workloads::tests());
     tests.extend(resolver::tests());
     tests.extend(model::tests());
-    bko_testkit::run::<bko_testkit::Cluster>(tests)
+    let mut arguments = libtest_mimic::Arguments::from_args();
+    // They mostly wait, each in a cell of its own.
+    arguments.test_threads.get_or_insert(8);
+    bko_testkit::run_with::<bko_testkit::Cluster>(arguments, tests)
 }

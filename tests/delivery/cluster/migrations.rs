@@ -13,11 +13,11 @@ use bko_delivery_core::migrations::status::STALLING;
 use bko_testkit::clickhouse::ClickHouse;
 use bko_testkit::executable::executable;
 use bko_testkit::postgres::Postgres;
-use bko_testkit::{ADDRESS, Cluster, Test, test};
+use bko_testkit::{ADDRESS, Cluster, Part, Test, eventually, test};
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-use crate::fixture::{Delivery, eventually, resource};
+use crate::fixture::{Delivery, resource};
 use crate::workloads::tenant::Tenant;
 
 const POSTGRES: &str = "PostgresMigration";
@@ -27,21 +27,24 @@ const CANARY: &str = "goldfinch";
 
 macro_rules! named {
     ($function:path) => {
-        test(concat!("migrations::", stringify!($function)), $function).limit(Duration::from_secs(600))
+        test(concat!("migrations::", stringify!($function)), $function)
     };
 }
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
+    let leader = named!(faults::a_leader_ends_its_statement_and_the_next_one_rests);
+    // In a soak it watches the next leader for ten minutes.
+    let leader = if Part::Soak.runs() { leader.limit(Duration::from_secs(1500)) } else { leader };
     vec![
         named!(the_guide_works),
         named!(objects::bad_input_is_one_condition),
-        named!(objects::two_stores_share_one_order_and_keep_their_logins),
+        named!(objects::two_stores_share_one_order_and_keep_their_logins).guard(),
         named!(objects::a_restore_is_told_and_a_lost_ledger_runs_nothing),
-        named!(objects::no_secret_is_told),
+        named!(objects::no_secret_is_told).guard(),
         named!(packages::the_workload_waits_and_a_rollback_meets_its_policy),
         named!(faults::a_lost_statement_is_resolved_once),
         named!(faults::the_status_tells_of_each_host),
-        named!(faults::a_leader_ends_its_statement_and_the_next_one_rests).limit(Duration::from_secs(1500)).serial(),
+        leader.serial().also_in(Part::Soak),
     ]
 }
 

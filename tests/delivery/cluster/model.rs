@@ -2,12 +2,11 @@
 //! random traces on both, compared answer by answer.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use bko_delivery_core::api::definitions;
 use bko_simulation::{Kind, Model, Write, text};
-use bko_testkit::{Cluster, Test, repetitions, test};
+use bko_testkit::{Cluster, Part, Test, eventually, repetitions, test};
 use fastrand::Rng;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use http_body_util::BodyExt as _;
@@ -24,7 +23,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test("model::the_model_answers_as_the_api_server_does", the_model_answers_as_the_api_server_does)
             .serial()
-            .limit(Duration::from_secs(1200)),
+            .also_in(Part::Soak),
     ]
 }
 
@@ -199,19 +198,15 @@ impl Real {
 
     /// The object, once its controller has seen it.
     async fn settled(&self) -> Result<Value> {
-        let begin = Instant::now();
-        loop {
+        eventually("the controller has seen it", async || {
             let object = self.send("GET", "", &Value::Null).await?;
             if object["code"] == 404 {
                 return Ok(Value::Null);
             }
-            if self.kind != Kind::Deployment
-                || object["status"]["observedGeneration"] == object["metadata"]["generation"]
-            {
-                return Ok(object);
-            }
-            ensure!(begin.elapsed() < Duration::from_secs(120), "not observed: {object}");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+            let is_seen = object["status"]["observedGeneration"] == object["metadata"]["generation"];
+            ensure!(is_seen || self.kind != Kind::Deployment, "{object}");
+            Ok(object)
+        })
+        .await
     }
 }

@@ -2,7 +2,6 @@
 
 use std::process::Command;
 use std::sync::{Arc, Once};
-use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use bko_core::yaml;
@@ -19,11 +18,10 @@ use crate::support::{Outcome, Source, bko, run};
 const KIND: &str = "PackageDeployment";
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
-    let limit = Duration::from_secs(600);
     vec![
-        test("promotion::the_cluster_is_target_and_evidence", the_cluster_is_target_and_evidence).serial().limit(limit),
-        test("promotion::the_api_server_accepts_what_is_written", what_is_written_is_accepted).limit(limit),
-        test("promotion::the_health_script_judges_each_state", the_health_script_judges_each_state).limit(limit),
+        test("promotion::the_cluster_is_target_and_evidence", the_cluster_is_target_and_evidence).serial(),
+        test("promotion::the_api_server_accepts_what_is_written", what_is_written_is_accepted),
+        test("promotion::the_health_script_judges_each_state", the_health_script_judges_each_state),
     ]
 }
 
@@ -118,7 +116,7 @@ async fn what_is_written_is_accepted(cluster: Arc<Cluster>) -> Result<()> {
     let printed = formats.map(|format| pkg(&tree, &format!("export --env dev --format {format}")).ok().stdout);
     tree.write("export.yaml", printed.join("---\n"));
     // A new kind is not served at once.
-    let applied = crate::fixture::eventually("the export is accepted", async || {
+    let applied = bko_testkit::eventually("the export is accepted", async || {
         let outcome = within(&tree, program("kubectl"), "apply --server-side --validate=strict -f export.yaml");
         anyhow::ensure!(outcome.code == 0, "{}", outcome.stderr);
         Ok(outcome.stdout)

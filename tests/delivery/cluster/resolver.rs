@@ -1,7 +1,6 @@
 //! The resolver alone, between a real API server and real registries.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::Result;
 use bko_delivery::resolver::{Class, Failure, Request, Resolve as _, Resolved, Resolver, Verification, reason};
@@ -17,15 +16,13 @@ use crate::resolver;
 use crate::support::{Source, bko};
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
-    [
-        test!(resolver::each_link_of_the_chain_of_credentials_serves),
+    vec![
+        test!(resolver::each_link_of_the_chain_of_credentials_serves).guard(),
         test!(resolver::a_tag_is_read_once_and_a_digest_wins),
         test!(resolver::a_tag_cannot_bring_another_package),
         test!(resolver::each_cell_believes_its_own_keys),
         test!(resolver::an_image_is_no_package_but_tells_its_user),
     ]
-    .map(|test| test.limit(Duration::from_secs(600)))
-    .into()
 }
 
 fn resolver(cluster: &Cluster, config: Value) -> Result<Resolver> {

@@ -4,7 +4,6 @@ mod monitoring;
 mod probes;
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::Result;
 use bko_delivery_core::api::{Cell, Store};
@@ -13,24 +12,24 @@ use bko_testkit::{Cluster, Test, test};
 use serde_json::{Value, json};
 
 use crate::fixture::{Delivery, resource};
-use crate::workloads::tenant::{KIND, ORDERS, Tenant, linger, text};
+use crate::workloads::tenant::{KIND, ORDERS, Tenant, text};
 
 const PASSWORD: &str = "canary@/:%${";
 
 macro_rules! named {
     ($function:path) => {
-        test(concat!("stores::", stringify!($function)), $function).limit(Duration::from_secs(600))
+        test(concat!("stores::", stringify!($function)), $function)
     };
 }
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         named!(statuses_follow_what_exists),
-        named!(a_store_of_another_cell_needs_its_consent),
+        named!(a_store_of_another_cell_needs_its_consent).guard(),
         named!(tables_fit_80_and_120_columns),
-        named!(probes::the_guide_works_and_postgres_is_probed),
-        named!(probes::clickhouse_is_probed),
-        named!(monitoring::runs_become_metrics_and_lineage).serial(),
+        named!(probes::the_guide_works_and_postgres_is_probed).guard(),
+        named!(probes::clickhouse_is_probed).guard(),
+        named!(monitoring::runs_become_metrics_and_lineage).serial().guard(),
     ]
 }
 
@@ -67,7 +66,7 @@ async fn statuses_follow_what_exists(cluster: Arc<Cluster>) -> Result<()> {
 
     let before = delivery.get("Store", cell, "warehouse").await?;
     delivery.put(cell, &secret("warehouse", json!({"P": "rotated"}))).await?;
-    linger().await;
+    delivery.linger(cell, resource("Store", "marker", json!({"connector": "postgres"}))).await?;
     assert_eq!(delivery.get("Store", cell, "warehouse").await?, before);
     for arguments in [&["cell", "show", "nowhere"][..], &["store", "check", "nowhere", "-n", cell]] {
         let run = delivery.bko(arguments).await?;
@@ -123,7 +122,9 @@ async fn tables_fit_80_and_120_columns(_: Arc<Cluster>) -> Result<()> {
         ]
         .join("\n\n");
         assert!(tables.lines().all(|line| line.chars().count() <= width), "{tables}");
-        insta::assert_snapshot!(format!("tables-{width}"), tables);
+        // In the sandbox insta cannot ask cargo where the workspace is.
+        let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/cluster/snapshots");
+        insta::with_settings!({snapshot_path => folder}, { insta::assert_snapshot!(format!("tables-{width}"), tables) });
     }
     Ok(())
 }

@@ -7,13 +7,11 @@ mod schedules;
 mod services;
 pub(crate) mod tenant;
 
-use std::time::Duration;
-
-use bko_testkit::{Cluster, Test, test};
+use bko_testkit::{Cluster, Part, Test, test};
 
 macro_rules! named {
     ($function:path) => {
-        test(concat!("workloads::", stringify!($function)), $function).limit(Duration::from_secs(600))
+        test(concat!("workloads::", stringify!($function)), $function)
     };
 }
 
@@ -22,7 +20,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         named!(runs::a_refused_job_replaces_no_run),
         named!(runs::a_revision_runs_once_however_its_job_goes),
         named!(runs::a_new_spec_acts_in_every_phase),
-        named!(runs::a_rotated_store_serves_the_next_run),
+        named!(runs::a_rotated_store_serves_the_next_run).guard(),
         named!(runs::a_package_moves_between_cells_and_leaves_nothing),
         named!(runs::the_finalizer_outlives_neither_the_rights_nor_the_cell),
         named!(schedules::suspend_acts_although_the_rest_is_refused),
@@ -35,7 +33,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         named!(refusals::no_schema_changes_for_a_workload_that_is_refused),
         named!(refusals::a_package_of_the_reference_stalls_until_it_is_pushed_again),
         named!(refusals::an_object_of_the_reference_is_served_and_no_workload_is_adopted),
-        named!(faults::a_kill_at_any_write_gives_one_run).serial(),
+        named!(faults::a_kill_at_any_write_gives_one_run).serial().also_in(Part::Soak),
         named!(faults::a_restart_writes_nothing_and_a_moved_tag_changes_nothing).serial(),
         named!(faults::a_slow_registry_hides_no_run_after_a_restart).serial(),
         named!(faults::a_job_waits_for_no_event).serial(),

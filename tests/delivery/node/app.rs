@@ -1,12 +1,16 @@
 //! A package whose program is a shell script, and its PackageDeployment.
 
+use std::time::Duration;
+
 use anyhow::{Result, ensure};
 use bko_delivery_core::api::{annotation, label};
-use kube::api::DeleteParams;
+use bko_testkit::eventually;
+use jiff::Timestamp;
+use kube::api::{DeleteParams, Patch, PatchParams};
 use serde_json::{Value, json};
 
 use crate::fixture::{condition, resource};
-use crate::world::{World, eventually, text, write};
+use crate::world::{World, text, write};
 
 /// Runs until [`App::release`].
 pub(crate) const WAIT: &str = "trap 'exit 143' TERM; until [ -e /tmp/go ]; do sleep 1; done";
@@ -71,6 +75,24 @@ impl App {
     /// Waits for this reason of the condition `Ready`, and returns the status.
     pub(crate) async fn reaches(&self, reason: &str) -> Result<Value> {
         Ok(self.until(reason, &|object| condition(object, "Ready")["reason"] == reason).await?["status"].take())
+    }
+
+    /// Spares the wait for the first minute of `* * * * *`: the CronJob controller is told that it has missed a start.
+    pub(crate) async fn hasten(&self) -> Result<()> {
+        let look = async || {
+            let live = self.get("CronJob").await?;
+            ensure!(live["spec"]["suspend"] == false, "{live}");
+            if live["status"]["lastScheduleTime"].is_null() {
+                let earlier = Patch::Merge(json!({
+                    "metadata": {"resourceVersion": live["metadata"]["resourceVersion"]},
+                    "status": {"lastScheduleTime": Timestamp::now() - Duration::from_secs(120)},
+                }));
+                let api = self.world.objects("CronJob", &self.namespace);
+                api.patch_status(self.name, &PatchParams::default(), &earlier).await?;
+            }
+            Ok(())
+        };
+        Box::pin(eventually(&format!("{} has a schedule", self.name), look)).await
     }
 
     /// The object of its name, or null.

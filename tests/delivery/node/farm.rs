@@ -1,13 +1,14 @@
 //! The farm comes, builds a package's image, and goes, while another package runs.
 
 use anyhow::{Result, ensure};
+use bko_testkit::eventually;
 use bko_testkit::installation::{DOMAIN, OPERATOR};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use crate::app::{App, WAIT, name};
 use crate::fixture::NAMESPACE;
-use crate::world::{World, eventually, text};
+use crate::world::{World, text};
 
 const REPO: &str = "github.com/acme/order-totals";
 

@@ -4,19 +4,19 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
 use bko_delivery_core::api::annotation;
-use bko_testkit::{Node, lineage};
+use bko_testkit::{Node, eventually, lineage};
 use serde_json::{Value, json};
 
 use crate::app::App;
 use crate::fixture::condition;
-use crate::flux::Flux;
-use crate::world::{World, eventually, items, text, write};
+use crate::forge::Forge;
+use crate::world::{World, items, text, write};
 use crate::{farm, schemas};
 
-pub(crate) async fn through_the_farm_gitea_and_flux(node: Arc<Node>) -> Result<()> {
-    let mut path = Path::new(World::installed(node).await?, "flux").await?;
+pub(crate) async fn through_the_farm_and_git(node: Arc<Node>) -> Result<()> {
+    let mut path = Path::new(World::installed(node).await?, "git").await?;
     let pushed = Box::pin(farm::push(path.world, &path.source())).await?;
-    path.flux = Some(Flux::start(path.world).await?);
+    path.forge = Some(Forge::start(path.world).await?);
     Box::pin(path.walk(&pushed)).await
 }
 
@@ -32,7 +32,7 @@ struct Path {
     world: &'static World,
     /// Names its folder, its cells, its databases and its part of the registry.
     way: &'static str,
-    flux: Option<Flux>,
+    forge: Option<Forge>,
 }
 
 impl Path {
@@ -59,7 +59,7 @@ impl Path {
             .await?;
         write(&values.replace("prod", "dev"), "schemaPolicy: refuse\n")?;
         schemas::add(way, 1)?;
-        Ok(Self { world, way, flux: None })
+        Ok(Self { world, way, forge: None })
     }
 
     fn source(&self) -> String {
@@ -73,6 +73,7 @@ impl Path {
     async fn walk(&self, good: &Value) -> Result<()> {
         let (world, prod) = (self.world, self.app("prod"));
         self.release(good).await?;
+        prod.hasten().await?;
         let scheduled = self.ran("prod", good, "Succeeded").await?;
         ensure!(scheduled["request"].is_null(), "{scheduled}");
         schemas::have(self.way, "prod", &["1"]).await?;
@@ -90,7 +91,7 @@ impl Path {
         let again = world.json(&prod.verb("run --wait")).await?;
         ensure!(again["run"]["digest"] == good["digest"], "{again}");
         self.ran("prod", good, "Succeeded").await?;
-        if let Some(flux) = &self.flux {
+        if let Some(Forge { flux: Some(flux), .. }) = &self.forge {
             flux.judges("prod", "ReconciliationSucceeded").await?;
         }
         self.lineage(&[(&scheduled, "COMPLETE"), (&failed, "FAIL")]).await?;
@@ -132,8 +133,8 @@ impl Path {
 
     fn command(&self, verb: &str, environment: &str) -> String {
         let command = format!("bko-install pkg {verb} --to {environment} --dir {}/tree", self.way);
-        match &self.flux {
-            Some(flux) => format!("GITEA_TOKEN={} {command} --pr --forge gitea", flux.gitea.token()),
+        match &self.forge {
+            Some(forge) => format!("GITEA_TOKEN={} {command} --pr --forge gitea", forge.gitea.token()),
             None => format!("{command} --apply"),
         }
     }
@@ -143,8 +144,8 @@ impl Path {
         let (way, digest) = (self.way, &pushed["digest"]);
         let change = self.world.json(&self.command(verb, environment)).await?;
         ensure!(change["digest"] == *digest, "{change}");
-        if let Some(flux) = &self.flux {
-            flux.merge(&change["pullRequest"]["number"]).await?;
+        if let Some(forge) = &self.forge {
+            forge.merge(&change["pullRequest"]["number"], environment).await?;
             self.world
                 .sh(&format!("grep {digest} {way}/tree/gitops/envs/{environment}/cells/*/apps/*/values.yaml"))
                 .await?;

@@ -9,6 +9,7 @@ mod farm;
 #[allow(dead_code, reason = "here the server is a pod, so only the helpers for objects are used")]
 mod fixture;
 mod flux;
+mod forge;
 mod golden;
 mod guide;
 mod images;
@@ -22,24 +23,25 @@ mod world;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use bko_testkit::test;
+use bko_testkit::{Part, test};
 use libtest_mimic::Arguments;
 
 fn main() -> ExitCode {
     let tests = [
         test!(guide::its_commands_run),
-        test!(golden::through_the_farm_gitea_and_flux),
+        test!(golden::through_the_farm_and_git).also_in(Part::Flux),
         test!(golden::without_git),
-        test!(runs::a_schedule_changes_and_pauses_without_cutting_a_run),
-        test!(streaming::no_request_is_lost),
-        test!(signatures::what_runs_goes_on_until_a_version_is_verified),
-        test!(stores::a_rotation_rolls_services_spares_runs_and_shows_no_secret),
+        test!(runs::a_schedule_changes_and_pauses_without_cutting_a_run).also_in(Part::Soak),
+        test!(streaming::no_request_is_lost).also_in(Part::Soak),
+        test!(signatures::what_runs_goes_on_until_a_version_is_verified).also_in(Part::Soak),
+        test!(stores::a_rotation_rolls_services_spares_runs_and_shows_no_secret).guard(),
         test!(streaming::the_old_mode_goes_when_the_new_is_ready),
         test!(runs::an_eviction_is_no_attempt),
         test!(runs::failures_are_told),
     ];
     let mut arguments = Arguments::from_args();
-    // These tests mostly wait, for the next minute for example.
-    arguments.test_threads.get_or_insert(4);
-    bko_testkit::run_with(arguments, tests.map(|test| test.limit(Duration::from_secs(1500))).into())
+    // These tests mostly wait for pods.
+    arguments.test_threads.get_or_insert(6);
+    // Their time includes the wait for the guide and for the installation.
+    bko_testkit::run_with(arguments, tests.map(|test| test.limit(Duration::from_secs(900))).into())
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_testkit::Node;
+use bko_testkit::{Node, Part, in_time};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, BufReader, Lines};
@@ -29,8 +29,8 @@ impl Follower {
             while !self.1.next_line().await?.context("it has ended")?.contains(wanted) {}
             anyhow::Ok(())
         };
-        let found = tokio::time::timeout(Duration::from_secs(240), found).await;
-        found.unwrap_or_else(|late| Err(late.into())).with_context(|| format!("waiting for {wanted:?}"))
+        let what = format!("it prints {wanted:?}");
+        in_time(&what, found).await?.context(what)
     }
 }
 
@@ -40,6 +40,9 @@ pub(crate) async fn a_schedule_changes_and_pauses_without_cutting_a_run(node: Ar
     let (old, new) = (app.push(0, "batch", WAIT).await?, app.push(1, "batch", "echo new").await?);
     let schedule = |suspend| json!({"schedule": {"cron": "* * * * *", "suspend": suspend}});
     app.deploy(0, schedule(false)).await?;
+    if !Part::Soak.runs() {
+        app.hasten().await?;
+    }
     let (pod, asked) = (app.pod(&old).await?, Timestamp::now());
     let next: Timestamp = text(&world.json(&app.verb("status")).await?[0]["nextRun"]).parse()?;
     ensure!(asked < next && next <= Timestamp::now() + Duration::from_secs(60), "{next}");
@@ -53,7 +56,10 @@ pub(crate) async fn a_schedule_changes_and_pauses_without_cutting_a_run(node: Ar
     app.release(&pod).await?;
     app.until("done", &|object| object["status"]["lastRun"]["status"] == "Succeeded").await?;
 
-    tokio::time::sleep(Timestamp::now().duration_until(next).try_into().unwrap_or_default()).await;
+    ensure!(app.get("CronJob").await?["spec"]["suspend"] == true);
+    if Part::Soak.runs() {
+        tokio::time::sleep(Timestamp::now().duration_until(next).try_into().unwrap_or_default()).await;
+    }
     world.sh(&app.verb("run --wait")).await?;
     let status = app.reaches("Suspended").await?;
     ensure!(items(&status["history"]).iter().map(|run| text(&run["digest"])).eq([&new, &old]), "{status}");
@@ -72,7 +78,7 @@ pub(crate) async fn an_eviction_is_no_attempt(node: Arc<Node>) -> Result<()> {
     let second = app.pod(&digest).await?;
     app.release(&second).await?;
     log.prints(&format!("[{second}] ended")).await?;
-    ensure!(log.0.wait().await?.success());
+    ensure!(in_time("the log ends", log.0.wait()).await??.success());
     status.prints("Completed").await?;
     ensure!(items(&app.reaches("JobCompleted").await?["history"]).len() == 1);
     app.delete().await?;

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use bko_testkit::http_proxy::{Fault, HttpProxy};
-use bko_testkit::{Node, repetitions};
+use bko_testkit::{Node, Part, eventually};
 use serde_json::json;
 use tokio::net::{TcpListener, TcpStream};
 
@@ -59,7 +59,13 @@ pub(crate) async fn what_runs_goes_on_until_a_version_is_verified(node: Arc<Node
     is_held_back(0, "PullFailed").await?;
     proxy.clear();
     is_held_back(3, "Unsigned").await?;
-    tokio::time::sleep(Duration::from_secs(repetitions(60) as u64)).await;
+    let lookups = || proxy.seen().iter().filter(|seen| seen.path.contains("/referrers/")).count();
+    let before = lookups();
+    eventually("it looks for a signature again", async || (lookups() > before).then_some(()).context("it has not"))
+        .await?;
+    if Part::Soak.runs() {
+        tokio::time::sleep(Duration::from_secs(60)).await;
+    }
     is_held_back(3, "Unsigned").await?;
 
     sign(&digests[3], "release.key").await?;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
-use bko_testkit::{Node, process};
+use bko_testkit::{Node, eventually, process};
 use serde_json::json;
 
 use crate::app::{App, WAIT};
-use crate::world::{CANARY, World, eventually, items, text};
+use crate::world::{CANARY, World, items, text};
 
 pub(crate) async fn a_rotation_rolls_services_spares_runs_and_shows_no_secret(node: Arc<Node>) -> Result<()> {
     let world = World::installed(node).await?;

@@ -6,23 +6,23 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use bko_delivery_core::api::label;
-use bko_testkit::{Node, process, repetitions};
+use bko_testkit::{Node, Part, eventually, process, repetitions};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
 use crate::app::{App, WAIT, name};
-use crate::world::{World, eventually, text, write};
+use crate::world::{World, text, write};
 
 fn probed() -> Value {
     let probe = json!({"tcpSocket": {"port": 8080}, "periodSeconds": 1, "timeoutSeconds": 30, "failureThreshold": 30});
     json!({"readinessProbe": probe, "rollbackOnFailure": true, "terminationGracePeriodSeconds": 60})
 }
 
-/// Answers with its version. In a full run it ends at SIGTERM, so that only the controller's delay protects
+/// Answers with its version. In a soak it ends at SIGTERM, so that only the controller's delay protects
 /// requests. On a busy machine kube-proxy may lag by more than that, so there the program drains too.
 async fn serve(app: &App, patch: usize) -> Result<()> {
-    let drain = if repetitions(10) == 10 { 0 } else { 30 };
+    let drain = if Part::Soak.runs() { 0 } else { 30 };
     let script =
         format!("echo {patch} >/tmp/index.html; trap 'sleep {drain}; exit' TERM; httpd -f -p 8080 -h /tmp & wait");
     app.push(patch, "streaming", &script).await?;

@@ -4,14 +4,13 @@ use std::ops::Deref;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use bko_testkit::executable::executable;
 use bko_testkit::lineage::Collector;
 use bko_testkit::postgres::Postgres;
 use bko_testkit::registries::{Kind, Registry};
-use bko_testkit::{ADDRESS, Node, ROOT};
+use bko_testkit::{ADDRESS, Node, ROOT, in_time};
 use kube::api::ListParams;
 use serde_json::{Value, json};
 use tokio::process::Command;
@@ -27,8 +26,7 @@ pub(crate) const UNRELIABLE: &str = "192.168.64.2:5001";
 /// Every password here holds it.
 pub(crate) const CANARY: &str = "canary";
 /// Each has the namespace `dk-NAME`. Those of production require a signature.
-const CELLS: [&str; 6] = ["test", "test-prod", "flux-dev", "flux-prod", "apply-dev", "apply-prod"];
-const LIMIT: Duration = Duration::from_secs(240);
+const CELLS: [&str; 6] = ["test", "test-prod", "git-dev", "git-prod", "apply-dev", "apply-prod"];
 
 static IS_INSTALLED: Mutex<bool> = Mutex::const_new(false);
 
@@ -45,17 +43,6 @@ impl Deref for World {
 
     fn deref(&self) -> &Delivery {
         &self.objects
-    }
-}
-
-/// Polls until `look` succeeds. The limit has room for a schedule's next minute on a busy machine.
-pub(crate) async fn eventually<T>(what: &str, mut look: impl AsyncFnMut() -> Result<T>) -> Result<T> {
-    let begun = Instant::now();
-    loop {
-        match look().await {
-            Err(_) if begun.elapsed() < LIMIT => tokio::time::sleep(Duration::from_millis(500)).await,
-            seen => return seen.with_context(|| format!("not within {LIMIT:?}: {what}")),
-        }
     }
 }
 
@@ -174,7 +161,7 @@ impl World {
 
     /// Runs a script that must end with this code.
     pub(crate) async fn exits(&self, code: i32, script: &str) -> Result<Run> {
-        let output = self.shell(script)?.output().await?;
+        let output = in_time(script, self.shell(script)?.output()).await??;
         let (out, err) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
         ensure!(
             output.status.code() == Some(code),

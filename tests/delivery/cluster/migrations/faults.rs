@@ -7,12 +7,12 @@ use anyhow::Result;
 use bko_delivery::server::{LEASE, MIGRATIONS_LEASE};
 use bko_testkit::clickhouse::ClickHouse;
 use bko_testkit::tcp_proxy::{Moment, TcpProxy};
-use bko_testkit::{ADDRESS, Cluster, repetitions, zookeeper};
+use bko_testkit::{ADDRESS, Cluster, Part, eventually, in_time, repetitions, zookeeper};
 use rustix::process::Signal;
 use serde_json::json;
 
 use super::{CANARY, CLICKHOUSE, POSTGRES, Site};
-use crate::fixture::{Delivery, NAMESPACE, Server, eventually};
+use crate::fixture::{Delivery, NAMESPACE, Server};
 
 pub(super) async fn a_lost_statement_is_resolved_once(cluster: Arc<Cluster>) -> Result<()> {
     let site = Site::shared(&cluster, "mreply").await?;
@@ -22,7 +22,7 @@ pub(super) async fn a_lost_statement_is_resolved_once(cluster: Arc<Cluster>) -> 
     let sql =
         "CREATE TABLE IF NOT EXISTS t (n Int8) ENGINE = Log;\nINSERT INTO t VALUES (41);\nINSERT INTO t VALUES (1)";
     site.add_with(CLICKHOUSE, "a", json!({"store": "far", "sql": sql})).await?;
-    drop(held.await?);
+    drop(in_time("the statement is sent", held).await??);
     site.is(CLICKHOUSE, "a", "OutcomeUnknown", "at line 2: INSERT INTO t VALUES (41)").await?;
     assert!(site.migrate(3, "plan").await?.contains("line 1, does not run again"));
     site.clickhouse.sql("INSERT INTO mreply.t VALUES (41)").await?;
@@ -67,7 +67,7 @@ pub(super) async fn a_leader_ends_its_statement_and_the_next_one_rests(cluster: 
     }
     let (leader, held) = (Server::new(json!({})), proxy.trap("pg_sleep", 0, Moment::AfterSend));
     leader.spawn(&site.account(NAMESPACE).await?, &[]).await?;
-    held.await?.resume();
+    in_time("the first statement is sent", held).await??.resume();
     assert!(site.get("Lease", NAMESPACE, MIGRATIONS_LEASE).await?.is_object());
     assert!(leader.stop(Signal::TERM).await?.success());
     assert_eq!(site.sql("select min(n) from runs").await?, "0");
@@ -80,9 +80,8 @@ pub(super) async fn a_leader_ends_its_statement_and_the_next_one_rests(cluster: 
     let (before, connections) = (site.all(POSTGRES).await?, proxy.connections());
     let down = proxy.trap("pg_postmaster_start_time", 0, Moment::BeforeSend);
     site.start().await?;
-    drop(down.await?);
-    let is_full = count == 200;
-    if !is_full {
+    drop(in_time("the new leader connects", down).await??);
+    if !Part::Soak.runs() {
         // It ends the pause before the next try.
         site.secret("hurry", json!({})).await?;
     }
@@ -92,7 +91,7 @@ pub(super) async fn a_leader_ends_its_statement_and_the_next_one_rests(cluster: 
     })
     .await?;
     site.secret("news", json!({})).await?;
-    tokio::time::sleep(Duration::from_secs(if is_full { 600 } else { 3 })).await;
+    tokio::time::sleep(Duration::from_secs(if Part::Soak.runs() { 600 } else { 3 })).await;
     assert_eq!((proxy.connections(), site.all(POSTGRES).await?), (connections + 2, before));
     site.remove("Lease", NAMESPACE, LEASE).await?;
     site.remove("Lease", NAMESPACE, MIGRATIONS_LEASE).await

@@ -139,7 +139,7 @@ pub(super) async fn no_secret_is_told(cluster: Arc<Cluster>) -> Result<()> {
         site.is(CLICKHOUSE, "a", state, "").await?;
         site.has_event(state).await?;
     }
-    let metrics = crate::fixture::eventually("both are counted", async || {
+    let metrics = bko_testkit::eventually("both are counted", async || {
         let metrics = site.metrics().await?;
         ensure!(metrics.contains("dk_migrations{namespace=\"msecret\",state=\"ExecutionFailed\"} 2"), "{metrics}");
         Ok(metrics)

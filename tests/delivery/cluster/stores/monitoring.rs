@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use anyhow::{Result, ensure};
 use bko_testkit::lineage::{Collector, validate};
-use bko_testkit::{Cluster, process};
+use bko_testkit::{Cluster, eventually, process};
 use serde_json::{Value, json};
 
 use super::{PASSWORD, block, secret, warehouse};
-use crate::fixture::{Delivery, eventually};
+use crate::fixture::Delivery;
 use crate::workloads::tenant::{KIND, ORDERS, Tenant, distant, text};
 
 const TOTALS: (&str, &str) = (

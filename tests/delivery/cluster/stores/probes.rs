@@ -6,13 +6,13 @@ use anyhow::{Result, ensure};
 use bko_delivery_core::stores::Connection;
 use bko_testkit::clickhouse::ClickHouse;
 use bko_testkit::postgres::Postgres;
-use bko_testkit::{ADDRESS, Cluster};
+use bko_testkit::{ADDRESS, Cluster, eventually};
 use k8s_openapi::ByteString;
 use kube::api::ListParams;
 use serde_json::{Value, json};
 
 use super::{PASSWORD, block, secret};
-use crate::fixture::{Delivery, eventually, resource};
+use crate::fixture::{Delivery, resource};
 
 fn store(name: &str, connector: &str, base: &Value, changes: &Value) -> Value {
     let mut settings = base.as_object().unwrap().clone();

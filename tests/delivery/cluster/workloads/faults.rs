@@ -10,12 +10,12 @@ use bko_registry::IMAGE_MANIFEST;
 use bko_testkit::fault_proxy::{At, FaultProxy};
 use bko_testkit::http_proxy::{Fault, HttpProxy};
 use bko_testkit::registries::USER;
-use bko_testkit::{Cluster, repetitions};
+use bko_testkit::{Cluster, in_time, repetitions};
 use http::Method;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use super::tenant::{KIND, Tenant, distant, linger, registry, text};
+use super::tenant::{KIND, Tenant, distant, registry, text};
 use crate::fixture::{Delivery, condition};
 
 /// Deploys a package, and kills the server at one of its writes for it.
@@ -30,7 +30,7 @@ async fn kill_at(tenant: &Tenant, proxy: &FaultProxy, name: &str, spare: usize, 
         _ = tokio::task::block_in_place(|| resume.recv());
     });
     tenant.deploy(name, "1.0.0", json!({})).await?;
-    wait.await?;
+    in_time("the write is reached", wait).await??;
     tenant.kill().await?;
     drop(killed);
     Ok(())
@@ -95,7 +95,7 @@ pub(super) async fn a_restart_writes_nothing_and_a_moved_tag_changes_nothing(clu
     let since = Timestamp::now();
     tenant.start().await?;
     tenant.warnings("tagged", "TagMoved").await?;
-    linger().await;
+    tenant.linger().await?;
     assert_eq!(tenant.reaches("tagged", "JobRunning").await?["status"]["resolved"]["digest"], first);
     let mut writes = cluster.audit().writes_by(MANAGER, since).await?;
     writes.retain(|write| write.namespace == tenant.name && write.name != "tagged" && write.resource != "events");
@@ -133,7 +133,7 @@ pub(super) async fn a_job_waits_for_no_event(cluster: Arc<Cluster>) -> Result<()
         _ = tokio::task::block_in_place(|| resume.recv());
     });
     tenant.deploy("a", "1.0.0", json!({})).await?;
-    wait.await?;
+    in_time("the Event is sent", wait).await??;
     assert_eq!(tenant.made("Job", "a").await?.len(), 1);
     Ok(())
 }

@@ -8,7 +8,7 @@ use bko_delivery::package::layout::Layout;
 use bko_testkit::Cluster;
 use serde_json::{Value, json};
 
-use super::tenant::{KIND, ORDERS, Tenant, distant, linger, registry, text};
+use super::tenant::{KIND, ORDERS, Tenant, distant, registry, text};
 use crate::fixture::{condition, resource};
 use crate::support::run;
 
@@ -38,7 +38,7 @@ pub(super) async fn bad_input_is_one_condition_and_one_warning(cluster: Arc<Clus
     for (name, version, spec, ..) in &cases {
         tenant.deploy(name, version, spec.clone()).await?;
     }
-    linger().await;
+    tenant.linger().await?;
     for (name, _, _, reason, words) in cases {
         let object = tenant.reaches(name, reason).await?;
         let ready = condition(&object, "Ready");

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
-use bko_testkit::Cluster;
+use bko_testkit::{Cluster, eventually};
 use kube::api::PostParams;
 use serde_json::{Value, json};
 
-use super::tenant::{KIND, ORDERS, Tenant, distant, linger, text};
-use crate::fixture::{condition, eventually, resource};
+use super::tenant::{KIND, ORDERS, Tenant, distant, text};
+use crate::fixture::{condition, resource};
 
 pub(super) async fn a_revision_runs_once_however_its_job_goes(cluster: Arc<Cluster>) -> Result<()> {
     let tenant = Tenant::shared(&cluster, "w-once").await?;
@@ -28,7 +28,7 @@ pub(super) async fn a_revision_runs_once_however_its_job_goes(cluster: Arc<Clust
     assert_eq!((&run["recordsProcessed"], text(&run["digest"])), (&json!(7), &*digest));
     tenant.patch("Job", text(&run["id"]), json!({"spec": {"ttlSecondsAfterFinished": 0}})).await?;
     tenant.has(0, "Job", "a").await?;
-    linger().await;
+    tenant.linger().await?;
     assert_eq!(tenant.reaches("a", "JobCompleted").await?["status"]["phase"], "Completed");
 
     tenant.request_run("a", Some("again")).await?;
@@ -36,7 +36,7 @@ pub(super) async fn a_revision_runs_once_however_its_job_goes(cluster: Arc<Clust
     tenant.remove("Job", tenant.name, text(&run["id"])).await?;
     tenant.reaches("a", "JobAborted").await?;
     tenant.request_run("a", None).await?;
-    linger().await;
+    tenant.linger().await?;
     assert_eq!(tenant.has_run("a", &["Aborted", "Succeeded"]).await?["request"], "again");
     tenant.has(0, "Job", "a").await.map(drop)
 }
@@ -100,7 +100,7 @@ pub(super) async fn a_rotated_store_serves_the_next_run(cluster: Arc<Cluster>) -
 
     tenant.patch("Secret", "warehouse", json!({"stringData": {"P": "canary-2"}})).await?;
     tenant.has(2, "ReplicaSet", "b").await?;
-    linger().await;
+    tenant.linger().await?;
     tenant.has(2, "Secret", "a").await?;
     tenant.has(2, "Secret", "b").await?;
     tenant.serve("1.0.0").await?;

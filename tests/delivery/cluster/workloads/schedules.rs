@@ -8,7 +8,7 @@ use jiff::tz::TimeZone;
 use jiff::{Timestamp, ToSpan as _, Zoned};
 use serde_json::json;
 
-use super::tenant::{Tenant, distant, linger, text};
+use super::tenant::{Tenant, distant, text};
 
 async fn last_scheduled(tenant: &Tenant, name: &str, at: Timestamp) -> Result<()> {
     tenant.reaches(name, "Scheduled").await?;
@@ -29,7 +29,7 @@ pub(super) async fn a_change_neither_cuts_a_run_nor_catches_up(cluster: Arc<Clus
     tenant.reaches(name, "Scheduled").await?;
     tenant.exit(&run, 0).await?;
     tenant.has_run(name, &["Succeeded"]).await?;
-    linger().await;
+    tenant.linger().await?;
     assert_eq!(tenant.has_run(name, &["Succeeded"]).await?["digest"], old);
 
     let mut suspended = daily(2);
@@ -45,7 +45,7 @@ pub(super) async fn a_change_neither_cuts_a_run_nor_catches_up(cluster: Arc<Clus
     tenant.reaches(name, "JobFailed").await?;
 
     // Times have whole seconds, and the failure must be older than the next spec.
-    linger().await;
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
     tenant.deploy(name, "2.0.0", daily(2)).await?;
     tenant.reaches(name, "Scheduled").await?;
     tenant.has_run(name, &["Failed", "Succeeded"]).await.map(drop)
@@ -94,7 +94,7 @@ pub(super) async fn missed_starts_and_daylight_saving_time(cluster: Arc<Cluster>
         let run = tenant.has_run(name, &["Running"]).await?;
         assert_eq!(text(&run["id"]), format!("{name}-{}", expected.as_second() / 60));
     }
-    linger().await;
+    tenant.linger().await?;
     for (name, ..) in cases {
         assert_eq!(tenant.made("Job", name).await?.len(), 1, "{name}");
     }

@@ -6,7 +6,7 @@ use anyhow::Result;
 use bko_testkit::Cluster;
 use serde_json::{Value, json};
 
-use super::tenant::{KIND, Tenant, distant, linger, text};
+use super::tenant::{KIND, Tenant, distant, text};
 use crate::fixture::condition;
 
 pub(super) async fn a_failed_rollout_returns_and_scaling_is_left_alone(cluster: Arc<Cluster>) -> Result<()> {
@@ -77,7 +77,7 @@ pub(super) async fn the_old_mode_goes_when_the_new_is_ready(cluster: Arc<Cluster
     tenant.reaches("a", "Scheduled").await?;
     tenant.deploy("a", "2.0.0", json!({"backoffLimit": 1})).await?;
     tenant.has(1, "Pod", "a").await?;
-    linger().await;
+    tenant.linger().await?;
     assert_eq!(tenant.get("CronJob", tenant.name, "a").await?["spec"]["suspend"], false);
     tenant.serve("2.0.0").await?;
     tenant.has(0, "CronJob", "a").await?;

@@ -6,12 +6,12 @@ use std::sync::LazyLock;
 use anyhow::{Context as _, Result, ensure};
 use bko_delivery_core::api::{API_VERSION, label};
 use bko_registry::{Blob, Client, Descriptor, IMAGE_MANIFEST, Manifest, Repository};
-use bko_testkit::Cluster;
 use bko_testkit::registries::{Kind, Registry};
+use bko_testkit::{Cluster, eventually};
 use kube::api::{ListParams, Patch, PatchParams};
 use serde_json::{Value, json};
 
-use crate::fixture::{Delivery, eventually, resource};
+use crate::fixture::{Delivery, resource};
 
 pub(crate) const KIND: &str = "PackageDeployment";
 /// A data set `orders` in the store `warehouse`.
@@ -206,11 +206,11 @@ impl Tenant {
         self.play(&format!("{}={version},{}=streaming", label::VERSION, label::MODE), "Running", json!({"running": {}}))
             .await
     }
-}
 
-/// Gives a wrong write the time to happen. Load can only hide one.
-pub(crate) async fn linger() {
-    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    /// [`Delivery::linger`] for PackageDeployments. The marker is in no cell, so nothing is made for it.
+    pub(crate) async fn linger(&self) -> Result<()> {
+        self.delivery.linger("default", self.object(self.name, "0.0.0", json!({"cell": "nowhere"}))).await
+    }
 }
 
 /// A schedule that is months away.

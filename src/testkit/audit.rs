@@ -7,11 +7,13 @@ use std::io::{Read, Seek, SeekFrom};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, bail};
+use anyhow::Context;
 use http::Request;
 use jiff::Timestamp;
 use kube::Client;
 use serde::Deserialize;
+
+use crate::in_time;
 
 /// Where the API server writes its audit log.
 pub const LOG: &str = "/run/bko/logs/audit.json";
@@ -132,14 +134,18 @@ impl Audit {
         let marker = format!("/version?settled={}", COUNT.fetch_add(1, Ordering::Relaxed));
         self.client.request_text(Request::get(&marker).body(Vec::new())?).await?;
         let quoted = format!("\"{marker}\"");
-        for attempt in 1..=80 {
-            let log = tokio::task::spawn_blocking(move || tail(since)).await??;
-            if log.lines().rev().any(|line| line.contains(&quoted)) {
-                return Ok(log);
+        let read = async {
+            let mut pause = Duration::ZERO;
+            loop {
+                let log = tokio::task::spawn_blocking(move || tail(since)).await??;
+                if log.lines().rev().any(|line| line.contains(&quoted)) {
+                    return Ok(log);
+                }
+                pause += Duration::from_millis(10);
+                tokio::time::sleep(pause).await;
             }
-            tokio::time::sleep(Duration::from_millis(10 * attempt)).await;
-        }
-        bail!("the audit log does not show {marker}")
+        };
+        in_time(&format!("the audit log shows {marker}"), read).await?
     }
 }
 

@@ -1,6 +1,7 @@
 //! What stands beside a played daemon: a companion that tells what a test wants.
 
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use axum::routing::get;
 use axum::{Json, Router};
@@ -16,6 +17,8 @@ pub struct Builds(Arc<Mutex<ScriptedBuilds>>);
 struct ScriptedBuilds {
     active: Vec<&'static str>,
     used_gi: Option<u64>,
+    /// For how long the daemon has been idle, and the bytes of memory that it holds.
+    rest: Option<(Duration, u64)>,
     /// Newest first.
     finished: Vec<Value>,
 }
@@ -29,6 +32,11 @@ impl Builds {
     /// So many of the cache's 60 GiB are used from now on.
     pub fn fill(&self, gi: u64) {
         self.lock().used_gi = Some(gi);
+    }
+
+    /// From now on the daemon's last build is always so long ago, and it holds so many bytes of memory.
+    pub fn rest(&self, idle: Duration, memory: u64) {
+        self.lock().rest = Some((idle, memory));
     }
 
     fn usage(&self) -> Value {
@@ -53,10 +61,11 @@ impl Builds {
             })
         };
         let active: Vec<_> = told.active.iter().map(build).collect();
-        let idle = (!active.is_empty()).then_some(0);
+        let idle = if active.is_empty() { told.rest.map(|(idle, _)| idle.as_secs() * 1000) } else { Some(0) };
         json!({
             "daemon": "answering", "identity": {"version": "v0.34.2", "snapshotter": "overlayfs"}, "draining": false,
             "heardMsAgo": 100, "idleMs": idle, "active": active, "finished": told.finished,
+            "memoryBytes": told.rest.map(|(_, memory)| memory),
         })
     }
 }

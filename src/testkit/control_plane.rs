@@ -149,6 +149,9 @@ fn api_server(tools: &Tools) -> Command {
         "--service-cluster-ip-range=10.96.0.0/16",
         "--authorization-mode=Node,RBAC",
         "--enable-admission-plugins=NodeRestriction",
+        // Before Kubernetes 1.36, MutatingAdmissionPolicies are a beta that is switched off.
+        "--feature-gates=MutatingAdmissionPolicy=true",
+        "--runtime-config=admissionregistration.k8s.io/v1beta1=true",
         "--allow-privileged=true",
         "--kubelet-preferred-address-types=InternalIP",
         &format!("--client-ca-file={pki}/ca.crt"),

@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::companion::{Builds, Companion};
+use crate::{DEADLINE, Late};
 
 /// The node that played pods are bound to.
 pub const NODE: &str = "played";
@@ -110,7 +111,7 @@ impl FakeKubelet {
     }
 
     /// When, and at which address, a pod was made Ready. The cluster may see
-    /// that a moment earlier: [`FakeKubelet::wait_ready`] asks for a pod that is.
+    /// that a moment earlier: [`FakeKubelet::until_ready`] asks for a pod that is.
     pub fn ready(&self, pod: &str) -> Option<Ready> {
         self.shared.ready().get(pod).cloned()
     }
@@ -118,7 +119,15 @@ impl FakeKubelet {
     /// Waits until a pod was made Ready.
     ///
     /// # Errors
-    /// It was not within the limit.
+    /// [`Late`].
+    pub async fn until_ready(&self, pod: &str) -> anyhow::Result<Ready> {
+        self.wait_ready(pod, DEADLINE).await
+    }
+
+    /// The same within a limit of one's own, as a benchmark has.
+    ///
+    /// # Errors
+    /// [`Late`].
     pub async fn wait_ready(&self, pod: &str, limit: Duration) -> anyhow::Result<Ready> {
         let mut changed = self.shared.changed.subscribe();
         let wait = async {
@@ -129,7 +138,7 @@ impl FakeKubelet {
                 let _ = changed.changed().await;
             }
         };
-        tokio::time::timeout(limit, wait).await.with_context(|| format!("pod \"{pod}\" is not ready in {limit:?}"))
+        tokio::time::timeout(limit, wait).await.map_err(|_| Late(format!("pod \"{pod}\" is ready")).into())
     }
 
     /// Makes a Ready pod unready, as a failing probe would.

@@ -6,7 +6,7 @@ use std::io::Write as _;
 use std::net::SocketAddr;
 use std::process::{Command, Stdio};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use axum::body::Body;
 use axum::http::{Request, Response};
@@ -238,7 +238,7 @@ impl Issuer {
     pub async fn until_asked(&self, path: &str, times: usize) {
         let mut changes = self.answers.subscribe();
         let asked = changes.wait_for(|answers| answers.asked.get(path).is_some_and(|n| *n >= times));
-        tokio::time::timeout(Duration::from_secs(20), asked).await.expect("nobody asks").unwrap();
+        crate::in_time("the issuer is asked", asked).await.unwrap().unwrap();
     }
 
     /// The claims of a job of `acme/shop`, with some replaced; `null` takes one away.

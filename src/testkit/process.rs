@@ -13,13 +13,13 @@ use hyper::body::Bytes;
 use hyper_util::client::legacy::Client;
 use hyper_util::rt::TokioExecutor;
 
-use crate::ROOT;
+use crate::{DEADLINE, Late, ROOT};
 
-/// How long a program may take to start. Several clusters start at once, on few processors.
-pub(crate) const START: Duration = Duration::from_secs(180);
+/// How long a program may take to start.
+pub(crate) const START: Duration = DEADLINE;
 
-/// How often a program is asked whether it is ready.
-const INTERVAL: Duration = Duration::from_millis(20);
+/// The shortest and the longest pause before a program is asked again whether it is ready.
+const PAUSE: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(400));
 
 /// A running program, its output in a log.
 #[derive(Debug)]
@@ -48,15 +48,15 @@ impl Process {
     /// # Errors
     /// The program died or is not ready in time; with the end of its log.
     pub async fn wait_until(&self, limit: Duration, mut ready: impl AsyncFnMut() -> bool) -> anyhow::Result<()> {
-        let deadline = tokio::time::Instant::now() + limit;
+        let begun = tokio::time::Instant::now();
         while !ready().await {
             if let Some(status) = self.child.lock().unwrap_or_else(PoisonError::into_inner).try_wait()? {
                 bail!("\"{}\" ended with {status}:\n{}", self.name, self.tail());
             }
-            if tokio::time::Instant::now() > deadline {
-                bail!("\"{}\" is not ready within {limit:?}:\n{}", self.name, self.tail());
+            if begun.elapsed() > limit {
+                bail!(Late(format!("\"{}\" is ready:\n{}", self.name, self.tail())));
             }
-            tokio::time::sleep(INTERVAL).await;
+            tokio::time::sleep((begun.elapsed() / 16).clamp(PAUSE.0, PAUSE.1)).await;
         }
         Ok(())
     }

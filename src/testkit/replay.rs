@@ -233,7 +233,7 @@ impl<S: Subject> Run<'_, S> {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
         };
-        tokio::time::timeout(Duration::from_secs(20), known).await.expect("the issuer's keys stay unknown");
+        crate::in_time("the issuer's keys are known", known).await.unwrap();
     }
 
     async fn route_left_out(&self) {
@@ -266,7 +266,7 @@ impl<S: Subject> Run<'_, S> {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        if tokio::time::timeout(Duration::from_secs(3), settled).await.is_err() {
+        if crate::in_time("the entries are as recorded", settled).await.is_err() {
             let got = self.subject.inflight(key).await;
             let _ = writeln!(self.wrong, "{}: {key} has {got:?} entries, want {want:?}", exchange.name);
         }

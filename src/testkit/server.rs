@@ -16,31 +16,30 @@ use hyper_util::rt::TokioExecutor;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{Patch, PatchParams};
-use kube::runtime::wait::{await_condition, conditions};
+use kube::runtime::wait::{Condition, await_condition, conditions};
 use kube::{Api, CustomResourceExt, ResourceExt};
 use serde_json::{Value, json};
-use tokio::sync::OnceCell;
+use tokio::sync::Mutex;
 
-use crate::{Cluster, executable, process};
+use crate::{Cluster, executable, in_time, process};
 
 /// One project used by many tests, and its key.
 pub const REPO: &str = "github.com/acme/shop";
 pub const KEY: &str = "p41bd34a2227aca39";
 
-/// Defines the BuildProject, once per cluster.
+/// Defines the BuildProject, unless it is: an installation may have brought it, and an uninstall taken it away.
 pub async fn define(cluster: &Cluster) -> anyhow::Result<()> {
-    static DEFINED: OnceCell<()> = OnceCell::const_new();
-    let define = async || -> anyhow::Result<()> {
-        let api = Api::<CustomResourceDefinition>::all(cluster.client());
-        let name = BuildProject::crd_name();
-        // An installation of another test may have brought it already.
-        if api.get_opt(name).await?.is_none() {
-            api.patch(name, &PatchParams::apply("test").force(), &Patch::Apply(BuildProject::crd())).await?;
-        }
-        await_condition(api, name, conditions::is_crd_established()).await?;
-        Ok(())
-    };
-    DEFINED.get_or_try_init(define).await.map(|_| ())
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
+    let _turn = ONE_AT_A_TIME.lock().await;
+    let api = Api::<CustomResourceDefinition>::all(cluster.client());
+    let name = BuildProject::crd_name();
+    match api.get_opt(name).await? {
+        Some(live) if conditions::is_crd_established().matches_object(Some(&live)) => return Ok(()),
+        Some(_) => {}
+        None => drop(api.patch(name, &PatchParams::apply("test").force(), &Patch::Apply(BuildProject::crd())).await?),
+    }
+    in_time("the definition is served", await_condition(api, name, conditions::is_crd_established())).await??;
+    Ok(())
 }
 
 /// A `bko-install server` process; ends with the value.
@@ -68,8 +67,7 @@ impl Server {
     pub async fn through(kubeconfig: &Path, flags: &[&str], env: &[(&str, &str)]) -> anyhow::Result<Self> {
         static PORT: AtomicU16 = AtomicU16::new(21_000);
         let [api, admin] = [(); 2].map(|()| SocketAddr::from(([127, 0, 0, 1], PORT.fetch_add(1, Ordering::Relaxed))));
-        let log = format!("/run/bko/logs/server-{}.log", api.port());
-        let output = std::fs::File::create(&log)?;
+        let output = std::fs::File::create(log_file(api))?;
         let other = env.iter().find(|(name, _)| *name == "BKO_EXECUTABLE");
         let mut command = Command::new(other.map_or_else(executable::executable, |(_, path)| Ok(path.into()))?);
         command
@@ -87,21 +85,32 @@ impl Server {
         if !flags.iter().any(|flag| flag.starts_with("--companion")) {
             command.arg("--companion-image=bko-install:test");
         }
+        // No address is given out here that would have to be withdrawn first.
+        if !flags.iter().any(|flag| flag.starts_with("--shutdown-delay-seconds")) {
+            command.arg("--shutdown-delay-seconds=0");
+        }
         let child = tokio::process::Command::from(command).kill_on_drop(true).spawn()?;
         let token = env.iter().find(|(name, _)| name.ends_with("AUTH_TOKEN")).map(|(_, token)| (*token).to_owned());
         // In a burst, the pool keeps connections that it never used. The server closes those after 5 s.
         let http = Client::builder(TokioExecutor::new()).pool_idle_timeout(Duration::from_secs(1)).build_http();
         let mut server = Self { child, api, admin, http, token };
-        for _ in 0..6000 {
-            if process::answers(&format!("http://{admin}/readyz")).await {
-                return Ok(server);
+        let ready = async {
+            while !process::answers(&format!("http://{admin}/readyz")).await {
+                if let Some(status) = server.child.try_wait()? {
+                    bail!("the server ended with {status}");
+                }
+                tokio::time::sleep(Duration::from_millis(40)).await;
             }
-            if let Some(status) = server.child.try_wait()? {
-                bail!("the server ended with {status}:\n{}", std::fs::read_to_string(&log)?);
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-        bail!("the server is not ready:\n{}", std::fs::read_to_string(&log)?)
+            Ok(())
+        };
+        let ready = in_time("the server is ready", ready).await.and_then(|ready| ready);
+        ready.with_context(|| server.log())?;
+        Ok(server)
+    }
+
+    /// What it has logged so far.
+    pub fn log(&self) -> String {
+        std::fs::read_to_string(log_file(self.api)).unwrap_or_default()
     }
 
     /// Sends a body and returns status and answer.
@@ -161,7 +170,7 @@ impl Server {
     pub async fn terminate(mut self) -> anyhow::Result<std::process::ExitStatus> {
         let pid = self.child.id().and_then(|id| rustix::process::Pid::from_raw(i32::try_from(id).ok()?));
         rustix::process::kill_process(pid.context("it has ended already")?, rustix::process::Signal::TERM)?;
-        Ok(self.child.wait().await?)
+        Ok(in_time("the server ends", self.child.wait()).await??)
     }
 
     /// What ends it by SIGKILL, at once.
@@ -175,6 +184,10 @@ impl Server {
     pub async fn kill(mut self) -> anyhow::Result<()> {
         Ok(self.child.kill().await?)
     }
+}
+
+fn log_file(api: SocketAddr) -> String {
+    format!("/run/bko/logs/server-{}.log", api.port())
 }
 
 /// The status of a project; `None` when there is no such project.
@@ -193,10 +206,9 @@ pub async fn until(
 ) -> anyhow::Result<BuildProject> {
     let api = Api::<BuildProject>::namespaced(cluster.client(), namespace);
     let condition = |project: Option<&BuildProject>| project.is_some_and(&wanted);
-    let found = tokio::time::timeout(Duration::from_secs(30), await_condition(api.clone(), key, condition)).await;
-    match found {
+    match in_time(&format!("project {key} is {what}"), await_condition(api.clone(), key, condition)).await {
         Ok(project) => project?.context("the project went away"),
-        Err(_) => bail!("project {key} is not {what} within 30 s: {:?}", api.get_opt(key).await?.map(|p| p.status)),
+        Err(late) => Err(late.context(format!("its status: {:?}", status(cluster, namespace, key).await))),
     }
 }
 

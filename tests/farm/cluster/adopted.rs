@@ -25,7 +25,7 @@ pub(crate) async fn a_daemon_of_the_reference_is_kept_as_it_runs(cluster: Arc<Cl
     for tier in ["warm", "hot"] {
         let farm = farm(&cluster, "theirs").await?;
         make(&cluster, &farm, tier).await?;
-        farm.play.wait_ready(POD, Duration::from_secs(20)).await?;
+        farm.play.until_ready(POD).await?;
         let before = identity(&cluster, &farm).await?;
         let server = Server::start(&cluster, &farm.flags(&[])).await?;
         let answer = server.route(REPO).await.context(tier)?;
@@ -46,10 +46,7 @@ pub(crate) async fn a_daemon_of_the_reference_is_kept_as_it_runs(cluster: Arc<Cl
         let idle = json!({"spec": {"idleTimeoutSec": 1}});
         api::<BuildProject>(&cluster, &farm).patch(KEY, &PatchParams::default(), &Patch::Merge(idle)).await?;
         let idle = server::until(&cluster, &farm.namespace, KEY, "idle", |p| phase(p) == Some(Phase::Idle)).await;
-        if idle.is_err() {
-            eprintln!("{}", std::fs::read_to_string(format!("/run/bko/logs/server-{}.log", server.api.port()))?);
-        }
-        idle?;
+        idle.with_context(|| server.log())?;
         let answer = server.route(REPO).await?;
         ensure!(answer["ready"] == true, "{answer}");
         let set = api::<StatefulSet>(&cluster, &farm).get(DAEMON).await?;

@@ -13,6 +13,7 @@ use kube::api::{Patch, PatchParams};
 use serde_json::json;
 
 use crate::routes::farm;
+use crate::waiting::until_true;
 
 pub(crate) async fn replicas_that_are_hours_apart_agree(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     const LIBRARY: &str = "/run/bko/clock.so";
@@ -29,10 +30,7 @@ pub(crate) async fn replicas_that_are_hours_apart_agree(cluster: Arc<Cluster>) -
         let program = bko_testkit::executable::dynamic().display().to_string();
         let dynamic = ("BKO_EXECUTABLE", program.as_str());
         let server = Server::with(&cluster, &flags, &[dynamic, ("LD_PRELOAD", LIBRARY), ("BKO_CLOCK", &file)]).await?;
-        let log = format!("/run/bko/logs/server-{}.log", server.api.port());
-        while !std::fs::read_to_string(&log)?.contains("clock is wrong") {
-            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
-        }
+        until_true("it says that its clock is wrong", async || Ok(server.log().contains("clock is wrong"))).await?;
         servers.push(server);
     }
     for server in servers.iter().rev() {

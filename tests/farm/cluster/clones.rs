@@ -1,7 +1,6 @@
 //! Clones: what they are made of, which builds they get, and how they go.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use bko_farm_core::api::{BuildProject, Tier};
@@ -9,17 +8,17 @@ use bko_farm_core::build::PROJECT_KEY;
 use bko_farm_core::clones::{CLONE_OF, is_retiring};
 use bko_farm_core::recycle::CERTIFICATES;
 use bko_farm_core::settings::Settings;
-use bko_testkit::Cluster;
 use bko_testkit::pki::Authority;
 use bko_testkit::server::{self, KEY, REPO, Server};
+use bko_testkit::{Cluster, eventually};
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, Secret};
 use kube::api::{Patch, PatchParams};
-use kube::runtime::wait::await_condition;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::routes::{POD, farm, until_metric};
+use crate::waiting::until_object;
 
 const FIRST: &str = "c1p41bd34a2227aca39";
 const SECOND: &str = "c2p41bd34a2227aca39";
@@ -30,15 +29,12 @@ async fn edit(projects: &Api<BuildProject>, spec: Value) -> anyhow::Result<Build
 
 /// Waits until a server's `/projects/{key}` has this value at `pointer`. A missing project has `null` everywhere.
 async fn shows(server: &Server, key: &str, pointer: &str, value: Value) -> anyhow::Result<()> {
-    let begun = Instant::now();
-    loop {
+    eventually(&format!("{pointer} of {key} is {value}"), async || {
         let (_, project) = server.get(&format!("/projects/{key}")).await?;
-        if *project.pointer(pointer).unwrap_or(&Value::Null) == value {
-            return Ok(());
-        }
-        ensure!(begun.elapsed() < Duration::from_secs(90), "{pointer} of {key} is not {value}: {project}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+        ensure!(*project.pointer(pointer).unwrap_or(&Value::Null) == value, "{project}");
+        Ok(())
+    })
+    .await
 }
 
 pub(crate) async fn builds_beyond_the_mark_go_to_clones_and_busy_clones_stay(
@@ -88,15 +84,12 @@ pub(crate) async fn builds_beyond_the_mark_go_to_clones_and_busy_clones_stay(
     ensure!(server.route(REPO).await?["key"] == KEY, "a retiring clone got a build");
     server.complete(&json!({"key": KEY, "buildId": second["buildId"]})).await?;
     shows(server, SECOND, "/key", Value::Null).await?;
-    let begun = Instant::now();
-    loop {
+    eventually("the clones' claims go", async || {
         let claims = server::names::<PersistentVolumeClaim>(&cluster, &farm.namespace).await?;
-        if claims.iter().filter(|claim| claim.contains(KEY)).count() == 1 {
-            return Ok(());
-        }
-        ensure!(begun.elapsed() < Duration::from_secs(90), "{claims:?}");
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
+        ensure!(claims.iter().filter(|claim| claim.contains(KEY)).count() == 1, "{claims:?}");
+        Ok(())
+    })
+    .await
 }
 
 pub(crate) async fn a_clone_begins_from_the_last_snapshot_and_follows_its_project(
@@ -151,10 +144,10 @@ pub(crate) async fn an_idle_clone_gets_a_new_certificate_and_a_busy_hot_daemon_a
     ensure!(digest(&pods.get(&clone).await?).as_ref() == Some(&old));
     let has_new = |pod: Option<&Pod>| pod.and_then(digest).is_some_and(|digest| digest != old);
     secrets.patch(&name, &PatchParams::apply("test"), &renewed()?).await?;
-    await_condition(pods.clone(), &clone, has_new).await?;
+    until_object(pods.clone(), &clone, "restarted", has_new).await?;
     shows(&server, FIRST, "/ready", json!(true)).await?;
     ensure!(pods.get(POD).await?.uid() == own.uid(), "a daemon with a build was restarted");
     server.complete(&build).await?;
-    await_condition(pods, POD, has_new).await?;
+    until_object(pods, POD, "restarted", has_new).await?;
     shows(&server, KEY, "/ready", json!(true)).await
 }

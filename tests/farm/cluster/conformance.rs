@@ -3,11 +3,11 @@
 
 use std::process::Command;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bko_testkit::server::Server;
-use bko_testkit::{Cluster, repetitions};
+use bko_testkit::{Cluster, DEADLINE, repetitions};
 
 use crate::routes::farm;
 
@@ -27,12 +27,12 @@ async fn conforms(cluster: &Cluster, prefix: &str, env: &[(&str, &str)]) -> anyh
     // Neither of these is a fault: so many calls, and entries that nobody releases.
     let flags = farm.flags(&["--api-rate-limit=0", "--idle-seconds=3600"]);
     let server = Server::with(cluster, &flags, env).await?;
-    let begun = Instant::now();
     let mut command = Command::new("schemathesis");
     command
         .args(["--no-color", "run", &format!("http://{}/openapi.json", server.api), "--checks=all"])
         .args(["--seed=1", "--generation-database=none", "--suppress-health-check=all", "--continue-on-failure"])
-        .args(["--request-timeout=20", "--warnings=off", &format!("--max-examples={}", repetitions(200))])
+        .args([&format!("--request-timeout={}", DEADLINE.as_secs()), "--warnings=off"])
+        .arg(format!("--max-examples={}", repetitions(200)))
         .env("SCHEMATHESIS_HOOKS", concat!(env!("CARGO_MANIFEST_DIR"), "/cluster/schemathesis/formats.py"))
         .current_dir("/run/bko");
     if !env.is_empty() {
@@ -44,6 +44,5 @@ async fn conforms(cluster: &Cluster, prefix: &str, env: &[(&str, &str)]) -> anyh
     ensure!(output.status.success(), "{said}{}", String::from_utf8_lossy(&output.stderr));
     // A document that nothing could be made of passes, too.
     ensure!(said.contains("16 selected / 16 total"), "not all was tried:\n{said}");
-    eprintln!("schemathesis in {:?}", begun.elapsed());
     Ok(())
 }

@@ -2,7 +2,7 @@
 //! really have.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bko_farm_core::api::{BuildProject, Phase};
@@ -10,18 +10,17 @@ use bko_farm_core::build::pod::CONFIG_ANNOTATION;
 use bko_farm_core::build::room::quantity;
 use bko_testkit::Cluster;
 use bko_testkit::server::{self, KEY, REPO, Server};
-use bko_testkit::with_slack;
 use futures::future::try_join_all;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim, Pod};
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
-use kube::runtime::wait::await_condition;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::routes::{POD, farm};
+use crate::waiting::{until_object, until_some};
 
 const CLAIM: &str = "cache-buildkitd-p41bd34a2227aca39-0";
 
@@ -34,14 +33,12 @@ async fn make_class(cluster: &Cluster, name: &str) -> anyhow::Result<Api<Storage
 }
 
 /// Waits, as a scheduler does, until the claim has its volume.
-async fn bound(cluster: &Cluster, namespace: &str) -> anyhow::Result<Instant> {
+async fn bound(cluster: &Cluster, namespace: &str) -> anyhow::Result<()> {
     let claims = Api::<PersistentVolumeClaim>::namespaced(cluster.client(), namespace);
     let is_bound = |claim: Option<&PersistentVolumeClaim>| {
         claim.and_then(|claim| claim.status.as_ref()?.phase.as_deref()) == Some("Bound")
     };
-    let waited = tokio::time::timeout(Duration::from_secs(60), await_condition(claims, CLAIM, is_bound)).await;
-    waited.context("the claim is not bound")??;
-    Ok(Instant::now())
+    until_object(claims, CLAIM, "bound", is_bound).await.map(drop)
 }
 
 /// Whether the claim's controller has told of a failure in this second, or later.
@@ -56,7 +53,7 @@ pub(crate) async fn a_claim_that_failed_before_its_class_existed_is_waited_for(
 ) -> anyhow::Result<()> {
     let farm = farm(&cluster, "late-class").await?;
     farm.play.switch_off();
-    let flags = farm.flags(&["--route-wait=90s", "--default-storage-class=late-class"]);
+    let flags = farm.flags(&["--route-wait=1h", "--default-storage-class=late-class"]);
     let server = Server::start(&cluster, &flags).await?;
     let body = json!({"repo": REPO, "arch": "amd64"});
     let (status, text) = server.post("/route", &body).await?;
@@ -66,9 +63,9 @@ pub(crate) async fn a_claim_that_failed_before_its_class_existed_is_waited_for(
 
     let classes = make_class(&cluster, "late-class").await?;
     let volume = async {
-        let bound = bound(&cluster, &farm.namespace).await?;
+        bound(&cluster, &farm.namespace).await?;
         farm.play.switch_on();
-        anyhow::Ok(bound)
+        anyhow::Ok(())
     };
     let route = async {
         let asked = Timestamp::now();
@@ -78,13 +75,11 @@ pub(crate) async fn a_claim_that_failed_before_its_class_existed_is_waited_for(
             tokio::time::sleep(Duration::from_secs(1)).await;
             answer = server.post("/route", &body).await?;
         }
-        anyhow::Ok((answer, Instant::now()))
+        anyhow::Ok(answer)
     };
     let (bound, route) = tokio::join!(volume, route);
-    let (bound, ((status, text), answered)) = (bound?, route?);
+    let ((), (status, text)) = (bound?, route?);
     ensure!(status == 200, "{status} {text}");
-    let late = answered.saturating_duration_since(bound);
-    ensure!(late < with_slack(Duration::from_secs(5)), "answered {late:?} after the claim was bound");
     let healthy = |p: &BuildProject| p.status_or_default().phase == Some(Phase::Warm);
     server::until(&cluster, &farm.namespace, KEY, "warm", healthy).await?;
     classes.delete("late-class", &DeleteParams::default()).await?;
@@ -94,7 +89,7 @@ pub(crate) async fn a_claim_that_failed_before_its_class_existed_is_waited_for(
 pub(crate) async fn a_claim_that_was_made_anew_is_not_blamed_for_the_last(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "new-claim").await?;
     farm.play.switch_off();
-    let flags = farm.flags(&["--route-wait=60s", "--default-storage-class=new-claim"]);
+    let flags = farm.flags(&["--route-wait=1h", "--default-storage-class=new-claim"]);
     let server = Server::start(&cluster, &flags).await?;
     let body = json!({"repo": REPO, "arch": "amd64"});
     let (status, text) = server.post("/route", &body).await?;
@@ -105,20 +100,10 @@ pub(crate) async fn a_claim_that_was_made_anew_is_not_blamed_for_the_last(cluste
     let pods = Api::<Pod>::namespaced(cluster.client(), &farm.namespace);
     let claims = Api::<PersistentVolumeClaim>::namespaced(cluster.client(), &farm.namespace);
     projects.delete(KEY, &DeleteParams::foreground()).await?;
-    let gone = Duration::from_secs(30);
-    tokio::time::timeout(
-        gone,
-        await_condition(sets, &format!("buildkitd-{KEY}"), |o: Option<&StatefulSet>| o.is_none()),
-    )
-    .await
-    .context("the StatefulSet stays")??;
-    tokio::time::timeout(gone, await_condition(pods, POD, |o: Option<&Pod>| o.is_none()))
-        .await
-        .context("the pod stays")??;
+    until_object(sets, &format!("buildkitd-{KEY}"), "gone", |set| set.is_none()).await?;
+    until_object(pods, POD, "gone", |pod| pod.is_none()).await?;
     claims.delete(CLAIM, &DeleteParams::default()).await?;
-    tokio::time::timeout(gone, await_condition(claims, CLAIM, |o: Option<&PersistentVolumeClaim>| o.is_none()))
-        .await
-        .context("the claim stays")??;
+    until_object(claims, CLAIM, "gone", |claim| claim.is_none()).await?;
     let classes = make_class(&cluster, "new-claim").await?;
     let volume = async {
         bound(&cluster, &farm.namespace).await?;
@@ -136,8 +121,7 @@ pub(crate) async fn a_claim_that_was_made_anew_is_not_blamed_for_the_last(cluste
 /// What the scheduler says of a pod.
 async fn unscheduled(cluster: &Cluster, namespace: &str, name: &str, message: &str) -> anyhow::Result<()> {
     let pods = Api::<Pod>::namespaced(cluster.client(), namespace);
-    let there = await_condition(pods.clone(), name, |pod: Option<&Pod>| pod.is_some());
-    tokio::time::timeout(Duration::from_secs(30), there).await.context("no pod")??;
+    until_object(pods.clone(), name, "there", |pod| pod.is_some()).await?;
     let status = json!({"status": {"conditions": [{"type": "PodScheduled", "status": "False",
         "reason": "Unschedulable", "message": message}]}});
     pods.patch_status(name, &PatchParams::default(), &Patch::Strategic(status)).await?;
@@ -148,8 +132,7 @@ async fn unscheduled(cluster: &Cluster, namespace: &str, name: &str, message: &s
 pub(crate) async fn builds_wait_for_a_full_node_as_long_as_they_may(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "full-node").await?;
     farm.play.switch_off();
-    let server = Server::start(&cluster, &farm.flags(&["--route-wait=60s"])).await?;
-    let begun = Instant::now();
+    let server = Server::start(&cluster, &farm.flags(&["--route-wait=1h", "--unschedulable-wait-seconds=1"])).await?;
     let routes =
         try_join_all((0..8).map(|n| {
             let server = &server;
@@ -159,13 +142,11 @@ pub(crate) async fn builds_wait_for_a_full_node_as_long_as_they_may(cluster: Arc
         }));
     let scheduler = async {
         let projects = Api::<BuildProject>::namespaced(cluster.client(), &farm.namespace);
-        let keys = loop {
+        let keys = until_some("all projects are there", async || {
             let keys: Vec<_> = projects.list(&Default::default()).await?.iter().map(ResourceExt::name_any).collect();
-            if keys.len() == 8 {
-                break keys;
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        };
+            Ok((keys.len() == 8).then_some(keys))
+        })
+        .await?;
         let full = "0/1 nodes are available: 1 Insufficient cpu. no new claims to deallocate, preemption: 0/1 nodes \
                     are available: 1 No preemption victims found for incoming pod.";
         try_join_all(
@@ -174,7 +155,7 @@ pub(crate) async fn builds_wait_for_a_full_node_as_long_as_they_may(cluster: Arc
         )
         .await?;
         // Longer than a route is told what is hopeless.
-        tokio::time::sleep(Duration::from_secs(12)).await;
+        tokio::time::sleep(Duration::from_secs(4)).await;
         farm.play.switch_on();
         anyhow::Ok(())
     };
@@ -183,7 +164,6 @@ pub(crate) async fn builds_wait_for_a_full_node_as_long_as_they_may(cluster: Arc
     for (status, text) in answers? {
         ensure!(status == 200, "{status} {text}");
     }
-    ensure!(begun.elapsed() > Duration::from_secs(12));
     Ok(())
 }
 

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use bko_testkit::fake_kubelet::FakeKubelet;
-use bko_testkit::{Cluster, control_plane, process};
+use bko_testkit::{Cluster, DEADLINE, control_plane, in_time, process};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Service};
@@ -18,8 +18,6 @@ use kube::{Api, Client, ResourceExt};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::io::AsyncReadExt;
-
-const SOON: Duration = Duration::from_secs(30);
 
 fn object<K: DeserializeOwned>(value: Value) -> anyhow::Result<K> {
     Ok(serde_json::from_value(value)?)
@@ -34,7 +32,9 @@ fn sleeper(name: &str) -> Value {
 
 pub(crate) async fn api_answers(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let version = cluster.client().apiserver_version().await?;
-    assert_eq!((version.major.as_str(), version.minor.as_str()), ("1", "36"));
+    let mut program = cluster.tools().command("kube-apiserver");
+    program.arg("--version");
+    assert_eq!(process::output(program).await?.trim(), format!("Kubernetes {}", version.git_version));
     let mut kubectl = cluster.tools().command("kubectl");
     kubectl.args(["get", "namespace", "default", "--output=name"]).arg("--kubeconfig").arg(cluster.kubeconfig());
     assert_eq!(process::output(kubectl).await?.trim(), "namespace/default");
@@ -58,7 +58,7 @@ pub(crate) async fn played_pod_becomes_an_endpoint(cluster: Arc<Cluster>) -> any
     let services: Api<Service> = Api::namespaced(client.clone(), &namespaces.builds);
     services.create(&PostParams::default(), &object(service)?).await?;
 
-    let pod = play.wait_ready("db-0", SOON).await?;
+    let pod = play.until_ready("db-0").await?;
     let address = endpoint(client.clone(), &namespaces.builds).await?;
     assert_eq!(address, pod.address);
     // Its address is ours to listen at.
@@ -72,7 +72,7 @@ pub(crate) async fn played_pod_becomes_an_endpoint(cluster: Arc<Cluster>) -> any
     let pods: Api<Pod> = Api::namespaced(client.clone(), &namespaces.builds);
     let uid = pods.get("db-0").await?.uid().unwrap_or_default();
     sets.patch("db", &PatchParams::default(), &Patch::Merge(scale)).await?;
-    tokio::time::timeout(SOON, await_condition(pods, "db-0", is_deleted(&uid))).await??;
+    in_time("the pod goes", await_condition(pods, "db-0", is_deleted(&uid))).await??;
     Ok(())
 }
 
@@ -93,7 +93,7 @@ async fn endpoint(client: Client, namespace: &str) -> anyhow::Result<String> {
         }
         anyhow::bail!("the watch ended")
     };
-    tokio::time::timeout(SOON, wait).await?
+    in_time("there is an endpoint", wait).await?
 }
 
 pub(crate) async fn play_waits_for_its_switch_and_delay(cluster: Arc<Cluster>) -> anyhow::Result<()> {
@@ -104,7 +104,7 @@ pub(crate) async fn play_waits_for_its_switch_and_delay(cluster: Arc<Cluster>) -
     let play = FakeKubelet::start(client.clone(), &namespaces.builds, delay);
     let created = Instant::now();
     pods.create(&PostParams::default(), &object(sleeper("slow"))?).await?;
-    let ready = play.wait_ready("slow", SOON).await?;
+    let ready = play.until_ready("slow").await?;
     ensure!(ready.at >= created + delay, "ready after {:?}", ready.at - created);
 
     play.set_delay(Duration::ZERO);
@@ -112,7 +112,7 @@ pub(crate) async fn play_waits_for_its_switch_and_delay(cluster: Arc<Cluster>) -
     pods.create(&PostParams::default(), &object(sleeper("held"))?).await?;
     ensure!(play.wait_ready("held", Duration::from_millis(500)).await.is_err(), "ready although switched off");
     play.switch_on();
-    play.wait_ready("held", SOON).await?;
+    play.until_ready("held").await?;
 
     play.make_unready("held").await?;
     assert_eq!(play.ready("held"), None);
@@ -168,7 +168,7 @@ pub(crate) async fn claim_binds_to_a_volume(cluster: Arc<Cluster>) -> anyhow::Re
     let bound = |claim: Option<&PersistentVolumeClaim>| {
         claim.and_then(|claim| claim.status.as_ref()).is_some_and(|status| status.phase.as_deref() == Some("Bound"))
     };
-    tokio::time::timeout(SOON, await_condition(claims.clone(), "cache", bound)).await??;
+    in_time("the claim is bound", await_condition(claims.clone(), "cache", bound)).await??;
     claims.delete("cache", &DeleteParams::default()).await?;
     Ok(())
 }
@@ -182,7 +182,7 @@ pub(crate) async fn api_server_comes_back_after_a_crash(cluster: Arc<Cluster>) -
     assert!(maps.list(&ListParams::default()).await.is_err());
     server.start_again()?;
     let client = cluster.client();
-    server.wait_until(Duration::from_secs(30), async || control_plane::is_ready(&client).await).await?;
+    server.wait_until(DEADLINE, async || control_plane::is_ready(&client).await).await?;
     maps.delete("survivor", &DeleteParams::default()).await?;
     Ok(())
 }

@@ -2,7 +2,6 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bko_farm_core::api::BuildProject;
@@ -20,6 +19,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::lifecycle::{told, until_told};
 use crate::routes::{Farm, farm};
+use crate::waiting::{until_object, until_true};
 
 struct Jobs {
     issuer: Issuer,
@@ -51,9 +51,8 @@ impl Jobs {
         let server = Server::with(cluster, flags, &env).await?;
         let probe = json!({"key": "p0000000000000000", "buildId": "0123456789abcdef"});
         let token = self.token(&json!({}));
-        while server.post_as(Some(&token), "/complete", &probe).await?.0 == 503 {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+        let knows = async || Ok(server.post_as(Some(&token), "/complete", &probe).await?.0 != 503);
+        until_true("the server knows the issuer's keys", knows).await?;
         Ok(server)
     }
 }
@@ -98,17 +97,10 @@ pub(crate) async fn two_pull_requests_of_one_repository_get_two_daemons(cluster:
     ensure!(complete(&jobs.pull(8), &seven).await? == 403);
     ensure!(complete(&jobs.pull(8), &canonical).await? == 403);
     ensure!(complete(&jobs.pull(8), &eight).await? == 204);
-    let reaped = async {
-        let eight = format!("fork8-{KEY}");
-        while server::names::<BuildProject>(&cluster, &farm.namespace).await?.contains(&eight) {
-            tokio::time::sleep(Duration::from_millis(500)).await;
-        }
-        while server::names::<PersistentVolumeClaim>(&cluster, &farm.namespace).await?.len() > 2 {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        anyhow::Ok(())
-    };
-    tokio::time::timeout(Duration::from_secs(110), reaped).await.context("the fork is still there")??;
+    let eight = format!("fork8-{KEY}");
+    until_object(projects, &eight, "reaped", |project| project.is_none()).await?;
+    let claims = async || server::names::<PersistentVolumeClaim>(&cluster, &farm.namespace).await;
+    until_true("its cache goes", async || Ok(claims().await?.len() <= 2)).await?;
     let status = server::status(&cluster, &farm.namespace, &format!("fork7-{KEY}")).await.context("no fork of 7")?;
     ensure!(status.inflight.len() == 2, "the other pull request's builds go on: {status:?}");
     Ok(())
@@ -195,13 +187,7 @@ pub(crate) async fn a_rotated_token_is_accepted_without_a_restart(cluster: Arc<C
     ensure!(accepted("one").await? && !accepted("two").await?);
     write("previous", "one")?;
     write("token", "two")?;
-    let rotated = async {
-        while !accepted("two").await? {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        anyhow::Ok(())
-    };
-    tokio::time::timeout(Duration::from_secs(15), rotated).await.context("the new token is not accepted")??;
+    until_true("the new token is accepted", async || accepted("two").await).await?;
     ensure!(accepted("one").await?, "the previous one is accepted too");
     Ok(())
 }
@@ -219,13 +205,7 @@ async fn made(cluster: &Cluster, farm: &Farm, server: &Server, key: &str, fields
         "metadata": {"name": key}, "spec": spec,
     }))?;
     projects(cluster, farm).create(&PostParams::default(), &project).await?;
-    let known = async {
-        while server.get(&format!("/projects/{key}")).await?.0 != 200 {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        anyhow::Ok(())
-    };
-    tokio::time::timeout(Duration::from_secs(20), known).await.context("the server does not know it")?
+    until_true("the server knows it", async || Ok(server.get(&format!("/projects/{key}")).await?.0 == 200)).await
 }
 
 pub(crate) async fn a_key_that_is_anothers_is_refused_and_told_beside_its_project(
@@ -317,21 +297,9 @@ pub(crate) async fn a_repository_is_known_by_its_ids_and_anothers_needs_the_prin
     // The command, as it would be run.
     let unpin = json!({"metadata": {"annotations": {REPOSITORY_ID: null, OWNER_ID: null}}});
     api.patch(KEY, &PatchParams::default(), &Patch::Merge(unpin)).await?;
-    let accepted = async {
-        while ask(&two, &ids("99", "65")).await?.0 != 202 {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-        anyhow::Ok(())
-    };
-    tokio::time::timeout(Duration::from_secs(20), accepted).await.context("it is not accepted")??;
+    until_true("it is accepted", async || Ok(ask(&two, &ids("99", "65")).await?.0 == 202)).await?;
     ensure!(pins(KEY).await? == some("99", "65"));
-    let refused = async {
-        while ask(&one, &ids("74", "65")).await?.0 != 403 {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-        anyhow::Ok(())
-    };
-    tokio::time::timeout(Duration::from_secs(20), refused).await.context("the other is still let in")??;
+    until_true("the other is refused", async || Ok(ask(&one, &ids("74", "65")).await?.0 == 403)).await?;
     Ok(())
 }
 

@@ -21,17 +21,18 @@ mod runs;
 mod terminal;
 mod unchanged;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use bko_farm_core::api::BuildProject;
 use bko_testkit::audit::Write;
 use bko_testkit::fake_kubelet::FakeKubelet;
 use bko_testkit::namespaces::Namespaces;
-use bko_testkit::{Cluster, executable};
+use bko_testkit::{Cluster, DEADLINE, Late, eventually, executable, in_time};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -60,8 +61,13 @@ pub(crate) use runs::*;
 pub(crate) use terminal::*;
 pub(crate) use unchanged::*;
 
+use crate::waiting::{until_object, until_some, until_true};
+
 const IMAGE: &str = "registry.example/bko-install:test";
 const AGENT: &str = concat!("bko-install/", env!("CARGO_PKG_VERSION"));
+
+/// For a run that is killed: the next one waits for its lock.
+const SHORT_LOCK: &str = "--lock-duration=2s";
 
 /// What is tested.
 fn program() -> PathBuf {
@@ -87,6 +93,18 @@ impl Farm {
         Self { cluster, names, since: Timestamp::now(), play }
     }
 
+    /// For a test that owns the cluster and uninstalls: that counts the builds of all namespaces, so
+    /// the projects of earlier tests go first.
+    async fn alone(cluster: Arc<Cluster>, prefix: &str) -> anyhow::Result<Self> {
+        bko_testkit::server::define(&cluster).await?;
+        let left = Api::<BuildProject>::all(cluster.client()).list_metadata(&ListParams::default()).await?;
+        for namespace in left.iter().filter_map(ResourceExt::namespace).collect::<BTreeSet<_>>() {
+            let projects = Api::<BuildProject>::namespaced(cluster.client(), &namespace);
+            projects.delete_collection(&Default::default(), &ListParams::default()).await?;
+        }
+        Ok(Self::new(cluster, prefix))
+    }
+
     fn client(&self) -> Client {
         self.cluster.client()
     }
@@ -106,10 +124,10 @@ impl Farm {
         let mut command = bko_install();
         command.args(["cluster", verb, "--kubeconfig"]).arg(kubeconfig);
         match verb {
-            "init" => command.args(["--profile", "dev", "--image", IMAGE, "--timeout=60s"]).args(self.sets()),
+            "init" => command.args(["--profile", "dev", "--image", IMAGE]).args(self.sets()),
             _ => command.args(["--namespace", &self.names.operator]),
         };
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
+        command.arg(SHORT_LOCK).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).kill_on_drop(true);
         command
     }
 
@@ -121,11 +139,11 @@ impl Farm {
     }
 
     async fn run(&self, verb: &str, args: &[&str]) -> anyhow::Result<Run> {
-        Run::new(self.command(verb, args).output().await?)
+        Run::of(self.command(verb, args).output()).await
     }
 
     async fn init(&self, args: &[&str]) -> anyhow::Result<Run> {
-        self.run("init", &[&["--timeout=60s"], args].concat()).await
+        self.run("init", args).await
     }
 
     fn spawn(&self, verb: &str, args: &[&str]) -> anyhow::Result<Child> {
@@ -152,7 +170,7 @@ impl Farm {
         let mut command = bko_install();
         command.args(["cluster", verb, "--namespace", &self.names.operator, "--kubeconfig"]);
         command.arg(self.cluster.kubeconfig()).args(args).kill_on_drop(true);
-        Run::new(command.output().await?)
+        Run::of(command.output()).await
     }
 
     async fn lease(&self) -> anyhow::Result<Option<Lease>> {
@@ -198,8 +216,10 @@ struct Run {
 }
 
 impl Run {
-    fn new(output: Output) -> anyhow::Result<Self> {
+    /// Awaits the end of a run. Its own `--timeout` is longer than the tests' deadline, unless a test is about that.
+    async fn of(end: impl Future<Output = std::io::Result<Output>>) -> anyhow::Result<Self> {
         use std::os::unix::process::ExitStatusExt;
+        let output = in_time("the run ends", end).await??;
         Ok(Self {
             code: output.status.code(),
             signal: output.status.signal(),
@@ -227,11 +247,16 @@ async fn run_out_of_time(
     words: &[&str],
     run: impl AsyncFn(String) -> anyhow::Result<Run>,
 ) -> anyhow::Result<Run> {
-    let first = run(format!("--timeout={seconds}s")).await?;
-    if first.code == Some(0) || words.iter().all(|text| first.err.contains(*text)) {
-        return Ok(first);
+    let mut limit = Duration::from_secs(seconds.into());
+    while limit < DEADLINE {
+        let run = run(format!("--timeout={}s", limit.as_secs())).await?;
+        if run.code == Some(0) || words.iter().all(|text| run.err.contains(*text)) {
+            return Ok(run);
+        }
+        eprintln!("within {limit:?} it said:\n{}", run.err);
+        limit *= 3;
     }
-    run("--timeout=35s".to_owned()).await
+    Err(Late(format!("a run gets far enough to say {words:?}")).into())
 }
 
 fn texts(writes: &[Write]) -> Vec<String> {

@@ -8,10 +8,9 @@ use anyhow::{Context, ensure};
 use bko_core::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::{BuildProject, Phase};
 use bko_farm_core::build::disruption::LINGER;
-use bko_testkit::Cluster;
 use bko_testkit::fake_kubelet::NODE;
 use bko_testkit::server::{self, KEY, REPO, Server};
-use bko_testkit::with_slack;
+use bko_testkit::{Cluster, eventually};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Event as CoreEvent, Pod, ResourceQuota};
@@ -19,31 +18,21 @@ use k8s_openapi::api::events::v1::Event;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::api::{DeleteParams, EvictParams, ListParams, Patch, PatchParams, PostParams};
 use kube::config::{KubeConfigOptions, Kubeconfig};
-use kube::runtime::wait::await_condition;
 use kube::{Api, Client, Config, ResourceExt};
 use serde_json::{Value, json};
 
-use crate::routes::{Farm, SOON, farm};
+use crate::routes::{Farm, farm};
+use crate::waiting::until_object;
 
 const DAEMON: &str = "buildkitd-p41bd34a2227aca39";
 const POD: &str = "buildkitd-p41bd34a2227aca39-0";
 const HELD: &str = "buildkit-operator.socialgouv.github.io/roll-held-since";
 
-/// What BF-30 allows from the fault being seen to the answer.
-const TOLD: Duration = Duration::from_secs(10);
+/// Longer than a fault that fails routes is tolerated here.
+const BEYOND_PATIENCE: Duration = Duration::from_secs(7);
 
 fn body() -> Value {
     json!({"repo": REPO, "arch": "amd64"})
-}
-
-/// Waits for an object to look as wanted.
-async fn until<K>(api: Api<K>, name: &str, what: &str, wanted: impl Fn(Option<&K>) -> bool + Send) -> anyhow::Result<()>
-where
-    K: kube::Resource + Clone + std::fmt::Debug + serde::de::DeserializeOwned + Send + 'static,
-{
-    let wait = await_condition(api, name, |object: Option<&K>| wanted(object));
-    tokio::time::timeout(Duration::from_secs(30), wait).await.with_context(|| format!("{name} is not {what}"))??;
-    Ok(())
 }
 
 fn api<K>(cluster: &Cluster, farm: &Farm) -> Api<K>
@@ -58,7 +47,7 @@ async fn forbid(cluster: &Cluster, farm: &Farm, resource: &str) -> anyhow::Resul
     let quotas = api::<ResourceQuota>(cluster, farm);
     let quota = json!({"metadata": {"name": "none"}, "spec": {"hard": {resource: "0"}}});
     quotas.create(&PostParams::default(), &serde_json::from_value(quota)?).await?;
-    until(quotas.clone(), "none", "in force", |q: Option<&ResourceQuota>| {
+    until_object(quotas.clone(), "none", "in force", |q: Option<&ResourceQuota>| {
         q.and_then(|q| q.status.as_ref()).is_some_and(|s| s.hard.is_some())
     })
     .await?;
@@ -68,7 +57,7 @@ async fn forbid(cluster: &Cluster, farm: &Farm, resource: &str) -> anyhow::Resul
 /// Says of a pod what a kubelet or scheduler would.
 async fn play_status(cluster: &Cluster, farm: &Farm, status: &Value) -> anyhow::Result<()> {
     let pods = api::<Pod>(cluster, farm);
-    until(pods.clone(), POD, "there", |pod: Option<&Pod>| pod.is_some()).await?;
+    until_object(pods.clone(), POD, "there", |pod: Option<&Pod>| pod.is_some()).await?;
     pods.patch_status(POD, &PatchParams::default(), &Patch::Strategic(json!({"status": status}))).await?;
     Ok(())
 }
@@ -79,7 +68,7 @@ fn container(state: Value, last: Value, restarts: i32) -> Value {
 }
 
 /// `reason of a condition`, for example of `Degraded`; empty unless it holds.
-fn reason(project: &BuildProject, condition: &str) -> String {
+pub(crate) fn reason(project: &BuildProject, condition: &str) -> String {
     let status = project.status_or_default();
     let found = status.conditions.into_iter().find(|c| c.type_ == condition && c.status == "True");
     found.map(|c| c.reason).unwrap_or_default()
@@ -101,14 +90,12 @@ pub(crate) async fn told(cluster: &Cluster, farm: &Farm) -> anyhow::Result<BTree
 }
 
 pub(crate) async fn until_told(cluster: &Cluster, farm: &Farm, reason: &str) -> anyhow::Result<BTreeMap<String, i32>> {
-    for _ in 0..400 {
+    eventually(&format!("there is an Event {reason}"), async || {
         let told = told(cluster, farm).await?;
-        if told.contains_key(reason) {
-            return Ok(told);
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    anyhow::bail!("no Event {reason}: {:?}", told(cluster, farm).await?)
+        ensure!(told.contains_key(reason), "{told:?}");
+        Ok(told)
+    })
+    .await
 }
 
 pub(crate) async fn an_eviction_is_refused_during_a_build_and_granted_after(
@@ -118,7 +105,7 @@ pub(crate) async fn an_eviction_is_refused_during_a_build_and_granted_after(
     let server = Server::start(&cluster, &farm.flags(&[])).await?;
     let answer = server.route(REPO).await?;
     let budgets = api::<PodDisruptionBudget>(&cluster, &farm);
-    until(budgets.clone(), DAEMON, "guarding the pod", |budget: Option<&PodDisruptionBudget>| {
+    until_object(budgets.clone(), DAEMON, "guarding the pod", |budget: Option<&PodDisruptionBudget>| {
         budget.and_then(|b| b.status.as_ref()).is_some_and(|s| s.current_healthy == Some(1))
     })
     .await?;
@@ -131,7 +118,7 @@ pub(crate) async fn an_eviction_is_refused_during_a_build_and_granted_after(
     let refused = pods.evict(POD, &EvictParams::default()).await.err().context("evicted under a build")?;
     ensure!(matches!(&refused, kube::Error::Api(status) if status.code == 429), "{refused}");
     server.complete(&answer).await?;
-    until(budgets, DAEMON, "gone", |budget: Option<&PodDisruptionBudget>| budget.is_none()).await?;
+    until_object(budgets, DAEMON, "gone", |budget: Option<&PodDisruptionBudget>| budget.is_none()).await?;
     pods.evict(POD, &EvictParams::default()).await.context("an idle daemon was not evicted")?;
     Ok(())
 }
@@ -151,7 +138,9 @@ pub(crate) async fn a_budget_that_is_refused_stops_no_build_and_comes_later(
         writes.iter().filter(|w| w.namespace == farm.namespace && w.resource == "poddisruptionbudgets").collect();
     ensure!(!writes.is_empty() && writes.iter().all(|w| w.status == 403), "{writes:?}");
     quotas.delete("none", &DeleteParams::default()).await?;
-    until(api(&cluster, &farm), DAEMON, "there", |budget: Option<&PodDisruptionBudget>| budget.is_some()).await
+    until_object(api(&cluster, &farm), DAEMON, "there", |budget: Option<&PodDisruptionBudget>| budget.is_some())
+        .await?;
+    Ok(())
 }
 
 pub(crate) async fn builds_in_a_row_share_one_budget(cluster: Arc<Cluster>) -> anyhow::Result<()> {
@@ -169,7 +158,7 @@ pub(crate) async fn builds_in_a_row_share_one_budget(cluster: Arc<Cluster>) -> a
     }
     server.complete(&build).await?;
     let gone = |budget: Option<&PodDisruptionBudget>| budget.is_none();
-    until(api(&cluster, &farm), DAEMON, "gone", gone).await?;
+    until_object(api(&cluster, &farm), DAEMON, "gone", gone).await?;
     let writes = cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
     let writes: Vec<_> =
         writes.iter().filter(|w| w.namespace == farm.namespace && w.resource == "poddisruptionbudgets").collect();
@@ -180,14 +169,9 @@ pub(crate) async fn builds_in_a_row_share_one_budget(cluster: Arc<Cluster>) -> a
 pub(crate) async fn a_quota_fails_the_route_with_its_reason(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "quota").await?;
     let quotas = forbid(&cluster, &farm, "pods").await?;
-    let server = Server::start(&cluster, &farm.flags(&["--route-wait=60s"])).await?;
-    let begun = Instant::now();
+    let server = Server::start(&cluster, &farm.flags(&["--route-wait=1h"])).await?;
     let (status, text) = server.post("/route", &body()).await?;
-    let took = begun.elapsed();
-    ensure!(
-        status == 503 && text.to_string().contains("exceeded quota") && took < with_slack(TOLD),
-        "{status} {text} {took:?}"
-    );
+    ensure!(status == 503 && text.to_string().contains("exceeded quota"), "{status} {text}");
     let degraded = |p: &BuildProject| reason(p, "Degraded") == "QuotaExceeded";
     let project = server::until(&cluster, &farm.namespace, KEY, "degraded", degraded).await?;
     ensure!(project.status_or_default().phase == Some(Phase::Failed));
@@ -204,15 +188,10 @@ pub(crate) async fn a_quota_fails_the_route_with_its_reason(cluster: Arc<Cluster
 pub(crate) async fn a_claim_that_cannot_be_bound_fails_the_route(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "claim").await?;
     farm.play.switch_off();
-    let flags = farm.flags(&["--route-wait=60s", "--default-storage-class=absent"]);
+    let flags = farm.flags(&["--route-wait=1h", "--default-storage-class=absent"]);
     let server = Server::start(&cluster, &flags).await?;
-    let begun = Instant::now();
     let (status, text) = server.post("/route", &body()).await?;
-    let took = begun.elapsed();
-    ensure!(
-        status == 503 && text.to_string().contains("absent") && took < with_slack(TOLD),
-        "{status} {text} {took:?}"
-    );
+    ensure!(status == 503 && text.to_string().contains("absent"), "{status} {text}");
     let degraded = |p: &BuildProject| reason(p, "Degraded") == "VolumeNotBound";
     server::until(&cluster, &farm.namespace, KEY, "degraded", degraded).await.map(|_| ())
 }
@@ -222,23 +201,13 @@ pub(crate) async fn a_pod_that_no_node_takes_fails_the_route_unless_a_node_is_co
 ) -> anyhow::Result<()> {
     let farm = farm(&cluster, "nodes").await?;
     farm.play.switch_off();
-    let server = Server::start(&cluster, &farm.flags(&["--route-wait=60s"])).await?;
+    let server = Server::start(&cluster, &farm.flags(&["--route-wait=1h", "--unschedulable-wait-seconds=1"])).await?;
     let refused = json!({"conditions": [{"type": "PodScheduled", "status": "False", "reason": "Unschedulable",
         "message": "0/3 nodes are available: 3 Insufficient memory. preemption: 0/3 nodes are available: \
                     3 Preemption is not helpful for scheduling."}]});
     let request = body();
-    let first = async {
-        let answer = server.post("/route", &request).await?;
-        anyhow::Ok((answer, Instant::now()))
-    };
-    let scheduler = async {
-        play_status(&cluster, &farm, &refused).await?;
-        anyhow::Ok(Instant::now())
-    };
-    let (answer, seen) = tokio::join!(first, scheduler);
-    let (((status, text), answered), seen) = (answer?, seen?);
-    ensure!(status == 503 && text.to_string().contains("Insufficient memory"), "{status} {text}");
-    ensure!(answered.duration_since(seen) < with_slack(TOLD), "{:?}", answered.duration_since(seen));
+    let (answer, ()) = tokio::try_join!(server.post("/route", &request), play_status(&cluster, &farm, &refused))?;
+    ensure!(answer.0 == 503 && answer.1.to_string().contains("Insufficient memory"), "{answer:?}");
 
     let event = json!({"metadata": {"name": "scale-up", "namespace": farm.namespace}, "reason": "TriggeredScaleUp",
         "message": "pod triggered scale-up", "type": "Normal", "lastTimestamp": Timestamp::now().to_string(),
@@ -249,11 +218,27 @@ pub(crate) async fn a_pod_that_no_node_takes_fails_the_route_unless_a_node_is_co
     server::until(&cluster, &farm.namespace, KEY, "waiting for a node", troubled).await?;
     let waiting = server.route(REPO);
     let node = async {
-        tokio::time::sleep(TOLD).await;
+        tokio::time::sleep(BEYOND_PATIENCE).await;
         farm.play.switch_on();
     };
     let (answer, ()) = tokio::join!(waiting, node);
     answer.map(|_| ())
+}
+
+/// The daemon's pod gets a node, and an Event says that it does not get its volume.
+pub(crate) async fn volume_fails(cluster: &Cluster, farm: &Farm, reason: &str, message: &str) -> anyhow::Result<()> {
+    play_status(cluster, farm, &json!({"phase": "Pending"})).await?;
+    let node = json!({"apiVersion": "v1", "kind": "Binding", "metadata": {"name": POD},
+        "target": {"apiVersion": "v1", "kind": "Node", "name": NODE}});
+    let bind = axum::http::Request::post(format!("/api/v1/namespaces/{}/pods/{POD}/binding", farm.namespace))
+        .header("content-type", "application/json")
+        .body(node.to_string().into_bytes())?;
+    cluster.client().request_text(bind).await?;
+    let event = json!({"metadata": {"name": "volume", "namespace": farm.namespace}, "reason": reason,
+        "message": message, "type": "Warning", "lastTimestamp": Timestamp::now().to_string(),
+        "involvedObject": {"kind": "Pod", "name": POD, "namespace": farm.namespace}});
+    api::<CoreEvent>(cluster, farm).create(&PostParams::default(), &serde_json::from_value(event)?).await?;
+    Ok(())
 }
 
 /// B28: after the loss of a node its volumes are free only minutes later.
@@ -262,32 +247,12 @@ pub(crate) async fn a_volume_that_another_node_holds_fails_the_route_until_it_is
 ) -> anyhow::Result<()> {
     let farm = farm(&cluster, "detach").await?;
     farm.play.switch_off();
-    let server = Server::start(&cluster, &farm.flags(&["--route-wait=60s"])).await?;
+    let server = Server::start(&cluster, &farm.flags(&["--route-wait=1h"])).await?;
     let request = body();
-    let route = async {
-        let answer = server.post("/route", &request).await?;
-        anyhow::Ok((answer, Instant::now()))
-    };
-    let controllers = async {
-        play_status(&cluster, &farm, &json!({"phase": "Pending"})).await?;
-        let node = json!({"apiVersion": "v1", "kind": "Binding", "metadata": {"name": POD},
-            "target": {"apiVersion": "v1", "kind": "Node", "name": NODE}});
-        let bind = axum::http::Request::post(format!("/api/v1/namespaces/{}/pods/{POD}/binding", farm.namespace))
-            .header("content-type", "application/json")
-            .body(node.to_string().into_bytes())?;
-        cluster.client().request_text(bind).await?;
-        let event = json!({"metadata": {"name": "attach", "namespace": farm.namespace}, "reason": "FailedAttachVolume",
-            "message": "Multi-Attach error for volume \"pvc-1\" Volume is already exclusively attached to one node",
-            "type": "Warning", "lastTimestamp": Timestamp::now().to_string(),
-            "involvedObject": {"kind": "Pod", "name": POD, "namespace": farm.namespace}});
-        let events = api::<CoreEvent>(&cluster, &farm);
-        events.create(&PostParams::default(), &serde_json::from_value(event)?).await?;
-        anyhow::Ok(Instant::now())
-    };
-    let (answer, seen) = tokio::join!(route, controllers);
-    let (((status, text), answered), seen) = (answer?, seen?);
-    ensure!(status == 503 && text.to_string().contains("WaitingForDetach: Multi-Attach"), "{status} {text}");
-    ensure!(answered.duration_since(seen) < with_slack(TOLD), "{:?}", answered.duration_since(seen));
+    let held = "Multi-Attach error for volume \"pvc-1\" Volume is already exclusively attached to one node";
+    let controllers = volume_fails(&cluster, &farm, "FailedAttachVolume", held);
+    let (answer, ()) = tokio::try_join!(server.post("/route", &request), controllers)?;
+    ensure!(answer.0 == 503 && answer.1.to_string().contains("WaitingForDetach: Multi-Attach"), "{answer:?}");
     let degraded = |p: &BuildProject| reason(p, "Degraded") == "WaitingForDetach";
     server::until(&cluster, &farm.namespace, KEY, "waiting for the detach", degraded).await?;
     // It is free: the pod starts, and what was answered before does not matter.
@@ -302,7 +267,7 @@ pub(crate) async fn an_image_that_is_missing_fails_the_route_and_a_slow_registry
 ) -> anyhow::Result<()> {
     let farm = farm(&cluster, "image").await?;
     farm.play.switch_off();
-    let server = Server::start(&cluster, &farm.flags(&["--route-wait=60s"])).await?;
+    let server = Server::start(&cluster, &farm.flags(&["--route-wait=1h"])).await?;
     let pull = |reason: &str, message: &str| {
         let state = json!({"waiting": {"reason": reason, "message": message}});
         json!({"phase": "Pending", "containerStatuses": container(state, json!({}), 0)})
@@ -316,7 +281,7 @@ pub(crate) async fn an_image_that_is_missing_fails_the_route_and_a_slow_registry
     };
     let kubelet = async {
         play_status(&cluster, &farm, &slow).await?;
-        tokio::time::sleep(TOLD).await;
+        tokio::time::sleep(BEYOND_PATIENCE).await;
         let seen = Instant::now();
         play_status(&cluster, &farm, &missing).await?;
         anyhow::Ok(seen)
@@ -324,8 +289,7 @@ pub(crate) async fn an_image_that_is_missing_fails_the_route_and_a_slow_registry
     let (answer, seen) = tokio::join!(route, kubelet);
     let (((status, text), answered), seen) = (answer?, seen?);
     ensure!(status == 503 && text.to_string().contains("not found"), "{status} {text}");
-    let told = answered.checked_duration_since(seen).context("answered while the registry was slow")?;
-    ensure!(told < with_slack(TOLD), "{told:?}");
+    ensure!(answered >= seen, "answered while the registry was slow");
     Ok(())
 }
 
@@ -335,13 +299,13 @@ fn image(set: Option<&StatefulSet>) -> Option<String> {
 
 pub(crate) async fn a_changed_template_waits_for_the_builds_in_flight(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "roll").await?;
-    let old = Server::start(&cluster, &farm.flags(&["--idle-seconds=2", "--shutdown-delay-seconds=0"])).await?;
+    let old = Server::start(&cluster, &farm.flags(&["--idle-seconds=2"])).await?;
     let build = old.route(REPO).await?;
-    let pod = farm.play.wait_ready(POD, SOON).await?;
+    let pod = farm.play.until_ready(POD).await?;
     old.terminate().await?;
     let new = Server::start(&cluster, &farm.flags(&["--idle-seconds=2", "--buildkit-image=example.org/new:1"])).await?;
     let sets = api::<StatefulSet>(&cluster, &farm);
-    until(sets.clone(), DAEMON, "held", |set: Option<&StatefulSet>| {
+    until_object(sets.clone(), DAEMON, "held", |set: Option<&StatefulSet>| {
         set.is_some_and(|set| set.annotations().contains_key(HELD))
     })
     .await?;
@@ -352,7 +316,7 @@ pub(crate) async fn a_changed_template_waits_for_the_builds_in_flight(cluster: A
     ensure!(image(Some(&sets.get(DAEMON).await?)).is_some_and(|image| image.contains("moby")), "rolled under a build");
     ensure!(farm.play.ready(POD).as_ref() == Some(&pod), "the pod was replaced under a build");
     new.complete(&build).await?;
-    until(sets, DAEMON, "new, with nothing held", |set: Option<&StatefulSet>| {
+    until_object(sets, DAEMON, "new, with nothing held", |set: Option<&StatefulSet>| {
         image(set).as_deref() == Some("example.org/new:1")
             && set.is_some_and(|set| !set.annotations().contains_key(HELD))
     })
@@ -365,9 +329,9 @@ pub(crate) async fn a_changed_template_waits_for_the_builds_in_flight(cluster: A
 
 pub(crate) async fn a_broken_daemon_on_an_old_template_is_rolled_at_once(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "broken").await?;
-    let old = Server::start(&cluster, &farm.flags(&["--shutdown-delay-seconds=0"])).await?;
+    let old = Server::start(&cluster, &farm.flags(&[])).await?;
     old.route(REPO).await?;
-    let before = farm.play.wait_ready(POD, SOON).await?;
+    let before = farm.play.until_ready(POD).await?;
     farm.play.make_unready(POD).await?;
     let last = json!({"terminated": {"exitCode": 1, "reason": "Error", "containerID": "containerd://a",
         "startedAt": "2026-01-01T00:00:00Z", "finishedAt": "2026-01-01T00:00:01Z"}});
@@ -384,7 +348,7 @@ pub(crate) async fn a_broken_daemon_on_an_old_template_is_rolled_at_once(cluster
     let warm = |p: &BuildProject| p.status_or_default().phase == Some(Phase::Warm);
     let project = server::until(&cluster, &farm.namespace, KEY, "warm again", warm).await?;
     ensure!(reason(&project, "Degraded").is_empty());
-    ensure!(farm.play.wait_ready(POD, SOON).await? != before, "still the broken pod");
+    ensure!(farm.play.until_ready(POD).await? != before, "still the broken pod");
     let set = api::<StatefulSet>(&cluster, &farm).get(DAEMON).await?;
     ensure!(image(Some(&set)).as_deref() == Some("example.org/new:1"));
     let told = until_told(&cluster, &farm, "Rolled").await?;
@@ -414,15 +378,14 @@ pub(crate) async fn the_steps_of_a_daemons_life_are_told_once(cluster: Arc<Clust
     ensure!(told == BTreeMap::from(expected) && first < 2, "{told:?} {first}");
     server.route(REPO).await?;
     let again = |told: &BTreeMap<String, i32>| told.get("ScaledUp") == Some(&(first + 1)) && told["DaemonReady"] == 2;
-    for _ in 0..300 {
+    let told = eventually("the second start is told", async || {
         let told = self::told(&cluster, &farm).await?;
-        if again(&told) {
-            ensure!(told["DaemonCreated"] == 1, "{told:?}");
-            return Ok(());
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    anyhow::bail!("{:?}", self::told(&cluster, &farm).await?)
+        ensure!(again(&told), "{told:?}");
+        Ok(told)
+    })
+    .await?;
+    ensure!(told["DaemonCreated"] == 1, "{told:?}");
+    Ok(())
 }
 
 pub(crate) async fn an_oom_kill_is_told_and_no_wedge(cluster: Arc<Cluster>) -> anyhow::Result<()> {

@@ -19,10 +19,12 @@ mod queue;
 mod routes;
 mod scale;
 mod service_accounts;
+mod timers;
 mod toy;
 mod unregistered_builds;
 mod view;
 mod volumes;
+mod waiting;
 mod wake;
 mod wire;
 
@@ -30,35 +32,49 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use bko_testkit::test;
-use bko_testkit::{Cluster, Test};
+use bko_testkit::{Cluster, Part, Test};
 
 fn tests() -> Vec<Test<Cluster>> {
+    // For what repeats ten times as often in a soak.
+    let long = Duration::from_secs(if Part::Soak.runs() { 2400 } else { 0 });
     vec![
+        // The longest come first, so that none of them is left running alone.
+        test!(routes::forks_are_apart_and_reaped_with_their_cache).guard(),
+        test!(identities::two_pull_requests_of_one_repository_get_two_daemons).guard(),
+        test!(conformance::an_open_api_is_as_documented).also_in(Part::Soak).limit(long),
+        test!(conformance::an_api_with_a_token_is_as_documented).also_in(Part::Soak).limit(long),
+        test!(volumes::snapshots::snapshots_begin_when_their_crd_is_there),
+        test!(volumes::growth::a_volume_grows_by_usage_by_field_and_by_hand).guard(),
+        test!(queue::cap_and_order_hold_over_three_replicas_and_the_death_of_the_leader)
+            .also_in(Part::Soak)
+            .limit(long),
+        test!(wire::every_recorded_exchange_comes_out_the_same),
+        // The rest, by subject.
         test!(harness_checks::api_answers),
         test!(harness_checks::played_pod_becomes_an_endpoint),
         test!(harness_checks::play_waits_for_its_switch_and_delay),
         test!(harness_checks::audit_counts_writes_by_user_agent),
         test!(harness_checks::claim_binds_to_a_volume),
         test!(harness_checks::api_server_comes_back_after_a_crash).serial(),
-        test!(installer::init_installs_on_an_empty_cluster_and_then_writes_nothing),
+        test!(installer::init_installs_on_an_empty_cluster_and_then_writes_nothing).guard(),
         test!(installer::what_was_asked_for_once_is_carried_over_and_status_tells_it).serial(),
         test!(installer::an_upgrade_writes_what_changes_and_events_are_lines_of_json),
         test!(installer::an_installer_that_left_its_lease_behind_is_waited_for),
         test!(installer::what_changed_before_the_lock_ends_the_run_before_its_intent),
-        test!(installer::credentials_are_what_is_installed_and_a_rotation_keeps_the_old_token),
-        test!(installer::who_may_only_read_the_secrets_names_the_rest),
+        test!(installer::credentials_are_what_is_installed_and_a_rotation_keeps_the_old_token).guard(),
+        test!(installer::who_may_only_read_the_secrets_names_the_rest).guard(),
         test!(installer::an_export_applied_in_order_gives_what_init_gives),
         test!(installer::a_second_family_is_installed_runs_and_is_removed).serial(),
         test!(installer::kustomize_applies_what_init_would),
         test!(installer::flux_and_argo_cd_take_what_is_exported).serial(),
         test!(installer::a_certificate_is_renewed_when_asked_for_and_only_that),
-        test!(installer::an_authority_is_replaced_stage_by_stage),
-        test!(installer::daemons_that_do_not_know_the_new_authority_stop_a_rotation),
-        test!(installer::a_rotation_is_completed_after_a_kill),
+        test!(installer::an_authority_is_replaced_stage_by_stage).guard(),
+        test!(installer::daemons_that_do_not_know_the_new_authority_stop_a_rotation).guard(),
+        test!(installer::a_rotation_is_completed_after_a_kill).guard(),
         test!(installer::the_server_renews_what_is_about_to_end),
-        test!(installer::a_route_fits_its_daemon_at_every_stage_of_a_rotation).limit(Duration::from_secs(300)),
-        test!(installer::a_busy_daemon_stays_reachable_when_the_data_path_changes).limit(Duration::from_secs(300)),
-        test!(installer::a_build_on_a_clone_gets_the_pair_of_that_clone),
+        test!(installer::a_route_fits_its_daemon_at_every_stage_of_a_rotation).guard(),
+        test!(installer::a_busy_daemon_stays_reachable_when_the_data_path_changes).guard(),
+        test!(installer::a_build_on_a_clone_gets_the_pair_of_that_clone).guard(),
         test!(installer::further_namespaces_get_certificates_that_the_server_renews),
         test!(installer::secrets_that_others_make_are_asked_for_with_the_command),
         test!(installer::cert_manager_is_waited_for).serial(),
@@ -67,16 +83,14 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(installer::another_manager_is_named_and_overruled_only_by_force),
         test!(installer::a_lacking_permission_is_named_before_the_first_write),
         test!(installer::an_installer_at_work_is_named_to_the_other),
-        test!(installer::an_image_that_is_missing_ends_the_run_at_once),
+        test!(installer::an_image_that_is_missing_ends_the_run_before_its_deadline),
         test!(installer::what_is_not_ready_in_time_is_exit_code_4),
         test!(installer::a_quota_that_is_used_up_is_the_reason_told),
-        test!(installer::a_failure_that_a_run_has_mended_is_waited_out).limit(Duration::from_secs(180)),
+        test!(installer::a_failure_that_a_run_has_mended_is_waited_out),
         test!(installer::what_somebody_changed_is_planned_back),
         test!(installer::a_cluster_is_checked_and_then_what_is_installed_too),
-        test!(installer::the_printed_roles_suffice_and_a_verb_that_is_taken_from_them_is_named)
-            .limit(Duration::from_secs(240)),
-        test!(installer::the_printed_roles_suffice_to_prune_to_go_back_and_to_uninstall)
-            .limit(Duration::from_secs(240)),
+        test!(installer::the_printed_roles_suffice_and_a_verb_that_is_taken_from_them_is_named),
+        test!(installer::the_printed_roles_suffice_to_prune_to_go_back_and_to_uninstall),
         test!(installer::a_release_is_taken_over_with_the_roles_printed_for_that).serial(),
         test!(installer::an_authority_is_replaced_with_the_roles_printed_for_that),
         test!(installer::without_a_default_class_nothing_is_written).serial(),
@@ -84,7 +98,7 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(installer::the_gitops_profile_is_taken_by_the_api_server).serial(),
         test!(installer::a_namespace_that_takes_no_daemon_is_named),
         test!(installer::a_policy_that_breaks_daemons_is_named_with_its_field),
-        test!(installer::a_namespace_that_never_ends_is_told_once).limit(Duration::from_secs(180)),
+        test!(installer::a_namespace_that_never_ends_is_told_once),
         test!(installer::a_check_finds_what_init_would_refuse),
         test!(installer::the_records_to_create_are_told_when_the_address_is_known),
         test!(installer::killed_after_the_intent),
@@ -93,7 +107,7 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(installer::killed_before_the_outcome),
         test!(installer::interrupted_it_stops_cleanly_and_goes_on_later),
         test!(installer::a_restart_of_the_api_server_is_survived).serial(),
-        test!(installer::killed_at_random_requests_it_converges).serial().limit(Duration::from_secs(3600)),
+        test!(installer::killed_at_random_requests_it_converges).serial().also_in(Part::Soak).limit(long),
         test!(installer::a_throttling_api_server_is_waited_for),
         test!(installer::a_webhook_that_does_not_serve_yet_is_waited_for),
         test!(installer::a_webhook_that_is_down_is_named_once),
@@ -101,7 +115,7 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(installer::any_text_reaches_its_object_unchanged),
         test!(installer::a_claim_that_waits_for_its_pod_is_deferred),
         test!(installer::an_autoscaler_keeps_its_replicas),
-        test!(installer::what_is_called_settled_the_api_server_would_not_change).limit(Duration::from_secs(240)),
+        test!(installer::what_is_called_settled_the_api_server_would_not_change),
         test!(installer::an_edited_field_is_told_with_both_values),
         test!(installer::what_kubectl_had_applied_goes_when_it_is_not_wanted),
         test!(installer::a_port_that_is_renumbered_keeps_its_name),
@@ -119,97 +133,87 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(installer::a_namespace_with_foreign_objects_is_not_pruned),
         test!(installer::a_delete_that_admission_denies_stays_recorded),
         test!(installer::an_api_service_that_is_down_is_named_and_does_not_stop_a_run).serial(),
-        test!(installer::a_record_beyond_one_mebibyte_is_kept_in_parts_and_rolled_back),
+        test!(installer::a_record_beyond_one_mebibyte_is_kept_in_parts_and_rolled_back).also_in(Part::Soak),
         test!(installer::a_farm_is_rolled_back_with_its_keys_and_history_tells_it),
-        test!(installer::going_back_under_a_build_is_refused_unless_it_may_be_cut),
+        test!(installer::going_back_under_a_build_is_refused_unless_it_may_be_cut).guard(),
         test!(installer::uninstalled_caches_stay_until_they_are_asked_for).serial(),
-        test!(installer::switching_the_farm_off_needs_the_consents_of_an_uninstall)
-            .serial()
-            .limit(Duration::from_secs(180)),
-        test!(installer::running_builds_and_finalizers_are_told_before_anything_is_removed).serial(),
-        test!(volumes::sweeper::a_crd_that_is_deleted_and_back_costs_no_cache).serial().limit(Duration::from_secs(400)),
-        test!(installer::a_helm_installation_is_adopted_with_its_daemons_and_caches).serial(),
+        test!(installer::switching_the_farm_off_needs_the_consents_of_an_uninstall).serial().guard(),
+        test!(installer::running_builds_and_finalizers_are_told_before_anything_is_removed).serial().guard(),
+        test!(volumes::sweeper::a_crd_that_is_deleted_and_back_costs_no_cache).serial(),
+        test!(installer::a_helm_installation_is_adopted_with_its_daemons_and_caches).serial().guard(),
         test!(installer::the_controller_of_another_release_ends_when_ours_is_ready).serial(),
-        test!(installer::the_mirror_of_a_release_is_taken_over_with_its_volume)
-            .serial()
-            .limit(Duration::from_secs(180)),
+        test!(installer::the_mirror_of_a_release_is_taken_over_with_its_volume).serial(),
         test!(installer::a_release_with_everything_set_goes_on_as_it_was).serial(),
         test!(installer::live_objects_that_our_definition_refuses_are_told_before_anything_is_written).serial(),
         test!(installer::the_lead_passes_to_ours_before_success_is_told).serial(),
-        test!(adopted::a_daemon_of_the_reference_is_kept_as_it_runs).limit(Duration::from_secs(150)),
-        test!(routes::a_cold_route_is_answered_within_250_ms_of_ready),
+        test!(adopted::a_daemon_of_the_reference_is_kept_as_it_runs).guard(),
+        test!(routes::a_cold_route_is_answered_when_its_pod_is_ready),
         test!(routes::concurrent_routes_share_their_writes),
-        test!(routes::a_thousand_routes_over_two_replicas_are_a_thousand_entries),
-        test!(routes::no_answered_route_is_lost_with_its_server),
+        test!(routes::a_thousand_routes_over_two_replicas_are_a_thousand_entries).guard(),
+        test!(routes::no_answered_route_is_lost_with_its_server).guard(),
         test!(routes::a_release_right_after_its_route_finds_its_entry),
         test!(routes::a_new_project_begins_with_what_the_first_rule_says),
-        test!(routes::an_idle_daemon_goes_to_zero_and_comes_back),
-        test!(routes::a_route_during_a_scale_down_gets_the_next_daemon),
-        test!(routes::forks_are_apart_and_reaped_with_their_cache).limit(Duration::from_secs(150)),
-        test!(clones::builds_beyond_the_mark_go_to_clones_and_busy_clones_stay).limit(Duration::from_secs(300)),
-        test!(clones::an_idle_clone_gets_a_new_certificate_and_a_busy_hot_daemon_after_its_build)
-            .limit(Duration::from_secs(300)),
-        test!(clones::a_clone_begins_from_the_last_snapshot_and_follows_its_project).limit(Duration::from_secs(180)),
+        test!(routes::an_idle_daemon_goes_to_zero_and_comes_back).guard(),
+        test!(routes::a_route_during_a_scale_down_gets_the_next_daemon).guard(),
+        test!(clones::builds_beyond_the_mark_go_to_clones_and_busy_clones_stay).guard(),
+        test!(clones::an_idle_clone_gets_a_new_certificate_and_a_busy_hot_daemon_after_its_build).guard(),
+        test!(clones::a_clone_begins_from_the_last_snapshot_and_follows_its_project),
         test!(routes::a_steady_farm_causes_no_writes),
-        test!(scale::a_list_in_protobuf_has_what_is_kept_of_one_in_json).limit(Duration::from_secs(180)),
-        test!(scale::a_restart_over_many_projects_at_zero_writes_nothing).limit(Duration::from_secs(300)),
+        test!(scale::a_list_in_protobuf_has_what_is_kept_of_one_in_json),
+        test!(scale::a_restart_over_many_projects_at_zero_writes_nothing).also_in(Part::Soak),
         test!(routes::a_follower_takes_over),
-        test!(queue::cap_and_order_hold_over_three_replicas_and_the_death_of_the_leader)
-            .limit(Duration::from_secs(600)),
         test!(queue::a_daemon_that_does_not_wait_never_has_a_ticket),
         test!(queue::a_refused_route_keeps_its_place_beyond_the_idle_time),
         test!(routes::the_controller_owns_what_it_makes),
-        test!(routes::an_outage_of_the_api_server_is_waited_out_or_said).serial(),
-        test!(model_conformance::the_model_answers_as_the_api_server_does).limit(Duration::from_secs(600)),
+        test!(routes::an_outage_of_the_api_server_is_waited_out_or_said).serial().guard(),
+        test!(model_conformance::the_model_answers_as_the_api_server_does).also_in(Part::Soak).limit(long),
         test!(projects::fields_without_effect_are_named_by_a_condition),
         test!(projects::an_architecture_without_a_companion_is_refused),
         test!(projects::a_cache_stays_where_its_daemon_was_made),
         test!(projects::what_cannot_take_effect_is_refused_with_its_reason),
         test!(projects::daemons_of_every_profile_are_accepted),
-        test!(lifecycle::an_eviction_is_refused_during_a_build_and_granted_after),
-        test!(clocks::replicas_that_are_hours_apart_agree).limit(Duration::from_secs(150)),
+        test!(lifecycle::an_eviction_is_refused_during_a_build_and_granted_after).guard(),
+        test!(clocks::replicas_that_are_hours_apart_agree).guard(),
         test!(clocks::a_time_in_the_future_holds_no_daemon),
         test!(lifecycle::builds_in_a_row_share_one_budget),
         test!(lifecycle::a_budget_that_is_refused_stops_no_build_and_comes_later),
-        test!(lifecycle::a_quota_fails_the_route_with_its_reason).limit(Duration::from_secs(150)),
+        test!(lifecycle::a_quota_fails_the_route_with_its_reason),
         test!(lifecycle::a_claim_that_cannot_be_bound_fails_the_route),
-        test!(evidence::a_claim_that_failed_before_its_class_existed_is_waited_for).limit(Duration::from_secs(180)),
-        test!(evidence::a_claim_that_was_made_anew_is_not_blamed_for_the_last).limit(Duration::from_secs(180)),
+        test!(evidence::a_claim_that_failed_before_its_class_existed_is_waited_for),
+        test!(evidence::a_claim_that_was_made_anew_is_not_blamed_for_the_last),
         test!(evidence::builds_wait_for_a_full_node_as_long_as_they_may),
         test!(evidence::a_cache_that_asks_for_more_is_kept_within_its_volume_and_says_so),
-        test!(volumes::growth::a_volume_grows_by_usage_by_field_and_by_hand).limit(Duration::from_secs(400)),
         test!(volumes::growth::what_is_switched_off_is_told),
-        test!(volumes::snapshots::snapshots_begin_when_their_crd_is_there).limit(Duration::from_secs(400)),
-        test!(volumes::sweeper::orphans_are_swept_unless_there_are_many).limit(Duration::from_secs(400)),
+        test!(volumes::sweeper::orphans_are_swept_unless_there_are_many),
         test!(lifecycle::a_pod_that_no_node_takes_fails_the_route_unless_a_node_is_coming),
         test!(lifecycle::a_volume_that_another_node_holds_fails_the_route_until_it_is_free),
         test!(lifecycle::an_image_that_is_missing_fails_the_route_and_a_slow_registry_does_not),
-        test!(lifecycle::a_changed_template_waits_for_the_builds_in_flight),
+        test!(lifecycle::a_changed_template_waits_for_the_builds_in_flight).guard(),
         test!(lifecycle::a_broken_daemon_on_an_old_template_is_rolled_at_once),
         test!(lifecycle::the_steps_of_a_daemons_life_are_told_once),
         test!(lifecycle::an_oom_kill_is_told_and_no_wedge),
-        test!(unregistered_builds::a_build_that_nobody_registered_keeps_its_daemon).limit(Duration::from_secs(90)),
-        test!(unregistered_builds::who_does_not_answer_keeps_the_daemon).limit(Duration::from_secs(120)),
-        test!(unregistered_builds::a_route_ends_the_asking_at_once),
-        test!(unregistered_builds::nobody_is_let_in_while_the_gate_is_closed),
-        test!(unregistered_builds::an_entry_that_nobody_uses_expires_early),
+        test!(unregistered_builds::a_build_that_nobody_registered_keeps_its_daemon).guard(),
+        test!(unregistered_builds::who_does_not_answer_keeps_the_daemon).guard(),
+        test!(unregistered_builds::a_route_ends_the_asking_and_keeps_the_pod).guard(),
+        test!(unregistered_builds::nobody_is_let_in_while_the_gate_is_closed).guard(),
+        test!(unregistered_builds::an_entry_that_nobody_uses_expires_early).guard(),
         test!(wake::a_dial_wakes_what_was_routed_lately),
-        test!(wake::a_dial_ends_a_scale_down_at_once),
-        test!(identities::two_pull_requests_of_one_repository_get_two_daemons).limit(Duration::from_secs(150)),
+        test!(wake::a_dial_ends_a_scale_down_and_keeps_the_pod).guard(),
         test!(identities::keys_are_fetched_through_the_proxy_but_for_what_is_excepted),
-        test!(identities::a_key_that_is_anothers_is_refused_and_told_beside_its_project),
-        test!(identities::a_repository_is_known_by_its_ids_and_anothers_needs_the_printed_command),
+        test!(identities::a_key_that_is_anothers_is_refused_and_told_beside_its_project).guard(),
+        test!(identities::a_repository_is_known_by_its_ids_and_anothers_needs_the_printed_command).guard(),
         test!(identities::a_repository_has_so_many_projects_however_many_are_asked_for_at_once),
-        test!(service_accounts::an_account_builds_for_the_repository_of_its_rule),
-        test!(identities::a_job_ends_its_own_builds_on_every_replica),
-        test!(identities::a_rotated_token_is_accepted_without_a_restart),
-        test!(view::a_project_tells_what_its_daemon_does_until_it_is_at_zero),
+        test!(service_accounts::an_account_builds_for_the_repository_of_its_rule).guard(),
+        test!(identities::a_job_ends_its_own_builds_on_every_replica).guard(),
+        test!(identities::a_rotated_token_is_accepted_without_a_restart).guard(),
+        test!(view::a_project_tells_what_its_daemon_does_until_it_is_at_zero).guard(),
         test!(view::what_builds_told_is_written_once_each),
         test!(view::a_companion_that_does_not_answer_is_no_reason_to_wait),
-        test!(cold_cache::replicas_elect_one_exporter_and_forks_get_nothing).limit(Duration::from_secs(180)),
-        test!(conformance::an_open_api_is_as_documented).limit(Duration::from_secs(900)),
-        test!(conformance::an_api_with_a_token_is_as_documented).limit(Duration::from_secs(900)),
-        test!(wire::every_recorded_exchange_comes_out_the_same).limit(Duration::from_secs(180)),
+        test!(cold_cache::replicas_elect_one_exporter_and_forks_get_nothing).guard(),
+        test!(installer::a_load_balancer_is_waited_for_as_long_as_it_is_set),
+        test!(timers::the_server_of_every_family_takes_the_timers_of_its_election),
+        test!(timers::a_volume_is_waited_for_as_long_as_it_is_set),
+        test!(timers::memory_is_judged_as_soon_after_a_build_as_it_is_set),
     ]
 }
 
@@ -217,5 +221,8 @@ fn main() -> ExitCode {
     if std::env::var_os("BKO_TOY").is_some() {
         return bko_engine::commands::run(&toy::PLATFORM, std::env::args_os());
     }
-    bko_testkit::run(tests())
+    let mut arguments = libtest_mimic::Arguments::from_args();
+    // They mostly wait, each in namespaces of its own.
+    arguments.test_threads.get_or_insert(8);
+    bko_testkit::run_with(arguments, tests())
 }

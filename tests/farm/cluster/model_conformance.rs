@@ -3,16 +3,19 @@
 
 use std::sync::Arc;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use bko_simulation::{Change, Kind, Model, ModelRefusal, Preconditions, Stored, text};
-use bko_testkit::{Cluster, repetitions, server};
+use bko_testkit::{Cluster, Part, server};
 use futures::{StreamExt, TryStreamExt, stream};
 use http::{Method, Request};
 use kube::Client;
 use kube::api::WatchEvent;
 use serde_json::{Value, json};
 
-const TRACES: usize = 5_000;
+use crate::waiting::until_some;
+
+/// So many traces run in a soak, and so many otherwise.
+const TRACES: (usize, usize) = (5_000, 100);
 /// Watch events are compared in so many of the first traces.
 const WATCHED: usize = 100;
 const STEPS: usize = 30;
@@ -67,7 +70,7 @@ pub(crate) async fn the_model_answers_as_the_api_server_does(cluster: Arc<Cluste
     let namespaces = cluster.namespaces("honest");
     namespaces.create(&cluster.client()).await?;
     let (client, namespace) = (cluster.client(), &namespaces.builds);
-    stream::iter(0..repetitions(TRACES))
+    stream::iter(0..if Part::Soak.runs() { TRACES.0 } else { TRACES.1 })
         .map(|seed| trace(client.clone(), namespace, seed))
         .buffer_unordered(16)
         .try_for_each(|()| async { Ok(()) })
@@ -281,16 +284,15 @@ impl Real {
     /// The object, once its controller has seen it.
     async fn settled(&self) -> anyhow::Result<Option<Value>> {
         let named = format!("{}/{}", self.path, self.name);
-        for _ in 0..6_000 {
+        until_some(&format!("its controller has seen {named}"), async || {
             let (code, object) = self.send(Method::GET, &named, "application/json", None).await?;
             let observed = object["status"]["observedGeneration"] == object["metadata"]["generation"];
-            match code {
-                404 => return Ok(None),
-                _ if self.kind != Kind::StatefulSet || observed => return Ok(Some(object)),
-                _ => tokio::time::sleep(std::time::Duration::from_millis(5)).await,
-            }
-        }
-        Err(anyhow::anyhow!("{named} is not observed")).context("is the StatefulSet controller running?")
+            Ok(match code {
+                404 => Some(None),
+                _ => (self.kind != Kind::StatefulSet || observed).then_some(Some(object)),
+            })
+        })
+        .await
     }
 }
 

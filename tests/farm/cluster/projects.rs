@@ -16,10 +16,10 @@ use k8s_openapi::api::node::v1::RuntimeClass;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::Api;
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
-use kube::runtime::wait::await_condition;
 use serde_json::{Value, json};
 
 use crate::routes;
+use crate::waiting::until_object;
 
 fn project(name: &str, spec: Value) -> anyhow::Result<BuildProject> {
     let mut whole = json!({"key": name, "arch": "amd64"});
@@ -146,8 +146,7 @@ pub(crate) async fn a_cache_stays_where_its_daemon_was_made(cluster: Arc<Cluster
         spec.is_some_and(|spec| serde_json::to_string(&spec.template).is_ok_and(|text| text.contains("a.test")))
     };
     let name = format!("buildkitd-{}", server::KEY);
-    let limit = std::time::Duration::from_secs(30);
-    tokio::time::timeout(limit, await_condition(sets.clone(), &name, changed)).await.context("no new template")??;
+    until_object(sets.clone(), &name, "on the new template", changed).await?;
     let set = sets.get(&name).await?.spec.context("no spec")?;
     ensure!(set.volume_claim_templates.is_none(), "{:?}", set.volume_claim_templates);
     server.route(server::REPO).await?;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bko_farm_core::api::{BuildProject, Phase};
@@ -12,7 +12,7 @@ use bko_farm_core::build::PROJECT_KEY;
 use bko_farm_core::key::Project;
 use bko_farm_core::{lifecycle, queue};
 use bko_testkit::server::{self, REPO, Server};
-use bko_testkit::{Cluster, repetitions};
+use bko_testkit::{Cluster, eventually, repetitions};
 use futures::TryStreamExt;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -24,13 +24,12 @@ use serde_json::{Value, json};
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::sleep;
 
-use crate::routes::farm;
+use crate::routes::{farm, until_metric};
+use crate::waiting::{until_object, until_true};
 
 const CAP: usize = 4;
 const MATRICES: usize = 3;
 const PAUSE: Duration = Duration::from_millis(100);
-/// The Lease lasts 15 s. The rest is for a busy machine, and is less than the time for which a slot is held.
-const TAKEOVER: Duration = Duration::from_secs(60);
 
 /// Records, for `count` projects, the first version of their object that `matches`.
 async fn first<K>(
@@ -91,9 +90,7 @@ pub(crate) async fn cap_and_order_hold_over_three_replicas_and_the_death_of_the_
         async |wait| Server::start(&cluster, &[farm.flags(&common), vec!["--companion=false", wait]].concat()).await;
     let leader = start("--route-wait=10m").await?;
     let leases = Api::<k8s_openapi::api::coordination::v1::Lease>::namespaced(cluster.client(), &farm.operator);
-    while leases.get_opt(bko_farm_core::names::LEASE).await?.is_none() {
-        sleep(PAUSE).await;
-    }
+    until_object(leases, bko_farm_core::names::LEASE, "taken", |lease| lease.is_some()).await?;
     let servers = Arc::new([leader, start("--route-wait=10m").await?, start("--route-wait=3s").await?]);
     let sets = Api::<StatefulSet>::namespaced(cluster.client(), &farm.namespace);
     let started = first(sets, keys, |set| set.spec.as_ref().unwrap().replicas == Some(1)).await?;
@@ -122,13 +119,12 @@ pub(crate) async fn cap_and_order_hold_over_three_replicas_and_the_death_of_the_
     let place = order.iter().position(|(_, n)| n + 1 == keys).unwrap() + 1 - CAP;
     ensure!(place <= 2 * MATRICES + 1, "the single job is at place {place}: {order:?}");
     let refusal = (503, json!(format!("too many cold starts: place {place} in the queue for {CAP} slots\n")));
-    for attempt in 0.. {
+    eventually("the single job is told its place", async || {
         let answer = servers[2].post("/route", &body(keys - 1)).await?;
-        if answer == refusal {
-            break;
-        }
-        ensure!(attempt < 10, "{answer:?}, not {refusal:?}");
-    }
+        ensure!(answer == refusal, "{answer:?}, not {refusal:?}");
+        Ok(())
+    })
+    .await?;
 
     for n in keys..routes {
         clients.spawn(route(servers.clone(), n / keys + n, body(n % keys)));
@@ -141,11 +137,8 @@ pub(crate) async fn cap_and_order_hold_over_three_replicas_and_the_death_of_the_
             servers[0].killer()?();
             let starting = async |n: usize| servers[n].metric("buildkit_operator_daemons_starting").await;
             let all_ready = || (0..keys).all(|n| farm.play.ready(&format!("buildkitd-{}-0", key(n))).is_some());
-            let killed = Instant::now();
-            while starting(1).await? + starting(2).await? < 1.0 && !all_ready() {
-                ensure!(killed.elapsed() < TAKEOVER, "nobody has taken over the queue");
-                sleep(5 * PAUSE).await;
-            }
+            let taken_over = async || Ok(starting(1).await? + starting(2).await? >= 1.0 || all_ready());
+            until_true("another leader takes over the queue", taken_over).await?;
             farm.play.switch_on();
         }
         clients.join_next().await.context("a client is missing")??;
@@ -161,9 +154,7 @@ pub(crate) async fn cap_and_order_hold_over_three_replicas_and_the_death_of_the_
         ensure!(rank < done + CAP, "number {rank} in the order started when only {done} were ready");
     }
     for server in &servers[1..] {
-        while server.metric("buildkit_operator_daemons_starting").await? > 0.0 {
-            sleep(PAUSE).await;
-        }
+        until_metric(server, "buildkit_operator_daemons_starting", |starting| starting == 0.0).await?;
     }
     Ok(())
 }
@@ -194,18 +185,17 @@ pub(crate) async fn a_refused_route_keeps_its_place_beyond_the_idle_time(cluster
     projects.create(&PostParams::default(), &BuildProject::new(&hot, serde_json::from_value(spec)?)).await?;
     server::until(&cluster, &farm.namespace, &hot, "starting", |p: &BuildProject| p.status_or_default().replicas == 1)
         .await?;
-    for attempt in 0.. {
+    eventually("the route is told its place", async || {
         let (status, said) = server.post("/route", &json!({"repo": REPO, "arch": "amd64"})).await?;
-        if said.to_string().contains("place 1 in the queue") {
-            break;
-        }
-        ensure!(attempt < 10, "{status} {said}");
-    }
+        ensure!(said.to_string().contains("place 1 in the queue"), "{status} {said}");
+        Ok(())
+    })
+    .await?;
     let released = |p: &BuildProject| p.status_or_default().inflight.is_empty();
     server::until(&cluster, &farm.namespace, &key(REPO), "released", released).await?;
     sleep(Duration::from_secs(3)).await;
 
     // No client has come back, and the daemon starts in its turn.
     farm.play.switch_on();
-    farm.play.wait_ready(&format!("buildkitd-{}-0", key(REPO)), Duration::from_secs(60)).await.map(drop)
+    farm.play.until_ready(&format!("buildkitd-{}-0", key(REPO))).await.map(drop)
 }

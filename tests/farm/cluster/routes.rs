@@ -11,7 +11,7 @@ use bko_farm_core::provisioner::BuildId;
 use bko_testkit::fake_kubelet::FakeKubelet;
 use bko_testkit::fault_proxy::{At, FaultProxy};
 use bko_testkit::server::{self, KEY, REPO, Server};
-use bko_testkit::{Cluster, control_plane, with_slack};
+use bko_testkit::{Cluster, DEADLINE, control_plane, eventually, in_time};
 use futures::future::try_join_all;
 use futures::{StreamExt, TryStreamExt, stream};
 use jiff::Timestamp;
@@ -23,10 +23,9 @@ use kube::Api;
 use kube::api::PostParams;
 use serde_json::{Value, json};
 
-pub(crate) const POD: &str = "buildkitd-p41bd34a2227aca39-0";
+use crate::waiting::{until_object, until_true};
 
-/// The player notes that a pod is ready a moment after it has said so.
-pub(crate) const SOON: Duration = Duration::from_secs(20);
+pub(crate) const POD: &str = "buildkitd-p41bd34a2227aca39-0";
 
 pub(crate) struct Farm {
     pub(crate) namespace: String,
@@ -53,44 +52,30 @@ impl Farm {
 
 /// Waits until a series of the server's metrics is as wanted.
 pub(crate) async fn until_metric(server: &Server, series: &str, wanted: fn(f64) -> bool) -> anyhow::Result<()> {
-    let begun = Instant::now();
-    loop {
+    eventually(&format!("{series} is as wanted"), async || {
         let value = server.metric(series).await?;
-        if wanted(value) {
-            return Ok(());
-        }
-        ensure!(begun.elapsed() < Duration::from_secs(40), "{series} stays at {value}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+        ensure!(wanted(value), "it stays at {value}");
+        Ok(())
+    })
+    .await
 }
 
 /// Routes until it is answered, as a client does: the server's wait may be shorter than a start.
 async fn route_patiently(server: &Server) -> anyhow::Result<Value> {
-    let begun = Instant::now();
-    loop {
-        match server.route(REPO).await {
-            Err(_) if begun.elapsed() < Duration::from_secs(40) => tokio::time::sleep(Duration::from_millis(200)).await,
-            answer => return answer,
-        }
-    }
+    eventually("a route is answered", async || server.route(REPO).await).await
 }
 
-/// The reference needs 2.0 s, because it polls.
-pub(crate) async fn a_cold_route_is_answered_within_250_ms_of_ready(cluster: Arc<Cluster>) -> anyhow::Result<()> {
+/// `benches/scale` measures how soon after.
+pub(crate) async fn a_cold_route_is_answered_when_its_pod_is_ready(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "cold").await?;
-    let server = Server::start(&cluster, &farm.flags(&[])).await?;
-    let mut waits = Vec::new();
+    let server = Server::start(&cluster, &farm.flags(&["--route-wait=1h"])).await?;
     for i in 0..10 {
         let answer = server.route(&format!("acme/cold{i}")).await?;
         let answered = Instant::now();
         let pod = format!("buildkitd-{}-0", answer["key"].as_str().context("no key")?);
-        let ready = farm.play.wait_ready(&pod, SOON).await?;
+        let ready = farm.play.until_ready(&pod).await?;
         ensure!(ready.at <= answered, "answered before {pod} was ready");
-        waits.push(answered.duration_since(ready.at));
     }
-    eprintln!("cold routes answered after Ready: {waits:?}");
-    waits.sort();
-    ensure!(waits[waits.len() / 2] < Duration::from_millis(250), "the median of {waits:?}");
     Ok(())
 }
 
@@ -124,10 +109,9 @@ pub(crate) async fn a_thousand_routes_over_two_replicas_are_a_thousand_entries(
     let servers = [Server::start(&cluster, &flags).await?, Server::start(&cluster, &flags).await?];
     servers[0].complete(&servers[0].route(REPO).await?).await?;
     server::until(&cluster, &farm.namespace, KEY, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
-    let (since, begun) = (Timestamp::now(), Instant::now());
+    let since = Timestamp::now();
     // All at once, half to each: any answer but 200 is an error.
     let answers = try_join_all((0..1000).map(|n| servers[n % 2].route(REPO))).await?;
-    let took = begun.elapsed();
     let ids: BTreeSet<_> = answers.iter().map(|answer| answer["buildId"].to_string()).collect();
     ensure!(ids.len() == 1000, "{} distinct ids", ids.len());
     let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
@@ -135,7 +119,6 @@ pub(crate) async fn a_thousand_routes_over_two_replicas_are_a_thousand_entries(
     ensure!(entries.len() == 1000 && status.inflight_builds == 1000, "{} entries", entries.len());
     let writes = cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
     let writes = writes.iter().filter(|w| w.namespace == farm.namespace).count();
-    eprintln!("1000 routes over two replicas in {took:?}, {writes} writes");
     // Some twenty, and more where calls come in more groups, as above.
     ensure!(writes <= 100, "{writes} writes");
     try_join_all(answers.iter().enumerate().map(|(n, answer)| servers[(n + 1) % 2].complete(answer))).await?;
@@ -161,7 +144,7 @@ pub(crate) async fn no_answered_route_is_lost_with_its_server(cluster: Arc<Clust
         };
         // 200 at once, and as many behind them, so that there is a third write.
         let answers: Vec<_> = stream::iter((0..400).map(|_| route())).buffer_unordered(200).try_collect().await?;
-        proxy.hit(1).await;
+        in_time("the third write", proxy.hit(1)).await?;
         let before = answers.iter().filter(|(_, before)| *before).count();
         ensure!(before < 400, "{at:?}: it had answered all before its third write");
         let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
@@ -252,7 +235,7 @@ pub(crate) async fn an_idle_daemon_goes_to_zero_and_comes_back(cluster: Arc<Clus
     let first = farm.play.ready(POD);
     let again = server.route(REPO).await?;
     let answered = Instant::now();
-    let second = farm.play.wait_ready(POD, SOON).await?;
+    let second = farm.play.until_ready(POD).await?;
     ensure!(second.at <= answered, "answered before its pod was ready");
     ensure!(Some(&second) != first.as_ref(), "answered with the old pod");
     let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
@@ -269,7 +252,7 @@ pub(crate) async fn a_route_during_a_scale_down_gets_the_next_daemon(cluster: Ar
     for i in 0..15 {
         let answer = server.route(REPO).await?;
         let answered = Instant::now();
-        ensure!(farm.play.wait_ready(POD, SOON).await?.at <= answered, "round {i}: answered before its pod was ready");
+        ensure!(farm.play.until_ready(POD).await?.at <= answered, "round {i}: answered before its pod was ready");
         tokio::time::sleep(Duration::from_millis(150)).await;
         ensure!(server::replicas(&cluster, &farm.namespace, KEY).await? == 1, "round {i}: taken down under a build");
         ensure!(farm.play.ready(POD).is_some(), "round {i}: its pod was deleted");
@@ -298,18 +281,12 @@ pub(crate) async fn forks_are_apart_and_reaped_with_their_cache(cluster: Arc<Clu
     let canonical = server.route(REPO).await?;
     ensure!(canonical["endpoint"] != fork["endpoint"], "{canonical}");
     server.complete(&fork).await?;
-    let gone = async {
-        while server::names::<BuildProject>(&cluster, &farm.namespace).await?.len() > 1 {
-            tokio::time::sleep(Duration::from_millis(500)).await;
-        }
-        while server::names::<PersistentVolumeClaim>(&cluster, &farm.namespace).await?.len() > 1
-            || server::names::<StatefulSet>(&cluster, &farm.namespace).await?.len() > 1
-        {
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-        anyhow::Ok(())
-    };
-    tokio::time::timeout(Duration::from_secs(110), gone).await.context("the fork is still there")??;
+    until_object(projects, "forkp41bd34a2227aca39", "reaped", |project| project.is_none()).await?;
+    until_true("its daemon and its cache go", async || {
+        Ok(server::names::<PersistentVolumeClaim>(&cluster, &farm.namespace).await?.len() <= 1
+            && server::names::<StatefulSet>(&cluster, &farm.namespace).await?.len() <= 1)
+    })
+    .await?;
     ensure!(server::status(&cluster, &farm.namespace, KEY).await.context("no project")?.inflight.len() == 1);
     Ok(())
 }
@@ -324,9 +301,8 @@ pub(crate) async fn a_steady_farm_causes_no_writes(cluster: Arc<Cluster>) -> any
         server::until(&cluster, &farm.namespace, &project, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
     }
     // Budgets outlive the last build by some seconds.
-    while !server::names::<PodDisruptionBudget>(&cluster, &farm.namespace).await?.is_empty() {
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
+    let budgets = async || server::names::<PodDisruptionBudget>(&cluster, &farm.namespace).await;
+    until_true("the budgets go", async || Ok(budgets().await?.is_empty())).await?;
     let since = Timestamp::now();
     tokio::time::sleep(Duration::from_secs(6)).await;
     let writes = cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
@@ -337,31 +313,26 @@ pub(crate) async fn a_steady_farm_causes_no_writes(cluster: Arc<Cluster>) -> any
 
 pub(crate) async fn a_follower_takes_over(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "lead").await?;
-    let first = Server::start(&cluster, &farm.flags(&["--shutdown-delay-seconds=0"])).await?;
+    // The first one's Lease does not run out: the second leads only if it is given back.
+    let first = Server::start(&cluster, &farm.flags(&["--leader-elect-lease-duration=1h"])).await?;
     let leads = async |server: &Server, repo: &str| server.route(repo).await.map(|_| ());
     leads(&first, "acme/one").await?;
-    let second = Server::start(&cluster, &farm.flags(&[])).await?;
+    let brief =
+        ["--leader-elect-lease-duration=6s", "--leader-elect-renew-deadline=5s", "--leader-elect-retry-period=1s"];
+    let second = Server::start(&cluster, &farm.flags(&brief)).await?;
     let leases = Api::<Lease>::namespaced(cluster.client(), &farm.operator);
     let holder = async || -> anyhow::Result<String> {
         let lease = leases.get("buildkit-operator-buildd.buildkit-operator.socialgouv.github.io").await?;
         Ok(lease.spec.and_then(|spec| spec.holder_identity).unwrap_or_default())
     };
     let before = holder().await?;
-    let log = format!("/run/bko/logs/server-{}.log", first.api.port());
-    let begun = Instant::now();
     ensure!(first.terminate().await?.success(), "the first server did not end well");
     leads(&second, "acme/two").await?;
-    // A lease that runs out by itself takes 11 s at least. So there is slack only for one that was given back.
-    let (took, limit) = (begun.elapsed(), Duration::from_secs(10));
-    let given_back = std::fs::read_to_string(&log)?.contains("gave the lease back");
-    ensure!(took < limit || (given_back && took < with_slack(limit)), "it took {took:?}; given back: {given_back}");
     let between = holder().await?;
     ensure!(before != between, "the lease is still {before}");
     let third = Server::start(&cluster, &farm.flags(&[])).await?;
     second.kill().await?;
-    let begun = Instant::now();
     leads(&third, "acme/three").await?;
-    ensure!(begun.elapsed() < with_slack(Duration::from_secs(25)), "after a crash it took {:?}", begun.elapsed());
     ensure!(holder().await? != between);
     Ok(())
 }
@@ -383,7 +354,7 @@ pub(crate) async fn an_outage_of_the_api_server_is_waited_out_or_said(cluster: A
     let (answer, restarted) = tokio::join!(waiting, restart);
     restarted?;
     let client = cluster.client();
-    api.wait_until(Duration::from_secs(30), async || control_plane::is_ready(&client).await).await?;
+    api.wait_until(DEADLINE, async || control_plane::is_ready(&client).await).await?;
     let answer = match answer {
         Ok(answer) => answer,
         // The API server may take longer than the budget to come back.

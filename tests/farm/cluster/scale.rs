@@ -23,6 +23,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use crate::routes::farm;
+use crate::waiting::until_true;
 
 pub(crate) async fn a_restart_over_many_projects_at_zero_writes_nothing(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "many").await?;
@@ -47,9 +48,8 @@ pub(crate) async fn a_restart_over_many_projects_at_zero_writes_nothing(cluster:
     sleep(Duration::from_secs(3)).await;
     let since = Timestamp::now();
     let second = Server::start(&cluster, &flags).await?;
-    while second.metric("buildkit_operator_reconciles_total").await? < keys.len() as f64 {
-        sleep(Duration::from_millis(100)).await;
-    }
+    let passes = async || second.metric("buildkit_operator_reconciles_total").await;
+    until_true("every project has had its pass", async || Ok(passes().await? >= keys.len() as f64)).await?;
     let mut writes = cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
     writes.retain(|write| write.namespace == farm.namespace);
     ensure!(writes.is_empty(), "{writes:?}");

@@ -1,7 +1,6 @@
 //! Service account tokens of a real API server as identities.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bko_farm_core::identity::config::check_providers;
@@ -12,6 +11,8 @@ use k8s_openapi::api::core::v1::ServiceAccount;
 use kube::Api;
 use kube::api::PostParams;
 use serde_json::{Value, json};
+
+use crate::waiting::until_some;
 
 /// Makes an account and returns a token of it.
 async fn token(cluster: &Cluster, namespace: &str, name: &str, audiences: &[&str]) -> anyhow::Result<String> {
@@ -35,12 +36,10 @@ pub(crate) async fn an_account_builds_for_the_repository_of_its_rule(cluster: Ar
     let providers = json!([provider]).to_string();
     let flags = ["--namespace", &names.builds, "--leader-elect=false"];
     let server = Server::with(&cluster, &flags, &[("BUILDKIT_OPERATOR_OIDC_PROVIDERS", &providers)]).await?;
-    let ask = async |token: &str| loop {
-        let body = json!({"repo": "github.com/evil/other", "arch": "amd64"});
-        match server.post_as(Some(token), "/prewarm", &body).await? {
-            (503, _) => tokio::time::sleep(Duration::from_millis(100)).await,
-            answer => return anyhow::Ok(answer),
-        }
+    let body = json!({"repo": "github.com/evil/other", "arch": "amd64"});
+    let ask = async |token: &str| {
+        let answer = async || Ok(Some(server.post_as(Some(token), "/prewarm", &body).await?).filter(|a| a.0 != 503));
+        until_some("the server knows the cluster's keys", answer).await
     };
     let shop = token(&cluster, ci, "shop", &["farm"]).await?;
     let review = token(&cluster, ci, "review-7", &["farm"]).await?;

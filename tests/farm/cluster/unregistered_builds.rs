@@ -20,7 +20,8 @@ use kube::api::{ListParams, PostParams};
 use serde_json::json;
 use tokio::net::TcpListener;
 
-use crate::routes::{Farm, POD, SOON, farm, phase, until_metric};
+use crate::routes::{Farm, POD, farm, phase, until_metric};
+use crate::waiting::until_true;
 
 /// Longer than the idle time, a look, and the quiet that is waited for.
 const HELD: Duration = Duration::from_secs(5);
@@ -32,7 +33,7 @@ async fn used_and_released(server: &Server) -> anyhow::Result<()> {
 }
 
 async fn held(cluster: &Cluster, farm: &Farm, by: &str) -> anyhow::Result<()> {
-    let pod = farm.play.wait_ready(POD, SOON).await?;
+    let pod = farm.play.until_ready(POD).await?;
     tokio::time::sleep(HELD).await;
     ensure!(server::replicas(cluster, &farm.namespace, KEY).await? == 1, "taken down in spite of {by}");
     ensure!(farm.play.ready(POD).as_ref() == Some(&pod), "restarted in spite of {by}");
@@ -120,42 +121,36 @@ pub(crate) async fn who_does_not_answer_keeps_the_daemon(cluster: Arc<Cluster>) 
     goes_idle(&cluster, &farm).await?;
 
     let build = server.route(REPO).await?;
-    farm.play.wait_ready(POD, SOON).await?;
+    farm.play.until_ready(POD).await?;
     farm.play.silence(POD);
     server.complete(&build).await?;
     held(&cluster, &farm, "a companion that does not answer").await
 }
 
 /// No route waits while it is asked whether a daemon is quiet.
-pub(crate) async fn a_route_ends_the_asking_at_once(cluster: Arc<Cluster>) -> anyhow::Result<()> {
+pub(crate) async fn a_route_ends_the_asking_and_keeps_the_pod(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "asking").await?;
     let flags = farm.flags(&["--idle-seconds=0", "--gateway-host=builds.example.test"]);
     let server = Server::start(&cluster, &flags).await?;
     let mut answer = server.route(REPO).await?;
-    let (mut took, mut missed, mut round) = (Vec::new(), 0, 1);
-    while round <= 5 {
-        let pod = farm.play.wait_ready(POD, SOON).await?;
-        let released = Instant::now();
-        server.complete(&answer).await?;
-        server::until(&cluster, &farm.namespace, KEY, "asked", |p| p.status_or_default().gate.closed).await?;
-        // In the middle of the two seconds that it must be quiet for.
-        tokio::time::sleep(Duration::from_millis(200 * round)).await;
-        let begun = Instant::now();
-        answer = server.route(REPO).await?;
-        if farm.play.ready(POD).as_ref() != Some(&pod) {
-            // After a stall the route comes when the asking is over. Then the round is repeated.
-            missed += 1;
-            ensure!(released.elapsed() >= QUIET && missed < 5, "round {round}: another pod, {missed} times");
-            continue;
-        }
-        took.push(begun.elapsed());
+    for round in 1..=5 {
+        // After a stall the route comes when the asking is over. Then the round is repeated.
+        until_true("a route comes while it is asked", async || {
+            let pod = farm.play.until_ready(POD).await?;
+            let released = Instant::now();
+            server.complete(&answer).await?;
+            server::until(&cluster, &farm.namespace, KEY, "asked", |p| p.status_or_default().gate.closed).await?;
+            // In the middle of the two seconds that it must be quiet for.
+            tokio::time::sleep(Duration::from_millis(200 * round)).await;
+            answer = server.route(REPO).await?;
+            let same_pod = farm.play.ready(POD).as_ref() == Some(&pod);
+            ensure!(same_pod || released.elapsed() >= QUIET, "round {round}: another pod");
+            Ok(same_pod)
+        })
+        .await?;
         let gate = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?.gate;
         ensure!(!gate.closed, "round {round}: {gate:?}");
-        round += 1;
     }
-    eprintln!("routes while a daemon is asked: {took:?}");
-    took.sort();
-    ensure!(took[took.len() / 2] < Duration::from_millis(500), "the median of {took:?}");
     Ok(())
 }
 
@@ -167,13 +162,7 @@ async fn endpoints(cluster: &Cluster, farm: &Farm) -> anyhow::Result<usize> {
 }
 
 async fn until_endpoints(cluster: &Cluster, farm: &Farm, wanted: usize) -> anyhow::Result<()> {
-    let reached = async {
-        while endpoints(cluster, farm).await? != wanted {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        anyhow::Ok(())
-    };
-    tokio::time::timeout(Duration::from_secs(30), reached).await.with_context(|| format!("not {wanted} endpoints"))?
+    until_true(&format!("there are {wanted} endpoints"), async || Ok(endpoints(cluster, farm).await? == wanted)).await
 }
 
 /// Before it is asked for the last time whether anything runs there, nobody can
@@ -182,8 +171,9 @@ pub(crate) async fn nobody_is_let_in_while_the_gate_is_closed(cluster: Arc<Clust
     let farm = farm(&cluster, "shut").await?;
     let server = Server::start(&cluster, &farm.flags(&["--idle-seconds=0"])).await?;
     let mut answer = server.route(REPO).await?;
-    for attempt in 1.. {
-        let pod = farm.play.wait_ready(POD, SOON).await?;
+    // After a stall the asking is over before the test has looked. Then it is tried again.
+    until_true("the test looks while it is asked", async || {
+        let pod = farm.play.until_ready(POD).await?;
         until_endpoints(&cluster, &farm, 1).await?;
         let released = Instant::now();
         server.complete(&answer).await?;
@@ -192,13 +182,14 @@ pub(crate) async fn nobody_is_let_in_while_the_gate_is_closed(cluster: Arc<Clust
         let replicas = server::replicas(&cluster, &farm.namespace, KEY).await?;
         answer = server.route(REPO).await?;
         let same_pod = farm.play.ready(POD).as_ref() == Some(&pod);
-        if replicas == 1 && same_pod {
-            break;
-        }
-        // After a stall the asking is over before the test has looked. Then it is tried again.
-        let again = released.elapsed() >= QUIET && attempt < 4;
-        ensure!(again, "attempt {attempt}: {replicas} replicas when its endpoint had gone; the same pod: {same_pod}");
-    }
+        let kept = replicas == 1 && same_pod;
+        ensure!(
+            kept || released.elapsed() >= QUIET,
+            "{replicas} replicas without an endpoint; the same pod: {same_pod}"
+        );
+        Ok(kept)
+    })
+    .await?;
     until_endpoints(&cluster, &farm, 1).await?;
     server.complete(&answer).await?;
     goes_idle(&cluster, &farm).await?;

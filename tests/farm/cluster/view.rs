@@ -2,33 +2,28 @@
 
 use std::process::Command;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bko_core::names::CONTROLLER_MANAGER;
 use bko_farm_core::api::Phase;
 use bko_testkit::server::{self, KEY, REPO, Server};
-use bko_testkit::{Cluster, executable, process, with_slack};
+use bko_testkit::{Cluster, eventually, executable, in_time, process};
 use jiff::Timestamp;
 use serde_json::{Value, json};
+use tokio::net::TcpListener;
 
 use crate::lifecycle::until_told;
 use crate::routes::{POD, farm, phase, until_metric};
 
-/// Longer than a daemon without builds is left unasked.
-const TOLD: Duration = Duration::from_secs(40);
-
 /// Waits until a project is shown as wanted.
 async fn shown(server: &Server, what: &str, wanted: impl Fn(&Value) -> bool) -> anyhow::Result<Value> {
-    let begun = Instant::now();
-    loop {
+    eventually(&format!("it is shown: {what}"), async || {
         let (status, project) = server.get(&format!("/projects/{KEY}")).await?;
-        if status == 200 && wanted(&project) {
-            return Ok(project);
-        }
-        ensure!(begun.elapsed() < TOLD, "not shown within {TOLD:?}: {what}; but {status} {project}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+        ensure!(status == 200 && wanted(&project), "{status} {project}");
+        Ok(project)
+    })
+    .await
 }
 
 fn ended(reference: &str, second: u32, error: Option<&str>) -> Value {
@@ -153,10 +148,26 @@ pub(crate) async fn a_companion_that_does_not_answer_is_no_reason_to_wait(cluste
     farm.play.silence(POD);
     let project = shown(&server, "not known", |p| p["activeBuilds"].is_null()).await?;
     ensure!(project["phase"] == "Warm" && project["cache"]["bytesUsed"].is_u64(), "the rest stands: {project}");
-    let begun = Instant::now();
-    for _ in 0..100 {
-        ensure!(server.get("/projects").await?.0 == 200);
+    // From now on it accepts, and never answers.
+    let address = farm.play.until_ready(POD).await?.address;
+    let mute = eventually("its port is free", async || Ok(TcpListener::bind((address.as_str(), 8080)).await?)).await?;
+    let mut asked = Vec::new();
+    let listen = async {
+        while let Ok((connection, _)) = mute.accept().await {
+            asked.push(connection);
+        }
+    };
+    let list = async {
+        for _ in 0..200 {
+            ensure!(server.get("/projects").await?.0 == 200);
+        }
+        Ok(())
+    };
+    tokio::select! {
+        () = listen => anyhow::bail!("the listener has ended"),
+        listed = in_time("the answers from memory", list) => listed??,
     }
-    ensure!(begun.elapsed() < with_slack(Duration::from_secs(2)), "100 answers from memory took {:?}", begun.elapsed());
+    // The server's own polls are at most one a second.
+    ensure!(asked.len() < 200, "the companion was asked {} times for 200 answers", asked.len());
     Ok(())
 }

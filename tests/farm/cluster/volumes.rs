@@ -4,12 +4,12 @@ pub(crate) mod growth;
 pub(crate) mod snapshots;
 pub(crate) mod sweeper;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use bko_farm_core::api::BuildProject;
-use bko_testkit::Cluster;
 use bko_testkit::server::Server;
+use bko_testkit::{Cluster, eventually};
 use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim, Pod};
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, ResourceExt};
@@ -26,15 +26,12 @@ async fn until(
     read: impl AsyncFn() -> anyhow::Result<Value>,
     wanted: impl Fn(&Value) -> bool,
 ) -> anyhow::Result<Value> {
-    let deadline = Instant::now() + Duration::from_secs(120);
-    loop {
-        let value = read().await.with_context(|| what.to_owned())?;
-        if wanted(&value) {
-            return Ok(value);
-        }
-        ensure!(Instant::now() < deadline, "waited in vain for {what}: {value}");
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
+    eventually(what, async || {
+        let value = read().await?;
+        ensure!(wanted(&value), "{value}");
+        Ok(value)
+    })
+    .await
 }
 
 fn claim_name(key: &str) -> String {

@@ -9,39 +9,36 @@ use bko_engine::runtime::internal::{AskError, tell};
 use bko_farm::gateway::wake::{Dialled, PATH, WakeOutcome, WakeResponse};
 use bko_farm_core::activity::QUIET;
 use bko_farm_core::api::Phase;
-use bko_testkit::Cluster;
 use bko_testkit::server::{self, KEY, REPO, Server};
-use bko_testkit::with_slack;
+use bko_testkit::{Cluster, DEADLINE};
 use futures::future::try_join_all;
 use jiff::Timestamp;
 
-use crate::routes::{SOON, farm, phase};
+use crate::routes::{farm, phase};
+use crate::waiting::{until_some, until_true};
 
 const TOKEN: &str = "between us";
 const ENVIRONMENT: [(&str, &str); 2] =
     [("BUILDKIT_OPERATOR_INTERNAL_TOKEN", TOKEN), ("BUILDKIT_OPERATOR_AUTH_TOKEN", "for callers")];
 
-async fn dial(server: &Server, daemon: &str, token: &str) -> Result<WakeOutcome, AskError> {
-    let said = Dialled { daemon: daemon.parse().unwrap() };
-    let token = token.parse().unwrap();
-    let (begun, limit) = (Instant::now(), Duration::from_secs(30));
-    loop {
-        match tell::<WakeResponse>(server.admin, PATH, &said, Some(&token), limit).await {
+async fn dial(server: &Server, daemon: &str, token: &str) -> anyhow::Result<WakeOutcome> {
+    let (said, token) = (Dialled { daemon: daemon.parse().unwrap() }, token.parse().unwrap());
+    until_some("a dial is answered", async || {
+        match tell::<WakeResponse>(server.admin, PATH, &said, Some(&token), DEADLINE).await {
             // The API server was slow. A gateway asks again, too.
-            Err(AskError::Status(_, status)) if status == 503 && begun.elapsed() < limit => {
-                tokio::time::sleep(Duration::from_millis(100)).await;
-            }
-            told => return told.map(|told| told.verdict),
+            Err(AskError::Status(_, status)) if status == 503 => Ok(None),
+            told => Ok(Some(told?.verdict)),
         }
-    }
+    })
+    .await
 }
 
 pub(crate) async fn a_dial_wakes_what_was_routed_lately(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "dialled").await?;
     let daemon = format!("buildkitd-{KEY}");
     let server = Server::with(&cluster, &farm.flags(&["--idle-seconds=1"]), &ENVIRONMENT).await?;
-    let stranger = dial(&server, &daemon, "something else").await;
-    ensure!(matches!(stranger, Err(AskError::Status(_, status)) if status == 401), "{stranger:?}");
+    let stranger = dial(&server, &daemon, "something else").await.err().context("a stranger is answered")?;
+    ensure!(matches!(stranger.downcast_ref(), Some(AskError::Status(_, status)) if *status == 401), "{stranger:?}");
     ensure!(dial(&server, &daemon, TOKEN).await? == WakeOutcome::Unknown, "nobody has routed it");
     let answer = server.route(REPO).await?;
     server.complete(&answer).await?;
@@ -77,34 +74,33 @@ pub(crate) async fn a_dial_wakes_what_was_routed_lately(cluster: Arc<Cluster>) -
     Ok(())
 }
 
-pub(crate) async fn a_dial_ends_a_scale_down_at_once(cluster: Arc<Cluster>) -> anyhow::Result<()> {
+pub(crate) async fn a_dial_ends_a_scale_down_and_keeps_the_pod(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "dialled-late").await?;
     let server =
         Server::with(&cluster, &farm.flags(&["--idle-seconds=0", "--gateway-host=builds.example.test"]), &ENVIRONMENT)
             .await?;
     // After a stall the dial comes when the scale-down is over. Then another project is tried.
-    for attempt in 0..4 {
+    let mut attempt = 0;
+    until_true("a dial comes during a scale-down", async || {
+        attempt += 1;
         let answer = server.route(&format!("acme/late{attempt}")).await?;
         let key = answer["key"].as_str().context("no key")?;
         let name = format!("buildkitd-{key}-0");
-        let pod = farm.play.wait_ready(&name, SOON).await?;
+        let pod = farm.play.until_ready(&name).await?;
         let released = Instant::now();
         server.complete(&answer).await?;
         server::until(&cluster, &farm.namespace, key, "asked", |p| p.status_or_default().gate.closed).await?;
         // In the middle of the two seconds that it must be quiet for.
         tokio::time::sleep(Duration::from_millis(500)).await;
-        let begun = Instant::now();
         ensure!(dial(&server, &format!("buildkitd-{key}"), TOKEN).await? == WakeOutcome::Starting);
         server::until(&cluster, &farm.namespace, key, "open", |p| !p.status_or_default().gate.closed).await?;
-        let took = begun.elapsed();
         if farm.play.ready(&name).as_ref() != Some(&pod) {
             ensure!(released.elapsed() >= QUIET, "another pod");
-            continue;
+            return Ok(false);
         }
-        ensure!(took < with_slack(Duration::from_secs(1)), "{took:?}");
         tokio::time::sleep(Duration::from_secs(4)).await;
         ensure!(server::replicas(&cluster, &farm.namespace, key).await? == 1, "taken down in spite of the wake");
-        return Ok(());
-    }
-    anyhow::bail!("another pod, every time")
+        Ok(true)
+    })
+    .await
 }

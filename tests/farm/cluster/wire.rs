@@ -18,6 +18,8 @@ use kube::{Api, ResourceExt};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::waiting::until_true;
+
 const NAMESPACE: &str = "buildkit-builds";
 
 struct Recorded<'a> {
@@ -116,8 +118,5 @@ where
         // The garbage collector may have been faster.
         let _ = api.delete(&object.name_any(), &DeleteParams::default()).await;
     }
-    while !api.list(&ListParams::default()).await?.items.is_empty() {
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    Ok(())
+    until_true("they are gone", async || Ok(api.list(&ListParams::default()).await?.items.is_empty())).await
 }

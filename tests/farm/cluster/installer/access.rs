@@ -10,7 +10,7 @@ impl Farm {
     async fn told(&self, args: &[&str], kubeconfig: &Path) -> anyhow::Result<Run> {
         let mut command = bko_install();
         command.args(args).args(["--operator-namespace", &self.names.operator]).arg("--kubeconfig").arg(kubeconfig);
-        Run::new(command.stdin(Stdio::null()).output().await?)
+        Run::of(command.stdin(Stdio::null()).output()).await
     }
 
     async fn secret(&self, key: &str) -> anyhow::Result<Option<String>> {

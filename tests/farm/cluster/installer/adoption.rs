@@ -167,7 +167,7 @@ pub(crate) async fn live_objects_that_our_definition_refuses_are_told_before_any
         projects.create(&PostParams::default(), &serde_json::from_value(project)?).await?;
     }
     for verb in ["plan", "init"] {
-        let run = farm.run(verb, &["--adopt", "--timeout=60s"]).await?.expect(1);
+        let run = farm.run(verb, &["--adopt"]).await?.expect(1);
         let builds = &farm.names.builds;
         run.says(&format!("BuildProject {builds}/shop: the object: spec.key must equal metadata.name"));
         run.says(&format!("BuildProject {builds}/p0000000000000002: .spec.cacheVolumeGi must be at most 65536"));
@@ -192,21 +192,19 @@ pub(crate) async fn the_lead_passes_to_ours_before_success_is_told(cluster: Arc<
     let lease = |holder: &str| json!({"metadata": {"name": LEASE}, "spec": {"holderIdentity": holder, "leaseDurationSeconds": 15}});
     leases.create(&PostParams::default(), &serde_json::from_value(lease(&format!("{old}_5c1f")))?).await?;
 
-    let mut init = farm.spawn("init", &["--adopt", "--timeout=60s"])?;
+    let mut init = farm.spawn("init", &["--adopt"])?;
     let free = |lease: Option<&Lease>| {
         let holder = lease.and_then(|lease| lease.spec.as_ref()?.holder_identity.as_deref());
         holder == Some("")
     };
-    let given = kube::runtime::wait::await_condition(leases.clone(), LEASE, free);
-    tokio::time::timeout(Duration::from_secs(40), given).await.context("the Lease is not given back")??;
+    until_object(leases.clone(), LEASE, "given back", free).await?;
     let pods: Api<Pod> = Api::namespaced(farm.client(), &farm.names.operator);
     assert!(pods.get_opt(&old).await?.is_none(), "it was taken from a pod that is there");
     let new = a_server_pod(&farm, |pod| image(pod) == Some(IMAGE)).await?;
     tokio::time::sleep(Duration::from_secs(4)).await;
     assert!(init.try_wait()?.is_none(), "success was told while nobody leads");
     leases.patch(LEASE, &PatchParams::default(), &Patch::Merge(lease(&format!("{new}_8e2a")))).await?;
-    let output = tokio::time::timeout(Duration::from_secs(20), init.wait_with_output()).await??;
-    Run::new(output)?.expect(0);
+    Run::of(init.wait_with_output()).await?.expect(0);
     Ok(())
 }
 
@@ -218,15 +216,11 @@ fn image(pod: &Pod) -> Option<&str> {
 async fn a_server_pod(farm: &Farm, wanted: impl Fn(&Pod) -> bool) -> anyhow::Result<String> {
     let pods: Api<Pod> = Api::namespaced(farm.client(), &farm.names.operator);
     let selector = ListParams::default().labels("app.kubernetes.io/component=buildd");
-    for _ in 0..200 {
+    until_some("there is such a pod of the server", async || {
         let list = pods.list(&selector).await?;
-        let found = list.iter().find(|pod| pod.metadata.deletion_timestamp.is_none() && wanted(pod));
-        if let Some(pod) = found {
-            return Ok(pod.name_any());
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    anyhow::bail!("no such pod of the server")
+        Ok(list.iter().find(|pod| pod.metadata.deletion_timestamp.is_none() && wanted(pod)).map(ResourceExt::name_any))
+    })
+    .await
 }
 
 async fn adopted(cluster: Arc<Cluster>, wanted: &Release<'_>) -> anyhow::Result<Farm> {
@@ -234,7 +228,7 @@ async fn adopted(cluster: Arc<Cluster>, wanted: &Release<'_>) -> anyhow::Result<
     let farm = Farm::new(cluster, "adopt");
     wanted.install(&farm).await?;
     let play = FakeKubelet::start(farm.client(), &farm.names.builds, Duration::ZERO);
-    play.wait_ready(&format!("buildkitd-{KEY}-0"), Duration::from_secs(20)).await?;
+    play.until_ready(&format!("buildkitd-{KEY}-0")).await?;
     let before = survivors(&farm).await?;
 
     // Not by accident.
@@ -287,7 +281,7 @@ async fn adopted(cluster: Arc<Cluster>, wanted: &Release<'_>) -> anyhow::Result<
     // One command puts the release back, as it was.
     let mut unadopt = bko_install();
     unadopt.args(["cluster", "unadopt", "--namespace", &farm.names.operator, "--kubeconfig"]);
-    let run = Run::new(unadopt.arg(farm.cluster.kubeconfig()).output().await?)?.expect(0);
+    let run = Run::of(unadopt.arg(farm.cluster.kubeconfig()).output()).await?.expect(0);
     assert!(run.out.contains(release), "{}", run.out);
     assert_eq!(releases(&farm).await?, [format!("sh.helm.release.v1.{release}.v1")]);
     drop(play);

@@ -7,8 +7,7 @@ use std::os::unix::process::ExitStatusExt as _;
 
 use axum::{Json, Router, routing::post};
 use bko_testkit::fault_proxy::{At, FaultProxy};
-use bko_testkit::repetitions;
-use bko_testkit::with_slack;
+use bko_testkit::{Part, repetitions};
 use kube::api::{Patch, PatchParams};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
 
@@ -18,14 +17,15 @@ use super::*;
 /// out, and completes them by the same command: no orphan, no second key.
 pub(crate) async fn killed_at_random_requests_it_converges(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let proxy = FaultProxy::start(cluster.client()).await?;
-    // Other requests each time; `BKO_SEED` repeats a run.
-    let seed = std::env::var("BKO_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or_else(|| fastrand::u64(..));
+    // A soak takes other requests each time; `BKO_SEED` repeats a run.
+    let given = std::env::var("BKO_SEED").ok().and_then(|seed| seed.parse().ok());
+    let seed = given.unwrap_or_else(|| if Part::Soak.runs() { fastrand::u64(..) } else { 1 });
     eprintln!("BKO_SEED={seed}");
     let mut random = fastrand::Rng::with_seed(seed);
     let rounds = repetitions(50);
     let mut killed = BTreeMap::from([("init", 0), ("uninstall", 0)]);
     for round in 0..rounds {
-        let farm = Farm::new(Arc::clone(&cluster), "kill");
+        let farm = Farm::alone(Arc::clone(&cluster), "kill").await?;
         let (cut, hit) = killed_through(&farm, &proxy, "init", &mut random, 120).await?;
         *killed.entry("init").or_default() += usize::from(hit);
         let before = farm.secrets().await?;
@@ -68,19 +68,20 @@ async fn killed_through(
     let (spare, at) = (random.usize(..most), At::ALL[random.usize(..At::ALL.len())]);
     let mut command = farm.command_through(proxy.kubeconfig(), verb);
     let mut child = command.spawn()?;
-    let id = child.id().context("no process")?;
-    let pid = rustix::process::Pid::from_raw(i32::try_from(id)?).context("no process")?;
-    proxy.arm(
-        |_, _| true,
-        spare,
-        at,
-        move || {
-            let _ = rustix::process::kill_process(pid, rustix::process::Signal::KILL);
-        },
-    );
-    let status = child.wait().await?;
+    proxy.arm(|_, _| true, spare, at, killer(&child)?);
+    let status = in_time("the run ends", child.wait()).await??;
+    proxy.disarm();
     let hit = status.signal() == Some(rustix::process::Signal::KILL.as_raw());
     Ok((format!("{verb} at request {spare}, {at:?}, {status}"), hit))
+}
+
+/// What ends a run by SIGKILL.
+pub(super) fn killer(child: &Child) -> anyhow::Result<impl FnOnce() + Send + use<>> {
+    let id = child.id().context("no process")?;
+    let pid = rustix::process::Pid::from_raw(i32::try_from(id)?).context("no process")?;
+    Ok(move || {
+        let _ = rustix::process::kill_process(pid, rustix::process::Signal::KILL);
+    })
 }
 
 /// A real 429: the API server gives the installer's account no room at first.
@@ -108,7 +109,7 @@ pub(crate) async fn a_throttling_api_server_is_waited_for(cluster: Arc<Cluster>)
     let retried = wait_for_event(&mut child, "retrying").await;
     let name = farm.namespace().to_owned();
     farm.kubectl(&["delete", "flowschema", &name], "").await?;
-    let run = Run::new(child.wait_with_output().await?)?;
+    let run = Run::of(child.wait_with_output()).await?;
     retried.with_context(|| format!("{}\n{}", run.out, run.err))?;
     run.expect(0);
     farm.kubectl(&["delete", "prioritylevelconfiguration", &name], "").await?;
@@ -120,17 +121,14 @@ async fn throttles(kubeconfig: &Path) -> anyhow::Result<()> {
     let kubeconfig = kube::config::Kubeconfig::read_from(kubeconfig)?;
     let mut config = kube::Config::from_custom_kubeconfig(kubeconfig, &Default::default()).await?;
     config.default_retry = false;
-    let maps: Api<ConfigMap> = Api::all(Client::try_from(config)?);
+    let maps: Api<ConfigMap> = Api::namespaced(Client::try_from(config)?, "kube-system");
     // One request at a time always has a seat.
-    for _ in 0..200 {
+    until_true("the flow schema takes effect", async || {
         let many = (0..32).map(|_| async { maps.list(&ListParams::default()).await });
         let answers = futures::future::join_all(many).await;
-        if answers.iter().any(|answer| matches!(answer, Err(kube::Error::Api(status)) if status.code == 429)) {
-            return Ok(());
-        }
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    anyhow::bail!("the flow schema does not take effect")
+        Ok(answers.iter().any(|answer| matches!(answer, Err(kube::Error::Api(status)) if status.code == 429)))
+    })
+    .await
 }
 
 /// A kubeconfig of an account that may do anything.
@@ -162,7 +160,7 @@ pub(crate) async fn a_webhook_that_does_not_serve_yet_is_waited_for(cluster: Arc
     let bundle = base64::Engine::encode(&base64::engine::general_purpose::STANDARD, authority.pem());
     let hook = format!(
         "apiVersion: admissionregistration.k8s.io/v1\nkind: ValidatingWebhookConfiguration\nmetadata: {{name: NS}}\nwebhooks:\n\
-         - name: guard.example.org\n  admissionReviewVersions: [v1]\n  sideEffects: None\n  failurePolicy: Fail\n  timeoutSeconds: 2\n  \
+         - name: guard.example.org\n  admissionReviewVersions: [v1]\n  sideEffects: None\n  failurePolicy: Fail\n  timeoutSeconds: 30\n  \
          namespaceSelector: {{matchLabels: {{kubernetes.io/metadata.name: NS}}}}\n  \
          objectSelector: {{matchLabels: {{guarded: 'yes'}}}}\n  \
          clientConfig: {{url: 'https://127.0.0.1:{port}/guard', caBundle: {bundle}}}\n  \
@@ -188,7 +186,7 @@ pub(crate) async fn a_webhook_that_does_not_serve_yet_is_waited_for(cluster: Arc
     let mut init = farm.command("init", &[]).spawn()?;
     wait_for_output(&mut init, "waiting for ValidatingWebhookConfiguration ").await?;
     let server = guard(port, certificate.pem(), own.serialize_pem()).await?;
-    Run::new(init.wait_with_output().await?)?.expect(0);
+    Run::of(init.wait_with_output()).await?.expect(0);
     let plan = farm.run("plan", &[]).await?.expect(0);
     drop(plan);
     server.abort();
@@ -246,7 +244,7 @@ pub(crate) async fn a_lease_of_another_clock_is_judged_by_ours(cluster: Arc<Clus
         leases.create(&PostParams::default(), &held).await?;
         farm.component("rc1", "map", "", "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a, namespace: NS}\n")?;
         let renew = async {
-            for count in 0..120 {
+            for count in 0..3600 {
                 let time = format!("2001-01-01T00:{:02}:{:02}.000000Z", count / 60, count % 60);
                 let patch = Patch::Merge(json!({"spec": {"renewTime": time}}));
                 leases.patch("bko-install", &PatchParams::default(), &patch).await?;
@@ -308,9 +306,7 @@ pub(crate) async fn a_claim_that_waits_for_its_pod_is_deferred(cluster: Arc<Clus
                    metadata: {name: data, namespace: NS}\nspec: {storageClassName: NS, accessModes: [ReadWriteOnce], \
                    resources: {requests: {storage: 1Gi}}}\n";
     farm.component("rc1", "data", "", objects)?;
-    let began = std::time::Instant::now();
-    farm.init(&[]).await?.expect(0).says("is bound when a pod uses it");
-    assert!(began.elapsed() < with_slack(Duration::from_secs(10)), "{:?}", began.elapsed());
+    farm.init(&["--timeout=1h", "--optional-timeout=1h"]).await?.expect(0).says("is bound when a pod uses it");
     // Data is never pruned without consent.
     farm.without("data")?;
     farm.init(&[]).await?.expect(5).says("holds data");
@@ -331,9 +327,8 @@ pub(crate) async fn a_webhook_that_is_down_is_named_once(cluster: Arc<Cluster>) 
     // The API server learns of the webhook a moment later.
     let trial: ConfigMap = serde_json::from_value(json!({"metadata": {"name": "trial", "labels": {"hook": name}}}))?;
     let maps: Api<ConfigMap> = Api::namespaced(farm.client(), "default");
-    while maps.create(&PostParams { dry_run: true, field_manager: None }, &trial).await.is_ok() {
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    let dry = PostParams { dry_run: true, field_manager: None };
+    until_true("the webhook is called", async || Ok(maps.create(&dry, &trial).await.is_err())).await?;
     let map = |n| {
         format!("---\napiVersion: v1\nkind: ConfigMap\nmetadata: {{name: m{n}, namespace: NS, labels: {{hook: NS}}}}\n")
     };

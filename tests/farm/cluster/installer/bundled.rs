@@ -95,15 +95,12 @@ impl Bundled {
             command.arg("--bundle").arg(self.folder.path());
             command.args(["--image", IMAGE]).arg(format!("--set=namespaces.operator={}", self.names.operator));
         }
-        if verb == "init" && !args.iter().any(|arg| arg.starts_with("--timeout")) {
-            command.arg("--timeout=60s");
-        }
         command.args(args).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         command
     }
 
     pub(super) async fn run(&self, verb: &str, args: &[&str]) -> anyhow::Result<Run> {
-        Run::new(self.command(verb, args).output().await?)
+        Run::of(self.command(verb, args).output()).await
     }
 
     pub(super) async fn init(&self, args: &[&str]) -> anyhow::Result<Run> {
@@ -120,7 +117,7 @@ impl Bundled {
         let mut input = child.stdin.take().context("no input")?;
         input.write_all(fill(manifest, &self.names.operator).as_bytes()).await?;
         drop(input);
-        let output = child.wait_with_output().await?;
+        let output = in_time(&format!("kubectl {args:?} ends"), child.wait_with_output()).await??;
         let err = String::from_utf8_lossy(&output.stderr).into_owned();
         anyhow::ensure!(output.status.success(), "kubectl {args:?}: {err}");
         Ok(String::from_utf8(output.stdout)?)

@@ -1,6 +1,7 @@
 //! Certificates in a cluster: who makes them, and how they are replaced.
 
 use bko_core::certificate::{LiveCertificate, SecretData};
+use bko_testkit::fault_proxy::{At, FaultProxy};
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams, PostParams};
 use serde_json::json;
@@ -9,13 +10,13 @@ use super::*;
 
 impl Farm {
     pub(super) async fn certs(&self, args: &[&str]) -> anyhow::Result<Run> {
-        Run::new(self.certs_command(args).output().await?)
+        Run::of(self.certs_command(self.cluster.kubeconfig(), args).output()).await
     }
 
-    fn certs_command(&self, args: &[&str]) -> Command {
+    fn certs_command(&self, kubeconfig: &Path, args: &[&str]) -> Command {
         let mut command = bko_install();
         command.arg("certs").args(args).args(["--operator-namespace", &self.names.operator]);
-        command.arg("--kubeconfig").arg(self.cluster.kubeconfig()).stdin(Stdio::null());
+        command.arg("--kubeconfig").arg(kubeconfig).stdin(Stdio::null());
         command.stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
         command
     }
@@ -178,8 +179,7 @@ pub(crate) async fn the_server_renews_what_is_about_to_end(cluster: Arc<Cluster>
         let live = secret.and_then(|secret| secret.data.as_ref()?.get("cert.pem"));
         live.is_some_and(|live| live.0 != before[&key])
     };
-    let wait = kube::runtime::wait::await_condition(secrets, "buildkit-daemon-certs", renewed);
-    tokio::time::timeout(Duration::from_secs(30), wait).await.context("it is not renewed")??;
+    until_object(secrets, "buildkit-daemon-certs", "renewed", renewed).await?;
     let after = farm.secrets().await?;
     let changed: Vec<&String> = after.keys().filter(|key| before.get(*key) != after.get(*key)).collect();
     assert_eq!(changed, [&key, &key.replace("cert.pem", "key.pem")]);
@@ -193,34 +193,29 @@ pub(crate) async fn the_server_renews_what_is_about_to_end(cluster: Arc<Cluster>
 pub(crate) async fn a_rotation_is_completed_after_a_kill(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = Farm::new(cluster, "cut");
     farm.init(&[]).await?.expect(0);
-    let steps: [&[&str]; 3] = [&["rotate"], &["rotate", "--continue", "--force"], &["rotate", "--continue", "--force"]];
-    for (number, step) in steps.into_iter().enumerate() {
-        for delay in [1, 20, 45, 70] {
-            let mut child = farm.certs_command(step).spawn()?;
-            tokio::select! {
-                status = child.wait() => drop(status?),
-                () = tokio::time::sleep(Duration::from_millis(delay * 3)) => child.kill().await?,
-            }
-            let daemon = farm.daemon().await?;
-            let live = LiveCertificate::read_leaf(&daemon)?;
+    let proxy = FaultProxy::start(farm.client()).await?;
+    let go_on = &["rotate", "--continue", "--force"][..];
+    // A stage begins with one write of the authority, and the Secrets that it signs follow.
+    for writes_before in [0, 1] {
+        for (number, step) in [&["rotate"][..], go_on, go_on].into_iter().enumerate() {
+            let child = farm.certs_command(proxy.kubeconfig(), step).spawn()?;
+            let writes_a_secret = |parts: &http::request::Parts, _: &[u8]| {
+                let uri = parts.uri.to_string();
+                parts.method != http::Method::GET && uri.contains("/secrets") && !uri.contains("dryRun")
+            };
+            proxy.arm(writes_a_secret, writes_before, At::BeforeTheReply, killer(&child)?);
+            let cut = Run::of(child.wait_with_output()).await?;
+            assert_eq!(cut.signal, Some(9), "stage {number} is not cut: {}", cut.err);
+            let live = LiveCertificate::read_leaf(&farm.daemon().await?)?;
             assert!(live.trusted.iter().any(|authority| live.is_signed_by(authority)), "cut in stage {number}");
-            if farm.stage().await? == format!("stage {}", number + 2) || (number == 2 && farm.stage().await?.is_empty())
-            {
-                break;
-            }
+            // What is cut is completed by looking at it.
+            farm.certs(&["issue"]).await?.expect(0);
+            let run = farm.certs(&["issue"]).await?.expect(0);
+            assert!(!run.out.contains("written"), "{}", run.out);
         }
-        // Whatever stage it got to, what is cut is completed by looking at it.
-        farm.certs(&["issue"]).await?.expect(0);
-        let run = farm.certs(&["issue"]).await?.expect(0);
-        assert!(!run.out.contains("written"), "{}", run.out);
+        farm.certs(go_on).await?.expect(0).says("no rotation is under way");
+        assert_eq!((trusted(&farm.daemon().await?), farm.stage().await?.as_str()), (1, ""));
     }
-    for _ in 0..3 {
-        if farm.stage().await?.is_empty() {
-            break;
-        }
-        farm.certs(&["rotate", "--continue", "--force"]).await?.expect(0);
-    }
-    assert_eq!((trusted(&farm.daemon().await?), farm.stage().await?.as_str()), (1, ""));
     farm.changes_nothing().await?;
     Ok(())
 }
@@ -266,7 +261,7 @@ pub(crate) async fn cert_manager_is_waited_for(cluster: Arc<Cluster>) -> anyhow:
     let set = ["--set=certs.mode=cert-manager", &format!("--set=certs.certManagerNamespace={}", farm.names.system)];
     farm.init(&set).await?.expect(1).says("the API server has no kind");
     farm.bring_cert_manager().await?;
-    let mut run = farm.spawn("init", &[&["--timeout=60s"], &set[..]].concat())?;
+    let mut run = farm.spawn("init", &set)?;
     let certificates = [
         (&farm.names.system, "buildkit-operator-ca"),
         (&farm.names.operator, "buildkit-operator-api-certs"),
@@ -283,7 +278,7 @@ pub(crate) async fn cert_manager_is_waited_for(cluster: Arc<Cluster>) -> anyhow:
         assert!(run.try_wait()?.is_none(), "it waits for every one");
         tell_ready(&Api::namespaced_with(farm.client(), namespace, &kind("Certificate")), name).await?;
     }
-    Run::new(run.wait_with_output().await?)?.expect(0);
+    Run::of(run.wait_with_output()).await?.expect(0);
     assert!(farm.secrets().await?.keys().all(|key| !key.contains("certs")), "we make none");
     let get = ["-n", &farm.names.operator, "get", "deploy", "buildkit-operator-buildd", "-o", "yaml"];
     let deployment = farm.kubectl(&get).await?.expect(0).out;
@@ -345,9 +340,7 @@ const CERT_MANAGER: [&str; 3] = ["certificates", "issuers", "clusterissuers"];
 
 /// As cert-manager does when it has issued: the condition, with its generation.
 async fn tell_ready(api: &Api<DynamicObject>, name: &str) -> anyhow::Result<()> {
-    let there =
-        kube::runtime::wait::await_condition(api.clone(), name, |object: Option<&DynamicObject>| object.is_some());
-    let object = tokio::time::timeout(Duration::from_secs(30), there).await??.context("no object")?;
+    let object = until_object(api.clone(), name, "there", |object| object.is_some()).await?.context("no object")?;
     let status = json!({"status": {"conditions": [{
         "type": "Ready", "status": "True", "reason": "Ready", "message": "up to date",
         "observedGeneration": object.metadata.generation, "lastTransitionTime": Timestamp::now().to_string(),

@@ -20,19 +20,14 @@ spec:
 /// Says, as a kubelet would, that the pod of a Job has succeeded.
 async fn succeed(farm: &Bundled) -> anyhow::Result<()> {
     let pods: Api<Pod> = Api::namespaced(farm.client(), farm.namespace());
-    for _ in 0..600 {
-        let pod = pods.list(&ListParams::default().labels("job-name=once")).await?.items.into_iter().next();
-        if let Some(pod) = pod {
-            let status = json!({"status": {"phase": "Succeeded", "conditions": [], "containerStatuses": [{
-                "name": "once", "image": "x", "imageID": "", "ready": false, "restartCount": 0,
-                "state": {"terminated": {"exitCode": 0, "reason": "Completed"}},
-            }]}});
-            pods.patch_status(&pod.name_any(), &PatchParams::default(), &Patch::Merge(status)).await?;
-            return Ok(());
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    anyhow::bail!("the Job makes no pod")
+    let of_job = ListParams::default().labels("job-name=once");
+    let pod = until_some("the Job makes a pod", async || Ok(pods.list(&of_job).await?.items.pop())).await?;
+    let status = json!({"status": {"phase": "Succeeded", "conditions": [], "containerStatuses": [{
+        "name": "once", "image": "x", "imageID": "", "ready": false, "restartCount": 0,
+        "state": {"terminated": {"exitCode": 0, "reason": "Completed"}},
+    }]}});
+    pods.patch_status(&pod.name_any(), &PatchParams::default(), &Patch::Merge(status)).await?;
+    Ok(())
 }
 
 pub(crate) async fn a_job_that_its_time_to_live_has_removed_is_not_run_again(
@@ -44,10 +39,9 @@ pub(crate) async fn a_job_that_its_time_to_live_has_removed_is_not_run_again(
     // The Job must not come and go before the run looks.
     wait_for_output(&mut init, "waiting for Job").await?;
     succeed(&farm).await?;
-    Run::new(init.wait_with_output().await?)?.expect(0);
+    Run::of(init.wait_with_output()).await?.expect(0);
     let jobs: Api<Job> = Api::namespaced(farm.client(), farm.namespace());
-    let gone = kube::runtime::wait::await_condition(jobs, "once", |job: Option<&Job>| job.is_none());
-    tokio::time::timeout(Duration::from_secs(60), gone).await.context("its time to live has not removed it")??;
+    until_object(jobs, "once", "removed by its time to live", |job| job.is_none()).await?;
     let before = farm.writes().await?.len();
     farm.init(&[]).await?.expect(0);
     assert_eq!(farm.writes().await?.len(), before);
@@ -139,7 +133,7 @@ pub(crate) async fn a_broken_stateful_set_is_mended_and_its_stuck_pod_named(
     farm.component("rc3", "app", "", &set("broken"))?;
     let pods: Api<Pod> = Api::namespaced(farm.client(), farm.namespace());
     let broken = async {
-        kube::runtime::wait::await_condition(pods.clone(), "app-0", |pod: Option<&Pod>| pod.is_some()).await?;
+        until_object(pods.clone(), "app-0", "there", |pod| pod.is_some()).await?;
         let status = json!({"status": {"phase": "Pending", "containerStatuses": [{
             "name": "a", "image": "x", "imageID": "", "ready": false, "restartCount": 0,
             "state": {"waiting": {"reason": "ImagePullBackOff", "message": "no such image"}},

@@ -1,7 +1,6 @@
 //! `export` against a real API server: the same objects as `init`, and what
 //! kubectl, Flux and Argo CD take.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use anyhow::ensure;
@@ -25,21 +24,21 @@ impl Farm {
     pub(super) async fn export_profile(&self, dir: &Path, args: &[&str]) -> anyhow::Result<()> {
         let mut command = bko_install();
         command.args(["export", "--image", IMAGE, "--dir"]).arg(dir).args(self.sets()).args(args);
-        Run::new(command.output().await?)?.expect(0);
+        Run::of(command.output()).await?.expect(0);
         Ok(())
     }
 
     pub(super) async fn kubectl(&self, args: &[&str]) -> anyhow::Result<Run> {
         let mut command = Command::from(self.cluster.tools().command("kubectl"));
         command.arg("--kubeconfig").arg(self.cluster.kubeconfig()).args(args).stdin(Stdio::null());
-        Run::new(command.output().await?)
+        Run::of(command.output()).await
     }
 
     /// Waits until a definition is served.
     pub(super) async fn defined(&self, name: &str) -> anyhow::Result<()> {
         let established = kube::runtime::conditions::is_crd_established();
         let wait = await_condition(Api::<CustomResourceDefinition>::all(self.client()), name, established);
-        tokio::time::timeout(Duration::from_secs(30), wait).await??;
+        in_time("the definition is served", wait).await??;
         Ok(())
     }
 
@@ -75,7 +74,7 @@ impl Farm {
         std::fs::write(&declared, self.declared().await?)?;
         let mut command = bko_install();
         command.args(["certs", "issue", "--declared"]).arg(declared).arg("--kubeconfig").arg(kubeconfig);
-        Run::new(command.stdin(Stdio::null()).output().await?)
+        Run::of(command.stdin(Stdio::null()).output()).await
     }
 
     fn rendered(&self) -> anyhow::Result<manifest::Rendered> {
@@ -157,7 +156,7 @@ impl Farm {
                 deployment.status.as_ref().and_then(|status| status.available_replicas) == wanted
             })
         };
-        tokio::time::timeout(Duration::from_secs(60), await_condition(deployments, name, ready)).await??;
+        until_object(deployments, name, "rolled out", ready).await?;
         Ok(())
     }
 }

@@ -2,7 +2,6 @@
 
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{DynamicObject, Patch, PatchParams};
-use kube::runtime::wait::await_condition;
 
 use super::*;
 use crate::toy;
@@ -16,7 +15,7 @@ fn executable(farm: &Farm) -> Command {
 pub(crate) async fn a_second_family_is_installed_runs_and_is_removed(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = Farm::new(cluster, "toy");
     let namespace = &farm.names.operator;
-    let run = async |line: String| Run::new(executable(&farm).args(line.split(' ')).output().await?);
+    let run = async |line: String| Run::of(executable(&farm).args(line.split(' ')).output()).await;
     let values = format!("--image={IMAGE} {} --set=farm.enabled=false --set=toy.enabled=true", farm.sets().join(" "));
 
     run(format!("cluster init {values} --set=toy.answer=42")).await?.expect(2).says("want one word");
@@ -33,7 +32,7 @@ pub(crate) async fn a_second_family_is_installed_runs_and_is_removed(cluster: Ar
     let arguments = deployment.spec.unwrap().template.spec.unwrap().containers.remove(0).args.unwrap();
     let mut server = executable(&farm).args(arguments).spawn()?;
     let answered = |greeting: Option<&DynamicObject>| greeting.is_some_and(|greeting| greeting.data["answer"] == "hi");
-    await_condition(toy::greetings(farm.client(), namespace), "first", answered).await?;
+    until_object(toy::greetings(farm.client(), namespace), "first", "answered", answered).await?;
     server.kill().await?;
 
     // Its objects and its work are protected, and the farm's flag gives no consent for them.
@@ -61,7 +60,7 @@ pub(crate) async fn a_second_family_is_installed_runs_and_is_removed(cluster: Ar
 pub(crate) async fn switching_the_farm_off_needs_the_consents_of_an_uninstall(
     cluster: Arc<Cluster>,
 ) -> anyhow::Result<()> {
-    let farm = Farm::new(cluster, "off");
+    let farm = Farm::alone(cluster, "off").await?;
     farm.init(&[]).await?.expect(0);
     let projects = super::reference::projects(&farm);
     let project = json!({

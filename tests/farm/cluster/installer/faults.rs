@@ -1,6 +1,10 @@
 //! Runs that are cut off, and the next run that completes them.
 
 use bko_testkit::control_plane;
+use k8s_openapi::api::core::v1::{Service, ServiceAccount};
+use k8s_openapi::api::networking::v1::NetworkPolicy;
+use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
+use kube::api::{ApiResource, DynamicObject};
 
 use super::*;
 
@@ -34,8 +38,10 @@ pub(crate) async fn killed_before_the_outcome(cluster: Arc<Cluster>) -> anyhow::
 /// that there were in between.
 async fn killed_at(cluster: Arc<Cluster>, prefix: &str, point: &str) -> anyhow::Result<BTreeMap<String, Vec<u8>>> {
     let farm = Farm::new(cluster, prefix);
-    let killed = farm.init(&["--stop-after", point]).await?;
+    let killed = farm.init(&["--stop-after", point, SHORT_LOCK]).await?;
     assert_eq!(killed.signal, Some(9), "{}\n{}", killed.out, killed.err);
+    let lock = farm.lease().await?.and_then(|lease| lease.spec).context("no lock is left behind")?;
+    assert_eq!(lock.lease_duration_seconds, Some(2), "as {SHORT_LOCK} says");
     let record = farm.record().await?.context("no record")?;
     assert_eq!(record["state"], "applying");
     let planned = record["inventory"].as_array().map_or(0, Vec::len);
@@ -61,16 +67,24 @@ pub(super) async fn no_orphans(farm: &Farm, record: &Value) -> anyhow::Result<()
     let names = &farm.names;
     let inventory = record["inventory"].as_array().cloned().unwrap_or_default();
     let mut found = 0;
-    let kinds = "secrets,serviceaccounts,roles,rolebindings,networkpolicies,services,deployments";
-    for namespace in [&names.operator, &names.builds, &names.system] {
-        let mut kubectl = farm.cluster.tools().command("kubectl");
-        kubectl.args(["get", kinds, "--namespace", namespace, "--output=json", "--selector"]);
-        kubectl.arg("app.kubernetes.io/managed-by=bko-install").arg("--kubeconfig").arg(farm.cluster.kubeconfig());
-        let list: Value = serde_json::from_str(&bko_testkit::process::output(kubectl).await?)?;
-        for object in list["items"].as_array().into_iter().flatten() {
-            let uid = &object["metadata"]["uid"];
-            assert!(inventory.iter().any(|entry| entry["uid"] == *uid), "orphan: {}", object["metadata"]["name"]);
-            found += 1;
+    let kinds = [
+        ApiResource::erase::<Secret>(&()),
+        ApiResource::erase::<ServiceAccount>(&()),
+        ApiResource::erase::<Role>(&()),
+        ApiResource::erase::<RoleBinding>(&()),
+        ApiResource::erase::<NetworkPolicy>(&()),
+        ApiResource::erase::<Service>(&()),
+        ApiResource::erase::<Deployment>(&()),
+    ];
+    let ours = ListParams::default().labels("app.kubernetes.io/managed-by=bko-install");
+    for namespace in names.all() {
+        for kind in &kinds {
+            let api = Api::<DynamicObject>::namespaced_with(farm.client(), namespace, kind);
+            for object in api.list_metadata(&ours).await? {
+                let uid = object.uid().context("no uid")?;
+                assert!(inventory.iter().any(|entry| entry["uid"] == uid), "orphan: {}", object.name_any());
+                found += 1;
+            }
         }
     }
     assert!(found > 15, "{found}");
@@ -80,13 +94,13 @@ pub(super) async fn no_orphans(farm: &Farm, record: &Value) -> anyhow::Result<()
 pub(crate) async fn interrupted_it_stops_cleanly_and_goes_on_later(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = Farm::new(cluster, "interrupt");
     farm.play.switch_off();
-    let child = farm.spawn("init", &["--output=json", "--timeout=60s"])?;
+    let child = farm.spawn("init", &["--output=json"])?;
     let pid =
         rustix::process::Pid::from_raw(i32::try_from(child.id().context("no process")?)?).context("no process")?;
     let mut child = child;
     wait_for_event(&mut child, "waiting").await?;
     rustix::process::kill_process(pid, rustix::process::Signal::INT)?;
-    let run = Run::new(child.wait_with_output().await?)?.expect(130);
+    let run = Run::of(child.wait_with_output()).await?.expect(130);
     run.says("stopping after the requests in flight");
     run.says("hint: run the same command again");
     let record = farm.record().await?.context("no record")?;
@@ -116,22 +130,22 @@ pub(super) async fn wait_for_output(child: &mut Child, text: &str) -> anyhow::Re
         }
         anyhow::bail!("the run ended without {text}")
     };
-    tokio::time::timeout(Duration::from_secs(60), read).await?
+    in_time(&format!("the run says {text}"), read).await?
 }
 
 /// Owns the cluster: the API server goes away while a run waits, and comes back.
 pub(crate) async fn a_restart_of_the_api_server_is_survived(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = Farm::new(Arc::clone(&cluster), "restart");
     farm.play.switch_off();
-    let mut child = farm.spawn("init", &["--output=json", "--timeout=90s"])?;
+    let mut child = farm.spawn("init", &["--output=json"])?;
     wait_for_event(&mut child, "waiting").await?;
     let api_server = &cluster.control_plane().api_server;
     api_server.kill()?;
     api_server.start_again()?;
     let client = farm.client();
-    api_server.wait_until(Duration::from_secs(80), async || control_plane::is_ready(&client).await).await?;
+    api_server.wait_until(DEADLINE, async || control_plane::is_ready(&client).await).await?;
     let play = FakeKubelet::start(farm.client(), &farm.names.operator, Duration::ZERO);
-    let run = Run::new(child.wait_with_output().await?)?.expect(0);
+    let run = Run::of(child.wait_with_output()).await?.expect(0);
     drop(play);
     assert_eq!(farm.record().await?.context("no record")?["state"], "installed");
     assert!(run.out.contains(r#""event":"retrying""#), "{}", run.out);

@@ -1,15 +1,12 @@
 //! Client certificates beside the shared one, under the server's own account.
 
 use bko_core::certificate::LiveCertificate;
-use bko_farm_core::api::BuildProject;
 use bko_farm_core::build::trust;
 use bko_testkit::server::{KEY, REPO, Server};
 use k8s_openapi::api::rbac::v1::RoleBinding;
 use kube::api::{Patch, PatchParams};
 
 use super::*;
-
-const PAUSE: Duration = Duration::from_millis(200);
 
 pub(crate) async fn further_namespaces_get_certificates_that_the_server_renews(
     cluster: Arc<Cluster>,
@@ -48,9 +45,10 @@ pub(crate) async fn further_namespaces_get_certificates_that_the_server_renews(
         let series = format!("buildkit_operator_cert_expiry_seconds{{certificate=\"{of}\"}}");
         anyhow::Ok(server.metric(&series).await? / 86_400.0)
     };
-    while data(kept).await? == own || data(builds).await? == shared || days_left("ca").await? == 0.0 {
-        tokio::time::sleep(PAUSE).await;
-    }
+    until_true("the certificates are renewed", async || {
+        Ok(data(kept).await? != own && data(builds).await? != shared && days_left("ca").await? != 0.0)
+    })
+    .await?;
     let (daemon, ca) = (days_left("daemon").await?, days_left("ca").await?);
     assert!((364.0..366.0).contains(&daemon) && ca > daemon, "{daemon} and {ca} days");
     Ok(())
@@ -65,16 +63,6 @@ impl Farm {
         Server::through(&kubeconfig, &[&flags[..], more].concat(), &[]).await
     }
 
-    /// An uninstall counts the builds of all namespaces, so none may stay for later tests.
-    async fn remove_projects(&self) -> anyhow::Result<()> {
-        let projects = Api::<BuildProject>::namespaced(self.client(), &self.names.builds);
-        while !projects.list(&Default::default()).await?.items.is_empty() {
-            projects.delete_collection(&Default::default(), &Default::default()).await?;
-            tokio::time::sleep(Duration::from_millis(500)).await;
-        }
-        Ok(())
-    }
-
     async fn pod_of(&self, key: &str) -> anyhow::Result<Option<Pod>> {
         Ok(Api::<Pod>::namespaced(self.client(), &self.names.builds).get_opt(&format!("buildkitd-{key}-0")).await?)
     }
@@ -82,15 +70,8 @@ impl Farm {
     /// Waits until the daemon runs with so many seeds.
     async fn until_seeds(&self, count: usize) -> anyhow::Result<()> {
         let seeds = |pod: Pod| trust::trusted(&pod.metadata).map_or(0, |ids| ids.split('.').count());
-        let wait = async {
-            while self.pod_of(KEY).await?.map(seeds) != Some(count) {
-                tokio::time::sleep(PAUSE).await;
-            }
-            anyhow::Ok(())
-        };
-        tokio::time::timeout(Duration::from_secs(100), wait)
-            .await
-            .with_context(|| format!("no pod with {count} seeds"))?
+        let what = format!("the daemon's pod has {count} seeds");
+        until_true(&what, async || Ok(self.pod_of(KEY).await?.map(seeds) == Some(count))).await
     }
 
     /// Which of a daemon's authorities has signed the pair of a route.
@@ -136,16 +117,14 @@ pub(crate) async fn a_route_fits_its_daemon_at_every_stage_of_a_rotation(cluster
 
     // Stage 2. The same pod accepts the new seed's pairs; its successor refuses the old ones.
     farm.certs(&["rotate", "--continue", "--force"]).await?.expect(0).says("stage 2 of 3");
-    while signer().await? != 1 {
-        tokio::time::sleep(PAUSE).await;
-    }
+    until_true("the new seed signs", async || Ok(signer().await? == 1)).await?;
     server.complete(&second).await?;
     farm.until_seeds(1).await?;
     let third = server.route(REPO).await?;
     assert_eq!((farm.signer(KEY, &second).await?, farm.signer(KEY, &third).await?), (None, Some(0)));
     farm.certs(&["rotate", "--continue", "--force"]).await?.expect(0).says("no rotation is under way");
     assert_eq!(signer().await?, 0);
-    farm.remove_projects().await
+    Ok(())
 }
 
 pub(crate) async fn a_busy_daemon_stays_reachable_when_the_data_path_changes(
@@ -168,7 +147,7 @@ pub(crate) async fn a_busy_daemon_stays_reachable_when_the_data_path_changes(
         server.complete(&next).await?;
         farm.until_seeds(seeds).await?;
     }
-    farm.remove_projects().await
+    Ok(())
 }
 
 pub(crate) async fn a_build_on_a_clone_gets_the_pair_of_that_clone(cluster: Arc<Cluster>) -> anyhow::Result<()> {
@@ -179,12 +158,11 @@ pub(crate) async fn a_build_on_a_clone_gets_the_pair_of_that_clone(cluster: Arc<
     let (own, clone) = (server.route(REPO).await?, format!("c1{KEY}"));
     let projects = Api::<BuildProject>::namespaced(farm.client(), &farm.names.builds);
     projects.patch(KEY, &PatchParams::default(), &Patch::Merge(json!({"spec": {"fanout": 1}}))).await?;
-    while server.get(&format!("/projects/{clone}")).await?.1["ready"] != true {
-        tokio::time::sleep(PAUSE).await;
-    }
+    let path = format!("/projects/{clone}");
+    until_true("the clone is ready", async || Ok(server.get(&path).await?.1["ready"] == true)).await?;
     let spilled = server.route(REPO).await?;
     assert_eq!(spilled["key"], clone);
     assert_eq!(farm.signer(&clone, &spilled).await?, Some(0));
     assert_eq!((farm.signer(KEY, &spilled).await?, farm.signer(&clone, &own).await?), (None, None));
-    farm.remove_projects().await
+    Ok(())
 }

@@ -35,8 +35,7 @@ pub(crate) async fn an_autoscaler_keeps_its_replicas(cluster: Arc<Cluster>) -> a
     farm.kubectl(&["create", "--filename=-"], AUTOSCALER).await?;
     let deployments: Api<Deployment> = Api::namespaced(farm.client(), farm.namespace());
     let scaled = |found: Option<&Deployment>| found.and_then(|d| d.spec.as_ref()?.replicas) == Some(3);
-    let waited = kube::runtime::wait::await_condition(deployments, "app", scaled);
-    tokio::time::timeout(Duration::from_secs(90), waited).await.context("the autoscaler does nothing")??;
+    until_object(deployments, "app", "scaled by the autoscaler", scaled).await?;
     farm.init(&[]).await?.expect(0);
     farm.component("rc3", "app", "", &deployment.replace("app:1", "app:2"))?;
     let plan = farm.run("plan", &[]).await?.expect(3);

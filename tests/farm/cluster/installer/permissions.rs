@@ -3,7 +3,7 @@
 
 use k8s_openapi::api::authorization::v1::SubjectAccessReview;
 use k8s_openapi::api::core::v1::ServiceAccount;
-use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, Patch, PatchParams, PostParams};
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams, PostParams};
 use serde_json::json;
 
 use super::reference::{Helm, Release};
@@ -93,14 +93,11 @@ impl Account {
         let review = json!({"spec": {"user": self.user, "resourceAttributes": attributes}});
         let review: SubjectAccessReview = serde_json::from_value(review)?;
         let reviews: Api<SubjectAccessReview> = Api::all(self.cluster.client());
-        for _ in 0..3000 {
+        until_true(&format!("whether it may {verb} {resource} is {wanted}"), async || {
             let answer = reviews.create(&PostParams::default(), &review).await?;
-            if answer.status.is_some_and(|status| status.allowed == wanted) {
-                return Ok(());
-            }
-            tokio::time::sleep(Duration::from_millis(10)).await;
-        }
-        anyhow::bail!("{verb} {resource} never becomes {wanted}")
+            Ok(answer.status.is_some_and(|status| status.allowed == wanted))
+        })
+        .await
     }
 }
 
@@ -178,10 +175,10 @@ pub(crate) async fn the_printed_roles_suffice_and_a_verb_that_is_taken_from_them
         ("list", "customresourcedefinitions", None),
         ("patch", "namespaces", None),
     ] {
-        account.refused(farm.command("init", &["--timeout=30s"]), taken).await?;
+        account.refused(farm.command("init", &[]), taken).await?;
         assert_eq!(texts(&farm.writes().await?), [""; 0], "{taken:?}");
     }
-    account.run(farm.command("init", &["--timeout=60s"])).await?.expect(0);
+    account.run(farm.command("init", &[])).await?.expect(0);
     account.run(farm.command("plan", &[])).await?.expect(0);
     let check = account.run(farm.command("check", &[])).await?.expect(0);
     assert!(check.out.contains("ok    permissions: user \"system:serviceaccount:"), "{}", check.out);
@@ -290,13 +287,10 @@ pub(crate) async fn a_release_is_taken_over_with_the_roles_printed_for_that(
         account.refused(farm.command("init", &["--adopt"]), ("delete", "secrets", Some(operator.as_str()))).await?;
     run.says("--print-rbac=init,rollback,uninstall,rotate,adopt");
     assert_eq!(texts(&farm.writes().await?), [""; 0]);
-    account.run(farm.command("init", &["--adopt", "--timeout=60s"])).await?.expect(0);
+    account.run(farm.command("init", &["--adopt"])).await?.expect(0);
     let mut unadopt = Command::new("bko-install");
     unadopt.args(["cluster", "unadopt", "--namespace", operator, "--kubeconfig", "-"]);
     account.run(unadopt).await?.expect(0);
-    // Its builds never end, and whoever uninstalls the definition would be told of them.
-    let all = kube::api::ListParams::default();
-    super::reference::projects(&farm).delete_collection(&DeleteParams::default(), &all).await?;
     Ok(())
 }
 

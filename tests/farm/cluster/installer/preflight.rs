@@ -19,7 +19,7 @@ impl Farm {
     pub(super) async fn run_profile(&self, verb: &str, args: &[&str]) -> anyhow::Result<Run> {
         let mut command = bko_install();
         command.args(["cluster", verb, "--image", IMAGE, "--kubeconfig"]).arg(self.cluster.kubeconfig());
-        Run::new(command.args(self.sets()).args(args).output().await?)
+        Run::of(command.args(self.sets()).args(args).output()).await
     }
 
     async fn label_builds(&self, key: &str, value: &str) -> anyhow::Result<()> {
@@ -91,9 +91,9 @@ pub(crate) async fn without_a_default_class_nothing_is_written(cluster: Arc<Clus
     plan.says("no StorageClass is the default");
     assert!(plan.out.contains("create     Namespace"), "{}", plan.out);
     // What stands in the installer's environment says nothing of the servers.
-    let mut init = farm.command("init", &["--timeout=60s"]);
+    let mut init = farm.command("init", &[]);
     init.env("BKO_LOG_FORMAT", "anything").env("POD_NAMESPACE", "Not_A_Name");
-    Run::new(init.output().await?)?.expect(1).says("no StorageClass is the default");
+    Run::of(init.output()).await?.expect(1).says("no StorageClass is the default");
     farm.init(&["--set=cache.storageClass=gone"]).await?.expect(1).says("\"gone\", which does not exist");
     assert_eq!(texts(&farm.writes().await?), [""; 0]);
     farm.init(&["--set=cache.kind=emptyDir"]).await?.expect(0).says("every scale to zero loses them");
@@ -166,8 +166,11 @@ pub(crate) async fn a_policy_that_breaks_daemons_is_named_with_its_field(cluster
     });
     let binding = json!({"metadata": {"name": name}, "spec": {"policyName": name}});
     let mut made = Vec::new();
+    let generally_available = cluster.client().list_api_group_resources("admissionregistration.k8s.io/v1").await?;
+    let is_beta = generally_available.resources.iter().all(|resource| resource.kind != "MutatingAdmissionPolicy");
+    let version = if is_beta { "v1beta1" } else { "v1" };
     for (kind, mut body) in [("MutatingAdmissionPolicy", policy), ("MutatingAdmissionPolicyBinding", binding)] {
-        let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("admissionregistration.k8s.io", "v1", kind));
+        let resource = ApiResource::from_gvk(&GroupVersionKind::gvk("admissionregistration.k8s.io", version, kind));
         body["apiVersion"] = resource.api_version.clone().into();
         body["kind"] = kind.into();
         let api: Api<DynamicObject> = Api::all_with(cluster.client(), &resource);
@@ -175,14 +178,16 @@ pub(crate) async fn a_policy_that_breaks_daemons_is_named_with_its_field(cluster
         made.push(api);
     }
     // Policies take effect a moment later.
-    let found = loop {
-        let run = farm.run("check", &["--output=json"]).await?;
-        let report: Value = serde_json::from_str(&run.out)?;
-        let findings = report["findings"].as_array().cloned().unwrap_or_default();
-        if of(&findings, "daemon-pods")[0].0 != "ok" {
-            break findings;
-        }
-    };
+    let pods: Api<Pod> = Api::namespaced(farm.client(), &farm.names.builds);
+    let trial = json!({"metadata": {"name": "trial"}, "spec": {"containers": [{"name": "a", "image": "a"}]}});
+    let (trial, dry) = (serde_json::from_value(trial)?, PostParams { dry_run: true, field_manager: None });
+    eventually("the policy changes pods", async || {
+        let pod = json!(pods.create(&dry, &trial).await?);
+        anyhow::ensure!(pod["spec"]["containers"][0]["securityContext"].is_object(), "{pod}");
+        Ok(())
+    })
+    .await?;
+    let found = farm.findings(&[], 1).await?;
     let said = of(&found, "daemon-pods")[0];
     assert_eq!(said.0, "fail", "{said:?}");
     assert!(said.1.contains(&format!("changed by MutatingAdmissionPolicy \"{name}\"")), "{said:?}");
@@ -212,7 +217,7 @@ pub(crate) async fn a_namespace_that_never_ends_is_told_once(cluster: Arc<Cluste
     let name = farm.namespace().to_owned();
     farm.kubectl(&["delete", "namespace", &name, "--wait=false"], "").await?;
     let holds = "--for=condition=NamespaceFinalizersRemaining=True";
-    farm.kubectl(&["wait", holds, &format!("namespace/{name}"), "--timeout=60s"], "").await?;
+    farm.kubectl(&["wait", holds, &format!("namespace/{name}"), "--timeout=1h"], "").await?;
     for verb in ["check", "plan", "init"] {
         let run = farm.run(verb, &[]).await?.expect(1);
         let said = format!("{}{}", run.out, run.err);
@@ -224,7 +229,7 @@ pub(crate) async fn a_namespace_that_never_ends_is_told_once(cluster: Arc<Cluste
     }
     let free = r#"{"metadata":{"finalizers":null}}"#;
     farm.kubectl(&["patch", "configmap", "held", "--type=merge", "--patch", free], "").await?;
-    farm.kubectl(&["wait", "--for=delete", &format!("namespace/{name}"), "--timeout=60s"], "").await?;
+    farm.kubectl(&["wait", "--for=delete", &format!("namespace/{name}"), "--timeout=1h"], "").await?;
     farm.init(&[]).await?.expect(0);
     Ok(())
 }

@@ -165,8 +165,7 @@ async fn definition(farm: &Farm, helm: Helm) -> anyhow::Result<()> {
     if let Some(live) = api.get_opt(CRD).await? {
         let uid = live.uid().context("no uid")?;
         api.delete(CRD, &DeleteParams::default()).await?;
-        let gone = await_condition(api.clone(), CRD, conditions::is_deleted(&uid));
-        tokio::time::timeout(Duration::from_secs(30), gone).await.context("the definition does not go")??;
+        in_time("the definition goes", await_condition(api.clone(), CRD, conditions::is_deleted(&uid))).await??;
     }
     let definition: CustomResourceDefinition = serde_json::from_str(DEFINITION)?;
     match helm {

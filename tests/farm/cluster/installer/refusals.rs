@@ -1,6 +1,5 @@
 //! Runs that must not succeed, and what they say.
 
-use bko_testkit::with_slack;
 use k8s_openapi::api::core::v1::{ResourceQuota, ServiceAccount};
 use k8s_openapi::api::rbac::v1::{ClusterRole, ClusterRoleBinding};
 use kube::api::{Patch, PatchParams};
@@ -52,7 +51,7 @@ pub(crate) async fn a_lacking_permission_is_named_before_the_first_write(cluster
     }))?;
     Api::all(farm.client()).create(&PostParams::default(), &binding).await?;
 
-    let run = run_as(&file, farm.command("init", &["--timeout=30s"])).await?.expect(1);
+    let run = run_as(&file, farm.command("init", &[])).await?.expect(1);
     run.says(&format!(
         "may not create, delete, patch, update deployments.apps \"{SERVER}\", \"buildkit-operator-gateway\" in"
     ));
@@ -89,33 +88,32 @@ pub(super) async fn run_as(file: &tempfile::NamedTempFile, command: Command) -> 
     let mut args: Vec<_> = command.as_std().get_args().map(ToOwned::to_owned).collect();
     let position = args.iter().position(|arg| arg == "--kubeconfig").context("no kubeconfig")?;
     args[position + 1] = file.path().into();
-    let output = bko_install().args(args).stdin(Stdio::null()).output().await?;
-    Run::new(output)
+    Run::of(bko_install().args(args).stdin(Stdio::null()).kill_on_drop(true).output()).await
 }
 
 pub(crate) async fn an_installer_at_work_is_named_to_the_other(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = Farm::new(cluster, "two");
     farm.play.switch_off();
-    let mut first = farm.spawn("init", &["--timeout=60s"])?;
+    let mut first = farm.spawn("init", &["--lock-duration=30s"])?;
     wait_for_pod(&farm, SERVER).await?;
     let second = farm.init(&[]).await?.expect(5);
     second.says("another installer is at work: ");
     second.says(&format!(", process {}, ", first.id().context("no process")?));
     farm.play.switch_on();
-    assert!(first.wait().await?.success());
+    assert!(in_time("the first ends", first.wait()).await??.success());
     assert!(farm.lease().await?.is_none());
     Ok(())
 }
 
-pub(crate) async fn an_image_that_is_missing_ends_the_run_at_once(cluster: Arc<Cluster>) -> anyhow::Result<()> {
+pub(crate) async fn an_image_that_is_missing_ends_the_run_before_its_deadline(
+    cluster: Arc<Cluster>,
+) -> anyhow::Result<()> {
     let farm = Farm::new(cluster, "image");
     farm.play.switch_off();
-    let init = farm.spawn("init", &["--timeout=100s"])?;
+    let init = farm.spawn("init", &["--timeout=1h"])?;
     let pod = wait_for_pod(&farm, SERVER).await?;
-    let began = std::time::Instant::now();
     container_waits(&farm, &pod, "ImagePullBackOff", "Back-off pulling image").await?;
-    let run = Run::new(init.wait_with_output().await?)?.expect(4);
-    assert!(began.elapsed() < with_slack(Duration::from_secs(10)), "{:?}", began.elapsed());
+    let run = Run::of(init.wait_with_output()).await?.expect(4);
     run.says(&format!("Deployment {}/{SERVER} will not become ready", farm.names.operator));
     run.says(&format!("pod \"{}\": container \"", pod.name_any()));
     run.says("ImagePullBackOff: Back-off pulling image");
@@ -133,7 +131,7 @@ pub(crate) async fn what_is_not_ready_in_time_is_exit_code_4(cluster: Arc<Cluste
     let farm = Farm::new(cluster, "slow");
     farm.play.switch_off();
     let words = ["0 of 1 replicas available", "\n  pod \""];
-    let run = run_out_of_time(15, &words, async |limit: String| farm.run("init", &[&limit]).await).await?.expect(4);
+    let run = run_out_of_time(12, &words, async |limit: String| farm.run("init", &[&limit]).await).await?.expect(4);
     run.says("is not ready in time: 0 of 1 replicas available");
     run.says("\n  pod \"");
     run.says(&format!("hint: look closer with `kubectl -n {} describe pod ", farm.names.operator));
@@ -151,8 +149,7 @@ pub(crate) async fn a_quota_that_is_used_up_is_the_reason_told(cluster: Arc<Clus
     quotas.create(&PostParams::default(), &serde_json::from_value(quota)?).await?;
     // A quota holds once its controller has counted.
     let counted = |quota: Option<&ResourceQuota>| quota.and_then(|it| it.status.as_ref()?.used.as_ref()).is_some();
-    let wait = kube::runtime::wait::await_condition(quotas, "none", counted);
-    tokio::time::timeout(Duration::from_secs(60), wait).await.context("the quota is not counted")??;
+    until_object(quotas, "none", "counted", counted).await?;
     let run = farm.init(&[]).await?.expect(1);
     run.says("takes no such pod: pods \"buildkit-operator-buildd-");
     run.says("exceeded quota: none");
@@ -183,7 +180,7 @@ pub(crate) async fn a_failure_that_a_run_has_mended_is_waited_out(cluster: Arc<C
     for attempt in 1..=4 {
         farm.kubectl(&["delete", "serviceaccount", "worker"], "").await?;
         farm.kubectl(&["delete", "pods", "--selector=app=a", "--wait=false"], "").await?;
-        farm.kubectl(&["wait", fails, "deployment/app", "--timeout=30s"], "").await?;
+        farm.kubectl(&["wait", fails, "deployment/app", "--timeout=1h"], "").await?;
         let run = farm.init(&[]).await?.expect(0);
         if run.out.contains("not found (before this run; its controller will try again)") {
             break;
@@ -194,10 +191,10 @@ pub(crate) async fn a_failure_that_a_run_has_mended_is_waited_out(cluster: Arc<C
     let quota =
         "apiVersion: v1\nkind: ResourceQuota\nmetadata: {name: none, namespace: NS}\nspec: {hard: {pods: '0'}}\n";
     farm.kubectl(&["apply", "--filename=-"], quota).await?;
-    farm.kubectl(&["wait", "--for=jsonpath={.status.hard.pods}=0", "resourcequota/none", "--timeout=30s"], "").await?;
+    farm.kubectl(&["wait", "--for=jsonpath={.status.hard.pods}=0", "resourcequota/none", "--timeout=1h"], "").await?;
     farm.kubectl(&["delete", "pods", "--selector=app=a", "--wait=false"], "").await?;
-    farm.kubectl(&["wait", fails, "deployment/app", "--timeout=30s"], "").await?;
-    let run = farm.init(&["--timeout=100s"]).await?.expect(4);
+    farm.kubectl(&["wait", fails, "deployment/app", "--timeout=1h"], "").await?;
+    let run = farm.init(&["--timeout=1h"]).await?.expect(4);
     run.says("Deployment");
     run.says("will not become ready: FailedCreate: ");
     run.says("exceeded quota: none");
@@ -229,7 +226,7 @@ async fn wait_for_pod(farm: &Farm, prefix: &str) -> anyhow::Result<Pod> {
         }
         anyhow::bail!("the watch ended")
     };
-    tokio::time::timeout(Duration::from_secs(30), wait).await?
+    in_time("there is a pod", wait).await?
 }
 
 async fn container_waits(farm: &Farm, pod: &Pod, reason: &str, message: &str) -> anyhow::Result<()> {

@@ -1,5 +1,6 @@
 //! What goes: prune, rollback, uninstall, and what must not go.
 
+use bko_testkit::Part;
 use kube::api::{DeleteParams, Patch, PatchParams};
 
 use super::*;
@@ -73,7 +74,7 @@ pub(crate) async fn a_delete_that_admission_denies_stays_recorded(cluster: Arc<C
                   validations: [{expression: 'false', message: nobody deletes this}]\n---\n\
                   apiVersion: admissionregistration.k8s.io/v1\nkind: ValidatingAdmissionPolicyBinding\nmetadata: {name: NS}\nspec: {policyName: NS, validationActions: [Deny]}\n";
     farm.kubectl(&["create", "--filename=-"], policy).await?;
-    denies(&farm).await?;
+    until_denied(&farm, true).await?;
     farm.component("rc1", "maps", "", &maps[..3].concat())?;
     let run = farm.init(&[]).await?.expect(1);
     run.says("could not be deleted, and stay recorded");
@@ -87,26 +88,18 @@ pub(crate) async fn a_delete_that_admission_denies_stays_recorded(cluster: Arc<C
     let name = farm.namespace().to_owned();
     farm.kubectl(&["delete", "validatingadmissionpolicybinding", &name], "").await?;
     farm.kubectl(&["delete", "validatingadmissionpolicy", &name], "").await?;
-    for _ in 0..50 {
-        if farm.init(&[]).await?.code == Some(0) {
-            break;
-        }
-    }
+    until_denied(&farm, false).await?;
+    farm.init(&[]).await?.expect(0);
     assert!(!farm.exists("configmap", "m3").await?);
     Ok(())
 }
 
-/// Waits until the API server knows the policy.
-async fn denies(farm: &Bundled) -> anyhow::Result<()> {
+/// Waits until the API server knows the policy, or has forgotten it.
+async fn until_denied(farm: &Bundled, wanted: bool) -> anyhow::Result<()> {
     let maps: Api<ConfigMap> = Api::namespaced(farm.client(), farm.namespace());
-    for _ in 0..600 {
-        let params = DeleteParams { dry_run: true, ..DeleteParams::default() };
-        if maps.delete("m3", &params).await.is_err() {
-            return Ok(());
-        }
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    anyhow::bail!("the policy does not take effect")
+    let params = DeleteParams { dry_run: true, ..DeleteParams::default() };
+    until_true("the policy's change takes effect", async || Ok(maps.delete("m3", &params).await.is_err() == wanted))
+        .await
 }
 
 pub(crate) async fn an_api_service_that_is_down_is_named_and_does_not_stop_a_run(
@@ -142,14 +135,16 @@ pub(crate) async fn a_record_beyond_one_mebibyte_is_kept_in_parts_and_rolled_bac
         let mut random = fastrand::Rng::with_seed(seed);
         std::iter::repeat_with(|| random.lowercase()).take(800_000).collect::<String>()
     };
-    let large: String = (0..10).map(|n| map(&format!("large-{n}"), &random(n))).collect();
+    // Three of them are beyond one mebibyte even when they are compressed.
+    let (count, least_parts) = if Part::Soak.runs() { (10, 5) } else { (3, 3) };
+    let large: String = (0..count).map(|n| map(&format!("large-{n}"), &random(n))).collect();
     farm.component("rc1", "maps", "", &(large + &map("small", "first")))?;
     farm.init(&[]).await?.expect(0);
     let maps: Api<ConfigMap> = Api::namespaced(farm.client(), farm.namespace());
     let parts =
         || async { anyhow::Ok(maps.list(&ListParams::default().labels("bko-install/record-part")).await?.items.len()) };
     let first = parts().await?;
-    assert!(first > 4, "5 MB of random text in {first} parts");
+    assert!(first >= least_parts, "{count} times 500 kB of random text in {first} parts");
     farm.component("rc1", "maps", "", &(map("small", "second") + &map("large-0", "tiny")))?;
     farm.init(&["--confirm-prune"]).await?.expect(0);
     assert_eq!(farm.get("configmap", "small").await?["data"]["value"], "second");
@@ -193,7 +188,7 @@ pub(crate) async fn a_farm_is_rolled_back_with_its_keys_and_history_tells_it(
 }
 
 pub(crate) async fn uninstalled_caches_stay_until_they_are_asked_for(cluster: Arc<Cluster>) -> anyhow::Result<()> {
-    let farm = Farm::new(cluster, "uninstall");
+    let farm = Farm::alone(cluster, "uninstall").await?;
     farm.init(&[]).await?.expect(0);
     let builds = farm.names.builds.clone();
     cache(&farm, "one", None).await?;
@@ -255,7 +250,6 @@ async fn cache(farm: &Farm, key: &str, owner: Option<&str>) -> anyhow::Result<()
     Ok(())
 }
 
-/// Owns the cluster: the definition is everybody's.
 pub(crate) async fn going_back_under_a_build_is_refused_unless_it_may_be_cut(
     cluster: Arc<Cluster>,
 ) -> anyhow::Result<()> {
@@ -286,7 +280,7 @@ pub(crate) async fn going_back_under_a_build_is_refused_unless_it_may_be_cut(
 pub(crate) async fn running_builds_and_finalizers_are_told_before_anything_is_removed(
     cluster: Arc<Cluster>,
 ) -> anyhow::Result<()> {
-    let farm = Farm::new(cluster, "finalizer");
+    let farm = Farm::alone(cluster, "finalizer").await?;
     farm.init(&[]).await?.expect(0);
     let resource = kube::core::ApiResource::from_gvk_with_plural(
         &kube::core::GroupVersionKind::gvk("buildkit-operator.socialgouv.github.io", "v1alpha1", "BuildProject"),

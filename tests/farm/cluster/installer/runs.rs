@@ -1,7 +1,6 @@
 //! Runs that succeed: the first, the second, upgrades, drift.
 
 use kube::api::{Patch, PatchParams};
-use kube::runtime::wait::await_condition;
 
 use super::*;
 
@@ -59,7 +58,7 @@ pub(crate) async fn what_was_asked_for_once_is_carried_over_and_status_tells_it(
     farm.init(&["--set=gateway.domains=[]", "--set=server.replicas=3"]).await?.expect(0);
     let mut bare = bko_install();
     bare.args(["cluster", "plan", "--output=json", "--kubeconfig"]).arg(cluster.kubeconfig());
-    let plan = Run::new(bare.output().await?)?.expect(0);
+    let plan = Run::of(bare.output()).await?.expect(0);
     let plan: Value = serde_json::from_str(&plan.out)?;
     assert_eq!(plan.get("record"), None);
     let server =
@@ -80,7 +79,7 @@ pub(crate) async fn what_was_asked_for_once_is_carried_over_and_status_tells_it(
 async fn status(cluster: &Cluster, code: i32) -> anyhow::Result<Value> {
     let mut status = bko_install();
     status.args(["cluster", "status", "--output=json", "--kubeconfig"]).arg(cluster.kubeconfig());
-    Ok(serde_json::from_str(&Run::new(status.output().await?)?.expect(code).out)?)
+    Ok(serde_json::from_str(&Run::of(status.output()).await?.expect(code).out)?)
 }
 
 /// Drift alone is ready; a pod that is not is told with its cause.
@@ -99,8 +98,7 @@ async fn status_after_a_change(farm: &Farm) -> anyhow::Result<()> {
     let pods: Api<Pod> = Api::namespaced(farm.client(), &farm.names.operator);
     let pod = pods.list(&ListParams::default()).await?.items.first().context("no pod")?.name_any();
     farm.play.make_unready(&pod).await?;
-    tokio::time::timeout(Duration::from_secs(20), await_condition(deployments, "buildkit-operator-buildd", is_short))
-        .await??;
+    until_object(deployments, "buildkit-operator-buildd", "short of a pod", is_short).await?;
     let status = status(&farm.cluster, 4).await?;
     let pending = status.pointer("/levels").and_then(Value::as_array).into_iter().flatten();
     let pending = pending.flat_map(|level| level["components"].as_array().into_iter().flatten());
@@ -171,7 +169,7 @@ pub(crate) async fn what_changed_before_the_lock_ends_the_run_before_its_intent(
     let leases: Api<Lease> = Api::namespaced(farm.client(), &farm.names.operator);
     leases.create(&PostParams::default(), &lease).await?;
     let (record, before) = (farm.record().await?, farm.writes().await?.len());
-    let args = ["--timeout=60s", "--output=json", "--set=server.resources.limits.memory=600Mi"];
+    let args = ["--output=json", "--set=server.resources.limits.memory=600Mi"];
     let mut run = farm.spawn("init", &args)?;
     wait_for_output(&mut run, "another installer holds the lock").await?;
     let deployments: Api<Deployment> = Api::namespaced(farm.client(), &farm.names.operator);
@@ -187,7 +185,7 @@ pub(crate) async fn what_changed_before_the_lock_ends_the_run_before_its_intent(
     deployments.patch(name, &PatchParams::apply("somebody").force(), &Patch::Apply(theirs)).await?;
     // Only now the lock is free.
     leases.delete("bko-install", &Default::default()).await?;
-    let run = Run::new(run.wait_with_output().await?)?.expect(1);
+    let run = Run::of(run.wait_with_output()).await?.expect(1);
     run.says("\"somebody\"");
     assert_eq!(farm.record().await?, record);
     let writes = texts(&farm.writes().await?[before..]);
@@ -197,8 +195,21 @@ pub(crate) async fn what_changed_before_the_lock_ends_the_run_before_its_intent(
 
 pub(crate) async fn a_load_balancer_that_never_comes_is_a_warning(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = Farm::new(cluster, "balancer");
-    let init = farm.init(&["--set=gateway.service.type=LoadBalancer"]).await?.expect(0);
+    let init = farm.init(&["--set=gateway.service.type=LoadBalancer", "--optional-timeout=1s"]).await?.expect(0);
     init.says("is not ready yet, and is not waited for: waits for a load balancer address");
+    Ok(())
+}
+
+pub(crate) async fn a_load_balancer_is_waited_for_as_long_as_it_is_set(cluster: Arc<Cluster>) -> anyhow::Result<()> {
+    let farm = Farm::new(cluster, "patient");
+    for wrong in ["--optional-timeout=0s", "--optional-timeout=61m", "--lock-duration=0s", "--lock-duration=61s"] {
+        farm.init(&[wrong]).await?.expect(2).says("want ");
+    }
+    let mut init = farm.spawn("init", &["--set=gateway.service.type=LoadBalancer", "--optional-timeout=1h"])?;
+    wait_for_output(&mut init, "waits for a load balancer address").await?;
+    // Longer than the default.
+    tokio::time::sleep(Duration::from_secs(18)).await;
+    assert!(init.try_wait()?.is_none(), "it has given up");
     Ok(())
 }
 

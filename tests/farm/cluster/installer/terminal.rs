@@ -1,18 +1,16 @@
 //! The live view in a real terminal, which `script` makes.
 
-use std::time::Instant;
-
 use super::*;
 
 const WAITS: &str = "… server            Deployment buildkit-operator-buildd";
 
 pub(crate) async fn runs_draw_on_a_terminal_and_leave_their_last_state(cluster: Arc<Cluster>) -> anyhow::Result<()> {
-    let farm = Farm::new(cluster, "terminal");
+    let farm = Farm::alone(cluster, "terminal").await?;
     let scratch = tempfile::tempdir()?;
     for (number, colour) in [true, false].into_iter().enumerate() {
         let shown = scratch.path().join(format!("shown-{number}"));
         let replicas = format!("--set=server.replicas={}", number + 2);
-        let init = farm.command("init", &["--timeout=60s", &replicas]);
+        let init = farm.command("init", &[&replicas]);
         let words: Vec<_> = init.as_std().get_args().map(|word| word.to_string_lossy().into_owned()).collect();
         let program = init.as_std().get_program().to_string_lossy().into_owned();
         let line = format!("stty cols 100 rows 40; exec {program} {}", words.join(" "));
@@ -22,21 +20,18 @@ pub(crate) async fn runs_draw_on_a_terminal_and_leave_their_last_state(cluster: 
         if !colour {
             command.env("NO_COLOR", "1");
         }
-        let began = Instant::now();
         // Somebody who watches has to see something that is waited for: no pod is ready until that is drawn.
         farm.play.switch_off();
         let mut child = command.stdout(Stdio::null()).spawn()?;
-        while child.try_wait()?.is_none() {
+        until_true("the wait is drawn", async || {
             let so_far = without_colour(&String::from_utf8_lossy(&std::fs::read(&shown).unwrap_or_default()));
-            if so_far.contains(WAITS) && so_far.matches("\x1b[?2026h").count() > 3 {
-                break;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
+            Ok(child.try_wait()?.is_some() || (so_far.contains(WAITS) && so_far.matches("\x1b[?2026h").count() > 3))
+        })
+        .await?;
         farm.play.switch_on();
-        let status = child.wait().await?;
+        let status = in_time("the run ends", child.wait()).await??;
         let text = String::from_utf8_lossy(&std::fs::read(&shown)?).into_owned();
-        assert!(status.success() && began.elapsed() < Duration::from_secs(60), "{text}");
+        assert!(status.success(), "{text}");
         assert_eq!(text.contains("\x1b[32m✓\x1b[0m rc0"), colour, "{text}");
         // Each drawing is one that a terminal shows at once, and in place.
         let drawings: Vec<&str> = text.split("\x1b[?2026h").skip(1).collect();
@@ -70,7 +65,7 @@ pub(crate) async fn runs_draw_on_a_terminal_and_leave_their_last_state(cluster: 
         let mut command = Command::new("script");
         command.args(["--quiet", "--flush", "--return", "--command", &line]).arg(&shown).kill_on_drop(true);
         command.env("TERM", "xterm").env("SHELL", "/bin/sh").env("NO_COLOR", "1").stdin(Stdio::null());
-        let status = command.stdout(Stdio::null()).status().await?;
+        let status = in_time("the run ends", command.stdout(Stdio::null()).status()).await??;
         let text = String::from_utf8_lossy(&std::fs::read(&shown)?).into_owned();
         assert!(status.success(), "{text}");
         // No line of events beside it.
@@ -83,13 +78,13 @@ pub(crate) async fn runs_draw_on_a_terminal_and_leave_their_last_state(cluster: 
     }
     // Told to draw nothing, it does not, even on a terminal.
     let shown = scratch.path().join("dumb");
-    let init = farm.command("init", &["--timeout=60s"]);
+    let init = farm.command("init", &[]);
     let words: Vec<_> = init.as_std().get_args().map(|word| word.to_string_lossy().into_owned()).collect();
     let line = format!("exec {} {}", init.as_std().get_program().to_string_lossy(), words.join(" "));
     let mut command = Command::new("script");
     command.args(["--quiet", "--flush", "--return", "--command", &line]).arg(&shown).kill_on_drop(true);
     command.env("TERM", "dumb").env("SHELL", "/bin/sh").stdin(Stdio::null()).stdout(Stdio::null());
-    assert!(command.status().await?.success());
+    assert!(in_time("the run ends", command.status()).await??.success());
     let text = String::from_utf8_lossy(&std::fs::read(&shown)?).into_owned();
     assert!(!text.contains('\x1b') && text.contains("created Deployment"), "{text}");
     Ok(())

@@ -142,14 +142,13 @@ fn collect(value: &Value, at: &str, pointers: &mut Vec<String>) {
 
 /// The object once its controller, if it has one, has seen it.
 async fn at_rest(api: &Api<DynamicObject>, name: &str) -> anyhow::Result<Value> {
-    for _ in 0..3000 {
+    until_some(&format!("its controller has seen {name}"), async || {
         let live = serde_json::to_value(api.get(name).await?)?;
-        if live["kind"] != "Deployment" || live["status"]["observedGeneration"] == live["metadata"]["generation"] {
-            return Ok(live);
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    anyhow::bail!("nobody has seen {name}")
+        let seen =
+            live["kind"] != "Deployment" || live["status"]["observedGeneration"] == live["metadata"]["generation"];
+        Ok(seen.then_some(live))
+    })
+    .await
 }
 
 /// Whether the API server says of a needless apply that it is needless.

@@ -47,14 +47,17 @@ pub(crate) async fn a_volume_grows_by_usage_by_field_and_by_hand(cluster: Arc<Cl
     rig.set(KEY, json!({"cacheVolumeGi": 10})).await?;
     rig.project(KEY, "the size of the volume", |p| p["spec"]["cacheVolumeGi"] == 400).await?;
     requested(&rig, 400).await?;
-    a_class_that_cannot_grow_is_told_and_asked_once(&cluster, &rig).await
+    a_class_that_cannot_grow_is_told_and_asked_once(&cluster, &rig).await?;
+    // Another test reads which classes there are.
+    Api::<StorageClass>::all(cluster.client()).delete("growing", &Default::default()).await?;
+    Ok(())
 }
 
 pub(crate) async fn what_is_switched_off_is_told(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let rig = Rig::start(&cluster, "unmeasured", &["--companion=false"]).await?;
     rig.create("pa", json!({"snapshotEverySec": 60})).await?;
     rig.says("pa", "SnapshotReady", "SnapshotsUnavailable", "snapshots.class").await?;
-    let log = std::fs::read_to_string(format!("/run/bko/logs/server-{}.log", rig.server.api.port()))?;
+    let log = rig.server.log();
     ensure!(log.contains("volumes do not grow by their usage"), "{log}");
     Ok(())
 }

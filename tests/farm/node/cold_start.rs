@@ -1,25 +1,26 @@
 //! What helps a cold daemon, in one installation: the mirror, the warm pool and the bucket.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bko_testkit::installation::{BUILDS, FLAGS, Installation, Route, bko};
 use bko_testkit::process::{self, Process};
 use bko_testkit::s3::{BUCKET, CREDENTIALS, Mode, S3};
-use bko_testkit::{Node, node};
+use bko_testkit::{DEADLINE, Node, eventually, node};
+use k8s_openapi::api::core::v1::{Event, Pod};
+use kube::Api;
+use kube::api::ListParams;
 use serde_json::json;
 
-const SOON: Duration = Duration::from_secs(120);
+use crate::installed::{self, Left};
+
 const MIRROR: &str = "deployment/buildkit-operator-mirror";
-const PLACEHOLDERS: &str = "get pods -l app.kubernetes.io/component=warm-pool -o jsonpath={.items[*].status.phase}";
 
 pub(crate) async fn a_daemon_takes_a_placeholders_room_and_pulls_from_the_mirror(
     node: Arc<Node>,
 ) -> anyhow::Result<()> {
-    let told = story(&node).await;
-    // Values carry over to the next installation, so this one goes whatever happened.
-    told.and(crate::lifetime::clean(&node).await)
+    installed::nothing(&node).await?;
+    story(&node).await
 }
 
 async fn story(node: &Node) -> anyhow::Result<()> {
@@ -27,20 +28,32 @@ async fn story(node: &Node) -> anyhow::Result<()> {
     let s3 = S3::start(node.tools(), node.address()).await?;
     s3.set(Mode::Lifecycle);
     let farm = install(node, &s3).await?;
+    installed::leaves(Left::Changed).await;
     ensure!(s3.rules().len() == 1, "the Job wrote {:?}", s3.rules());
-    until(node, PLACEHOLDERS, |phases| phases == "Running").await?;
+    the_placeholder_is(node, "Running").await?;
 
     let small = farm.route(&json!({"repo": "github.com/cold/small", "arch": "amd64"})).await?;
     let printed = build(&farm, &small, &s3).await?;
     ensure!(s3.objects.join("manifests").join(&small.key).exists(), "{printed}");
     // The mirror stores the image's configuration and layer after it has served them.
     let stored = format!("exec {MIRROR} -- find /var/lib/registry -path */_layers/*/link");
-    until(node, &stored, |links| links.lines().count() >= 2).await?;
+    eventually("the mirror has the image", async || {
+        let links = kubectl(node, &stored).await?;
+        ensure!(links.lines().count() >= 2, "{links}");
+        Ok(())
+    })
+    .await?;
     upstream.kill()?;
 
     let large = farm.route(&json!({"repo": "github.com/cold/large", "arch": "amd64"})).await?;
-    until(node, "get events --field-selector reason=Preempted", |events| events.contains("warm-pool")).await?;
-    until(node, PLACEHOLDERS, |phases| phases == "Pending").await?;
+    let preempted = ListParams::default().fields("reason=Preempted");
+    eventually("the placeholder is preempted", async || {
+        let events = Api::<Event>::namespaced(node.client(), BUILDS).list(&preempted).await?;
+        let mut names = events.into_iter().filter_map(|event| event.involved_object.name);
+        names.find(|name| name.contains("warm-pool")).context("no Event")
+    })
+    .await?;
+    the_placeholder_is(node, "Pending").await?;
     build(&farm, &large, &s3).await.context("with the upstream gone")?;
     // A placeholder without room is no fault of the installation.
     process::combined_output(bko(node, &[&["cluster", "init"], &FLAGS[..]].concat())?).await?;
@@ -54,7 +67,7 @@ async fn upstream(node: &Node) -> anyhow::Result<Process> {
     let mut command = node.tools().command("docker-registry");
     command.args(["serve", "/run/bko/registry.yaml"]).env("REGISTRY_HTTP_ADDR", format!("{}:5001", node.address()));
     let (upstream, url) = (Process::spawn("upstream", command)?, format!("http://{}:5001/v2/", node.address()));
-    upstream.wait_until(SOON, async || process::answers(&url).await).await?;
+    upstream.wait_until(DEADLINE, async || process::answers(&url).await).await?;
     Ok(upstream)
 }
 
@@ -104,14 +117,13 @@ async fn kubectl(node: &Node, line: &str) -> anyhow::Result<String> {
     process::output(kubectl).await
 }
 
-async fn until(node: &Node, line: &str, holds: fn(&str) -> bool) -> anyhow::Result<()> {
-    let begun = std::time::Instant::now();
-    loop {
-        let printed = kubectl(node, line).await;
-        if printed.as_deref().is_ok_and(holds) {
-            return Ok(());
-        }
-        ensure!(begun.elapsed() < SOON, "kubectl {line}: {printed:?}");
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
+async fn the_placeholder_is(node: &Node, phase: &str) -> anyhow::Result<()> {
+    let selector = ListParams::default().labels("app.kubernetes.io/component=warm-pool");
+    eventually(&format!("the placeholder is {phase}"), async || {
+        let pods = Api::<Pod>::namespaced(node.client(), BUILDS).list(&selector).await?;
+        let phases: Vec<_> = pods.into_iter().filter_map(|pod| pod.status?.phase).collect();
+        ensure!(phases == [phase], "{phases:?}");
+        Ok(())
+    })
+    .await
 }

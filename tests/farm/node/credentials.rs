@@ -4,7 +4,6 @@
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::Arc;
 
 use anyhow::{Context, ensure};
 use bko_testkit::installation::{DOMAIN, Installation, OPERATOR, bko};
@@ -12,16 +11,16 @@ use bko_testkit::{Node, executable, process};
 use k8s_openapi::api::core::v1::Service;
 use kube::Api;
 
-pub(crate) async fn a_ci_needs_nothing_but_the_credentials(node: Arc<Node>) -> anyhow::Result<()> {
-    let farm = Installation::install(&node).await?;
-    names(&node).await?;
-    let machine = Machine::new(&node, farm.base())?;
+pub(crate) async fn a_ci_needs_nothing_but_the_credentials(farm: &Installation<'_>) -> anyhow::Result<()> {
+    let node = farm.node;
+    names(node).await?;
+    let machine = Machine::new(node, farm.base())?;
     let with_client = shell_block("README.md", "## Use it from CI")?;
     let with_curl = shell_block("docs/build.md", "## Without bko-install")?;
     let (hand_over, build) = with_client.split_once(". ./farm.env\n").context("the README sources no credentials")?;
 
     // Whoever administers the farm does this; the rest is the CI's.
-    let mut command = bko(&node, &[])?;
+    let mut command = bko(node, &[])?;
     let kubeconfig = command.get_envs().find_map(|(name, value)| (name == "KUBECONFIG").then_some(value?.to_owned()));
     command = machine.shell(hand_over);
     command.env("KUBECONFIG", kubeconfig.context("no kubeconfig")?);

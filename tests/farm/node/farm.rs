@@ -1,41 +1,42 @@
 //! The main job on a real node: installed by itself, routed, built, warm.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use bko_farm_core::api::{BuildProject, Phase};
+use bko_farm_core::api::BuildProject;
 use bko_testkit::installation::{BUILDS, FLAGS, Installation, OPERATOR, Route, bko};
-use bko_testkit::{Node, process};
+use bko_testkit::{eventually, process};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Pod};
 use kube::api::{ListParams, PostParams};
-use kube::runtime::wait::await_condition;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
+use crate::installed::{PATIENT, init, until};
+
 const REPO: &str = "github.com/acme/cart";
-const SOON: Duration = Duration::from_secs(60);
 
 fn project(repo: &str) -> Value {
     json!({"repo": repo, "arch": "amd64"})
 }
 
 /// One long story, since each chapter needs what the last one left.
-pub(crate) async fn the_main_job(node: Arc<Node>) -> anyhow::Result<()> {
-    let farm = Installation::install(&node).await?;
-    own_pods_run_confined(&farm).await?;
-    a_second_init_writes_nothing(&farm).await?;
-    every_check_passes(&farm).await?;
-    let route = builds_are_warm_the_second_time(&farm).await?;
-    the_status_tells_what_the_cache_saved(&farm, &route).await?;
-    spellings_share_a_daemon_and_targets_do_not(&farm, &route).await?;
-    a_fork_has_its_own(&farm, &route).await?;
-    idle_goes_to_zero_and_comes_back_warm(&farm, route).await?;
-    the_fork_is_reaped(&farm).await?;
-    status_is_ready(&farm).await
+pub(crate) async fn the_main_job(farm: &Installation<'_>) -> anyhow::Result<()> {
+    let route = builds_are_warm_the_second_time(farm).await?;
+    the_status_tells_what_the_cache_saved(farm, &route).await?;
+    a_fork_has_its_own(farm, &route).await?;
+    spellings_share_a_daemon_and_targets_do_not(farm, &route).await?;
+    let fork = format!("fork{}", route.key);
+    idle_goes_to_zero_and_comes_back_warm(farm, route).await?;
+    the_fork_is_reaped(farm, &fork).await
+}
+
+pub(crate) async fn the_installation_is_sound(farm: &Installation<'_>) -> anyhow::Result<()> {
+    own_pods_run_confined(farm).await?;
+    a_second_init_writes_nothing(farm).await?;
+    every_check_passes(farm).await?;
+    status_is_ready(farm).await
 }
 
 async fn own_pods_run_confined(farm: &Installation<'_>) -> anyhow::Result<()> {
@@ -60,13 +61,11 @@ async fn own_pods_run_confined(farm: &Installation<'_>) -> anyhow::Result<()> {
 
 async fn a_second_init_writes_nothing(farm: &Installation<'_>) -> anyhow::Result<()> {
     let since = Timestamp::now();
-    let mut init = bko(farm.node, &["cluster", "init"])?;
-    init.args(FLAGS);
-    process::combined_output(init).await?;
+    init(farm.node, &[PATIENT]).await?;
     let writes = farm.node.audit().writes_by("bko-install", since).await?;
     ensure!(writes.is_empty(), "{writes:?}");
     let mut plan = bko(farm.node, &["cluster", "plan"])?;
-    plan.args(&FLAGS[..FLAGS.len() - 1]);
+    plan.args(&FLAGS[..FLAGS.len() - 1]).arg(PATIENT);
     process::combined_output(plan).await.map(|_| ())
 }
 
@@ -91,7 +90,7 @@ async fn the_status_tells_what_the_cache_saved(farm: &Installation<'_>, route: &
     farm.begin(&route.endpoint, "sampled", 6).await?.succeeds("nothing").await?;
     let projects = Api::<BuildProject>::namespaced(farm.node.client(), BUILDS);
     let noted = |project: Option<&BuildProject>| project.is_some_and(|p| p.status_or_default().last_builds.len() >= 4);
-    let project = tokio::time::timeout(SOON, await_condition(projects, &route.key, noted)).await??;
+    let project = until(&projects, &route.key, "has noted its builds", noted).await?;
     let builds = json!(project.context("no project")?.status_or_default().last_builds);
     let (warm, cold) = (&builds[1]["insight"], &builds[3]["insight"]);
     ensure!(cold["hitPercent"] == 0 && cold["waitedMs"].as_i64() > Some(0), "{builds:#}");
@@ -122,7 +121,7 @@ async fn builds_are_warm_the_second_time(farm: &Installation<'_>) -> anyhow::Res
     let ended = |pod: Option<&Pod>| {
         pod.and_then(|p| p.status.as_ref()).is_some_and(|s| s.phase.as_deref() == Some("Succeeded"))
     };
-    tokio::time::timeout(SOON, await_condition(pods, "hello", ended)).await.context("the image does not run")??;
+    until(&pods, "hello", "has succeeded", ended).await?;
     let printed = farm.node.logs("default", "hello").await?;
     ensure!(printed.starts_with("Hello from a build farm"), "{printed}");
     Ok(route)
@@ -158,13 +157,13 @@ async fn idle_goes_to_zero_and_comes_back_warm(farm: &Installation<'_>, route: R
     let client = farm.node.client();
     let (key, daemon) = (route.key.as_str(), format!("buildkitd-{}", route.key));
     farm.complete(&route).await?;
-    farm.until(key, "idle", SOON, |p| phase(p) == Some(Phase::Idle)).await?;
+    farm.goes_idle(key).await?;
     let sets = Api::<StatefulSet>::namespaced(client.clone(), BUILDS);
     let at_zero = |set: Option<&StatefulSet>| {
         set.is_some_and(|s| s.status.as_ref().is_some_and(|s| s.replicas == 0))
             && set.is_some_and(|s| s.spec.as_ref().and_then(|s| s.replicas) == Some(0))
     };
-    tokio::time::timeout(SOON, await_condition(sets, &daemon, at_zero)).await.context("not at zero")??;
+    until(&sets, &daemon, "is at zero", at_zero).await?;
     Api::<PersistentVolumeClaim>::namespaced(client, BUILDS).get(&format!("cache-{daemon}-0")).await?;
 
     let woken = farm.route(&project(REPO)).await?;
@@ -174,30 +173,22 @@ async fn idle_goes_to_zero_and_comes_back_warm(farm: &Installation<'_>, route: R
     farm.complete(&woken).await
 }
 
-async fn the_fork_is_reaped(farm: &Installation<'_>) -> anyhow::Result<()> {
-    let client = farm.node.client();
-    let gone = async {
-        let is_fork = |name: &str| name.contains("fork");
-        let projects = Api::<BuildProject>::namespaced(client.clone(), BUILDS);
-        let claims = Api::<PersistentVolumeClaim>::namespaced(client, BUILDS);
-        loop {
-            let left = projects.list(&ListParams::default()).await?.iter().any(|p| is_fork(&p.name_any()));
-            let kept = claims.list(&ListParams::default()).await?.iter().any(|c| is_fork(&c.name_any()));
-            if !left && !kept {
-                return anyhow::Ok(());
-            }
-            tokio::time::sleep(Duration::from_millis(500)).await;
+async fn the_fork_is_reaped(farm: &Installation<'_>, fork: &str) -> anyhow::Result<()> {
+    let projects = Api::<BuildProject>::namespaced(farm.node.client(), BUILDS);
+    eventually("the fork is reaped", async || {
+        if projects.get_opt(fork).await?.is_some() {
+            anyhow::bail!("{:?}", farm.without_wake(fork).await?.status);
         }
-    };
-    tokio::time::timeout(Duration::from_secs(120), gone).await.context("the fork or its cache is still there")?
+        Ok(())
+    })
+    .await?;
+    let claims = Api::<PersistentVolumeClaim>::namespaced(farm.node.client(), BUILDS);
+    let gone = |claim: Option<&PersistentVolumeClaim>| claim.is_none();
+    until(&claims, &format!("cache-buildkitd-{fork}-0"), "has gone", gone).await.map(drop)
 }
 
 async fn status_is_ready(farm: &Installation<'_>) -> anyhow::Result<()> {
     let printed = process::combined_output(bko(farm.node, &["cluster", "status"])?).await?;
     ensure!(printed.contains("server") && printed.contains("gateway"), "{printed}");
     Ok(())
-}
-
-fn phase(project: &BuildProject) -> Option<Phase> {
-    project.status.as_ref().and_then(|status| status.phase)
 }

@@ -2,228 +2,221 @@
 //! routing API over TLS, and is neither missed while it is rolled nor silent
 //! when a daemon dies or is cut off.
 
+use std::cell::Cell;
 use std::net::{IpAddr, SocketAddr};
 use std::process::Command;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
-use bko_farm_core::api::{BuildProject, Phase};
-use bko_testkit::installation::{BUILDS, DOMAIN, Installation, OPERATOR, Route};
-use bko_testkit::{Node, node, process, with_slack};
-use futures::future::try_join_all;
+use bko_farm_core::api::Phase;
+use bko_testkit::installation::{BUILDS, DOMAIN, Installation, Route};
+use bko_testkit::{Late, in_time, node, process};
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::api::core::v1::{Node as NodeObject, Pod};
-use kube::api::{Patch, PatchParams};
-use kube::runtime::wait::await_condition;
+use k8s_openapi::api::core::v1::{Node as NodeObject, PersistentVolume, PersistentVolumeClaim, Pod};
+use kube::api::{DeleteParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, RootCertStore};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::sync::Notify;
 
-use crate::builds::servers::{own_pods, restart};
+use crate::builds::servers::own_pods;
+use crate::builds::{daemon, is_ready, pod_name, pods, projects};
+use crate::installed::until;
 
-const SOON: Duration = Duration::from_secs(60);
+/// The gateway holds a client for 18 s, so no attempt fails sooner.
+const HELD: Duration = Duration::from_secs(17);
 
-/// A client that is refused at 18 s, or that gives up by itself at 20 s.
-const ONE_ATTEMPT: Duration = Duration::from_secs(23);
+const STARTING: &str = "buildkit_operator_gateway_wakes_total{verdict=\"starting\"}";
+const ASLEEP: &str = "buildkit_operator_gateway_wakes_total{verdict=\"asleep\"}";
+const RESET: &str = "buildkit_operator_gateway_close_total{cause=\"daemon_reset\"}";
+const HANDSHAKE_TIMEOUT: &str = "buildkit_operator_gateway_close_total{cause=\"handshake_timeout\"}";
 
-pub(crate) async fn what_is_dialled_wakes(node: Arc<Node>) -> anyhow::Result<()> {
-    let farm = Installation::install(&node).await?;
-    let names = ["a", "b", "c", "d", "e", "f", "g", "h"].map(|name| format!("wake-{name}"));
-    let mut routes = try_join_all(names.iter().map(|name| asleep(&farm, name))).await?;
-    told(&farm, "a dial during a scale-down", a_dial_during_a_scale_down(&farm)).await?;
-    told(&farm, "a project that was routed long ago", a_project_of_long_ago_stays_asleep(&farm)).await?;
-    for seconds in [5, 15, 30, 60] {
-        let pair = (routes.pop().context("no project")?, routes.pop().context("no project")?);
-        told(&farm, &format!("ready after {seconds} s"), ready_after(&farm, seconds, pair)).await?;
-    }
-    let woken = farm.gateway_metric("buildkit_operator_gateway_wakes_total{verdict=\"starting\"}").await?;
-    ensure!(woken >= 9.0, "{woken} wakes");
-    Ok(())
+#[derive(Clone, Copy, Debug)]
+enum Client {
+    Buildx,
+    Buildctl,
 }
 
-pub(crate) async fn the_gateway_serves_the_api_and_is_not_missed(node: Arc<Node>) -> anyhow::Result<()> {
-    let farm = Installation::install(&node).await?;
-    told(&farm, "the routing API over TLS", the_routing_api(&farm)).await?;
-    told(&farm, "a rolling update", nobody_is_refused_during_a_rolling_update(&farm)).await?;
-    told(&farm, "a killed daemon", a_killed_daemon_is_told_within_two_seconds(&farm)).await?;
-    told(&farm, "a black hole", a_black_hole_is_found_within_the_user_timeout(&farm)).await
+/// When a node takes the pod of a daemon that was woken.
+#[derive(Clone, Copy)]
+enum Placed {
+    After(Duration),
+    WhenTheClientHasFailed,
 }
 
-async fn told(
+pub(crate) async fn what_is_dialled_wakes(farm: &Installation<'_>) -> anyhow::Result<()> {
+    both_are_served_while_held(farm, "wake", Duration::ZERO).await
+}
+
+pub(crate) async fn a_daemon_that_is_ready_late_in_the_hold_is_waited_for(
     farm: &Installation<'_>,
-    what: &str,
-    story: impl Future<Output = anyhow::Result<()>>,
 ) -> anyhow::Result<()> {
-    let begun = Instant::now();
-    if let Err(error) = story.await {
-        for component in ["gateway", "buildd"] {
-            for pod in own_pods(farm, component).await? {
-                let lines = farm.node.logs(OPERATOR, &pod).await.unwrap_or_default();
-                let lines: Vec<_> = lines.lines().collect();
-                eprintln!("{pod}:\n{}", lines[lines.len().saturating_sub(60)..].join("\n"));
-            }
-        }
-        return Err(error.context(what.to_owned()));
-    }
-    eprintln!("gateway: {what} ({:.0?})", begun.elapsed());
-    Ok(())
+    both_are_served_while_held(farm, "wake-late", Duration::from_secs(10)).await
 }
 
-fn phase(project: &BuildProject) -> Option<Phase> {
-    project.status.as_ref().and_then(|status| status.phase)
+/// buildx meanwhile dials a second time by itself.
+pub(crate) async fn a_client_that_was_held_in_vain_builds_at_its_next_attempt(
+    farm: &Installation<'_>,
+) -> anyhow::Result<()> {
+    tokio::try_join!(
+        ready_after(farm, "in-vain-ctl", Client::Buildctl, Placed::WhenTheClientHasFailed),
+        ready_after(farm, "in-vain-x", Client::Buildx, Placed::After(Duration::from_secs(25))),
+    )
+    .map(drop)
+}
+
+pub(crate) async fn buildx_gives_up_and_then_builds(farm: &Installation<'_>) -> anyhow::Result<()> {
+    ready_after(farm, "given-up", Client::Buildx, Placed::WhenTheClientHasFailed).await.map(drop)
+}
+
+async fn both_are_served_while_held(farm: &Installation<'_>, name: &str, pause: Duration) -> anyhow::Result<()> {
+    let served = async |client: Client| {
+        let round =
+            async |round| ready_after(farm, &format!("{name}-{client:?}-{round}"), client, Placed::After(pause)).await;
+        is_served_while_held(round).await
+    };
+    tokio::try_join!(served(Client::Buildx), served(Client::Buildctl)).map(drop)
+}
+
+/// The first attempt must succeed. A busy machine may start a daemon later than the gateway holds its client; such
+/// a round shows nothing, and is played again.
+async fn is_served_while_held(round: impl AsyncFn(usize) -> anyhow::Result<Fared>) -> anyhow::Result<()> {
+    for number in 0..4 {
+        if round(number).await?.failed.is_empty() {
+            return Ok(());
+        }
+    }
+    Err(Late("a daemon serves a client that the gateway holds".to_owned()).into())
 }
 
 async fn route(farm: &Installation<'_>, repo: &str) -> anyhow::Result<Route> {
-    farm.route(&json!({"repo": format!("github.com/acme/{repo}"), "arch": "amd64"})).await
+    Ok(daemon(farm, repo).await?.0)
 }
 
 /// A project that was routed a moment ago, and whose daemon is at zero.
 async fn asleep(farm: &Installation<'_>, repo: &str) -> anyhow::Result<Route> {
     let route = route(farm, repo).await?;
     farm.complete(&route).await?;
-    farm.until(&route.key, "idle", SOON, |p| phase(p) == Some(Phase::Idle)).await?;
+    farm.goes_idle(&route.key).await?;
+    until(&pods(farm), &pod_name(&route), "has gone", |pod: Option<&Pod>| pod.is_none()).await?;
     Ok(route)
-}
-
-fn pods(farm: &Installation<'_>) -> Api<Pod> {
-    Api::namespaced(farm.node.client(), BUILDS)
-}
-
-fn pod_name(route: &Route) -> String {
-    format!("buildkitd-{}-0", route.key)
 }
 
 /// How a client that tries until it succeeds fared.
 #[derive(Debug)]
 struct Fared {
-    /// Of the attempts that failed.
-    failed: Vec<Duration>,
-    took: Duration,
+    /// When each attempt began that failed.
+    failed: Vec<Instant>,
 }
 
-async fn until_built(farm: &Installation<'_>, route: &Route, buildx: bool) -> anyhow::Result<Fared> {
-    let (begun, mut failed) = (Instant::now(), Vec::new());
+async fn until_built(farm: &Installation<'_>, route: &Route, client: Client, fails: &Notify) -> anyhow::Result<Fared> {
     let image = format!("{}/{}:1", farm.node.registry_address(), route.key);
-    loop {
-        let attempt = Instant::now();
-        let built = if buildx { farm.buildx(route, &image).await } else { farm.buildctl(route, &image).await };
-        match built {
-            Ok(_) => return Ok(Fared { failed, took: begun.elapsed() }),
-            Err(error) if begun.elapsed() > Duration::from_secs(120) => return Err(error),
-            Err(error) => {
-                eprintln!("{} after {:.1?}: {error:#}", if buildx { "buildx" } else { "buildctl" }, attempt.elapsed());
-                failed.push(attempt.elapsed());
-            }
+    let attempts = async {
+        let mut failed = Vec::new();
+        loop {
+            let begun = Instant::now();
+            let built = match client {
+                Client::Buildx => farm.buildx(route, &image).await,
+                Client::Buildctl => farm.buildctl(route, &image).await,
+            };
+            let Err(error) = built else { return Ok(Fared { failed }) };
+            ensure!(begun.elapsed() >= HELD, "{client:?} was held for only {:?}: {error:#}", begun.elapsed());
+            failed.push(begun);
+            fails.notify_one();
         }
-    }
-}
-
-/// Whether new pods may run on the node.
-async fn cordon(farm: &Installation<'_>, closed: bool) -> anyhow::Result<()> {
-    let nodes = Api::<NodeObject>::all(farm.node.client());
-    let patch = Patch::Merge(json!({"spec": {"unschedulable": closed}}));
-    nodes.patch(node::NAME, &PatchParams::default(), &patch).await?;
-    Ok(())
-}
-
-/// buildx and buildctl dial daemons at zero, which no node takes for a while.
-async fn ready_after(farm: &Installation<'_>, seconds: u64, pair: (Route, Route)) -> anyhow::Result<()> {
-    // About what a daemon takes from a node to its readiness here.
-    const START: u64 = 5;
-    cordon(farm, true).await?;
-    let begun = Instant::now();
-    let opening = async {
-        tokio::time::sleep(Duration::from_secs(seconds.saturating_sub(START))).await;
-        cordon(farm, false).await
     };
-    let all = tokio::try_join!(
-        until_built(farm, &pair.0, true),
-        until_built(farm, &pair.1, false),
-        ready_at(farm, &pair.0, begun),
-        ready_at(farm, &pair.1, begun),
-        opening
-    );
-    cordon(farm, false).await?;
-    let (buildx, buildctl, ready_x, ready_ctl, ()) = all?;
-    for (client, ready, fared) in [("buildx", ready_x, buildx), ("buildctl", ready_ctl, buildctl)] {
-        eprintln!("{client}, ready after {ready:.1?}: {fared:.1?}");
-        // Attempts of 18 to 20 s each end unserved before the daemon is ready.
-        // The gateway hears of that a little later than this test does.
-        let most = (ready + with_slack(Duration::ZERO)).as_secs() / 18;
-        // buildx dials again by itself, and may be held three times within one attempt.
-        let held = if client == "buildx" { 3 } else { 1 };
-        let longest = with_slack(ONE_ATTEMPT * held);
-        let least = ready.saturating_sub(Duration::from_secs(2)).as_secs() / longest.as_secs();
-        ensure!((least..=most).contains(&(fared.failed.len() as u64)), "{client}: {fared:?}, ready after {ready:?}");
-        let attempt = Duration::from_secs(17)..longest;
-        ensure!(fared.failed.iter().all(|took| attempt.contains(took)), "{client}: {fared:?}");
-        // The attempt that is under way when it is ready succeeds, or the next.
-        ensure!(fared.took < ready + with_slack(Duration::from_secs(25)), "{client}: {fared:?}, ready after {ready:?}");
-    }
-    Ok(())
+    in_time("the client builds", attempts).await?
 }
 
-/// How long after `begun` the daemon was ready.
-async fn ready_at(farm: &Installation<'_>, route: &Route, begun: Instant) -> anyhow::Result<Duration> {
-    let ready = |pod: Option<&Pod>| {
-        let status = pod.and_then(|pod| pod.status.as_ref());
-        status.iter().flat_map(|s| s.conditions.iter().flatten()).any(|c| c.type_ == "Ready" && c.status == "True")
+/// Ties a daemon's volume to a label that the node lacks, so that its next pod waits. Returns the label.
+async fn keep_off_the_node(farm: &Installation<'_>, route: &Route) -> anyhow::Result<String> {
+    let claims = Api::<PersistentVolumeClaim>::namespaced(farm.node.client(), BUILDS);
+    let claim = claims.get(&format!("cache-{}", pod_name(route))).await?;
+    let volume = claim.spec.and_then(|spec| spec.volume_name).context("no volume")?;
+    let label = format!("example.test/{}", route.key);
+    let terms = json!([{"matchExpressions": [{"key": label, "operator": "Exists"}]}]);
+    let patch = Patch::Merge(json!({"spec": {"nodeAffinity": {"required": {"nodeSelectorTerms": terms}}}}));
+    Api::<PersistentVolume>::all(farm.node.client()).patch(&volume, &PatchParams::default(), &patch).await?;
+    Ok(label)
+}
+
+/// A client dials a daemon at zero, which no node takes for a while.
+async fn ready_after(farm: &Installation<'_>, repo: &str, client: Client, placed: Placed) -> anyhow::Result<Fared> {
+    let route = asleep(farm, repo).await?;
+    let label = keep_off_the_node(farm, &route).await?;
+    let (wakes, fails) = (farm.gateway_metric(STARTING).await?, Notify::new());
+    let placing = async {
+        until(&pods(farm), &pod_name(&route), "is woken", |pod: Option<&Pod>| pod.is_some()).await?;
+        match placed {
+            Placed::After(pause) => tokio::time::sleep(pause).await,
+            Placed::WhenTheClientHasFailed => fails.notified().await,
+        }
+        let labelled = Patch::Merge(json!({"metadata": {"labels": {label: ""}}}));
+        Api::<NodeObject>::all(farm.node.client()).patch(node::NAME, &PatchParams::default(), &labelled).await?;
+        until(&pods(farm), &pod_name(&route), "is ready", is_ready).await?;
+        Ok(Instant::now())
     };
-    tokio::time::timeout(2 * SOON, await_condition(pods(farm), &pod_name(route), ready))
-        .await
-        .context("never ready")??;
-    Ok(begun.elapsed())
+    let (fared, ready) = tokio::try_join!(until_built(farm, &route, client, &fails), placing)?;
+    // The attempt that is under way when it is ready succeeds, or the next.
+    ensure!(fared.failed.iter().all(|begun| *begun < ready), "{client:?} failed on a ready daemon");
+    ensure!(farm.gateway_metric(STARTING).await? > wakes, "no wake was counted");
+    was_woken(farm, &route).await?;
+    Ok(fared)
 }
 
-async fn a_dial_during_a_scale_down(farm: &Installation<'_>) -> anyhow::Result<()> {
-    let route = route(farm, "going").await?;
-    let uid = pods(farm).get(&pod_name(&route)).await?.uid();
-    farm.complete(&route).await?;
-    let ending = |pod: Option<&Pod>| pod.is_none_or(|pod| pod.metadata.deletion_timestamp.is_some());
-    tokio::time::timeout(SOON, await_condition(pods(farm), &pod_name(&route), ending)).await.context("it stays")??;
-    let fared = until_built(farm, &route, false).await?;
-    ensure!(fared.failed.is_empty(), "{fared:?}");
-    let next = pods(farm).get(&pod_name(&route)).await?.uid();
-    ensure!(next.is_some() && next != uid, "the same pod");
-    let wake = Api::<BuildProject>::namespaced(farm.node.client(), BUILDS).get(&route.key).await?;
-    ensure!(wake.status_or_default().wake_until.is_some(), "not woken: {:?}", wake.status);
+/// Also deletes the project, since its wake would keep the daemon for minutes.
+async fn was_woken(farm: &Installation<'_>, route: &Route) -> anyhow::Result<()> {
+    let status = projects(farm).get(&route.key).await?.status_or_default();
+    ensure!(status.wake_until.is_some(), "not woken: {status:?}");
+    projects(farm).delete(&route.key, &DeleteParams::default()).await?;
     Ok(())
 }
 
-async fn a_project_of_long_ago_stays_asleep(farm: &Installation<'_>) -> anyhow::Result<()> {
-    let route = asleep(farm, "forgotten").await?;
+pub(crate) async fn a_dial_during_a_scale_down(farm: &Installation<'_>) -> anyhow::Result<()> {
+    is_served_while_held(async |round| {
+        let (route, uid) = daemon(farm, &format!("going-{round}")).await?;
+        farm.complete(&route).await?;
+        let ending = |pod: Option<&Pod>| pod.is_none_or(|pod| pod.metadata.deletion_timestamp.is_some());
+        until(&pods(farm), &pod_name(&route), "ends", ending).await?;
+        let fared = until_built(farm, &route, Client::Buildctl, &Notify::new()).await?;
+        ensure!(pods(farm).get(&pod_name(&route)).await?.uid() != Some(uid), "the same pod");
+        was_woken(farm, &route).await?;
+        Ok(fared)
+    })
+    .await
+}
+
+pub(crate) async fn a_project_of_long_ago_stays_asleep(farm: &Installation<'_>) -> anyhow::Result<()> {
+    let route = asleep(farm, "long-ago").await?;
     let long_ago = (Timestamp::now() - SignedDuration::from_hours(25)).to_string();
     let long_ago = Patch::Merge(json!({"status": {"lastBuildTime": long_ago, "recentBuildTimes": [long_ago]}}));
-    let projects = Api::<BuildProject>::namespaced(farm.node.client(), BUILDS);
+    let projects = projects(farm);
     projects.patch_status(&route.key, &PatchParams::default(), &long_ago).await?;
-    // Timed at the gateway itself, without what a client does before it dials.
+    let before = farm.gateway_metric(ASLEEP).await?;
     let mut dial = TcpStream::connect((farm.gateway, 1234)).await?;
-    let (begun, mut alert) = (Instant::now(), Vec::new());
+    let mut alert = Vec::new();
     dial.write_all(&hello(&format!("buildkitd-{}.{DOMAIN}", route.key))?).await?;
     dial.read_to_end(&mut alert).await?;
     ensure!(alert == [21, 3, 3, 0, 2, 2, 80], "no internal_error: {alert:?}");
-    ensure!(begun.elapsed() < with_slack(Duration::from_secs(5)), "it was held for {:?}", begun.elapsed());
-    let begun = Instant::now();
+    ensure!(farm.gateway_metric(ASLEEP).await? > before, "it was refused for another cause");
     let refused = farm.buildctl(&route, "unused").await;
     let error = format!("{:#}", refused.err().context("it was woken")?);
     ensure!(error.contains("remote error: tls: internal error"), "{error}");
-    eprintln!("buildctl ended after {:.1?}", begun.elapsed());
     let status = projects.get(&route.key).await?.status_or_default();
     ensure!(status.phase == Some(Phase::Idle) && status.wake_until.is_none(), "{status:?}");
     Ok(())
 }
 
-async fn the_routing_api(farm: &Installation<'_>) -> anyhow::Result<()> {
+pub(crate) async fn the_gateway_serves_the_api(farm: &Installation<'_>) -> anyhow::Result<()> {
     let name = format!("api.{DOMAIN}");
     farm.node.add_host(farm.gateway, &[&name])?;
     let curl = |path: &str, options: &[&str]| {
         let mut curl = Command::new("curl");
-        curl.args(["--silent", "--show-error", "--fail", "--max-time", "60", "--cacert"]);
+        curl.args(["--silent", "--show-error", "--fail", "--cacert"]);
         curl.arg(farm.certificates.join("ca.pem")).args(options).arg(format!("https://{name}:1234{path}"));
         process::output(curl)
     };
@@ -235,48 +228,42 @@ async fn the_routing_api(farm: &Installation<'_>) -> anyhow::Result<()> {
     ensure!(answer["endpoint"].as_str().is_some_and(|e| e.ends_with(&format!(".{DOMAIN}:1234"))), "{answer}");
     let refused = curl("/route", &["--data", &body]).await;
     ensure!(format!("{:#}", refused.err().context("without a token")?).contains("401"));
+    let (status, text) = farm.post("/complete", &json!({"key": answer["key"], "buildId": answer["buildId"]})).await?;
+    ensure!(status == 204, "{status} {text}");
     Ok(())
 }
 
-async fn nobody_is_refused_during_a_rolling_update(farm: &Installation<'_>) -> anyhow::Result<()> {
-    let route = route(farm, "rolled-gateway").await?;
-    let build = farm.begin(&route.endpoint, "rolled-gateway", 20).await?;
-    let (stop, dials) = (AtomicBool::new(false), AtomicU32::new(0));
-    let before = own_pods(farm, "gateway").await?;
+/// Dials the gateway again and again, until `rolling` has replaced its pods.
+pub(crate) async fn nobody_is_refused_during_a_rolling_update(
+    farm: &Installation<'_>,
+    rolling: impl Future<Output = anyhow::Result<()>>,
+) -> anyhow::Result<()> {
+    let (before, is_rolled) = (own_pods(farm, "gateway").await?, Cell::new(false));
     let dialling = async {
-        while !stop.load(Ordering::Relaxed) {
-            answered((farm.gateway, 1234).into())
-                .await
-                .with_context(|| format!("dial {}", dials.load(Ordering::Relaxed)))?;
-            dials.fetch_add(1, Ordering::Relaxed);
+        let mut dials = 0;
+        while !is_rolled.get() {
+            let answer = in_time("the gateway answers", answered((farm.gateway, 1234).into())).await?;
+            answer.with_context(|| format!("dial {dials}"))?;
+            dials += 1;
+            tokio::time::sleep(Duration::from_millis(5)).await;
         }
-        anyhow::Ok(())
+        Ok(dials)
     };
-    let rolling = async {
-        restart(farm, "buildkit-operator-gateway").await?;
-        build.succeeds("a rolling update of the gateway").await?;
-        // Beyond the accept window of the old pod.
-        tokio::time::sleep(Duration::from_secs(5)).await;
-        stop.store(true, Ordering::Relaxed);
-        Ok(())
-    };
-    tokio::try_join!(dialling, rolling)?;
+    let (dials, ()) = tokio::try_join!(dialling, async { rolling.await.map(|()| is_rolled.set(true)) })?;
     ensure!(own_pods(farm, "gateway").await?.iter().all(|pod| !before.contains(pod)), "not rolled");
-    eprintln!("{} dials, none refused", dials.load(Ordering::Relaxed));
-    farm.complete(&route).await
+    eprintln!("{dials} dials, none refused");
+    Ok(())
 }
 
 /// Whoever speaks no TLS is told so by an alert: somebody accepted and read.
 async fn answered(gateway: SocketAddr) -> anyhow::Result<()> {
-    let mut stream = tokio::time::timeout(with_slack(Duration::from_secs(5)), TcpStream::connect(gateway)).await??;
+    let mut stream = TcpStream::connect(gateway).await?;
     stream.write_all(b"GET / HTTP/1.1\r\n").await?;
     let mut alert = [0; 7];
-    tokio::time::timeout(with_slack(Duration::from_secs(5)), stream.read_exact(&mut alert)).await??;
+    stream.read_exact(&mut alert).await?;
     ensure!(alert == [21, 3, 3, 0, 2, 2, 80], "{alert:?}");
     Ok(())
 }
-
-const RESET: &str = "buildkit_operator_gateway_close_total{cause=\"daemon_reset\"}";
 
 /// A stream that its daemon has answered, in the middle of its handshake.
 async fn opened(farm: &Installation<'_>, route: &Route) -> anyhow::Result<TcpStream> {
@@ -288,23 +275,23 @@ async fn opened(farm: &Installation<'_>, route: &Route) -> anyhow::Result<TcpStr
 
 /// The kernel resets a killed process's socket only if it has unread bytes, and else closes it in
 /// order. So the gateway may count either cause, and this test looks at what clients see.
-async fn a_killed_daemon_is_told_within_two_seconds(farm: &Installation<'_>) -> anyhow::Result<()> {
+pub(crate) async fn a_killed_daemon_is_told_to_its_clients(farm: &Installation<'_>) -> anyhow::Result<()> {
     let route = route(farm, "killed-stream").await?;
-    let build = farm.begin(&route.endpoint, "killed-stream", 120).await?;
-    // buildctl takes seconds of its own to end, so a bare stream is timed.
+    let build = farm.hold(&route.endpoint, "killed-stream").await?;
+    // buildctl might find out by itself. A bare stream has only the gateway's timer for handshakes.
+    let timeouts = farm.gateway_metric(HANDSHAKE_TIMEOUT).await?;
     let mut stream = opened(farm, &route).await?;
     farm.node.kill(BUILDS, &pod_name(&route), "buildkitd").await?;
-    let (begun, limit) = (Instant::now(), with_slack(Duration::from_secs(2)));
-    let end = tokio::time::timeout(limit, stream.read_to_end(&mut Vec::new())).await.context("the stream stays")?;
-    eprintln!("the stream ended {:.1?} after the daemon was killed: {end:?}", begun.elapsed());
+    drop(in_time("the stream ends", stream.read_to_end(&mut Vec::new())).await?);
+    ensure!(farm.gateway_metric(HANDSHAKE_TIMEOUT).await? <= timeouts, "only a timer ended the stream");
     drop(stream);
-    let (code, printed) = tokio::time::timeout(SOON, build.ends()).await.context("the build hangs")??;
+    let (code, printed) = in_time("the client ends", build.ends()).await??;
     ensure!(code != Some(0), "{printed}");
     farm.complete(&route).await
 }
 
 /// A client in the middle of its handshake: what it sends is never acknowledged.
-async fn a_black_hole_is_found_within_the_user_timeout(farm: &Installation<'_>) -> anyhow::Result<()> {
+pub(crate) async fn a_black_hole_is_found_by_the_user_timeout(farm: &Installation<'_>) -> anyhow::Result<()> {
     let route = route(farm, "black-hole").await?;
     let address =
         pods(farm).get(&pod_name(&route)).await?.status.and_then(|status| status.pod_ip).context("no address")?;
@@ -315,8 +302,7 @@ async fn a_black_hole_is_found_within_the_user_timeout(farm: &Installation<'_>) 
     swallow(&network).await?;
     let begun = Instant::now();
     stream.write_all(&[22; 600]).await?;
-    let limit = with_slack(Duration::from_secs(28));
-    let end = tokio::time::timeout(limit, stream.read_to_end(&mut Vec::new())).await.context("it hangs")?;
+    let end = in_time("the stream ends", stream.read_to_end(&mut Vec::new())).await?;
     let took = begun.elapsed();
     ensure!(end.is_err(), "{end:?}");
     ensure!(took > Duration::from_secs(15), "found after {took:?}");

@@ -2,20 +2,18 @@
 
 use std::fmt::Debug;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bko_testkit::node::BUILDKIT;
-use bko_testkit::{Node, process};
+use bko_testkit::{Node, executable, in_time, process};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use kube::api::PostParams;
-use kube::runtime::wait::await_condition;
 use kube::{Api, Resource};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-const SOON: Duration = Duration::from_secs(60);
+use crate::installed::until;
 
 async fn create<K>(node: &Node, namespace: &str, object: Value) -> anyhow::Result<()>
 where
@@ -33,7 +31,7 @@ async fn create_claim(node: &Node, namespace: &str, name: &str) -> anyhow::Resul
 
 async fn run_pod(node: &Node, namespace: &str, name: &str, spec: Value) -> anyhow::Result<Pod> {
     create::<Pod>(node, namespace, json!({"metadata": {"name": name}, "spec": spec})).await?;
-    tokio::time::timeout(SOON, node.wait_ready(namespace, name)).await?
+    in_time("the pod is ready", node.wait_ready(namespace, name)).await?
 }
 
 /// Runs a pod that succeeds, and returns what it printed.
@@ -44,7 +42,7 @@ async fn run_to_end(node: &Node, namespace: &str, name: &str, container: Value) 
         pod.and_then(|pod| pod.status.as_ref()).is_some_and(|status| status.phase.as_deref() == Some("Succeeded"))
     };
     let pods = Api::namespaced(node.client(), namespace);
-    tokio::time::timeout(SOON, await_condition(pods, name, succeeded)).await??;
+    until(&pods, name, "has succeeded", succeeded).await?;
     node.logs(namespace, name).await
 }
 
@@ -97,7 +95,10 @@ pub(crate) async fn own_image_runs(node: Arc<Node>) -> anyhow::Result<()> {
     let image = node.own_image().await?;
     let container = json!({"name": "main", "image": image, "imagePullPolicy": "Never", "args": ["--version"]});
     let printed = run_to_end(&node, &namespaces.builds, "version", container).await?;
-    assert_eq!(printed.trim(), concat!("bko-install ", env!("CARGO_PKG_VERSION")));
+    let mut outside = std::process::Command::new(executable::executable()?);
+    outside.arg("--version");
+    assert!(printed.starts_with(concat!("bko-install ", env!("CARGO_PKG_VERSION"))), "{printed}");
+    assert_eq!(printed, process::output(outside).await?);
     namespaces.delete(&client).await
 }
 

@@ -7,18 +7,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use bko_testkit::installation::{DOMAIN, FLAGS, Installation, OPERATOR, bko};
+use bko_testkit::installation::{DOMAIN, Installation, OPERATOR};
 use bko_testkit::node::BUILDKIT;
 use bko_testkit::{Node, executable, process};
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use kube::api::PostParams;
-use kube::runtime::wait::await_condition;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep_until};
 
 use crate::builds::servers::own_pods;
-use crate::lifetime::clean;
+use crate::installed::{self, Left, init, until};
 
 const REPO: &str = "github.com/acme/shop";
 const SCRATCH: &str = "/run/bko/identity";
@@ -26,23 +25,19 @@ const SCRATCH: &str = "/run/bko/identity";
 const LIFETIME: u64 = 25;
 
 pub(crate) async fn each_daemon_has_clients_of_its_own(node: Arc<Node>) -> anyhow::Result<()> {
-    clean(&node).await?;
+    installed::nothing(&node).await?;
     let others = node.namespaces("ci");
     others.create(&node.client()).await?;
-    let outcome = story(&node, &others.builds).await;
-    // The values are recorded, and would apply to the next test.
-    clean(&node).await?;
-    outcome
+    story(&node, &others.builds).await
 }
 
 async fn story(node: &Node, namespace: &str) -> anyhow::Result<()> {
-    node.own_image().await?;
     let rule = json!({"namespace": namespace, "serviceAccount": "*", "repo": "github.com/acme/{serviceAccount}"});
     let providers = json!([{"type": "kubernetes", "audience": DOMAIN, "rules": [rule]}]);
-    let mut init = bko(node, &["cluster", "init", "--set=identity.dataPath=project"])?;
-    init.args(FLAGS).arg(format!("--set=oidc.providers={providers}"));
-    init.arg(format!("--set=identity.certificateLifetime={LIFETIME}s"));
-    process::combined_output(init).await?;
+    let providers = format!("--set=oidc.providers={providers}");
+    let lifetime = format!("--set=identity.certificateLifetime={LIFETIME}s");
+    init(node, &["--set=identity.dataPath=project", &providers, &lifetime]).await?;
+    installed::leaves(Left::Changed).await;
     let farm = Installation::open(node).await?;
     tokio::try_join!(
         async { a_pair_opens_one_daemon_for_a_while(&farm).await.context("pairs") },
@@ -127,8 +122,13 @@ async fn a_pod_builds(farm: &Installation<'_>, namespace: &str) -> anyhow::Resul
     let mut pod: Value = serde_yaml::from_str(&example)?;
     // What the user's image and DNS would have.
     let mut add = |list: &str, item: Value| pod.pointer_mut(list).unwrap().as_array_mut().unwrap().push(item);
-    let program = std::path::absolute(executable::executable()?)?;
-    for (name, from, to) in [("program", program, "/usr/bin/bko-install"), ("src", context(farm, "pod")?, "/src")] {
+    let bin = format!("{SCRATCH}/bin");
+    let program = Path::new(&bin).join("bko-install");
+    std::fs::create_dir_all(&bin)?;
+    bko_engine::image::transplant(&executable::executable()?, &program)?;
+    let (libraries, source) =
+        (("libraries", bin.as_str().into(), bin.as_str()), ("src", context(farm, "pod")?, "/src"));
+    for (name, from, to) in [("program", program, "/usr/bin/bko-install"), libraries, source] {
         add("/spec/volumes", json!({"name": name, "hostPath": {"path": from}}));
         add("/spec/containers/0/volumeMounts", json!({"name": name, "mountPath": to}));
     }
@@ -137,8 +137,8 @@ async fn a_pod_builds(farm: &Installation<'_>, namespace: &str) -> anyhow::Resul
     pods.create(&PostParams::default(), &serde_json::from_value(pod)?).await?;
     let ended = |pod: Option<&Pod>| matches!(json!(pod)["status"]["phase"].as_str(), Some("Succeeded" | "Failed"));
     let placed = |pod: Option<&Pod>| json!(pod)["status"]["podIP"].is_string() || ended(pod);
-    let address = json!(await_condition(pods.clone(), "build", placed).await?)["status"]["podIP"].take();
-    let status = json!(await_condition(pods, "build", ended).await?)["status"].take();
+    let address = json!(until(&pods, "build", "has an address", placed).await?)["status"]["podIP"].take();
+    let status = json!(until(&pods, "build", "has ended", ended).await?)["status"].take();
     let printed = farm.node.logs(namespace, "build").await?;
     ensure!(status["phase"] == "Succeeded" && printed.contains("pod outlived its pair"), "{status}\n{printed}");
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, Output};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context, ensure};
 use bko_testkit::installation::{BUILDS, FLAGS, Installation, OPERATOR, Route, bko};
@@ -13,18 +13,18 @@ use bko_testkit::{Node, process};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ConfigMap, Namespace, PersistentVolumeClaim, Pod, Secret};
 use kube::api::{DeleteParams, ListParams};
-use kube::runtime::wait::{await_condition, conditions};
+use kube::runtime::wait::conditions;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
+use crate::installed::{self, Left, NAMESPACES, until};
+
 const REPO: &str = "github.com/acme/kept";
-const SOON: Duration = Duration::from_secs(60);
 /// A build that is cut ends with the gateway, and this test with it.
 const SHORT_DRAIN: &str = "--set=gateway.drainSeconds=5";
-const NAMESPACES: [&str; 3] = [OPERATOR, BUILDS, "buildkit-system"];
 
 pub(crate) async fn from_an_export_to_a_removal(node: Arc<Node>) -> anyhow::Result<()> {
-    clean(&node).await?;
+    installed::nothing(&node).await?;
     node.own_image().await?;
     timed("an export is applied", an_export_is_applied_as_its_note_says(&node)).await?;
     let farm = Installation::open(&node).await?;
@@ -35,7 +35,9 @@ pub(crate) async fn from_an_export_to_a_removal(node: Arc<Node>) -> anyhow::Resu
     timed("caches stay", caches_stay_and_daemons_end(&farm, &route)).await?;
     drop(farm);
     timed("they are found again", caches_are_found_again(&node)).await?;
-    timed("everything goes", everything_goes_under_a_build(&node)).await
+    timed("everything goes", everything_goes_under_a_build(&node)).await?;
+    installed::leaves(Left::Nothing).await;
+    Ok(())
 }
 
 async fn timed<T>(what: &str, chapter: impl Future<Output = anyhow::Result<T>>) -> anyhow::Result<T> {
@@ -43,22 +45,6 @@ async fn timed<T>(what: &str, chapter: impl Future<Output = anyhow::Result<T>>) 
     let outcome = chapter.await.with_context(|| what.to_owned())?;
     eprintln!("{what} ({:.0?})", begun.elapsed());
     Ok(outcome)
-}
-
-/// What other tests have installed or left goes.
-pub(crate) async fn clean(node: &Node) -> anyhow::Result<()> {
-    let uninstall = ["cluster", "uninstall", "--delete-caches", "--cut-builds", "--timeout=3m"];
-    process::combined_output(bko(node, &uninstall)?).await?;
-    let namespaces = Api::<Namespace>::all(node.client());
-    for name in NAMESPACES {
-        if let Some(namespace) = namespaces.get_opt(name).await? {
-            namespaces.delete(name, &DeleteParams::default()).await?;
-            let uid = namespace.uid().context("no uid")?;
-            let gone = conditions::is_deleted(&uid);
-            tokio::time::timeout(SOON, await_condition(namespaces.clone(), name, gone)).await.context("it stays")??;
-        }
-    }
-    Ok(())
 }
 
 const EXPORT: &str = "/run/bko/export";
@@ -169,21 +155,19 @@ async fn init_takes_it_over(farm: &Installation<'_>, route: &Route) -> anyhow::R
 }
 
 async fn init(node: &Node) -> anyhow::Result<()> {
-    let mut init = bko(node, &["cluster", "init"])?;
-    init.args(FLAGS).arg(SHORT_DRAIN);
-    process::combined_output(init).await.map(|_| ())
+    installed::init(node, &[SHORT_DRAIN]).await.map(drop)
 }
 
 /// What `cluster uninstall` answers: its exit code, and all that it printed.
 async fn uninstall(node: &Node, flags: &[&str]) -> anyhow::Result<(Option<i32>, String)> {
-    let mut command = bko(node, &["cluster", "uninstall", "--timeout=2m"])?;
+    let mut command = bko(node, &["cluster", "uninstall", "--timeout=5m"])?;
     command.args(flags);
     let Output { status, stdout, stderr } = tokio::process::Command::from(command).kill_on_drop(true).output().await?;
     Ok((status.code(), String::from_utf8([stdout, stderr].concat())?))
 }
 
 async fn a_running_build_is_told_and_nothing_removed(farm: &Installation<'_>, route: &Route) -> anyhow::Result<()> {
-    let build = farm.begin(&route.endpoint, "stays", 6).await?;
+    let build = farm.hold(&route.endpoint, "stays").await?;
     let (pods, since) = (pods(farm.node).await?, Timestamp::now());
     let (code, said) = uninstall(farm.node, &[]).await?;
     ensure!(code == Some(5) && said.contains(&format!("1 builds run: BuildProject {BUILDS}/{}", route.key)), "{said}");
@@ -205,8 +189,8 @@ async fn caches_stay_and_daemons_end(farm: &Installation<'_>, route: &Route) -> 
     let claim = format!("cache-buildkitd-{}-0", route.key);
     let before = claims.get(&claim).await?.uid();
     // The build before is told to the operator a moment after its client has heard of it.
-    farm.until(&route.key, "free", SOON, |p| p.status.as_ref().is_some_and(|s| s.inflight.is_empty())).await?;
-    farm.until(&fork.key, "free", SOON, |p| p.status.as_ref().is_some_and(|s| s.inflight.is_empty())).await?;
+    farm.until(&route.key, "free", |p| p.status.as_ref().is_some_and(|s| s.inflight.is_empty())).await?;
+    farm.until(&fork.key, "free", |p| p.status.as_ref().is_some_and(|s| s.inflight.is_empty())).await?;
 
     let (code, said) = uninstall(farm.node, &[]).await?;
     ensure!(code == Some(0), "{said}");
@@ -216,8 +200,7 @@ async fn caches_stay_and_daemons_end(farm: &Installation<'_>, route: &Route) -> 
     let pods = Api::<Pod>::namespaced(farm.node.client(), BUILDS);
     for pod in pods.list(&ListParams::default()).await? {
         let (name, uid) = (pod.name_any(), pod.uid().context("no uid")?);
-        let gone = await_condition(pods.clone(), &name, conditions::is_deleted(&uid));
-        tokio::time::timeout(SOON, gone).await.with_context(|| format!("{name} stays"))??;
+        until(&pods, &name, "has gone", conditions::is_deleted(&uid)).await?;
     }
     let left = claims.list(&ListParams::default()).await?;
     let left: Vec<_> = left.iter().map(|claim| (claim.name_any(), claim.uid())).collect();

@@ -10,48 +10,89 @@ mod farm;
 mod gate;
 mod harness_checks;
 mod identity;
+mod installed;
 mod lifetime;
 mod refusals;
 
 use std::process::ExitCode;
 use std::time::Duration;
 
-use bko_testkit::test;
-use bko_testkit::{Node, Test};
+use bko_testkit::{Node, Part, Test, test};
+
+/// Registers a function of the farm that tests share, under its own path.
+macro_rules! story {
+    ($function:path) => {
+        bko_testkit::test(stringify!($function), |node| installed::tell(node, $function))
+    };
+}
+
+const LONG: Duration = Duration::from_secs(1500);
+
+/// Each has projects or namespaces of its own. The longest come first.
+fn beside_each_other() -> Vec<Test<Node>> {
+    let clones = story!(builds::clones::builds_beyond_64_run_on_clones_and_shrinking_cuts_none).guard();
+    vec![
+        story!(farm::the_main_job).also_in(Part::Release),
+        story!(builds::leader::the_leader_killed_in_mid_scale_down).guard().also_in(Part::Soak).limit(LONG),
+        story!(builds::killed::a_killed_daemon_comes_back_warm).also_in(Part::Soak).limit(LONG),
+        story!(builds::limits::a_twentieth_of_a_cpu).guard().only_in(Part::Soak).limit(LONG),
+        story!(builds::limits::a_cache_that_is_filled).only_in(Part::Soak).limit(LONG),
+        story!(gate::buildx_gives_up_and_then_builds).only_in(Part::Soak),
+        story!(gate::a_daemon_that_is_ready_late_in_the_hold_is_waited_for).only_in(Part::Soak),
+        story!(gate::a_client_that_was_held_in_vain_builds_at_its_next_attempt),
+        story!(builds::daemon::the_end_of_its_pod).guard().also_in(Part::Soak),
+        // Its 70 real builds take the whole machine.
+        if Part::Soak.runs() { clones.serial().limit(LONG) } else { clones }.also_in(Part::Soak),
+        story!(builds::daemon::an_entry_that_is_deleted_by_hand).guard(),
+        story!(builds::daemon::an_unregistered_build_through_the_gateway).guard(),
+        story!(builds::daemon::an_unregistered_build_past_the_gateway).guard(),
+        story!(builds::daemon::an_eviction_of_its_pod).guard(),
+        story!(builds::daemon::a_changed_template).guard(),
+        story!(builds::daemon::the_deletion_of_its_project).guard(),
+        story!(gate::what_is_dialled_wakes),
+        story!(gate::a_dial_during_a_scale_down),
+        story!(gate::a_project_of_long_ago_stays_asleep),
+        story!(gate::a_killed_daemon_is_told_to_its_clients),
+        story!(gate::the_gateway_serves_the_api),
+        story!(credentials::a_ci_needs_nothing_but_the_credentials),
+        test!(harness_checks::rootless_buildkit_builds_the_example),
+        test!(harness_checks::pod_runs_resolves_names_and_keeps_its_volume),
+        test!(harness_checks::pushed_image_is_pulled),
+        test!(harness_checks::own_image_runs).also_in(Part::Release),
+    ]
+}
+
+/// They look at the whole farm, disturb it, or install another. This order takes the fewest installations.
+fn one_after_the_other() -> Vec<Test<Node>> {
+    vec![
+        story!(farm::the_installation_is_sound).also_in(Part::Release),
+        story!(builds::limits::many_builds_over_a_slow_link).guard().only_in(Part::Soak),
+        story!(gate::a_black_hole_is_found_by_the_user_timeout).only_in(Part::Soak),
+        story!(builds::servers::servers_and_gateways_that_come_and_go).guard(),
+        story!(builds::upgrades::another_image_and_back).guard(),
+        test!(builds::daemons_are_recycled_between_builds).guard().also_in(Part::Soak).limit(LONG),
+        test!(cold_start::a_daemon_takes_a_placeholders_room_and_pulls_from_the_mirror),
+        test!(identity::each_daemon_has_clients_of_its_own).guard(),
+        test!(builds::a_release_of_helm_is_taken_over_under_a_build).guard(),
+        test!(builds::a_release_of_helm_3_is_taken_over_under_a_build).guard().only_in(Part::Helm3),
+        test!(lifetime::from_an_export_to_a_removal).guard().limit(LONG),
+        test!(refusals::a_missing_image_is_told_with_a_way_to_have_it),
+        test!(refusals::a_container_that_cannot_start_is_told),
+    ]
+}
 
 fn tests() -> Vec<Test<Node>> {
     // Before a release: the upgrade from the last one, on a node that has seen nothing else.
     if std::env::var_os("BKO_PREVIOUS").is_some() {
-        return vec![test!(builds::upgrades::from_an_earlier_executable).limit(Duration::from_secs(420))];
+        return vec![test!(builds::upgrades::from_an_earlier_executable).guard()];
     }
-    vec![
-        test!(harness_checks::pod_runs_resolves_names_and_keeps_its_volume),
-        test!(harness_checks::pushed_image_is_pulled),
-        test!(harness_checks::own_image_runs),
-        test!(harness_checks::rootless_buildkit_builds_the_example),
-        test!(refusals::a_missing_image_is_told_with_a_way_to_have_it).serial(),
-        test!(refusals::a_container_that_cannot_start_is_told).serial(),
-        test!(builds::nothing_takes_a_daemon_from_a_running_build)
-            .serial()
-            .limit(Duration::from_secs(u64::from(builds::lasting(4200, 600)))),
-        test!(builds::clones::builds_beyond_64_run_on_clones_and_shrinking_cuts_none)
-            .serial()
-            .limit(Duration::from_secs(900)),
-        test!(builds::the_installer_takes_no_daemon_from_a_running_build).serial().limit(Duration::from_secs(420)),
-        test!(builds::daemons_are_recycled_between_builds).serial().limit(Duration::from_secs(600)),
-        test!(builds::a_release_of_helm_is_taken_over_under_a_build).serial().limit(Duration::from_secs(900)),
-        test!(credentials::a_ci_needs_nothing_but_the_credentials).serial().limit(Duration::from_secs(300)),
-        test!(gate::what_is_dialled_wakes).serial().limit(Duration::from_secs(420)),
-        test!(gate::the_gateway_serves_the_api_and_is_not_missed).serial().limit(Duration::from_secs(240)),
-        test!(identity::each_daemon_has_clients_of_its_own).serial().limit(Duration::from_secs(600)),
-        test!(lifetime::from_an_export_to_a_removal).serial().limit(Duration::from_secs(420)),
-        test!(cold_start::a_daemon_takes_a_placeholders_room_and_pulls_from_the_mirror)
-            .serial()
-            .limit(Duration::from_secs(600)),
-        test!(farm::the_main_job).limit(Duration::from_secs(420)),
-    ]
+    beside_each_other().into_iter().chain(one_after_the_other().into_iter().map(Test::serial)).collect()
 }
 
 fn main() -> ExitCode {
-    bko_testkit::run(tests())
+    let mut arguments = libtest_mimic::Arguments::from_args();
+    // They mostly wait. Serial tests keep their order only if no threads race for the first turn.
+    let is_serial = std::env::var("BKO_HALF").is_ok_and(|half| half == "serial");
+    arguments.test_threads.get_or_insert(if is_serial { 1 } else { 10 });
+    bko_testkit::run_with(arguments, tests())
 }

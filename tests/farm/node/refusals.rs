@@ -2,33 +2,34 @@
 
 use std::process::Stdio;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use anyhow::ensure;
-use bko_testkit::Node;
+use bko_testkit::{Node, in_time};
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
 use kube::api::DeleteParams;
 use tokio::process::Command;
 
+use crate::installed;
+
 /// Installs with an image into namespaces of its own, and returns what was said.
 async fn refused(node: &Node, prefix: &str, image: &str) -> anyhow::Result<String> {
+    installed::nothing(node).await?;
     let names = node.namespaces(prefix);
     let mut init = Command::new(bko_testkit::executable::executable().unwrap());
-    init.args(["cluster", "init", "--profile=dev", "--timeout=100s", "--image", image]);
+    // It must not wait for its time limit.
+    init.args(["cluster", "init", "--profile=dev", "--timeout=1h", "--image", image]);
     init.arg("--kubeconfig").arg(node.kubeconfig()).stdin(Stdio::null()).kill_on_drop(true);
     for (name, namespace) in [("operator", &names.operator), ("builds", &names.builds), ("system", &names.system)] {
         init.arg(format!("--set=namespaces.{name}={namespace}"));
     }
-    let began = Instant::now();
-    let output = init.output().await?;
+    let output = in_time("init gives up", init.output()).await??;
     // Without its record no other test takes this installation for its own.
     let maps: Api<ConfigMap> = Api::namespaced(node.client(), &names.operator);
     maps.delete("bko-install", &DeleteParams::default()).await?;
     names.delete(&node.client()).await?;
     let said = String::from_utf8(output.stderr)?;
     ensure!(output.status.code() == Some(4), "{said}");
-    ensure!(began.elapsed() < Duration::from_secs(60), "after {:?}: {said}", began.elapsed());
     ensure!(
         said.contains(&format!("Deployment {}/buildkit-operator-buildd will not become ready", names.operator)),
         "{said}"

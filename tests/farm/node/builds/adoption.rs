@@ -9,23 +9,18 @@ use bko_testkit::installation::{BUILDS, DOMAIN, Installation, OPERATOR, bko};
 use bko_testkit::{Node, process};
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Namespace, Secret};
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::Api;
-use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
-use kube::runtime::wait::{await_condition, conditions};
+use kube::api::{Patch, PatchParams, PostParams};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, ExtendedKeyUsagePurpose, IsCa, KeyPair};
 use serde_json::json;
 
-use super::{SOON, daemon, projects, same_pod};
+use super::{daemon, projects, same_pod};
+use crate::installed;
 
-/// Longer than the roll of server and gateway, and the hand-over of the lead.
-const STEP: u32 = 75;
-
-const CRD: &str = "buildprojects.buildkit-operator.socialgouv.github.io";
 const LEASE: &str = "buildkit-operator-buildd.buildkit-operator.socialgouv.github.io";
 
 pub(super) async fn of_a_release(node: &Node, helm: &'static str) -> anyhow::Result<()> {
-    clear(node).await?;
+    installed::nothing(node).await?;
     let helm = Helm { node, program: helm };
     helm.install().await?;
     let farm = Installation::open(node).await?;
@@ -33,7 +28,7 @@ pub(super) async fn of_a_release(node: &Node, helm: &'static str) -> anyhow::Res
     let (route, uid) = daemon(&farm, "adopted").await?;
     let image = format!("{}/adopted/{}:1", node.registry_address(), helm.program);
     ensure!(!farm.buildctl(&route, &image).await?.cached(), "the first build came from a cache");
-    let build = farm.begin(&route.endpoint, "adopted", STEP).await?;
+    let build = farm.hold(&route.endpoint, "adopted").await?;
     let certificates = certificates(node).await?;
 
     let plan = output(adopt(node, "plan")?).await?;
@@ -82,7 +77,7 @@ fn adopt(node: &Node, verb: &str) -> anyhow::Result<Command> {
             "--profile=dev",
             "--set=cache.sizeGi=1",
             "--set=daemon.requests.cpu=50m",
-            "--timeout=3m",
+            "--timeout=5m",
         ],
     )
 }
@@ -150,7 +145,7 @@ impl Helm<'_> {
             "--set=api.requireBuildId=true".to_owned(),
         ];
         let chart = chart.display().to_string();
-        let mut install = self.command(&["install", OPERATOR, &chart, "--wait", "--timeout=2m"]);
+        let mut install = self.command(&["install", OPERATOR, &chart, "--wait", "--timeout=5m"]);
         install.args(values);
         process::combined_output(install).await?;
         self.certificates().await
@@ -202,31 +197,4 @@ fn chart() -> anyhow::Result<PathBuf> {
     }
     std::fs::copy("tests/farm/cluster/installer/reference-crd.json", to.join("crds/buildprojects.yaml"))?;
     Ok(to)
-}
-
-/// What other tests have installed goes, the definition too: Helm brings its own.
-pub(super) async fn clear(node: &Node) -> anyhow::Result<()> {
-    let secrets = Api::<Secret>::namespaced(node.client(), OPERATOR);
-    secrets.delete_collection(&DeleteParams::default(), &ListParams::default().labels("owner=helm")).await?;
-    // Nothing may be installed yet.
-    let uninstall = ["cluster", "uninstall", "--delete-caches", "--cut-builds", "--timeout=3m"];
-    drop(output(bko(node, &uninstall)?).await?);
-    let namespaces = Api::<Namespace>::all(node.client());
-    for name in [OPERATOR, BUILDS, "buildkit-system"] {
-        gone(&namespaces, name).await?;
-    }
-    gone(&Api::<CustomResourceDefinition>::all(node.client()), CRD).await
-}
-
-async fn gone<K>(api: &Api<K>, name: &str) -> anyhow::Result<()>
-where
-    K: kube::Resource + Clone + std::fmt::Debug + serde::de::DeserializeOwned + Send + 'static,
-{
-    if let Some(object) = api.get_opt(name).await? {
-        api.delete(name, &DeleteParams::default()).await?;
-        let uid = object.meta().uid.clone().context("no uid")?;
-        let gone = await_condition(api.clone(), name, conditions::is_deleted(&uid));
-        tokio::time::timeout(SOON * 2, gone).await.with_context(|| format!("{name} stays"))??;
-    }
-    Ok(())
 }

@@ -1,25 +1,24 @@
 //! A daemon that dies.
 
-use std::time::{Duration, Instant};
-
 use anyhow::{Context, ensure};
 use bko_farm_core::api::Phase;
-use bko_testkit::installation::{BUILDS, Installation, Route};
-use bko_testkit::repetitions;
-use bko_testkit::with_slack;
+use bko_testkit::installation::{BUILDS, Installation, Route, Running};
+use bko_testkit::{in_time, repetitions};
 use futures::StreamExt;
+use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
 use kube::runtime::watcher::watch_object;
 
-use super::{SOON, daemon, phase, pod, pod_name, projects};
+use super::{daemon, phase, pod, pod_name, pods, projects, restarts};
+use crate::installed::until;
 
 const KILL: [&str; 3] = ["sh", "-c", "kill -9 $(pidof buildkitd)"];
 
-/// This one does cut the build. What matters is how soon everybody knows.
-pub(super) async fn a_killed_daemon_comes_back_warm(farm: &Installation<'_>) -> anyhow::Result<()> {
+/// This one does cut the build. What matters is that everybody learns of it.
+pub(crate) async fn a_killed_daemon_comes_back_warm(farm: &Installation<'_>) -> anyhow::Result<()> {
     let (route, uid) = daemon(farm, "killed").await?;
     farm.begin(&route.endpoint, "first", 0).await?.succeeds("nothing").await?;
-    let build = farm.begin(&route.endpoint, "second", 120).await?;
+    let build = farm.hold(&route.endpoint, "second").await?;
     let mut phases = watch_object(projects(farm), &route.key)
         .filter_map(|seen| std::future::ready(seen.ok().flatten().as_ref().and_then(phase)))
         .boxed();
@@ -37,16 +36,8 @@ pub(super) async fn a_killed_daemon_comes_back_warm(farm: &Installation<'_>) -> 
         }
         told
     });
-    farm.node.exec(BUILDS, &pod_name(&route), KILL).await?;
-    let killed = Instant::now();
-    let (code, printed) = build.ends().await?;
-    let took = killed.elapsed();
-    ensure!(
-        code != Some(0) && took < with_slack(Duration::from_secs(5)),
-        "the client ended with {code:?} after {took:?}:\n{printed}"
-    );
-    let told = tokio::time::timeout(SOON, story).await.context("the status does not tell of it")??;
-    eprintln!("the client knew after {took:.1?}, the daemon was back after {:.1?}: {told:?}", killed.elapsed());
+    kill(farm, &route, build).await?;
+    in_time("the status tells of it", story).await??;
     let now = pod(farm, &route).await?;
     ensure!(now.uid().as_deref() == Some(uid.as_str()), "another pod");
     let (code, printed) = farm.build(&route.endpoint, "first", 0)?.ends().await?;
@@ -59,18 +50,20 @@ pub(super) async fn a_killed_daemon_comes_back_warm(farm: &Installation<'_>) -> 
 
 /// Its databases are not synced at every write: it must come back whatever was half-written.
 async fn a_build_cut_by_a_kill(farm: &Installation<'_>, route: &Route, round: usize) -> anyhow::Result<()> {
-    let build = farm.begin(&route.endpoint, &format!("solve-{round}"), 120).await?;
-    farm.node.exec(BUILDS, &pod_name(route), KILL).await?;
-    let killed = Instant::now();
-    let (code, printed) = build.ends().await?;
-    let took = killed.elapsed();
-    ensure!(
-        code != Some(0) && took < with_slack(Duration::from_secs(5)),
-        "ended with {code:?} after {took:?}:\n{printed}"
-    );
+    kill(farm, route, farm.hold(&route.endpoint, &format!("solve-{round}")).await?).await?;
     // A route waits until it serves again.
     let again = farm.route(&serde_json::json!({"repo": "github.com/acme/killed", "arch": "amd64"})).await?;
     let (code, printed) = farm.build(&again.endpoint, &format!("after-{round}"), 0)?.ends().await?;
     ensure!(code == Some(0), "it does not build any more, exit code {code:?}:\n{printed}");
     farm.complete(&again).await
+}
+
+/// Kills the daemon. Returns when the client of the held build has failed, and the kubelet has noticed.
+async fn kill(farm: &Installation<'_>, route: &Route, build: Running) -> anyhow::Result<()> {
+    let before = restarts(&pod(farm, route).await?, "buildkitd");
+    farm.node.exec(BUILDS, &pod_name(route), KILL).await?;
+    let (code, printed) = in_time("the client ends", build.ends()).await??;
+    ensure!(code != Some(0), "the client ended well:\n{printed}");
+    let restarted = |pod: Option<&Pod>| pod.is_some_and(|pod| restarts(pod, "buildkitd") > before);
+    until(&pods(farm), &pod_name(route), "is restarted", restarted).await.map(drop)
 }

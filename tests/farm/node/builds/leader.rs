@@ -5,8 +5,9 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use bko_testkit::fault_proxy::{At, FaultProxy};
 use bko_testkit::installation::{BUILDS, Installation};
-use bko_testkit::repetitions;
+use bko_testkit::namespaces::Namespaces;
 use bko_testkit::server::Server;
+use bko_testkit::{DEADLINE, Late, repetitions};
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
 use kube::api::{ObjectMeta, PostParams};
 use kube::{Api, ResourceExt};
@@ -19,7 +20,7 @@ const ROUNDS: usize = 20;
 /// are processes, so that a proxy can stand between them and the API server.
 struct Beside<'a> {
     farm: &'a Installation<'a>,
-    builds: String,
+    namespaces: Namespaces,
     flags: Vec<String>,
 }
 
@@ -43,8 +44,9 @@ impl<'a> Beside<'a> {
             "--idle-seconds=1".to_owned(),
             "--cache-volume-gi=1".to_owned(),
             "--daemon-cpu-request=50m".to_owned(),
+            "--daemon-memory-request=64Mi".to_owned(),
         ];
-        Ok(Self { farm, builds: namespaces.builds, flags: flags.into() })
+        Ok(Self { farm, namespaces, flags: flags.into() })
     }
 
     async fn server(&self, proxy: &FaultProxy) -> anyhow::Result<Server> {
@@ -54,22 +56,18 @@ impl<'a> Beside<'a> {
 
     async fn pod(&self, route: &Value) -> anyhow::Result<Pod> {
         let name = format!("buildkitd-{}-0", route["key"].as_str().context("no key")?);
-        Ok(Api::<Pod>::namespaced(self.farm.node.client(), &self.builds).get(&name).await?)
+        Ok(Api::<Pod>::namespaced(self.farm.node.client(), &self.namespaces.builds).get(&name).await?)
     }
 
     /// A build on the daemon that a route was answered with.
     async fn builds_on(&self, route: &Value, name: &str) -> anyhow::Result<()> {
         let daemon = format!("buildkitd-{}", route["key"].as_str().context("no key")?);
         let before = self.pod(route).await?;
-        let address = self.farm.direct(&self.builds, &daemon).await?;
-        // The node follows a moment after the pod is ready, and buildctl does not try again.
-        let dialled = async {
-            while tokio::net::TcpStream::connect(address.trim_start_matches("tcp://")).await.is_err() {
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
-        };
-        tokio::time::timeout(Duration::from_secs(30), dialled).await.context("it cannot be reached")?;
-        self.farm.begin_direct(&address, name, 6).await?.succeeds("the end of the leader").await?;
+        let address = self.farm.direct(&self.namespaces.builds, &daemon).await?;
+        let build = self.farm.hold_direct(&address, name).await?;
+        // Longer than the idle time, and than the quiet that a scale-down waits for.
+        tokio::time::sleep(Duration::from_secs(6)).await;
+        build.succeeds("the end of the leader").await?;
         let after = self.pod(route).await?;
         ensure!(before.uid() == after.uid(), "it has another pod");
         Ok(())
@@ -77,7 +75,7 @@ impl<'a> Beside<'a> {
 }
 
 /// In the very moment, a build is routed by the server that is left.
-pub(super) async fn the_leader_killed_in_mid_scale_down(farm: &Installation<'_>) -> anyhow::Result<()> {
+pub(crate) async fn the_leader_killed_in_mid_scale_down(farm: &Installation<'_>) -> anyhow::Result<()> {
     let beside = Beside::new(farm).await?;
     let proxies = [FaultProxy::start(farm.node.client()).await?, FaultProxy::start(farm.node.client()).await?];
     let mut servers = [beside.server(&proxies[0]).await?, beside.server(&proxies[1]).await?];
@@ -92,7 +90,7 @@ pub(super) async fn the_leader_killed_in_mid_scale_down(farm: &Installation<'_>)
         let killed = tokio::select! {
             () = proxies[0].hit(hits[0] + 1) => 0,
             () = proxies[1].hit(hits[1] + 1) => 1,
-            () = tokio::time::sleep(Duration::from_secs(60)) => anyhow::bail!("round {round}: nobody takes it down"),
+            () = tokio::time::sleep(DEADLINE) => return Err(Late(format!("the scale-down of round {round}")).into()),
         };
         hits[killed] += 1;
         proxies[1 - killed].disarm();
@@ -103,7 +101,7 @@ pub(super) async fn the_leader_killed_in_mid_scale_down(farm: &Installation<'_>)
         survivor.complete(&route).await?;
         servers[killed] = beside.server(&proxies[killed]).await?;
     }
-    Ok(())
+    beside.namespaces.delete(&farm.node.client()).await
 }
 
 fn scales_to_zero(method: &http::Method, path: &str, body: &[u8]) -> bool {

@@ -1,24 +1,19 @@
 //! Daemons that have little: CPU, room, bandwidth.
 
-use std::time::Duration;
-
 use anyhow::{Context, ensure};
 use bko_core::arch::Arch;
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::key::{Project, Repo};
 use bko_testkit::installation::{BUILDS, Installation, OPERATOR, Route};
-use bko_testkit::{process, repetitions};
+use bko_testkit::{eventually, process, repetitions};
 use futures::future::try_join_all;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::{ListParams, Patch, PatchParams, PostParams};
-use kube::runtime::wait::await_condition;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
 use super::{daemon, lasting, pod, pod_name, pods, projects, same_pod};
-
-/// Until a daemon that is short of everything serves again.
-const LATER: Duration = Duration::from_secs(120);
+use crate::installed::until;
 
 /// Changes a project whose daemon nobody uses, and routes again when its pod has gone.
 async fn changed(farm: &Installation<'_>, repo: &str, spec: Value) -> anyhow::Result<(Route, String)> {
@@ -26,14 +21,12 @@ async fn changed(farm: &Installation<'_>, repo: &str, spec: Value) -> anyhow::Re
     farm.complete(&route).await?;
     projects(farm).patch(&route.key, &PatchParams::default(), &Patch::Merge(json!({"spec": spec}))).await?;
     let other = |pod: Option<&Pod>| pod.is_none_or(|pod| pod.uid().as_deref() != Some(uid.as_str()));
-    tokio::time::timeout(LATER, await_condition(pods(farm), &pod_name(&route), other))
-        .await
-        .context("the old pod stays")??;
+    until(&pods(farm), &pod_name(&route), "has gone", other).await?;
     daemon(farm, repo).await
 }
 
 /// A busy daemon answers late; that is no reason to restart it.
-pub(super) async fn a_twentieth_of_a_cpu(farm: &Installation<'_>) -> anyhow::Result<()> {
+pub(crate) async fn a_twentieth_of_a_cpu(farm: &Installation<'_>) -> anyhow::Result<()> {
     let spec = json!({"resources": {"requests": {"cpu": "50m"}, "limits": {"cpu": "50m"}}});
     let (route, uid) = changed(farm, "starved", spec).await?;
     let limit =
@@ -85,7 +78,7 @@ async fn told(farm: &Installation<'_>, route: &Route) -> anyhow::Result<[f64; 3]
 
 /// Half as much again as the volume holds is built; BuildKit keeps the cache
 /// below the ceiling that is derived from the volume's size, and above the floor.
-pub(super) async fn a_cache_that_is_filled(farm: &Installation<'_>) -> anyhow::Result<()> {
+pub(crate) async fn a_cache_that_is_filled(farm: &Installation<'_>) -> anyhow::Result<()> {
     let gib = u64::try_from(repetitions(5))?;
     let route = with_volume(farm, "filled", gib).await?;
     let ceiling = (gib << 10) * 85 / 100;
@@ -102,19 +95,12 @@ pub(super) async fn a_cache_that_is_filled(farm: &Installation<'_>) -> anyhow::R
         ensure!(code == Some(0), "layer {layer}, exit code {code:?}:\n{printed}");
     }
     // It is trimmed a minute after the last build at the latest.
-    let trimmed = async {
-        loop {
-            let used = cache_mib(farm, &route).await?;
-            if used <= ceiling {
-                return anyhow::Ok(used);
-            }
-            tokio::time::sleep(Duration::from_secs(2)).await;
-        }
+    let trimmed = async || {
+        let used = cache_mib(farm, &route).await?;
+        ensure!(used <= ceiling, "{used} MiB are more than {ceiling}");
+        Ok(used)
     };
-    let used = match tokio::time::timeout(LATER, trimmed).await {
-        Ok(used) => used?,
-        Err(_) => anyhow::bail!("{} MiB are more than {ceiling}", cache_mib(farm, &route).await?),
-    };
+    let used = eventually("the cache is trimmed", trimmed).await?;
     ensure!(used >= floor, "{used} MiB: less than the {floor} that are always kept");
     eprintln!("a cache of {gib} GiB is kept at {used} MiB, below {ceiling}");
     farm.complete(&route).await
@@ -128,7 +114,7 @@ async fn cache_mib(farm: &Installation<'_>, route: &Route) -> anyhow::Result<u64
 }
 
 /// 32 sessions over 1 Mbit/s to the gateway: none is lost.
-pub(super) async fn many_builds_over_a_slow_link(farm: &Installation<'_>) -> anyhow::Result<()> {
+pub(crate) async fn many_builds_over_a_slow_link(farm: &Installation<'_>) -> anyhow::Result<()> {
     let (route, uid) = daemon(farm, "slow-link").await?;
     let selector = ListParams::default().labels("app.kubernetes.io/component=gateway");
     let gateways = Api::<Pod>::namespaced(farm.node.client(), OPERATOR).list(&selector).await?;

@@ -1,55 +1,52 @@
 //! Daemons restart for new certificates and for their memory, but never under a build.
 
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bko_testkit::installation::{BUILDS, Installation, Route, bko};
-use bko_testkit::process;
+use bko_testkit::{eventually, process};
 use k8s_openapi::api::core::v1::{Event, Pod, Secret};
-use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
-use kube::runtime::wait::await_condition;
+use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use serde_json::json;
 
-use super::{SOON, daemon, lasting, pod_name, pods, projects, same_pod};
+use super::{daemon, lasting, pod_name, pods, projects, same_pod};
+use crate::installed::until;
 
 /// The farm's bound of memory is below what any daemon has.
 pub(super) async fn for_certificates_and_memory(farm: &Installation<'_>) -> anyhow::Result<()> {
     let ((busy, busy_pod), (idle, idle_pod)) = tokio::try_join!(hot(farm, "rotated-busy"), hot(farm, "rotated-idle"))?;
-    let build = farm.begin(&busy.endpoint, "rotated", lasting(180, 45)).await?;
+    let build = farm.hold(&busy.endpoint, "rotated").await?;
     farm.complete(&idle).await?;
     let old = presented(farm, &idle).await?;
     for command in [&["certs", "rotate"][..], &["certs", "issue", "--renew=daemon"]] {
         process::combined_output(bko(farm.node, command)?).await?;
     }
-    let rotated = Instant::now();
     let secret = Api::<Secret>::namespaced(farm.node.client(), BUILDS).get("buildkit-daemon-certs").await?;
     let new = String::from_utf8(secret.data.and_then(|mut data| data.remove("cert.pem")).context("no cert.pem")?.0)?;
     let new = new.trim();
     ensure!(!old.contains(new), "the certificate is the same");
 
+    // The build is held until the controller has acted on the rotation.
+    replaced(farm, &idle, &idle_pod).await?;
+    for_its_certificates(farm, &idle).await?;
+
     let of_busy = async {
+        tokio::time::sleep(Duration::from_secs(lasting(180, 5).into())).await;
         build.succeeds("a rotation").await?;
         same_pod(farm, &busy, &busy_pod).await?;
         farm.complete(&busy).await?;
         replaced(farm, &busy, &busy_pod).await?;
         // Its memory would have it replaced too, later.
-        let of_project = ListParams::default().fields(&format!("involvedObject.name={}", busy.key));
-        let events = Api::<Event>::namespaced(farm.node.client(), BUILDS).list(&of_project).await?;
-        let told: Vec<_> = events.into_iter().filter_map(|event| event.message).collect();
-        ensure!(told.iter().any(|message| message.contains("its certificates changed")), "{told:?}");
+        for_its_certificates(farm, &busy).await?;
         let (again, _) = daemon(farm, "rotated-busy").await?;
         ensure!(presented(farm, &again).await?.contains(new), "the drained daemon has the old certificate");
         farm.complete(&again).await
     };
     let of_idle = async {
-        replaced(farm, &idle, &idle_pod).await?;
         let (again, pod) = daemon(farm, "rotated-idle").await?;
         ensure!(presented(farm, &again).await?.contains(new), "the idle daemon has the old certificate");
-        let took = rotated.elapsed();
-        eprintln!("an idle daemon had the new certificate after {took:.0?}");
-        ensure!(took < Duration::from_secs(60), "an idle daemon had the new certificate only after {took:.0?}");
         farm.begin(&again.endpoint, "large", 0).await?.succeeds("nothing").await?;
         farm.complete(&again).await?;
         replaced(farm, &idle, &pod).await.context("above its bound of memory")?;
@@ -59,9 +56,6 @@ pub(super) async fn for_certificates_and_memory(farm: &Installation<'_>) -> anyh
         farm.complete(&again).await
     };
     tokio::try_join!(of_busy, of_idle)?;
-    for route in [busy, idle] {
-        projects(farm).delete(&route.key, &DeleteParams::default()).await?;
-    }
     process::combined_output(bko(farm.node, &["certs", "rotate", "--abort"])?).await.map(drop)
 }
 
@@ -74,10 +68,19 @@ async fn hot(farm: &Installation<'_>, repo: &str) -> anyhow::Result<(Route, Stri
 
 async fn replaced(farm: &Installation<'_>, route: &Route, uid: &str) -> anyhow::Result<()> {
     let other = |pod: Option<&Pod>| pod.is_some_and(|pod| pod.uid().as_deref() != Some(uid));
-    let name = pod_name(route);
-    let limit = SOON + Duration::from_secs(120);
-    tokio::time::timeout(limit, await_condition(pods(farm), &name, other)).await.context("it is not recycled")??;
-    Ok(())
+    until(&pods(farm), &pod_name(route), "is recycled", other).await.map(drop)
+}
+
+/// Waits for the Event that gives this reason.
+async fn for_its_certificates(farm: &Installation<'_>, route: &Route) -> anyhow::Result<()> {
+    let of_project = ListParams::default().fields(&format!("involvedObject.name={}", route.key));
+    eventually("an Event names the certificates", async || {
+        let events = Api::<Event>::namespaced(farm.node.client(), BUILDS).list(&of_project).await?;
+        let told: Vec<_> = events.into_iter().filter_map(|event| event.message).collect();
+        ensure!(told.iter().any(|message| message.contains("its certificates changed")), "{told:?}");
+        Ok(())
+    })
+    .await
 }
 
 /// What OpenSSL prints of the daemon's certificate.

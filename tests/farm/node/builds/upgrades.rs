@@ -12,33 +12,30 @@ use kube::Api;
 use serde_json::Value;
 
 use super::{daemon, same_pod};
-
-/// Longer than two rolls of server and gateway.
-const STEP: u32 = 60;
+use crate::installed::{PATIENT, init};
 
 const SECOND: &str = "docker.io/library/bko-install:second";
 
-pub(super) async fn another_image_and_back(farm: &Installation<'_>) -> anyhow::Result<()> {
+pub(crate) async fn another_image_and_back(farm: &Installation<'_>) -> anyhow::Result<()> {
     let archive = "/run/bko/second.tar";
     let mut image = Command::new(executable::executable()?);
     image.args(["image", "--output", archive, "--reference", SECOND]);
     process::output(image).await?;
     farm.node.import(archive.as_ref()).await?;
 
-    // A gateway that is rolled lets builds go on for as long: the profile's 30 s are for short ones.
-    init(farm, &["--set=gateway.drainSeconds=300"]).await?;
     let (route, uid) = daemon(farm, "upgraded").await?;
-    let build = farm.begin(&route.endpoint, "upgraded", STEP).await?;
+    let build = farm.hold(&route.endpoint, "upgraded").await?;
     let first = image_of(farm).await?;
-    init(farm, &["--image", SECOND]).await?;
+    init(farm.node, &["--image", SECOND]).await?;
     ensure!(image_of(farm).await? == SECOND, "the server still runs {first}");
-    let rollback = ["cluster", "rollback", "--timeout=2m", "--cut-builds"];
+    let rollback = ["cluster", "rollback", "--timeout=5m", "--cut-builds"];
     let refused = tokio::process::Command::from(bko(farm.node, &rollback[..3])?).output().await?;
     ensure!(refused.status.code() == Some(5), "went back under a build: {}", String::from_utf8_lossy(&refused.stderr));
     process::combined_output(bko(farm.node, &rollback)?).await?;
     ensure!(image_of(farm).await? == first, "the server was not rolled back");
     build.succeeds("an upgrade and a rollback").await?;
-    same_pod(farm, &route, &uid).await
+    same_pod(farm, &route, &uid).await?;
+    farm.complete(&route).await
 }
 
 /// An earlier executable installs the farm, and this one upgrades it: under a build, beside an idle daemon.
@@ -50,7 +47,7 @@ pub(crate) async fn from_an_earlier_executable(node: Arc<Node>) -> anyhow::Resul
     process::output(image).await?;
     node.import(archive.as_ref()).await?;
     node.own_image().await?;
-    let patient = ["--set=gateway.drainSeconds=300", "--set=projects.idleSeconds=600"];
+    let patient = [PATIENT, "--set=projects.idleSeconds=600"];
     let mut install = Command::new(&earlier);
     install.args(["cluster", "init"]).args(FLAGS).args(patient).env("KUBECONFIG", node.kubeconfig());
     process::combined_output(install).await?;
@@ -58,9 +55,9 @@ pub(crate) async fn from_an_earlier_executable(node: Arc<Node>) -> anyhow::Resul
     let farm = &Installation::open(&node).await?;
     let ((busy, busy_pod), (idle, idle_pod)) = tokio::try_join!(daemon(farm, "busy"), daemon(farm, "idle"))?;
     farm.complete(&idle).await?;
-    let build = farm.begin(&busy.endpoint, "busy", STEP).await?;
+    let build = farm.hold(&busy.endpoint, "busy").await?;
     let first = image_of(farm).await?;
-    init(farm, &patient).await?;
+    init(farm.node, &patient).await?;
     ensure!(image_of(farm).await? != first, "the server still runs {first}");
     build.succeeds("an upgrade from an earlier executable").await?;
     farm.complete(&busy).await?;
@@ -68,12 +65,6 @@ pub(crate) async fn from_an_earlier_executable(node: Arc<Node>) -> anyhow::Resul
     farm.begin(&again.endpoint, "again", 1).await?.succeeds("a new gateway").await?;
     same_pod(farm, &busy, &busy_pod).await?;
     same_pod(farm, &idle, &idle_pod).await
-}
-
-pub(super) async fn init(farm: &Installation<'_>, more: &[&str]) -> anyhow::Result<String> {
-    let mut init = bko(farm.node, &["cluster", "init"])?;
-    init.args(FLAGS).args(more);
-    process::combined_output(init).await
 }
 
 async fn image_of(farm: &Installation<'_>) -> anyhow::Result<String> {

@@ -14,6 +14,7 @@ use std::process::{Command, Stdio};
 
 use bko_apps_core::api::{BuildPhase, Strategy};
 use bko_apps_core::job;
+use bko_testkit::in_time;
 use bko_testkit::service::{finish, program};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -158,9 +159,10 @@ async fn a_job_that_is_ended_releases_its_daemon_and_reports() {
     let source = world.archive(&[("Dockerfile", &format!("{SHELL}RUN echo asleep; sleep 600\n"))]);
     let mut child = world.job(&world.order(source, json!({}))).stdout(Stdio::piped()).spawn().unwrap();
     let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-    while !lines.next_line().await.unwrap().unwrap().ends_with(" asleep") {}
+    let asleep = async { while !lines.next_line().await.unwrap().unwrap().ends_with(" asleep") {} };
+    in_time("the step runs", asleep).await.unwrap();
     let pid = rustix::process::Pid::from_raw(child.id().unwrap().try_into().unwrap()).unwrap();
     rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
-    while lines.next_line().await.unwrap().is_some() {}
+    in_time("the Job ends", async { while lines.next_line().await.unwrap().is_some() {} }).await.unwrap();
     world.judge(child.wait_with_output().await.unwrap()).failed("Interrupted");
 }

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 use std::process::Output;
 use std::sync::Arc;
-use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -130,8 +129,7 @@ impl World {
     }
 
     pub(crate) async fn finish(&self, job: &mut Command) -> Built {
-        let output = tokio::time::timeout(bko_testkit::with_slack(Duration::from_secs(600)), job.output());
-        self.judge(output.await.unwrap().unwrap())
+        self.judge(bko_testkit::in_time("the Job ends", job.output()).await.unwrap().unwrap())
     }
 
     /// Checks what holds for every Job.

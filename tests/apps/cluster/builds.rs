@@ -26,8 +26,8 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(the_newest_build_waits_for_its_turn),
         test!(a_failed_build_and_a_root_image_release_nothing),
-        test!(a_git_source_is_built_at_its_head_and_followed_until_a_rollback),
-        test!(an_external_registry_gets_the_image_and_its_new_password_reaches_projects),
+        test!(a_git_source_is_built_at_its_head_and_followed_until_a_rollback).guard(),
+        test!(an_external_registry_gets_the_image_and_its_new_password_reaches_projects).guard(),
     ]
 }
 
@@ -153,7 +153,8 @@ async fn a_git_source_is_built_at_its_head_and_followed_until_a_rollback(cluster
     succeed(&project, 4, "1000").await?;
     ensure!(project.live(6).await?["spec"]["revision"] == last);
     ensure!(project.platform.log("canary-git")?.is_empty(), "the log has the token");
-    Ok(())
+    // The controller would ask for its head every second, beside all later tests.
+    project.delete("App", "git").await
 }
 
 async fn an_external_registry_gets_the_image_and_its_new_password_reaches_projects(

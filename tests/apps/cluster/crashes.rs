@@ -10,23 +10,29 @@ use bko_apps_core::api::{MANAGER, Release, ReleasePhase, label};
 use bko_apps_core::config::NAMESPACE;
 use bko_testkit::fault_proxy::{At, FaultProxy};
 use bko_testkit::process::Process;
-use bko_testkit::{Cluster, Test, control_plane, repetitions, test};
+use bko_testkit::{Cluster, Part, Test, control_plane, eventually, test};
 use futures::{StreamExt as _, TryStreamExt as _};
 use kube::api::{WatchEvent, WatchParams};
 use kube::{Api, ResourceExt as _};
 use serde_json::json;
 use tokio::sync::oneshot;
 
-use crate::fixture::{Platform, eventually, path};
+use crate::fixture::{Platform, path};
 use crate::project::{Project, text};
 
-const POINTS: usize = 50;
+/// How often the controller is killed: at least once at each moment of a request.
+fn points() -> usize {
+    if Part::Soak.runs() { 50 } else { At::ALL.len() }
+}
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
-    let limit = Duration::from_secs(300 + 60 * repetitions(POINTS) as u64);
+    let limit = Duration::from_secs(300 + 30 * points() as u64);
     vec![
-        test!(a_killed_controller_leaves_one_live_release_and_reuses_no_number).serial().limit(limit),
-        test!(a_standby_ends_the_rollout_of_a_leader_that_dies).serial().limit(Duration::from_secs(420)),
+        test!(a_killed_controller_leaves_one_live_release_and_reuses_no_number)
+            .serial()
+            .limit(limit)
+            .also_in(Part::Soak),
+        test!(a_standby_ends_the_rollout_of_a_leader_that_dies).serial(),
     ]
 }
 
@@ -53,6 +59,8 @@ async fn fail_over(project: &Project) -> Result<()> {
     project.release_is(1, "RollingOut").await?;
     ensure!(platform.metric("bko_apps_writes_total").await? == 0.0, "both write");
     leader.kill()?;
+    // The standby waits as long as the Lease states, which was an hour.
+    platform.send("PATCH", &lease, &json!({"spec": {"leaseDurationSeconds": 1}})).await?;
     project.kubelet.switch_on();
     project.live(1).await?;
     ensure!(holder().await? != first, "it writes without the Lease");
@@ -106,7 +114,7 @@ async fn kill_at_each_point(project: &Project, proxy: &FaultProxy) -> Result<()>
     request(project, 2).await?;
     project.live(2).await?;
 
-    let (points, mut writes) = (repetitions(POINTS), seen.load(Ordering::Relaxed));
+    let (points, mut writes) = (points(), seen.load(Ordering::Relaxed));
     let (mut point, mut number) = (0, 2);
     while point < points {
         number += 1;

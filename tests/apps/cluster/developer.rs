@@ -7,17 +7,16 @@ use std::sync::Arc;
 use anyhow::{Result, ensure};
 use bko_apps_core::config::{CONFIG_MAP, NAMESPACE};
 use bko_testkit::executable::executable;
-use bko_testkit::{Cluster, ROOT, Test, process, test};
+use bko_testkit::{Cluster, ROOT, Test, eventually, process, test};
 use serde_json::{Value, json};
 
-use crate::fixture::eventually;
 use crate::project::Project;
 
 const ROLE: &str = "bko-developer";
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
-        test!(a_developer_runs_the_verbs_of_one_project),
+        test!(a_developer_runs_the_verbs_of_one_project).guard(),
         test!(a_resize_after_a_rollback_changes_one_size),
         test!(a_resize_after_a_failed_deploy_changes_one_size),
     ]

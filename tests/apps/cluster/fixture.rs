@@ -5,7 +5,6 @@
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use bko_apps_core::api::{API_VERSION, MANAGER, definitions};
@@ -15,25 +14,13 @@ use bko_registry::{Blob, Descriptor, IMAGE_MANIFEST, Manifest};
 use bko_testkit::cluster::KUBECONFIG;
 use bko_testkit::executable::executable;
 use bko_testkit::registries::{Kind, Registry};
-use bko_testkit::{Cluster, ROOT, fake_kubelet, process};
+use bko_testkit::{Cluster, ROOT, eventually, fake_kubelet, process};
 use kube::Client;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-const LIMIT: Duration = Duration::from_secs(150);
 const ADMIN: &str = "127.0.0.1:23000";
 const RBAC: &str = "rbac.authorization.k8s.io/v1";
-
-/// Polls until `look` succeeds. The error has its last failure.
-pub(crate) async fn eventually<T>(what: &str, mut look: impl AsyncFnMut() -> Result<T>) -> Result<T> {
-    let begun = Instant::now();
-    loop {
-        match look().await {
-            Err(_) if begun.elapsed() < LIMIT => tokio::time::sleep(Duration::from_millis(250)).await,
-            seen => return seen.with_context(|| format!("not within {LIMIT:?}: {what}")),
-        }
-    }
-}
 
 /// The path of the objects of a kind; with an empty namespace, those of the whole cluster.
 pub(crate) fn path(kind: &str, namespace: &str) -> String {
@@ -126,6 +113,8 @@ impl Platform {
         command.args([format!("--config={ROOT}/apps.json"), format!("--key-file={ROOT}/apps.key")]);
         command.arg("--ca-file").arg(self.own.ca().context("no authority")?);
         command.arg("--registry-credentials").arg(self.own.docker_config().join("config.json"));
+        // A busy machine must not cost a leader its Lease.
+        command.args(["--leader-elect-lease-duration=1h", "--leader-elect-renew-deadline=30m"]);
         command.arg(format!("--leader-elect={elects}")).arg("--kubeconfig").arg(kubeconfig);
         Ok(command)
     }

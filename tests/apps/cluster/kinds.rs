@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use anyhow::{Result, ensure};
 use bko_apps_core::project::ROLE;
-use bko_testkit::{Cluster, Test, control_plane, test};
+use bko_testkit::{Cluster, Test, control_plane, eventually, test};
 use serde_json::{Value, json};
 
-use crate::fixture::{Platform, eventually, path};
+use crate::fixture::{Platform, path};
 use crate::project::{Project, text};
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {

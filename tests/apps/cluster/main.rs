@@ -16,7 +16,6 @@ mod rollouts;
 mod routing;
 
 use std::process::ExitCode;
-use std::time::Duration;
 
 fn main() -> ExitCode {
     let groups = [
@@ -28,10 +27,10 @@ fn main() -> ExitCode {
         processes::tests(),
         kinds::tests(),
         routing::tests(),
+        crashes::tests(),
     ];
-    let tests = groups.into_iter().flatten().map(|test| test.limit(Duration::from_secs(420)));
     let mut arguments = libtest_mimic::Arguments::from_args();
     // They mostly wait, each in a namespace of its own.
     arguments.test_threads.get_or_insert(8);
-    bko_testkit::run_with::<bko_testkit::Cluster>(arguments, tests.chain(crashes::tests()).collect())
+    bko_testkit::run_with::<bko_testkit::Cluster>(arguments, groups.into_iter().flatten().collect())
 }

@@ -6,11 +6,11 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use bko_apps_core::api::{API_VERSION, annotation, label};
 use bko_apps_core::project;
-use bko_testkit::Cluster;
 use bko_testkit::fake_kubelet::FakeKubelet;
+use bko_testkit::{Cluster, eventually};
 use serde_json::{Value, json};
 
-use crate::fixture::{Platform, eventually, path};
+use crate::fixture::{Platform, path};
 
 pub(crate) struct Project {
     pub(crate) platform: &'static Platform,

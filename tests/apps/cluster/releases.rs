@@ -3,21 +3,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bko_apps_core::api::{MANAGER, annotation};
 use bko_registry::{IMAGE_INDEX, Manifest};
-use bko_testkit::{Cluster, Test, test};
+use bko_testkit::{Cluster, Test, eventually, test};
 use serde_json::{Value, json};
 
-use crate::fixture::{eventually, push};
+use crate::fixture::push;
 use crate::project::{Project, text, two_processes};
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(an_index_is_pinned_and_goes_live),
-        test!(a_config_var_makes_one_release_and_scaling_none),
+        test!(a_config_var_makes_one_release_and_scaling_none).guard(),
         test!(an_idle_app_is_not_written_and_drift_is_taken_back),
         test!(a_rollback_restores_image_and_config_vars),
         test!(a_rollback_is_refused_when_image_or_volume_is_gone),
@@ -80,8 +80,11 @@ async fn an_idle_app_is_not_written_and_drift_is_taken_back(cluster: Arc<Cluster
     project.until("App", "idle", "/status/processes/web/ready", json!(2)).await?;
     // The last writes of the rollout may still come. A controller that writes in each pass never gets through.
     let quiet = async || {
-        let since = jiff::Timestamp::now();
+        let passes = async || project.platform.metric("bko_apps_passes_total").await;
+        let (since, before) = (jiff::Timestamp::now(), passes().await?);
         project.put("Secret", "foreign", json!({"stringData": {"at": since}})).await?;
+        eventually("a pass has ended", async || (passes().await? > before).then_some(()).context("none has")).await?;
+        // The counter is of all Apps.
         tokio::time::sleep(Duration::from_secs(3)).await;
         let mut writes = cluster.audit().writes_by(MANAGER, since).await?;
         writes.retain(|write| write.namespace == project.namespace);

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use anyhow::{Result, ensure};
 use bko_apps_core::config::{Config, Routing, RoutingMode};
-use bko_testkit::{Cluster, Test, process, test};
+use bko_testkit::{Cluster, Test, eventually, process, test};
 use serde_json::{Value, json};
 
-use crate::fixture::{Platform, eventually, path};
+use crate::fixture::{Platform, path};
 use crate::project::Project;
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {

@@ -1,7 +1,7 @@
 //! The project `hello`: `examples/hello-web` as the guide deploys it, and what can go wrong with a release.
 
 use anyhow::{Context as _, Result, ensure};
-use bko_testkit::repetitions;
+use bko_testkit::{eventually, repetitions};
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use kube::api::{DeleteParams, EvictParams};
@@ -10,7 +10,7 @@ use tokio_util::sync::DropGuard;
 
 use crate::load::{Load, page};
 use crate::registry;
-use crate::world::{World, eventually, items, mentions, name, ready, text, write};
+use crate::world::{World, items, mentions, name, ready, text, write};
 
 const APP: &str = "hello";
 const NAMESPACE: &str = "app-hello";

@@ -16,13 +16,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use bko_testkit::{Node, repetitions, test};
+use bko_testkit::{Node, Part, test};
 use tokio_util::sync::CancellationToken;
 
 use crate::world::World;
 
 fn main() -> ExitCode {
-    bko_testkit::run(vec![test!(from_source_to_a_release_and_back).limit(Duration::from_secs(2400))])
+    let limit = Duration::from_secs(if Part::Soak.runs() { 2400 } else { 1200 });
+    bko_testkit::run(vec![test!(from_source_to_a_release_and_back).limit(limit).guard().also_in(Part::Soak)])
 }
 
 /// One story, since each step needs what the one before it has left.
@@ -51,11 +52,11 @@ async fn story(world: &World) -> Result<()> {
         world.stage("cluster check", registry::the_node_pulls(world)),
     );
     hello.and(check)?;
-    if repetitions(10) == 10 {
+    if Part::Soak.runs() {
         world.stage("times", times::compare(world)).await?;
     }
     world.stage("the DaemonSet goes", registry::trust_is_taken_back(world)).await?;
-    if repetitions(10) == 10 {
+    if Part::Soak.runs() {
         world.stage("an external registry", registry::an_external_one_takes_over(world)).await?;
     }
     world.the_whole_guide_ran()

@@ -4,7 +4,8 @@ use std::process::Stdio;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use bko_testkit::ADDRESS;
+use bko_testkit::held::Held;
+use bko_testkit::{ADDRESS, eventually, in_time};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader, Lines};
@@ -14,7 +15,7 @@ use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use crate::registry;
-use crate::world::{HOME, LIMIT, World, eventually, items, mentions, text, write};
+use crate::world::{HOME, World, items, mentions, text, write};
 
 const APP: &str = "other";
 const DEPLOY: &str = "bko-install app deploy --working-tree";
@@ -66,7 +67,7 @@ impl Running {
     }
 
     async fn prints(&mut self, words: &str) -> Result<()> {
-        while let Ok(Ok(Some(line))) = tokio::time::timeout(LIMIT, self.lines.next_line()).await {
+        while let Some(line) = in_time(&format!("{words:?} after:\n{}", self.printed), self.lines.next_line()).await?? {
             self.printed += &format!("{line}\n");
             if line.contains(words) {
                 return Ok(());
@@ -147,7 +148,8 @@ async fn a_build_goes_on(world: &World) -> Result<()> {
     let stall = "add table ip stall; add chain ip stall forward { type filter hook forward priority 0; };
         add rule ip stall forward tcp dport 5000 ct original bytes > 8000000 drop";
     world.sh("", &format!("nft '{stall}'")).await?;
-    let step = "RUN echo \"be\"gun && sleep 4 && head -c 12000000 /dev/urandom >/large";
+    let held = Held::new();
+    let step = format!("RUN echo \"be\"gun; {}; head -c 12000000 /dev/urandom >/large", held.step());
     write("other/Dockerfile", format!("{BASE}\n{step}\n{SERVES}\n"))?;
     let garbage = registry::leave_garbage(world).await?;
     let mut deploy = Running::start(world, DEPLOY)?;
@@ -155,9 +157,11 @@ async fn a_build_goes_on(world: &World) -> Result<()> {
     let number = world.app(APP).await?["status"]["latestBuild"].take();
     kill_process(deploy.child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)).context("no id")?, Signal::INT)?;
     deploy.prints(&format!("--build {number}")).await?;
-    ensure!(deploy.child.wait().await?.code() == Some(130), "{}", deploy.printed);
+    ensure!(in_time("the deploy ends", deploy.child.wait()).await??.code() == Some(130), "{}", deploy.printed);
 
     let mut log = Running::start(world, &format!("bko-install app logs --build {number} --follow"))?;
+    log.prints("begun").await?;
+    held.release().await;
     log.prints("push  |").await?;
     let begun = format!("find {} -path '*/_uploads/*' -size +4M | grep .", registry::volume(world).await?);
     eventually("the registry has a part of the layer", async || world.sh("", &begun).await).await?;

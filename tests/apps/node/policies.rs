@@ -7,10 +7,11 @@ use bko_testkit::installation::{BUILDS, OPERATOR};
 use bko_testkit::node::NAME;
 use bko_testkit::process::Process;
 use bko_testkit::service::program;
+use bko_testkit::{DEADLINE, eventually};
 use futures::future::try_join_all;
 use serde_json::Value;
 
-use crate::world::{LIMIT, World, eventually, items, name, text};
+use crate::world::{World, items, name, text};
 
 const RULE: &str = "FORWARD -t mangle -m conntrack --ctstate NEW -j NFQUEUE --queue-num 100";
 
@@ -20,7 +21,7 @@ pub(crate) async fn enforce(world: &World) -> Result<Process> {
     command.arg(NAME).env("KUBECONFIG", world.node.kubeconfig());
     let controller = Process::spawn("policies", command)?;
     let queues = || std::fs::read_to_string("/proc/net/netfilter/nfnetlink_queue").unwrap_or_default();
-    controller.wait_until(LIMIT, async || !queues().is_empty()).await?;
+    controller.wait_until(DEADLINE, async || !queues().is_empty()).await?;
     world.sh("", &format!("iptables -A {RULE}")).await?;
     Ok(controller)
 }

@@ -4,11 +4,12 @@ use anyhow::{Context as _, Result, ensure};
 use bko_apps_core::config::NAMESPACE;
 pub(crate) use bko_apps_core::config::REGISTRY as NAME;
 use bko_apps_core::project::{self, PULL_SECRET, PUSH_SECRET};
+use bko_testkit::eventually;
 use bko_testkit::installation::OPERATOR;
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
-use crate::world::{World, eventually, items, mentions, text, write};
+use crate::world::{World, items, mentions, text, write};
 
 /// Where the node's containerd looks for registries.
 pub(crate) const CONTAINERD: &str = "/run/bko/containerd/registries";

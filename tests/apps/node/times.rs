@@ -3,12 +3,13 @@
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
+use bko_testkit::eventually;
 use bko_testkit::installation::{BUILDS, DOMAIN, Installation};
 use bko_testkit::node::BUILDKIT;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
-use crate::world::{HOME, World, eventually, items, text, write};
+use crate::world::{HOME, World, items, text, write};
 
 pub(crate) async fn compare(world: &World) -> Result<()> {
     world.sh("", "cp -r examples/hello-web timed; sed -i s/hello/timed/ timed/shpyrd.yaml").await?;

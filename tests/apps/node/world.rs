@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
 use bko_testkit::executable::executable;
 use bko_testkit::installation::DOMAIN;
-use bko_testkit::{Node, repetitions};
+use bko_testkit::{Node, Part, eventually, in_time};
 use serde_json::{Value, json};
 use tokio::process::Command;
 
@@ -17,25 +17,12 @@ use crate::registry;
 
 /// The user's home, with a folder for each project.
 pub(crate) const HOME: &str = "/run/bko/apps";
-/// Of any wait. It has room for a busy machine.
-pub(crate) const LIMIT: Duration = Duration::from_secs(300);
 
 pub(crate) struct World {
     pub(crate) node: Arc<Node>,
     /// The `sh` blocks of `docs/apps.md` that have not run yet.
     unread: Mutex<BTreeSet<String>>,
     begun: Instant,
-}
-
-/// Polls until `look` succeeds.
-pub(crate) async fn eventually<T>(what: &str, mut look: impl AsyncFnMut() -> Result<T>) -> Result<T> {
-    let begun = Instant::now();
-    loop {
-        match look().await {
-            Err(_) if begun.elapsed() < LIMIT => tokio::time::sleep(Duration::from_millis(250)).await,
-            seen => return seen.with_context(|| format!("not within {LIMIT:?}: {what}")),
-        }
-    }
 }
 
 pub(crate) fn text(value: &Value) -> &str {
@@ -94,7 +81,7 @@ impl World {
         let world = Self { node, unread: Mutex::new(blocks.map(str::to_owned).collect()), begun: Instant::now() };
         let (program, examples) = (std::path::absolute(executable()?)?, std::path::absolute("examples")?);
         world.sh("", &format!("mkdir bin; ln -s {program:?} bin/bko-install; cp -r {examples:?} .")).await?;
-        if repetitions(10) < 10 {
+        if !Part::Soak.runs() {
             // On a busy machine kube-proxy may send requests to an ending pod for longer than the example allows.
             // No rollout waits for those pods.
             let longer = "sed -i 's/shutdownDelay: 3s/shutdownDelay: 15s/' shpyrd.yaml; grep -q 15s shpyrd.yaml";
@@ -138,8 +125,7 @@ impl World {
 
     /// Runs a script that must end with this code. Returns its output, then its error output.
     pub(crate) async fn exits(&self, code: i32, folder: &str, script: &str) -> Result<String> {
-        let output = tokio::time::timeout(LIMIT, self.shell(folder, script)?.output()).await;
-        let output = output.with_context(|| format!("`{script}` does not end"))??;
+        let output = in_time(script, self.shell(folder, script)?.output()).await??;
         let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         ensure!(output.status.code() == Some(code), "`{script}` ended with {}, want {code}:\n{printed}", output.status);
         Ok(printed)

@@ -4,8 +4,9 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
+use anyhow::Context as _;
 use bko_apps_core::project::User;
 use bko_testkit::pki::Authority;
 use bko_testkit::process::answers;
@@ -36,11 +37,7 @@ pub(crate) fn digest(content: &str) -> String {
 }
 
 pub(crate) async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + bko_testkit::with_slack(Duration::from_secs(120));
-    while !holds().await {
-        assert!(Instant::now() < deadline, "never: {what}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+    bko_testkit::eventually(what, async || holds().await.then_some(()).context("it does not hold")).await.unwrap();
 }
 
 pub(crate) fn signal(pid: u32, signal: rustix::process::Signal) {

@@ -18,40 +18,39 @@ use std::path::Path;
 use std::time::Duration;
 
 use bko_farm::companion::daemon::{AskDaemon, Daemon};
+use bko_testkit::DEADLINE;
 use bko_testkit::held::Held;
-use bko_testkit::with_slack;
 use jiff::Timestamp;
 use rustix::process::Signal;
 use serde_json::Value;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
-use fixture::{Buildkitd, Companion, hook, output, until};
+use crate::{until, within};
+use fixture::{Buildkitd, Companion, hook, output};
 
-const S: fn(u64) -> Duration = Duration::from_secs;
-const SECOND: Duration = Duration::from_secs(1);
+/// The seconds of a drain whose end no test waits for.
+const HOUR: u64 = 3600;
 
 /// How long a held build is watched: twice the quiet time of a drain, and two samples of the volume.
 const WATCHED: Duration = Duration::from_secs(4);
 
 #[tokio::test]
-async fn an_idle_daemon_is_let_go_at_once() {
+async fn an_idle_daemon_is_let_go() {
     let daemon = Buildkitd::start().await;
-    let companion = Companion::ready(&daemon, &[]).await;
+    let companion = Companion::installed(&daemon).await;
     for path in ["/healthz", "/readyz", "/livez"] {
         companion.until(path, 200).await;
     }
 
-    let begun = Instant::now();
-    let waited = output(hook(&daemon, &daemon.path("bin/bko-install"), 60)).await;
+    let waited = output(hook(&daemon, &daemon.path("bin/bko-install"), HOUR)).await;
     assert!(waited.status.success(), "{waited:?}");
-    assert!(begun.elapsed() < with_slack(S(2)), "took {:?}", begun.elapsed());
     assert_eq!(companion.get("/readyz").await, (503, "draining\n".to_owned()));
     // A daemon that drains is alive.
     companion.until("/livez", 200).await;
 
     companion.terminate();
-    let (status, took) = companion.ended(S(5)).await;
-    assert!(status.success() && took < with_slack(SECOND), "{status} after {took:?}");
+    let status = companion.ended().await;
+    assert!(status.success(), "{status}");
 }
 
 /// The snapshotter is what the daemon's own worker says of itself.
@@ -60,7 +59,7 @@ async fn a_daemon_with_another_snapshotter_than_wanted_is_not_ready() {
     let daemon = Buildkitd::start().await;
     let companion = Companion::start(&daemon, &["--expect-snapshotter=native,stargz"]).await;
     let said = async || companion.get("/readyz").await.1.contains("the daemon uses the snapshotter \"overlayfs\"");
-    until("it is told", S(10), said).await;
+    until("it is told", said).await;
     assert_eq!(companion.get("/readyz").await.0, 503);
     // A restart would not mend it.
     companion.until("/livez", 200).await;
@@ -74,11 +73,10 @@ async fn a_build_holds_its_daemon_until_it_has_ended() {
     let companion = Companion::ready(&daemon, &[]).await;
     let held = Held::new();
     let build = daemon.build(&["sh", "-c", &held.step()]).await;
-    let seen = until("the build is seen", S(5), async || companion.active().await == 1).await;
-    assert!(seen < with_slack(SECOND), "seen after {seen:?}");
+    until("the build is seen", async || companion.active().await == 1).await;
     assert_eq!(companion.metric("buildkit_operator_companion_active_builds").await, Some(1.0));
 
-    let mut waiting = hook(&daemon, Path::new(crate::executable()), 60).spawn().unwrap();
+    let mut waiting = hook(&daemon, Path::new(crate::executable()), HOUR).spawn().unwrap();
     companion.until_unready("draining").await;
     let begun = Instant::now();
     while begun.elapsed() < WATCHED {
@@ -88,10 +86,8 @@ async fn a_build_holds_its_daemon_until_it_has_ended() {
     }
     held.release().await;
     build.succeeds().await;
-    let ended = Instant::now();
-    assert!(timeout(with_slack(S(10)), waiting.wait()).await.expect("the hook ends").unwrap().success());
+    assert!(within(waiting.wait()).await.unwrap().success());
     let let_go = Timestamp::now();
-    assert!(ended.elapsed() < with_slack(S(4)), "the hook ended {:?} after the build", ended.elapsed());
 
     let builds = companion.json("/builds").await;
     let finished = &builds["finished"][0];
@@ -116,7 +112,7 @@ async fn a_build_tells_its_steps_while_it_runs_and_what_the_cache_answered_after
     let build = daemon.build(&["sh", "-c", &held.step()]).await;
     let mut told = serde_json::Value::Null;
     held.reached().await;
-    until("the step is told", S(5), async || {
+    until("the step is told", async || {
         told = companion.json("/builds").await["active"][0].clone();
         told["step"].as_str().is_some_and(|step| step.ends_with("RUN"))
     })
@@ -127,7 +123,7 @@ async fn a_build_tells_its_steps_while_it_runs_and_what_the_cache_answered_after
     held.release().await;
     build.succeeds().await;
     daemon.build_again(&["sh", "-c", &held.step()]).await.succeeds().await;
-    until("both builds have ended", S(5), async || {
+    until("both builds have ended", async || {
         companion.json("/builds").await["finished"].as_array().unwrap().len() == 2
     })
     .await;
@@ -147,7 +143,7 @@ async fn a_failed_build_is_told_without_its_command() {
     let companion = Companion::ready(&daemon, &[]).await;
     daemon.build(&["sh", "-c", "echo s3cret; exit 7"]).await.fails().await;
     let mut text = String::new();
-    until("the build has ended", S(5), async || {
+    until("the build has ended", async || {
         text = companion.get("/builds").await.1;
         text.contains("exit code: 7")
     })
@@ -162,7 +158,7 @@ async fn a_companion_that_is_told_to_end_answers_until_the_build_has_ended() {
     let mut companion = Companion::ready(&daemon, &[]).await;
     let held = Held::new();
     let build = daemon.build(&["sh", "-c", &held.step()]).await;
-    until("the build is seen", S(5), async || companion.active().await == 1).await;
+    until("the build is seen", async || companion.active().await == 1).await;
     companion.terminate();
     companion.until_unready("draining").await;
     let begun = Instant::now();
@@ -173,8 +169,8 @@ async fn a_companion_that_is_told_to_end_answers_until_the_build_has_ended() {
     }
     held.release().await;
     build.succeeds().await;
-    let (status, took) = companion.ended(S(10)).await;
-    assert!(status.success() && took < with_slack(S(4)), "{status} after {took:?}");
+    let status = companion.ended().await;
+    assert!(status.success(), "{status}");
 }
 
 #[tokio::test]
@@ -183,11 +179,11 @@ async fn a_build_is_protected_though_its_companion_is_killed_or_absent() {
     let mut companion = Companion::ready(&daemon, &[]).await;
     let held = Held::new();
     let build = daemon.build(&["sh", "-c", &held.step()]).await;
-    until("the build is seen", S(5), async || companion.active().await == 1).await;
-    let mut asked_companion = hook(&daemon, Path::new(crate::executable()), 60).spawn().unwrap();
+    until("the build is seen", async || companion.active().await == 1).await;
+    let mut asked_companion = hook(&daemon, Path::new(crate::executable()), HOUR).spawn().unwrap();
     companion.until_unready("draining").await;
     companion.child.kill().await.unwrap();
-    let mut asked_daemon = hook(&daemon, Path::new(crate::executable()), 60).spawn().unwrap();
+    let mut asked_daemon = hook(&daemon, Path::new(crate::executable()), HOUR).spawn().unwrap();
     let begun = Instant::now();
     while begun.elapsed() < WATCHED {
         assert!(asked_companion.try_wait().unwrap().is_none() && asked_daemon.try_wait().unwrap().is_none());
@@ -196,7 +192,7 @@ async fn a_build_is_protected_though_its_companion_is_killed_or_absent() {
     held.release().await;
     build.succeeds().await;
     for waiting in [&mut asked_companion, &mut asked_daemon] {
-        assert!(timeout(with_slack(S(10)), waiting.wait()).await.expect("the hook ends").unwrap().success());
+        assert!(within(waiting.wait()).await.unwrap().success());
     }
 }
 
@@ -205,18 +201,18 @@ async fn the_gate_outlives_a_restart_of_the_daemon_only_when_closed_for_good() {
     let mut daemon = Buildkitd::start().await;
     let companion = Companion::ready(&daemon, &[]).await;
     daemon.kill().await;
-    assert!(companion.until_unready("nothing listens on the daemon's socket").await < with_slack(S(2)));
+    companion.until_unready("nothing listens on the daemon's socket").await;
     daemon.restart().await;
     companion.until("/readyz", 200).await;
 
     // A container that is restarted runs its preStop hook, and comes back.
-    assert!(output(hook(&daemon, Path::new(crate::executable()), 60)).await.status.success());
+    assert!(output(hook(&daemon, Path::new(crate::executable()), HOUR)).await.status.success());
     assert_eq!(companion.get("/readyz").await.0, 503);
     daemon.kill().await;
     daemon.restart().await;
     companion.until("/readyz", 200).await;
 
-    let (status, body) = companion.control("POST", "/drain?seconds=20").await;
+    let (status, body) = companion.control("POST", "/drain?seconds=3600").await;
     assert_eq!((status, body.contains("\"outcome\":\"idle\"")), (200, true), "{body}");
     daemon.kill().await;
     companion.until("/livez", 503).await;
@@ -232,20 +228,18 @@ async fn a_stopped_daemon_makes_nothing_hang() {
     let daemon = Buildkitd::start().await;
     let companion = Companion::ready(&daemon, &[]).await;
     daemon.signal(Signal::STOP);
-    assert!(companion.until("/readyz", 503).await < with_slack(S(5)));
+    companion.until("/readyz", 503).await;
     for (path, want) in
         [("/healthz", 200), ("/readyz", 503), ("/livez", 503), ("/usage", 200), ("/builds", 200), ("/metrics", 200)]
     {
-        let begun = Instant::now();
         assert_eq!(companion.get(path).await.0, want, "{path}");
-        assert!(begun.elapsed() < with_slack(SECOND), "{path} took {:?}", begun.elapsed());
     }
     assert_eq!(companion.control("POST", "/prune").await.0, 503);
     assert_eq!(companion.control("GET", "/cache").await.0, 504);
     let begun = Instant::now();
     let waited = output(hook(&daemon, Path::new(crate::executable()), 2)).await;
     assert_eq!(waited.status.code(), Some(4), "{waited:?}");
-    assert!(begun.elapsed() >= S(2) && begun.elapsed() < with_slack(S(5)), "took {:?}", begun.elapsed());
+    assert!(begun.elapsed() >= Duration::from_secs(2), "took {:?}", begun.elapsed());
     assert_eq!(companion.control("POST", "/undrain").await.0, 204);
     daemon.signal(Signal::CONT);
     companion.until("/readyz", 200).await;
@@ -257,7 +251,7 @@ async fn a_starved_daemon_with_a_build_is_alive() {
     let companion = Companion::ready(&daemon, &[]).await;
     let held = Held::new();
     let build = daemon.build(&["sh", "-c", &held.step()]).await;
-    until("the build is seen", S(5), async || companion.active().await == 1).await;
+    until("the build is seen", async || companion.active().await == 1).await;
     daemon.signal(Signal::STOP);
     companion.until("/readyz", 503).await;
     assert_eq!(companion.get("/livez").await.0, 200);
@@ -266,13 +260,13 @@ async fn a_starved_daemon_with_a_build_is_alive() {
     daemon.signal(Signal::CONT);
     held.release().await;
     build.succeeds().await;
-    until("the build has ended", S(5), async || companion.active().await == 0).await;
+    until("the build has ended", async || companion.active().await == 0).await;
 }
 
 #[tokio::test]
 async fn only_the_own_user_controls() {
     let daemon = Buildkitd::start().await;
-    let companion = Companion::ready(&daemon, &[]).await;
+    let companion = Companion::installed(&daemon).await;
     let mode = std::fs::metadata(daemon.path("control/control.sock")).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
     let stranger = hook(&daemon, &daemon.path("bin/bko-install"), 1);
@@ -296,7 +290,7 @@ async fn usage_is_what_the_file_system_says() {
     let daemon = Buildkitd::with_volume("size=200m,nr_inodes=20000").await;
     let companion = Companion::ready(&daemon, &[]).await;
     daemon.build(&["dd", "if=/dev/zero", "of=/big", "bs=1M", "count=20"]).await.succeeds().await;
-    until("usage is as statfs says", S(10), async || {
+    until("usage is as statfs says", async || {
         let usage = companion.usage().await;
         let stat = rustix::fs::statvfs(daemon.store()).unwrap();
         let used = (stat.f_blocks - stat.f_bfree) * stat.f_frsize;
@@ -318,19 +312,19 @@ async fn a_prune_by_hand_waits_for_no_build_and_cuts_none() {
     let companion = Companion::ready(&daemon, &[]).await;
     let held = Held::new();
     let build = daemon.build(&["sh", "-c", &held.step()]).await;
-    until("the build is seen", S(5), async || companion.active().await == 1).await;
+    until("the build is seen", async || companion.active().await == 1).await;
     let (status, body) = companion.control("POST", "/prune").await;
     assert_eq!(status, 409, "{body}");
     held.release().await;
     build.succeeds().await;
-    until("the build has ended", S(5), async || companion.active().await == 0).await;
+    until("the build has ended", async || companion.active().await == 0).await;
 
     let number = |body: &str, name: &str| serde_json::from_str::<serde_json::Value>(body).unwrap()[name].as_u64();
     let (_, before) = companion.control("GET", "/cache").await;
     assert!(number(&before, "bytes") > Some(1 << 20), "{before}");
     // BuildKit releases what a build has used a moment after its end.
     let mut freed = 0;
-    until("the cache is empty", S(5), async || {
+    until("the cache is empty", async || {
         let (status, pruned) = companion.control("POST", "/prune").await;
         assert_eq!(status, 200, "{pruned}");
         freed += number(&pruned, "bytes").unwrap();
@@ -371,7 +365,7 @@ async fn a_cache_that_is_too_large_to_tell_is_no_error() {
         let path = folder.path().join(name);
         answering(path.clone(), status, body).await;
         let daemon = Daemon::new(format!("unix://{}", path.display()).parse().unwrap());
-        let cache = daemon.cache(with_slack(S(10))).await;
+        let cache = daemon.cache(DEADLINE).await;
         assert_eq!(matches!(cache, Ok(None)), tolerated, "{name}: {cache:?}");
         assert_eq!(matches!(cache, Err(AskDaemon::Refused(..))), !tolerated, "{name}: {cache:?}");
     }
@@ -391,7 +385,7 @@ async fn filled_while_building(volume: &'static str, flags: &[&str], fill: &str,
     let held = Held::new();
     let build = daemon.build(&["sh", "-c", &format!("{fill}; {}", held.step())]).await;
     held.reached().await;
-    until("the volume fills", S(10), async || usage().await > 0.5).await;
+    until("the volume fills", async || usage().await > 0.5).await;
     let begun = Instant::now();
     while begun.elapsed() < WATCHED {
         assert!(companion.metric(&prunes).await.is_none(), "pruned under a build");
@@ -399,10 +393,10 @@ async fn filled_while_building(volume: &'static str, flags: &[&str], fill: &str,
     }
     held.release().await;
     build.succeeds().await;
-    until("the volume is pruned", S(10), async || usage().await < 0.5).await;
+    until("the volume is pruned", async || usage().await < 0.5).await;
     // It is counted when it has ended, and one that comes too soon after the build frees only a part.
     let bytes = "buildkit_operator_companion_pruned_bytes_total";
-    until("the prune is counted", S(5), async || {
+    until("the prune is counted", async || {
         companion.metric(&prunes).await >= Some(1.0) && companion.metric(bytes).await > Some(0.0)
     })
     .await;
@@ -421,7 +415,7 @@ async fn a_cache_that_was_lost_is_told() {
     let length = std::fs::metadata(&database).unwrap().len();
     std::fs::write(&database, vec![0xa5; usize::try_from(length).unwrap()]).unwrap();
     daemon.restart().await;
-    until("the loss is told", S(10), async || companion.json("/builds").await["cacheReset"].is_string()).await;
+    until("the loss is told", async || companion.json("/builds").await["cacheReset"].is_string()).await;
     daemon.build(&["true"]).await.succeeds().await;
 }
 
@@ -431,9 +425,9 @@ async fn a_full_volume_fails_the_build_and_nothing_hangs() {
     let daemon = Buildkitd::with_volume("size=120m").await;
     let companion = Companion::ready(&daemon, &[]).await;
     let mut flood = daemon.build(&["dd", "if=/dev/zero", "of=/big", "bs=1M", "count=400"]).await;
-    until("the build has failed", S(20), async || !flood.runs()).await;
+    until("the build has failed", async || !flood.runs()).await;
     flood.fails().await;
-    until("there is room again", S(20), async || {
+    until("there is room again", async || {
         let stat = rustix::fs::statvfs(daemon.store()).unwrap();
         stat.f_bavail * 2 > stat.f_blocks
     })

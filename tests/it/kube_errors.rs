@@ -10,7 +10,6 @@
 
 use std::path::Path;
 use std::process::Output;
-use std::time::Duration;
 
 use serde_json::json;
 use tokio::process::Command;
@@ -57,8 +56,7 @@ fn kubeconfig(folder: &Path, server: &str, user: &serde_json::Value) -> String {
 async fn run(args: &[&str], kubeconfig: &str) -> (Option<i32>, String) {
     let mut command = Command::new(crate::executable());
     command.args(args).args(["--kubeconfig", kubeconfig]).env_clear().env("PATH", "/usr/bin:/bin").kill_on_drop(true);
-    let Output { status, stdout, stderr } =
-        tokio::time::timeout(Duration::from_secs(30), command.output()).await.unwrap().unwrap();
+    let Output { status, stdout, stderr } = crate::within(command.output()).await.unwrap();
     assert!(stdout.is_empty(), "{}", String::from_utf8_lossy(&stdout));
     (status.code(), String::from_utf8(stderr).unwrap())
 }

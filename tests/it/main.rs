@@ -21,6 +21,7 @@ mod config;
 mod daemons;
 mod delivery;
 mod effects;
+mod election;
 mod export;
 mod failures;
 mod families;
@@ -45,11 +46,29 @@ mod router;
 mod runtime;
 mod supply;
 
-/// The executable under test: this build's own, unless `$BKO_EXECUTABLE` names a faster one.
+/// The executable under test: this build's own, unless `$BKO_EXECUTABLE` names another.
 fn executable() -> &'static str {
     static NAMED: std::sync::LazyLock<Option<String>> =
         std::sync::LazyLock::new(|| std::env::var("BKO_EXECUTABLE").ok());
     NAMED.as_deref().unwrap_or(env!("CARGO_BIN_EXE_bko-install"))
+}
+
+/// Awaits what must end by itself.
+async fn within<T>(work: impl Future<Output = T>) -> T {
+    bko_testkit::in_time("what the test waits for", work).await.unwrap()
+}
+
+/// Waits until a condition holds.
+async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) {
+    let look = async || if holds().await { Ok(()) } else { Err(anyhow::anyhow!("it does not hold")) };
+    bko_testkit::eventually(what, look).await.unwrap();
+}
+
+/// So many cases of a property. They are the same in every run, but for a soak.
+fn cases(count: usize) -> proptest::test_runner::Config {
+    use proptest::test_runner::{Config, RngSeed};
+    let rng_seed = if bko_testkit::Part::Soak.runs() { RngSeed::Random } else { RngSeed::Fixed(1) };
+    Config { cases: u32::try_from(count).unwrap(), rng_seed, failure_persistence: None, ..Config::default() }
 }
 
 /// An address for another process to listen on. Nobody else is given its port while the socket lives.

@@ -57,12 +57,13 @@ fn declares(line: &str, function: &str) -> bool {
     !line.starts_with("//") && line.contains(&format!("fn {function}("))
 }
 
-/// Whether the lines right above a function make it a test that is not ignored.
+/// Whether the lines right above a function make it a test that runs: in `make test`, or in a part of
+/// `make test-full`.
 fn has_attribute(above: &[&str]) -> bool {
     let attributes: Vec<&&str> =
         above.iter().rev().take_while(|line| line.starts_with("#[") || line.starts_with("//")).collect();
     let is = |what: &str| attributes.iter().any(|line| line.starts_with(what));
-    (is("#[test]") || is("#[tokio::test")) && !is("#[ignore")
+    (is("#[test]") || is("#[tokio::test")) && (!is("#[ignore") || is("#[ignore = \"make test-full PART="))
 }
 
 /// Whether the tier's list names it, or something of the tier calls it.
@@ -100,6 +101,7 @@ pub(crate) fn names(text: &str) -> impl Iterator<Item = &str> {
 fn what_does_not_run_is_told_from_what_does() {
     for name in [
         "it::named::what_does_not_run_is_told_from_what_does",
+        "it::gateway::anonymous::a_gateway_with_the_default_limits_lives_within_the_memory_it_gets_by_default",
         "src::core::yaml::deep_nesting_is_refused_without_a_deep_stack",
         "cluster::routes::concurrent_routes_share_their_writes",
         "node::builds::daemon::a_changed_template",
@@ -108,6 +110,7 @@ fn what_does_not_run_is_told_from_what_does() {
     }
     for (name, why) in [
         ("it::named::sources", "it is never run"),
+        ("it::gateway::process::a_gateway", "it is never run"),
         ("it::named::missing", "no function"),
         ("it::nowhere::missing", "there is no"),
         ("cluster::routes::nobody_is_this", "no function"),

@@ -421,6 +421,8 @@ const KINDS: [(&str, &str); 12] = [
 ];
 
 proptest! {
+    #![proptest_config(crate::cases(256))]
+
     /// Whatever is desired in whatever order and state, the invariants hold,
     /// and kinds come in the order in which they need one another.
     #[test]

@@ -920,7 +920,7 @@ fn hostile_values_stay_one_string() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
+    #![proptest_config(crate::cases(64))]
 
     #[test]
     fn no_value_injects_yaml(value in any::<String>()) {

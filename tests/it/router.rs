@@ -111,6 +111,6 @@ impl Server {
 
     async fn stop(self) {
         self.shutdown.cancel();
-        tokio::time::timeout(Duration::from_secs(20), self.done).await.unwrap().unwrap();
+        crate::within(self.done).await.unwrap();
     }
 }

@@ -39,12 +39,7 @@ impl Ci {
         command.arg("serve").arg(farm.path("registry.yaml")).kill_on_drop(true);
         command.stdout(std::process::Stdio::null()).stderr(std::process::Stdio::null());
         let process = command.spawn().unwrap();
-        let up = async {
-            while TcpStream::connect(registry).await.is_err() {
-                tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-            }
-        };
-        tokio::time::timeout(std::time::Duration::from_secs(20), up).await.expect("the registry does not start");
+        crate::until("the registry serves", async || TcpStream::connect(registry).await.is_ok()).await;
         std::fs::create_dir_all(farm.path("context/ci")).unwrap();
         std::fs::copy(Path::new(FOLDER).join("build-curl.sh"), farm.path("context/ci/build-curl.sh")).unwrap();
         std::fs::create_dir_all(farm.path("runner")).unwrap();
@@ -89,11 +84,13 @@ async fn serve_the_executable() -> SocketAddr {
                 while !head.ends_with(b"\r\n\r\n") {
                     head.push(stream.read_u8().await.unwrap());
                 }
-                let mut file = tokio::fs::File::open(crate::executable()).await.unwrap();
+                let file = tokio::fs::File::open(crate::executable()).await.unwrap();
                 let length = file.metadata().await.unwrap().len();
                 let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n");
                 stream.write_all(head.as_bytes()).await.unwrap();
-                tokio::io::copy(&mut file, &mut stream).await.unwrap();
+                // In large parts: each read of a file goes to another thread and back.
+                let mut file = tokio::io::BufReader::with_capacity(2 << 20, file);
+                tokio::io::copy_buf(&mut file, &mut stream).await.unwrap();
             });
         }
     });

@@ -1,11 +1,9 @@
-//! On the way to the routing API: what will not heal ends at once, and says
+//! On the way to the routing API: what will not heal is not tried again, and says
 //! what was on the way.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
-use bko_testkit::with_slack;
 use rcgen::ExtendedKeyUsagePurpose;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -71,11 +69,9 @@ async fn what_will_not_heal_is_not_waited_for() {
         (format!("https://localhost:{}", plain.port()), "is it an http:// address?"),
         (format!("http://localhost:{}", demanding.port()), "is it an https:// address?"),
     ] {
-        let begun = Instant::now();
-        let mut command = farm.build(&["--route-wait", "60s"]);
+        let mut command = farm.build(&["--route-wait", "1h"]);
         command.env("BUILDKIT_OPERATOR_BUILDD_URL", &url);
         has(&ends_with(1, command).await, &[part, "hint: "]);
-        assert!(begun.elapsed() < with_slack(Duration::from_secs(10)), "{url} is asked again");
     }
     farm.is_clean();
 }

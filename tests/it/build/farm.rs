@@ -21,8 +21,6 @@ use crate::router::{Server, tokens};
 pub(crate) const TOKEN: &str = "s3cret";
 pub(crate) const REPO: &str = "github.com/acme/shop";
 pub(crate) const KEY: &str = "p41bd34a2227aca39";
-/// Of the whole build.
-const BUILD_TIMEOUT: Duration = Duration::from_secs(120);
 
 pub(crate) struct Farm {
     pub(crate) memory: Arc<Memory>,
@@ -197,7 +195,7 @@ fn find(program: &str) -> Option<PathBuf> {
 
 /// Runs to the end.
 pub(crate) async fn ends(mut command: Command) -> Output {
-    tokio::time::timeout(BUILD_TIMEOUT, command.output()).await.expect("it does not end").unwrap()
+    crate::within(command.output()).await.unwrap()
 }
 
 pub(crate) fn stderr(output: &Output) -> String {
@@ -237,7 +235,7 @@ impl Running {
             }
             panic!("it ended without \"{marker}\":\n{}", self.printed);
         };
-        tokio::time::timeout(BUILD_TIMEOUT, found).await.expect("it prints nothing of the kind");
+        crate::within(found).await;
     }
 
     /// By its number, as anybody may.
@@ -255,7 +253,7 @@ impl Running {
             }
             self.child.wait().await.unwrap().code()
         };
-        let code = tokio::time::timeout(BUILD_TIMEOUT, rest).await.expect("it does not end");
+        let code = crate::within(rest).await;
         (code, self.printed)
     }
 }

@@ -4,7 +4,6 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Output, Stdio};
-use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
@@ -12,17 +11,8 @@ use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::process::{Child, Command};
-use tokio::time::{Instant, sleep, timeout};
 
-/// Waits until a condition holds, and says how long that took.
-pub(super) async fn until(what: &str, within: Duration, mut holds: impl AsyncFnMut() -> bool) -> Duration {
-    let begun = Instant::now();
-    while !holds().await {
-        assert!(begun.elapsed() < bko_testkit::with_slack(within), "not within {within:?}: {what}");
-        sleep(Duration::from_millis(25)).await;
-    }
-    begun.elapsed()
-}
+use crate::{until, within};
 
 fn tool(name: &str) -> PathBuf {
     let path = crate::build::daemon::tools().join(name);
@@ -95,7 +85,7 @@ impl Buildkitd {
             .unwrap();
         self.child = Some(child);
         let socket = self.path("buildkitd.sock");
-        until("buildkitd serves", Duration::from_secs(20), async || UnixStream::connect(&socket).await.is_ok()).await;
+        until("buildkitd serves", async || UnixStream::connect(&socket).await.is_ok()).await;
     }
 
     /// The daemon's process, as seen from here.
@@ -176,12 +166,12 @@ impl Build {
     }
 
     pub(super) async fn succeeds(mut self) {
-        let status = self.child.wait().await.unwrap();
+        let status = within(self.child.wait()).await.unwrap();
         assert!(status.success(), "the build failed: {}", self.log.await.unwrap());
     }
 
     pub(super) async fn fails(mut self) {
-        assert!(!self.child.wait().await.unwrap().success());
+        assert!(!within(self.child.wait()).await.unwrap().success());
     }
 }
 
@@ -213,8 +203,6 @@ impl Companion {
             .arg(daemon.store())
             .arg("--control-socket")
             .arg(&socket)
-            .arg("--install-to")
-            .arg(daemon.path("bin"))
             .args(flags)
             .stderr(Stdio::piped())
             .kill_on_drop(true)
@@ -243,6 +231,11 @@ impl Companion {
         let companion = Self::start(daemon, flags).await;
         companion.until("/readyz", 200).await;
         companion
+    }
+
+    /// A ready one that has left its executable in the daemon's `bin`.
+    pub(super) async fn installed(daemon: &Buildkitd) -> Self {
+        Self::ready(daemon, &["--install-to", &daemon.path("bin").display().to_string()]).await
     }
 
     pub(super) async fn get(&self, path: &str) -> (u16, String) {
@@ -277,15 +270,15 @@ impl Companion {
         request(stream, method, path).await
     }
 
-    pub(super) async fn until(&self, path: &str, status: u16) -> Duration {
+    pub(super) async fn until(&self, path: &str, status: u16) {
         let what = format!("{path} answers {status}");
-        until(&what, Duration::from_secs(15), async || self.get(path).await.0 == status).await
+        until(&what, async || self.get(path).await.0 == status).await
     }
 
     /// Waits until it is not ready for this reason. A daemon that answers late is another reason.
-    pub(super) async fn until_unready(&self, reason: &str) -> Duration {
+    pub(super) async fn until_unready(&self, reason: &str) {
         let want = (503, format!("{reason}\n"));
-        until(reason, Duration::from_secs(15), async || self.get("/readyz").await == want).await
+        until(reason, async || self.get("/readyz").await == want).await
     }
 
     pub(super) fn terminate(&self) {
@@ -293,14 +286,8 @@ impl Companion {
         kill_process(Pid::from_raw(pid).unwrap(), Signal::TERM).unwrap();
     }
 
-    /// The exit code, and the time that it took.
-    pub(super) async fn ended(mut self, within: Duration) -> (ExitStatus, Duration) {
-        let begun = Instant::now();
-        let status = timeout(bko_testkit::with_slack(within), self.child.wait())
-            .await
-            .expect("the companion ends in time")
-            .unwrap();
-        (status, begun.elapsed())
+    pub(super) async fn ended(mut self) -> ExitStatus {
+        within(self.child.wait()).await.unwrap()
     }
 }
 
@@ -320,7 +307,7 @@ pub(super) fn hook(daemon: &Buildkitd, program: &Path, seconds: u64) -> Command 
 
 /// Runs a hook to its end, which must come.
 pub(super) async fn output(mut command: Command) -> Output {
-    timeout(Duration::from_secs(30), command.output()).await.expect("the hook ends").unwrap()
+    within(command.output()).await.unwrap()
 }
 
 /// One request; every answer of ours must come in time.
@@ -333,7 +320,7 @@ async fn request(stream: impl AsyncRead + AsyncWrite + Unpin, method: &str, path
         stream.read_to_string(&mut answer).await.unwrap();
         answer
     };
-    let answer = timeout(Duration::from_secs(15), answer).await.unwrap_or_else(|_| panic!("{path} hangs"));
+    let answer = bko_testkit::in_time(path, answer).await.unwrap();
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();
     (head.split(' ').nth(1).unwrap().parse().unwrap(), body.to_owned())
 }

@@ -4,7 +4,6 @@
 use std::convert::Infallible;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bko_farm::companion::daemon::Daemon;
 use bko_farm::companion::metrics::Counters;
@@ -23,7 +22,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use prost::Message;
 use tokio::net::UnixListener;
 
-use super::fixture::until;
+use crate::until;
 
 /// What a played daemon answers: messages, then a status of gRPC.
 type GrpcReply = (Vec<Bytes>, u8);
@@ -104,7 +103,7 @@ async fn observed(
     let daemon = Daemon::new(format!("unix://{}", socket.display()).parse().unwrap());
     let (watch, observer) = Watch::new(daemon, Counters::default(), None);
     let observing = tokio::spawn(observer.run());
-    until("it is observed", Duration::from_secs(10), async || wanted(&watch.observation())).await;
+    until("it is observed", async || wanted(&watch.observation())).await;
     observing.abort();
     watch.observation()
 }

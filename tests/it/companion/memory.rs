@@ -2,8 +2,8 @@
 
 use tokio::process::Command;
 
-use super::S;
-use super::fixture::{Buildkitd, Companion, output, until};
+use super::fixture::{Buildkitd, Companion, output};
+use crate::until;
 
 async fn probe(daemon: &Buildkitd) -> bool {
     let mut command = Command::new(crate::executable());
@@ -22,12 +22,12 @@ async fn the_startup_probe_shows_the_memory_of_a_daemon_in_another_namespace() {
     companion.usage().await;
     assert_eq!(memory().await, None);
 
-    until("the probe passes", S(60), async || probe(&daemon).await).await;
-    until("the memory is told", S(60), async || memory().await > Some(5 << 20)).await;
+    until("the probe passes", async || probe(&daemon).await).await;
+    until("the memory is told", async || memory().await > Some(5 << 20)).await;
     daemon.kill().await;
     assert!(!probe(&daemon).await, "there is no daemon");
-    until("a dead daemon has no memory", S(60), async || memory().await.is_none()).await;
+    until("a dead daemon has no memory", async || memory().await.is_none()).await;
     daemon.restart().await;
-    until("the probe passes again", S(60), async || probe(&daemon).await).await;
-    until("the new daemon's memory is told", S(60), async || memory().await > Some(5 << 20)).await;
+    until("the probe passes again", async || probe(&daemon).await).await;
+    until("the new daemon's memory is told", async || memory().await > Some(5 << 20)).await;
 }

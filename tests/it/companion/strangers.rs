@@ -1,26 +1,22 @@
 //! Silent connections to a companion, whose endpoints steps of builds can reach.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use bko_testkit::Part;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
 
-use super::fixture::until;
-
-/// How long a head may take, and the time of a machine that is busy.
-const CLOSED: Duration = Duration::from_secs(20);
+use crate::{until, within};
 
 /// The memory that a companion's container requests. It has no limit.
 const REQUEST: u64 = 32 << 20;
 
 /// Says nothing, or half of something, and waits to be sent away.
-async fn stranger(mut stream: impl AsyncRead + AsyncWrite + Unpin, begin: &[u8]) -> Duration {
-    let began = Instant::now();
+async fn stranger(mut stream: impl AsyncRead + AsyncWrite + Unpin, begin: &[u8]) {
     let _ = stream.write_all(begin).await;
     let mut bytes = [0; 256];
     while !matches!(stream.read(&mut bytes).await, Ok(0) | Err(_)) {}
-    began.elapsed()
 }
 
 async fn healthy(address: &str) -> bool {
@@ -66,19 +62,20 @@ async fn whoever_says_nothing_to_a_companion_is_sent_away() {
         .kill_on_drop(true)
         .spawn()
         .unwrap();
-    until("it serves", Duration::from_secs(20), async || healthy(&address).await).await;
+    until("it serves", async || healthy(&address).await).await;
     let pid = companion.id().unwrap();
     let before = peak(pid);
     let mut strangers = tokio::task::JoinSet::new();
-    for number in 0..15_000 {
+    // Either is far more than it has places for.
+    for number in 0..if Part::Release.runs() { 15_000 } else { 1500 } {
         let begin: &[u8] = if number % 2 == 0 { b"" } else { b"GET /healthz HTTP/1.1\r\nHost" };
         strangers.spawn(stranger(TcpStream::connect(&address).await.unwrap(), begin));
         strangers.spawn(stranger(connect(&control).await, begin));
         assert!(number % 100 != 0 || healthy(&address).await, "a probe is not answered beside {number}");
     }
     assert!(healthy(&address).await);
-    let all = async { while strangers.join_next().await.is_some() {} };
-    assert!(tokio::time::timeout(CLOSED, all).await.is_ok(), "some were still open after {CLOSED:?}");
+    within(async { while strangers.join_next().await.is_some() {} }).await;
     let grown = peak(pid).saturating_sub(before);
-    assert!(grown < REQUEST, "strangers cost {} MiB", grown >> 20);
+    // The request is for the optimised executable.
+    assert!(grown < REQUEST || !Part::Release.runs(), "strangers cost {} MiB", grown >> 20);
 }

@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use bko_farm::gateway::directory::API;
 use bko_farm::gateway::metrics::OverLimitLabels;
 use bko_farm::gateway::{Close, Config, Full, Limits, RefusalReason};
-use bko_testkit::with_slack;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 
@@ -156,8 +155,14 @@ async fn a_handshake_that_does_not_end_is_ended() {
     let daemon = RawDaemon::start().await;
     farm.list(DAEMON, &[daemon.address]);
     farm.list("buildkitd-one", &[authority.daemon("").await.address]);
-    let began = Instant::now();
-    let mut stream = authority.connect(&farm, "buildkitd-one.ci.test").await.unwrap();
+    // A busy machine may hold up a real handshake for as long.
+    let shake_hands = async || {
+        let mut stream = authority.connect(&farm, "buildkitd-one.ci.test").await?;
+        ask(&mut stream, "here", "here").await?;
+        Ok(stream)
+    };
+    let mut stream = bko_testkit::eventually("a handshake ends", shake_hands).await.unwrap();
+    let (began, before) = (Instant::now(), farm.closed(Close::HandshakeTimeout));
     let (mut client, mut taken) = (farm.send(&hellos::captured()[0].2).await, daemon.accept().await);
     // Bytes gain it no time.
     let talking = async {
@@ -168,7 +173,7 @@ async fn a_handshake_that_does_not_end_is_ended() {
     let (ended, ()) = tokio::join!(read_all(&mut taken), talking);
     assert_eq!(ended.unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
     assert!(began.elapsed() >= handshake, "{:?}", began.elapsed());
-    assert_eq!(farm.closed(Close::HandshakeTimeout), 1);
+    assert_eq!(farm.closed(Close::HandshakeTimeout), before + 1);
     ask(&mut stream, "still here", "still here").await.unwrap();
     assert_eq!(Config::default().handshake, Duration::from_secs(30));
     drop(stream);
@@ -303,10 +308,11 @@ async fn healthy(admin: SocketAddr) -> bool {
         stream.read_to_string(&mut answer).await.ok()?;
         answer.starts_with("HTTP/1.1 200 ").then_some(())
     };
-    tokio::time::timeout(with_slack(Duration::from_secs(5)), answer).await.is_ok_and(|answer| answer.is_some())
+    within(answer).await.is_some()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "make test-full PART=release"]
 async fn a_gateway_with_the_default_limits_lives_within_the_memory_it_gets_by_default() {
     let memory = Memory::of(quantity("gateway", "gateway.resources.limits.memory"));
     let folder = tempfile::tempdir().unwrap();
@@ -328,12 +334,7 @@ async fn a_gateway_with_the_default_limits_lives_within_the_memory_it_gets_by_de
         .kill_on_drop(true)
         .spawn()
         .unwrap();
-    within(async {
-        while !healthy(admin).await {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    })
-    .await;
+    crate::until("the gateway serves", async || healthy(admin).await).await;
     // One connection stays free for the last hello.
     let mut streams = Vec::new();
     for number in 1..Limits::default().connections {

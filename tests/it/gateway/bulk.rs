@@ -1,15 +1,14 @@
 //! What the event loops add: pipes and their refusal, fairness, and the options of dialled sockets.
 
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use bko_farm::gateway::Config;
-use bko_testkit::with_slack;
+use bko_testkit::repetitions;
 use futures::future::join_all;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::farm::{DAEMON, Farm, RawDaemon, config, narrow, noise, prove, proven_pair, read_all, repetitions, within};
+use super::farm::{DAEMON, Farm, RawDaemon, config, narrow, noise, prove, proven_pair, read_all, within};
 
 /// Set while the kernel is made to refuse pipes or splices.
 pub(super) const NO_PIPES: &str = "BKO_TEST_NO_PIPES";
@@ -88,11 +87,8 @@ fn dialled(daemon: &RawDaemon) -> String {
 async fn a_stream_that_lasts_gets_keepalive_towards_its_daemon() {
     let (farm, daemon) = (Farm::start(config()).await, RawDaemon::start().await);
     farm.list(DAEMON, &[daemon.address]);
-    let (_pair, began) = (proven_pair(farm.address, &daemon).await, Instant::now());
-    while !dialled(&daemon).contains("timer:(keepalive") {
-        assert!(began.elapsed() < with_slack(Duration::from_secs(10)), "{}", dialled(&daemon));
-        tokio::time::sleep(Duration::from_millis(500)).await;
-    }
+    let _pair = proven_pair(farm.address, &daemon).await;
+    crate::until("it has keepalive", async || dialled(&daemon).contains("timer:(keepalive")).await;
     farm.ended().await;
 }
 

@@ -25,26 +25,20 @@ use tokio_rustls::client::TlsStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use tokio_util::sync::CancellationToken;
 
+pub(super) use crate::within;
+
 /// The daemon that the captured hellos name.
 pub(super) const DAEMON: &str = "buildkitd-abc123";
 
-/// How often a long test repeats: in full when `BKO_REPEAT` is `full`, else a tenth.
-pub(super) fn repetitions(full: usize) -> usize {
-    let all = std::env::var("BKO_REPEAT").is_ok_and(|repeat| repeat == "full");
-    if all { full } else { full.div_ceil(10) }
-}
-
-/// No test waits longer for anything.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
-
 /// Two domains, and a short drain since most tests leave streams open. One loop, so that what a later
-/// connection shows has been counted of an earlier one. Long deadlines for hello and handshake, so that a
-/// busy machine ends no client that a test still counts on.
+/// connection shows has been counted of an earlier one. Every timer is at an hour: what ends,
+/// ends for another reason, and a busy machine ends no client that a test still counts on.
 pub(super) fn config() -> Config {
     let domains = ["builds.example.org", "ci.test"].map(str::to_owned).to_vec();
     let rules = Rules { domains: Domains::new(domains).unwrap(), ..Rules::default() };
-    let long = Duration::from_secs(600);
+    let long = Duration::from_secs(3600);
     let patient = Config { first_byte: long, hello: long, handshake: long, ..Config::default() };
+    let patient = Config { hold: long, dial: long, half_close: long, ..patient };
     Config { rules: rules.fixed(), drain: Duration::from_millis(50), loops: NonZeroU16::new(1), ..patient }
 }
 
@@ -163,18 +157,9 @@ impl Farm {
     }
 }
 
-pub(super) async fn within<T>(future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(bko_testkit::with_slack(WAIT_TIMEOUT), future).await.expect("nothing came in time")
-}
-
 /// Waits for something that nobody announces: a gauge, the kernel's tables.
 pub(super) async fn until(mut holds: impl FnMut() -> bool) {
-    within(async {
-        while !holds() {
-            tokio::time::sleep(Duration::from_millis(2)).await;
-        }
-    })
-    .await;
+    crate::until("a state of the gateway", async || holds()).await;
 }
 
 /// A daemon's end without TLS: hands out its connections.

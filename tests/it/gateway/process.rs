@@ -7,13 +7,14 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use bko_farm::gateway::{Config, Limits};
+use bko_testkit::repetitions;
 use futures::future::join_all;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 
-use super::farm::{DAEMON, Farm, RawDaemon, limited, narrow, prove, proven_pair, repetitions, stuff, until, within};
+use super::farm::{DAEMON, Farm, RawDaemon, limited, narrow, prove, proven_pair, stuff, until, within};
 
 const DAEMON_ADDRESS: &str = "BKO_TEST_DAEMON";
 const SPARE_DESCRIPTORS: &str = "BKO_TEST_SPARE_DESCRIPTORS";
@@ -22,10 +23,12 @@ const SPARE_DESCRIPTORS: &str = "BKO_TEST_SPARE_DESCRIPTORS";
 #[tokio::test]
 #[ignore = "a process of its own, started by the tests below it"]
 async fn a_gateway() {
+    // `--include-ignored` starts it too, without a daemon to relay to.
+    let Ok(daemon) = std::env::var(DAEMON_ADDRESS) else { return };
     bko_engine::telemetry::start("warn", bko_engine::telemetry::LogFormat::Text);
     let limits = Limits { unidentified: 0, ..Limits::default() };
     let farm = Farm::start(Config { loops: NonZeroU16::new(2), ..limited(limits) }).await;
-    farm.list(DAEMON, &[std::env::var(DAEMON_ADDRESS).unwrap().parse().unwrap()]);
+    farm.list(DAEMON, &[daemon.parse().unwrap()]);
     // The loops start.
     tokio::task::yield_now().await;
     let open = std::fs::read_dir("/proc/self/fd").unwrap().count() as u64;

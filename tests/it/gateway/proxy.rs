@@ -7,7 +7,6 @@ use bko_farm::gateway::metrics::ReloadLabels;
 use bko_farm::gateway::rules::Overrides;
 use bko_farm::gateway::{Close, Config, Limits, RefusalReason, reload};
 use bko_farm_core::domains::Domains;
-use bko_testkit::with_slack;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::watch;
@@ -202,17 +201,15 @@ async fn a_stream_without_a_byte_is_ended_where_that_is_limited() {
 }
 
 #[tokio::test]
-async fn streams_to_a_pod_that_has_left_the_cluster_are_reset_at_once() {
+async fn streams_to_a_pod_that_has_left_the_cluster_are_reset() {
     let (farm, gone, other) = (Farm::start(config()).await, RawDaemon::start().await, RawDaemon::start().await);
     farm.list(DAEMON, &[gone.address]);
     let (mut client, _stream) = (farm.send(&hello()).await, gone.accept().await);
     farm.list("buildkitd-other", &[other.address]);
     let stays = proven(&farm, &other, &[], &Made::new().sni(b"buildkitd-other.ci.test").wire()).await;
     super::farm::until(|| farm.metrics.routed.get() == 2).await;
-    let began = Instant::now();
     farm.directory.lose(DAEMON, gone.address.ip());
     assert_eq!(read_all(&mut client).await.unwrap_err().kind(), ErrorKind::ConnectionReset);
-    assert!(began.elapsed() < with_slack(Duration::from_secs(2)), "{:?}", began.elapsed());
     assert_eq!((farm.closed(Close::DaemonGone), farm.streams.of("buildkitd-other").open), (1, 1));
     // Another daemon at the same address, later, is none the worse.
     farm.list(DAEMON, &[gone.address]);

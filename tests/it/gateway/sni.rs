@@ -1,10 +1,10 @@
 //! The parser: every prefix, every split, the limits, and rustls as an oracle.
 
 use bko_gateway_core::sni::{MAX_HANDSHAKE, MAX_RECORDS, MAX_WIRE, Peek, Reason, peek};
+use bko_testkit::repetitions;
 use proptest::prelude::*;
 use rustls::version::{TLS12, TLS13};
 
-use super::farm::repetitions;
 use super::fuzz::hello::oracle;
 use super::hellos::{self, Made, NAME};
 
@@ -235,7 +235,7 @@ fn mutated() -> impl Strategy<Value = Vec<u8>> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: u32::try_from(repetitions(10_000)).unwrap(), failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(crate::cases(repetitions(10_000)))]
 
     #[test]
     fn any_bytes_are_survived(bytes in proptest::collection::vec(any::<u8>(), 0..600)) {

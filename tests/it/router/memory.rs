@@ -139,7 +139,7 @@ impl Memory {
     /// Returns once something can be seen.
     pub(crate) async fn until(&self, what: impl FnMut(&Effects) -> bool) -> Effects {
         let mut changes = self.seen.subscribe();
-        tokio::time::timeout(Duration::from_secs(20), changes.wait_for(what)).await.unwrap().unwrap().clone()
+        crate::within(changes.wait_for(what)).await.unwrap().clone()
     }
 
     async fn step(&self, step: Step) -> Result<(), ProvisionError> {

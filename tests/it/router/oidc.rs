@@ -65,13 +65,7 @@ impl Api {
     }
 
     async fn until_metric(&self, series: &str, least: u64) {
-        let reached = async {
-            while self.metric(series) < least {
-                tokio::time::sleep(Duration::from_millis(2)).await;
-            }
-        };
-        let waited = tokio::time::timeout(Duration::from_secs(20), reached).await;
-        assert!(waited.is_ok(), "{series} is {}", self.metric(series));
+        crate::until(series, async || self.metric(series) >= least).await;
     }
 
     fn metric(&self, series: &str) -> u64 {

@@ -10,7 +10,6 @@ use bko_farm_core::provisioner::{BuildId, Provisioner};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdout, Command};
-use tokio::time::timeout;
 
 use super::memory::Memory;
 use super::{Server, tokens};
@@ -41,7 +40,7 @@ async fn add(memory: &Memory, repo: &str) -> bko_farm_core::key::ProjectKey {
 }
 
 async fn run(server: &Server, args: &[&str]) -> (Option<i32>, String, String) {
-    let output = timeout(Duration::from_secs(20), ps(server, args).output()).await.unwrap().unwrap();
+    let output = crate::within(ps(server, args).output()).await.unwrap();
     let text = |bytes| String::from_utf8(bytes).unwrap();
     (output.status.code(), text(output.stdout), text(output.stderr))
 }
@@ -131,7 +130,7 @@ async fn no_answer_commands_the_terminal() {
         for args in [&[][..], &["--format=json"]] {
             let mut command = Command::new(crate::executable());
             command.arg("ps").args(args).env_clear().env("BUILDKIT_OPERATOR_BUILDD_URL", &url);
-            let output = timeout(Duration::from_secs(20), command.output()).await.unwrap().unwrap();
+            let output = crate::within(command.output()).await.unwrap();
             let said = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
             assert_eq!(output.status.code(), Some(code), "{said}");
             assert!(said.to_lowercase().contains(&part.to_lowercase()), "no {part:?} in {said}");
@@ -156,7 +155,7 @@ fn watch(server: &Server, args: &[&str]) -> Watched {
 }
 
 async fn next(lines: &mut Lines<BufReader<ChildStdout>>) -> String {
-    timeout(Duration::from_secs(20), lines.next_line()).await.unwrap().unwrap().unwrap()
+    crate::within(lines.next_line()).await.unwrap().unwrap()
 }
 
 #[tokio::test]
@@ -171,7 +170,7 @@ async fn off_a_terminal_a_watched_farm_tells_what_changes() {
     assert!(line.ends_with("Z  acme/second  warm"), "{line}");
     let pid = rustix::process::Pid::from_raw(i32::try_from(child.id().unwrap()).unwrap()).unwrap();
     rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();
-    let status = timeout(Duration::from_secs(20), child.wait()).await.unwrap().unwrap();
+    let status = crate::within(child.wait()).await.unwrap();
     assert_eq!(status.code(), Some(0), "Ctrl-C is how it ends");
 
     let (mut child, mut lines) = watch(&server, &["--watch", "--format=json"]);
@@ -186,7 +185,7 @@ async fn off_a_terminal_a_watched_farm_tells_what_changes() {
     // A reader that goes away ends it with the next change.
     drop(lines);
     add(&memory, "acme/third").await;
-    let status = timeout(Duration::from_secs(20), child.wait()).await.unwrap().unwrap();
+    let status = crate::within(child.wait()).await.unwrap();
     assert_eq!(status.code(), Some(0));
     server.stop().await;
 }

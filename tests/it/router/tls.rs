@@ -41,7 +41,7 @@ async fn ps(port: u16, variables: &[(&str, &str)]) -> (Option<i32>, String) {
         .env("BUILDKIT_OPERATOR_TOKEN", "s3cret")
         .envs(variables.iter().copied())
         .kill_on_drop(true);
-    let output = tokio::time::timeout(Duration::from_secs(20), command.output()).await.unwrap().unwrap();
+    let output = crate::within(command.output()).await.unwrap();
     (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
 }
 

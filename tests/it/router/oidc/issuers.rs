@@ -95,11 +95,7 @@ async fn keys_stay_good_while_their_issuer_is_away_but_not_for_ever() {
     let answer = api.route(&token).await;
     assert_eq!((answer.status.as_u16(), answer.body.as_str()), (503, UNAVAILABLE));
     issuer.change(|answers| answers.down = false);
-    let began = std::time::Instant::now();
-    while api.route(&token).await.status != 200 {
-        assert!(began.elapsed() < Duration::from_secs(30), "the keys do not come back");
-        tokio::time::sleep(millis(50)).await;
-    }
+    crate::until("the keys come back", async || api.route(&token).await.status == 200).await;
 }
 
 #[tokio::test]

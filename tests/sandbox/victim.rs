@@ -7,6 +7,7 @@ use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use bko_testkit::{DEADLINE, Late};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 use crate::traces::{Traces, descendants};
@@ -16,9 +17,6 @@ pub(crate) const TIER: &str = "BKO_VICTIM_TIER";
 const ENDING: &str = "BKO_VICTIM_ENDING";
 const TOLD: &str = "BKO_VICTIM_TOLD";
 const UP: &str = "the victim is up";
-
-/// How long the last process may take to go: the kernel frees its memory first.
-const LIMIT: Duration = Duration::from_secs(60);
 
 /// The other side: says that it is up, waits to be told, and ends as asked.
 pub(crate) fn live() -> ExitCode {
@@ -72,10 +70,11 @@ impl Victim {
 
     /// Returns when its cluster has begun to start. By then it listens for signals.
     pub(crate) fn wait_for_first_programs(&mut self) -> anyhow::Result<()> {
-        let deadline = Instant::now() + Duration::from_secs(180);
+        let deadline = Instant::now() + DEADLINE;
         // The four roles, and two programs.
         while descendants(self.child.id()).len() < 6 {
-            ensure!(self.child.try_wait()?.is_none() && Instant::now() < deadline, "the victim starts no cluster");
+            ensure!(self.child.try_wait()?.is_none(), "the victim starts no cluster");
+            ensure!(Instant::now() < deadline, Late("the victim's first programs".to_owned()));
             std::thread::sleep(Duration::from_millis(100));
         }
         Ok(())
@@ -108,7 +107,7 @@ impl Victim {
     /// Something is left of it.
     pub(crate) fn end(mut self) -> anyhow::Result<Option<i32>> {
         let code = self.child.wait()?.code();
-        let deadline = Instant::now() + LIMIT;
+        let deadline = Instant::now() + DEADLINE;
         loop {
             let alive: Vec<_> = self.started.iter().filter(|process| process.exists()).collect();
             let left = Traces::of_machine().beyond(&self.before);

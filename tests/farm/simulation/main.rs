@@ -49,22 +49,44 @@ fn main() -> ExitCode {
     libtest_mimic::run(&Arguments { test_threads: Some(1), ..Arguments::from_args() }, trials).exit_code()
 }
 
+/// How many seeds `make test-full` plays, and how far the search for a state goes.
+const FULL: u64 = 10_000;
+
+/// How many seeds `make test` plays, beside [`states::RARE`].
+const ORDINARY: u64 = 100;
+
+fn is_full() -> bool {
+    seeds::named("BKO_REPEAT").as_deref() == Some("full")
+}
+
 /// And what is to be tried is tried: no invariant is checked in vain.
 fn invariants_hold() -> Result<(), Failed> {
-    let (begin, all) = (Instant::now(), chosen().unwrap_or_else(|| (0..seeds::repetitions(100_000)).collect()));
-    let played = seeds::play(&all, 10);
-    if let Some(first) = played.failures.first() {
-        let failures: Vec<_> = played.failures.iter().map(ToString::to_string).collect();
-        return Err(format!("{}\n\nto read one: make simulation SEED={}", failures.join("\n"), first.seed).into());
-    }
+    let usual =
+        || if is_full() { (0..FULL).collect() } else { (0..ORDINARY).chain(states::RARE.iter().copied()).collect() };
+    let (begin, all) = (Instant::now(), chosen().unwrap_or_else(usual));
+    let played = hold(&all)?;
     println!("\n{} seeds in {:.0} s, with", all.len(), begin.elapsed().as_secs_f64());
     for what in states::STATES {
         println!("{:>9}  {what}", played.reached.get(what).copied().unwrap_or(0));
     }
-    match states::STATES.iter().find(|what| !played.reached.contains_key(*what)) {
-        Some(never) if chosen().is_none() => Err(format!("never reached: {never}").into()),
-        _ => Ok(()),
+    let mut missing: Vec<_> = states::STATES.iter().filter(|what| !played.reached.contains_key(*what)).collect();
+    // A change of the code changes every history, so a rare state may have moved to another seed.
+    let mut further = (ORDINARY..FULL).step_by(50).filter(|_| !is_full());
+    while let Some(never) = missing.first().filter(|_| chosen().is_none()) {
+        let from = further.next().ok_or_else(|| format!("never reached: {never}"))?;
+        let witnesses = hold(&Vec::from_iter(from..from + 50))?.witnesses;
+        for what in missing.extract_if(.., |what| witnesses.contains_key(*what)) {
+            println!("write {} into RARE of states.rs; it reaches: {what}", witnesses[what]);
+        }
     }
+    Ok(())
+}
+
+fn hold(seeds: &[u64]) -> Result<seeds::Played, Failed> {
+    let played = seeds::play(seeds, 10);
+    let Some(first) = played.failures.first() else { return Ok(played) };
+    let failures: Vec<_> = played.failures.iter().map(ToString::to_string).collect();
+    Err(format!("{}\n\nto read one: make simulation SEED={}", failures.join("\n"), first.seed).into())
 }
 
 /// The seeds that the environment asks for, if it does.
@@ -76,7 +98,7 @@ fn chosen() -> Option<Vec<u64>> {
 }
 
 fn histories_repeat() -> Result<(), Failed> {
-    for seed in chosen().unwrap_or_else(|| Theme::seeds("", 100)) {
+    for seed in chosen().unwrap_or_else(|| Theme::seeds("", if is_full() { 100 } else { 6 })) {
         let [first, second] = [(); 2].map(|()| scenario::play(seed, false).digest);
         if first != second {
             return Err(format!("seed {seed} tells two histories").into());

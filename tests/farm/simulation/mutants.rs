@@ -79,12 +79,15 @@ fn is_caught(number: usize) -> Result<(), Failed> {
         return Err("its passage in the sources has changed".into());
     }
     mutant::set(number);
+    if product::SEEDS[number].is_some_and(|seed| scenario::play(seed, false).violation.is_some()) {
+        return Ok(());
+    }
     const LIMIT: usize = 2_000;
     let limit = seeds::named("BKO_SEEDS").map_or(LIMIT, |count| count.parse().expect("BKO_SEEDS is a number"));
     let all = Theme::seeds(product::THEMES[number], limit);
     match seeds::play(&all, 1).failures.first() {
         Some(failure) => {
-            println!("caught at try {} by {failure}", all.partition_point(|seed| *seed <= failure.seed));
+            println!("write \"= {}\" into variants.diff; caught by {failure}", failure.seed);
             Ok(())
         }
         None => Err(format!("not caught by {limit} seeds").into()),

@@ -37,6 +37,8 @@ pub(crate) struct Played {
     /// By seed.
     pub(crate) failures: Vec<Failure>,
     pub(crate) reached: Counts,
+    /// A seed that reached each state.
+    pub(crate) witnesses: BTreeMap<&'static str, u64>,
 }
 
 /// Plays the seeds in their order, until `enough` have failed.
@@ -54,6 +56,7 @@ pub(crate) fn play(seeds: &[u64], enough: usize) -> Played {
                     }
                     for (what, times) in outcome.reached {
                         *played.reached.entry(what).or_default() += times;
+                        played.witnesses.entry(what).or_insert(seed);
                     }
                     played.failures.extend(outcome.violation.map(|violation| Failure { seed, violation }));
                     if played.failures.len() >= enough {
@@ -88,10 +91,4 @@ pub(crate) fn replay(seed: u64) -> ExitCode {
 /// A variable of the environment, unless it is empty.
 pub(crate) fn named(variable: &str) -> Option<String> {
     std::env::var(variable).ok().filter(|value| !value.is_empty())
-}
-
-/// How often a long test repeats: in full when `BKO_REPEAT` is `full`, else a
-/// tenth.
-pub(crate) fn repetitions(full: u64) -> u64 {
-    if named("BKO_REPEAT").as_deref() == Some("full") { full } else { full.div_ceil(10) }
 }

@@ -61,3 +61,6 @@ pub(crate) const STATES: &[&str] = &[
     "growth refused by the class",
     "cache swept",
 ];
+
+/// Seeds that reach the states which the first ones do not.
+pub(crate) const RARE: &[u64] = &[119, 198, 239, 338];

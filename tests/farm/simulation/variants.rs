@@ -9,6 +9,8 @@ pub(crate) struct Variant<'a> {
     pub(crate) name: &'a str,
     file: &'a str,
     pub(crate) theme: Option<&'a str>,
+    /// A seed that is known to catch it.
+    pub(crate) seed: Option<u64>,
     find: Vec<&'a str>,
     replace: Vec<&'a str>,
 }
@@ -24,6 +26,8 @@ pub(crate) fn parse(text: &str) -> Vec<Variant<'_>> {
             last.file = file;
         } else if let Some(theme) = line.strip_prefix("! ") {
             last.theme = Some(theme);
+        } else if let Some(seed) = line.strip_prefix("= ") {
+            last.seed = seed.parse().ok();
         } else if let Some(find) = line.strip_prefix('-') {
             last.find.push(find);
         } else if let Some(replace) = line.strip_prefix('+') {

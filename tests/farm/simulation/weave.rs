@@ -67,6 +67,8 @@ fn weave(variants: &str) {
     let _ = writeln!(text, "pub const VARIANTS: &[&str] = &{names:?};\npub const UNWOVEN: &[&str] = &{unwoven:?};");
     let themes: Vec<&str> = variants.iter().map(|variant| variant.theme.unwrap_or("one-project")).collect();
     let _ = writeln!(text, "pub const THEMES: &[&str] = &{themes:?};");
+    let seeds: Vec<Option<u64>> = variants.iter().map(|variant| variant.seed).collect();
+    let _ = writeln!(text, "pub const SEEDS: &[Option<u64>] = &{seeds:?};");
     let out = env::var("OUT_DIR").unwrap_or_default();
     if let Err(error) = fs::write(Path::new(&out).join("product.rs"), text) {
         println!("cargo::error=write product.rs: {error}");

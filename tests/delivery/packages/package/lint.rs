@@ -106,7 +106,7 @@ fn new_packages_and_the_example_have_no_faults() {
         shell(folder.path(), "cd 0; rm dk.yaml; echo mine >main.py; bko-install pkg init; cat main.py"),
         "mine\n"
     );
-    pkg(&bko_testkit::repository(), "lint --strict examples/package").ok();
+    pkg(bko_testkit::repository(), "lint --strict examples/package").ok();
 }
 
 #[test]

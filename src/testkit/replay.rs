@@ -35,6 +35,10 @@ pub const GROUPS: [&str; 11] = [
 
 /// A server, and what lies behind it.
 pub trait Subject {
+    /// Whether a daemon may need longer to start than a recorded server waits. Then a route is sent again, as
+    /// its client would.
+    const STARTS_TAKE_TIME: bool = false;
+
     /// Where it serves.
     fn address(&self) -> SocketAddr;
     /// Entries in flight of a project; `None` when there is no such project.
@@ -199,7 +203,15 @@ impl<S: Subject> Run<'_, S> {
             self.differed.push(exchange.name.clone());
         }
         let body = self.fill(exchange.request.body.as_deref().unwrap_or_default());
-        let got = self.send(&exchange.request, &body).await;
+        let answer = async {
+            loop {
+                let got = self.send(&exchange.request, &body).await;
+                if !(S::STARTS_TAKE_TIME && got.status == 504 && want.status == 200) {
+                    return got;
+                }
+            }
+        };
+        let got = crate::in_time(&exchange.name, answer).await.unwrap();
         let complaints = compare(&want, &got);
         let answer: Value = serde_json::from_str(&got.body).unwrap_or_default();
         if let Some(id) = answer["buildId"].as_str() {

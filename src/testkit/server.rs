@@ -27,6 +27,9 @@ use crate::{Cluster, executable, in_time, process};
 pub const REPO: &str = "github.com/acme/shop";
 pub const KEY: &str = "p41bd34a2227aca39";
 
+/// The definition is applied under the installer's name, so that an installation beside it meets no other owner.
+const INSTALLER: &str = "bko-install";
+
 /// Defines the BuildProject, unless it is: an installation may have brought it, and an uninstall taken it away.
 pub async fn define(cluster: &Cluster) -> anyhow::Result<()> {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::const_new(());
@@ -36,7 +39,9 @@ pub async fn define(cluster: &Cluster) -> anyhow::Result<()> {
     match api.get_opt(name).await? {
         Some(live) if conditions::is_crd_established().matches_object(Some(&live)) => return Ok(()),
         Some(_) => {}
-        None => drop(api.patch(name, &PatchParams::apply("test").force(), &Patch::Apply(BuildProject::crd())).await?),
+        None => {
+            drop(api.patch(name, &PatchParams::apply(INSTALLER).force(), &Patch::Apply(BuildProject::crd())).await?)
+        }
     }
     in_time("the definition is served", await_condition(api, name, conditions::is_crd_established())).await??;
     Ok(())

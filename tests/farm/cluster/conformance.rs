@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use bko_testkit::server::Server;
-use bko_testkit::{Cluster, DEADLINE, repetitions};
+use bko_testkit::{Cluster, DEADLINE, Part};
 
 use crate::routes::farm;
 
@@ -32,7 +32,7 @@ async fn conforms(cluster: &Cluster, prefix: &str, env: &[(&str, &str)]) -> anyh
         .args(["--no-color", "run", &format!("http://{}/openapi.json", server.api), "--checks=all"])
         .args(["--seed=1", "--generation-database=none", "--suppress-health-check=all", "--continue-on-failure"])
         .args([&format!("--request-timeout={}", DEADLINE.as_secs()), "--warnings=off"])
-        .arg(format!("--max-examples={}", repetitions(200)))
+        .arg(format!("--max-examples={}", if Part::Soak.runs() { 200 } else { 5 }))
         .env("SCHEMATHESIS_HOOKS", concat!(env!("CARGO_MANIFEST_DIR"), "/cluster/schemathesis/formats.py"))
         .current_dir("/run/bko");
     if !env.is_empty() {

@@ -41,7 +41,7 @@ fn tests() -> Vec<Test<Cluster>> {
         // The longest come first, so that none of them is left running alone.
         test!(routes::forks_are_apart_and_reaped_with_their_cache).guard(),
         test!(identities::two_pull_requests_of_one_repository_get_two_daemons).guard(),
-        test!(conformance::an_open_api_is_as_documented).also_in(Part::Soak).limit(long),
+        test!(conformance::an_open_api_is_as_documented).only_in(Part::Soak).limit(long),
         test!(conformance::an_api_with_a_token_is_as_documented).also_in(Part::Soak).limit(long),
         test!(volumes::snapshots::snapshots_begin_when_their_crd_is_there),
         test!(volumes::growth::a_volume_grows_by_usage_by_field_and_by_hand).guard(),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::pin::pin;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use bko_farm_core::api::{BuildProject, Phase};
@@ -12,7 +12,7 @@ use bko_farm_core::build::PROJECT_KEY;
 use bko_farm_core::key::Project;
 use bko_farm_core::{lifecycle, queue};
 use bko_testkit::server::{self, REPO, Server};
-use bko_testkit::{Cluster, eventually, repetitions};
+use bko_testkit::{Cluster, Late, eventually, repetitions};
 use futures::TryStreamExt;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -66,6 +66,13 @@ fn version(object: &impl Resource) -> u64 {
     object.resource_version().unwrap().parse().unwrap()
 }
 
+/// A start that lasts for [`queue::SLOT_LIMIT`] gives its slot up, and then the cap rightly does not hold. The
+/// test must let pods become ready well before that.
+fn slots_have_lasted(held: Instant) -> Result<(), Late> {
+    let in_time = held.elapsed() < queue::SLOT_LIMIT * 3 / 4;
+    in_time.then_some(()).ok_or_else(|| Late("pods are let go before their slots run out".into()))
+}
+
 /// A client that tries one replica after the other.
 async fn route(servers: Arc<[Server; 3]>, mut turn: usize, body: Value) {
     loop {
@@ -97,6 +104,7 @@ pub(crate) async fn cap_and_order_hold_over_three_replicas_and_the_death_of_the_
     let pods = Api::<Pod>::namespaced(cluster.client(), &farm.namespace);
     let ready = first(pods, keys, |pod| lifecycle::ready_for(pod, Timestamp::now()).is_some()).await?;
 
+    let held = Instant::now();
     // Three matrices arrive job by job, and a single job comes last.
     let repo = |n: usize| if n + 1 == keys { REPO.to_owned() } else { format!("acme/matrix{}", n % MATRICES) };
     let body = |n: usize| json!({"repo": repo(n), "name": format!("job{n}"), "arch": "amd64"});
@@ -111,6 +119,7 @@ pub(crate) async fn cap_and_order_hold_over_three_replicas_and_the_death_of_the_
             order.push((queue::ticket(&server::until(&cluster, &farm.namespace, &key(n), "wanted", seen).await?), n));
         }
     }
+    slots_have_lasted(held)?;
     order.sort();
     ensure!(order.iter().filter(|(ticket, _)| ticket.is_none()).count() == CAP, "{order:?}");
     for matrix in 0..MATRICES {
@@ -130,15 +139,18 @@ pub(crate) async fn cap_and_order_hold_over_three_replicas_and_the_death_of_the_
         clients.spawn(route(servers.clone(), n / keys + n, body(n % keys)));
     }
     farm.play.switch_on();
+    slots_have_lasted(held)?;
     for answered in 0..routes {
         if answered == routes / 2 {
             // The next leader finds starts under way.
             farm.play.switch_off();
+            let held = Instant::now();
             servers[0].killer()?();
             let starting = async |n: usize| servers[n].metric("buildkit_operator_daemons_starting").await;
             let all_ready = || (0..keys).all(|n| farm.play.ready(&format!("buildkitd-{}-0", key(n))).is_some());
             let taken_over = async || Ok(starting(1).await? + starting(2).await? >= 1.0 || all_ready());
             until_true("another leader takes over the queue", taken_over).await?;
+            slots_have_lasted(held)?;
             farm.play.switch_on();
         }
         clients.join_next().await.context("a client is missing")??;

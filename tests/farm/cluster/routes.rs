@@ -23,7 +23,7 @@ use kube::Api;
 use kube::api::PostParams;
 use serde_json::{Value, json};
 
-use crate::waiting::{until_object, until_true};
+use crate::waiting::{until_object, until_some, until_true};
 
 pub(crate) const POD: &str = "buildkitd-p41bd34a2227aca39-0";
 
@@ -65,6 +65,16 @@ async fn route_patiently(server: &Server) -> anyhow::Result<Value> {
     eventually("a route is answered", async || server.route(REPO).await).await
 }
 
+/// One call of a burst. A server closes a connection on which nothing comes for five seconds, and a
+/// busy machine may not get to send that soon.
+async fn in_burst<T>(call: impl AsyncFn() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    until_some("a call is sent", async || match call().await {
+        Err(error) if error.is::<hyper_util::client::legacy::Error>() => Ok(None),
+        answer => answer.map(Some),
+    })
+    .await
+}
+
 /// `benches/scale` measures how soon after.
 pub(crate) async fn a_cold_route_is_answered_when_its_pod_is_ready(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "cold").await?;
@@ -85,7 +95,7 @@ pub(crate) async fn concurrent_routes_share_their_writes(cluster: Arc<Cluster>) 
     server.complete(&server.route(REPO).await?).await?;
     server::until(&cluster, &farm.namespace, KEY, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
     let since = Timestamp::now();
-    let answers = try_join_all((0..200).map(|_| server.route(REPO))).await?;
+    let answers = try_join_all((0..200).map(|_| in_burst(async || server.route(REPO).await))).await?;
     let ids: BTreeSet<_> = answers.iter().map(|answer| answer["buildId"].to_string()).collect();
     ensure!(ids.len() == 200, "{} distinct ids", ids.len());
     let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
@@ -94,7 +104,7 @@ pub(crate) async fn concurrent_routes_share_their_writes(cluster: Arc<Cluster>) 
     let writes: Vec<_> = writes.iter().filter(|w| w.namespace == farm.namespace).collect();
     // Four or five, and more where the machine is slow enough that the calls come in several groups.
     ensure!(writes.len() <= 20, "{} writes: {writes:?}", writes.len());
-    try_join_all(answers.iter().map(|answer| server.complete(answer))).await?;
+    try_join_all(answers.iter().map(|answer| in_burst(async || server.complete(answer).await))).await?;
     let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
     ensure!(status.inflight.is_empty(), "{} entries left", status.inflight.len());
     Ok(())
@@ -111,7 +121,8 @@ pub(crate) async fn a_thousand_routes_over_two_replicas_are_a_thousand_entries(
     server::until(&cluster, &farm.namespace, KEY, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
     let since = Timestamp::now();
     // All at once, half to each: any answer but 200 is an error.
-    let answers = try_join_all((0..1000).map(|n| servers[n % 2].route(REPO))).await?;
+    let routes = servers.iter().cycle().take(1000).map(|server| in_burst(async || server.route(REPO).await));
+    let answers = try_join_all(routes).await?;
     let ids: BTreeSet<_> = answers.iter().map(|answer| answer["buildId"].to_string()).collect();
     ensure!(ids.len() == 1000, "{} distinct ids", ids.len());
     let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
@@ -121,7 +132,8 @@ pub(crate) async fn a_thousand_routes_over_two_replicas_are_a_thousand_entries(
     let writes = writes.iter().filter(|w| w.namespace == farm.namespace).count();
     // Some twenty, and more where calls come in more groups, as above.
     ensure!(writes <= 100, "{writes} writes");
-    try_join_all(answers.iter().enumerate().map(|(n, answer)| servers[(n + 1) % 2].complete(answer))).await?;
+    let others = answers.iter().zip(servers.iter().rev().cycle());
+    try_join_all(others.map(|(answer, server)| in_burst(async || server.complete(answer).await))).await?;
     let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
     ensure!(status.inflight.is_empty(), "{} entries left", status.inflight.len());
     Ok(())
@@ -140,7 +152,7 @@ pub(crate) async fn no_answered_route_is_lost_with_its_server(cluster: Arc<Clust
         proxy.arm(|parts, _| writes_status(parts), 2, at, first.killer()?);
         let route = async || match first.route(REPO).await {
             Ok(answer) => Ok((answer, true)),
-            Err(_) => second.route(REPO).await.map(|answer| (answer, false)),
+            Err(_) => in_burst(async || second.route(REPO).await).await.map(|answer| (answer, false)),
         };
         // 200 at once, and as many behind them, so that there is a third write.
         let answers: Vec<_> = stream::iter((0..400).map(|_| route())).buffer_unordered(200).try_collect().await?;
@@ -157,7 +169,7 @@ pub(crate) async fn no_answered_route_is_lost_with_its_server(cluster: Arc<Clust
         let lost = ids.difference(&entries).count();
         ensure!(lost == 0, "{at:?}: {lost} lost of {} entries, {before} answered before", entries.len());
         eprintln!("killed {at:?}: {before} were answered before, {} entries", entries.len());
-        try_join_all(answers.iter().map(|(answer, _)| second.complete(answer))).await?;
+        try_join_all(answers.iter().map(|(answer, _)| in_burst(async || second.complete(answer).await))).await?;
         second.terminate().await?;
     }
     Ok(())

@@ -140,7 +140,7 @@ pub(crate) async fn what_builds_told_is_written_once_each(cluster: Arc<Cluster>)
 
 pub(crate) async fn a_companion_that_does_not_answer_is_no_reason_to_wait(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = farm(&cluster, "mute").await?;
-    let server = Server::start(&cluster, &farm.flags(&[])).await?;
+    let server = Server::start(&cluster, &farm.flags(&["--api-rate-limit=0"])).await?;
     farm.play.builds().set(&["abc"]);
     server.route(REPO).await?;
     shown(&server, "the build", |p| p["activeBuilds"][0].is_object() && p["cache"].is_object()).await?;

@@ -30,6 +30,8 @@ struct Recorded<'a> {
 }
 
 impl Subject for Recorded<'_> {
+    const STARTS_TAKE_TIME: bool = true;
+
     fn address(&self) -> SocketAddr {
         self.address
     }

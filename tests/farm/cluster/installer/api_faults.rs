@@ -333,7 +333,8 @@ pub(crate) async fn a_webhook_that_is_down_is_named_once(cluster: Arc<Cluster>) 
         format!("---\napiVersion: v1\nkind: ConfigMap\nmetadata: {{name: m{n}, namespace: NS, labels: {{hook: NS}}}}\n")
     };
     farm.component("rc1", "maps", "", &(0..6).map(map).collect::<String>())?;
-    let words = ["trying again", "the requests that it must check"];
+    // With more than one error, the deadline came before every object had been tried.
+    let words = ["trying again", "error: webhook"];
     let run = run_out_of_time(5, &words, async |limit: String| farm.init(&[&limit]).await).await?.expect(4);
     farm.kubectl(&["delete", "validatingwebhookconfiguration", &name], "").await?;
     let named = format!("webhook \"down.example.org\" of ValidatingWebhookConfiguration \"{name}\" does not answer");

@@ -144,7 +144,8 @@ pub(super) fn kubectl_apply(cluster: &Cluster, documents: &[Value]) -> anyhow::R
     let output = cluster
         .tools()
         .command("kubectl")
-        .args(["apply", "--server-side", "--force-conflicts", "--kubeconfig"])
+        // To check a List, kubectl would fetch the whole OpenAPI document. An apply refuses unknown fields anyway.
+        .args(["apply", "--server-side", "--force-conflicts", "--validate=false", "--kubeconfig"])
         .arg(cluster.kubeconfig())
         .args(["--filename"])
         .arg(file.path())

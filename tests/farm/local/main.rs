@@ -27,6 +27,7 @@ mod sockets;
 mod steps;
 mod storage;
 mod terminal;
+mod timers;
 mod unit;
 
 use std::process::ExitCode;
@@ -108,6 +109,7 @@ fn tests() -> Vec<Test<Machine>> {
         test!(lifecycle::an_idle_daemon_goes_to_zero_and_a_dial_wakes_it).guard(),
         test!(lifecycle::a_build_that_nobody_registered_keeps_its_daemon).guard(),
         test!(memory::an_idle_daemon_above_its_bound_is_recycled_and_stays_warm).guard(),
+        test!(timers::a_daemon_is_judged_no_sooner_than_it_is_set),
         test!(lifecycle::ctrl_c_lets_builds_end_first).guard(),
         test!(lifecycle::the_least_recently_used_cache_makes_room).guard(),
         test!(lifecycle::cut_builds_end_and_stay_away),

@@ -213,7 +213,8 @@ pub(crate) async fn an_export_applied_in_order_gives_what_init_gives(cluster: Ar
 
     // What kubectl had applied is ours now, and uninstalling knows what the step has left.
     farm.init(&["--set=server.resources.requests.cpu=150m"]).await?.expect(0);
-    let removal = farm.found("uninstall", &["--dry-run"]).await?.expect(3);
+    // It counts the builds of all namespaces, and other tests have some.
+    let removal = farm.found("uninstall", &["--dry-run", "--cut-builds"]).await?.expect(3);
     let Namespaces { operator, builds, .. } = &farm.names;
     for gone in [
         format!("delete  Job {operator}/buildkit-operator-bootstrap-"),

@@ -3,6 +3,7 @@
 
 use std::fs::OpenOptions;
 use std::io;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{FallocateFlags, fallocate};
@@ -37,7 +38,7 @@ impl Reserve {
         if volume.bytes_available < bytes * PLENTY || self.path.exists() {
             return Ok(());
         }
-        let file = OpenOptions::new().write(true).create_new(true).open(&self.path)?;
+        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&self.path)?;
         match fallocate(file, FallocateFlags::empty(), 0, bytes) {
             Ok(()) => Ok(()),
             Err(error) => {

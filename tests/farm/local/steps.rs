@@ -99,10 +99,8 @@ async fn steps_are_strangers(machine: &Machine, who: Who) -> anyhow::Result<()> 
         .chain([ports.api, ports.admin, ports.gateway].map(|port| format!("tcp 127.0.0.1 {port}")))
         .chain([ports.gateway, ports.daemon].map(|port| format!("tcp {sleeping} {port}")))
         .chain([ports.daemon].map(|port| format!("tcp {} {port}", ip_and_port(&endpoint).unwrap().0)))
-        .chain(outside.metadata.iter().map(|address| format!("tcp {address} {}", outside.port)))
-        .chain(outside.metadata.iter().map(|address| format!("tcp {address} {} tap0", outside.port)))
         .chain([format!("tcp {HOST} {} tap0", here[2].port), format!("tcp 192.0.2.2 {}", here[0].port)])
-        .chain(["fe80::1", "fd00:ec2::254", "64:ff9b::a9fe:a9fe"].map(|address| format!("tcp {address} 80")))
+        .chain(["fe80::1", "2001:db8::1"].map(|address| format!("tcp {address} 80")))
         .chain([format!("abstract {name}"), "packets".to_owned(), "raw".to_owned(), "disk".to_owned()])
         .collect();
     let open = format!("tcp {} {}", outside.address, outside.port);
@@ -115,8 +113,25 @@ async fn steps_are_strangers(machine: &Machine, who: Who) -> anyhow::Result<()> 
     for service in &here {
         ensure!(service.seen.load(Ordering::Relaxed) == 0, "{} was reached:\n{printed}", service.address);
     }
+    metadata_is_closed_as_this_host_is(&farm)?;
     farm.complete(&routed)?;
     farm.stop().await
+}
+
+/// No test dials a cloud's metadata: on a machine in a cloud, a broken guard would reach the real one. So steps dial
+/// this host, and the daemon's routes must close the metadata in the same way. IPv6 must have no way out at all.
+fn metadata_is_closed_as_this_host_is(farm: &Farm) -> anyhow::Result<()> {
+    let (daemon, _) = farm.daemons().pop().context("no daemon runs")?;
+    let routes = |family: &str| {
+        let network = format!("--net=/proc/{daemon}/ns/net");
+        bko_testkit::service::finish(Command::new("nsenter").args([&network, "ip", family, "route", "show"]))
+    };
+    let (four, six) = (routes("-4")?, routes("-6")?);
+    for closed in [HOST, "169.254.0.0/16", "168.63.129.16", "100.100.100.200", "192.0.0.192"] {
+        ensure!(four.lines().any(|line| line.split(' ').take(2).eq(["prohibit", closed])), "{closed}:\n{four}");
+    }
+    ensure!(six.lines().all(|line| line.starts_with("fe80::/64 ")), "{six}");
+    Ok(())
 }
 
 pub(crate) async fn a_step_of_roots_reaches_nothing_of_this_host_and_the_network(
@@ -197,7 +212,7 @@ pub(crate) async fn what_buildkit_fetches_for_a_build_is_kept_from_this_host_too
 ) -> anyhow::Result<()> {
     let outside = Outside::new()?;
     let names = Names::answering(outside.address)?;
-    let secret = Service::here("127.0.0.1")?;
+    let (secret, own) = (Service::here("127.0.0.1")?, Service::here(HOST)?);
     for who in [Who::Root, Who::Ordinary] {
         let farm = Farm::up(&machine.tools, who, &[]).await?;
         let endpoint = farm.route(REPO)?.endpoint;
@@ -209,7 +224,7 @@ pub(crate) async fn what_buildkit_fetches_for_a_build_is_kept_from_this_host_too
         let question = vec![format!("name {}", names.name)];
         let (printed, attempts) = attack(&farm, &endpoint, "name", &question).await?;
         ensure!(attempts.get(&format!("address {}", names.name)).is_some_and(|ip| ip == outside.address), "{printed}");
-        for (host, port) in outside.metadata.iter().map(|ip| (*ip, outside.port)).chain([("127.0.0.1", secret.port)]) {
+        for (host, port) in [(HOST, own.port), ("127.0.0.1", secret.port)] {
             ensure!(build(&farm, &endpoint, "add", &[], &add(host, port)).await.is_err(), "{who:?}: ADD of {host}");
         }
         // A client may ask that BuildKit answers for the network of steps.
@@ -249,7 +264,7 @@ fn runs(pid: i32) -> bool {
 }
 
 pub(crate) async fn nothing_of_a_daemons_network_outlives_it(machine: Arc<Machine>) -> anyhow::Result<()> {
-    let devices = || -> anyhow::Result<usize> { Ok(std::fs::read_dir("/sys/class/net")?.count()) };
+    let devices = || -> anyhow::Result<usize> { Ok(std::fs::read_to_string("/proc/self/net/dev")?.lines().count()) };
     let before = devices()?;
     for (who, flags) in [(Who::Root, &[][..]), (Who::Root, &["--cgroup="]), (Who::Ordinary, &[])] {
         let mut farm = Farm::up(&machine.tools, who, flags).await?;

@@ -16,14 +16,13 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 /// This host's own address, other than loopback ones.
 pub(crate) const HOST: &str = "192.168.64.2";
 
-/// Another host, in a network namespace of its own: with a page, and where a cloud has its metadata.
+/// Another host, in a network namespace of its own, with a page.
 pub(crate) struct Outside {
     pub(crate) address: &'static str,
-    pub(crate) metadata: [&'static str; 3],
     pub(crate) port: u16,
 }
 
-/// Makes it, and the routes to it.
+/// Makes it, and the route to it.
 const MAKE: &str = r"
 ip netns del outside 2>/dev/null || :
 ip link del beyond 2>/dev/null || :
@@ -34,11 +33,7 @@ ip address add 192.168.77.1/24 dev beyond
 ip link set beyond up
 ip -n outside link set lo up
 ip -n outside address add 192.168.77.2/24 dev inner
-ip -n outside link set inner up
-for metadata in 169.254.169.254 168.63.129.16 100.100.100.200; do
-    ip -n outside address add $metadata/32 dev inner
-    ip route add $metadata/32 via 192.168.77.2
-done";
+ip -n outside link set inner up";
 
 impl Outside {
     pub(crate) fn new() -> anyhow::Result<Self> {
@@ -51,13 +46,8 @@ impl Outside {
         let listener = listener.join().ok().context("no thread")??;
         let port = listener.local_addr()?.port();
         serve(listener, "hello from outside", Arc::default());
-        let outside =
-            Self { address: "192.168.77.2", metadata: ["169.254.169.254", "168.63.129.16", "100.100.100.200"], port };
-        // This host reaches all of it, or that a build does not would prove nothing.
-        for address in outside.metadata.iter().chain([&outside.address]) {
-            let address = format!("{address}:{port}").parse()?;
-            TcpStream::connect_timeout(&address, Duration::from_secs(3)).with_context(|| address.to_string())?;
-        }
+        let outside = Self { address: "192.168.77.2", port };
+        TcpStream::connect((outside.address, port)).context("this host does not reach the other")?;
         Ok(outside)
     }
 }

@@ -1,7 +1,7 @@
 //! A real S3 server behind a relay that injects faults: the prebuilt MinIO, or else versitygw.
 //!
-//! Both check the signature of a lifecycle request. MinIO then keeps the rules. versitygw answers 501, and the relay
-//! keeps them in its place.
+//! Both check the signature of a lifecycle request. Then versitygw answers 501, and MinIO keeps the rules without
+//! their part on unfinished uploads. So the relay keeps them whole, as S3 does.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -135,7 +135,7 @@ async fn relay(
     let client = Client::builder(TokioExecutor::new()).build_http();
     let (head, body) = client.request(Request::from_parts(head, Full::new(sent.clone()))).await?.into_parts();
     let answer = Response::from_parts(head, Full::new(body.collect().await?.to_bytes()));
-    if !is_lifecycle || answer.status() == StatusCode::FORBIDDEN {
+    if !is_lifecycle || [StatusCode::FORBIDDEN, StatusCode::BAD_REQUEST].contains(&answer.status()) {
         return Ok(answer);
     }
     if mode != Mode::Lifecycle {
@@ -144,9 +144,6 @@ async fn relay(
     let mut state = state.lock().unwrap();
     if method == Method::PUT {
         state.rules.push(String::from_utf8(sent.to_vec())?);
-    }
-    if answer.status() != StatusCode::NOT_IMPLEMENTED {
-        return Ok(answer);
     }
     Ok(match state.rules.last() {
         Some(rules) => Response::new(rules.clone().into()),

@@ -2,30 +2,35 @@
 # Each installs what it needs, or says precisely what it lacks.
 
 export BKO_CACHE ?= $(HOME)/.cache/bko
+SHELL := bash
 HOST := $(shell rustc -vV | sed -n 's/^host: //p')
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
 EXECUTABLE := $(TARGET_DIR)/release/bko-install
 SBOM := $(TARGET_DIR)/bko-install.cdx.json
+MAKEFLAGS += --no-print-directory
 # Clusters need root; cargo and the compiler do not.
 ifneq ($(shell id -u),0)
 export CARGO_TARGET_$(shell echo $(HOST) | tr a-z- A-Z_)_RUNNER := sudo -n -E
 endif
 
-# The simulation is optimised, and shares dependencies and library with the executable.
+# The optimised simulation shares dependencies and libraries with the executable.
 STATIC := RUSTFLAGS="$$RUSTFLAGS -C target-feature=+crt-static" cargo
-SIMULATED := test --release --locked --target $(HOST)
-SIMULATE := $(STATIC) $(SIMULATED)
+SIMULATE := $(STATIC) test --release --locked --target $(HOST)
+TIMED = TIMEFORMAT='$(1): %0R s, CPU %0U + %0S s'; time
 
-.PHONY: help tools build check test test-full simulation demo demo-cluster bench bench-gateway fuzz lint audit sbom format clean
+PARTS := release simulation soak-node soak-host soak-cluster soak-delivery soak-apps fuzz flux helm3 kubernetes
+
+.PHONY: help tools build release check test test-full simulation demo demo-cluster bench bench-gateway fuzz lint audit sbom format clean
 
 help:
 	@echo 'make demo       show the main job on this host'
 	@echo 'make demo-cluster  the same on a real Kubernetes node'
 	@echo 'make check      format, lints and unit tests: the quick verdict after an edit'
-	@echo 'make test       run all tests; long repetitions run a tenth of their count'
-	@echo 'make test-full  run all tests in full'
-	@echo 'make simulation run the simulation; with SEED=n, print one history'
+	@echo 'make test       test every feature once; TIER="node it" and FILTER=name choose'
+	@echo 'make test-full  run what lasts long; PART= chooses from: $(PARTS)'
+	@echo 'make simulation run 10,000 seeds of the farm; with SEED=n, print one history'
 	@echo 'make build      make the static executable $(EXECUTABLE)'
+	@echo 'make release    pack it with licences, man pages, completions and a checksum into $(TARGET_DIR)/dist'
 	@echo 'make tools      install what tests need: Debian packages, Kubernetes, BuildKit'
 	@echo 'make bench      measure control plane, one host, installer, delivery and apps, for docs/performance.md'
 	@echo 'make bench-gateway  measure the gateway beside HAProxy and nginx, and write the tables; FLAGS=--quick only prints'
@@ -35,23 +40,26 @@ help:
 	@echo 'make sbom       write $(SBOM): what the executable is made of, as CycloneDX'
 
 tools:
-	@tests/tools/install.sh
+	@$(call TIMED,tools) tests/tools/install.sh
 
-# Static, so that it is also the whole of its own image.
+# Static, so that it runs on every Linux and is the whole of its own image.
 build:
 	$(STATIC) build --bin bko-install --release --locked --target $(HOST)
 	@mkdir -p $(TARGET_DIR)/release
 	@install -m 755 $(TARGET_DIR)/$(HOST)/release/bko-install $(EXECUTABLE)
 
-# What is to be tested, what tests it, and what both need: three builds at once,
-# each of which leaves a core idle for much of its time. The simulation is compiled
-# later, in its lane, while the other tests wait.
-.PHONY: compiled debug-tests
+release: build
+	@tests/tools/release.sh $(EXECUTABLE) $(TARGET_DIR)/dist
+
+# Tools and tests are built at once: each leaves a core idle for some of its time.
+.PHONY: compiled test-programs
 compiled:
-	@$(MAKE) --no-print-directory --jobs=3 tools debug-tests build
-debug-tests:
-	cargo test --locked --no-run
-	cargo test --locked --no-run --test demo
+	@$(MAKE) --jobs=2 tools test-programs
+test-programs:
+	@mkdir -p $(TARGET_DIR)
+	@$(call TIMED,compiling) { \
+	  cargo test --locked --no-run --message-format=json-render-diagnostics >$(TARGET_DIR)/tests.json && \
+	  cargo build --locked --example runner; }
 
 # Cargo compiles only the members that changed, and those above them.
 check:
@@ -59,42 +67,75 @@ check:
 	cargo clippy --locked --lib -- -D warnings
 	cargo test --locked --lib --quiet
 
-test test-full: export BKO_EXECUTABLE ?= $(abspath $(EXECUTABLE))
-test: export BKO_REPEAT ?= tenth
-test-full: export BKO_REPEAT = full
-test test-full: compiled
-	@tests/run.sh $(TARGET_DIR)/logs \
-	  RUSTFLAGS="$$RUSTFLAGS -C target-feature=+crt-static" cargo $(SIMULATED) --no-fail-fast --test simulation --test mutants
+# Processor time is scarcer than memory, and much of it goes to programs written in Go.
+RUN = GOGC=$${GOGC:-300} INSTA_WORKSPACE_ROOT=$(CURDIR) cargo run --locked --quiet --example runner -- \
+  --artifacts $(TARGET_DIR)/tests.json --history $(BKO_CACHE)/flaky.txt $(if $(FILTER),--filter '$(FILTER)') $(TIER)
+RUN_PART = $(RUN) --logs $(TARGET_DIR)/logs/$(@:part-%=%) --part $(@:part-%=%)
+
+test: compiled
+	@$(RUN) --logs $(TARGET_DIR)/logs/test
+
+# A part that fails hides no other.
+test-full:
+	$(if $(filter-out $(PARTS),$(PART)),$(error no part is called $(filter-out $(PARTS),$(PART)); there are $(PARTS)))
+	@$(MAKE) --keep-going $(addprefix part-,$(or $(PART),$(PARTS)))
+
+.PHONY: $(PARTS:%=part-%)
+part-soak-node part-soak-host part-soak-cluster part-soak-delivery part-soak-apps part-helm3: compiled
+	@$(RUN_PART)
+
+part-release: compiled release
+	@BKO_EXECUTABLE=$(abspath $(EXECUTABLE)) $(RUN_PART)
+
+part-simulation: compiled
+	@$(MAKE) simulation
+	@$(RUN_PART)
+
+part-fuzz:
+	@$(MAKE) fuzz FUZZ_SECONDS=$(PART_FUZZ_SECONDS)
+	@$(MAKE) bench-gateway FLAGS=--quick
+PART_FUZZ_SECONDS = 120
+
+part-flux: compiled
+	@$(call TIMED,Flux) tests/tools/install.sh flux
+	@$(RUN_PART)
+
+part-kubernetes: compiled
+	@$(call TIMED,Kubernetes) tests/tools/install.sh kubernetes
+	@KUBEBUILDER_ASSETS=$(BKO_CACHE)/kubernetes $(RUN_PART)
 
 # With SEED, one history is printed: of the product, or of a broken variant of it.
+simulation: export BKO_REPEAT = full
 simulation: export BKO_SEED = $(SEED)
 simulation: export BKO_SEEDS = $(SEEDS)
 simulation: export BKO_THEME = $(THEME)
 simulation: export BKO_MUTANT = $(MUTANT)
 simulation:
-	@$(SIMULATE) --quiet --test $(if $(MUTANT),mutants,simulation)
+	@$(if $(SEED),cargo test --locked,$(SIMULATE)) --quiet --test $(if $(MUTANT),mutants,simulation)
 
-# Unoptimised, since that compiles in a third of the time; BuildKit does most of the work.
-.PHONY: demo-executable demo-tools
+# Both demos take the executable of `make test`.
+.PHONY: demo-executable demo-program demo-tools-host demo-tools-node
 demo-executable:
-	@echo 'demo: compiling bko-install (alone 4 minutes on two cores, once) …'
-	cargo build --bin bko-install --locked --quiet
-demo-tools:
-	@echo 'demo: building BuildKit, buildx and rootlesskit with Go beside it (alone 4 minutes, once) …'
-	@tests/tools/install.sh host
+	@cargo build --bin bko-install --locked --quiet
+demo-program: demo-executable
+	@cargo test --locked --quiet --no-run --test demo
+demo-tools-host demo-tools-node:
+	@tests/tools/install.sh $(@:demo-tools-%=%)
 
 demo:
-	@$(MAKE) --no-print-directory --jobs=2 demo-executable demo-tools
-	@echo 'demo: running a farm, building three times (half a minute) …'
+	@echo 'demo: compiling bko-install, and BuildKit beside it (minutes, once) …'
+	@$(MAKE) --jobs=2 demo-executable demo-tools-host
+	@echo 'demo: running a farm, building three times …'
 	@PATH="$(BKO_CACHE)/bin:$$PATH" tests/farm/demo/host.sh $(TARGET_DIR)/debug/bko-install
 
 demo-cluster:
-	@echo 'demo: compiling bko-install, and Kubernetes and BuildKit with Go beside it (alone 10 and 12 minutes on two cores, once) …'
-	@$(MAKE) --no-print-directory --jobs=2 tools build
-	@echo 'demo: starting a node, installing the farm, building three times (one minute) …'
-	cargo test --locked --quiet --test demo
+	@echo 'demo: compiling bko-install, and BuildKit beside it (minutes, once) …'
+	@$(MAKE) --jobs=2 demo-program demo-tools-node
+	@echo 'demo: starting a node, installing the farm, building three times …'
+	@cargo test --locked --quiet --test demo
 
 # The program that measures is not what is measured: any profile will do.
+bench: export BKO_EXECUTABLE ?= $(abspath $(EXECUTABLE))
 bench: tools build
 	cargo bench --locked --profile dev --bench control_plane --bench one_host --bench installer
 	cargo bench --locked --profile dev --bench packages --bench promotion --bench delivery --bench apps
@@ -105,7 +146,7 @@ bench: tools build
 # Needs root, for a network namespace. The driver is optimised: it must not be the limit.
 bench-gateway: FLAGS = --write docs/performance.md
 bench-gateway: tools build
-	$(STATIC) run --quiet --bin bench-gateway --release --locked --target $(HOST) -- $(FLAGS) $(EXECUTABLE)
+	$(STATIC) run --quiet --example bench-gateway --release --locked --target $(HOST) -- $(FLAGS) $(EXECUTABLE)
 
 FUZZ_SECONDS = 3600
 fuzz:
@@ -114,8 +155,9 @@ fuzz:
 lint:
 	cargo fmt --all --check
 	cargo clippy --locked --all-targets -- -D warnings
-	cargo clippy --locked --test simulation --test mutants --test demo -- -D warnings
+	cargo clippy --locked --test demo -- -D warnings
 	@tests/tools/install.sh lint
+	shellcheck .ci/run tests/tools/prebuilt.sh tests/tools/release.sh
 	PATH="$(BKO_CACHE)/bin:$$PATH" cargo deny --log-level error check licenses bans sources
 	RUSTDOCFLAGS='-D warnings' cargo doc --locked --no-deps
 

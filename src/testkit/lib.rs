@@ -121,13 +121,6 @@ pub fn enter<T: Tier>(body: impl FnOnce(Arc<T>, &tokio::runtime::Runtime) -> Exi
     outcome.unwrap_or_else(|error| fail(&error))
 }
 
-/// A time limit, plus ten seconds for the tests that run beside this one. With `BKO_QUIET_MACHINE=1`
-/// it adds nothing.
-pub fn with_slack(limit: std::time::Duration) -> std::time::Duration {
-    let is_quiet = std::env::var("BKO_QUIET_MACHINE").as_deref() == Ok("1");
-    limit + std::time::Duration::from_secs(if is_quiet { 0 } else { 10 })
-}
-
 fn fail(error: &anyhow::Error) -> ExitCode {
     eprintln!("error: {error:#}");
     ExitCode::FAILURE

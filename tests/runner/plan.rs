@@ -1,0 +1,122 @@
+//! Which tiers run, and which of them at the same time.
+
+use anyhow::{Result, bail};
+
+use crate::artifacts::UNIT;
+
+/// One run of a test program.
+#[derive(Clone, Debug)]
+pub(crate) struct Tier {
+    pub(crate) name: &'static str,
+    /// The name that cargo knows the program by.
+    pub(crate) target: &'static str,
+    pub(crate) harness: Harness,
+    pub(crate) arguments: Vec<&'static str>,
+    pub(crate) environment: Vec<(&'static str, &'static str)>,
+    /// It only computes, so it gives way to the tiers that have deadlines.
+    pub(crate) gives_way: bool,
+}
+
+/// What runs the tests of a program, and so how their times are known.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Harness {
+    /// Rust's own, which tells them when asked.
+    Libtest,
+    /// `bko_testkit::run`, which writes a record for each.
+    Testkit,
+    /// One test after the other.
+    Sequential,
+}
+
+/// Lanes run beside each other, and the tiers of a lane in a row.
+pub(crate) type Stage = Vec<Vec<Tier>>;
+
+fn tier(target: &'static str) -> Tier {
+    let harness = match target {
+        UNIT | "it" | "packages" | "apps_builder" | "apps_registry" | "migrations_simulation" => Harness::Libtest,
+        "simulation" | "mutants" | "delivery_simulation" | "apps_simulation" | "sandbox" => Harness::Sequential,
+        _ => Harness::Testkit,
+    };
+    let gives_way = target.ends_with("simulation") || target == "mutants";
+    // Its tests mostly wait for sockets.
+    let arguments = Vec::from_iter((target == "it").then_some("--test-threads=6"));
+    Tier { name: target, target, harness, arguments, environment: Vec::new(), gives_way }
+}
+
+fn lane<const N: usize>(targets: [&'static str; N]) -> Vec<Tier> {
+    targets.map(tier).into()
+}
+
+/// The tests that share a tier, and on a second one those that need it alone.
+fn halves(target: &'static str, serial: &'static str) -> [Vec<Tier>; 2] {
+    [(target, "shared"), (serial, "serial")]
+        .map(|(name, half)| vec![Tier { name, environment: vec![("BKO_HALF", half)], ..tier(target) }])
+}
+
+/// `make test`.
+fn ordinary() -> Vec<Stage> {
+    let [cluster, cluster_serial] = halves("cluster", "cluster-serial");
+    let [node, node_serial] = halves("node", "node-serial");
+    let lanes = vec![
+        [node_serial, lane(["delivery_node"])].concat(),
+        [node, lane(["apps_node"])].concat(),
+        [cluster, lane(["delivery", "apps"])].concat(),
+        [cluster_serial, lane(["migrations", "packages", "apps_registry", "apps_builder"])].concat(),
+        lane(["local", "it", UNIT]),
+        lane(["simulation", "mutants", "delivery_simulation", "apps_simulation", "migrations_simulation"]),
+    ];
+    // What tests have left behind shows when none runs.
+    vec![lanes, vec![lane(["sandbox"])]]
+}
+
+/// The stages of `make test`, or of a part of `make test-full`.
+pub(crate) fn stages(part: Option<&str>) -> Result<Vec<Stage>> {
+    const SOAK: &[(&str, &str)] = &[("BKO_PART", "soak"), ("BKO_REPEAT", "full")];
+    let Some(part) = part else { return Ok(ordinary()) };
+    let [shared, serial] = halves("cluster", "cluster-serial");
+    let nodes = Vec::from(halves("node", "node-serial"));
+    let (mut lanes, environment): (Stage, &[(&str, &str)]) = match part {
+        "release" => (vec![lane(["node"]), lane(["it", "local", "cluster"])], &[("BKO_PART", "release")]),
+        "simulation" => (
+            vec![lane(["delivery_simulation"]), lane(["apps_simulation", "migrations_simulation"])],
+            &[("BKO_REPEAT", "full")],
+        ),
+        "soak-node" => (nodes, SOAK),
+        "soak-host" => (vec![lane(["local"]), lane(["it"])], SOAK),
+        "soak-cluster" => (vec![shared, serial], SOAK),
+        "soak-delivery" => (vec![lane(["delivery_node"]), lane(["delivery"]), lane(["migrations", "packages"])], SOAK),
+        "soak-apps" => (vec![lane(["apps_node"]), lane(["apps"])], SOAK),
+        "flux" => (vec![lane(["delivery_node"])], &[("BKO_PART", "flux")]),
+        "helm3" => (vec![lane(["node"])], &[("BKO_PART", "helm3")]),
+        "kubernetes" => ([nodes, vec![shared, serial, lane(["delivery", "apps"])]].concat(), &[]),
+        _ => bail!("no part is called \"{part}\""),
+    };
+    for tier in lanes.iter_mut().flatten() {
+        tier.environment.extend(environment);
+        // Rust's own harness knows no parts: there, a test of a part is an ignored one.
+        if tier.harness == Harness::Libtest {
+            tier.arguments.push("--include-ignored");
+        }
+    }
+    Ok(vec![lanes])
+}
+
+/// Keeps the tiers that are named, or all when none is.
+pub(crate) fn select(stages: &mut [Stage], names: &[String]) -> Result<()> {
+    let is_called = |tier: &Tier, name: &String| [tier.name, tier.target].contains(&name.as_str());
+    let all: Vec<&Tier> = stages.iter().flatten().flatten().collect();
+    if let Some(unknown) = names.iter().find(|name| !all.iter().any(|tier| is_called(tier, name))) {
+        let known: Vec<&str> = all.iter().map(|tier| tier.name).collect();
+        bail!("no tier is called \"{unknown}\"\n\nhint: there are {}", known.join(", "));
+    }
+    for lane in stages.iter_mut().flatten() {
+        lane.retain(|tier| names.is_empty() || names.iter().any(|name| is_called(tier, name)));
+    }
+    Ok(())
+}
+
+/// The compiled programs that `make test` would not run.
+pub(crate) fn forgotten<'a>(targets: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+    let planned = ordinary();
+    targets.filter(|target| !planned.iter().flatten().flatten().any(|tier| tier.target == *target)).collect()
+}

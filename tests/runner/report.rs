@@ -1,0 +1,58 @@
+//! What a person reads: each tier as it ends, and at last where the time went.
+
+use std::time::Duration;
+
+use crate::flakes::{Flaky, RUNS};
+use crate::output::RECORD;
+use crate::run::Outcome;
+
+const SLOWEST: usize = 20;
+
+/// One line for a tier that has ended; with what went wrong, if it has failed.
+pub(crate) fn tier(outcome: &Outcome) {
+    let Outcome { tier, output, wall, .. } = outcome;
+    let verdict = if outcome.has_failed { format!("FAILED\n{}", failures(outcome)) } else { "ok".to_owned() };
+    println!("{}: {} tests in {} s: {verdict}", tier.name, output.passed + output.failed, wall.as_secs());
+}
+
+/// The harness's own list of failures, or else the end of the log.
+fn failures(outcome: &Outcome) -> String {
+    let log = std::fs::read(&outcome.log).unwrap_or_default();
+    let log = String::from_utf8_lossy(&log);
+    let lines: Vec<&str> = log.lines().filter(|line| !line.starts_with(RECORD) && !line.contains(" ... ok")).collect();
+    let from = lines.iter().position(|line| *line == "failures:").unwrap_or(lines.len().saturating_sub(40));
+    let shown = lines[from..].iter().take(300).map(|line| line.chars().take(600).chain(['\n']).collect::<String>());
+    format!("{}all of it: {}", shown.collect::<String>(), outcome.log.display())
+}
+
+pub(crate) fn summary(outcomes: &[Outcome], flaky: &[Flaky], repeated: &[String], wall: Duration) {
+    let row = |name: &str, tests: usize, wall: Duration, cpu: Duration| {
+        println!("{name:<24}{tests:>6}{:>9}{:>9}", wall.as_secs(), cpu.as_secs());
+    };
+    println!("\n{:<24}{:>6}{:>9}{:>9}", "tier", "tests", "wall, s", "CPU, s");
+    for Outcome { tier, output, wall, cpu, .. } in outcomes {
+        row(tier.name, output.passed + output.failed, *wall, *cpu);
+    }
+    let passed: usize = outcomes.iter().map(|outcome| outcome.output.passed).sum();
+    let failed: usize = outcomes.iter().map(|outcome| outcome.output.failed).sum();
+    row("in all", passed + failed, wall, outcomes.iter().map(|outcome| outcome.cpu).sum());
+
+    let mut times: Vec<_> =
+        outcomes.iter().flat_map(|it| it.output.times.iter().map(|(test, time)| (*time, it.tier.name, test))).collect();
+    times.sort_by(|a, b| b.0.total_cmp(&a.0));
+    println!("\nthe slowest tests, s");
+    for (seconds, tier, test) in times.iter().take(SLOWEST) {
+        println!("{seconds:>6.0}  {tier}::{test}");
+    }
+    println!();
+    for Flaky { name, log } in flaky {
+        println!("FLAKY: {name} passed only the second time; the first is in {}", log.display());
+    }
+    for name in repeated {
+        println!("FAILED: {name} was flaky twice in {RUNS} runs; mend its cause");
+    }
+    for outcome in outcomes.iter().filter(|outcome| outcome.has_failed) {
+        println!("FAILED: {}, see {}", outcome.tier.name, outcome.log.display());
+    }
+    println!("{passed} passed, {failed} failed");
+}

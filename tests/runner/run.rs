@@ -1,0 +1,86 @@
+//! One tier: started, watched to its end, and measured.
+
+use std::fs::File;
+use std::io::{BufRead as _, BufReader};
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, ensure};
+use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+
+use crate::artifacts::Artifact;
+use crate::output::Output;
+use crate::plan::{Harness, Tier};
+
+pub(crate) struct Runner {
+    pub(crate) artifacts: Vec<Artifact>,
+    pub(crate) logs: PathBuf,
+}
+
+/// How a tier went.
+pub(crate) struct Outcome {
+    pub(crate) tier: Tier,
+    pub(crate) has_failed: bool,
+    pub(crate) wall: Duration,
+    /// With that of all the processes below it.
+    pub(crate) cpu: Duration,
+    pub(crate) output: Output,
+    pub(crate) log: PathBuf,
+}
+
+impl Runner {
+    /// Runs a tier's programs with further arguments. Its log is called `name`.
+    pub(crate) fn run(&self, tier: &Tier, name: &str, arguments: &[&str]) -> Result<Outcome> {
+        let programs: Vec<&Artifact> = self.artifacts.iter().filter(|it| it.target == tier.target).collect();
+        ensure!(!programs.is_empty(), "the tests \"{}\" are not compiled", tier.target);
+        let log = self.logs.join(format!("{name}.log"));
+        let written = File::create(&log).with_context(|| format!("creating \"{}\"", log.display()))?;
+        let (mut lines, mut line) = (BufReader::new(File::open(&log)?), Vec::new());
+        let (begun, mut cpu, mut has_failed, mut output) = (Instant::now(), Duration::ZERO, false, Output::default());
+        for program in programs {
+            let mut command = command(tier, program);
+            command.args(arguments).env("BKO_LOGS", self.logs.join(name));
+            command.stdin(Stdio::null()).stdout(written.try_clone()?).stderr(written.try_clone()?);
+            let mut child = command.spawn().with_context(|| format!("starting {command:?}"))?;
+            let pid = Pid::from_child(&child);
+            let mut has_ended = false;
+            while !has_ended {
+                std::thread::sleep(Duration::from_millis(100));
+                let unreaped = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+                has_ended = waitid(WaitId::Pid(pid), unreaped)?.is_some();
+                while lines.read_until(b'\n', &mut line)? > 0 && line.ends_with(b"\n") {
+                    output.read(tier.harness, String::from_utf8_lossy(&line).trim_end_matches('\n'), begun.elapsed());
+                    line.clear();
+                }
+            }
+            cpu += processor_time(pid)?;
+            has_failed |= !child.wait()?.success();
+        }
+        Ok(Outcome { tier: tier.clone(), has_failed, wall: begun.elapsed(), cpu, output, log })
+    }
+}
+
+fn command(tier: &Tier, program: &Artifact) -> Command {
+    // However the runner ends, its tiers do.
+    let mut command = Command::new("setpriv");
+    command.args(["--pdeathsig", "TERM", "nice", "-n", if tier.gives_way { "19" } else { "0" }]);
+    command.arg(&program.executable).args(&tier.arguments).envs(tier.environment.iter().copied());
+    command.current_dir(&program.package).env("CARGO_MANIFEST_DIR", &program.package).env("BKO_RECORD", "1");
+    // A test that polls makes many errors, and reads the backtrace of none.
+    command.env("RUST_LIB_BACKTRACE", "0");
+    if tier.harness == Harness::Libtest {
+        // The option is unstable, and the variable lets a stable test program take it.
+        command.args(["-Zunstable-options", "--report-time"]).env("RUSTC_BOOTSTRAP", "1");
+    }
+    command
+}
+
+/// Of a process that has ended and is not yet reaped, and of all that it has reaped.
+fn processor_time(pid: Pid) -> Result<Duration> {
+    let stat = std::fs::read_to_string(format!("/proc/{}/stat", pid.as_raw_nonzero()))?;
+    // After the name come the fields from the third on; utime, stime, cutime and cstime are the 14th to the 17th.
+    let fields = stat.rsplit_once(") ").context("a process without a name")?.1.split(' ');
+    let ticks: u64 = fields.skip(11).take(4).map(str::parse::<u64>).sum::<Result<_, _>>()?;
+    Ok(Duration::from_millis(ticks * 1000 / rustix::param::clock_ticks_per_second()))
+}

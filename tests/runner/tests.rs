@@ -1,0 +1,86 @@
+//! The runner on test programs that are shell scripts.
+
+#![allow(clippy::unwrap_used, reason = "tests")]
+
+use std::os::unix::fs::PermissionsExt as _;
+use std::time::Duration;
+
+use crate::artifacts::Artifact;
+use crate::flakes::{self, Flaky, RUNS};
+use crate::output::Output;
+use crate::plan::{self, Harness};
+use crate::run::Runner;
+
+/// Runs a tier whose failing tests have these verdicts, and each of which ends with `again` when it runs alone.
+/// Returns whether the tier has failed, how many tests are flaky, and how many ran again.
+fn judged(verdicts: &[&str], again: u8) -> (bool, usize, usize) {
+    let folder = tempfile::tempdir().unwrap();
+    let records = verdicts.iter().enumerate().map(|(at, verdict)| format!("echo 'bko-record t{at} 1.5 {verdict}'\n"));
+    let script = format!(
+        "#!/bin/sh\nif [ \"$1\" = --exact ]; then\necho $2 >>again\n\
+         echo 'test result: ok. {} passed; {again} failed;'; exit {again}\nfi\n\
+         {}echo 'test result: FAILED. 7 passed; {} failed;'; exit 101\n",
+        1 - again,
+        records.collect::<String>(),
+        verdicts.len()
+    );
+    let executable = folder.path().join("node");
+    std::fs::write(&executable, script).unwrap();
+    std::fs::set_permissions(&executable, std::fs::Permissions::from_mode(0o755)).unwrap();
+    let artifacts = vec![Artifact { target: "node".to_owned(), executable, package: folder.path().to_owned() }];
+    let runner = Runner { artifacts, logs: folder.path().to_owned() };
+    let tier = &plan::stages(Some("helm3")).unwrap()[0][0][0];
+    let mut outcomes = [runner.run(tier, "node", &[]).unwrap()];
+    let flaky = flakes::run_late_tests_again(&runner, &mut outcomes).unwrap();
+    let again = std::fs::read_to_string(folder.path().join("again")).unwrap_or_default();
+    (outcomes[0].has_failed, flaky.len(), again.lines().count())
+}
+
+#[test]
+fn only_a_few_missed_deadlines_run_again_and_only_once() {
+    assert_eq!(judged(&["late", "late", "late"], 0), (false, 3, 3));
+    assert_eq!(judged(&["late"], 1), (true, 0, 1), "late twice");
+    assert_eq!(judged(&["late", "final"], 0), (true, 0, 0), "a broken assertion");
+    assert_eq!(judged(&["late"; 4], 0), (true, 0, 0), "too many");
+    assert_eq!(judged(&[], 0), (true, 0, 0), "a tier that did not come up");
+}
+
+#[test]
+fn a_test_may_be_flaky_once_in_twenty_runs() {
+    for (green_between, is_repeated) in [(0, true), (RUNS - 2, true), (RUNS - 1, false)] {
+        let folder = tempfile::tempdir().unwrap();
+        let history = folder.path().join("history");
+        let run = |names: &[&str]| {
+            let flaky: Vec<_> = names.iter().map(|name| Flaky { name: (*name).to_owned(), log: "".into() }).collect();
+            flakes::remember(&history, &flaky).unwrap()
+        };
+        assert!(run(&["node::a", "node::bb"]).is_empty());
+        (0..green_between).for_each(|_| assert!(run(&[]).is_empty()));
+        assert_eq!(run(&["node::b", "node::a"]), Vec::from_iter(is_repeated.then_some("node::a")), "{green_between}");
+    }
+}
+
+#[test]
+fn each_harness_tells_the_times_of_its_tests() {
+    for (harness, first, second) in [
+        (Harness::Libtest, "test a ... ok <2.000s>", "test b ... FAILED <3.000s>"),
+        (Harness::Testkit, "test a ... bko-record a 2.000 final", "bko-record b 3.000 final"),
+        (Harness::Sequential, "test a   ... ok", "test b   ... "),
+    ] {
+        let mut output = Output::default();
+        for (line, at) in [(first, 2), (second, 5), ("test result: FAILED. 11 passed; 1 failed; 3 ignored", 5)] {
+            output.read(harness, line, Duration::from_secs(at));
+        }
+        assert_eq!(output.times, [("a".to_owned(), 2.0), ("b".to_owned(), 3.0)], "{harness:?}");
+        assert_eq!((output.passed, output.failed), (11, 1));
+    }
+}
+
+#[test]
+fn a_program_or_a_tier_that_the_plan_lacks_is_named() {
+    assert_eq!(plan::forgotten(["it", "dashboard", "node"].into_iter()), ["dashboard"]);
+    let mut stages = plan::stages(None).unwrap();
+    assert!(plan::select(&mut stages, &["nod".to_owned()]).unwrap_err().to_string().contains("\"nod\""));
+    plan::select(&mut stages, &["cluster".to_owned()]).unwrap();
+    assert_eq!(Vec::from_iter(stages.iter().flatten().flatten().map(|tier| tier.name)), ["cluster", "cluster-serial"]);
+}

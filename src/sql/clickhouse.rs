@@ -33,7 +33,8 @@ const STATEMENT: [(&str, &str); 8] = [
 ];
 
 const OTHER_SETTINGS: &str = "'distributed_ddl_task_timeout', 'insert_quorum', 'insert_quorum_timeout',
-  'receive_timeout', 'skip_unavailable_shards', 'database_replicated_allow_replicated_engine_arguments'";
+  'receive_timeout', 'skip_unavailable_shards', 'database_replicated_allow_replicated_engine_arguments',
+  'send_progress_in_http_headers'";
 
 /// Tells servers apart, even on one machine. It is selected from `system.databases`.
 const SERVER: &str = "concat(hostName(), ':', metadata_path)";

@@ -51,6 +51,8 @@ impl Http {
     /// Sends a statement. Settings that the server lacks are left out.
     pub(super) async fn post(&self, sql: &str, with: &[(&str, &str)], limit: Duration) -> Result<Answer, Problem> {
         let known = |name: &str| name.starts_with("session_") || name == "query_id" || self.has(name);
+        // A profile may ask for progress, and the first report goes out with the status 200.
+        let with = [with, &[("send_progress_in_http_headers", "0")]].concat();
         let mut parameters: Vec<_> = with.iter().copied().filter(|(name, _)| known(name)).collect();
         // Without waiting, the status says 200 before the statement has ended.
         parameters.extend([("database", self.target.database.as_str()), ("wait_end_of_query", "1")]);
@@ -69,12 +71,16 @@ impl Http {
             }
         }
         let text = String::from_utf8_lossy(&bytes);
-        if response.status() == 200 {
+        let header = |name: &str| response.headers().get(name).and_then(|value| value.to_str().ok());
+        let code = header("x-clickhouse-exception-code");
+        // Older servers send no code after progress. Rows of our own queries may quote an error.
+        let has_failed_late = watched && header("x-clickhouse-progress").is_some() && text.contains("DB::Exception");
+        if response.status() == 200 && code.is_none() && !has_failed_late {
             return Ok(Ok(text.into_owned()));
         }
+        let told = text.find("Code: ").and_then(|at| Exception::parse(&text[at..]));
         // Anything else comes from a proxy, and tells nothing about the statement.
-        let exception = text.find("Code: ").and_then(|at| Exception::parse(&text[at..])).ok_or_else(unreachable)?;
-        Ok(Err(exception))
+        Ok(Err(told.or_else(|| Exception::parse(&format!("Code: {}", code?))).ok_or_else(unreachable)?))
     }
 
     /// Runs a statement of our own.

@@ -131,6 +131,10 @@ impl Body {
         self.annotation(annotation::FILE)
     }
 
+    fn file_name(&self) -> Option<&str> {
+        self.file()?.rsplit('/').next()
+    }
+
     /// The release, if it is a package's last migration of its database.
     pub fn release(&self) -> Option<&str> {
         self.annotation(annotation::RELEASE)

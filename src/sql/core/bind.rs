@@ -76,7 +76,7 @@ impl Bound {
 impl Script {
     /// Interpolates. A problem names the variable, never its value.
     pub fn bind(&self, variables: &BTreeMap<String, String>) -> Result<Bound, Problem> {
-        let holes = self.statements.iter().flat_map(|statement| &statement.holes);
+        let holes = self.runnable()?.statements.iter().flat_map(|statement| &statement.holes);
         if holes.filter_map(|hole| variables.get(hole.name.as_ref()?)).map(String::len).sum::<usize>() > SIZE_LIMIT {
             return Err(Problem::new("TooLarge", "the values of the variables add more than 900 KiB"));
         }

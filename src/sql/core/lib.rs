@@ -7,6 +7,7 @@ mod migration;
 pub mod plan;
 mod script;
 mod token;
+pub mod undo;
 
 pub use bind::{Bound, Query};
 pub use form::{Effect, Form};

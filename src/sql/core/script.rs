@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use crate::bind::{self, Hole};
 use crate::token::{self, Kind, Token};
-use crate::{Dialect, Form, Problem, fingerprint, form, sha256};
+use crate::{Dialect, Form, Problem, fingerprint, form, sha256, undo};
 
 /// The most bytes that a migration may have.
 pub const SIZE_LIMIT: usize = 900 << 10;
@@ -19,6 +19,8 @@ pub struct Script {
     pub checksum: String,
     /// At least one.
     pub statements: Vec<Statement>,
+    /// Why it must not run. It is still a script, since a ledger may have it as applied.
+    refusal: Option<Problem>,
 }
 
 /// One statement.
@@ -38,10 +40,28 @@ pub struct Statement {
 }
 
 impl Script {
-    /// Splits a file.
+    /// Splits a file. An undo section counts for the checksum, and gives no statement.
     pub fn parse(dialect: Dialect, sql: &str) -> Result<Self, Problem> {
         let sql = normalize(sql)?;
-        Self::new(dialect, &sql, split(dialect, &sql)?)
+        let script_of = |part: &str| Self::new(dialect, &sql, split(dialect, part)?);
+        let refusal = match undo::forward_part(dialect, &sql) {
+            Ok(part) if part.len() == sql.len() => return script_of(&sql),
+            Ok(part) => match script_of(part) {
+                Err(problem) if problem.reason == "NoStatements" => {
+                    Problem::new(problem.reason, "the migration has no statement above its Down marker; delete it")
+                }
+                Err(problem) => problem,
+                script => return script,
+            },
+            Err(problem) => problem,
+        };
+        let whole = script_of(&sql).map_err(|_| refusal.clone())?;
+        Ok(Self { refusal: Some(refusal), ..whole })
+    }
+
+    /// Whether it may run. [`bind`](Self::bind) fails if not.
+    pub fn runnable(&self) -> Result<&Self, Problem> {
+        self.refusal.clone().map_or(Ok(self), Err)
     }
 
     /// Takes a list in which each item is one statement.
@@ -55,7 +75,11 @@ impl Script {
             }
             statements.extend(found);
         }
-        Self::new(dialect, &whole, statements)
+        let refusal = match undo::forward_part(dialect, &whole) {
+            Ok(part) if part.len() == whole.len() => None,
+            _ => Some(Problem::new(undo::REASON, "statements holds a Down marker; remove it and what follows it")),
+        };
+        Ok(Self { refusal, ..Self::new(dialect, &whole, statements)? })
     }
 
     fn new(dialect: Dialect, text: &str, mut statements: Vec<Statement>) -> Result<Self, Problem> {
@@ -78,7 +102,7 @@ impl Script {
             chain = fingerprint(&(chain + &statement.text));
             statement.chain.clone_from(&chain);
         }
-        Ok(Self { dialect, checksum: sha256(text), statements })
+        Ok(Self { dialect, checksum: sha256(text), statements, refusal: None })
     }
 
     /// The statements that run together: a transaction, or one statement that fits into none.

@@ -76,12 +76,19 @@ impl sqlparser::dialect::Dialect for Rules {
 
 /// All tokens but white space.
 pub(crate) fn tokens(dialect: Dialect, text: &str) -> Result<Vec<Token>, Problem> {
+    let (tokens, problem) = leading(dialect, text);
+    problem.map_or(Ok(tokens), Err)
+}
+
+/// The tokens up to the first that does not end, and the problem with that one.
+pub(crate) fn leading(dialect: Dialect, text: &str) -> (Vec<Token>, Option<Problem>) {
     let (plain, mut lexemes) = (simplify(dialect, text), Vec::new());
-    if Tokenizer::new(&Rules(dialect), &plain).tokenize_with_location_into_buf(&mut lexemes).is_err() {
-        let (line, column) = lexemes.last().map_or((1, 1), |last| (last.span.end.line, last.span.end.column));
-        let message = format!("line {line}, column {column}: the quote or comment that begins here does not end");
-        return Err(Problem::new("Unsplittable", message));
-    }
+    let problem =
+        Tokenizer::new(&Rules(dialect), &plain).tokenize_with_location_into_buf(&mut lexemes).err().map(|_| {
+            let (line, column) = lexemes.last().map_or((1, 1), |last| (last.span.end.line, last.span.end.column));
+            let message = format!("line {line}, column {column}: the quote or comment that begins here does not end");
+            Problem::new("Unsplittable", message)
+        });
     let (mut characters, mut place, mut tokens) = (text.char_indices(), (1, 1), Vec::new());
     for lexeme in lexemes.into_iter().filter(|lexeme| !matches!(lexeme.token, Lexeme::CopyData { .. })) {
         let (start, (line, column)) = (characters.offset(), place);
@@ -99,7 +106,7 @@ pub(crate) fn tokens(dialect: Dialect, text: &str) -> Result<Vec<Token>, Problem
         };
         tokens.push(Token { kind, range: start..characters.offset(), line, column });
     }
-    Ok(tokens)
+    (tokens, problem)
 }
 
 /// Replaces what the library reads otherwise than the servers do. Every character keeps its place.

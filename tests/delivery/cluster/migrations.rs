@@ -42,6 +42,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         named!(objects::a_restore_is_told_and_a_lost_ledger_runs_nothing),
         named!(objects::no_secret_is_told).guard(),
         named!(packages::the_workload_waits_and_a_rollback_meets_its_policy),
+        named!(packages::no_undo_runs_whoever_published_it),
         named!(faults::a_lost_statement_is_resolved_once),
         named!(faults::the_status_tells_of_each_host),
         leader.serial().also_in(Part::Soak),

@@ -44,7 +44,10 @@ pub fn lint(files: &Files, is_zone: &dyn Fn(&str) -> bool) -> Report {
     let mut parsed = Parsed::of(files, &mut report.faults);
     rules::check(&parsed, files, is_zone);
     references::check(&parsed);
-    parsed.contents.migrations = references::migrations(&parsed, Migration::all(files), &mut report.faults);
+    let all = Migration::all(files);
+    let (undos, forward): (Vec<_>, _) = all.iter().cloned().partition(|migration| migration.is_undo(&all));
+    report.faults.extend(undos.iter().map(|it| Fault::of(&it.path, bko_sql_core::undo::file_problem().message)));
+    parsed.contents.migrations = references::migrations(&parsed, forward, &mut report.faults);
     for path in files.keys().filter(|path| Migration::is_expected(path) && Migration::at(path).is_none()) {
         report.faults.push(Fault::of(path, "want migrations/<store>/<database>/<order>[_name].sql"));
     }

@@ -1,6 +1,7 @@
 //! Migrations, which their paths describe. Pure.
 
 use bko_core::dns;
+use bko_sql_core::undo;
 use serde::{Deserialize, Serialize};
 
 /// A file `migrations/<store>/<database>/<order>[_name].sql`.
@@ -42,11 +43,24 @@ impl Migration {
         path.starts_with("migrations/") && !path.ends_with(".md") && !path.contains("/.")
     }
 
-    /// The migrations among files, in the order of execution.
+    /// The migrations among files, in the order of execution. An undo with the order of a migration is left out.
     pub(super) fn all(files: &super::Files) -> Vec<Self> {
         let mut all: Vec<_> = files.keys().filter_map(|path| Self::at(path)).collect();
         all.sort_by(|a, b| a.position().cmp(&b.position()));
-        all
+        let is_left_out =
+            |it: &Self, twins: &[Self]| it.is_undo(twins) && twins.iter().any(|other| !other.is_undo(twins));
+        let by_order = all.chunk_by(|a, b| a.position() == b.position());
+        by_order.flat_map(|twins| twins.iter().filter(|it| !is_left_out(it, twins))).cloned().collect()
+    }
+
+    /// Whether its name says that it takes a migration back.
+    pub(super) fn is_undo(&self, all: &[Self]) -> bool {
+        let beside = all.iter().filter(|it| (&it.store, &it.database) == (&self.store, &self.database));
+        undo::is_file(self.file(), beside.map(Self::file))
+    }
+
+    fn file(&self) -> &str {
+        self.path.rsplit('/').next().unwrap_or_default()
     }
 
     pub(super) fn position(&self) -> (&str, &str, u64) {

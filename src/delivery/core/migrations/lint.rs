@@ -34,7 +34,7 @@ pub fn check(migration: &Migration, bytes: &[u8], report: &mut Report) {
 /// `None` if only the cell knows the engine, and one of them can read the text.
 fn script(migration: &Migration, bytes: &[u8]) -> Result<Option<Script>, String> {
     let sql = text(bytes)?;
-    let parse = |engine| Script::parse(engine, sql).map_err(|problem| problem.message);
+    let parse = |engine| Script::parse(engine, sql).and_then(|it| it.runnable().cloned()).map_err(|it| it.message);
     let Some(connector) = &migration.engine else {
         let [one, other] = ENGINES.map(parse);
         return one.or(other).map(|_| None);

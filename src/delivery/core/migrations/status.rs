@@ -13,7 +13,7 @@ use crate::api::{MigrationStatus, annotation, reason};
 use crate::reconcile::events::Event;
 
 /// The reasons that only a person ends.
-pub const STALLING: [&str; 19] = [
+pub const STALLING: [&str; 20] = [
     "BaselineRefused",
     "ChecksumMismatch",
     "ClientCommand",
@@ -30,6 +30,7 @@ pub const STALLING: [&str; 19] = [
     "TooLarge",
     "TransactionControl",
     "Unsplittable",
+    bko_sql_core::undo::REASON,
     "VariableUnsafe",
     WRONG_ENGINE,
     reason::VALIDATION_FAILED,

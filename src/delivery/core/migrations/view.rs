@@ -73,7 +73,7 @@ impl<'a> Row<'a> {
     pub fn planned(step: &'a Step) -> Self {
         let done = usize::try_from(step.status.statement.unwrap_or_default()).unwrap_or_default();
         let (mut statements, mut transactions) = (Vec::new(), 0);
-        if let Ok(script) = step.script() {
+        if let Some(script) = step.script().ok().filter(|script| script.runnable().is_ok()) {
             for segment in script.segments() {
                 transactions += usize::from(script.statements[segment.start].form.transactional);
                 statements.extend(segment.map(|at| (at, &script.statements[at])).map(|(at, statement)| Planned {

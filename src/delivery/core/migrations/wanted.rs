@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bko_core::printable;
-use bko_sql_core::{Bound, Ledger, Migration, Problem, Script, State};
+use bko_sql_core::{Bound, Ledger, Migration, Problem, Script, State, undo};
 
 use super::{Engine, Step, WAITING_FOR_LOWER, request};
 use crate::api::{EnvFrom, MigrationDefaults, annotation, reason};
@@ -87,7 +87,7 @@ impl Inputs {
         Migration {
             order: step.order().unsigned_abs(),
             // An object's name differs between deployments of one package.
-            name: printable::line(step.file().and_then(|path| path.rsplit('/').next()).unwrap_or(step.name()), 255),
+            name: printable::line(step.file_name().unwrap_or(step.name()), 255),
             object: format!("{}/{}", step.namespace(), step.name()),
             uid: uid(&step.metadata).to_owned(),
             package: printable::line(step.annotation(annotation::DIGEST).unwrap_or_default(), 255),
@@ -105,6 +105,10 @@ impl Inputs {
 
     fn obstacle(&self, step: &Step, defaults: &MigrationDefaults, turn: &str) -> Option<Problem> {
         let store = step.place().0;
+        // A published package need not have passed today's lint.
+        if step.file_name().is_some_and(|file| undo::is_file(file, self.steps.iter().filter_map(|it| it.file_name()))) {
+            return Some(undo::file_problem());
+        }
         // A restored database lacks some rows. One that lacks all may have lost only its ledger.
         if self.ledger.entries().next().is_none()
             && self.steps.iter().any(|it| it.status.applied || it.status.applied_at.is_some())

@@ -71,3 +71,26 @@ pub(super) async fn the_workload_waits_and_a_rollback_meets_its_policy(cluster: 
     assert_eq!(site.sql("table _bko_migrations").await?, ledger);
     Ok(())
 }
+
+pub(super) async fn no_undo_runs_whoever_published_it(cluster: Arc<Cluster>) -> Result<()> {
+    let site = Site::shared(&cluster, "mundo").await?;
+    let goose = "-- +goose Up\nCREATE TABLE parcels (n int);\n-- +goose Down\nDROP TABLE parcels;\n";
+    let files = [
+        ORDERS[1],
+        ("migrations/warehouse/mundo/1_parcels.sql", goose),
+        ("migrations/warehouse/mundo/2_row.up.sql", "INSERT INTO parcels VALUES (7)"),
+        ("migrations/warehouse/mundo/2_row.down.sql", "DELETE FROM parcels"),
+    ];
+    site.push("1.0.0", json!({}), &files).await?;
+    deploy(&site, "a", ["1.0.0", "refuse", "MigrationsApplied"]).await?;
+
+    // The object that a package gives whose undo has an order of its own.
+    let spec = json!({"store": "warehouse", "database": "mundo", "order": 3, "sql": "DELETE FROM parcels"});
+    let mut object = crate::fixture::resource(POSTGRES, "renumbered", spec);
+    object["metadata"]["annotations"] = json!({annotation::FILE: "migrations/warehouse/mundo/3_row.down.sql"});
+    site.put(site.name, &object).await?;
+    site.is(POSTGRES, "renumbered", "Undo", "no undo ever runs").await?;
+    site.until_condition(POSTGRES, site.name, "renumbered", "Stalled", "Undo").await?;
+    assert_eq!(site.sql("table parcels").await?, "7");
+    Ok(())
+}

@@ -8,6 +8,7 @@ mod faults;
 #[expect(dead_code, reason = "the simulation uses the rest")]
 #[path = "../model.rs"]
 mod model;
+mod outcomes;
 mod postgres;
 #[path = "../runner.rs"]
 mod runner;
@@ -50,6 +51,8 @@ fn main() -> ExitCode {
         on!([Current], clickhouse::a_long_alter_outlives_its_client),
         on!([Current], clickhouse::a_live_mutation_is_not_sent_again),
         on!([Current], clickhouse::a_stuck_mutation_is_named),
+        on!([Old, Current], outcomes::an_error_behind_the_status_200_is_an_error),
+        on!([Postgres, Old, Current], outcomes::a_down_section_never_runs),
         on!([Postgres, Pooled], postgres::an_invalid_index_is_named_and_resolved),
         on!([Postgres], postgres::a_rolled_back_transaction_is_not_skipped),
         on!([Postgres, Pooled], postgres::a_waiting_alter_lets_others_read),

@@ -10,6 +10,7 @@ mod story;
 mod text;
 #[path = "../texts.rs"]
 mod texts;
+mod undo;
 
 #[allow(warnings, unreachable_pub, clippy::all, reason = "a copy of the sources, with the broken variants")]
 mod product {

@@ -43,6 +43,25 @@ fn the_units_of_cpu_and_memory_cannot_be_swapped() {
 }
 
 #[test]
+fn an_undo_is_left_out_or_refused_and_never_renumbered() {
+    let source = Source::new("a", "1.0.0");
+    source.write(
+        "store/depot.yaml",
+        format!("{HEAD}kind: Store\nmetadata: {{name: depot}}\nspec: {{connector: postgres}}\n"),
+    );
+    source.write("migrations/depot/post/1_a.up.sql", "CREATE TABLE a ()");
+    source.write("migrations/depot/post/1_a.down.sql", "BEGIN; DROP TABLE 'a");
+    pkg(source.path(), "lint").fails(0, &[]);
+    source.write("migrations/depot/post/2_a.down.sql", "DROP TABLE a");
+    source.write("migrations/depot/post/3_b.sql", "CREATE TABLE b ();\n-- Down\nDROP TABLE b;");
+    let wanted = ["2_a.down.sql: its name says that this file is an undo", "3_b.sql: line 2, column 1"];
+    for verb in ["lint", "build --layout out"] {
+        let said = pkg(source.path(), verb).fails(2, &wanted).stderr;
+        assert!(!said.contains("renumber") && !said.contains("1_a."), "{said}");
+    }
+}
+
+#[test]
 fn all_faults_come_at_once_and_each_once() {
     let source = Source::new("a", "1.0.0");
     source.write("dk.yaml", format!("{HEAD}{FAULTY}"));

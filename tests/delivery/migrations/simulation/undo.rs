@@ -1,0 +1,104 @@
+//! No undo is ever among the statements that are sent.
+
+use bko_sql_core::Dialect::{ClickHouse, Postgres};
+use bko_sql_core::{Dialect, Problem, Script, undo};
+
+use crate::texts::compose;
+
+/// The Up and Down markers of each tool.
+const MARKERS: [(&str, &str); 14] = [
+    ("-- +goose Up", "-- +goose Down"),
+    ("--+goose up", "--  +goose down  "),
+    ("-- +migrate Up notransaction", "-- +migrate Down notransaction"),
+    ("-- migrate:up", "-- migrate:down"),
+    ("--migrate:up transaction:false", "--migrate:down transaction:false"),
+    ("", "---- create above / drop below ----"),
+    ("-- // make parcels", "-- //@UNDO"),
+    ("", "--//@UNDO"),
+    ("-- !Ups", "-- !Downs"),
+    ("-- Up Migration", "-- Down Migration"),
+    ("-- Up", "-- Down"),
+    ("-- ==== UP ====", "-- ==== DOWN ===="),
+    ("/* up */", "/* down */"),
+    ("-- atlas:txtar\n-- migration.sql --", "-- down.sql --"),
+];
+
+fn sent(dialect: Dialect, text: &str) -> Result<Vec<String>, Problem> {
+    let bound = Script::parse(dialect, text)?.bind(&[].into())?;
+    Ok(bound.queries.into_iter().map(|query| query.text).collect())
+}
+
+#[test]
+fn only_the_up_section_runs_and_the_checksum_is_of_the_whole_file() {
+    for ((up, down), dialect) in MARKERS.into_iter().flat_map(|pair| [(pair, Postgres), (pair, ClickHouse)]) {
+        for (end, undo) in [(";\n", "DROP TABLE t;"), ("\r\n", "DROP TABLE 't; ${GONE}"), ("; ", "BEGIN; \\q")] {
+            let text = format!("{up}\nCREATE TABLE t (a int){end}{down}\n{undo}\n");
+            assert_eq!(sent(dialect, &text), Ok(vec!["CREATE TABLE t (a int)".to_owned()]), "{text}");
+        }
+    }
+    // As `sha256sum` gives it, and as ledgers have it.
+    let script = Script::parse(Postgres, "-- +goose Up\nSELECT 1;\n-- +goose Down\nSELECT 2;\n").unwrap();
+    assert_eq!(script.checksum, "dd598c66bb517d611b03e4853a1e284155a9823ab12a9f76a082b07d8db5da12");
+}
+
+#[test]
+fn a_marker_in_a_string_or_in_a_sentence_is_none() {
+    for (text, count) in [
+        ("-- Slow down the retries\nSELECT 'Download\n-- +goose Down\n'; SELECT 2", 2),
+        ("-- +goose Up\nSELECT $$\n-- +goose Down\n$$; SELECT 2;\n-- +goose Down\nSELECT 3", 2),
+        ("-- Rollback:\n-- DROP TABLE t;\nSELECT 1; SELECT 2", 2),
+        ("SELECT 1;\n-- migrate down the old rows\nSELECT 2;\n-- Rollback\n-- DROP TABLE t;", 2),
+    ] {
+        assert_eq!(sent(Postgres, text).map(|all| all.len()), Ok(count), "{text}");
+    }
+}
+
+/// These stay scripts, so that a ledger which has them as applied holds nothing back.
+#[test]
+fn what_may_be_an_undo_is_refused_with_its_line() {
+    for (text, reason, part) in [
+        ("SELECT 1;\n-- DOWN\nDROP TABLE t;", "Undo", "line 2, column 1: what follows"),
+        ("-- +goose Up\nSELECT $$\n-- +goose Down\n$$; DROP TABLE t;", "Undo", "line 3: the only Down marker"),
+        ("-- migrate:down\nDROP TABLE t;\n-- migrate:up\nSELECT 1;", "Undo", "line 3: nothing below"),
+        ("-- +goose Up\n-- +goose Down\nDROP TABLE t;", "NoStatements", "no statement above"),
+    ] {
+        let problem = Script::parse(Postgres, text).unwrap().bind(&[].into()).err().unwrap();
+        assert!(problem.reason == reason && problem.message.contains(part), "{text}: {problem:?}");
+    }
+}
+
+#[test]
+fn no_text_below_a_down_marker_is_sent_wherever_quotes_and_comments_stand() {
+    let pieces = ["'", "\"", "`", "\\", "$$", "$a$", "/*", "*/", "--", "# ", ";", "(", ")", "\n", "E'", "é"];
+    let (mut random, mut accepted) = (fastrand::Rng::with_seed(28), 0);
+    for (seed, dialect) in (0..crate::repetitions(30_000)).zip([Postgres, ClickHouse].into_iter().cycle()) {
+        // Those whose Up marker says which tool reads the file.
+        let (up, down) = MARKERS[[0, 1, 2, 3, 4, 8][random.usize(..6)]];
+        let [forward, back] =
+            [compose(dialect, seed).0, "DROP TABLE undone; SELECT undone".to_owned()].map(|mut text| {
+                for _ in 0..random.usize(..3) {
+                    text.insert_str(text.floor_char_boundary(random.usize(..=text.len())), pieces[random.usize(..16)]);
+                }
+                text
+            });
+        let text = format!("{up}\n{forward}\n{down}\nundone {back}");
+        for statements in sent(dialect, &text).iter() {
+            assert!(!statements.concat().contains("undone"), "seed {seed}: {text}");
+            accepted += 1;
+        }
+    }
+    assert!(accepted > 500, "{accepted}");
+}
+
+#[test]
+fn an_undo_file_is_known_by_its_name() {
+    let beside = ["1_parcels.sql", "3_depots_up.sql", "7_scale_down.sql"];
+    for file in
+        ["2_x.down.sql", "2_x.undo.sql", "2_x_rollback.sql", "2_X.DOWN.sql", "2_parcels_down.sql", "4_depots-down.sql"]
+    {
+        assert!(undo::is_file(file, beside), "{file}");
+    }
+    for file in ["2_x.up.sql", "7_scale_down.sql", "2_countdown.sql", "2_rollback_log.sql", "2.sql", "2_é.sql"] {
+        assert!(!undo::is_file(file, beside), "{file}");
+    }
+}

@@ -62,7 +62,7 @@ pub use node::Node;
 pub use part::{Part, repetitions};
 pub use registration::{Stage, Test, test};
 use tools::Tools;
-pub use wait::{DEADLINE, Late, eventually, in_time};
+pub use wait::{DEADLINE, Late, await_condition, eventually, in_time};
 
 /// How much of a cluster runs.
 pub trait Tier: Send + Sync + Sized + 'static {

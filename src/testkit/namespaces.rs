@@ -4,8 +4,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use k8s_openapi::api::core::v1::{Namespace, ServiceAccount};
 use kube::api::{DeleteParams, ObjectMeta, PostParams};
-use kube::runtime::wait::await_condition;
 use kube::{Api, Client};
+
+use crate::await_condition;
 
 /// The three namespaces of an installation: only names, until something
 /// creates them.

@@ -12,10 +12,10 @@ use anyhow::{Context, ensure};
 use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
 use kube::api::LogParams;
-use kube::runtime::wait::await_condition;
 use kube::runtime::wait::conditions::is_pod_running;
 use tokio::sync::OnceCell;
 
+use crate::await_condition;
 use crate::cluster::Cluster;
 use crate::container_runtime::ContainerRuntime;
 use crate::image::Archive;

@@ -3,6 +3,12 @@
 use std::fmt;
 use std::time::{Duration, Instant};
 
+use futures::StreamExt as _;
+use kube::runtime::wait::Condition;
+use kube::runtime::watcher;
+use kube::{Api, Resource};
+use serde::de::DeserializeOwned;
+
 /// How long anything may take that must happen. It ends a test that would hang, and says nothing about speed.
 pub const DEADLINE: Duration = Duration::from_secs(150);
 
@@ -43,4 +49,24 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(400);
 /// [`Late`].
 pub async fn in_time<T>(what: &str, work: impl Future<Output = T>) -> anyhow::Result<T> {
     tokio::time::timeout(DEADLINE, work).await.map_err(|_| Late(what.to_owned()).into())
+}
+
+/// Watches an object until a condition holds, as kube's function of this name does. That one fails when the API server
+/// ends a watch as too old, which a busy one may.
+///
+/// # Errors
+/// Any other error of the watch.
+pub async fn await_condition<K>(api: Api<K>, name: &str, wanted: impl Condition<K>) -> Result<Option<K>, watcher::Error>
+where
+    K: Resource + Clone + fmt::Debug + DeserializeOwned + Send + 'static,
+{
+    let mut changes = Box::pin(watcher::watch_object(api, name));
+    loop {
+        match changes.next().await.expect("a watcher never ends") {
+            Ok(object) if wanted.matches_object(object.as_ref()) => return Ok(object),
+            Ok(_) => {}
+            Err(watcher::Error::WatchError(status)) if status.code == 410 => {}
+            Err(error) => return Err(error),
+        }
+    }
 }

@@ -3,8 +3,8 @@
 use std::fmt::Debug;
 
 use anyhow::anyhow;
+use bko_testkit::await_condition;
 use bko_testkit::{eventually, in_time};
-use kube::runtime::wait::await_condition;
 use kube::{Api, Resource};
 use serde::de::DeserializeOwned;
 

@@ -8,11 +8,11 @@ use bko_core::manifest;
 use bko_core::object::{ObjectId, Runlevel};
 use bko_core::profile::{self, Request};
 use bko_engine::cli::platform::Platform;
+use bko_testkit::await_condition;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::ServiceAccount;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind, PostParams};
-use kube::runtime::wait::await_condition;
 
 use super::*;
 

@@ -6,9 +6,10 @@ use anyhow::ensure;
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::build::PROJECT_KEY;
 use bko_testkit::Cluster;
+use bko_testkit::await_condition;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::api::{DeleteParams, ListParams, PostParams};
-use kube::runtime::wait::{await_condition, conditions};
+use kube::runtime::wait::conditions;
 use kube::{Api, CustomResourceExt};
 use serde_json::{Value, json};
 

@@ -32,6 +32,7 @@ async fn conforms(cluster: &Cluster, prefix: &str, env: &[(&str, &str)]) -> anyh
         .args(["--no-color", "run", &format!("http://{}/openapi.json", server.api), "--checks=all"])
         .args(["--seed=1", "--generation-database=none", "--suppress-health-check=all", "--continue-on-failure"])
         .args([&format!("--request-timeout={}", DEADLINE.as_secs()), "--warnings=off"])
+        .arg(format!("--max-response-time={}", DEADLINE.as_secs()))
         .arg(format!("--max-examples={}", if Part::Soak.runs() { 200 } else { 5 }))
         .env("SCHEMATHESIS_HOOKS", concat!(env!("CARGO_MANIFEST_DIR"), "/cluster/schemathesis/formats.py"))
         .current_dir("/run/bko");

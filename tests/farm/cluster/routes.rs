@@ -121,13 +121,22 @@ pub(crate) async fn a_thousand_routes_over_two_replicas_are_a_thousand_entries(
     server::until(&cluster, &farm.namespace, KEY, "warm", |p| phase(p) == Some(Phase::Warm)).await?;
     let since = Timestamp::now();
     // All at once, half to each: any answer but 200 is an error.
-    let routes = servers.iter().cycle().take(1000).map(|server| in_burst(async || server.route(REPO).await));
+    let calls = std::sync::atomic::AtomicUsize::new(0);
+    let route = async |server: &Server| {
+        calls.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+        server.route(REPO).await
+    };
+    let routes = servers.iter().cycle().take(1000).map(|server| in_burst(async || route(server).await));
     let answers = try_join_all(routes).await?;
     let ids: BTreeSet<_> = answers.iter().map(|answer| answer["buildId"].to_string()).collect();
     ensure!(ids.len() == 1000, "{} distinct ids", ids.len());
     let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
-    let entries: BTreeSet<_> = status.inflight.iter().map(|entry| &entry.id).collect();
-    ensure!(entries.len() == 1000 && status.inflight_builds == 1000, "{} entries", entries.len());
+    let entries: BTreeSet<_> = status.inflight.iter().map(|entry| json!(entry.id).to_string()).collect();
+    ensure!(entries.is_superset(&ids), "{} answered routes have no entry", ids.difference(&entries).count());
+    ensure!(usize::try_from(status.inflight_builds)? == entries.len(), "{} counted", status.inflight_builds);
+    // A call whose connection broke may have an entry, until that is released or expires.
+    let unanswered = calls.load(std::sync::atomic::Ordering::Relaxed) - 1000;
+    ensure!(entries.len() <= 1000 + unanswered, "{} entries, {unanswered} calls without an answer", entries.len());
     let writes = cluster.audit().writes_by(CONTROLLER_MANAGER, since).await?;
     let writes = writes.iter().filter(|w| w.namespace == farm.namespace).count();
     // Some twenty, and more where calls come in more groups, as above.
@@ -135,7 +144,8 @@ pub(crate) async fn a_thousand_routes_over_two_replicas_are_a_thousand_entries(
     let others = answers.iter().zip(servers.iter().rev().cycle());
     try_join_all(others.map(|(answer, server)| in_burst(async || server.complete(answer).await))).await?;
     let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
-    ensure!(status.inflight.is_empty(), "{} entries left", status.inflight.len());
+    let left = status.inflight.iter().filter(|entry| ids.contains(&json!(entry.id).to_string())).count();
+    ensure!(left == 0, "{left} entries left");
     Ok(())
 }
 

@@ -53,8 +53,8 @@ async fn a_client_that_is_stopped_while_it_waits_leaves_no_build() {
     for (signal, code) in [("INT", 130), ("TERM", 143), ("HUP", 129)] {
         let farm = Farm::start().await;
         farm.memory.hold(Step::Wait);
-        let build = Running::start(farm.build(&[]));
-        farm.memory.until(|seen| seen.calls.get(&Step::Wait) == Some(&1)).await;
+        let mut build = Running::start(farm.build(&[]));
+        build.runs_until(farm.memory.until(|seen| seen.calls.contains_key(&Step::Wait))).await;
         assert_eq!(farm.inflight(), 1);
         build.signal(signal);
         let (ended, printed) = build.ends().await;

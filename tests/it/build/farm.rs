@@ -238,6 +238,14 @@ impl Running {
         crate::within(found).await;
     }
 
+    /// Waits for something that the client causes. If it ends before, the test fails with what it printed.
+    pub(crate) async fn runs_until(&mut self, caused: impl Future) {
+        tokio::select! {
+            _ = caused => {}
+            () = self.until("\0") => {}
+        }
+    }
+
     /// By its number, as anybody may.
     pub(crate) fn signal(&self, name: &str) {
         let status =

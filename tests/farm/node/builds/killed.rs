@@ -1,9 +1,11 @@
 //! A daemon that dies.
 
+use std::time::Duration;
+
 use anyhow::{Context, ensure};
 use bko_farm_core::api::Phase;
 use bko_testkit::installation::{BUILDS, Installation, Route, Running};
-use bko_testkit::{in_time, repetitions};
+use bko_testkit::{Late, in_time, repetitions};
 use futures::StreamExt;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt;
@@ -37,7 +39,17 @@ pub(crate) async fn a_killed_daemon_comes_back_warm(farm: &Installation<'_>) -> 
         told
     });
     kill(farm, &route, build).await?;
-    in_time("the status tells of it", story).await??;
+    // The status follows the pod's latest state, so a controller that is slower than the restart has nothing to tell.
+    let mut story = std::pin::pin!(story);
+    for round in 0.. {
+        let again = farm.route(&serde_json::json!({"repo": "github.com/acme/killed", "arch": "amd64"})).await?;
+        farm.complete(&again).await?;
+        if tokio::time::timeout(Duration::from_secs(5), &mut story).await.is_ok() {
+            break;
+        }
+        ensure!(round < 5, Late("the status tells of a kill".to_owned()));
+        kill(farm, &route, farm.hold(&route.endpoint, &format!("untold-{round}")).await?).await?;
+    }
     let now = pod(farm, &route).await?;
     ensure!(now.uid().as_deref() == Some(uid.as_str()), "another pod");
     let (code, printed) = farm.build(&route.endpoint, "first", 0)?.ends().await?;

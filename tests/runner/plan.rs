@@ -57,12 +57,11 @@ fn halves(target: &'static str, serial: &'static str) -> [Vec<Tier>; 2] {
 fn ordinary() -> Vec<Stage> {
     let [cluster, cluster_serial] = halves("cluster", "cluster-serial");
     let [node, node_serial] = halves("node", "node-serial");
+    // Three lanes fill two cores. More only make every test slower, and keep more idle servers alive.
     let lanes = vec![
-        [node_serial, lane(["delivery_node"])].concat(),
-        [node, lane(["apps_node"])].concat(),
-        [cluster, lane(["delivery", "apps"])].concat(),
-        [cluster_serial, lane(["migrations", "packages", "apps_registry", "apps_builder"])].concat(),
-        lane(["local", "it", UNIT]),
+        [node_serial, lane(["delivery_node", "apps", "migrations"])].concat(),
+        [cluster_serial, lane(["apps_node", "delivery", "packages", "apps_registry", "apps_builder"])].concat(),
+        [cluster, node, lane(["local", "it", UNIT])].concat(),
         lane(["simulation", "mutants", "delivery_simulation", "apps_simulation", "migrations_simulation"]),
     ];
     // What tests have left behind shows when none runs.

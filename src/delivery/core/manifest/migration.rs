@@ -47,8 +47,7 @@ impl Migration {
     pub(super) fn all(files: &super::Files) -> Vec<Self> {
         let mut all: Vec<_> = files.keys().filter_map(|path| Self::at(path)).collect();
         all.sort_by(|a, b| a.position().cmp(&b.position()));
-        let is_left_out =
-            |it: &Self, twins: &[Self]| it.is_undo(twins) && twins.iter().any(|other| !other.is_undo(twins));
+        let is_left_out = |it: &Self, twins: &[Self]| twins.iter().any(|twin| undo::takes_back(it.file(), twin.file()));
         let by_order = all.chunk_by(|a, b| a.position() == b.position());
         by_order.flat_map(|twins| twins.iter().filter(|it| !is_left_out(it, twins))).cloned().collect()
     }

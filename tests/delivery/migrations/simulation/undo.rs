@@ -15,7 +15,7 @@ const MARKERS: [(&str, &str); 14] = [
     ("", "---- create above / drop below ----"),
     ("-- // make parcels", "-- //@UNDO"),
     ("", "--//@UNDO"),
-    ("-- !Ups", "-- !Downs"),
+    ("-- !Ups", "-- !Downs (drops t)"),
     ("-- Up Migration", "-- Down Migration"),
     ("-- Up", "-- Down"),
     ("-- ==== UP ====", "-- ==== DOWN ===="),
@@ -31,7 +31,7 @@ fn sent(dialect: Dialect, text: &str) -> Result<Vec<String>, Problem> {
 #[test]
 fn only_the_up_section_runs_and_the_checksum_is_of_the_whole_file() {
     for ((up, down), dialect) in MARKERS.into_iter().flat_map(|pair| [(pair, Postgres), (pair, ClickHouse)]) {
-        for (end, undo) in [(";\n", "DROP TABLE t;"), ("\r\n", "DROP TABLE 't; ${GONE}"), ("; ", "BEGIN; \\q")] {
+        for (end, undo) in [(";\n", "DROP TABLE t;"), (";\r\n", "DROP TABLE 't; ${GONE}"), (";\n ", "BEGIN; \\q")] {
             let text = format!("{up}\nCREATE TABLE t (a int){end}{down}\n{undo}\n");
             assert_eq!(sent(dialect, &text), Ok(vec!["CREATE TABLE t (a int)".to_owned()]), "{text}");
         }
@@ -46,10 +46,19 @@ fn a_marker_in_a_string_or_in_a_sentence_is_none() {
     for (text, count) in [
         ("-- Slow down the retries\nSELECT 'Download\n-- +goose Down\n'; SELECT 2", 2),
         ("-- +goose Up\nSELECT $$\n-- +goose Down\n$$; SELECT 2;\n-- +goose Down\nSELECT 3", 2),
+        ("-- +goose Up\nSELECT 1;\n-- Rollback:\n-- DROP TABLE t;\nSELECT 2;\n-- +goose Down\nSELECT 3", 2),
+        ("-- +goose Up\nSELECT 1;\n-- Down\nSELECT 2;", 2),
+        ("SELECT 1; -- up\nSELECT 2; -- down\nSELECT 3", 3),
+        ("-- Up\nSELECT 1; -- down\nSELECT 2", 2),
+        ("SELECT 1;\n-- Revert the prices of May\nSELECT 2", 2),
         ("-- Rollback:\n-- DROP TABLE t;\nSELECT 1; SELECT 2", 2),
         ("SELECT 1;\n-- migrate down the old rows\nSELECT 2;\n-- Rollback\n-- DROP TABLE t;", 2),
     ] {
         assert_eq!(sent(Postgres, text).map(|all| all.len()), Ok(count), "{text}");
+    }
+    let update = "UPDATE t SET step = -1 -- down\nWHERE id = 7";
+    for (up, down) in MARKERS {
+        assert_eq!(sent(Postgres, &format!("{up}\n{update};\n{down}\nSELECT 1")), Ok(vec![update.to_owned()]), "{up}");
     }
 }
 
@@ -57,8 +66,14 @@ fn a_marker_in_a_string_or_in_a_sentence_is_none() {
 #[test]
 fn what_may_be_an_undo_is_refused_with_its_line() {
     for (text, reason, part) in [
-        ("SELECT 1;\n-- DOWN\nDROP TABLE t;", "Undo", "line 2, column 1: what follows"),
-        ("-- +goose Up\nSELECT $$\n-- +goose Down\n$$; DROP TABLE t;", "Undo", "line 3: the only Down marker"),
+        ("SELECT 1;\n-- DOWN\nDROP TABLE t;", "Undo", "line 2, column 1: the statements below"),
+        ("-- Down\nDROP TABLE t;\n-- Up\nSELECT 1;", "Undo", "line 1, column 1"),
+        ("-- Up\nSELECT 1;\n-- Down: drop t\nDROP TABLE t;", "Undo", "line 3, column 1"),
+        ("-- Up\nSELECT 1;\n-- Rollback\n-- DROP TABLE t;\nSELECT 2;", "Undo", "line 3, column 1"),
+        ("-- Up\nUPDATE t SET a = 1\n-- down\nWHERE id = 7;", "Undo", "line 3, column 1"),
+        ("SELECT 1;\n-- migrate:down is not used here\nSELECT 2;", "Undo", "line 2, column 1"),
+        ("-- migrate:up\nSELECT 1;\n-- migrate:down drops t\nDROP TABLE t;", "Undo", "line 3: this Down marker"),
+        ("-- +goose Up\nSELECT $$\n-- +goose Down\n$$; DROP TABLE t;", "Undo", "line 3: this Down marker"),
         ("-- migrate:down\nDROP TABLE t;\n-- migrate:up\nSELECT 1;", "Undo", "line 3: nothing below"),
         ("-- +goose Up\n-- +goose Down\nDROP TABLE t;", "NoStatements", "no statement above"),
     ] {
@@ -92,10 +107,19 @@ fn no_text_below_a_down_marker_is_sent_wherever_quotes_and_comments_stand() {
 
 #[test]
 fn an_undo_file_is_known_by_its_name() {
-    let beside = ["1_parcels.sql", "3_depots_up.sql", "7_scale_down.sql"];
-    for file in
-        ["2_x.down.sql", "2_x.undo.sql", "2_x_rollback.sql", "2_X.DOWN.sql", "2_parcels_down.sql", "4_depots-down.sql"]
-    {
+    let beside = ["1_parcels.sql", "7_scale_down.sql"];
+    assert!(undo::is_file("2_drop_a_down.sql", ["1_create_a_up.sql"]));
+    assert!(undo::takes_back("1_drop.down.sql", "1_make.up.sql") && undo::takes_back("1_a_undo.sql", "1_a.sql"));
+    assert!(!undo::takes_back("5_add_can_undo.sql", "5_add_index.sql"));
+    for file in [
+        "2_x.down.sql",
+        "2_x.undo.sql",
+        "2_x_rollback.sql",
+        "2_X.DOWN.sql",
+        "2_parcels_down.sql",
+        "2_down.sql",
+        "2_a.down.postgres.sql",
+    ] {
         assert!(undo::is_file(file, beside), "{file}");
     }
     for file in ["2_x.up.sql", "7_scale_down.sql", "2_countdown.sql", "2_rollback_log.sql", "2.sql", "2_é.sql"] {

@@ -8,9 +8,9 @@ TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
 EXECUTABLE := $(TARGET_DIR)/release/bko-install
 SBOM := $(TARGET_DIR)/bko-install.cdx.json
 MAKEFLAGS += --no-print-directory
-# Clusters need root; cargo and the compiler do not.
+# Clusters need root; cargo and the compiler do not. sudo drops the search path, and cargo splits at spaces.
 ifneq ($(shell id -u),0)
-export CARGO_TARGET_$(shell echo $(HOST) | tr a-z- A-Z_)_RUNNER := sudo -n -E
+export CARGO_TARGET_$(shell echo $(HOST) | tr a-z- A-Z_)_RUNNER := sudo -n -E env PATH=$(subst $() ,_,$(PATH))
 endif
 
 # The optimised simulation shares dependencies and libraries with the executable.
@@ -56,7 +56,7 @@ release: build
 compiled:
 	@$(MAKE) --jobs=2 tools test-programs
 test-programs:
-	@mkdir -p $(TARGET_DIR)
+	@mkdir -p $(TARGET_DIR)/logs
 	@$(call TIMED,compiling) { \
 	  cargo test --locked --no-run --message-format=json-render-diagnostics >$(TARGET_DIR)/tests.json && \
 	  cargo build --locked --example runner; }

@@ -58,9 +58,14 @@ fn main() -> Result<ExitCode> {
         outcomes.extend(side_by_side(&runner, lanes, &filter)?);
     }
     let flaky = flakes::run_late_tests_again(&runner, &mut outcomes)?;
-    let repeated = flakes::remember(&options.history, &flaky)?;
+    // A quick run of a few tests must not push a flaky one out of the history.
+    let is_whole = options.tiers.is_empty() && options.filter.is_none() && options.part.is_none();
+    let repeated = if is_whole || !flaky.is_empty() { flakes::remember(&options.history, &flaky)? } else { Vec::new() };
     report::summary(&outcomes, &flaky, &repeated, begun.elapsed());
     ensure!(outcomes.iter().any(|outcome| outcome.has_failed || outcome.output.passed > 0), "no test has run");
+    if let Some(empty) = outcomes.iter().find(|it| filter.is_empty() && !it.has_failed && it.output.passed == 0) {
+        anyhow::bail!("the tier \"{}\" has run no test", empty.tier.name);
+    }
     let is_green = repeated.is_empty() && outcomes.iter().all(|outcome| !outcome.has_failed);
     Ok(if is_green { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

@@ -75,7 +75,7 @@ pub(crate) fn stages(part: Option<&str>) -> Result<Vec<Stage>> {
     let [shared, serial] = halves("cluster", "cluster-serial");
     let nodes = Vec::from(halves("node", "node-serial"));
     let (mut lanes, environment): (Stage, &[(&str, &str)]) = match part {
-        "release" => (vec![lane(["node"]), lane(["it", "local", "cluster"])], &[("BKO_PART", "release")]),
+        "release" => (vec![lane(["node"]), lane(["local", "it"])], &[("BKO_PART", "release")]),
         "simulation" => (
             vec![lane(["delivery_simulation"]), lane(["apps_simulation", "migrations_simulation"])],
             &[("BKO_REPEAT", "full")],

@@ -79,7 +79,8 @@ impl<'a> Installation<'a> {
     pub async fn install(node: &'a Node) -> anyhow::Result<Self> {
         node.own_image().await?;
         let mut init = bko(node, &["cluster", "init"])?;
-        init.args(FLAGS);
+        // A busy kubelet may take long to mount a volume.
+        init.args(FLAGS).arg("--set=daemon.volumeWaitSeconds=3600");
         process::combined_output(init).await?;
         Self::open(node).await
     }

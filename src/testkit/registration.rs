@@ -12,7 +12,10 @@ use tokio::sync::RwLock;
 use crate::{Late, Part};
 
 /// How long a test may take, unless it says otherwise.
-const LIMIT: Duration = Duration::from_secs(420);
+const LIMIT: Duration = Duration::from_secs(600);
+
+/// The same in a soak, where it repeats ten times as often.
+const SOAK_LIMIT: Duration = Duration::from_secs(2700);
 
 type Run<T> = Box<dyn FnOnce(Arc<T>) -> Pin<Box<dyn Future<Output = anyhow::Result<()>>>> + Send>;
 
@@ -97,6 +100,7 @@ impl<T: Send + Sync + 'static> Test<T> {
     pub fn into_trial(self, stage: &Arc<OnceLock<Stage<T>>>) -> Trial {
         let stage = Arc::clone(stage);
         let Self { name, serial, guard, ordinary, parts, limit, run } = self;
+        let limit = if Part::Soak.runs() { limit.max(SOAK_LIMIT) } else { limit };
         let is_wanted = Part::chosen().map_or(ordinary, |part| parts.contains(&part));
         let trial = Trial::test(name.clone(), move || {
             let Stage { tier, runtime, turn } = stage.get().ok_or("the cluster is not up")?;

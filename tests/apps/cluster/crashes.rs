@@ -82,10 +82,11 @@ async fn a_killed_controller_leaves_one_live_release_and_reuses_no_number(cluste
     outcome
 }
 
-/// Even releases deploy a new image, odd ones go back to the first.
+/// Even releases deploy a new image, odd ones go back to the first image.
 async fn request(project: &Project, number: u32) -> Result<()> {
     if number % 2 == 1 {
-        return project.roll_back("1").await;
+        // The last that has it, since the first release is not kept for ever.
+        return project.roll_back(&(number - 2).to_string()).await;
     }
     let env = json!([{"name": "NUMBER", "value": number.to_string()}]);
     project.deploy(json!({"image": project.image(&number.to_string()).await?, "env": env})).await

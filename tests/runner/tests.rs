@@ -82,5 +82,5 @@ fn a_program_or_a_tier_that_the_plan_lacks_is_named() {
     let mut stages = plan::stages(None).unwrap();
     assert!(plan::select(&mut stages, &["nod".to_owned()]).unwrap_err().to_string().contains("\"nod\""));
     plan::select(&mut stages, &["cluster".to_owned()]).unwrap();
-    assert_eq!(Vec::from_iter(stages.iter().flatten().flatten().map(|tier| tier.name)), ["cluster", "cluster-serial"]);
+    assert_eq!(Vec::from_iter(stages.iter().flatten().flatten().map(|tier| tier.name)), ["cluster-serial", "cluster"]);
 }

@@ -4,7 +4,7 @@
 # Runs a farm in a folder of its own, on ports of its own, and leaves nothing behind.
 set -euo pipefail
 executable=$(realpath "$1")
-repository=$(cd "$(dirname "$0")/../.." && pwd)
+repository=$(cd "$(dirname "$0")/../../.." && pwd)
 work=$(mktemp -d)
 state=$work/state repo=github.com/acme/hello
 

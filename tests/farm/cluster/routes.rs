@@ -128,10 +128,13 @@ pub(crate) async fn a_thousand_routes_over_two_replicas_are_a_thousand_entries(
     };
     let routes = servers.iter().cycle().take(1000).map(|server| in_burst(async || route(server).await));
     let answers = try_join_all(routes).await?;
-    let ids: BTreeSet<_> = answers.iter().map(|answer| answer["buildId"].to_string()).collect();
+    let mut ids = BTreeSet::new();
+    for answer in &answers {
+        ids.insert(BuildId::parse(answer["buildId"].as_str().context("no buildId")?)?.digest());
+    }
     ensure!(ids.len() == 1000, "{} distinct ids", ids.len());
     let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
-    let entries: BTreeSet<_> = status.inflight.iter().map(|entry| json!(entry.id).to_string()).collect();
+    let entries: BTreeSet<_> = status.inflight.iter().map(|entry| entry.id.clone()).collect();
     ensure!(entries.is_superset(&ids), "{} answered routes have no entry", ids.difference(&entries).count());
     ensure!(usize::try_from(status.inflight_builds)? == entries.len(), "{} counted", status.inflight_builds);
     // A call whose connection broke may have an entry, until that is released or expires.
@@ -144,7 +147,7 @@ pub(crate) async fn a_thousand_routes_over_two_replicas_are_a_thousand_entries(
     let others = answers.iter().zip(servers.iter().rev().cycle());
     try_join_all(others.map(|(answer, server)| in_burst(async || server.complete(answer).await))).await?;
     let status = server::status(&cluster, &farm.namespace, KEY).await.context("no project")?;
-    let left = status.inflight.iter().filter(|entry| ids.contains(&json!(entry.id).to_string())).count();
+    let left = status.inflight.iter().filter(|entry| ids.contains(&entry.id)).count();
     ensure!(left == 0, "{left} entries left");
     Ok(())
 }

@@ -8,7 +8,9 @@ use anyhow::{Result, ensure};
 use bko_delivery_core::api::label;
 use bko_testkit::{Node, Part, eventually, process, repetitions};
 use serde_json::{Value, json};
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
+use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
 use crate::app::{App, WAIT, name};
@@ -30,13 +32,22 @@ async fn serve(app: &App, patch: usize) -> Result<()> {
     app.reaches("DeploymentRunning").await.map(drop)
 }
 
+/// Fewer than the nine connections that httpd lets wait: a pod that gets no processor for a while drops none.
+const IN_FLIGHT: usize = 8;
+
 /// Sends requests, each on a new connection and without waiting for the last. Counts the outcomes.
 async fn load(url: String, stop: CancellationToken) -> BTreeMap<Result<String, String>, usize> {
     let mut ticks = tokio::time::interval(Duration::from_secs(1) / repetitions(200) as u32);
     let (mut requests, mut counts) = (JoinSet::new(), BTreeMap::new());
+    let places = Arc::new(Semaphore::new(IN_FLIGHT));
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     while stop.run_until_cancelled(ticks.tick()).await.is_some() {
+        let Ok(place) = Arc::clone(&places).try_acquire_owned() else { continue };
         let url = url.clone();
-        requests.spawn(async move { process::get(&url).await.map_err(|error| format!("{error:#}")) });
+        requests.spawn(async move {
+            let _place = place;
+            process::get(&url).await.map_err(|error| format!("{error:#}"))
+        });
     }
     for outcome in requests.join_all().await {
         *counts.entry(outcome).or_default() += 1;

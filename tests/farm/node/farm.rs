@@ -13,7 +13,7 @@ use kube::api::{ListParams, PostParams};
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
-use crate::installed::{PATIENT, init, until};
+use crate::installed::{PATIENT, SLOW_VOLUMES, init, until};
 
 const REPO: &str = "github.com/acme/cart";
 
@@ -61,11 +61,11 @@ async fn own_pods_run_confined(farm: &Installation<'_>) -> anyhow::Result<()> {
 
 async fn a_second_init_writes_nothing(farm: &Installation<'_>) -> anyhow::Result<()> {
     let since = Timestamp::now();
-    init(farm.node, &[PATIENT]).await?;
+    init(farm.node, &[PATIENT, SLOW_VOLUMES]).await?;
     let writes = farm.node.audit().writes_by("bko-install", since).await?;
     ensure!(writes.is_empty(), "{writes:?}");
     let mut plan = bko(farm.node, &["cluster", "plan"])?;
-    plan.args(&FLAGS[..FLAGS.len() - 1]).arg(PATIENT);
+    plan.args(&FLAGS[..FLAGS.len() - 1]).args([PATIENT, SLOW_VOLUMES]);
     process::combined_output(plan).await.map(|_| ())
 }
 

@@ -23,6 +23,9 @@ const CRD: &str = "buildprojects.buildkit-operator.socialgouv.github.io";
 /// A gateway that is rolled lets builds go on for as long: the profile's 30 s are for short ones.
 pub(crate) const PATIENT: &str = "--set=gateway.drainSeconds=600";
 
+/// A busy kubelet may take long to mount a volume.
+pub(crate) const SLOW_VOLUMES: &str = "--set=daemon.volumeWaitSeconds=3600";
+
 /// What is on the node.
 pub(crate) enum Left {
     Nothing,
@@ -60,7 +63,7 @@ async fn shared(node: Arc<Node>) -> anyhow::Result<Arc<Installation<'static>>> {
         return Ok(Arc::clone(farm));
     }
     remove(&node, std::mem::replace(&mut *left, Left::Remains)).await?;
-    init(&node, &[PATIENT]).await?;
+    init(&node, &[PATIENT, SLOW_VOLUMES]).await?;
     // The farm outlives the test that installs it.
     let farm = Arc::new(Installation::open(Box::leak(Box::new(node))).await?);
     *left = Left::Shared(Arc::clone(&farm));
@@ -73,7 +76,7 @@ pub(crate) async fn changed<'a>(node: &'a Node, values: &[&str]) -> anyhow::Resu
     if !matches!(before, Left::Shared(_)) {
         remove(node, before).await?;
     }
-    init(node, &[&[PATIENT], values].concat()).await?;
+    init(node, &[&[PATIENT, SLOW_VOLUMES], values].concat()).await?;
     leaves(Left::Changed).await;
     Installation::open(node).await
 }

@@ -49,7 +49,8 @@ build:
 	@install -m 755 $(TARGET_DIR)/$(HOST)/release/bko-install $(EXECUTABLE)
 
 release: build
-	@tests/tools/release.sh $(EXECUTABLE) $(TARGET_DIR)/dist
+	@tests/tools/notices.sh $(HOST) >$(TARGET_DIR)/notices.txt
+	@tests/tools/release.sh $(EXECUTABLE) $(TARGET_DIR)/notices.txt $(TARGET_DIR)/dist
 
 # Tools and tests are built at once: each leaves a core idle for some of its time.
 .PHONY: compiled test-programs
@@ -157,7 +158,7 @@ lint:
 	cargo clippy --locked --all-targets -- -D warnings
 	cargo clippy --locked --test demo -- -D warnings
 	@tests/tools/install.sh lint
-	shellcheck .ci/run tests/tools/prebuilt.sh tests/tools/release.sh
+	shellcheck .ci/run tests/tools/{notices,prebuilt,release}.sh
 	PATH="$(BKO_CACHE)/bin:$$PATH" cargo deny --log-level error check licenses bans sources
 	RUSTDOCFLAGS='-D warnings' cargo doc --locked --no-deps
 

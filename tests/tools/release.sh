@@ -1,6 +1,6 @@
 #!/bin/bash
 # Writes the archive of a release, and its checksum beside it: `make release`.
-#   release.sh EXECUTABLE OUT-FOLDER
+#   release.sh EXECUTABLE NOTICES OUT-FOLDER
 # The same executable gives the same bytes. It is run, for its version, man pages and completions.
 set -euo pipefail
 export LC_ALL=C
@@ -12,8 +12,8 @@ fail() {
     exit "${3:-1}"
 }
 
-[ $# = 2 ] || fail "want two arguments, found $#" 'release.sh EXECUTABLE OUT-FOLDER' 2
-executable=$1 out=$2
+[ $# = 3 ] || fail "want three arguments, found $#" 'release.sh EXECUTABLE NOTICES OUT-FOLDER' 2
+executable=$1 notices=$2 out=$3
 project=$(cd "$(dirname "$0")/../.." && pwd)
 rebuild='"make build" makes a static executable'
 
@@ -38,6 +38,7 @@ tree=$scratch/$name
 mkdir -p "$tree/completions" "$tree/man/man1"
 install -m 755 "$program" "$tree/bko-install"
 install -m 644 "$project/LICENSE-APACHE" "$project/LICENSE-MIT" "$tree"
+install -m 644 -- "$notices" "$tree/THIRD-PARTY-LICENSES"
 "$program" man "$tree/man/man1"
 "$program" completions bash >"$tree/completions/bko-install.bash"
 "$program" completions zsh >"$tree/completions/_bko-install"

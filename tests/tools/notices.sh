@@ -1,0 +1,29 @@
+#!/bin/bash
+# Prints the licences of the crates that are linked into the executable: `make release`.
+#   notices.sh TARGET
+# Their sources must have been downloaded, as they are after a build.
+set -euo pipefail
+export LC_ALL=C
+shopt -s nullglob nocaseglob
+cd "$(dirname "$0")/../.."
+
+crates=$(cargo tree --locked --offline --package bko-install --target "$1" --edges normal,no-proc-macro \
+    --prefix none --format '{p}|{l}|{r}' | sed 's/ (\*)$//' | sort -u)
+echo 'bko-install contains these crates. Each is followed by the licence files that it ships, if it ships any.'
+while IFS='|' read -r package licence repository; do
+    read -r name version path <<<"$package"
+    # Only the members of this workspace have a path.
+    [ -z "$path" ] || continue
+    sources=("${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"$name-${version#v}")
+    if [ ${#sources[@]} = 0 ]; then
+        printf 'error: cannot find the source of %s\n\nhint: cargo fetch --locked\n' "$package" >&2
+        exit 1
+    fi
+    printf '\n======== %s\n%s\n%s\n' "$package" "$licence" "$repository"
+    for file in "${sources[0]}"/{licen[cs]e,copying,copyright,notice,unlicense}*; do
+        if [ -f "$file" ]; then
+            printf '\n-------- %s\n' "${file##*/}"
+            cat "$file"
+        fi
+    done
+done <<<"$crates"

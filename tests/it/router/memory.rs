@@ -170,10 +170,13 @@ impl Provisioner for Memory {
             daemon.project = Some(project.clone());
             daemon.repo = project.repo.to_string();
         });
-        if born && starts {
+        // Only a route that has to wait meets a fault of the wait.
+        if born && starts && !self.faults.lock().unwrap().contains_key(&Step::Wait) {
             let (seen, start) = (self.seen.clone(), self.start);
             tokio::spawn(async move {
                 tokio::time::sleep(start).await;
+                // A route that is slower than this start would find the daemon ready, and never wait.
+                let _ = seen.subscribe().wait_for(|seen| !seen.held.contains(&Step::Wait)).await;
                 seen.send_modify(|seen| seen.projects.get_mut(&name).unwrap().ready = true);
             });
         }

@@ -37,8 +37,8 @@ pub(super) enum RequestedArch {
 /// Body of `/complete`: which build has ended. Unknown fields are ignored.
 #[derive(ToSchema)]
 pub(super) struct BuildEnded {
-    /// As `/route` gave it.
-    #[schema(min_length = 1, max_length = 64, pattern = r"\S")]
+    /// As `/route` gave it. At most 64 bytes.
+    #[schema(format = "project-key", min_length = 1, max_length = 64, pattern = r"\S")]
     key: String,
     /// As `/route` gave it.
     #[serde(rename = "buildId")]
@@ -51,8 +51,8 @@ pub(super) struct BuildEnded {
 #[derive(ToSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct OldestEnded {
-    /// As `/route` gave it.
-    #[schema(min_length = 1, max_length = 64, pattern = r"\S")]
+    /// As `/route` gave it. At most 64 bytes.
+    #[schema(format = "project-key", min_length = 1, max_length = 64, pattern = r"\S")]
     key: String,
     /// Nothing.
     #[serde(rename = "buildId")]

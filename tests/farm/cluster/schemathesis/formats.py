@@ -16,3 +16,7 @@ schemathesis.openapi.format(
     ),
 )
 schemathesis.openapi.format("label", st.sampled_from(["", "web", "Release", "é" * 64, " a b ", "-" * 128]))
+schemathesis.openapi.format(
+    "project-key",
+    st.one_of(st.from_regex(r"p[0-9a-f]{16}", fullmatch=True), st.sampled_from(["x", " a b ", "é" * 32, "-" * 64])),
+)

@@ -46,6 +46,7 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(volumes::snapshots::snapshots_begin_when_their_crd_is_there),
         test!(volumes::growth::a_volume_grows_by_usage_by_field_and_by_hand).guard(),
         test!(queue::cap_and_order_hold_over_three_replicas_and_the_death_of_the_leader)
+            .serial()
             .also_in(Part::Soak)
             .limit(long),
         test!(wire::every_recorded_exchange_comes_out_the_same),

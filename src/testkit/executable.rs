@@ -1,6 +1,7 @@
 //! The executable under test.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::ensure;
 
@@ -27,4 +28,18 @@ pub fn dynamic() -> PathBuf {
 pub fn target() -> PathBuf {
     let test = std::env::current_exe().unwrap_or_default();
     test.ancestors().nth(3).unwrap_or(Path::new("target")).to_owned()
+}
+
+/// Lets a file that this process has written be run.
+///
+/// A child that another thread forks during the write holds the file open until it starts its program, and so long
+/// the file is "busy". So another process makes a copy, which takes the file's place.
+///
+/// # Errors
+/// It cannot be copied.
+pub fn make_runnable(path: impl AsRef<Path>) -> anyhow::Result<()> {
+    let script = r#"install -m 755 "$0" "$0.new" && mv -f "$0.new" "$0""#;
+    let status = Command::new("sh").args(["-c", script]).arg(path.as_ref()).status()?;
+    ensure!(status.success(), "cannot copy \"{}\"", path.as_ref().display());
+    Ok(())
 }

@@ -2,7 +2,6 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
-use std::os::unix::fs::PermissionsExt as _;
 use std::time::Duration;
 
 use crate::artifacts::Artifact;
@@ -25,8 +24,11 @@ fn judged(verdicts: &[&str], again: u8) -> (bool, usize, usize) {
         verdicts.len()
     );
     let executable = folder.path().join("node");
-    std::fs::write(&executable, script).unwrap();
-    std::fs::set_permissions(&executable, std::fs::Permissions::from_mode(0o755)).unwrap();
+    // A file that this process has written is busy as long as a child of another thread holds it open.
+    std::fs::write(folder.path().join("script"), script).unwrap();
+    assert!(
+        std::process::Command::new("install").args(["script", "node"]).current_dir(&folder).status().unwrap().success()
+    );
     let artifacts = vec![Artifact { target: "node".to_owned(), executable, package: folder.path().to_owned() }];
     let runner = Runner { artifacts, logs: folder.path().to_owned() };
     let tier = &plan::stages(Some("helm3")).unwrap()[0][0][0];

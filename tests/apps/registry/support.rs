@@ -1,7 +1,6 @@
 //! The server under test, and a client that shows each status.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, SystemTime};
@@ -140,7 +139,7 @@ impl Server {
             real.get_program().display()
         );
         let path = self.service.write("distribution", &script).unwrap();
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o755)).unwrap();
+        bko_testkit::executable::make_runnable(&path).unwrap();
         path
     }
 

@@ -1,6 +1,5 @@
 //! The cold cache, with real daemons and a real S3 server.
 
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
@@ -45,7 +44,7 @@ async fn build_by_script(farm: &Farm) -> anyhow::Result<String> {
     let home = farm.state.with_extension("ci");
     std::fs::create_dir_all(&home)?;
     std::fs::write(home.join("docker"), "#!/bin/sh\nexec \"$@\"\n")?;
-    std::fs::set_permissions(home.join("docker"), std::fs::Permissions::from_mode(0o755))?;
+    bko_testkit::executable::make_runnable(home.join("docker"))?;
     let mut command = Command::new("sh");
     command.args(["examples/ci/build-curl.sh", "--progress=plain"]).arg(host::context("s3-script", 0.0)?);
     command.env_clear().env("HOME", &home).env("PATH", format!("{}:{PROGRAMS}:/usr/bin:/bin", home.display()));

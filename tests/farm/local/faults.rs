@@ -57,7 +57,7 @@ pub(crate) async fn a_daemon_that_cannot_start_is_told_with_its_last_word(machin
     std::fs::create_dir_all(folder)?;
     let script = "#!/bin/sh\ncase $1 in --version) echo buildkitd broken;; *) echo 'buildkitd: no such luck' >&2; exit 7;; esac\n";
     std::fs::write(folder.join("buildkitd"), script)?;
-    std::fs::set_permissions(folder.join("buildkitd"), std::fs::Permissions::from_mode(0o755))?;
+    bko_testkit::executable::make_runnable(folder.join("buildkitd"))?;
     let farm =
         Farm::up(&machine.tools, Who::Root, &["--buildkit", "/tmp/hostpath_pv/broken", "--route-wait=1h"]).await?;
     let (status, said) = route(&farm)?;

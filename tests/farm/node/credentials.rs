@@ -83,7 +83,7 @@ impl Machine {
         let docker = format!("#!/bin/sh\n[ \"$1\" = buildx ] && shift && exec '{}' \"$@\"\n", buildx.display());
         if !["/usr/bin/docker", "/usr/local/bin/docker"].iter().any(|docker| Path::new(docker).exists()) {
             std::fs::write(bin.join("docker"), docker)?;
-            std::fs::set_permissions(bin.join("docker"), std::os::unix::fs::PermissionsExt::from_mode(0o755))?;
+            bko_testkit::executable::make_runnable(bin.join("docker"))?;
         }
         for file in std::fs::read_dir("examples/hello")? {
             let file = file?;

@@ -1,6 +1,5 @@
 //! `identity.dataPath: project` with real daemons, and a pod that has only its service account.
 
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Arc;
@@ -155,7 +154,7 @@ async fn the_script_builds(farm: &Installation<'_>) -> anyhow::Result<()> {
     let (context, scratch) = (context(farm, "script")?, Path::new(SCRATCH));
     let buildx = farm.node.tools().file("buildx");
     std::fs::write(scratch.join("docker"), format!("#!/bin/sh\nshift && exec '{}' \"$@\"\n", buildx.display()))?;
-    std::fs::set_permissions(scratch.join("docker"), std::fs::Permissions::from_mode(0o755))?;
+    bko_testkit::executable::make_runnable(scratch.join("docker"))?;
     std::fs::write(scratch.join("token"), &farm.token)?;
     let mut script = Command::new("sh");
     script.args(["examples/ci/build-curl.sh", "--progress=plain"]);

@@ -75,7 +75,7 @@ async fn the_builder_s_exit_code_is_ours() {
     let script = "#!/bin/sh\n[ \"$1\" = build ] || [ \"$2\" = build ] || exit 0\nexit 42\n";
     farm.remove_tool("docker");
     std::fs::write(farm.path("bin/docker"), script).unwrap();
-    std::fs::set_permissions(farm.path("bin/docker"), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    bko_testkit::executable::make_runnable(farm.path("bin/docker")).unwrap();
     ends_with(42, farm.build(&[])).await;
     farm.is_clean();
 }
@@ -294,7 +294,7 @@ async fn no_color_is_for_the_builder_too() {
     farm.remove_tool("docker");
     let script = "#!/bin/sh\n[ \"$2\" != build ] || echo \"<${NO_COLOR-unset}>\" >>\"$HOME/colour\"\n";
     std::fs::write(farm.path("bin/docker"), script).unwrap();
-    std::fs::set_permissions(farm.path("bin/docker"), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    bko_testkit::executable::make_runnable(farm.path("bin/docker")).unwrap();
     ends_with(0, farm.build(&[])).await;
     ends_with(0, farm.build(&["--no-color"])).await;
     assert_eq!(std::fs::read_to_string(farm.path("home/colour")).unwrap(), "<unset>\n<1>\n");

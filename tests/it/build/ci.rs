@@ -221,7 +221,7 @@ async fn gitlab(name: &str) {
     let ci = Ci::start().await;
     // The package manager of the job's image, which has nothing to install here.
     std::fs::write(ci.farm.path("bin/apk"), "#!/bin/sh\n[ \"$1\" = add ]\n").unwrap();
-    std::fs::set_permissions(ci.farm.path("bin/apk"), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    bko_testkit::executable::make_runnable(ci.farm.path("bin/apk")).unwrap();
     let pipeline = example(name);
     let (_, job) = pipeline.as_mapping().unwrap().iter().next().unwrap();
     let lines = ["before_script", "script"].map(|part| job[part].as_sequence().unwrap().clone()).concat();
@@ -311,7 +311,7 @@ async fn noted() -> Farm {
     let farm = Farm::start().await;
     farm.remove_tool("docker");
     std::fs::write(farm.path("bin/docker"), "#!/bin/sh\necho \"$*\" >>\"$HOME/docker\"\n").unwrap();
-    std::fs::set_permissions(farm.path("bin/docker"), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    bko_testkit::executable::make_runnable(farm.path("bin/docker")).unwrap();
     farm
 }
 

@@ -78,8 +78,7 @@ impl Farm {
                 let plugin = self.path("docker/cli-plugins/docker-buildx");
                 let script = format!("#!/bin/sh\n[ \"$1\" = buildx ] && shift && exec '{}' \"$@\"\n", plugin.display());
                 std::fs::write(self.path("bin/docker"), script).unwrap();
-                let executable = std::os::unix::fs::PermissionsExt::from_mode(0o755);
-                std::fs::set_permissions(self.path("bin/docker"), executable).unwrap();
+                bko_testkit::executable::make_runnable(self.path("bin/docker")).unwrap();
             }
         }
     }

@@ -85,7 +85,7 @@ async fn a_builder_that_fails_is_told_with_its_words() {
     farm.remove_tool("docker");
     farm.remove_tool("buildctl");
     std::fs::write(farm.path("bin/docker"), "#!/bin/sh\necho 'docker: no \x1b[31mplugins' >&2\nexit 3\n").unwrap();
-    std::fs::set_permissions(farm.path("bin/docker"), std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    bko_testkit::executable::make_runnable(farm.path("bin/docker")).unwrap();
     let printed = ends_with(1, farm.build(&["--dry-run"])).await;
     has(&printed, &["`docker buildx` fails (exit status: 3): docker: no \u{fffd}[31mplugins", "hint: install Docker"]);
     farm.nobody_was_called();

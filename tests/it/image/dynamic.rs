@@ -1,6 +1,8 @@
 //! Dynamically linked executables, run in the root of their image and in roots that have nothing of theirs.
 
 use std::fs;
+use std::io::Write as _;
+use std::process::Stdio;
 
 use bko_engine::image::transplant;
 
@@ -20,12 +22,13 @@ impl Root {
         let manifest = layout.json(&layout.file("index.json")["manifests"][0]);
         let (layers, config) = (manifest["layers"].as_array().unwrap(), layout.json(&manifest["config"]));
         assert_eq!((layers.len(), config["history"].as_array().unwrap().len()), (3, 3));
+        fs::create_dir_all(path.join("proc")).unwrap();
         for layer in layers {
-            let mut layer = tar::Archive::new(layout.blob(layer));
-            layer.set_preserve_permissions(true);
-            layer.unpack(&path).unwrap();
+            // What this process writes is busy as long as a child of another thread holds it open.
+            let mut tar = Command::new("tar").arg("-xpC").arg(&path).stdin(Stdio::piped()).spawn().unwrap();
+            tar.stdin.take().unwrap().write_all(layout.blob(layer)).unwrap();
+            assert!(tar.wait().unwrap().success());
         }
-        fs::create_dir(path.join("proc")).unwrap();
         let env = config["config"]["Env"].as_array().unwrap().iter();
         let env = env.map(|pair| pair.as_str().unwrap().split_once('=').unwrap());
         Self { path, env: env.map(|(name, value)| (name.to_owned(), value.to_owned())).collect() }
@@ -143,7 +146,8 @@ fn libraries_of_libraries_and_a_loader_anywhere_come_along() {
         fs::create_dir(&volume).unwrap();
         let copy = volume.join("program");
         transplant(&platform.executable, &copy).unwrap();
-        fs::rename(&volume, foreign.volume(volume.to_str().unwrap())).unwrap();
+        let mounted = foreign.volume(volume.to_str().unwrap());
+        assert!(Command::new("cp").arg("-aT").args([volume, mounted]).status().unwrap().success());
         fs::write(foreign.volume("/etc").join("nsswitch.conf"), "hosts: files\n").unwrap();
         for (root, path) in [(own, "/bko-install"), (foreign, copy.to_str().unwrap())] {
             fs::write(root.path.join("etc/hosts"), "192.0.2.7 alias\n").unwrap();

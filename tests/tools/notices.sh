@@ -1,5 +1,5 @@
 #!/bin/bash
-# Prints the licences of the crates that are linked into the executable: `make release`.
+# Prints the licences of what is linked into the executable: `make release`.
 #   notices.sh TARGET
 # Their sources must have been downloaded, as they are after a build.
 set -euo pipefail
@@ -9,7 +9,15 @@ cd "$(dirname "$0")/../.."
 
 crates=$(cargo tree --locked --offline --package bko-install --target "$1" --edges normal,no-proc-macro \
     --prefix none --format '{p}|{l}|{r}' | sed 's/ (\*)$//' | sort -u)
-echo 'bko-install contains these crates. Each is followed by the licence files that it ships, if it ships any.'
+echo "bko-install contains the standard library of $(rustc --version), under MIT or Apache-2.0."
+if [[ $1 == *-gnu* ]]; then
+    echo "It is linked statically with $(getconf GNU_LIBC_VERSION), under LGPL-2.1-or-later, whose source is at"
+    echo 'https://sourceware.org/glibc/. "make build" in the source of bko-install links it with another glibc.'
+    text=/usr/share/common-licenses/LGPL-2.1
+    [ ! -f $text ] || { echo; cat $text; }
+fi
+echo
+echo 'It contains these crates. Each is followed by the licence files that it ships, if it ships any.'
 while IFS='|' read -r package licence repository; do
     read -r name version path <<<"$package"
     # Only the members of this workspace have a path.

@@ -36,6 +36,7 @@ help:
 	@echo 'make bench-gateway  measure the gateway beside HAProxy and nginx, and write the tables; FLAGS=--quick only prints'
 	@echo 'make fuzz       fuzz the gateway: three targets for FUZZ_SECONDS each, by default an hour'
 	@echo 'make lint       check format, lints, licences and documentation'
+	@echo 'make format     format the code'
 	@echo 'make audit      check dependencies against the advisories of RustSec (fetches them)'
 	@echo 'make sbom       write $(SBOM): what the executable is made of, as CycloneDX'
 

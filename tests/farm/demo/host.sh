@@ -67,10 +67,10 @@ up=$(since "$began")
 echo "Building examples/hello there: bko-install build, with docker buildx …"
 began=$(now); build; cold=$(since "$began")
 began=$(now); build; cached; warm=$(since "$began")
-# Its daemon says a moment after the client that a build has ended.
-for _ in $(seq 300); do
-    "$executable" ps --state-dir "$state" >"$work/ps"
-    grep -q '^  build' "$work/ps" || break
+# The farm learns a moment after the client that a build has ended. Until then the cold build is its last one.
+deadline=$((SECONDS + 120))
+until "$executable" ps --state-dir "$state" >"$work/ps" && grep -q '^  last: .*coverage' "$work/ps"; do
+    [ $SECONDS -lt $deadline ] || { cat "$work/ps" >&2; fail "ps does not show the warm build"; }
     sleep 0.1
 done
 cat "$work/ps"

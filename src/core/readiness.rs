@@ -21,7 +21,7 @@ pub use creation::Around;
 pub use declared::Declared;
 pub use failing_pod::{FailingPod, culprit, is_owned_by};
 pub use past::Said;
-pub use pod::{Trouble, Why, trouble};
+pub use pod::{Trouble, Why, is_slow_node, trouble};
 
 /// What is known about an object's readiness.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -61,9 +61,10 @@ async fn started(session: &Session, name: &str) -> Outcome {
             }
             why = status.conditions.into_iter().flatten().find_map(|condition| condition.message).unwrap_or(why);
             if let Some(waiting) = logs::state(&pod, CONTAINER).and_then(|state| state.waiting.clone()) {
-                let reason = waiting.reason.unwrap_or_default();
-                why = format!("{reason}: {}", waiting.message.unwrap_or_default());
-                if reason.ends_with("BackOff") || reason.ends_with("Error") || reason == "InvalidImageName" {
+                let (reason, message) = (waiting.reason.unwrap_or_default(), waiting.message.unwrap_or_default());
+                why = format!("{reason}: {message}");
+                let is_fault = reason.ends_with("Error") && !bko_core::readiness::is_slow_node(&message);
+                if is_fault || reason.ends_with("BackOff") || reason == "InvalidImageName" {
                     break;
                 }
             }

@@ -32,12 +32,14 @@ pub enum Why {
     ImagePending(String),
     /// It starts, or runs and does not say that it is ready. May pass.
     Unready,
+    /// The node ran out of time while it made the container, and tries again.
+    SlowNode,
 }
 
 impl Trouble {
     /// Whether waiting is of no use.
     pub fn is_fatal(&self) -> bool {
-        !matches!(self.why, Why::Unschedulable | Why::ImagePending(_) | Why::Unready)
+        !matches!(self.why, Why::Unschedulable | Why::ImagePending(_) | Why::Unready | Why::SlowNode)
     }
 
     /// The same trouble, for a pod that its controller will not replace.
@@ -140,6 +142,15 @@ fn failed_detail(pod: &Value) -> String {
     }
 }
 
+/// Whether the message of a container that could not be made or started tells of a busy node, and of no fault.
+///
+/// The kubelet waits one second for a Secret or ConfigMap, and a limited time for the runtime. The runtime then keeps
+/// the container's name reserved until it has finished.
+pub fn is_slow_node(message: &str) -> bool {
+    let words = ["timed out waiting for the condition", "context deadline exceeded", "is reserved"];
+    words.iter().any(|words| message.contains(words))
+}
+
 fn container_trouble(status: &Value) -> Option<Trouble> {
     let waiting = status.pointer("/state/waiting")?;
     let reason = text(waiting, "/reason")?;
@@ -147,7 +158,9 @@ fn container_trouble(status: &Value) -> Option<Trouble> {
     let why = match reason {
         "ErrImageNeverPull" | "ImagePullBackOff" | "InvalidImageName" | "ImageInspectError" => Why::Image(image()),
         "ErrImagePull" | "RegistryUnavailable" => Why::ImagePending(image()),
-        "CreateContainerConfigError" | "CreateContainerError" | "RunContainerError" => Why::Config,
+        "CreateContainerConfigError" | "CreateContainerError" | "RunContainerError" => {
+            if text(waiting, "/message").is_some_and(is_slow_node) { Why::SlowNode } else { Why::Config }
+        }
         "CrashLoopBackOff" => Why::Crash(status.pointer("/lastState/terminated/exitCode").and_then(Value::as_i64)),
         _ => return None,
     };

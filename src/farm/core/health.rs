@@ -8,6 +8,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use bko_core::readiness::is_slow_node;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{ContainerStateWaiting, ContainerStatus, PersistentVolumeClaim, Pod, PodCondition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -212,6 +213,11 @@ fn container_fault(container: &ContainerStatus) -> Option<DaemonFault> {
         "ErrImagePull" | "ImagePullBackOff" if is_missing(waiting) => ("ImageNotFound", Some(SHORT)),
         // A registry that does not answer usually does later.
         "ErrImagePull" | "ImagePullBackOff" => ("ImagePullFailed", None),
+        "CreateContainerConfigError" | "CreateContainerError" | "RunContainerError"
+            if waiting.message.as_deref().is_some_and(is_slow_node) =>
+        {
+            ("ContainerNotStarted", None)
+        }
         "CreateContainerConfigError" => ("ConfigurationMissing", Some(SHORT)),
         "CreateContainerError" | "RunContainerError" => ("ContainerNotStarted", Some(SHORT)),
         "CrashLoopBackOff" => ("CrashLooping", cannot_start(container).then_some(Duration::ZERO)),
@@ -432,6 +438,13 @@ mod tests {
                 &none,
                 "ConfigurationMissing",
                 secs(5),
+            ),
+            (
+                "the node is busy",
+                Some(waiting("CreateContainerError", "context deadline exceeded", json!({}))),
+                &none,
+                "ContainerNotStarted",
+                Some(None),
             ),
             ("ends at once", Some(waiting("CrashLoopBackOff", "", quick)), &none, "CrashLooping", secs(0)),
             ("was killed in its work", Some(waiting("CrashLoopBackOff", "", long)), &none, "CrashLooping", Some(None)),

@@ -40,6 +40,15 @@
 - name: a Secret is missing
   failed: "container \"a\": CreateContainerConfigError: secret \"s\" not found"
   object: {apiVersion: v1, kind: Pod, metadata: {}, status: {phase: Pending, containerStatuses: [{name: a, ready: false, state: {waiting: {reason: CreateContainerConfigError, message: "secret \"s\" not found"}}}]}}
+- name: the kubelet has not read the Secret yet
+  pending: "container \"a\": CreateContainerConfigError: failed to sync secret cache: timed out waiting for the condition"
+  object: {apiVersion: v1, kind: Pod, metadata: {}, status: {phase: Pending, containerStatuses: [{name: a, ready: false, state: {waiting: {reason: CreateContainerConfigError, message: "failed to sync secret cache: timed out waiting for the condition"}}}]}}
+- name: the runtime is late
+  pending: "container \"a\": RunContainerError: context deadline exceeded"
+  object: {apiVersion: v1, kind: Pod, metadata: {}, status: {phase: Pending, containerStatuses: [{name: a, ready: false, state: {waiting: {reason: RunContainerError, message: "context deadline exceeded"}}}]}}
+- name: the runtime still works on the first attempt
+  pending: "container \"a\": CreateContainerError: failed to reserve container name \"a_0\": name \"a_0\" is reserved for \"8b21\""
+  object: {apiVersion: v1, kind: Pod, metadata: {}, status: {phase: Pending, containerStatuses: [{name: a, ready: false, state: {waiting: {reason: CreateContainerError, message: "failed to reserve container name \"a_0\": name \"a_0\" is reserved for \"8b21\""}}}]}}
 - name: crash loop
   failed: "container \"a\": CrashLoopBackOff, exit code 2"
   object: {apiVersion: v1, kind: Pod, metadata: {}, status: {phase: Running, containerStatuses: [{name: a, ready: false, state: {waiting: {reason: CrashLoopBackOff, message: "back-off 10s restarting"}}, lastState: {terminated: {exitCode: 2, reason: Error}}}]}}

@@ -64,7 +64,8 @@ impl Runner {
 fn command(tier: &Tier, program: &Artifact) -> Command {
     // However the runner ends, its tiers do.
     let mut command = Command::new("setpriv");
-    command.args(["--pdeathsig", "TERM", "nice", "-n", if tier.gives_way { "19" } else { "0" }]);
+    // At 5, a tier gets a quarter of a core that another program keeps busy. At 19 it would starve there.
+    command.args(["--pdeathsig", "TERM", "nice", "-n", if tier.gives_way { "5" } else { "0" }]);
     command.arg(&program.executable).args(&tier.arguments).envs(tier.environment.iter().copied());
     command.current_dir(&program.package).env("CARGO_MANIFEST_DIR", &program.package).env("BKO_RECORD", "1");
     // A test that polls makes many errors, and reads the backtrace of none.

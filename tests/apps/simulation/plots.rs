@@ -14,7 +14,7 @@ pub(crate) const PLOTS: &[(&str, Story)] = &[
     ("rollback", rollback),
     ("crash_loop", |world| fails(world, WorkerCrashes, "CrashLoop")),
     ("never_ready", |world| fails(world, NeverReady, "DeadlineExceeded")),
-    ("unpullable", |world| fails(world, Unpullable, "ImagePull")),
+    ("unpullable", unpullable),
     ("root_image", |world| fails(world, Root, "RootImage")),
     ("unbuildable", unbuildable),
     ("cancelled", cancelled),
@@ -89,6 +89,19 @@ fn fails(world: &mut World, flavour: Flavour, reason: &str) {
     running(world, Plain);
     settle(world, &Image(flavour));
     world.expect(0, reason, 1);
+}
+
+/// The release fails, but not before the kubelet's second attempt can have ended.
+fn unpullable(world: &mut World) {
+    running(world, Plain);
+    world.ask(0, &Image(Unpullable));
+    let backs_off = State::Waiting("ImagePullBackOff");
+    reach(world, "a failed pull", |world| world.projects[0].pods.iter().any(|pod| pod.state == backs_off));
+    world.wait(45);
+    let goes_on = world.projects[0].status().failure.is_none();
+    world.ensure(0, goes_on, || "one failed pull ends the release".to_owned());
+    world.rest();
+    world.expect(0, "ImagePull", 1);
 }
 
 fn unbuildable(world: &mut World) {

@@ -13,8 +13,11 @@ use crate::reconcile::pass::{Pass, Step, label};
 use crate::reconcile::workloads;
 use crate::validate::Problem;
 
-/// Seconds for which a pull, a quota or a volume may fail. A registry restarts, and old pods take time to leave.
+/// Seconds for which a quota or a volume may fail. Old pods take time to leave.
 pub(in crate::reconcile) const PATIENCE: i64 = 20;
+/// Seconds for which a pull may fail. A registry restarts, and a busy kubelet first pulls without the Secret. It tries
+/// again after 10 to 20 s, and the pod shows the old error until that pull has ended.
+const PULL_PATIENCE: i64 = 60;
 /// A container that has ended so often is in a crash loop.
 const RESTARTS: i32 = 2;
 
@@ -135,6 +138,7 @@ pub(super) fn failing<'a>(pass: &Pass<'_>, pod: &'a Pod, name: &str, deadline: i
     let (reason, why) = match &trouble.why {
         _ if is_looping => return Some(crash_loop(pod, name)),
         _ if age < PATIENCE => return None,
+        Why::Image(_) | Why::ImagePending(_) if age < PULL_PATIENCE => return None,
         Why::Image(_) | Why::ImagePending(_) => ("ImagePull", trouble.detail),
         Why::Config => ("Misconfigured", trouble.detail),
         Why::Unschedulable

@@ -20,7 +20,7 @@ use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::routes::{POD, farm};
-use crate::waiting::{until_object, until_some};
+use crate::waiting::{until_object, until_some, until_true};
 
 const CLAIM: &str = "cache-buildkitd-p41bd34a2227aca39-0";
 
@@ -104,16 +104,16 @@ pub(crate) async fn a_claim_that_was_made_anew_is_not_blamed_for_the_last(cluste
     until_object(pods, POD, "gone", |pod| pod.is_none()).await?;
     claims.delete(CLAIM, &DeleteParams::default()).await?;
     until_object(claims, CLAIM, "gone", |claim| claim.is_none()).await?;
+    // The project goes last, and a route that meets its end is told to ask again.
+    let path = format!("/projects/{KEY}");
+    until_true("the server knows that the project is gone", async || Ok(server.get(&path).await?.0 == 404)).await?;
     let classes = make_class(&cluster, "new-claim").await?;
     let volume = async {
         bound(&cluster, &farm.namespace).await?;
         farm.play.switch_on();
         anyhow::Ok(())
     };
-    let (answer, volume) = tokio::join!(server.post("/route", &body), volume);
-    volume?;
-    let (status, text) = answer?;
-    ensure!(status == 200, "{status} {text}");
+    tokio::try_join!(server.route(REPO), volume)?;
     classes.delete("new-claim", &DeleteParams::default()).await?;
     Ok(())
 }

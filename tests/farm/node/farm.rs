@@ -9,10 +9,11 @@ use bko_testkit::{eventually, process};
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Pod};
-use kube::api::{ListParams, PostParams};
+use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
+use crate::harness_checks::run_to_end;
 use crate::installed::{PATIENT, SLOW_VOLUMES, init, until};
 
 const REPO: &str = "github.com/acme/cart";
@@ -115,14 +116,7 @@ async fn builds_are_warm_the_second_time(farm: &Installation<'_>) -> anyhow::Res
     eprintln!("cold route {:?}, cold build {:?}, warm build {:?}", route.took, first.took, second.took);
 
     let container = json!({"name": "main", "image": image, "imagePullPolicy": "Always"});
-    let pod = json!({"metadata": {"name": "hello"}, "spec": {"restartPolicy": "Never", "containers": [container]}});
-    let pods = Api::<Pod>::namespaced(farm.node.client(), "default");
-    pods.create(&PostParams::default(), &serde_json::from_value(pod)?).await?;
-    let ended = |pod: Option<&Pod>| {
-        pod.and_then(|p| p.status.as_ref()).is_some_and(|s| s.phase.as_deref() == Some("Succeeded"))
-    };
-    until(&pods, "hello", "has succeeded", ended).await?;
-    let printed = farm.node.logs("default", "hello").await?;
+    let printed = run_to_end(farm.node, "default", "hello", container).await?;
     ensure!(printed.starts_with("Hello from a build farm"), "{printed}");
     Ok(route)
 }

@@ -29,15 +29,21 @@ async fn create_claim(node: &Node, namespace: &str, name: &str) -> anyhow::Resul
     create::<PersistentVolumeClaim>(node, namespace, json!({"metadata": {"name": name}, "spec": spec})).await
 }
 
+/// Makes a pod of one container, which asks for a share of the processor. Without one it gets next to no time while
+/// other tests build, and can take minutes to start.
+async fn create_pod(node: &Node, namespace: &str, name: &str, mut spec: Value) -> anyhow::Result<()> {
+    spec["containers"][0]["resources"] = json!({"requests": {"cpu": "50m"}});
+    create::<Pod>(node, namespace, json!({"metadata": {"name": name}, "spec": spec})).await
+}
+
 async fn run_pod(node: &Node, namespace: &str, name: &str, spec: Value) -> anyhow::Result<Pod> {
-    create::<Pod>(node, namespace, json!({"metadata": {"name": name}, "spec": spec})).await?;
+    create_pod(node, namespace, name, spec).await?;
     in_time("the pod is ready", node.wait_ready(namespace, name)).await?
 }
 
 /// Runs a pod that succeeds, and returns what it printed.
-async fn run_to_end(node: &Node, namespace: &str, name: &str, container: Value) -> anyhow::Result<String> {
-    let pod = json!({"metadata": {"name": name}, "spec": {"restartPolicy": "Never", "containers": [container]}});
-    create::<Pod>(node, namespace, pod).await?;
+pub(crate) async fn run_to_end(node: &Node, namespace: &str, name: &str, container: Value) -> anyhow::Result<String> {
+    create_pod(node, namespace, name, json!({"restartPolicy": "Never", "containers": [container]})).await?;
     let succeeded = |pod: Option<&Pod>| {
         pod.and_then(|pod| pod.status.as_ref()).is_some_and(|status| status.phase.as_deref() == Some("Succeeded"))
     };

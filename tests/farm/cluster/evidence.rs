@@ -13,7 +13,7 @@ use bko_testkit::server::{self, KEY, REPO, Server};
 use futures::future::try_join_all;
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{Event, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{Event, PersistentVolume, PersistentVolumeClaim, Pod};
 use k8s_openapi::api::storage::v1::StorageClass;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, ResourceExt};
@@ -23,10 +23,12 @@ use crate::routes::{POD, farm};
 use crate::waiting::{until_object, until_some, until_true};
 
 const CLAIM: &str = "cache-buildkitd-p41bd34a2227aca39-0";
+/// The provisioner that makes volumes at once.
+const AT_ONCE: &str = "kubernetes.io/host-path";
 
-/// A class whose volumes are made at once, under a name that no other test uses.
-async fn make_class(cluster: &Cluster, name: &str) -> anyhow::Result<Api<StorageClass>> {
-    let class = json!({"metadata": {"name": name}, "provisioner": "kubernetes.io/host-path"});
+/// A class under a name that no other test uses.
+async fn make_class(cluster: &Cluster, name: &str, provisioner: &str) -> anyhow::Result<Api<StorageClass>> {
+    let class = json!({"metadata": {"name": name}, "provisioner": provisioner});
     let classes = Api::<StorageClass>::all(cluster.client());
     classes.create(&PostParams::default(), &serde_json::from_value(class)?).await?;
     Ok(classes)
@@ -61,7 +63,7 @@ pub(crate) async fn a_claim_that_failed_before_its_class_existed_is_waited_for(
     let failed = |p: &BuildProject| p.status_or_default().phase == Some(Phase::Failed);
     server::until(&cluster, &farm.namespace, KEY, "failed", failed).await?;
 
-    let classes = make_class(&cluster, "late-class").await?;
+    let classes = make_class(&cluster, "late-class", AT_ONCE).await?;
     let volume = async {
         bound(&cluster, &farm.namespace).await?;
         farm.play.switch_on();
@@ -107,8 +109,17 @@ pub(crate) async fn a_claim_that_was_made_anew_is_not_blamed_for_the_last(cluste
     // The project goes last, and a route that meets its end is told to ask again.
     let path = format!("/projects/{KEY}");
     until_true("the server knows that the project is gone", async || Ok(server.get(&path).await?.0 == 404)).await?;
-    let classes = make_class(&cluster, "new-claim").await?;
+    // Nobody serves this class, so the new claim waits, and has no failure of its own.
+    let classes = make_class(&cluster, "new-claim", "example.com/nobody").await?;
     let volume = async {
+        let waits = "pod has unbound immediate PersistentVolumeClaims";
+        unscheduled(&cluster, &farm.namespace, POD, waits).await?;
+        let tells = |project: &BuildProject| json!(project.status).to_string().contains(waits);
+        server::until(&cluster, &farm.namespace, KEY, "waiting for the new claim", tells).await?;
+        let spec = json!({"storageClassName": "new-claim", "accessModes": ["ReadWriteOnce"],
+            "capacity": {"storage": "1Ti"}, "hostPath": {"path": "/new-claim"}});
+        let volume = serde_json::from_value(json!({"metadata": {"name": "new-claim"}, "spec": spec}))?;
+        Api::<PersistentVolume>::all(cluster.client()).create(&PostParams::default(), &volume).await?;
         bound(&cluster, &farm.namespace).await?;
         farm.play.switch_on();
         anyhow::Ok(())

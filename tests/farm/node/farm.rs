@@ -13,8 +13,8 @@ use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
-use crate::harness_checks::run_to_end;
 use crate::installed::{PATIENT, SLOW_VOLUMES, init, until};
+use crate::pods::run_to_end;
 
 const REPO: &str = "github.com/acme/cart";
 

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use bko_testkit::node::BUILDKIT;
-use bko_testkit::{Node, executable, in_time, process};
+use bko_testkit::{Node, executable, process};
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use kube::api::PostParams;
@@ -13,7 +13,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::installed::until;
+use crate::pods::{run_pod, run_to_end};
 
 async fn create<K>(node: &Node, namespace: &str, object: Value) -> anyhow::Result<()>
 where
@@ -27,29 +27,6 @@ where
 async fn create_claim(node: &Node, namespace: &str, name: &str) -> anyhow::Result<()> {
     let spec = json!({"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}});
     create::<PersistentVolumeClaim>(node, namespace, json!({"metadata": {"name": name}, "spec": spec})).await
-}
-
-/// Makes a pod of one container, which asks for a share of the processor. Without one it gets next to no time while
-/// other tests build, and can take minutes to start.
-async fn create_pod(node: &Node, namespace: &str, name: &str, mut spec: Value) -> anyhow::Result<()> {
-    spec["containers"][0]["resources"] = json!({"requests": {"cpu": "50m"}});
-    create::<Pod>(node, namespace, json!({"metadata": {"name": name}, "spec": spec})).await
-}
-
-async fn run_pod(node: &Node, namespace: &str, name: &str, spec: Value) -> anyhow::Result<Pod> {
-    create_pod(node, namespace, name, spec).await?;
-    in_time("the pod is ready", node.wait_ready(namespace, name)).await?
-}
-
-/// Runs a pod that succeeds, and returns what it printed.
-pub(crate) async fn run_to_end(node: &Node, namespace: &str, name: &str, container: Value) -> anyhow::Result<String> {
-    create_pod(node, namespace, name, json!({"restartPolicy": "Never", "containers": [container]})).await?;
-    let succeeded = |pod: Option<&Pod>| {
-        pod.and_then(|pod| pod.status.as_ref()).is_some_and(|status| status.phase.as_deref() == Some("Succeeded"))
-    };
-    let pods = Api::namespaced(node.client(), namespace);
-    until(&pods, name, "has succeeded", succeeded).await?;
-    node.logs(namespace, name).await
 }
 
 fn as_user() -> Value {

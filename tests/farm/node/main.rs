@@ -12,6 +12,7 @@ mod harness_checks;
 mod identity;
 mod installed;
 mod lifetime;
+mod pods;
 mod refusals;
 
 use std::process::ExitCode;

@@ -29,7 +29,7 @@ impl Document {
 pub fn parse(place: &str, text: &str) -> (Vec<Document>, Vec<Fault>) {
     let mut documents = Vec::new();
     let mut faults = Vec::new();
-    for (offset, text) in split(text) {
+    for (offset, text) in split(text.trim_start_matches(crate::text::MARK)) {
         match parse_one(place, text, offset) {
             Ok(document) if document.value.is_null() => {}
             Ok(document) => documents.push(document),
@@ -111,15 +111,20 @@ fn split(text: &str) -> Vec<(usize, &str)> {
 }
 
 fn parse_one(place: &str, text: &str, offset: usize) -> Result<Document, Fault> {
-    let parsed: yaml::Value = yaml::from_str(text).map_err(|error| syntax_fault(place, offset, &error))?;
+    let parsed: yaml::Value = yaml::from_str(text).map_err(|error| syntax_fault(place, offset, text, &error))?;
     let positions = Positions::of(text);
     let value = to_json(parsed, &mut Vec::new())
         .map_err(|(path, message)| Fault::at(place, offset + positions.line(&path), message))?;
     Ok(Document { value, offset, positions })
 }
 
-fn syntax_fault(place: &str, offset: usize, error: &yaml::Error) -> Fault {
+/// The fault of a text that is no YAML. `offset` lines of its file come before it.
+pub fn syntax_fault(place: &str, offset: usize, text: &str, error: &yaml::Error) -> Fault {
     let line = offset + error.line().unwrap_or(1);
+    let faulty = text.lines().nth((line - offset).saturating_sub(1)).unwrap_or_default();
+    if faulty.trim_start_matches(' ').starts_with('\t') {
+        return Fault::at(place, line, "this line is indented with a tab; YAML wants spaces");
+    }
     let message = error.to_string();
     // The place is printed before the message already.
     let message = message.split(" at line ").next().unwrap_or_default();
@@ -187,6 +192,12 @@ mod tests {
         assert_eq!(documents[0].line(&["a"]), 3);
         assert_eq!(documents[1].line(&["b", "c"]), 8);
         assert_eq!(documents[1].line::<&str>(&[]), 7);
+    }
+
+    #[test]
+    fn a_byte_order_mark_is_skipped_and_a_tab_is_named() {
+        assert_eq!(parse("f.yaml", "\u{feff}a: 1\nb: 2\n").0[0].value["b"], 2);
+        assert_eq!(fault("a: 1\n---\nb:\n\tc: 2\n"), "f.yaml:4: this line is indented with a tab; YAML wants spaces");
     }
 
     #[test]

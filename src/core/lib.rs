@@ -7,7 +7,7 @@
 //!
 //! | | |
 //! |---|---|
-//! | [`dns`], [`names`], [`arch`], [`network`], [`clock`], [`printable`], [`shell`], [`fault`] | small types at the borders |
+//! | [`dns`], [`names`], [`arch`], [`network`], [`clock`], [`printable`], [`shell`], [`text`], [`fault`] | small types at the borders |
 //! | [`yaml`], [`emit`], [`document`] | YAML within limits, with positions |
 //! | [`object`] | identity and metadata of Kubernetes objects |
 //! | [`value`] | what a value may be |
@@ -39,6 +39,7 @@ pub mod printable;
 pub mod profile;
 pub mod readiness;
 pub mod shell;
+pub mod text;
 pub mod value;
 pub mod yaml;
 

@@ -33,6 +33,8 @@ pub struct Family {
     pub requirements: fn(&Rendered) -> Requirements,
     /// Judges the cluster before the first write.
     pub check: fn(&Rendered, &Observed) -> Vec<Finding>,
+    /// The oldest minor version of Kubernetes 1 that it runs on, and what it needs that for.
+    pub kubernetes: Option<(u32, &'static str)>,
     /// Work that an uninstall or a rollback must not cut.
     pub work: Option<Work>,
     /// Volumes that an uninstall keeps.
@@ -104,6 +106,7 @@ impl Family {
             validate: |_| Ok(()),
             requirements: |_| Requirements::default(),
             check: |_, _| Vec::new(),
+            kubernetes: None,
             work: None,
             data: None,
             predecessor: None,

@@ -123,7 +123,10 @@ impl<'a> Asker<'a> {
 
     async fn version(&self) -> Result<Finding, RequestError> {
         Ok(match self.get("/version").await? {
-            ApiAnswer::Yes(version) => facilities::version(&version),
+            ApiAnswer::Yes(version) => {
+                let families: Vec<_> = self.cluster.families().iter().filter(|it| it.is_on(self.rendered)).collect();
+                facilities::version_for(&version, &families)
+            }
             ApiAnswer::No { message, .. } => {
                 Check::SERVER_VERSION.warn(format!("not known: {message}"), "ask for it by hand")
             }

@@ -44,6 +44,7 @@ pub const FAMILY: Family = Family {
     validate: |rendered| configuration(rendered).map(drop),
     requirements,
     check: |rendered, observed| address_of(rendered).map(|at| address::judge(at, observed)).into_iter().collect(),
+    kubernetes: Some((30, "a preStop hook that sleeps")),
     work: Some(Work { plural: "apps", is_running }),
     // It sets no finalizer, and no object can have the empty one.
     controller: Some(Controller { manager: MANAGER, finalizer: "" }),

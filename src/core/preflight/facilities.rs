@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::{Check, Finding};
+use crate::family::Family;
 use crate::manifest::Rendered;
 
 /// Native sidecars are on by default from here on.
@@ -15,12 +16,26 @@ const NEWEST: u32 = 36;
 
 /// Findings about the answer of `/version`.
 pub fn version(answer: &Value) -> Finding {
+    version_for(answer, &[])
+}
+
+/// The same, for an installation of these families.
+pub fn version_for(answer: &Value, families: &[&Family]) -> Finding {
     let number = |field: &str| {
         let text = answer[field].as_str().unwrap_or_default();
         // Some clouds write "29+".
         text.trim_end_matches(|c: char| !c.is_ascii_digit()).parse::<u32>().ok()
     };
     let git = answer["gitVersion"].as_str().unwrap_or("an unknown version");
+    let demands = families.iter().filter_map(|family| Some((family.kubernetes?, family.name)));
+    if let (Some(1), Some(minor), Some(((oldest, why), name))) = (number("major"), number("minor"), demands.max())
+        && minor < oldest
+    {
+        return Check::SERVER_VERSION.fail(
+            format!("the API server is {git}; the family {name} needs 1.{oldest} or later, for {why}"),
+            format!("upgrade the cluster, or set {name}.enabled=false"),
+        );
+    }
     match (number("major"), number("minor")) {
         (Some(1), Some(minor)) if minor < OLDEST => Check::SERVER_VERSION.fail(
             format!("the API server is {git}; this needs 1.{OLDEST} or later, for native sidecars"),
@@ -144,6 +159,14 @@ mod tests {
         ] {
             assert_eq!(version(&json!({"major": major, "minor": minor})).verdict, verdict, "{major}.{minor}");
         }
+    }
+
+    #[test]
+    fn a_family_may_need_a_later_version() {
+        let family = Family { kubernetes: Some((30, "hooks")), ..Family::new("late", "example.com", &[]) };
+        let at = |minor| version_for(&json!({"major": "1", "minor": minor, "gitVersion": "v"}), &[&family]);
+        assert_eq!((at("29+").verdict, at("30").verdict), (CheckStatus::Fail, CheckStatus::Ok));
+        assert_eq!(at("29").message, "the API server is v; the family late needs 1.30 or later, for hooks");
     }
 
     #[test]

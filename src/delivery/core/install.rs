@@ -25,6 +25,7 @@ static FOLDERS: [Folder; 4] = [
 pub const FAMILY: Family = Family {
     formats: &[Format { name: "cells", rule: Rule::List(cells) }, Format::text("lineage-url", URL, url)],
     validate: |rendered| configuration(rendered).map(drop),
+    kubernetes: Some((30, "a preStop hook that sleeps")),
     work: Some(Work { plural: "packages", is_running }),
     controller: Some(Controller { manager: MANAGER, finalizer: FINALIZER }),
     ..Family::new("delivery", GROUP, &FOLDERS)

@@ -31,6 +31,7 @@ pub const FAMILY: Family = Family {
     validate,
     requirements: preflight::requirements,
     check: preflight::check,
+    kubernetes: None,
     work: Some(Work { plural: "builds", is_running: has_builds }),
     data: Some(Data {
         singular: "cache",

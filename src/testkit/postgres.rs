@@ -96,6 +96,28 @@ impl Postgres {
         self.sql_at(&format!("host={folder} port={port} user=postgres dbname={database}"), statement).await
     }
 
+    /// The schema of a database as `pg_dump` has it, without the tables that match these patterns.
+    pub async fn schema(&self, database: &str, without: &[&str]) -> anyhow::Result<String> {
+        let mut command = program("pg_dump", &self.folder)?;
+        command.args(["--schema-only", "-U", "postgres", "-p", &self.port.to_string(), "-h"]).arg(&self.folder);
+        command.args(without.iter().flat_map(|pattern| ["-T", pattern])).arg(database);
+        output(command).await
+    }
+
+    /// Shows another certificate from the next connection on. `chain` and `key` are PEM.
+    pub async fn show(&self, chain: &str, key: &str) -> anyhow::Result<()> {
+        let loaded = "select pg_conf_load_time()";
+        let before = self.sql("postgres", loaded).await?;
+        std::fs::write(self.folder.join("server.crt"), chain)?;
+        std::fs::write(self.folder.join("server.key"), key)?;
+        self.sql("postgres", "select pg_reload_conf()").await?;
+        eventually("PostgreSQL has read its certificate", async || {
+            anyhow::ensure!(self.sql("postgres", loaded).await? != before, "not yet");
+            Ok(())
+        })
+        .await
+    }
+
     /// Runs a statement with `psql` and this DSN.
     pub async fn sql_at(&self, dsn: &str, statement: &str) -> anyhow::Result<String> {
         let mut command = program("psql", &self.folder)?;

@@ -3,6 +3,7 @@
 //! A tenant chooses the address and reads the result. So a result is one of our own sentences: it quotes neither the
 //! server nor a setting.
 
+mod certificate;
 pub(crate) mod tls;
 
 use std::error::Error;
@@ -71,6 +72,9 @@ async fn postgres(host: &str, port: u16, login: &Login) -> Result<(), Problem> {
         TlsMode::Prefer => SslMode::Prefer,
         _ => SslMode::Require,
     });
+    if let Some(options) = &login.options {
+        config.options(options);
+    }
     let Ok(tls) = MakeTlsConnect::<TcpStream>::make_tls_connect(&mut MakeRustlsConnect::new(tls::config(login)?), host);
     let (read, write) = connect(host, port).await?.into_split();
     let connected = config.connect_raw(tokio::io::join(read.take(ANSWER_LIMIT), write), tls).await;
@@ -81,6 +85,9 @@ async fn postgres(host: &str, port: u16, login: &Login) -> Result<(), Problem> {
         Some("42501") => login_failed("the user lacks CONNECT on the database"),
         Some("53300") => login_failed("the server has too many connections"),
         Some("57P03") => login_failed("the server is starting or stopping"),
+        Some(_) if error.as_db_error().is_some_and(|it| it.message().contains("unsupported startup parameter")) => login_failed(
+            "a pooler refuses the settings \"schema\" and \"options\"; remove them, and run ALTER ROLE <user> SET search_path = <schema>",
+        ),
         Some(_) => login_failed("the server refuses the login; see its log"),
         None => {
             tls_failed(&error).unwrap_or_else(|| login_failed("the server does not speak PostgreSQL with this sslmode"))
@@ -121,6 +128,9 @@ async fn clickhouse(host: &str, port: u16, login: &Login) -> Result<(), Problem>
 
 fn tls_failed(error: &(dyn Error + 'static)) -> Option<Problem> {
     let message = match (error.downcast_ref(), error.downcast_ref::<io::Error>()) {
+        _ if error.to_string() == "server does not support TLS" => {
+            "the server offers no TLS; switch it on there, or write the setting `sslmode: disable`"
+        }
         (Some(rustls::Error::InvalidCertificate(_)), _) => {
             "the certificate is not trusted for this host; check the setting \"ca\""
         }

@@ -86,7 +86,8 @@ impl Filler<'_> {
     }
 
     fn spend(&mut self, bytes: usize) -> Result<(), Problem> {
-        let too_large = || Problem::invalid(format!("the settings exceed {} KiB", LIMIT >> 10));
+        let advice = "for \"ca\", take the bundle of the database's region in place of a global one";
+        let too_large = || Problem::invalid(format!("the settings exceed {} KiB; {advice}", LIMIT >> 10));
         self.room = self.room.checked_sub(bytes).ok_or_else(too_large)?;
         Ok(())
     }

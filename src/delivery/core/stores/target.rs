@@ -34,6 +34,29 @@ pub struct Login {
     pub tls: TlsMode,
     /// The only authorities to trust, as PEM. Without it the public ones are trusted.
     pub ca: Option<String>,
+    /// PostgreSQL's parameter `options`.
+    pub options: Option<String>,
+}
+
+impl Login {
+    /// The schemas that `options` puts on the search path, as the server's catalogue spells them.
+    pub fn search_path(&self) -> Vec<String> {
+        let options = self.options.as_deref().unwrap_or_default().replace(r"\\", "\u{1}").replace(r"\ ", "\0");
+        let value = |word: &str| {
+            Some(word.trim_start_matches("-c").trim_start_matches("--").strip_prefix("search_path=")?.to_owned())
+        };
+        let path = options.split_whitespace().filter_map(value).next_back().unwrap_or_default();
+        let schema = |name: &str| match name.strip_prefix('"').and_then(|name| name.strip_suffix('"')) {
+            Some(quoted) => quoted.replace("\"\"", "\""),
+            None => name.to_ascii_lowercase(),
+        };
+        let (path, mut is_quoted) = (path.replace('\0', " ").replace('\u{1}', r"\"), false);
+        let names = path.split(|c| {
+            is_quoted ^= c == '"';
+            c == ',' && !is_quoted
+        });
+        names.map(str::trim).filter(|name| !name.is_empty()).map(schema).collect()
+    }
 }
 
 impl Connection {
@@ -68,6 +91,7 @@ impl Connection {
             database: url.get(&["dbname", "database"]).map(str::to_owned),
             tls,
             ca: self.ca.clone(),
+            options: url.get(&["options"]).map(str::to_owned),
         };
         Ok(Some(Target { addresses, login: Some(login) }))
     }

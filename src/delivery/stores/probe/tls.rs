@@ -4,12 +4,14 @@ use std::sync::{Arc, LazyLock};
 
 use bko_delivery_core::stores::{Login, Problem, TlsMode};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
-use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
+use rustls::client::verify_server_cert_signed_by_trust_anchor;
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature_with_raw_key};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
-use rustls::{ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+
+use super::certificate;
 
 pub(crate) fn config(login: &Login) -> Result<ClientConfig, Problem> {
     static PUBLIC: LazyLock<Option<ClientConfig>> = LazyLock::new(|| bko_registry::tls_config(b"").ok());
@@ -29,16 +31,27 @@ pub(crate) fn config(login: &Login) -> Result<ClientConfig, Problem> {
     Ok(config)
 }
 
-fn roots(pem: &str) -> Result<RootCertStore, Problem> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(CertificateDer::pem_slice_iter(pem.as_bytes()).map_while(Result::ok));
-    if roots.is_empty() { Err(Problem::invalid("setting \"ca\" holds no PEM certificate")) } else { Ok(roots) }
+fn roots(pem: &str) -> Result<Roots, Problem> {
+    let given: Vec<_> = CertificateDer::pem_slice_iter(pem.as_bytes()).map_while(Result::ok).collect();
+    let mut store = RootCertStore::empty();
+    store.add_parsable_certificates(given.iter().cloned());
+    if store.is_empty() {
+        Err(Problem::invalid("setting \"ca\" holds no PEM certificate"))
+    } else {
+        Ok(Roots { store, given })
+    }
+}
+
+#[derive(Debug)]
+struct Roots {
+    store: RootCertStore,
+    given: Vec<CertificateDer<'static>>,
 }
 
 /// Checks as libpq does: the chain whenever there are authorities, and the name only for `verify-full`.
 #[derive(Debug)]
 struct Verifier {
-    roots: Option<RootCertStore>,
+    roots: Option<Roots>,
     check_name: bool,
     algorithms: WebPkiSupportedAlgorithms,
 }
@@ -52,12 +65,26 @@ impl ServerCertVerifier for Verifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let leaf = ParsedCertificate::try_from(leaf)?;
-        if let Some(roots) = &self.roots {
-            verify_server_cert_signed_by_trust_anchor(&leaf, roots, intermediates, now, self.algorithms.all)?;
+        let parsed = certificate::parse(leaf)?;
+        match &self.roots {
+            None => {}
+            Some(roots) if roots.given.contains(leaf) => certificate::check_dates(&parsed, now)?,
+            Some(roots) if certificate::is_version_1(&parsed) => {
+                certificate::check_chain(&parsed, intermediates, &roots.given, now)?;
+            }
+            Some(roots) => {
+                let leaf = ParsedCertificate::try_from(leaf)?;
+                verify_server_cert_signed_by_trust_anchor(
+                    &leaf,
+                    &roots.store,
+                    intermediates,
+                    now,
+                    self.algorithms.all,
+                )?;
+            }
         }
         if self.check_name {
-            verify_server_name(&leaf, name)?;
+            certificate::check_name(&parsed, name)?;
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -68,7 +95,13 @@ impl ServerCertVerifier for Verifier {
         leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, leaf, signed, &self.algorithms)
+        // rustls would take the key only out of a certificate of version 3.
+        let parsed = certificate::parse(leaf)?;
+        let key = &parsed.public_key().subject_public_key.data;
+        let fitting = self.algorithms.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
+        let is_valid =
+            fitting.flat_map(|(_, all)| *all).any(|it| it.verify_signature(key, message, signed.signature()).is_ok());
+        if is_valid { Ok(HandshakeSignatureValid::assertion()) } else { Err(CertificateError::BadSignature.into()) }
     }
 
     fn verify_tls13_signature(
@@ -77,7 +110,8 @@ impl ServerCertVerifier for Verifier {
         leaf: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, leaf, signed, &self.algorithms)
+        let parsed = certificate::parse(leaf)?;
+        verify_tls13_signature_with_raw_key(message, &parsed.public_key().raw.into(), signed, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

@@ -33,8 +33,7 @@ const STATEMENT: [(&str, &str); 8] = [
 ];
 
 const OTHER_SETTINGS: &str = "'distributed_ddl_task_timeout', 'insert_quorum', 'insert_quorum_timeout',
-  'receive_timeout', 'skip_unavailable_shards', 'database_replicated_allow_replicated_engine_arguments',
-  'send_progress_in_http_headers'";
+  'receive_timeout', 'skip_unavailable_shards', 'send_progress_in_http_headers'";
 
 /// Tells servers apart, even on one machine. It is selected from `system.databases`.
 const SERVER: &str = "concat(hostName(), ':', metadata_path)";
@@ -84,7 +83,7 @@ impl ClickHouse {
         let mut it =
             Self { http, facts, sharing: Sharing::Single, options: Options::new(""), prepared: false, epoch: 0 };
         it.sharing = match engine.as_str() {
-            "Replicated" => Sharing::Replicated,
+            "Replicated" => it.demand_one_shard().await.map(|()| Sharing::Replicated)?,
             "Shared" => Sharing::Shared,
             _ => it.find_sharing().await?,
         };
@@ -224,5 +223,17 @@ impl Engine for ClickHouse {
 
     async fn hosts(&mut self) -> Result<Vec<Host>, Problem> {
         self.compare_hosts().await
+    }
+
+    async fn rows(&mut self, table: &str) -> Result<Option<Vec<serde_json::Value>>, Problem> {
+        let name = table.splitn(2, '.').map(http::name).collect::<Vec<_>>().join(".");
+        match self.http.post(&format!("SELECT * FROM {name} FORMAT JSONEachRow"), &[], PATIENCE).await? {
+            // There is no such table, or no such database.
+            Err(Exception { code: 60 | 81, .. }) => Ok(None),
+            Err(exception) => Err(self.http.explain(&exception)),
+            Ok(text) => {
+                text.lines().map(serde_json::from_str).collect::<Result<_, _>>().map(Some).map_err(|_| unreadable())
+            }
+        }
     }
 }

@@ -41,6 +41,7 @@ pub async fn migrate(
     let ended = pass.run().await.unwrap_or_else(|problem| {
         let pause = match problem.reason {
             "TableBusy" => options.lock_timeout,
+            "SessionEnded" => Duration::from_secs(300),
             "LockHeld" | "LockLost" | "Unreachable" | "StatementRunning" | "MutationRunning" | "MutationStuck" => {
                 plan::POLL
             }

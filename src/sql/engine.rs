@@ -31,7 +31,7 @@ impl Options {
 /// What a server says of itself.
 #[derive(Clone, Debug, Default)]
 pub struct Facts {
-    /// Equal for two connections to one physical database. It changes when PostgreSQL restarts.
+    /// Equal for two connections to one ledger. It changes when PostgreSQL restarts.
     pub id: String,
     /// The server's release.
     pub version: String,
@@ -83,6 +83,11 @@ pub trait Engine: Send {
     /// Compares the hosts of the cluster, if there is one.
     async fn hosts(&mut self) -> Result<Vec<Host>, Problem> {
         Ok(Vec::new())
+    }
+
+    /// The rows of `[SCHEMA.]TABLE`, each as an object, if it exists.
+    async fn rows(&mut self, _table: &str) -> Result<Option<Vec<serde_json::Value>>, Problem> {
+        Ok(None)
     }
 }
 

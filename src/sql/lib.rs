@@ -13,4 +13,4 @@ mod target;
 
 pub use driver::{Report, migrate};
 pub use engine::{Engine, FENCE, Facts, Host, Options, SESSION, lock_lost};
-pub use target::{Target, connect};
+pub use target::{Scope, Target, connect, connect_in};

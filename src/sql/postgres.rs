@@ -1,44 +1,33 @@
 //! The engine for PostgreSQL. Every write locks the epoch's row in its own transaction, so a stale holder commits
 //! nothing.
 
+mod home;
+mod session;
 mod wire;
 
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
-use bko_sql_core::{Effect, Entry, Outcome, Problem, Query, Snapshot, fingerprint};
+use bko_sql_core::{Effect, Entry, NO_TRANSACTION, Outcome, Problem, Query, Snapshot, fingerprint};
 
+use self::home::Home;
+use self::session::TIDY;
 use self::wire::{Rejection, Wire, denied};
 use crate::engine::{running, unreadable};
 use crate::target::{PATIENCE, unreachable};
-use crate::{Engine, Facts, Options, Target, lock_lost};
-
-/// The schema is fixed: a ledger that the search path finds is lost when a migration changes that path.
-const CREATE: &str = r#"SELECT pg_advisory_xact_lock(1651208031);
-CREATE TABLE IF NOT EXISTS public._bko_migrations (
-  epoch bigint, sequence bigint, "order" bigint NOT NULL, name text NOT NULL, checksum text NOT NULL,
-  state text NOT NULL, statement integer NOT NULL, "by" text NOT NULL, at timestamptz NOT NULL, detail json NOT NULL,
-  PRIMARY KEY (epoch, sequence));
-CREATE TABLE IF NOT EXISTS public._bko_lock (
-  one boolean PRIMARY KEY CHECK (one), epoch bigint NOT NULL, sequence bigint NOT NULL, holder text NOT NULL,
-  since timestamptz NOT NULL, until timestamptz);
-INSERT INTO public._bko_lock SELECT true, (SELECT coalesce(max(epoch), 0) FROM public._bko_migrations), 0, '', now()
-  WHERE NOT EXISTS (SELECT FROM public._bko_lock)"#;
+use crate::{Engine, Facts, Options, Scope, Target, lock_lost};
 
 /// A copy of a database has the identifiers of the original, but not its start time.
 const FACTS: &str = "SELECT unnest(ARRAY[extract(epoch FROM pg_postmaster_start_time()) || current_database(),
   current_setting('server_version'), session_user::text, current_setting('transaction_read_only'),
-  current_setting('standard_conforming_strings')])";
-
-const TABLES: &str = "SELECT to_json(now());
-  SELECT tablename FROM pg_tables WHERE schemaname = 'public' AND tablename IN ('_bko_migrations', '_bko_lock')";
-
-const LATEST: &str = r#"SELECT DISTINCT ON ("order") to_json(m) FROM public._bko_migrations m
-  ORDER BY "order", epoch DESC, sequence DESC"#;
+  current_setting('standard_conforming_strings'), coalesce(current_setting('transaction_timeout', true), '0')])";
 
 pub(crate) struct Postgres {
     wire: Wire,
     facts: Facts,
+    home: Home,
+    /// The role or the database has a `transaction_timeout`, which would end the session.
+    is_timed: bool,
     options: Options,
     /// The latest reading found ledger and lock.
     prepared: bool,
@@ -49,10 +38,10 @@ pub(crate) struct Postgres {
 
 impl Postgres {
     /// Connects to the first address that takes writes.
-    pub(crate) async fn connect(target: &Target) -> Result<Self, Problem> {
+    pub(crate) async fn connect(target: &Target, scope: &Scope) -> Result<Self, Problem> {
         let mut problem = unreachable();
         for (host, port) in &target.addresses {
-            match tokio::time::timeout(PATIENCE, Self::open(target, host, *port)).await {
+            match tokio::time::timeout(PATIENCE, Self::open(target, scope, host, *port)).await {
                 Ok(Ok(engine)) => return Ok(engine),
                 Ok(Err(found)) if problem.reason == "Unreachable" => problem = found,
                 _ => {}
@@ -61,10 +50,10 @@ impl Postgres {
         Err(problem)
     }
 
-    async fn open(target: &Target, host: &str, port: u16) -> Result<Self, Problem> {
+    async fn open(target: &Target, scope: &Scope, host: &str, port: u16) -> Result<Self, Problem> {
         let mut wire = Wire::open(target, host, port).await?;
-        let facts = <[String; 5]>::try_from(wire.ask(FACTS).await?.map_err(own)?);
-        let [id, version, role, read_only, conforming] = facts.map_err(|_| unreadable())?;
+        let facts = <[String; 6]>::try_from(wire.ask(FACTS).await?.map_err(unusable)?);
+        let [id, version, role, read_only, conforming, limit] = facts.map_err(|_| unreadable())?;
         if read_only == "on" {
             return Err(Problem::new(
                 "Standby",
@@ -75,8 +64,18 @@ impl Postgres {
             let message = "literals cannot be escaped; run: ALTER ROLE <user> SET standard_conforming_strings = on";
             return Err(Problem::new("ServerUnsupported", message));
         }
-        let facts = Facts { id: fingerprint(&id), version, server: fingerprint(&role) };
-        Ok(Self { wire, facts, options: Options::new(""), prepared: false, epoch: 0, sequence: 0 })
+        let home = Home::find(&mut wire, scope).await?;
+        let facts = Facts { id: fingerprint(&(id + &home.ledger())), version, server: fingerprint(&role) };
+        Ok(Self {
+            wire,
+            facts,
+            home,
+            is_timed: limit != "0",
+            options: Options::new(""),
+            prepared: false,
+            epoch: 0,
+            sequence: 0,
+        })
     }
 
     async fn ask(&mut self, sql: &str) -> Result<Vec<String>, Problem> {
@@ -84,7 +83,15 @@ impl Postgres {
         if answer.is_err() {
             self.roll_back().await?;
         }
-        answer.map_err(own)
+        answer.map_err(|rejection| self.own(rejection))
+    }
+
+    /// The problem when a statement on ledger or lock is rejected.
+    fn own(&self, rejection: Rejection) -> Problem {
+        match rejection.code.as_str() {
+            "42501" => denied(&format!("SELECT, INSERT, UPDATE ON {}, {}", self.home.ledger(), self.home.lock())),
+            _ => unusable(rejection),
+        }
     }
 
     async fn roll_back(&mut self) -> Result<(), Problem> {
@@ -100,13 +107,15 @@ impl Postgres {
     }
 
     /// Begins a transaction that holds the lock's row. If we freeze in it, the server ends the session.
-    async fn begin(&mut self, sequence: u64, timeout: Duration) -> Result<(), Problem> {
-        let [idle, lock, statement] = [self.options.lock_ttl, self.options.lock_timeout, timeout].map(milliseconds);
-        let (until, ours, last) = (self.until(), self.ours(), self.sequence);
+    async fn begin(&mut self, sequence: u64, timeout: Duration, isolation: Option<&str>) -> Result<(), Problem> {
+        let [idle, wait, statement] = [self.options.lock_ttl, self.options.lock_timeout, timeout].map(milliseconds);
+        let (lock, until, ours, last) = (self.home.lock(), self.until(), self.ours(), self.sequence);
+        let level = isolation.map(|level| format!(" ISOLATION LEVEL {level}")).unwrap_or_default();
         let sql = format!(
-            "BEGIN; SET LOCAL idle_in_transaction_session_timeout = {idle};
-             UPDATE public._bko_lock SET sequence = {sequence}, {until} WHERE {ours} AND sequence = {last} RETURNING 1;
-             SET LOCAL lock_timeout = {lock}; SET LOCAL statement_timeout = {statement}"
+            "BEGIN{level}; SET LOCAL idle_in_transaction_session_timeout = {idle}; {}
+             UPDATE {lock} SET sequence = {sequence}, {until} WHERE {ours} AND sequence = {last} RETURNING 1;
+             SET LOCAL lock_timeout = {wait}; SET LOCAL statement_timeout = {statement}",
+            self.own_settings("LOCAL")
         );
         if self.ask(&sql).await?.is_empty() {
             self.roll_back().await?;
@@ -115,18 +124,25 @@ impl Postgres {
         Ok(())
     }
 
-    /// Adds the row and commits. Deferred constraints are checked only now.
-    async fn commit(&mut self, row: &Entry, took: Duration, limit: Duration) -> Result<Result<(), Rejection>, Problem> {
+    /// Runs `last`, adds the row and commits. Deferred constraints are checked only now.
+    async fn commit(
+        &mut self,
+        last: &str,
+        row: &Entry,
+        took: Duration,
+        limit: Duration,
+    ) -> Result<Result<(), Rejection>, Problem> {
         let Entry { epoch, sequence, order, name, checksum, state, statement, by, mut detail, .. } = row.clone();
         detail.duration_ms = detail.duration_ms.saturating_add(took.as_millis() as u64);
         let (state, detail) = (format!("{state:?}").to_lowercase(), serde_json::to_string(&detail).unwrap_or_default());
         let [name, checksum, by, detail] = [name, checksum, by, detail].map(|text| literal(&text));
         let slow = took > self.options.lock_ttl / 10;
-        let prolong = if slow { format!("UPDATE public._bko_lock SET {};", self.until()) } else { String::new() };
+        let prolong = if slow { format!("UPDATE {} SET {};", self.home.lock(), self.until()) } else { String::new() };
         let sql = format!(
-            "SET LOCAL role TO DEFAULT; SET LOCAL synchronous_commit = on; {prolong}
-             INSERT INTO public._bko_migrations VALUES ({epoch}, {sequence}, {order}, {name}, {checksum}, '{state}',
-               {statement}, {by}, clock_timestamp(), {detail}); COMMIT"
+            "{last} SET LOCAL role TO DEFAULT; SET LOCAL synchronous_commit = on; {prolong}
+             INSERT INTO {} VALUES ({epoch}, {sequence}, {order}, {name}, {checksum}, '{state}',
+               {statement}, {by}, clock_timestamp(), {detail}); COMMIT",
+            self.home.ledger()
         );
         let answer = self.wire.run(&[&sql], limit).await?;
         match answer {
@@ -165,18 +181,26 @@ impl Engine for Postgres {
     }
 
     async fn read(&mut self) -> Result<Snapshot, Problem> {
-        let found = self.ask(TABLES).await?;
+        let (ledger, lock, schema) = (self.home.ledger(), self.home.lock(), literal(&self.home.schema));
+        let tables = format!(
+            "SELECT to_json(now()); SELECT tablename FROM pg_tables
+             WHERE schemaname = {schema} AND tablename IN ('_bko_migrations', '_bko_lock')"
+        );
+        let found = self.ask(&tables).await?;
         let now = found.first().and_then(|now| serde_json::from_str(now).ok()).ok_or_else(unreadable)?;
         let (mut snapshot, has) = (Snapshot { now, ..Snapshot::default() }, |name| found.iter().any(|it| it == name));
         if has("_bko_migrations") {
-            for row in self.ask(LATEST).await? {
+            let latest = format!(
+                r#"SELECT DISTINCT ON ("order") to_json(m) FROM {ledger} m ORDER BY "order", epoch DESC, sequence DESC"#
+            );
+            for row in self.ask(&latest).await? {
                 snapshot.ledger.add(serde_json::from_str(&row).map_err(|_| unreadable())?);
             }
         }
         snapshot.lock.epoch = snapshot.ledger.entries().map(|entry| entry.epoch).max().unwrap_or(0);
         self.prepared = false;
         if has("_bko_lock")
-            && let Some(lock) = self.ask("SELECT to_json(l) FROM public._bko_lock l").await?.first()
+            && let Some(lock) = self.ask(&format!("SELECT to_json(l) FROM {lock} l")).await?.first()
         {
             let written = snapshot.lock.epoch;
             snapshot.lock = serde_json::from_str(lock).map_err(|_| unreadable())?;
@@ -189,15 +213,13 @@ impl Engine for Postgres {
 
     async fn acquire(&mut self, epoch: u64, options: &Options) -> Result<bool, Problem> {
         if !self.prepared {
-            let explain =
-                |it: Rejection| if it.code == "42501" { denied("USAGE, CREATE ON SCHEMA public") } else { own(it) };
-            self.wire.ask(CREATE).await?.map_err(explain)?;
+            self.home.create(&mut self.wire).await?;
         }
         self.options = options.clone();
-        let (holder, until) = (literal(&options.holder), self.until());
+        let (lock, holder, until) = (self.home.lock(), literal(&options.holder), self.until());
         let sql = format!(
-            "UPDATE public._bko_lock SET epoch = {epoch}, sequence = 0, holder = {holder}, since = now(), {until}
-             WHERE one IN (SELECT one FROM public._bko_lock WHERE epoch < {epoch} FOR UPDATE SKIP LOCKED) RETURNING 1"
+            "UPDATE {lock} SET epoch = {epoch}, sequence = 0, holder = {holder}, since = now(), {until}
+             WHERE one IN (SELECT one FROM {lock} WHERE epoch < {epoch} FOR UPDATE SKIP LOCKED) RETURNING 1"
         );
         let won = !self.ask(&sql).await?.is_empty();
         if won {
@@ -207,44 +229,68 @@ impl Engine for Postgres {
     }
 
     async fn release(&mut self) -> Result<(), Problem> {
-        self.ask(&format!("UPDATE public._bko_lock SET until = NULL WHERE {}", self.ours())).await.map(drop)
+        self.ask(&format!("UPDATE {} SET until = NULL WHERE {}", self.home.lock(), self.ours())).await.map(drop)
     }
 
     async fn append(&mut self, row: &Entry) -> Result<(), Problem> {
-        self.begin(row.sequence, PATIENCE).await?;
-        self.commit(row, Duration::ZERO, PATIENCE).await?.map_err(own)
+        self.begin(row.sequence, PATIENCE, None).await?;
+        self.commit("", row, Duration::ZERO, PATIENCE).await?.map_err(|rejection| self.own(rejection))
     }
 
     async fn transact(&mut self, queries: &[Query], row: &Entry, timeout: Duration) -> Result<Outcome, Problem> {
         let (begin, limit) = (Instant::now(), timeout.saturating_add(PATIENCE));
-        self.begin(row.sequence, timeout).await?;
+        self.begin(row.sequence, timeout, queries.iter().rev().find_map(|query| query.isolation)).await?;
+        let settings = queries.first().map(Query::settings).unwrap_or_default();
+        if let Some(failure) = self.replay("", settings, timeout).await? {
+            return Ok(failure);
+        }
         for (index, query) in queries.iter().enumerate() {
-            let Err(Rejection { code, message }) = self.wire.run(&[&tagged(query, row)], limit).await? else {
-                continue;
-            };
+            let mut sql = self.tagged(query, row);
+            if query.changes_session {
+                sql += &self.guards(timeout);
+            }
+            let Err(Rejection { code, message }) = self.wire.run(&[&sql], limit).await? else { continue };
             self.roll_back().await?;
             let number = (row.statement + index + 1).saturating_sub(queries.len());
             if matches!(code.as_str(), "55P03" | "40P01" | "40001") {
                 let message = format!("statement {number} gave way to another session's lock; it is tried again");
                 return Err(Problem::new("TableBusy", message));
             }
-            return Ok(Outcome::Failed(format!("statement {number}: {message}")));
+            let advice = match code.as_str() {
+                "25001" | "2D000" | "55P04" => {
+                    format!("; with the comment `{NO_TRANSACTION}`, each statement runs by itself")
+                }
+                _ => String::new(),
+            };
+            return Ok(Outcome::Failed(format!("statement {number}: {message}{advice}")));
         }
-        Ok(match self.commit(row, begin.elapsed(), limit).await? {
+        // Deferred triggers still need the file's settings and tables.
+        let is_changed = !settings.is_empty() || queries.iter().any(|query| query.changes_session);
+        let last = if is_changed { format!("SET CONSTRAINTS ALL IMMEDIATE; {TIDY};") } else { String::new() };
+        Ok(match self.commit(&last, row, begin.elapsed(), limit).await? {
             Ok(()) => Outcome::Done,
-            Err(rejection) if rejection.code == "42501" && rejection.message.contains("_bko_") => Err(own(rejection))?,
+            Err(rejection) if rejection.code == "42501" && rejection.message.contains("_bko_") => {
+                Err(self.own(rejection))?
+            }
             Err(Rejection { message, .. }) => Outcome::Failed(format!("at the commit: {message}")),
         })
     }
 
     async fn look(&mut self) -> Result<(), Problem> {
-        self.begin(self.sequence, PATIENCE).await
+        self.begin(self.sequence, PATIENCE, None).await
     }
 
     /// The look's transaction ends in the same write. Until then nobody takes over, unless the session is dead.
     async fn send(&mut self, query: &Query, row: &Entry, timeout: Duration) -> Result<Outcome, Problem> {
         let harmless = row.detail.repeatable || row.detail.effect != Effect::Any;
-        let outcome = match self.wire.run(&["COMMIT", &tagged(query, row)], timeout).await? {
+        let own = self.own_settings("SESSION");
+        if let Some(failure) = self.replay(&own, query.settings(), timeout).await? {
+            return Ok(failure);
+        }
+        // In one write, so that a pooler gives the session to nobody before it is tidy.
+        let is_changed = !own.is_empty() || !query.settings().is_empty() || query.changes_session;
+        let (sql, tidy) = (self.tagged(query, row), is_changed.then_some(TIDY));
+        let outcome = match self.wire.run_before(&["COMMIT", &sql], tidy, timeout).await? {
             Ok(()) => Outcome::Done,
             Err(Rejection { code, message }) if harmless || code.starts_with("42") => Outcome::Failed(message),
             Err(Rejection { message, .. }) => Outcome::Doubtful(format!("it may be half done: {message}")),
@@ -267,19 +313,28 @@ impl Engine for Postgres {
         self.check_index(row, Outcome::Untraced("no reply was recorded, and it is not in pg_stat_activity".into()))
             .await
     }
-}
 
-/// The problem when a statement of our own is rejected.
-fn own(Rejection { code, message }: Rejection) -> Problem {
-    match code.as_str() {
-        "42501" => denied("SELECT, INSERT, UPDATE ON public._bko_migrations, public._bko_lock"),
-        "25006" => Problem::new("Standby", "the server has become read-only; waiting for a primary"),
-        _ => Problem::new("LedgerUnavailable", format!("the ledger cannot be used: {message}")),
+    async fn rows(&mut self, table: &str) -> Result<Option<Vec<serde_json::Value>>, Problem> {
+        let name = table.splitn(2, '.').map(home::identifier).collect::<Vec<_>>().join(".");
+        // Both requests are transactions of their own.
+        let own = self.own_settings("LOCAL");
+        let explain =
+            |it: Rejection| if it.code == "42501" { denied(&format!("SELECT ON {name}")) } else { unusable(it) };
+        if self.wire.ask(&format!("{own} SELECT to_regclass({})", literal(&name))).await?.map_err(explain)?.is_empty() {
+            return Ok(None);
+        }
+        let rows =
+            self.wire.ask(&format!("{own} SELECT to_json(bko_row) FROM {name} bko_row")).await?.map_err(explain)?;
+        rows.iter().map(|row| serde_json::from_str(row).map_err(|_| unreadable())).collect::<Result<_, _>>().map(Some)
     }
 }
 
-fn tagged(query: &Query, row: &Entry) -> String {
-    format!("/* {} */ {}", row.detail.query_id, query.text)
+/// The problem when a statement of our own is rejected, and no right is lacking.
+fn unusable(Rejection { code, message }: Rejection) -> Problem {
+    match code.as_str() {
+        "25006" => Problem::new("Standby", "the server has become read-only; waiting for a primary"),
+        _ => Problem::new("LedgerUnavailable", format!("the ledger cannot be used: {message}")),
+    }
 }
 
 fn literal(text: &str) -> String {

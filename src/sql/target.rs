@@ -34,10 +34,25 @@ pub struct Target {
     pub cluster: Option<String>,
 }
 
+/// The part of a PostgreSQL database that migrations work in.
+#[derive(Clone, Debug, Default)]
+pub struct Scope {
+    /// The schemas in which names are looked up. The first has the ledger. Without any, that is in `public`.
+    pub search_path: Vec<String>,
+    /// Order and name of the migrations. If a release that knew no search path has one of them in `public`, they go
+    /// on there, and without the search path.
+    pub migrations: Vec<(u64, String)>,
+}
+
 /// Logs in. Nothing is kept between connections, so new credentials count from the next one.
 pub async fn connect(target: &Target) -> Result<Box<dyn Engine>, Problem> {
+    connect_in(target, &Scope::default()).await
+}
+
+/// The same, for a part of the database.
+pub async fn connect_in(target: &Target, scope: &Scope) -> Result<Box<dyn Engine>, Problem> {
     Ok(match target.dialect {
-        Dialect::Postgres => Box::new(Postgres::connect(target).await?),
+        Dialect::Postgres => Box::new(Postgres::connect(target, scope).await?),
         Dialect::ClickHouse => Box::new(ClickHouse::connect(target).await?),
     })
 }
@@ -65,6 +80,10 @@ pub(crate) fn login_failed() -> Problem {
 pub(crate) fn broken(error: &(dyn Error + 'static)) -> Problem {
     if error.is::<rustls::Error>() {
         return Problem::new("TlsFailed", "the TLS handshake fails; check the authority, the host name and the port");
+    }
+    if error.to_string() == "server does not support TLS" {
+        let message = "the server offers no TLS, and migrations use none only with the setting `sslmode: disable`";
+        return Problem::new("TlsFailed", message);
     }
     // Its `source` skips the error that it wraps.
     match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {

@@ -9,6 +9,7 @@ pub(crate) fn check(data: &[u8]) -> usize {
     for script in scripts.iter().flatten() {
         assert!(script.segments().into_iter().flatten().eq(0..script.statements.len()), "{text:?}");
         let count = |text: &str| Script::parse(script.dialect, text).map(|again| again.statements.len());
+        assert!(script.remarks().iter().all(|(line, _)| *line <= text.split('\n').count()), "{text:?}");
         for statement in script.statements.iter().filter(|statement| !statement.text.starts_with('\u{feff}')) {
             assert_eq!(count(&statement.text), Ok(1), "{text:?}");
         }

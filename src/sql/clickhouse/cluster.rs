@@ -62,6 +62,17 @@ impl ClickHouse {
         Ok(())
     }
 
+    /// A `Replicated` database chooses the path of each table itself, and gives each shard its own rows.
+    pub(super) async fn demand_one_shard(&self) -> Result<(), Problem> {
+        let sql = "SELECT DISTINCT shard_num FROM system.clusters WHERE cluster = currentDatabase()";
+        if self.http.select::<1>(sql).await?.len() > 1 {
+            let message = "this Replicated database has several shards, and each would get a ledger of its own; \
+                           use one shard, or an Atomic database with `cluster`";
+            return Err(Problem::new("ServerUnsupported", message));
+        }
+        Ok(())
+    }
+
     async fn members(&self, cluster: &str) -> Result<Vec<String>, Problem> {
         let host = "concat(host_name, ':', toString(port)) AS host";
         let sql =

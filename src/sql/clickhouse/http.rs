@@ -3,7 +3,7 @@
 use std::io::Write as _;
 use std::time::Duration;
 
-use bko_sql_core::Problem;
+use bko_sql_core::{Problem, fingerprint};
 use flate2::write::GzEncoder;
 
 use crate::Target;
@@ -60,6 +60,8 @@ impl Http {
         let mut body = GzEncoder::new(Vec::new(), flate2::Compression::none());
         let body = body.write_all(sql.as_bytes()).and_then(|()| body.finish()).map_err(|error| broken(&error))?;
         let request = self.client.post(&self.url).basic_auth(&self.target.user, Some(&self.target.password));
+        // ClickHouse Cloud sends all requests with one tag to one replica.
+        let request = request.header("x-clickhouse-replica-tag", format!("bko-{}", fingerprint(&self.target.database)));
         let request = request.query(&parameters).header("content-encoding", "gzip").body(body).timeout(limit);
         let watched = with.iter().any(|(name, _)| *name == "query_id");
         let failed = |error: reqwest::Error| if watched && error.is_timeout() { running() } else { broken(&error) };

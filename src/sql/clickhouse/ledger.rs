@@ -129,8 +129,8 @@ impl ClickHouse {
         let engine = match &self.sharing {
             Sharing::Single => self.demand_one_host().await.map(|()| "MergeTree()".to_owned())?,
             Sharing::Shared => "MergeTree()".to_owned(),
-            // One ledger for all shards.
-            Sharing::Replicated => "ReplicatedMergeTree('/clickhouse/bko/{uuid}', '{shard}-{replica}')".to_owned(),
+            // Such a database refuses a path of ours.
+            Sharing::Replicated => "ReplicatedMergeTree".to_owned(),
             Sharing::Keeper(path) => {
                 let sharded =
                     !self.http.run("SELECT 1 FROM system.macros WHERE macro = 'shard'", &[]).await?.is_empty();
@@ -143,8 +143,7 @@ impl ClickHouse {
         let settings = if durable { "SETTINGS fsync_after_insert = 1, fsync_part_directory = 1" } else { "" };
         let head = format!("CREATE TABLE IF NOT EXISTS {}", self.ledger());
         let body = format!("({COLUMNS}) ENGINE = {engine} ORDER BY (epoch, sequence) {settings}");
-        let with =
-            [("distributed_ddl_task_timeout", "0"), ("database_replicated_allow_replicated_engine_arguments", "1")];
+        let with = [("distributed_ddl_task_timeout", "0")];
         self.http.run(&format!("{head} {body}"), &with).await?;
         if let (Sharing::Keeper(_), Some(cluster)) = (&self.sharing, &self.http.target.cluster) {
             self.http.run(&format!("{head} ON CLUSTER {} {body}", name(cluster)), &with).await?;

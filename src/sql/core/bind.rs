@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::ops::Range;
+use std::sync::Arc;
 
+use crate::form::Session;
 use crate::token::{self, Kind, Token};
 use crate::{Dialect, Form, Problem, SIZE_LIMIT, Script, Statement, fingerprint, form};
 
@@ -15,7 +17,7 @@ const MESSAGE_LIMIT: usize = 1000;
 /// A place in a statement that is replaced.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Hole {
-    range: Range<usize>,
+    pub(crate) range: Range<usize>,
     /// `None` for the escape `$${`.
     pub(crate) name: Option<String>,
     within: Kind,
@@ -36,6 +38,24 @@ pub struct Query {
     pub text: String,
     /// The [`fingerprint`] of the index that it builds or the table that it mutates.
     pub subject: Option<String>,
+    /// The isolation level that its transaction must begin with.
+    pub isolation: Option<&'static str>,
+    /// It changes the session: a setting, or a temporary table.
+    pub changes_session: bool,
+    /// The settings of the whole file, and how many of them stand before this statement.
+    settings: (Arc<[String]>, usize),
+}
+
+impl Query {
+    /// A statement that stands alone.
+    pub fn new(text: String) -> Self {
+        Self { text, subject: None, isolation: None, changes_session: false, settings: Default::default() }
+    }
+
+    /// The earlier statements of its file that set something for the session. They hold secrets.
+    pub fn settings(&self) -> &[String] {
+        &self.settings.0[..self.settings.1]
+    }
 }
 
 impl fmt::Debug for Bound {
@@ -81,8 +101,15 @@ impl Script {
             return Err(Problem::new("TooLarge", "the values of the variables add more than 900 KiB"));
         }
         let queries = self.statements.iter().map(|statement| query(self.dialect, statement, variables));
+        let (mut queries, mut settings) = (queries.collect::<Result<Vec<_>, _>>()?, Vec::new());
+        for (query, statement) in queries.iter_mut().zip(&self.statements) {
+            query.settings.1 = settings.len();
+            settings.extend((statement.form.traits.session == Session::Sets).then(|| query.text.clone()));
+        }
+        let settings = Arc::<[String]>::from(settings);
+        queries.iter_mut().for_each(|query| query.settings.0 = Arc::clone(&settings));
         let values = self.variables().into_iter().filter_map(|name| variables.get(name).cloned()).collect();
-        Ok(Bound { queries: queries.collect::<Result<_, _>>()?, values })
+        Ok(Bound { queries, values })
     }
 }
 
@@ -104,25 +131,35 @@ fn query(dialect: Dialect, statement: &Statement, variables: &BTreeMap<String, S
         copied = hole.range.end;
     }
     text += &statement.text[copied..];
+    let with = |text, subject: Option<&str>| Query {
+        subject: subject.map(fingerprint),
+        isolation: statement.form.traits.isolation,
+        changes_session: statement.form.traits.session != Session::Nothing,
+        ..Query::new(text)
+    };
     if statement.holes.is_empty() {
-        return Ok(Query { text, subject: statement.subject.as_deref().map(fingerprint) });
+        return Ok(with(text, statement.subject.as_deref()));
     }
     // The harmless characters still spell `--` and `COMMIT`.
     let tokens = token::tokens(dialect, &text).unwrap_or_default();
     let words = token::words(&text, &tokens);
-    let essence = |form: &Form| (form.transactional, form.local, form.repeatable, form.compound, form.effect);
-    let same = form::of(dialect, &words).is_ok_and(|form| essence(&form) == essence(&statement.form));
+    let essence =
+        |form: &Form| (form.transactional, form.local, form.repeatable, form.compound, form.effect, form.traits);
+    let same = form::control(dialect, &words).is_none()
+        && form::of(dialect, &words).is_ok_and(|form| essence(&form) == essence(&statement.written));
     if !same || words.is_empty() || shape(&tokens) != statement.shape {
         let names: BTreeSet<_> = statement.holes.iter().filter_map(|hole| hole.name.as_deref()).collect();
         let message = format!("a value of {names:?} changes the kind of statement, or begins a comment or a literal");
         return Err(at_line(Problem::new("VariableUnsafe", message)));
     }
-    Ok(Query { subject: form::subject(statement.form.effect, &words).as_deref().map(fingerprint), text })
+    let subject = form::subject(statement.form.effect, &words);
+    Ok(with(text, subject.as_deref()))
 }
 
 fn fill(hole: &Hole, variables: &BTreeMap<String, String>) -> Result<String, Problem> {
     let Some(name) = &hole.name else { return Ok("${".to_owned()) };
-    let missing = || Problem::new("VariableMissing", format!("variable {name} is not set; for the text, write $${{"));
+    let advice = "set it in envFrom; if it is text, write $${, or the comment `-- bko:no-variables`";
+    let missing = || Problem::new("VariableMissing", format!("variable {name} is not set; {advice}"));
     let value = variables.get(name).ok_or_else(missing)?;
     let fault = match hole.within {
         _ if value.contains('\0') => "holds a NUL",
@@ -139,18 +176,29 @@ fn find(text: &str) -> impl Iterator<Item = (Range<usize>, Option<&str>)> {
         if text[..at].ends_with('$') {
             return Some((at - 1..at + 2, None));
         }
-        let rest = &text[at + 2..];
-        let (name, rest) = rest.split_at(rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_')?);
-        let valid = rest.starts_with('}') && name.starts_with(|c: char| !c.is_ascii_digit());
-        valid.then_some((at..at + name.len() + 3, Some(name)))
+        name(&text[at + 2..]).map(|name| (at..at + name.len() + 3, Some(name)))
     })
 }
 
-/// The text with letters in place of each hole.
-pub(crate) fn mask(text: &str) -> String {
-    let mut bytes = text.as_bytes().to_vec();
-    find(text).for_each(|(range, _)| bytes[range].fill(b'z'));
-    String::from_utf8_lossy(&bytes).into_owned()
+/// The name of the variable whose `${` stands before this text.
+pub(crate) fn name(text: &str) -> Option<&str> {
+    let (name, rest) = text.split_at(text.find(|c: char| !c.is_ascii_alphanumeric() && c != '_')?);
+    (rest.starts_with('}') && name.starts_with(|c: char| !c.is_ascii_digit())).then_some(name)
+}
+
+/// The text with letters in place of each hole that would mislead the tokenizer.
+///
+/// `$${` opens a quote, as it does for the server. Where it would close one, no SQL can follow, so it is the escape.
+pub(crate) fn mask(dialect: Dialect, text: &str) -> String {
+    let masked = |escapes: bool| {
+        let mut bytes = text.as_bytes().to_vec();
+        find(text).filter(|(_, name)| escapes || name.is_some()).for_each(|(range, _)| bytes[range].fill(b'z'));
+        String::from_utf8_lossy(&bytes).into_owned()
+    };
+    let closes =
+        |token: &Token| text[token.range.clone()].starts_with("$$") && text[token.range.end..].starts_with('{');
+    let plain = masked(false);
+    if text.contains("$${") && token::leading(dialect, &plain).0.iter().any(closes) { masked(true) } else { plain }
 }
 
 /// The holes of a statement that has these tokens.
@@ -162,6 +210,7 @@ pub(crate) fn holes(text: &str, tokens: &[Token]) -> Vec<Hole> {
         let before = || tokens[..index].iter().rfind(|token| token.kind != Kind::Comment);
         let within = match tokens.get(index)?.kind {
             Kind::Comment => return None,
+            _ if name.is_none() && tokens[index].range.start == tokens[0].range.start + range.start => return None,
             Kind::EscapedLiteral if escaped => Kind::Other,
             Kind::Literal if before().is_some_and(|token| token.kind != Kind::Other) => Kind::Other,
             kind => kind,

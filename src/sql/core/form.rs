@@ -1,5 +1,8 @@
 //! What the words of a statement tell: whether it is allowed, fits into a transaction, and may be repeated.
 
+mod clickhouse;
+mod postgres;
+
 use crate::Dialect;
 
 /// How a statement must be run.
@@ -17,6 +20,40 @@ pub struct Form {
     pub cluster: Option<String>,
     /// What it may leave behind.
     pub effect: Effect,
+    pub(crate) traits: Traits,
+}
+
+/// What only PostgreSQL's statements have.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Traits {
+    pub(crate) session: Session,
+    /// The level that it asks of its transaction.
+    pub(crate) isolation: Option<&'static str>,
+    /// Whether it fits into a transaction depends on more than its words.
+    pub(crate) may_fit: bool,
+    /// It runs code, which may commit.
+    pub(crate) is_procedural: bool,
+    /// It makes a table that ends with its transaction.
+    pub(crate) is_fleeting: bool,
+}
+
+/// What a statement does to its session.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Session {
+    #[default]
+    Nothing,
+    /// It only sets something, so it can be sent again for each later transaction.
+    Sets,
+    /// It leaves something that cannot be made again, such as a temporary table.
+    Keeps,
+}
+
+/// A statement that begins or ends a transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Control {
+    /// With the isolation level, if it names one.
+    Begin(Option<&'static str>),
+    Commit,
 }
 
 /// What a statement outside a transaction may leave behind.
@@ -73,123 +110,31 @@ impl Outline {
     }
 }
 
+/// `None` for any other statement.
+pub(crate) fn control(dialect: Dialect, words: &[&str]) -> Option<Result<Control, Refusal>> {
+    let outline = Outline::new(words);
+    let refused = |instead| Some(Err(("TransactionControl", instead)));
+    if outline.begins("ABORT|PREPARE TRANSACTION|COMMIT PREPARED") || (outline.begins("ROLLBACK") && !outline.has("TO"))
+    {
+        return refused("a migration commits or fails; remove this statement, or raise an error in its place");
+    }
+    let begins = outline.begins("BEGIN|START TRANSACTION");
+    match dialect {
+        _ if !begins && !outline.begins("COMMIT|END") => None,
+        Dialect::ClickHouse => refused("remove this statement; each statement of ClickHouse runs by itself"),
+        Dialect::Postgres if begins => Some(postgres::isolation(&outline).map(Control::Begin)),
+        Dialect::Postgres if outline.has("AND CHAIN") => refused("write COMMIT and BEGIN in place of AND CHAIN"),
+        Dialect::Postgres => Some(Ok(Control::Commit)),
+    }
+}
+
+/// The form of a statement that is no [`control`].
 pub(crate) fn of(dialect: Dialect, words: &[&str]) -> Result<Form, Refusal> {
     let outline = Outline::new(words);
-    if outline.begins("BEGIN|START TRANSACTION|COMMIT|END|ABORT|PREPARE TRANSACTION")
-        || (outline.begins("ROLLBACK") && !outline.has("TO"))
-    {
-        return Err(("TransactionControl", "remove this statement; transactions are begun and committed for you"));
-    }
     match dialect {
-        Dialect::Postgres => refuse_in_postgres(&outline, words).map(|()| postgres(&outline, words)),
-        Dialect::ClickHouse => refuse_in_clickhouse(&outline).map(|()| clickhouse(&outline, words)),
+        Dialect::Postgres => postgres::refuse(&outline, words).and_then(|()| postgres::form(&outline, words)),
+        Dialect::ClickHouse => clickhouse::refuse(&outline).map(|()| clickhouse::form(&outline, words)),
     }
-}
-
-fn refuse_in_postgres(outline: &Outline, words: &[&str]) -> Result<(), Refusal> {
-    if outline.begins("COPY") && words.iter().any(|word| ["STDIN", "STDOUT"].contains(&&*word.to_ascii_uppercase())) {
-        return Err(("InlineData", "COPY has no STDIN or STDOUT here; write INSERT … VALUES (pg_dump --inserts)"));
-    }
-    if (outline.begins("SET|RESET") && !outline.begins("SET LOCAL|SET CONSTRAINTS"))
-        || set_configs(outline, words).any(|local| !local)
-    {
-        return Err(("SessionState", "a setting of the session would outlive the migration; write SET LOCAL"));
-    }
-    if outline.begins("CREATE TEMP TABLE|CREATE TEMPORARY TABLE") && !outline.has("ON COMMIT DROP") {
-        return Err(("SessionState", "a temporary table would outlive the migration; add ON COMMIT DROP"));
-    }
-    if outline.begins("PREPARE|LISTEN|DISCARD") {
-        return Err(("SessionState", "this changes the session, which a pooler shares with others; remove it"));
-    }
-    Ok(())
-}
-
-/// For each call of `set_config` that the statement makes, whether its last argument is `true`.
-fn set_configs(outline: &Outline, words: &[&str]) -> impl Iterator<Item = bool> {
-    let calls = |words: &&[&str]| matches!(words, [name, "(", ..] if bare(name).eq_ignore_ascii_case("set_config"));
-    let local = |words: &[&str]| {
-        let mut depth = 0;
-        let last = words[1..].iter().position(|word| {
-            depth += i32::from(*word == "(") - i32::from(*word == ")");
-            depth == 0
-        });
-        last.is_some_and(|last| words[last - 1] == "," && words[last].eq_ignore_ascii_case("true"))
-    };
-    // A definition only stores the call.
-    let end = if outline.begins("CREATE|ALTER|DROP|GRANT|REVOKE|COMMENT") { 0 } else { words.len() };
-    (0..end).map(move |at| &words[at..]).filter(calls).map(local)
-}
-
-fn sets_locally(outline: &Outline, words: &[&str]) -> bool {
-    let in_body = |body: &&str| {
-        let body = body.split_whitespace().collect::<Vec<_>>().join(" ").to_ascii_uppercase();
-        body.contains("SET LOCAL ") || body.contains("SET_CONFIG")
-    };
-    outline.begins("SET")
-        || set_configs(outline, words).any(|local| local)
-        || (outline.begins("DO") && words.iter().any(in_body))
-}
-
-fn postgres(outline: &Outline, words: &[&str]) -> Form {
-    let concurrent = words.iter().any(|word| word.eq_ignore_ascii_case("CONCURRENTLY"));
-    let index = concurrent && outline.begins("CREATE INDEX|CREATE UNIQUE INDEX|REINDEX");
-    let upkeep = outline.begins("VACUUM|REINDEX") || matches!(outline.0.as_str(), " CLUSTER " | " CLUSTER VERBOSE ");
-    let whole = outline.begins("CREATE DATABASE|DROP DATABASE|CREATE TABLESPACE|DROP TABLESPACE|ALTER SYSTEM")
-        || (outline.begins("ALTER DATABASE") && outline.has("TABLESPACE"));
-    let alone = index
-        || whole
-        || (upkeep && !outline.begins("REINDEX INDEX|REINDEX TABLE"))
-        || (concurrent && outline.begins("DROP INDEX|ALTER TABLE"))
-        || outline.begins("CREATE SUBSCRIPTION|DROP SUBSCRIPTION")
-        || (outline.begins("ALTER SUBSCRIPTION") && outline.has("PUBLICATION"));
-    let effect = match (index, whole) {
-        (true, _) => Effect::Index,
-        (_, true) => Effect::Atomic,
-        _ => Effect::Any,
-    };
-    let (local, repeatable) = (sets_locally(outline, words), upkeep || outline.guarded());
-    Form { transactional: !alone, local, repeatable, compound: false, cluster: None, effect }
-}
-
-fn refuse_in_clickhouse(outline: &Outline) -> Result<(), Refusal> {
-    if outline.begins("SET|USE|CREATE TEMPORARY") && !outline.begins("SET DEFAULT ROLE") {
-        let instead = "a migration may resume in a new session; write a SETTINGS clause, full names, ordinary tables";
-        return Err(("SessionState", instead));
-    }
-    if outline.begins("INSERT") && outline.has("FORMAT|FROM INFILE") && !outline.has("VALUES|SELECT") {
-        return Err(("InlineData", "data in another format cannot be split; write INSERT … VALUES"));
-    }
-    Ok(())
-}
-
-fn clickhouse(outline: &Outline, words: &[&str]) -> Form {
-    // IF NOT EXISTS would skip a table that is half filled. OR REPLACE may read the table that it replaces.
-    let fills = outline.has("POPULATE|CLONE AS")
-        || (outline.begins("CREATE TABLE|CREATE OR REPLACE TABLE") && outline.has("AS SELECT|AS WITH|AS FROM|AS ("));
-    let each_action = |verb: &str, guard: &str| outline.0.split(',').all(|a| a.contains(verb) && a.contains(guard));
-    let alters = outline.begins("ALTER TABLE")
-        && (each_action(" ADD ", " IF NOT EXISTS ") || each_action(" DROP ", " IF EXISTS "));
-    let effect = if outline.begins("ALTER TABLE|DELETE FROM") {
-        Effect::Mutation
-    } else if outline.begins("CREATE|SELECT|GRANT|REVOKE") && !fills {
-        Effect::Atomic
-    } else {
-        Effect::Any
-    };
-    let named = after(words, &["ON", "CLUSTER"]);
-    // A join may be on a column of that name.
-    let on_cluster = !outline.0.split(" ON CLUSTER ").next().is_some_and(|head| head.contains(" JOIN "));
-    let cluster = named.first().filter(|_| on_cluster && outline.has("ON CLUSTER")).map(|name| bare(name).to_owned());
-    let repeatable = (alters || (outline.guarded() && !fills)) && !outline.has("PARALLEL WITH");
-    Form { transactional: false, local: false, repeatable, compound: compound(outline), cluster, effect }
-}
-
-/// ClickHouse takes the items of a list one by one. Only changes of columns and indexes are checked and made together.
-fn compound(outline: &Outline) -> bool {
-    let together = "ADD COLUMN|DROP COLUMN|MODIFY COLUMN|RENAME COLUMN|COMMENT COLUMN|ADD INDEX|DROP INDEX";
-    let lists =
-        outline.begins("RENAME|EXCHANGE|DROP|DETACH|TRUNCATE|ALTER|CREATE USER|CREATE ROLE") && outline.has(",");
-    outline.has("PARALLEL WITH") || (lists && !outline.0.split(',').all(|item| Outline(item.to_owned()).has(together)))
 }
 
 /// The index that a statement builds, or the table that it mutates, as the server's catalogue spells it.

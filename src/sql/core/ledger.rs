@@ -91,6 +91,9 @@ pub struct Detail {
     pub server: String,
     /// The server's name for its work in the background.
     pub task: String,
+    /// The fingerprint of the migration's text without the white space at its end. Rows of earlier releases have none.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub trimmed: String,
 }
 
 impl Entry {

@@ -1,19 +1,27 @@
 //! The pure half of migrations: text into statements, and a ledger into the next step. No IO.
 
 mod bind;
+pub mod folder;
 mod form;
+pub mod history;
 mod ledger;
+mod marks;
 mod migration;
 pub mod plan;
+mod remark;
 mod script;
+mod segment;
+mod split;
 mod token;
 pub mod undo;
 
 pub use bind::{Bound, Query};
 pub use form::{Effect, Form};
 pub use ledger::{Detail, Entry, Ledger, Lock, Outcome, Snapshot, State};
+pub use marks::NO_TRANSACTION;
 pub use migration::{Decision, Migration, Verb};
-pub use script::{SIZE_LIMIT, Script, Statement};
+pub use remark::Remark;
+pub use script::{SIZE_LIMIT, Script, Statement, Style};
 
 /// The kind of database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -38,6 +46,16 @@ impl Problem {
     /// A problem with this reason.
     pub fn new(reason: &'static str, message: impl Into<String>) -> Self {
         Self { reason, message: message.into() }
+    }
+
+    pub(crate) fn at(reason: &'static str, line: usize, message: &str) -> Self {
+        Self::new(reason, format!("line {line}: {message}"))
+    }
+
+    /// The line that the message begins with, and the rest of the message.
+    pub fn located(&self) -> Option<(usize, &str)> {
+        let (line, rest) = self.message.strip_prefix("line ")?.split_once([':', ','])?;
+        Some((line.parse().ok()?, rest.trim_start()))
     }
 }
 

@@ -131,7 +131,7 @@ fn advance<'a>(wanted: &[&'a Migration], snapshot: &Snapshot) -> Step<'a> {
     }
     let mut row = rows::started(migration, script, entry);
     match bound.queries.get(row.statement..row.detail.end) {
-        // The statements that were left have been removed from the text.
+        // The file is empty, or the statements that were left have been removed from it.
         None => Step::Record(Entry { state: State::Applied, ..row }),
         Some([query]) if !script.statements[row.statement].form.transactional => {
             row.detail.subject.clone_from(&query.subject);

@@ -3,12 +3,27 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use crate::bind::{self, Hole};
-use crate::token::{self, Kind, Token};
-use crate::{Dialect, Form, Problem, fingerprint, form, sha256, undo};
+use ring::digest::{Context, SHA256};
+
+use crate::bind::Hole;
+use crate::marks::Marks;
+use crate::token::Kind;
+use crate::{Dialect, Entry, Form, Problem, fingerprint, segment, sha256, split, undo};
 
 /// The most bytes that a migration may have.
 pub const SIZE_LIMIT: usize = 900 << 10;
+/// How files end that are the same but for white space. A row without `trimmed` is compared with each.
+const ENDINGS: [&str; 6] = ["", "\n", "\n\n", "\n\n\n", " ", " \n"];
+const EVERYWHERE: &[Range<usize>] = &[Range { start: 0, end: usize::MAX }];
+
+/// What is said of a file outside its text. The file's own markers win.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Style {
+    /// With `false`, each statement runs by itself.
+    pub transaction: Option<bool>,
+    /// Whether `${NAME}` is a variable. By default it is, unless the file has an undo section.
+    pub variables: Option<bool>,
+}
 
 /// The statements of a migration, before interpolation.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,10 +32,15 @@ pub struct Script {
     pub dialect: Dialect,
     /// SHA-256 of the text with CRLF as LF, in hexadecimal.
     pub checksum: String,
-    /// At least one.
+    /// None for a file that only has comments.
     pub statements: Vec<Statement>,
     /// Why it must not run. It is still a script, since a ledger may have it as applied.
-    refusal: Option<Problem>,
+    refusals: Vec<Problem>,
+    trimmed: String,
+    /// The checksums of the text with other endings.
+    alike: Vec<String>,
+    has_up: bool,
+    chooses_variables: bool,
 }
 
 /// One statement.
@@ -32,88 +52,169 @@ pub struct Statement {
     pub line: usize,
     /// How it must be run.
     pub form: Form,
+    /// The form that its own words give.
+    pub(crate) written: Form,
+    /// It does not share a transaction with the statement before it.
+    pub(crate) begins: bool,
     pub(crate) holes: Vec<Hole>,
+    /// What would be holes if variables were on there.
+    pub(crate) unfilled: Vec<Hole>,
     pub(crate) shape: Vec<Kind>,
     pub(crate) subject: Option<String>,
     /// Stands for this statement and all before it.
-    chain: String,
+    pub(crate) chain: String,
 }
 
 impl Script {
     /// Splits a file. An undo section counts for the checksum, and gives no statement.
     pub fn parse(dialect: Dialect, sql: &str) -> Result<Self, Problem> {
-        let sql = normalize(sql)?;
-        let script_of = |part: &str| Self::new(dialect, &sql, split(dialect, part)?);
-        let refusal = match undo::forward_part(dialect, &sql) {
-            Ok(part) if part.len() == sql.len() => return script_of(&sql),
-            Ok(part) => match script_of(part) {
-                Err(problem) if problem.reason == "NoStatements" => {
-                    Problem::new(problem.reason, "the migration has no statement above its Down marker; delete it")
-                }
-                Err(problem) => problem,
-                script => return script,
-            },
-            Err(problem) => problem,
+        Self::parse_with(dialect, sql, Style::default())
+    }
+
+    /// The same in a style.
+    pub fn parse_with(dialect: Dialect, sql: &str, style: Style) -> Result<Self, Problem> {
+        Self::read(dialect, sql, style).map_err(|faults| summary(&faults))
+    }
+
+    /// The same, with every fault.
+    pub fn read(dialect: Dialect, sql: &str, style: Style) -> Result<Self, Vec<Problem>> {
+        let sql = normalize(sql).map_err(|problem| vec![problem])?;
+        let (forward, mut refusals) = match undo::forward_part(dialect, &sql) {
+            Ok(part) => (part, Vec::new()),
+            Err(problem) => (sql.as_str(), vec![problem]),
         };
-        let whole = script_of(&sql).map_err(|_| refusal.clone())?;
-        Ok(Self { refusal: Some(refusal), ..whole })
+        let marks = Marks::of(dialect, &sql, forward.len());
+        let is_code = |line: &str| !line.trim().is_empty() && !line.trim_start().starts_with("--");
+        let has_undo = sql[forward.len()..].lines().skip(1).any(is_code);
+        let filled = match marks.variables.or(style.variables) {
+            None if !marks.substituted.is_empty() => &marks.substituted,
+            wanted if wanted.unwrap_or(!has_undo) => EVERYWHERE,
+            _ => &[],
+        };
+        let (in_transaction, mut faults) = (!marks.no_transaction && style.transaction != Some(false), Vec::new());
+        let pieces = split::split(dialect, forward, filled, &mut faults);
+        let mut statements = segment::arrange(pieces, in_transaction, &mut faults);
+        let has_faults = !faults.is_empty();
+        refusals.extend(marks.faults.into_iter().chain(faults));
+        refusals.sort_by_key(|problem| (problem.reason != undo::REASON, problem.located().map(|(line, _)| line)));
+        if has_faults {
+            // A ledger may have the file as one that ran whole, without a look at its markers.
+            let mut faults = Vec::new();
+            statements = segment::arrange(split::split(dialect, &sql, EVERYWHERE, &mut faults), true, &mut faults);
+            if !faults.is_empty() {
+                return Err(refusals);
+            }
+        }
+        Ok(Self {
+            refusals,
+            has_up: marks.has_up,
+            chooses_variables: marks.variables.is_some(),
+            ..Self::new(dialect, &sql, statements)
+        })
     }
 
     /// Whether it may run. [`bind`](Self::bind) fails if not.
     pub fn runnable(&self) -> Result<&Self, Problem> {
-        self.refusal.clone().map_or(Ok(self), Err)
+        if self.refusals.is_empty() { Ok(self) } else { Err(summary(&self.refusals)) }
+    }
+
+    /// All reasons why it may not run.
+    pub fn refusals(&self) -> &[Problem] {
+        &self.refusals
+    }
+
+    /// Whether a marker says that it goes forward, whatever its file is called.
+    pub fn is_marked_up(&self) -> bool {
+        self.has_up
+    }
+
+    /// Whether a marker of ours says if it has variables.
+    pub fn chooses_variables(&self) -> bool {
+        self.chooses_variables
     }
 
     /// Takes a list in which each item is one statement.
     pub fn from_statements(dialect: Dialect, items: &[String]) -> Result<Self, Problem> {
-        let (whole, mut statements) = (normalize(&items.join("\n;\n"))?, Vec::new());
-        for (index, item) in items.iter().enumerate() {
-            let within = |problem: Problem| Problem::new(problem.reason, format!("statements[{index}]: {problem}"));
-            let found = split(dialect, &normalize(item)?).map_err(within)?;
-            if found.len() != 1 {
-                return Err(within(Problem::new("Unsplittable", format!("want one statement, got {}", found.len()))));
-            }
-            statements.extend(found);
-        }
-        let refusal = match undo::forward_part(dialect, &whole) {
-            Ok(part) if part.len() == whole.len() => None,
-            _ => Some(Problem::new(undo::REASON, "statements holds a Down marker; remove it and what follows it")),
-        };
-        Ok(Self { refusal, ..Self::new(dialect, &whole, statements)? })
+        Self::from_statements_with(dialect, items, Style::default())
     }
 
-    fn new(dialect: Dialect, text: &str, mut statements: Vec<Statement>) -> Result<Self, Problem> {
-        if statements.is_empty() {
-            return Err(Problem::new("NoStatements", "the migration has no statement"));
+    /// The same in a style.
+    pub fn from_statements_with(dialect: Dialect, items: &[String], style: Style) -> Result<Self, Problem> {
+        let (whole, mut pieces, mut faults) = (normalize(&items.join("\n;\n"))?, Vec::new(), Vec::new());
+        let filled = if style.variables == Some(false) { &[] } else { EVERYWHERE };
+        for (index, item) in items.iter().enumerate() {
+            let within = |problem: Problem| Problem::new(problem.reason, format!("statements[{index}]: {problem}"));
+            let found = split::split(dialect, &normalize(item)?, filled, &mut faults);
+            if !faults.is_empty() {
+                return Err(within(summary(&faults)));
+            } else if found.len() != 1 {
+                return Err(within(Problem::new("Unsplittable", format!("want one statement, got {}", found.len()))));
+            }
+            pieces.extend(found);
         }
-        let mut rest = statements.iter();
-        if let Some(setter) = rest.find(|it| it.form.local)
-            && let Some(alone) = rest.find(|it| !it.form.transactional)
-        {
-            let message = format!(
-                "line {}: this statement ends the transaction, and with it the setting of line {}; move it and what \
-                 follows into a migration of their own",
-                alone.line, setter.line
-            );
-            return Err(Problem::new("SessionState", message));
+        let statements = segment::arrange(pieces, style.transaction != Some(false), &mut faults);
+        faults.extend(items.is_empty().then(|| Problem::new("NoStatements", "the migration has no statement")));
+        if !faults.is_empty() {
+            return Err(summary(&faults));
         }
+        let refusals = match undo::forward_part(dialect, &whole) {
+            Ok(part) if part.len() == whole.len() => Vec::new(),
+            _ => vec![Problem::new(undo::REASON, "statements holds a Down marker; remove it and what follows it")],
+        };
+        Ok(Self { refusals, ..Self::new(dialect, &whole, statements) })
+    }
+
+    fn new(dialect: Dialect, text: &str, mut statements: Vec<Statement>) -> Self {
         let mut chain = String::new();
         for statement in &mut statements {
             chain = fingerprint(&(chain + &statement.text));
             statement.chain.clone_from(&chain);
         }
-        Ok(Self { dialect, checksum: sha256(text), statements, refusal: None })
+        let mut body = Context::new(&SHA256);
+        body.update(text.trim_end().as_bytes());
+        let alike = ENDINGS.map(|ending| {
+            let mut whole = body.clone();
+            whole.update(ending.as_bytes());
+            hex::encode(whole.finish())
+        });
+        let (checksum, trimmed) = (sha256(text), alike[0][..16].to_owned());
+        Self {
+            dialect,
+            checksum,
+            statements,
+            refusals: Vec::new(),
+            trimmed,
+            alike: alike.into(),
+            has_up: false,
+            chooses_variables: false,
+        }
+    }
+
+    /// The fingerprint of the text without the white space at its end.
+    pub fn trimmed(&self) -> &str {
+        &self.trimmed
+    }
+
+    /// Whether a row is of this text. White space at the end does not count.
+    pub fn is_text_of(&self, entry: &Entry) -> bool {
+        entry.detail.trimmed == self.trimmed || self.has_checksum(&entry.checksum)
+    }
+
+    /// Whether a checksum is of this text, with one of the usual endings.
+    pub fn has_checksum(&self, checksum: &str) -> bool {
+        self.checksum == checksum || self.alike.iter().any(|alike| alike == checksum)
     }
 
     /// The statements that run together: a transaction, or one statement that fits into none.
     pub fn segments(&self) -> Vec<Range<usize>> {
-        let next = |last: &Range<usize>| (last.end < self.statements.len()).then(|| self.segment(last.end));
-        std::iter::successors(Some(self.segment(0)), next).collect()
+        let from = |start: usize| (start < self.statements.len()).then(|| self.segment(start));
+        std::iter::successors(from(0), |last| from(last.end)).collect()
     }
 
     /// The segment that begins at a statement.
     pub fn segment(&self, start: usize) -> Range<usize> {
-        start..start + self.statements.iter().skip(start).take_while(|next| next.form.transactional).count().max(1)
+        let joins = |(index, next): &(usize, &Statement)| next.form.transactional && (*index == 0 || !next.begins);
+        start..start + self.statements.iter().skip(start).enumerate().take_while(joins).count().max(1)
     }
 
     /// A fingerprint of the first `count` statements, if there are as many.
@@ -124,6 +225,17 @@ impl Script {
     /// The names of its variables.
     pub fn variables(&self) -> BTreeSet<&str> {
         self.statements.iter().flat_map(|statement| &statement.holes).filter_map(|hole| hole.name.as_deref()).collect()
+    }
+}
+
+/// The first of several faults, and how many follow.
+fn summary(faults: &[Problem]) -> Problem {
+    match faults {
+        [] => Problem::new("Unsplittable", "the text cannot be read"),
+        [only] => only.clone(),
+        [first, more @ ..] => {
+            Problem::new(first.reason, format!("{first} (and {} more; `pkg lint` lists all)", more.len()))
+        }
     }
 }
 
@@ -138,55 +250,4 @@ fn normalize(text: &str) -> Result<String, Problem> {
     let (line, column) = (before.split('\n').count(), before.chars().rev().take_while(|c| *c != '\n').count() + 1);
     let message = format!("line {line}, column {column}: a NUL or a lone carriage return; write it as an escape");
     Err(Problem::new("Unsplittable", message))
-}
-
-fn split(dialect: Dialect, text: &str) -> Result<Vec<Statement>, Problem> {
-    let tokens = token::tokens(dialect, &bind::mask(text))?;
-    let (mut rest, mut statements) = (tokens.as_slice(), Vec::new());
-    let code = |token: &Token| token.kind != Kind::Comment && &text[token.range.clone()] != ";";
-    while let Some(start) = rest.iter().position(code) {
-        let own;
-        (own, rest) = rest[start..].split_at(length(text, &rest[start..])?);
-        let own = &own[..=own.iter().rposition(code).unwrap_or(0)];
-        let (first, words) = (&own[0], token::words(text, own));
-        let form = form::of(dialect, &words).map_err(|(reason, message)| first.problem(reason, message))?;
-        let text = &text[first.range.start..own[own.len() - 1].range.end];
-        statements.push(Statement {
-            text: text.to_owned(),
-            line: first.line,
-            holes: bind::holes(text, own),
-            shape: bind::shape(own),
-            subject: form::subject(form.effect, &words),
-            form,
-            chain: String::new(),
-        });
-    }
-    Ok(statements)
-}
-
-/// How many tokens the first statement has. A semicolon within parentheses or `BEGIN ATOMIC … END` ends none.
-fn length(text: &str, tokens: &[Token]) -> Result<usize, Problem> {
-    let (mut open, mut body, mut previous) = (Vec::new(), None, "");
-    let creates = text[tokens[0].range.clone()].eq_ignore_ascii_case("CREATE");
-    for (index, token) in tokens.iter().enumerate().filter(|(_, token)| token.kind != Kind::Comment) {
-        let word = &text[token.range.clone()];
-        let pair = |first, second| previous.eq_ignore_ascii_case(first) && word.eq_ignore_ascii_case(second);
-        match word {
-            ";" if open.is_empty() && body.is_none() => return Ok(index),
-            "(" => open.push(token),
-            ")" => drop(open.pop().ok_or_else(|| token.problem("Unsplittable", "this parenthesis closes nothing"))?),
-            "\\" => {
-                let instead = "only psql knows backslash commands; remove it, or write SQL, with ${NAME} for variables";
-                return Err(token.problem("ClientCommand", instead));
-            }
-            _ if creates && open.is_empty() && pair("BEGIN", "ATOMIC") => body = Some(token),
-            _ if pair(";", "END") || pair("ATOMIC", "END") => body = None,
-            _ => {}
-        }
-        previous = word;
-    }
-    match open.pop().or(body) {
-        Some(token) => Err(token.problem("Unsplittable", "what opens here is never closed")),
-        None => Ok(tokens.len()),
-    }
 }

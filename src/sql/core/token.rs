@@ -83,14 +83,16 @@ pub(crate) fn tokens(dialect: Dialect, text: &str) -> Result<Vec<Token>, Problem
 /// The tokens up to the first that does not end, and the problem with that one.
 pub(crate) fn leading(dialect: Dialect, text: &str) -> (Vec<Token>, Option<Problem>) {
     let (plain, mut lexemes) = (simplify(dialect, text), Vec::new());
-    let problem =
-        Tokenizer::new(&Rules(dialect), &plain).tokenize_with_location_into_buf(&mut lexemes).err().map(|_| {
-            let (line, column) = lexemes.last().map_or((1, 1), |last| (last.span.end.line, last.span.end.column));
-            let message = format!("line {line}, column {column}: the quote or comment that begins here does not end");
-            Problem::new("Unsplittable", message)
-        });
+    let outcome = Tokenizer::new(&Rules(dialect), &plain).tokenize_with_location_into_buf(&mut lexemes);
+    // The library puts the rows of a COPY before its semicolon.
+    lexemes.sort_by_key(|lexeme| lexeme.span.start);
+    let problem = outcome.err().map(|_| {
+        let (line, column) = lexemes.last().map_or((1, 1), |last| (last.span.end.line, last.span.end.column));
+        let message = format!("line {line}, column {column}: the quote or comment that begins here does not end");
+        Problem::new("Unsplittable", message)
+    });
     let (mut characters, mut place, mut tokens) = (text.char_indices(), (1, 1), Vec::new());
-    for lexeme in lexemes.into_iter().filter(|lexeme| !matches!(lexeme.token, Lexeme::CopyData { .. })) {
+    for lexeme in lexemes {
         let (start, (line, column)) = (characters.offset(), place);
         while place < (lexeme.span.end.line as usize, lexeme.span.end.column as usize)
             && let Some((_, character)) = characters.next()
@@ -99,6 +101,7 @@ pub(crate) fn leading(dialect: Dialect, text: &str) -> (Vec<Token>, Option<Probl
         }
         let kind = match lexeme.token {
             Lexeme::Whitespace(Whitespace::Space | Whitespace::Tab | Whitespace::Newline) => continue,
+            Lexeme::CopyData { .. } => continue,
             Lexeme::Whitespace(_) => Kind::Comment,
             Lexeme::SingleQuotedString(_) if dialect == Dialect::Postgres => Kind::Literal,
             Lexeme::SingleQuotedString(_) | Lexeme::EscapedStringLiteral(_) => Kind::EscapedLiteral,

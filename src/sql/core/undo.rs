@@ -4,7 +4,7 @@ mod file;
 mod section;
 
 pub use file::{file_problem, is_file, takes_back};
-pub(crate) use section::forward_part;
+pub(crate) use section::{forward_part, is_up};
 
 /// The reason for a migration that is, or may hold, an undo.
 pub const REASON: &str = "Undo";

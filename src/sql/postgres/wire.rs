@@ -8,6 +8,7 @@ use futures::future::{BoxFuture, Fuse, FusedFuture as _};
 use tokio::io::AsyncReadExt as _;
 use tokio::net::TcpStream;
 use tokio_postgres::config::SslMode;
+use tokio_postgres::error::Severity;
 use tokio_postgres::tls::MakeTlsConnect;
 use tokio_postgres::{Client, Config, Error, NoTls, SimpleQueryMessage};
 use tokio_postgres_rustls::MakeRustlsConnect;
@@ -68,8 +69,19 @@ impl Wire {
 
     /// Sends the requests in one write, and returns how the last one ended.
     pub(super) async fn run(&mut self, requests: &[&str], limit: Duration) -> Result<Result<(), Rejection>, Problem> {
-        let all: Vec<_> = requests.iter().map(|sql| self.client.batch_execute(sql)).collect();
+        self.run_before(requests, None, limit).await
+    }
+
+    /// The same, with one more request whose end does not count.
+    pub(super) async fn run_before(
+        &mut self,
+        requests: &[&str],
+        after: Option<&str>,
+        limit: Duration,
+    ) -> Result<Result<(), Rejection>, Problem> {
+        let all: Vec<_> = requests.iter().chain(&after).map(|sql| self.client.batch_execute(sql)).collect();
         let mut answers = drive(&mut self.connection, futures::future::join_all(all), limit).await?;
+        answers.truncate(requests.len());
         self.sort(answers.pop().unwrap_or(Ok(())))
     }
 
@@ -79,6 +91,14 @@ impl Wire {
             let fatal = |code: &str| ["08P", "57P", "25P03"].iter().any(|class| code.starts_with(class));
             let error = error.as_db_error().filter(|error| !fatal(error.code().code())).ok_or_else(unreachable)?;
             let code = error.code().code().to_owned();
+            if error.parsed_severity() == Some(Severity::Fatal) {
+                // Its text may quote a variable's value, so only the known cause is put into words.
+                let cause = if code == "25P04" { "its transaction_timeout has passed" } else { "see its log" };
+                return Err(Problem::new(
+                    "SessionEnded",
+                    format!("the server has ended the session (SQLSTATE {code}): {cause}"),
+                ));
+            }
             // The detail is left out: it quotes rows.
             Ok(Err(Rejection { message: self.target.scrub(&format!("{} (SQLSTATE {code})", error.message())), code }))
         })

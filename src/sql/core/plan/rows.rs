@@ -8,6 +8,7 @@ fn row(migration: &Migration, script: &Script, state: State, statement: usize) -
         package: migration.package.clone(),
         statements: script.statements.len(),
         prefix: script.prefix(statement).unwrap_or_default().to_owned(),
+        trimmed: script.trimmed().to_owned(),
         ..Detail::default()
     };
     let (name, checksum) = (migration.name.clone(), script.checksum.clone());

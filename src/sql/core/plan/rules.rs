@@ -5,7 +5,7 @@ use crate::{Bound, Entry, Ledger, Migration, Problem, Script, State, Verb};
 
 pub(super) fn applied(migration: &Migration, ledger: &Ledger) -> bool {
     let (Some(entry), Ok(script)) = (ledger.get(migration.order), &migration.script) else { return false };
-    entry.state == State::Applied && entry.checksum == script.checksum && entry.name == migration.name
+    entry.state == State::Applied && script.is_text_of(entry) && entry.name == migration.name
 }
 
 /// Another migration of the same order.
@@ -36,11 +36,13 @@ fn conflict<'a>(
     script: &Script,
     ledger: &'a Ledger,
 ) -> Option<(&'a Entry, Problem)> {
-    let moved = |entry: &&Entry| entry.checksum == script.checksum && entry.has_effect() && orphan(wanted, entry);
+    // Empty files are all alike.
+    let is_same = |entry: &Entry| !script.statements.is_empty() && script.is_text_of(entry);
+    let moved = |entry: &&Entry| is_same(entry) && entry.has_effect() && orphan(wanted, entry);
     let own = ledger.get(migration.order).filter(|entry| entry.has_effect());
     let entry @ Entry { order, name, checksum, .. } = own.or_else(|| ledger.entries().find(moved))?;
     let same_text = match entry.state {
-        State::Applied => *checksum == script.checksum,
+        State::Applied => script.is_text_of(entry),
         _ => script.prefix(entry.statement) == Some(&entry.detail.prefix),
     };
     let (reason, found) = match (own.is_some() && *name == migration.name, same_text) {

@@ -46,7 +46,10 @@ pub fn is_file<'a>(file: &str, beside: impl IntoIterator<Item = &'a str>) -> boo
 /// Whether a file is the undo of another that has the same order.
 pub fn takes_back(file: &str, other: &str) -> bool {
     let (name, other) = (Name::of(file), Name::of(other));
-    name.goes_back() && !other.goes_back() && (name.is_dotted || name.title == other.title)
+    let begins_so =
+        name.title.split_once(['_', '-']).is_some_and(|(word, rest)| BACK.contains(&word) && rest == other.title);
+    let ends_so = name.goes_back() && (name.is_dotted || name.title == other.title || other.word == "up");
+    !other.goes_back() && (begins_so || ends_so)
 }
 
 /// The refusal of a file for which [`is_file`] holds.

@@ -38,6 +38,11 @@ fn instruction(comment: &str) -> Option<Marker> {
     })
 }
 
+/// Whether a comment tells a tool that the migration begins here.
+pub(crate) fn is_up(comment: &str) -> bool {
+    instruction(comment) == Some(Marker::Up)
+}
+
 /// What a comment says in the words of node-pg-migrate, Atlas, and people.
 fn in_words(comment: &str) -> Option<Marker> {
     let text = comment.to_ascii_lowercase();
@@ -61,7 +66,7 @@ pub(crate) fn forward_part(dialect: Dialect, text: &str) -> Result<&str, Problem
     if !["down", "undo", "rollback", "revert", "drop below"].iter().any(|word| lower.contains(word)) {
         return Ok(text);
     }
-    let (tokens, _) = token::leading(dialect, &bind::mask(text));
+    let (tokens, _) = token::leading(dialect, &bind::mask(dialect, text));
     let is =
         |token: &Token, marker| token.kind == Kind::Comment && instruction(&text[token.range.clone()]) == Some(marker);
     if let Some(down) = tokens.iter().find(|token| is(token, Marker::Down)) {
@@ -72,7 +77,9 @@ pub(crate) fn forward_part(dialect: Dialect, text: &str) -> Result<&str, Problem
     }
     // The tools read lines and know no quotes, and dbmate takes any words after its marker.
     match line_with(text, 0, |line| instruction(line) == Some(Marker::Down) || line.contains("migrate:down")) {
-        Some(line) => Err(problem(line, "this Down marker stands inside a quote or comment, or has words after it")),
+        Some(line) => {
+            Err(Problem::at(REASON, line, "this Down marker stands inside a quote or comment, or has words after it"))
+        }
         None => Ok(text),
     }
 }
@@ -115,7 +122,7 @@ fn by_words<'a>(text: &'a str, tokens: &[Token]) -> Result<&'a str, Problem> {
 /// The text above a Down marker, unless that would lose an Up section.
 fn above<'a>(text: &'a str, down: &Token, is_up: impl Fn(&str) -> bool) -> Result<&'a str, Problem> {
     match line_with(text, down.line, is_up) {
-        Some(line) => Err(problem(line, "nothing below a Down marker runs; move this Up section above it")),
+        Some(line) => Err(Problem::at(REASON, line, "nothing below a Down marker runs; move this Up section above it")),
         None => Ok(&text[..down.range.start]),
     }
 }
@@ -124,8 +131,4 @@ fn above<'a>(text: &'a str, down: &Token, is_up: impl Fn(&str) -> bool) -> Resul
 fn line_with(text: &str, after: usize, is_wanted: impl Fn(&str) -> bool) -> Option<usize> {
     let mut lines = (1..).zip(text.lines()).skip(after);
     lines.find(|(_, line)| line.trim_start().starts_with(['-', '#']) && is_wanted(line)).map(|(number, _)| number)
-}
-
-fn problem(line: usize, message: &str) -> Problem {
-    Problem::new(REASON, format!("line {line}: {message}"))
 }

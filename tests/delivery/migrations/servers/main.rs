@@ -5,6 +5,7 @@
 mod clickhouse;
 mod common;
 mod faults;
+mod hosted;
 #[expect(dead_code, reason = "the simulation uses the rest")]
 #[path = "../model.rs"]
 mod model;
@@ -12,6 +13,7 @@ mod outcomes;
 mod postgres;
 #[path = "../runner.rs"]
 mod runner;
+mod sessions;
 mod support;
 #[path = "../texts.rs"]
 mod texts;
@@ -53,6 +55,14 @@ fn main() -> ExitCode {
         on!([Current], clickhouse::a_stuck_mutation_is_named),
         on!([Old, Current], outcomes::an_error_behind_the_status_200_is_an_error),
         on!([Postgres, Old, Current], outcomes::a_down_section_never_runs),
+        on!([Postgres, Pooled], sessions::a_setting_holds_for_its_file_and_no_longer),
+        on!([Postgres, Pooled], sessions::a_file_has_a_say_in_its_transaction),
+        on!([Postgres], sessions::a_dump_gives_its_schema_and_keeps_the_timeout),
+        on!([Postgres], sessions::a_transaction_timeout_ends_no_session),
+        on!([Postgres, Pooled], hosted::migrations_and_ledger_follow_the_schema),
+        on!([Postgres], hosted::default_grants_do_not_open_the_ledger).into_iter().map(Test::guard).collect(),
+        on!([Old], hosted::a_replicated_database_gets_a_ledger_without_a_path),
+        on!(all, hosted::another_tool_s_table_is_read),
         on!([Postgres, Pooled], postgres::an_invalid_index_is_named_and_resolved),
         on!([Postgres], postgres::a_rolled_back_transaction_is_not_skipped),
         on!([Postgres, Pooled], postgres::a_waiting_alter_lets_others_read),

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use bko_sql::{Options, Report, Target};
+use bko_sql::{Options, Report, Scope, Target};
 use bko_sql_core::{Decision, Dialect, Migration, Problem, Script, Verb};
 use bko_testkit::clickhouse::ClickHouse;
 use bko_testkit::postgres::Postgres;
@@ -76,6 +76,7 @@ pub(crate) struct Database {
     pub(crate) kind: Kind,
     pub(crate) target: Target,
     pub(crate) options: Options,
+    pub(crate) scope: Scope,
 }
 
 impl Database {
@@ -88,7 +89,8 @@ impl Database {
             Kind::Old => runner::target(Dialect::ClickHouse, servers.old.http_port, &name, ""),
             Kind::Current => runner::target(Dialect::ClickHouse, servers.current.http_port, &name, PASSWORD),
         };
-        let it = Self { servers: servers.clone(), kind, target, options: Options::new("test") };
+        let it =
+            Self { servers: servers.clone(), kind, target, options: Options::new("test"), scope: Scope::default() };
         if let Some(server) = it.clickhouse() {
             server.sql(&format!("CREATE DATABASE {name}")).await?;
             it.sql("CREATE TABLE t (v String) ENGINE = MergeTree() ORDER BY tuple()").await?;
@@ -147,7 +149,7 @@ impl Database {
     }
 
     pub(crate) async fn pass(&self, wanted: &[Migration]) -> Result<Report, Problem> {
-        let mut engine = bko_sql::connect(&self.target).await?;
+        let mut engine = bko_sql::connect_in(&self.target, &self.scope).await?;
         bko_sql::migrate(&mut *engine, wanted, &self.options, &mut |_| ControlFlow::Continue(())).await
     }
 

@@ -15,7 +15,7 @@ const LIMIT: Duration = Duration::from_secs(120);
 
 /// Makes a request, and returns what can be compared of the answer.
 async fn request(engine: &mut dyn Engine, verb: &str, row: &Entry, table: &str) -> Result<String, Problem> {
-    let query = Query { text: format!("INSERT INTO {table} SELECT '{}'", row.name), subject: None };
+    let query = Query::new(format!("INSERT INTO {table} SELECT '{}'", row.name));
     let outcome = match verb {
         "acquire" => return Ok(engine.acquire(row.epoch, &Options::new(&row.by)).await?.to_string()),
         "release" => engine.release().await.map(|()| Outcome::Done)?,

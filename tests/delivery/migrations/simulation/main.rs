@@ -2,6 +2,8 @@
 
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "tests")]
 
+mod folders;
+mod foreign;
 #[path = "../../../fuzz/sql.rs"]
 mod fuzz;
 #[path = "../model.rs"]

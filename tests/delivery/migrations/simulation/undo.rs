@@ -75,7 +75,7 @@ fn what_may_be_an_undo_is_refused_with_its_line() {
         ("-- migrate:up\nSELECT 1;\n-- migrate:down drops t\nDROP TABLE t;", "Undo", "line 3: this Down marker"),
         ("-- +goose Up\nSELECT $$\n-- +goose Down\n$$; DROP TABLE t;", "Undo", "line 3: this Down marker"),
         ("-- migrate:down\nDROP TABLE t;\n-- migrate:up\nSELECT 1;", "Undo", "line 3: nothing below"),
-        ("-- +goose Up\n-- +goose Down\nDROP TABLE t;", "NoStatements", "no statement above"),
+        ("DROP TABLE t;\n-- +goose Up\nSELECT 1;", "MarkerUnsupported", "line 1: this stands above the Up marker"),
     ] {
         let problem = Script::parse(Postgres, text).unwrap().bind(&[].into()).err().unwrap();
         assert!(problem.reason == reason && problem.message.contains(part), "{text}: {problem:?}");
@@ -110,6 +110,7 @@ fn an_undo_file_is_known_by_its_name() {
     let beside = ["1_parcels.sql", "7_scale_down.sql"];
     assert!(undo::is_file("2_drop_a_down.sql", ["1_create_a_up.sql"]));
     assert!(undo::takes_back("1_drop.down.sql", "1_make.up.sql") && undo::takes_back("1_a_undo.sql", "1_a.sql"));
+    assert!(undo::takes_back("1_undo_a.sql", "1_a.sql") && undo::takes_back("1_drop_down.sql", "1_make_up.sql"));
     assert!(!undo::takes_back("5_add_can_undo.sql", "5_add_index.sql"));
     for file in [
         "2_x.down.sql",

@@ -1,0 +1,142 @@
+//! The folder of a database's migrations, as we or another tool lay it out: which files run, and in which order.
+//!
+//! An order follows from a file's own name, so that it stays the same while the history grows.
+
+mod flyway;
+mod numbered;
+mod stamped;
+
+use std::borrow::Cow;
+
+use crate::Style;
+
+pub(crate) use flyway::version as flyway_version;
+
+/// Gives the text of a file, if it exists and is text.
+pub type Read<'a> = dyn Fn(&str) -> Option<Cow<'a, str>> + 'a;
+
+/// A file that runs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct File<'a> {
+    /// Its path within the folder.
+    pub path: &'a str,
+    /// At most `i64::MAX`.
+    pub order: u64,
+    /// What its place, and the files beside it, say.
+    pub style: Style,
+}
+
+/// What a folder holds.
+#[derive(Debug, Default)]
+pub struct Folder<'a> {
+    /// Lowest order first. Two may have the same.
+    pub files: Vec<File<'a>>,
+    /// Paths, each with what keeps the folder from running as its tool runs it.
+    pub faults: Vec<(&'a str, String)>,
+    /// Paths, each with what its author should know.
+    pub warnings: Vec<(&'a str, String)>,
+}
+
+/// How a file is named.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Layout {
+    /// `1_name.sql`: ours, and that of goose, dbmate, golang-migrate, Atlas, sqlx and sql-migrate.
+    Numbered,
+    /// `V1.2__name.sql`.
+    Flyway,
+    /// `20260301120000_name/migration.sql`.
+    Prisma,
+    /// `2026-03-01-120000_name/up.sql`.
+    Diesel,
+}
+
+impl Layout {
+    /// The layout in which a file at this path would run.
+    pub fn of(path: &str) -> Option<Self> {
+        let is_numbered = path.starts_with(|c: char| c.is_ascii_digit());
+        match path.split_once('/') {
+            _ if flyway_version(path).is_some() => Some(Self::Flyway),
+            Some((_, "migration.sql")) if is_numbered => Some(Self::Prisma),
+            Some((_, "up.sql")) if is_numbered => Some(Self::Diesel),
+            None if is_numbered && numbered::fits(path) => Some(Self::Numbered),
+            _ => None,
+        }
+    }
+}
+
+impl<'a> Folder<'a> {
+    /// Reads the paths below a folder.
+    pub fn read(paths: &[&'a str], read: &Read<'_>) -> Self {
+        let (mut folder, mut own, mut first) = (Self::default(), Vec::new(), None);
+        for path in paths.iter().copied().filter(|path| !is_note(path)) {
+            match Layout::of(path) {
+                Some(layout) if first.get_or_insert((layout, path)).0 == layout => own.push(path),
+                Some(_) => {
+                    let other = first.map_or("", |(_, path)| path);
+                    folder.fault(path, format!("it is named for another tool than {other}; name all files alike"));
+                }
+                None => folder.faults.extend(stranger(path, paths).map(|message| (path, message.to_owned()))),
+            }
+        }
+        match first {
+            Some((Layout::Numbered, _)) => numbered::add(&mut folder, &own, paths.contains(&"atlas.sum"), read),
+            Some((Layout::Flyway, _)) => flyway::add(&mut folder, &own, read),
+            Some((layout, _)) => stamped::add(&mut folder, &own, layout, read),
+            None => {}
+        }
+        folder.files.sort_by_key(|file| (file.order, file.path));
+        folder
+    }
+
+    fn fault(&mut self, path: &'a str, message: String) {
+        self.faults.push((path, message));
+    }
+}
+
+fn name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or(path)
+}
+
+/// Whether a file among migrations is for people or for Git.
+pub fn is_note(path: &str) -> bool {
+    path.ends_with(".md") || path.starts_with('.') || path.contains("/.") || name(path).starts_with("README")
+}
+
+/// What is wrong with a file that is no migration. `None` if it belongs beside them.
+fn stranger(path: &str, paths: &[&str]) -> Option<&'static str> {
+    let (name, has) = (name(path), |other: &str| paths.contains(&other));
+    let beside = |file: &str| {
+        path.strip_suffix(name).is_some_and(|folder| !folder.is_empty() && has(&format!("{folder}{file}")))
+    };
+    let is_versioned = name.trim_start_matches('V').starts_with(|c: char| c.is_ascii_digit());
+    let is_code =
+        [".go", ".java", ".kt", ".class", ".py", ".js", ".ts", ".rs", ".rb"].iter().any(|end| name.ends_with(end));
+    Some(match name {
+        "atlas.sum" | "migration_lock.toml" | "migrate.lock" => return None,
+        "down.sql" | "metadata.toml" | "schema.prisma" | "steps.json"
+            if beside("up.sql") || beside("migration.sql") =>
+        {
+            return None;
+        }
+        _ if path.strip_suffix(".conf").is_some_and(has) || flyway::is_undo(name) => return None,
+        _ if is_code && !is_versioned && !path.contains('/') => return None,
+        _ if is_code => {
+            "a migration in code cannot run here; write it as SQL, or leave an empty .sql file in its place"
+        }
+        _ => flyway::unsupported(name).unwrap_or(
+            "want <order>[_name].sql, V<version>__name.sql, <time>_name/migration.sql or <time>_name/up.sql; \
+             rename the file, or list it in .dkignore",
+        ),
+    })
+}
+
+/// Whether a file of `key = value` lines switches something off.
+fn is_off(text: &str, key: &str) -> bool {
+    let mut pairs = text.lines().filter_map(|line| line.split('#').next()?.split_once('='));
+    pairs.any(|(name, value)| name.trim() == key && value.trim().eq_ignore_ascii_case("false"))
+}
+
+fn digits(text: &str) -> &str {
+    &text[..text.find(|c: char| !c.is_ascii_digit()).unwrap_or(text.len())]
+}

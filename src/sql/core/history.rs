@@ -1,0 +1,182 @@
+//! What another tool has recorded in a database, and which of our migrations that covers.
+
+mod table;
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use self::table::Unfit;
+use crate::folder::{self, Layout};
+
+/// A tool whose table can be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+#[expect(missing_docs, reason = "they are named as their makers name them")]
+pub enum Tool {
+    Atlas,
+    Dbmate,
+    Diesel,
+    Flyway,
+    GolangMigrate,
+    Goose,
+    Prisma,
+    SqlMigrate,
+    Sqlx,
+}
+
+/// A migration, as its tool names and sorts it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+struct Version {
+    numbers: Vec<u128>,
+    name: String,
+}
+
+/// What a tool's table says.
+#[derive(Debug, Default)]
+pub struct History {
+    applied: BTreeSet<Version>,
+    /// This and all lower ones count as applied.
+    floor: Option<Version>,
+}
+
+/// Which migrations a history covers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Cover {
+    /// How many, from the first on.
+    pub count: usize,
+    /// What the tool has applied, and no file stands for.
+    pub strangers: Vec<String>,
+}
+
+impl Tool {
+    /// All of them.
+    pub const ALL: [Self; 9] = [
+        Self::Atlas,
+        Self::Dbmate,
+        Self::Diesel,
+        Self::Flyway,
+        Self::GolangMigrate,
+        Self::Goose,
+        Self::Prisma,
+        Self::SqlMigrate,
+        Self::Sqlx,
+    ];
+
+    /// As a command line spells it.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Atlas => "atlas",
+            Self::Dbmate => "dbmate",
+            Self::Diesel => "diesel",
+            Self::Flyway => "flyway",
+            Self::GolangMigrate => "golang-migrate",
+            Self::Goose => "goose",
+            Self::Prisma => "prisma",
+            Self::SqlMigrate => "sql-migrate",
+            Self::Sqlx => "sqlx",
+        }
+    }
+
+    /// Where its table is unless it was told otherwise. The first that exists counts.
+    pub fn tables(self) -> &'static [&'static str] {
+        match self {
+            Self::Atlas => &["atlas_schema_revisions", "atlas_schema_revisions.atlas_schema_revisions"],
+            Self::Dbmate | Self::GolangMigrate => &["schema_migrations"],
+            Self::Diesel => &["__diesel_schema_migrations"],
+            Self::Flyway => &["flyway_schema_history"],
+            Self::Goose => &["goose_db_version"],
+            Self::Prisma => &["_prisma_migrations"],
+            Self::SqlMigrate => &["gorp_migrations"],
+            Self::Sqlx => &["_sqlx_migrations"],
+        }
+    }
+
+    /// The tools that may have written a file.
+    pub fn behind(path: &str, text: &str) -> &'static [Self] {
+        match Layout::of(path) {
+            Some(Layout::Flyway) => &[Self::Flyway],
+            Some(Layout::Prisma) => &[Self::Prisma],
+            Some(Layout::Diesel) => &[Self::Diesel],
+            _ if text.contains("+goose") => &[Self::Goose],
+            _ if text.contains("migrate:up") => &[Self::Dbmate],
+            _ if text.contains("+migrate") => &[Self::SqlMigrate],
+            _ if path.ends_with(".up.sql") => &[Self::GolangMigrate, Self::Sqlx],
+            _ => &[Self::Atlas, Self::Sqlx],
+        }
+    }
+
+    /// The version that it gives the file at a path within the database's folder.
+    fn version_of(self, path: &str) -> Option<Version> {
+        let (first, named) = (path.split('/').next()?, |name| Version { numbers: Vec::new(), name });
+        match self {
+            Self::Flyway => Some(Version { numbers: folder::flyway_version(path)?, name: String::new() }),
+            Self::Prisma => Some(named(first.to_owned())),
+            Self::Diesel => Some(named(first.split('_').next()?.replace('-', ""))),
+            Self::SqlMigrate => Some(Version { name: path.to_owned(), ..Version::number(path)? }),
+            _ => Version::number(path),
+        }
+    }
+}
+
+impl Version {
+    fn number(text: &str) -> Option<Self> {
+        let number = text.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()?;
+        Some(Self { numbers: vec![number], name: String::new() })
+    }
+
+    fn text(&self) -> String {
+        let numbers = || self.numbers.iter().map(u128::to_string).collect::<Vec<_>>().join(".");
+        if self.name.is_empty() { numbers() } else { self.name.clone() }
+    }
+}
+
+impl History {
+    /// Reads the rows of a tool's table, each as an object.
+    ///
+    /// # Errors
+    /// The table is not that tool's, or a migration in it has failed halfway.
+    pub fn read(tool: Tool, rows: &[Value]) -> Result<Self, String> {
+        table::read(tool, rows).map_err(|(Unfit::Dirty(why) | Unfit::Foreign(why))| why)
+    }
+
+    /// Whether a table says that the tool has applied the first file, or has failed at some file.
+    pub fn has_begun(tool: Tool, rows: &[Value], first: &str) -> bool {
+        table::read(tool, rows)
+            .map_or_else(|unfit| matches!(unfit, Unfit::Dirty(_)), |history| history.has(tool, first))
+    }
+
+    fn has(&self, tool: Tool, path: &str) -> bool {
+        let covers = |it: Version| self.applied.contains(&it) || self.floor.as_ref().is_some_and(|floor| it <= *floor);
+        tool.version_of(path).is_some_and(covers)
+    }
+
+    /// Holds it against the paths of migrations, lowest order first.
+    ///
+    /// # Errors
+    /// No baseline says the same as the table.
+    pub fn cover(&self, tool: Tool, paths: &[&str]) -> Result<Cover, String> {
+        let (name, count) = (tool.name(), paths.iter().take_while(|path| self.has(tool, path)).count());
+        if let Some(later) = paths[count..].iter().find(|path| self.has(tool, path)) {
+            return Err(format!(
+                "{name} has applied {later}, but not {} before it; apply that with {name} first",
+                paths[count]
+            ));
+        }
+        let versions: BTreeSet<_> = paths.iter().filter_map(|path| tool.version_of(path)).collect();
+        let strangers: BTreeSet<_> =
+            self.applied.iter().chain(&self.floor).filter(|it| !versions.contains(it)).collect();
+        match strangers.last() {
+            Some(newest) if versions.last() < Some(*newest) => Err(format!(
+                "{name} has applied {}, which is newer than every file; deploy a version that has it",
+                newest.text()
+            )),
+            _ if count == 0 => {
+                Err(format!("{name} has applied none of these migrations, so there is nothing to take over"))
+            }
+            _ => Ok(Cover { count, strangers: strangers.into_iter().map(Version::text).collect() }),
+        }
+    }
+}

@@ -8,6 +8,7 @@
 mod connect;
 mod pass;
 mod report;
+mod survey;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -143,6 +144,9 @@ impl Controller {
 
     async fn reconcile(self: Arc<Self>, key: Key) -> Next {
         let _working = self.shift.working.read().await;
+        if let Some(rest) = self.note(&key, |notes| QUIET.checked_sub(notes.created?.elapsed())) {
+            return Next::After(rest);
+        }
         self.note(&key, |notes| notes.is_overtaken = false);
         let mut steps = self.context.caches.steps(&|cache| cache.list(&key.namespace));
         steps.retain(|step| key_of(step.engine, step) == key && step.metadata.deletion_timestamp.is_none());
@@ -181,10 +185,7 @@ impl Notes {
         }
         self.replaced.clear();
         self.is_read &= steps.iter().all(|step| step.is_settled());
-        if self.is_read {
-            return Some(Next::Done);
-        }
-        QUIET.checked_sub(self.created?.elapsed()).map(Next::After)
+        self.is_read.then_some(Next::Done)
     }
 }
 

@@ -447,6 +447,7 @@ node) debian_packages; programs "${node[@]}" ;;
 all)
     debian_packages
     programs "${node[@]}" oras referrers policies distribution gitea cosign helm3 helm4 lifecycle versitygw
+    logged "$here/migrators.sh" || fail "goose and golang-migrate could not be built" "see above"
     chdb
     definitions
     schemathesis

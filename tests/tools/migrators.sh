@@ -1,5 +1,5 @@
 #!/bin/bash
-# Builds goose and golang-migrate for benches/migrations.rs, with their drivers for PostgreSQL and ClickHouse only.
+# Builds goose and golang-migrate for tests and benchmarks, with their drivers for PostgreSQL and ClickHouse only.
 set -euo pipefail
 export GOBIN=${BKO_CACHE:-$HOME/.cache/bko}/bin CGO_ENABLED=0
 [ -x "$GOBIN/migrate" ] ||

@@ -3,6 +3,7 @@
 //! IO: the API server. Only the controller reaches a database, so nobody needs its password here.
 
 mod ask;
+mod takeover;
 
 use std::time::Duration;
 
@@ -55,7 +56,11 @@ pub enum MigrateCommand {
     /// Record all migrations up to an order as applied, for a database that has their schema
     Baseline {
         /// The highest order that the database has
-        order: i64,
+        #[arg(required_unless_present = "from", conflicts_with_all = ["from", "table", "dry_run"])]
+        order: Option<i64>,
+        /// Another tool's table, which tells the order
+        #[command(flatten)]
+        takeover: takeover::TakeoverArgs,
         /// Where it is, and why
         #[command(flatten)]
         args: DecisionArgs,
@@ -129,7 +134,10 @@ pub(super) fn run(command: MigrateCommand, global: &Global) -> Result<(), Failur
             MigrateCommand::Accept { name, args } | MigrateCommand::Resolve { name, args, .. } => {
                 (args, Some(name.as_str()), None)
             }
-            MigrateCommand::Baseline { order, args } => (args, None, Some(*order)),
+            MigrateCommand::Baseline { order: None, takeover, args } => {
+                return Box::pin(takeover::run(&client, takeover, args, global)).await;
+            }
+            MigrateCommand::Baseline { order, args, .. } => (args, None, *order),
         };
         let namespace = args.namespace.as_deref().unwrap_or(client.default_namespace());
         let mut steps = args.common.select(&client, Some(namespace)).await?;

@@ -69,6 +69,8 @@ pub mod annotation {
     pub const ALLOW_OUT_OF_ORDER: &str = "datakit.infoblox.dev/allow-out-of-order";
     /// On a migration: each new value has the ledger read.
     pub const REFRESH: &str = "datakit.infoblox.dev/refresh";
+    /// On a migration: a [`Survey`](crate::migrations::survey::Survey) as JSON. Each new value has that tool's table read.
+    pub const SURVEY: &str = "datakit.infoblox.dev/survey";
     /// On a package's migration: the object that comes before it.
     pub const AFTER: &str = "datakit.infoblox.dev/after";
     /// On a package's last migration of a database: each new value has the ledger read.

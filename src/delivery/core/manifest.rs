@@ -27,7 +27,7 @@ use crate::api::{DataSetSpec, StoreSpec};
 pub use connector::{Capability, ConnectionField, ConnectorSpec, Plugin};
 pub use contents::Contents;
 pub use lint::{Linted, Report, lint};
-pub use migration::Migration;
+pub use migration::{Migration, MigrationSettings};
 pub use rules::check_version;
 pub use schema::schema;
 pub use transform::{DataSetRef, Lineage, Resources, Runtime, Schedule, TransformSpec, Trigger, TriggerPolicy};

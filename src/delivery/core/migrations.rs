@@ -5,6 +5,7 @@
 pub mod lint;
 pub mod request;
 pub mod status;
+pub mod survey;
 pub mod view;
 pub mod wanted;
 
@@ -12,7 +13,7 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 pub use bko_sql_core::Dialect as Engine;
-use bko_sql_core::{Problem, Script};
+use bko_sql_core::{Problem, Script, Style};
 use kube_core::{ApiResource, ObjectMeta};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::json;
@@ -92,9 +93,11 @@ impl Serialize for Step {
 impl Step {
     /// Its statements.
     pub fn script(&self) -> Result<Script, Problem> {
-        match (&self.spec.migration.sql, self.spec.migration.statements.as_slice()) {
-            (Some(sql), []) => Script::parse(self.engine, sql),
-            (None, statements) => Script::from_statements(self.engine, statements),
+        let spec = &self.spec.migration;
+        let style = Style { transaction: spec.transaction, variables: spec.variables };
+        match (&spec.sql, spec.statements.as_slice()) {
+            (Some(sql), []) => Script::parse_with(self.engine, sql, style),
+            (None, statements) => Script::from_statements_with(self.engine, statements, style),
             _ => Err(Problem::new(crate::api::reason::VALIDATION_FAILED, "set exactly one of sql, statements")),
         }
     }
@@ -131,8 +134,19 @@ impl Body {
         self.annotation(annotation::FILE)
     }
 
+    /// Its path within the folder of its database.
     fn file_name(&self) -> Option<&str> {
-        self.file()?.rsplit('/').next()
+        self.file()?.splitn(4, '/').last()
+    }
+
+    /// Its name in the ledger. An object's name differs between deployments of one package.
+    pub fn ledger_name(&self) -> String {
+        bko_core::printable::line(self.file_name().unwrap_or(self.name()), 255)
+    }
+
+    /// Whether it is a release's last migration of its database, and the ledger has all of those.
+    pub fn is_complete(&self) -> bool {
+        self.is_ready() && self.status.complete == Some(true) && self.release() == self.status.release.as_deref()
     }
 
     /// The release, if it is a package's last migration of its database.
@@ -158,5 +172,6 @@ impl Body {
             && self.release() == self.status.release.as_deref()
             && self.annotation(annotation::REFRESH) == self.status.refresh.as_deref()
             && request::open(self).is_none()
+            && survey::open(self).is_none()
     }
 }

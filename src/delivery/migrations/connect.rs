@@ -6,7 +6,7 @@ use bko_delivery_core::api::{MigrationDefaults, StoreProbe, reason};
 use bko_delivery_core::migrations::wanted::{self, Source};
 use bko_delivery_core::migrations::{self, Step};
 use bko_delivery_core::stores::{self as settings, Connection, TlsMode};
-use bko_sql::{Engine, Target};
+use bko_sql::{Engine, Scope, Target};
 use bko_sql_core::Problem;
 use k8s_openapi::api::core::v1::ConfigMap;
 use kube::Api;
@@ -31,8 +31,10 @@ impl Controller {
         let defaults = store.spec.migrations.clone().unwrap_or_default();
         let connection = stores::connection(&self.context, &store).await.map_err(|error| unread(&error))?;
         let target = connection.and_then(|connection| target(&connection, step, wanted::cluster(steps, &defaults)));
-        let target = target.map_err(|problem| Problem::new(problem.reason, format!("Store {name:?}: {problem}")))?;
-        Ok((bko_sql::connect(&target).await?, defaults))
+        let (target, search_path) =
+            target.map_err(|problem| Problem::new(problem.reason, format!("Store {name:?}: {problem}")))?;
+        let migrations = steps.iter().map(|step| (step.order().unsigned_abs(), step.ledger_name())).collect();
+        Ok((bko_sql::connect_in(&target, &Scope { search_path, migrations }).await?, defaults))
     }
 
     /// The keys of a source that hold text, if it exists.
@@ -66,11 +68,19 @@ fn unread(error: &kube::Error) -> Problem {
     )
 }
 
-fn target(connection: &Connection, step: &Step, cluster: Option<String>) -> Result<Target, settings::Problem> {
+/// With the search path that a pod gets.
+fn target(
+    connection: &Connection,
+    step: &Step,
+    cluster: Option<String>,
+) -> Result<(Target, Vec<String>), settings::Problem> {
     let Some(settings::Target { addresses, login: Some(login) }) = connection.target(StoreProbe::Login)? else {
         return Err(settings::Problem::invalid("it has no login"));
     };
     let tls = (login.tls != TlsMode::Disable).then(|| probe::tls::config(&login)).transpose()?;
-    let database = step.place().1.to_owned();
-    Ok(Target { dialect: step.engine, addresses, user: login.user, password: login.password, database, tls, cluster })
+    let (database, search_path) = (step.place().1.to_owned(), login.search_path());
+    Ok((
+        Target { dialect: step.engine, addresses, user: login.user, password: login.password, database, tls, cluster },
+        search_path,
+    ))
 }

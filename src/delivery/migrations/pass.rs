@@ -16,7 +16,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::report::{Progress, Reporter};
-use super::{Controller, LOOKUP, lock};
+use super::{Controller, LOOKUP, lock, survey};
 use crate::packages::api::Error;
 
 /// Between two looks at a migration that waits for a person, who may decide in another cluster.
@@ -47,12 +47,12 @@ impl Controller {
                     database.inputs.defaults.insert(store.to_owned(), defaults);
                     database.inputs.steps.extend(steps);
                 }
-                Err(problem) => unread.push(Reporter { controller: self, key, steps }.unread(&problem).await),
+                Err(problem) => unread.push(Reporter::new(self, key, steps).unread(&problem).await),
             }
         }
         for mut database in databases.into_values() {
             database.inputs.steps.sort_by_key(|step| step.order());
-            let mut reporter = Reporter { controller: self, key, steps: database.inputs.steps.clone() };
+            let mut reporter = Reporter::new(self, key, database.inputs.steps.clone());
             match self.migrate(database, &mut reporter).boxed().await {
                 Ok(pause) => again.push(pause),
                 Err(problem) => unread.push(reporter.unread(&problem).await),
@@ -74,6 +74,8 @@ impl Controller {
     ) -> Result<Again, Problem> {
         let Some(first) = engines.values_mut().next() else { return Ok(Ok(None)) };
         inputs.ledger = first.read().await?.ledger;
+        reporter.surveys = survey::answers(&inputs.steps, &mut engines).await;
+        inputs.other_tool = survey::other_tool(&inputs, &mut engines).await?;
         for source in inputs.sources() {
             let values = self.values(&reporter.key.namespace, &source).await?;
             inputs.values.extend(values.map(|values| (source, values)));

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bko_delivery_core::api::{API_VERSION, MigrationStatus};
+use bko_delivery_core::api::{API_VERSION, MigrationStatus, MigrationSurvey};
 use bko_delivery_core::migrations::status::{self, Reading};
-use bko_delivery_core::migrations::{self, RUNNING, Step};
+use bko_delivery_core::migrations::{self, RUNNING, Step, WAITING_FOR_LOWER};
 use bko_delivery_core::reconcile::events::Event;
 use bko_engine::runtime::queue::Key;
 use bko_sql_core::{Entry, Ledger, Migration, Problem, plan};
@@ -20,6 +20,8 @@ use crate::packages::api::{Collection, Error};
 
 /// Between two reports of a pass that goes on.
 const TICK: Duration = Duration::from_secs(1);
+/// The statuses that one such report writes. More would compete with the statements, and delay the last report.
+const BRIEF: usize = 8;
 
 /// The ledger, as far as a pass has come.
 #[derive(Clone)]
@@ -40,14 +42,20 @@ impl Progress {
 pub(super) struct Reporter<'a> {
     pub(super) controller: &'a Controller,
     pub(super) key: &'a Key,
-    pub(super) steps: Vec<Step>,
+    steps: Vec<Step>,
+    /// By the name of the object that has asked.
+    pub(super) surveys: BTreeMap<String, MigrationSurvey>,
 }
 
-impl Reporter<'_> {
+impl<'a> Reporter<'a> {
+    pub(super) fn new(controller: &'a Controller, key: &'a Key, steps: Vec<Step>) -> Self {
+        Self { controller, key, steps, surveys: BTreeMap::new() }
+    }
+
     /// Tells why the ledger cannot be read.
     pub(super) async fn unread(&mut self, problem: &Problem) -> Result<(), Error> {
         let now = self.controller.context.clock.now();
-        self.store(self.steps.iter().map(|step| status::unread(step, problem, now)).collect()).await
+        self.store(self.steps.iter().map(|step| status::unread(step, problem, now)).enumerate().collect()).await
     }
 
     /// Warns of what the ledger has lost, before it runs again.
@@ -79,16 +87,29 @@ impl Reporter<'_> {
     ) -> Result<(), Error> {
         let now = self.controller.context.clock.now();
         let reading = Reading { steps: &self.steps, ledger: &found.ledger, decided: &found.decided, hosts, now };
-        let statuses =
-            self.steps.iter().zip(standings).map(|(step, standing)| reading.status(step, standing.as_ref().err()));
-        let statuses = statuses.collect();
+        let mut statuses: Vec<_> = reading.statuses(standings).into_iter().enumerate().collect();
+        for (at, status) in &mut statuses {
+            status.survey = self.surveys.get(self.steps[*at].name()).cloned().or(status.survey.take());
+        }
+        statuses.retain(|(at, status)| self.steps[*at].status != *status);
+        // First what starts a workload, and what tells of the migration whose turn it is. The answer to a refresh
+        // comes last, since it says that all others are written.
+        statuses.sort_by_key(|(at, status)| {
+            let is_turn = standings[*at].as_ref().is_err_and(|problem| problem.reason != WAITING_FOR_LOWER);
+            (
+                status.refresh != self.steps[*at].status.refresh,
+                status.complete.is_none() && status.survey == self.steps[*at].status.survey,
+                !is_turn,
+            )
+        });
+        statuses.truncate(if hosts.is_some() { usize::MAX } else { BRIEF });
         self.store(statuses).await
     }
 
     /// One object that cannot be written keeps no other from it.
-    async fn store(&mut self, statuses: Vec<MigrationStatus>) -> Result<(), Error> {
+    async fn store(&mut self, statuses: Vec<(usize, MigrationStatus)>) -> Result<(), Error> {
         let mut outcome = Ok(());
-        for (at, status) in statuses.into_iter().enumerate() {
+        for (at, status) in statuses {
             if self.steps[at].status != status {
                 match Box::pin(self.write(&self.steps[at], status)).await {
                     Ok(stored) => self.steps[at] = stored,

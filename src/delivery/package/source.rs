@@ -119,10 +119,10 @@ impl Source {
                 Err(error) => self.report.faults.push(Fault::of(&entry.path, error.to_string())),
             }
         }
-        let Report { faults, warnings, linted } = manifest::lint(&self.linted, &is_zone);
+        let Report { faults, warnings, notes, linted } = manifest::lint(&self.linted, &is_zone);
         self.report.faults.extend(faults);
         self.report.warnings.extend(warnings);
-        self.report.linted = linted;
+        (self.report.notes, self.report.linted) = (notes, linted);
         let packed = self.write(&layer::MANIFESTS, &self.manifests, &Stamp::default(), &mut io::sink());
         if packed.is_ok_and(|packed| packed.blob.size > layer::MANIFESTS.packed) {
             let message = format!(

@@ -6,6 +6,7 @@ use bko_delivery_core::reconcile::plan::{Object, Write};
 use bko_delivery_core::reconcile::semantic::ANNOUNCEMENT;
 use bko_delivery_core::reconcile::verdict::Verdict;
 use bko_engine::runtime::queue::Key;
+use futures::{FutureExt as _, StreamExt as _, TryFutureExt as _, TryStreamExt as _};
 use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::CronJob;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -14,10 +15,13 @@ use serde_json::json;
 use super::Controller;
 use super::api::{Collection, Error};
 
+/// Migrations that are created at once.
+const AT_ONCE: usize = 16;
+
 impl Controller {
     pub(super) async fn apply(&self, key: &Key, object: &PackageDeployment, writes: &[Write]) -> Result<(), Error> {
-        for write in writes {
-            let Err(error) = self.write(write).await else { continue };
+        for together in writes.chunk_by(|a, b| is_free(a) && is_free(b)) {
+            let Err((write, error)) = self.write_all(together).await else { continue };
             self.doubt(namespace(write.subject().2), &error);
             if let Some(verdict) = refusal(write, &error) {
                 let noted = (object.metadata.generation, verdict);
@@ -34,6 +38,12 @@ impl Controller {
             self.queue.add(key.clone());
         }
         Ok(())
+    }
+
+    async fn write_all<'a>(&self, writes: &'a [Write]) -> Result<(), (&'a Write, Error)> {
+        let all: Vec<_> =
+            writes.iter().map(|write| self.write(write).map_err(move |error| (write, error)).boxed()).collect();
+        futures::stream::iter(all).buffered(AT_ONCE).try_collect().await
     }
 
     async fn write(&self, write: &Write) -> Result<(), Error> {
@@ -59,6 +69,11 @@ impl Controller {
             Write::Delete(..) => objects.delete(metadata).await,
         }
     }
+}
+
+/// Whether a write needs no order among its like. A migration waits for the one that it comes after.
+fn is_free(write: &Write) -> bool {
+    matches!(write, Write::Create(Object::Migration(step)) if step.release().is_none())
 }
 
 /// The dry run comes first: a schedule that is refused must not cost the old one a start.

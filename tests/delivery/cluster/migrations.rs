@@ -3,6 +3,8 @@
 mod faults;
 mod objects;
 mod packages;
+mod released;
+mod tools;
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -43,6 +45,11 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         named!(objects::no_secret_is_told).guard(),
         named!(packages::the_workload_waits_and_a_rollback_meets_its_policy),
         named!(packages::no_undo_runs_whoever_published_it),
+        named!(packages::the_workload_starts_before_a_long_history_has_its_statuses),
+        named!(tools::the_folder_of_each_tool_applies_unchanged),
+        named!(tools::goose_and_golang_migrate_are_taken_over_halfway),
+        named!(tools::the_tables_of_the_other_tools_are_taken_over),
+        named!(released::a_package_and_its_database_go_on),
         named!(faults::a_lost_statement_is_resolved_once),
         named!(faults::the_status_tells_of_each_host),
         leader.serial().also_in(Part::Soak),

@@ -4,6 +4,7 @@ mod build;
 mod fuzz;
 mod hostile;
 mod lint;
+mod migrations;
 mod push;
 
 use std::path::Path;

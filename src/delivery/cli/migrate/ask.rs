@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow};
-use bko_delivery_core::api::annotation;
+use bko_delivery_core::api::{MigrationSurvey, annotation};
+use bko_delivery_core::migrations::survey::{self, Survey};
 use bko_delivery_core::migrations::{self, Step, request};
 use bko_engine::cli::exit::{Code, Failure};
 use bko_sql_core::Verb;
@@ -43,6 +44,19 @@ pub(super) async fn decide(
         }
         None => Err(refused("somebody has replaced the request; `migrate status` shows what holds".to_owned())),
     }
+}
+
+/// Has another tool's table read.
+pub(super) async fn survey(
+    client: &Client,
+    step: &Step,
+    asked: &Survey,
+    timeout: Duration,
+) -> Result<MigrationSurvey, Failure> {
+    let text = json!({"tool": asked.tool, "table": asked.table, "at": Timestamp::now().to_string()}).to_string();
+    annotate(client, step, annotation::SURVEY, &text).await?;
+    let live = wait(client, step, timeout, &|live| survey::open(live) != Some(&text)).await?;
+    Ok(survey::answer_to(&live, &text).cloned().context("somebody has asked the same meanwhile; try again")?)
 }
 
 /// Has each database read. Its last object gets its status last.

@@ -44,6 +44,7 @@ pub(super) fn run(args: LintArgs, global: &Global) -> Result<(), Failure> {
         found.faults.append(&mut found.warnings);
     }
     if args.output.output == Output::Text {
+        found.notes.iter().for_each(|note| report::message(global, &format!("note: {note}")));
         accept(&found, global)?;
         report::message(global, &format!("{}: no faults", found.linted.contents.transform.metadata.name));
         return Ok(());

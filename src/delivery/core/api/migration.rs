@@ -69,6 +69,12 @@ pub struct Migration {
     /// The statements one by one, instead of `sql`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub statements: Vec<String>,
+    /// With `false`, each statement runs by itself. Default: as the text's markers say, else `true`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transaction: Option<bool>,
+    /// Whether `${NAME}` is a variable. Default: `true`, unless the text has an undo section.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub variables: Option<bool>,
     /// Sources of the `${VARIABLES}` in the statements.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 64))]
@@ -128,6 +134,12 @@ pub struct MigrationStatus {
     /// The release annotation for which the ledger was read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub release: Option<String>,
+    /// Whether the ledger then had all of that release's migrations of this database.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub complete: Option<bool>,
+    /// What another tool has applied, if that was asked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub survey: Option<MigrationSurvey>,
     /// The refresh annotation for which the ledger was read.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refresh: Option<String>,
@@ -168,6 +180,22 @@ pub struct MigrationAnswer {
     /// A hash of the request's annotation.
     pub request: String,
     /// Why it was refused, if it was.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refusal: Option<String>,
+}
+
+/// What the table of another tool says.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+pub struct MigrationSurvey {
+    /// A hash of the annotation that has asked.
+    pub request: String,
+    /// The highest order that the tool has applied. It has all lower ones too.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub order: Option<i64>,
+    /// The first versions in the table for which there is no migration.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub strangers: Vec<String>,
+    /// Why the database cannot be taken over, if it cannot.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refusal: Option<String>,
 }

@@ -15,6 +15,8 @@ pub struct Report {
     pub faults: Vec<Fault>,
     /// What the author should know.
     pub warnings: Vec<Fault>,
+    /// What a deployment will need. `--strict` does not count it.
+    pub notes: Vec<Fault>,
     /// The manifests. They hold placeholders if there are faults.
     pub linted: Linted,
 }
@@ -44,16 +46,10 @@ pub fn lint(files: &Files, is_zone: &dyn Fn(&str) -> bool) -> Report {
     let mut parsed = Parsed::of(files, &mut report.faults);
     rules::check(&parsed, files, is_zone);
     references::check(&parsed);
-    let all = Migration::all(files);
-    let (undos, forward): (Vec<_>, _) = all.iter().cloned().partition(|migration| migration.is_undo(&all));
-    report.faults.extend(undos.iter().map(|it| Fault::of(&it.path, bko_sql_core::undo::file_problem().message)));
+    let all = Migration::read(files, &mut report);
+    let forward = crate::migrations::lint::forward(all, files, &mut report);
     parsed.contents.migrations = references::migrations(&parsed, forward, &mut report.faults);
-    for path in files.keys().filter(|path| Migration::is_expected(path) && Migration::at(path).is_none()) {
-        report.faults.push(Fault::of(path, "want migrations/<store>/<database>/<order>[_name].sql"));
-    }
-    for migration in &parsed.contents.migrations {
-        crate::migrations::lint::check(migration, &files[&migration.path], &mut report);
-    }
+    crate::migrations::lint::check_all(&parsed.contents, files, &mut report);
     let image = references::image(&parsed);
     for document in parsed.documents {
         report.faults.extend(document.faults.into_inner());

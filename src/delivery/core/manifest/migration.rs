@@ -1,10 +1,16 @@
 //! Migrations, which their paths describe. Pure.
 
-use bko_core::dns;
-use bko_sql_core::undo;
+use std::collections::BTreeMap;
+
+use bko_core::fault::Fault;
+use bko_core::{dns, text};
+use bko_sql_core::Style;
+use bko_sql_core::folder::{self, Folder};
 use serde::{Deserialize, Serialize};
 
-/// A file `migrations/<store>/<database>/<order>[_name].sql`.
+use super::{Files, Report};
+
+/// A file below `migrations/<store>/<database>/` that runs.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Migration {
@@ -19,47 +25,69 @@ pub struct Migration {
     pub order: u64,
     /// The path within the package.
     pub path: String,
+    /// `false` if a file beside it says that it runs outside a transaction.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transaction: Option<bool>,
+    /// `false` if it lies as a tool has it that knows no variables.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub variables: Option<bool>,
+}
+
+/// What `dk.yaml` says of all migrations.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, schemars::JsonSchema)]
+pub struct MigrationSettings {
+    /// Whether `${NAME}` is a variable. Default: by the tool that a file was written for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub variables: Option<bool>,
 }
 
 impl Migration {
-    /// The migration at a path, if the path has that form.
-    pub(super) fn at(path: &str) -> Option<Self> {
-        let ["migrations", store, database, file] = path.split('/').collect::<Vec<_>>()[..] else { return None };
-        let digits = file.strip_suffix(".sql")?.split('_').next()?;
-        // Kubernetes has no unsigned integers.
-        let order = digits.parse::<i64>().ok()?.unsigned_abs();
-        let plain = database.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
-        (plain && dns::is_name(store) && digits.bytes().all(|byte| byte.is_ascii_digit())).then(|| Self {
-            engine: None,
-            store: store.to_owned(),
-            database: database.to_owned(),
-            order,
-            path: path.to_owned(),
-        })
+    /// The migrations among files, in the order of execution.
+    pub(super) fn all(files: &Files) -> Vec<Self> {
+        Self::read(files, &mut Report::default())
     }
 
-    /// Whether a file must be a migration. Notes and hidden files may lie among them.
-    pub(super) fn is_expected(path: &str) -> bool {
-        path.starts_with("migrations/") && !path.ends_with(".md") && !path.contains("/.")
+    /// The same, and what is wrong with their folders.
+    pub(super) fn read(files: &Files, report: &mut Report) -> Vec<Self> {
+        let mut folders = BTreeMap::<_, Vec<_>>::new();
+        for (path, below) in files.keys().filter_map(|path| Some((path, path.strip_prefix("migrations/")?))) {
+            let is_plain = |name: &str| name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(&byte));
+            match below.splitn(3, '/').collect::<Vec<_>>()[..] {
+                _ if folder::is_note(below) => {}
+                [store, database, file] if dns::is_name(store) && is_plain(database) => {
+                    folders.entry((store, database)).or_default().push(file);
+                }
+                _ => report.faults.push(Fault::of(path, "want migrations/<store>/<database>/<order>[_name].sql")),
+            }
+        }
+        let mut all = Vec::new();
+        for ((store, database), paths) in folders {
+            let whole = |path: &str| format!("migrations/{store}/{database}/{path}");
+            let folder = Folder::read(&paths, &|path| text::decode(files.get(&whole(path))?).ok());
+            let located = |(path, message): (&str, String)| Fault::of(whole(path), message);
+            report.faults.extend(folder.faults.into_iter().map(located));
+            report.warnings.extend(folder.warnings.into_iter().map(located));
+            all.extend(folder.files.iter().map(|file| Self {
+                engine: None,
+                store: store.to_owned(),
+                database: database.to_owned(),
+                order: file.order,
+                path: whole(file.path),
+                transaction: file.style.transaction,
+                variables: file.style.variables,
+            }));
+        }
+        all
     }
 
-    /// The migrations among files, in the order of execution. An undo with the order of a migration is left out.
-    pub(super) fn all(files: &super::Files) -> Vec<Self> {
-        let mut all: Vec<_> = files.keys().filter_map(|path| Self::at(path)).collect();
-        all.sort_by(|a, b| a.position().cmp(&b.position()));
-        let is_left_out = |it: &Self, twins: &[Self]| twins.iter().any(|twin| undo::takes_back(it.file(), twin.file()));
-        let by_order = all.chunk_by(|a, b| a.position() == b.position());
-        by_order.flat_map(|twins| twins.iter().filter(|it| !is_left_out(it, twins))).cloned().collect()
+    /// How it runs in a package with these settings.
+    pub fn style(&self, settings: Option<&MigrationSettings>) -> Style {
+        Style { transaction: self.transaction, variables: settings.and_then(|it| it.variables).or(self.variables) }
     }
 
-    /// Whether its name says that it takes a migration back.
-    pub(super) fn is_undo(&self, all: &[Self]) -> bool {
-        let beside = all.iter().filter(|it| (&it.store, &it.database) == (&self.store, &self.database));
-        undo::is_file(self.file(), beside.map(Self::file))
-    }
-
-    fn file(&self) -> &str {
-        self.path.rsplit('/').next().unwrap_or_default()
+    /// Its path within the folder of its database.
+    pub fn file(&self) -> &str {
+        self.path.splitn(4, '/').last().unwrap_or_default()
     }
 
     pub(super) fn position(&self) -> (&str, &str, u64) {

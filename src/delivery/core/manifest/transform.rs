@@ -59,6 +59,9 @@ pub struct TransformSpec {
     /// The service account of its pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_account_name: Option<String>,
+    /// How the files in `migrations/` are read.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migrations: Option<super::MigrationSettings>,
 }
 
 impl TransformSpec {

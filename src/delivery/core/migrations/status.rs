@@ -1,6 +1,6 @@
 //! The status of a migration, and the Events that a change of it is worth. The same ledger gives the same status.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bko_core::printable;
 use bko_sql_core::{Entry, Ledger, Problem, State};
@@ -13,7 +13,7 @@ use crate::api::{MigrationStatus, annotation, reason};
 use crate::reconcile::events::Event;
 
 /// The reasons that only a person ends.
-pub const STALLING: [&str; 20] = [
+pub const STALLING: [&str; 22] = [
     "BaselineRefused",
     "ChecksumMismatch",
     "ClientCommand",
@@ -21,7 +21,9 @@ pub const STALLING: [&str; 20] = [
     "DuplicateOrder",
     "InlineData",
     "LedgerMissing",
+    "MarkerUnsupported",
     "NoStatements",
+    super::survey::OTHER_TOOL,
     "OrderTaken",
     "OutOfOrder",
     "OutcomeUnknown",
@@ -56,6 +58,20 @@ pub struct Reading<'a> {
 }
 
 impl Reading<'_> {
+    /// The status of each object.
+    pub fn statuses(&self, standings: &[Result<(), Problem>]) -> Vec<MigrationStatus> {
+        // The objects that are applied, with all that they come after.
+        let mut whole = BTreeSet::new();
+        let one = |(step, standing): (_, &Result<(), Problem>)| {
+            let step: &Step = step;
+            let is_whole = standing.is_ok() && step.annotation(annotation::AFTER).is_none_or(|it| whole.contains(it));
+            whole.extend(is_whole.then(|| step.name().to_owned()));
+            let complete = (is_whole && step.release().is_some()).then_some(true);
+            MigrationStatus { complete, ..self.status(step, standing.as_ref().err()) }
+        };
+        self.steps.iter().zip(standings).map(one).collect()
+    }
+
     /// The status of an object that is applied, or has this problem.
     pub fn status(&self, step: &Step, problem: Option<&Problem>) -> MigrationStatus {
         // Until the pass ends, a queue is not rewritten at each step, and a retry does not hide its cause.
@@ -122,12 +138,7 @@ fn applied(entry: &Entry) -> String {
 /// Adds the statement in doubt, as it is before interpolation.
 fn with_statement(step: &Step, problem: &Problem, entry: Option<&Entry>) -> String {
     let statement = entry.filter(|_| problem.reason == "OutcomeUnknown").and_then(|entry| {
-        step.script()
-            .ok()
-            .filter(|script| script.checksum == entry.checksum)?
-            .statements
-            .into_iter()
-            .nth(entry.statement)
+        step.script().ok().filter(|script| script.is_text_of(entry))?.statements.into_iter().nth(entry.statement)
     });
     match statement {
         Some(it) => format!("{problem}; the statement, at line {}: {}", it.line, printable::line(&it.text, 300)),

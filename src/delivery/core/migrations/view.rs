@@ -145,11 +145,12 @@ pub fn promotion(package: &Package, live: Option<&[Step]>) -> Vec<String> {
     for file in &package.migrations {
         let mut here = live.into_iter().flatten().filter(|step| step.place() == (&*file.store, &*file.database));
         let order = file.order.cast_signed();
-        let checksum = |step: &Step| {
-            Some(Script::parse(step.engine, lint::text(package.sql.get(&file.path)?).ok()?).ok()?.checksum)
+        let has_text = |step: &Step| {
+            let sql = lint::decoded(package.sql.get(&file.path)?).ok()?;
+            Some(Script::parse(step.engine, &sql).ok()?.has_checksum(step.status.checksum.as_deref()?))
         };
         let fate = match here.clone().find(|step| step.order() == order && step.status.applied) {
-            Some(step) if step.status.checksum == checksum(step) => continue,
+            Some(step) if has_text(step) == Some(true) => continue,
             Some(_) => "will hold the package back: its order was applied with another text",
             None if here.clone().any(|step| step.status.ahead.contains(&order)) => "is in the ledger already",
             None if here.clone().next().is_none() => "will be applied, unless the ledger has it",

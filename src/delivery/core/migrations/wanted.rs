@@ -6,7 +6,7 @@ use std::time::Duration;
 use bko_core::printable;
 use bko_sql_core::{Bound, Ledger, Migration, Problem, Script, State, undo};
 
-use super::{Engine, Step, WAITING_FOR_LOWER, request};
+use super::{Engine, Step, WAITING_FOR_LOWER, lint, request};
 use crate::api::{EnvFrom, MigrationDefaults, annotation, reason};
 use crate::reconcile::observed::uid;
 use crate::reconcile::validate;
@@ -45,6 +45,15 @@ pub struct Inputs {
     pub values: BTreeMap<Source, BTreeMap<String, String>>,
     /// Its ledger.
     pub ledger: Ledger,
+    /// Says that another tool has migrated it, if the ledger is empty.
+    pub other_tool: Option<Problem>,
+}
+
+/// What is true of all objects, found once.
+struct Overview<'a> {
+    turn: &'a str,
+    names: BTreeSet<&'a str>,
+    has_lost_ledger: bool,
 }
 
 /// The cluster of a database: that of its Store, or else of its first migration that names one.
@@ -66,11 +75,15 @@ impl Inputs {
 
     /// One migration for each object.
     pub fn migrations(&self) -> Vec<Migration> {
-        let turn = self.turn();
-        self.steps.iter().map(|step| self.migration(step, turn)).collect()
+        // A restored database lacks some rows. One that lacks all may have lost only its ledger.
+        let has_lost_ledger = self.ledger.entries().next().is_none()
+            && self.steps.iter().any(|it| it.status.applied || it.status.applied_at.is_some());
+        let all =
+            Overview { turn: self.turn(), names: self.steps.iter().map(|it| it.name()).collect(), has_lost_ledger };
+        self.steps.iter().map(|step| self.migration(step, &all)).collect()
     }
 
-    fn migration(&self, step: &Step, turn: &str) -> Migration {
+    fn migration(&self, step: &Step, all: &Overview<'_>) -> Migration {
         let defaults = self.defaults.get(step.place().0).cloned().unwrap_or_default();
         let timeout = step.spec.migration.timeout.as_ref().or(defaults.timeout.as_ref());
         let seconds = validate::seconds("timeout", timeout.map_or("10m", String::as_str));
@@ -82,12 +95,11 @@ impl Inputs {
             }
             let bound = self.bind(step, script)?;
             // The values of an applied one are still scrubbed from later messages.
-            self.obstacle(step, &defaults, turn).filter(|_| !self.has_run(step)).map_or(Ok(bound), Err)
+            self.obstacle(step, script, &defaults, all).filter(|_| !self.has_run(step)).map_or(Ok(bound), Err)
         });
         Migration {
             order: step.order().unsigned_abs(),
-            // An object's name differs between deployments of one package.
-            name: printable::line(step.file_name().unwrap_or(step.name()), 255),
+            name: step.ledger_name(),
             object: format!("{}/{}", step.namespace(), step.name()),
             uid: uid(&step.metadata).to_owned(),
             package: printable::line(step.annotation(annotation::DIGEST).unwrap_or_default(), 255),
@@ -103,27 +115,33 @@ impl Inputs {
         self.ledger.get(step.order().unsigned_abs()).is_some_and(|row| row.state == State::Applied)
     }
 
-    fn obstacle(&self, step: &Step, defaults: &MigrationDefaults, turn: &str) -> Option<Problem> {
-        let store = step.place().0;
+    fn obstacle(
+        &self,
+        step: &Step,
+        script: &Script,
+        defaults: &MigrationDefaults,
+        all: &Overview<'_>,
+    ) -> Option<Problem> {
+        let (store, turn) = (step.place().0, all.turn);
         // A published package need not have passed today's lint.
-        if step.file_name().is_some_and(|file| undo::is_file(file, self.steps.iter().filter_map(|it| it.file_name()))) {
+        let beside = self.steps.iter().filter_map(|it| it.file_name());
+        if step.file_name().is_some_and(|file| lint::is_undo(file, beside, || script.is_marked_up())) {
             return Some(undo::file_problem());
         }
-        // A restored database lacks some rows. One that lacks all may have lost only its ledger.
-        if self.ledger.entries().next().is_none()
-            && self.steps.iter().any(|it| it.status.applied || it.status.applied_at.is_some())
-        {
+        if all.has_lost_ledger {
             let message = "the database has no ledger, although migrations were applied; if it has their schema, run \
                            `migrate baseline`; if it is new, delete these objects and create them again";
             return Some(Problem::new("LedgerMissing", message));
         }
-        // A package's objects are deleted one by one, and a gap must not let a higher one run.
-        if let Some(lower) =
-            step.annotation(annotation::AFTER).filter(|lower| self.steps.iter().all(|it| it.name() != *lower))
-        {
+        if self.other_tool.is_some() {
+            return self.other_tool.clone();
+        }
+        // A package's objects come and go one by one, and a gap must not let a higher one run.
+        if let Some(lower) = step.annotation(annotation::AFTER).filter(|lower| !all.names.contains(lower)) {
             return Some(Problem::new(WAITING_FOR_LOWER, format!("waits for {lower:?}, which does not exist")));
         }
-        if let Some((own, shared)) = validate::given(&step.spec.cluster).zip(cluster(&self.steps, defaults))
+        if let Some(own) = validate::given(&step.spec.cluster)
+            && let Some(shared) = cluster(&self.steps, defaults)
             && own != shared
         {
             let message = format!("spec.cluster is {own:?}, and this database has the cluster {shared:?}");

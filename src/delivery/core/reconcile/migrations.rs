@@ -1,11 +1,13 @@
 //! A package's migrations as objects, and whether its workload may start.
 //!
 //! The last object of each database carries the release annotation. It is written after all other changes, and
-//! its status repeats it once the ledger was read again. So `ahead` is never judged by an older reading.
+//! its status repeats it once the ledger was read again. So `ahead` is never judged by an older reading. That status
+//! also says whether all are applied, so the workload does not wait for the statuses of a long history.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use bko_sql_core::Style;
 use serde_json::json;
 
 use super::build::{self, Desired, annotate};
@@ -21,12 +23,13 @@ const MARKS: [&str; 3] = [annotation::FILE, annotation::AFTER, annotation::RELEA
 
 /// Plans the objects. The verdict is that of `MigrationsApplied`.
 pub fn converge(desired: &Desired<'_>, plan: &mut Plan) -> Result<Verdict, Verdict> {
-    let (wanted, live) = (objects(desired)?, &desired.observed.live.migrations);
+    let wanted = objects(desired)?;
+    let live: BTreeMap<_, _> = desired.observed.live.migrations.iter().map(|step| (identity(step), step)).collect();
     let before = plan.writes.len();
     let witnesses = prune(desired, &wanted, plan);
     let mut own = Vec::new();
     for step in wanted {
-        match live.iter().find(|live| is_same(live, &step)) {
+        match live.get(&identity(&step)).copied() {
             None => plan.writes.push(Write::Create(Object::Migration(step))),
             Some(live) => {
                 plan.writes.extend(revised(live, &step).map(|step| Write::Update(Object::Migration(step))));
@@ -38,18 +41,23 @@ pub fn converge(desired: &Desired<'_>, plan: &mut Plan) -> Result<Verdict, Verdi
         let writing = || Verdict::waiting(PROGRESSING, "waiting for the package's migrations");
         return Err(desired.observed.refusal.clone().unwrap_or_else(writing));
     }
-    let open = own.iter().filter(|step| !step.is_ready());
+    let complete: BTreeSet<_> = own.iter().filter(|step| step.is_complete()).map(|step| step.place()).collect();
+    // A status that is still to be written. One that tells of a new trouble counts.
+    let lags = |step: &Step| {
+        complete.contains(&step.place()) && !condition::is_true(&step.status.conditions, condition::STALLED)
+    };
+    let open = own.iter().filter(|step| !step.is_ready() && !lags(step));
     match open.min_by_key(|step| !condition::is_true(&step.status.conditions, condition::STALLED)) {
         Some(step) => Err(held_back(step)),
         None => ahead(desired, &own, &witnesses),
     }
 }
 
-fn is_same(a: &Step, b: &Step) -> bool {
-    (a.name(), a.namespace(), a.engine) == (b.name(), b.namespace(), b.engine)
+fn identity(step: &Step) -> (String, String, migrations::Engine) {
+    (step.name().to_owned(), step.namespace().to_owned(), step.engine)
 }
 
-/// In the order of execution, so that no object exists before a lower one.
+/// In the order of execution.
 fn objects(desired: &Desired<'_>) -> Result<Vec<Step>, Verdict> {
     let files = &desired.pulled.package.migrations;
     if !files.is_empty() && desired.settings.mode != Mode::Semantic {
@@ -85,7 +93,7 @@ fn object(desired: &Desired<'_>, file: &manifest::Migration, is_last: bool) -> R
         let message = format!("{path:?} is for {meant}, and Store {store:?} has the connector {connector:?}");
         Verdict::stalled(migrations::WRONG_ENGINE, message)
     })?;
-    let sql = lint::text(desired.pulled.package.sql.get(path).map_or(&[], Vec::as_slice))
+    let sql = lint::decoded(desired.pulled.package.sql.get(path).map_or(&[], Vec::as_slice))
         .map_err(|why| Verdict::stalled(reason::GENERATION_FAILED, format!("{path:?}: {why}")))?;
     let place = build::hash(json!([owner.namespace, owner.name, store, database]));
     let mut body =
@@ -96,14 +104,24 @@ fn object(desired: &Desired<'_>, file: &manifest::Migration, is_last: bool) -> R
         annotate(&mut body.metadata, annotation::RELEASE, &release);
     }
     let (store, database, order) = (store.clone(), database.clone(), order.cast_signed());
-    body.spec.migration = Migration { store, database, order, sql: Some(sql.to_owned()), ..Migration::default() };
+    let Style { transaction, variables } = file.style(desired.pulled.package.transform.spec.migrations.as_ref());
+    body.spec.migration = Migration {
+        store,
+        database,
+        order,
+        sql: Some(sql.into_owned()),
+        transaction,
+        variables,
+        ..Migration::default()
+    };
     Ok(Step { engine, body: body.into() })
 }
 
 /// The live object as it should be, if it differs. A new version alone rewrites no applied object.
 fn revised(live: &Step, wanted: &Step) -> Option<Step> {
     let differs = |key| annotated(&live.metadata, key) != annotated(&wanted.metadata, key);
-    let is_stale = live.spec.migration.sql != wanted.spec.migration.sql
+    let (old, new) = (&live.spec.migration, &wanted.spec.migration);
+    let is_stale = (&old.sql, old.transaction, old.variables) != (&new.sql, new.transaction, new.variables)
         || MARKS.into_iter().any(differs)
         || (!live.status.applied && differs(annotation::DIGEST));
     is_stale.then(|| {
@@ -111,7 +129,8 @@ fn revised(live: &Step, wanted: &Step) -> Option<Step> {
         let body = Arc::make_mut(&mut step.body);
         body.metadata.annotations.get_or_insert_default().retain(|key, _| !MARKS.contains(&key.as_str()));
         body.metadata = build::overlaid(&body.metadata, wanted.metadata.clone());
-        body.spec.migration.sql.clone_from(&wanted.spec.migration.sql);
+        body.spec.migration.sql.clone_from(&new.sql);
+        (body.spec.migration.transaction, body.spec.migration.variables) = (new.transaction, new.variables);
         body.spec.migration.statements.clear();
         step
     })
@@ -122,9 +141,9 @@ fn revised(live: &Step, wanted: &Step) -> Option<Step> {
 /// Returns the applied objects of databases that the package has no file for. They stay, since nothing else would
 /// tell that such a database is ahead.
 fn prune<'a>(desired: &Desired<'a>, wanted: &[Step], plan: &mut Plan) -> Vec<&'a Step> {
-    let live = desired.observed.live.migrations.iter();
+    let (live, kept) = (desired.observed.live.migrations.iter(), BTreeSet::from_iter(wanted.iter().map(identity)));
     let (witnesses, surplus): (Vec<_>, Vec<_>) =
-        live.filter(|live| !wanted.iter().any(|step| is_same(live, step))).partition(|live| {
+        live.filter(|live| !kept.contains(&identity(live))).partition(|live| {
             live.status.applied
                 && desired.is_here(&live.metadata)
                 && wanted.iter().all(|step| step.place() != live.place())

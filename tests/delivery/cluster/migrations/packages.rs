@@ -72,6 +72,28 @@ pub(super) async fn the_workload_waits_and_a_rollback_meets_its_policy(cluster: 
     Ok(())
 }
 
+pub(super) async fn the_workload_starts_before_a_long_history_has_its_statuses(cluster: Arc<Cluster>) -> Result<()> {
+    const COUNT: usize = 120;
+    let (site, since) = (Site::shared(&cluster, "mlong").await?, jiff::Timestamp::now());
+    site.sql("set role mlong; create table runs (n int)").await?;
+    let file = |n| (format!("migrations/warehouse/mlong/{n}.sql"), format!("INSERT INTO runs VALUES ({n})"));
+    let files: Vec<_> = (1..=COUNT).map(file).collect();
+    let files = Vec::from_iter(files.iter().map(|(path, sql)| (&**path, &**sql)).chain([ORDERS[1]]));
+    let digest = site.push("1.0.0", json!({}), &files).await?;
+    deploy(&site, "a", ["1.0.0", "refuse", "MigrationsApplied"]).await?;
+    assert_eq!(site.sql("select array_agg(n) = array(select generate_series(1, 120)) from runs").await?, "t");
+    runs(&site, &digest).await?;
+    site.migrate(0, "plan --refresh").await?;
+    // The status that lets the workload start is not the last one to be written.
+    let writes = cluster.audit().writes_by(bko_delivery_core::api::MANAGER, since).await?;
+    let statuses = Vec::from_iter(
+        writes.iter().map(ToString::to_string).filter(|it| it.contains("mlong") && it.contains("status")),
+    );
+    let first = |order: usize| statuses.iter().position(|it| it.contains(&format!("a-{order}-"))).unwrap();
+    assert!(first(COUNT) < first(COUNT - 1) || statuses.len() > 2 * COUNT, "{statuses:#?}");
+    Ok(())
+}
+
 pub(super) async fn no_undo_runs_whoever_published_it(cluster: Arc<Cluster>) -> Result<()> {
     let site = Site::shared(&cluster, "mundo").await?;
     let goose = "-- +goose Up\nCREATE TABLE parcels (n int);\n-- +goose Down\nDROP TABLE parcels;\n";

@@ -54,7 +54,7 @@ fn an_undo_is_left_out_or_refused_and_never_renumbered() {
     pkg(source.path(), "lint").fails(0, &[]);
     source.write("migrations/depot/post/2_a.down.sql", "DROP TABLE a");
     source.write("migrations/depot/post/3_b.sql", "CREATE TABLE b ();\n-- Down\nDROP TABLE b;");
-    let wanted = ["2_a.down.sql: its name says that this file is an undo", "3_b.sql: line 2, column 1"];
+    let wanted = ["2_a.down.sql: its name says that this file is an undo", "3_b.sql:2: column 1"];
     for verb in ["lint", "build --layout out"] {
         let said = pkg(source.path(), verb).fails(2, &wanted).stderr;
         assert!(!said.contains("renumber") && !said.contains("1_a."), "{said}");

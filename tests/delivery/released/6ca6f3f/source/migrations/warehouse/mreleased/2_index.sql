@@ -1,0 +1,3 @@
+INSERT INTO runs VALUES ('$${kept}');
+CREATE INDEX CONCURRENTLY IF NOT EXISTS runs_what ON runs (what);
+REINDEX TABLE runs;

@@ -1,0 +1,4 @@
+-- atlas:txmode none
+
+ALTER TYPE size ADD VALUE 'large';
+ALTER TABLE parcels ALTER size SET DEFAULT 'large';

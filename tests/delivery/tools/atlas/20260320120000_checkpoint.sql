@@ -1,0 +1,4 @@
+-- atlas:checkpoint
+
+CREATE TYPE size AS ENUM ('small');
+CREATE TABLE parcels (id int PRIMARY KEY, size size, note text);

@@ -1,0 +1,2 @@
+DELETE FROM parcels WHERE id = 2;
+DROP INDEX parcels_size;

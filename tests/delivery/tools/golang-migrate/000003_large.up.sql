@@ -1,0 +1,7 @@
+BEGIN;
+ALTER TYPE size ADD VALUE 'large';
+COMMIT;
+
+BEGIN;
+ALTER TABLE parcels ALTER size SET DEFAULT 'large';
+COMMIT;

@@ -1,0 +1,8 @@
+-- +goose Up
+SET lock_timeout = '2s';
+INSERT INTO parcels (id, note) VALUES (2, $${"fragile": true}$$);
+CREATE INDEX parcels_size ON parcels (size);
+
+-- +goose Down
+DELETE FROM parcels WHERE id = 2;
+DROP INDEX parcels_size;

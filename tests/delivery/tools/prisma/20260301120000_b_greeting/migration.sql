@@ -1,0 +1,1 @@
+INSERT INTO parcels VALUES (1, 'small', 'Dear ${customer}');

@@ -1,0 +1,7 @@
+-- +migrate Up
+CREATE TYPE size AS ENUM ('small');
+CREATE TABLE parcels (id int PRIMARY KEY, size size, note text);
+
+-- +migrate Down
+DROP TABLE parcels;
+DROP TYPE size;

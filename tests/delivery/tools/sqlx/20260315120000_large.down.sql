@@ -1,0 +1,1 @@
+ALTER TABLE parcels ALTER size DROP DEFAULT;

@@ -121,7 +121,12 @@ impl Client {
             format!("repository:{}:{}", request.repository.path(), if request.push { "pull,push" } else { "pull" });
         let asked = parameters.get("scope").into_iter().flat_map(|scopes| scopes.split_whitespace());
         let scopes: BTreeSet<&str> = asked.chain([own.as_str()]).collect();
-        let mut pairs: Vec<_> = scopes.into_iter().map(|scope| ("scope", scope)).collect();
+        let mut scopes = Vec::from_iter(scopes.into_iter().map(str::to_owned));
+        // A query repeats the name. OAuth's form has it once, with a list.
+        if matches!(login, Login::Identity(_)) {
+            scopes = vec![scopes.join(" ")];
+        }
+        let mut pairs: Vec<_> = scopes.iter().map(|scope| ("scope", scope.as_str())).collect();
         pairs.extend(parameters.get("service").map(|service| ("service", service.as_str())));
         let sent = self.token_request(&realm, pairs, login).timeout(STALLED).send().await;
         let open = Open::new(sent.map_err(|error| Error::network(realm.authority(), error))?, None);

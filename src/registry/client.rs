@@ -46,6 +46,8 @@ pub struct Client {
     shared: Arc<Shared>,
     pub(crate) session: Arc<Session>,
     mirrored: bool,
+    /// Whether reads ask for the right to push too.
+    pub(crate) writing: bool,
 }
 
 struct Shared {
@@ -88,7 +90,7 @@ impl Client {
         };
         let (proxied, direct) = (build(reqwest::Client::builder())?, build(reqwest::Client::builder().no_proxy())?);
         let shared = Arc::new(Shared { settings, proxied, direct, hosts: Mutex::default() });
-        Ok(Self { shared, session: Arc::new(Session::new(credentials)), mirrored: true })
+        Ok(Self { shared, session: Arc::new(Session::new(credentials)), mirrored: true, writing: false })
     }
 
     /// A client for another user, with the same connections and budgets.
@@ -101,6 +103,13 @@ impl Client {
     #[must_use]
     pub fn origin(&self) -> Self {
         Self { mirrored: false, ..self.clone() }
+    }
+
+    /// A client for the reads that prepare a write to the same repository. It ignores mirrors, and asks for the
+    /// right to push at once: Quay creates a repository for such a token, and refuses to read one that is missing.
+    #[must_use]
+    pub fn writer(&self) -> Self {
+        Self { writing: true, ..self.origin() }
     }
 
     /// Where a repository is read before its own registry is asked.

@@ -93,11 +93,11 @@ impl Copying<'_> {
 
     async fn manifest(&self, node: &Fetched) -> Result<(), Error> {
         self.blobs(node).await?;
-        if self.client.origin().find(&self.to.at(&node.descriptor.digest)).await?.is_none() {
+        if self.client.writer().find(&self.to.at(&node.descriptor.digest)).await?.is_none() {
             self.client.put_manifest(self.to, None, &node.descriptor.media_type, node.bytes.clone()).await?;
         } else if let Some(subject) = &node.manifest.subject {
             // An earlier copy may have ended between the two writes.
-            self.client.list_referrer(self.to, &subject.digest, node.as_referrer()).await?;
+            self.client.writer().list_referrer(self.to, &subject.digest, node.as_referrer()).await?;
         }
         Ok(())
     }
@@ -107,7 +107,7 @@ impl Copying<'_> {
         let Some(source) = optional(self.client.origin().manifest(&self.from.tagged(tag)?).await)? else {
             return Ok(());
         };
-        let target = optional(self.client.origin().manifest(&self.to.tagged(tag)?).await)?;
+        let target = optional(self.client.writer().manifest(&self.to.tagged(tag)?).await)?;
         let mut theirs = target.map(|target| target.manifest.layers).unwrap_or_default();
         self.attachments += source.manifest.layers.len();
         if source.manifest.layers.iter().all(|layer| theirs.contains(layer)) {

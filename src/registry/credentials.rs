@@ -6,11 +6,13 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::io::{Read as _, Seek as _};
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::process::{Output, Stdio};
 use std::time::Duration;
 use std::{fmt, io};
 
+use bko_core::printable;
 use docker_credential::DockerCredential;
 use serde::Deserialize;
 use serde_json::Value;
@@ -110,22 +112,44 @@ impl Credentials {
             (Some("<token>"), Some(token)) => Ok(Login::Identity(token.into())),
             (Some(user), Some(password)) => Ok(Login::Password(user.into(), password.into())),
             _ if output.stdout.starts_with(b"credentials not found") => Ok(Login::Anonymous),
-            _ => Err(failed(output.status.to_string())),
+            _ => Err(failed(complaint(&output))),
         }
     }
 
-    async fn run(&self, program: &str, server: &str) -> io::Result<std::process::Output> {
+    async fn run(&self, program: &str, server: &str) -> io::Result<Output> {
         let mut command = Command::new(program);
         for name in &self.hidden {
             command.env_remove(name);
         }
-        command.arg("get").stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).kill_on_drop(true);
+        // An agent that the helper leaves running would keep a pipe open.
+        let mut errors = tempfile::tempfile().ok();
+        command.stderr(errors.as_ref().and_then(|file| file.try_clone().ok()).map_or(Stdio::null(), Stdio::from));
+        command.arg("get").stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
         let mut child = command.spawn()?;
         if let Some(mut input) = child.stdin.take() {
             // A helper may answer without reading.
             let _ = input.write_all(server.as_bytes()).await;
         }
-        child.wait_with_output().await
+        let mut output = child.wait_with_output().await?;
+        if let Some(file) = &mut errors {
+            file.rewind()?;
+            file.take(4096).read_to_end(&mut output.stderr)?;
+        }
+        Ok(output)
+    }
+}
+
+/// Why a helper gave no login. The output of one that succeeded, and any JSON, may hold the secret.
+fn complaint(output: &Output) -> String {
+    let first = |bytes: &Vec<u8>| {
+        let text = String::from_utf8_lossy(bytes);
+        let line = text.lines().map(str::trim).find(|line| !line.is_empty())?;
+        (!line.contains("{\"") && !line.starts_with('{')).then(|| printable::line(line, 300))
+    };
+    match [&output.stdout, &output.stderr].into_iter().find_map(first) {
+        _ if output.status.success() => "its answer has no Username and Secret".to_owned(),
+        Some(line) => format!("{line} ({})", output.status),
+        None => output.status.to_string(),
     }
 }
 
@@ -155,16 +179,25 @@ fn decode(entry: &Value) -> Option<Login> {
     })
 }
 
-/// How well a key fits. As for the kubelet, it may have a scheme, `*` for a label of the host, and a path.
+/// How well a key fits. As for the kubelet, it may have a scheme, `*` within labels of the host, and a path.
 fn fit(key: &str, repository: &Repository) -> Option<(usize, bool)> {
     let key = key.split_once("://").map_or(key, |(_, rest)| rest).trim_end_matches('/');
     let (host, path) = key.split_once('/').unwrap_or((key, ""));
     let (host, path) = (canonical(host), if matches!(path, "v1" | "v2") { "" } else { path });
     let (pattern, labels) = (host.split('.'), repository.host().split('.'));
-    let same =
-        pattern.clone().count() == labels.clone().count() && pattern.zip(labels).all(|(p, l)| p == "*" || p == l);
+    let same = pattern.clone().count() == labels.clone().count() && pattern.zip(labels).all(|(p, l)| fits_label(p, l));
     let within = path.is_empty() || format!("{}/", repository.path()).starts_with(&format!("{path}/"));
     (same && within).then_some((path.len(), !host.contains('*')))
+}
+
+/// The last label carries the port, which a part of a name does not stand for.
+fn fits_label(pattern: &str, label: &str) -> bool {
+    let [(glob, wanted), (name, port)] = [pattern, label].map(|text| text.split_once(':').unwrap_or((text, "")));
+    let Some((first, rest)) = glob.split_once('*') else { return pattern == label };
+    let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));
+    let inner = name.strip_prefix(first).and_then(|name| name.strip_suffix(last));
+    let left = inner.and_then(|inner| middle.split('*').try_fold(inner, |left, part| Some(left.split_once(part)?.1)));
+    pattern == "*" || (wanted == port && left.is_some())
 }
 
 #[cfg(test)]

@@ -51,7 +51,7 @@ pub enum Error {
         action: String,
         /// The answer.
         status: StatusCode,
-        /// The registry's own code and message, in parentheses, or nothing.
+        /// The registry's own code, message and detail, in parentheses, or nothing.
         detail: String,
         /// How long it asked to be left alone.
         retry_after: Option<Duration>,
@@ -141,7 +141,16 @@ impl Error {
             (Self::Unreachable { .. } | Self::Cut { .. }, _) => {
                 "check the registry's address, HTTPS_PROXY and NO_PROXY"
             }
-            (Self::Tls { .. }, _) => "--registry-ca FILE trusts a private authority; --plain-http HOST turns TLS off",
+            (Self::Tls { .. }, _) => {
+                "--registry-ca FILE trusts a private authority; --plain-http HOST turns TLS off; \
+                 the server in the cluster needs the same in its values registries.caBundle or registries.http"
+            }
+            (Self::Status { detail, .. }, Some(400 | 415)) if detail.contains("vnd.infoblox.dk") => {
+                "the registry takes only media types that it knows: build or push the package with --standard-types"
+            }
+            (Self::Status { detail, .. }, Some(400 | 415)) if detail.contains("vnd.dev.sigstore.bundle") => {
+                "the registry takes only media types that it knows: sign with --form sig"
+            }
             (Self::Taken { .. }, _) => "a version is never overwritten: choose a new version",
             (_, Some(401)) => "run `docker login`, or set DK_REGISTRY, DK_REGISTRY_USER and DK_REGISTRY_TOKEN",
             (_, Some(403)) => "the account lacks the right to do this in that repository",
@@ -150,6 +159,11 @@ impl Error {
             _ => return None,
         };
         Some(hint.to_owned())
+    }
+
+    /// Whether the registry has no such list. Some answer 400 or 406 to a path that they do not know.
+    pub(crate) fn is_unknown_list(&self) -> bool {
+        matches!(self.status(), Some(400 | 404 | 406))
     }
 
     /// Whether the same request may succeed in a moment.

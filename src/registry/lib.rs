@@ -30,6 +30,6 @@ pub use copy::Copied;
 pub use credentials::Credentials;
 pub use error::{Class, Error};
 pub use manifest::{Descriptor, EMPTY_JSON, Fetched, IMAGE_INDEX, IMAGE_MANIFEST, Manifest};
-pub use push::{Blob, Published};
+pub use push::{Blob, Published, Stored};
 pub use reference::{Digest, ParseError, Reference, Repository};
 pub use tls::tls_config;

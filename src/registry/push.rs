@@ -35,6 +35,15 @@ pub enum Published {
     Unchanged,
 }
 
+/// What [`Client::store_manifest`] wrote.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Stored {
+    /// The manifest's digest.
+    pub digest: Digest,
+    /// Whether the registry said, by `OCI-Subject`, that it lists the manifest as a referrer.
+    pub is_referrer: bool,
+}
+
 impl Client {
     /// Uploads a blob, unless the repository has it.
     pub fn put_blob<'a>(
@@ -92,6 +101,17 @@ impl Client {
         media_type: &'a str,
         bytes: Bytes,
     ) -> BoxFuture<'a, Result<Digest, Error>> {
+        Box::pin(async move { Ok(self.store_manifest(to, tag, media_type, bytes).await?.digest) })
+    }
+
+    /// Like [`put_manifest`](Self::put_manifest), and tells what the registry answered.
+    pub fn store_manifest<'a>(
+        &'a self,
+        to: &'a Repository,
+        tag: Option<&'a str>,
+        media_type: &'a str,
+        bytes: Bytes,
+    ) -> BoxFuture<'a, Result<Stored, Error>> {
         Box::pin(async move {
             let parsed = Fetched::parse(bytes).map_err(|error| Error::invalid(to, &error))?;
             let reference = tag.map_or_else(|| Ok(to.at(&parsed.descriptor.digest)), |tag| to.tagged(tag))?;
@@ -102,10 +122,11 @@ impl Client {
                     Err(error) => backoff.after(error).await?,
                 }
             };
-            if let (Some(subject), None) = (&parsed.manifest.subject, answer.headers.get("oci-subject")) {
+            let is_referrer = answer.headers.contains_key("oci-subject");
+            if let (Some(subject), false) = (&parsed.manifest.subject, is_referrer) {
                 self.list_referrer(to, &subject.digest, parsed.as_referrer()).await?;
             }
-            Ok(parsed.descriptor.digest)
+            Ok(Stored { digest: parsed.descriptor.digest, is_referrer })
         })
     }
 
@@ -125,7 +146,7 @@ impl Client {
     ) -> BoxFuture<'a, Result<Published, Error>> {
         Box::pin(async move {
             let (reference, wanted) = (to.tagged(tag)?, Digest::of(&bytes));
-            if self.origin().find(&to.at(&wanted)).await?.is_none() {
+            if self.writer().find(&to.at(&wanted)).await?.is_none() {
                 self.put_manifest(to, None, media_type, bytes.clone()).await?;
             }
             let (mut backoff, mut outcome) = (self.backoff(), Published::Unchanged);
@@ -149,7 +170,7 @@ impl Client {
 
     /// Whether a tag has this digest (true) or is free (false).
     pub(crate) async fn holds(&self, tag: &Reference, wanted: &Digest) -> Result<bool, Error> {
-        match optional(self.origin().manifest(tag).await)?.map(|found| found.descriptor.digest) {
+        match optional(self.writer().manifest(tag).await)?.map(|found| found.descriptor.digest) {
             Some(existing) if existing != *wanted => {
                 Err(Error::Taken { reference: tag.to_string(), existing, wanted: wanted.clone() })
             }

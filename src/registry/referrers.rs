@@ -4,13 +4,14 @@
 
 use futures::future::BoxFuture;
 use reqwest::Method;
+use serde_json::Value;
 use tokio::time::Instant;
 
 use crate::error::optional;
 use crate::pull::skip_mirror;
 use crate::push::settle;
 use crate::transport::Request;
-use crate::{Client, Descriptor, Digest, EMPTY_JSON, Error, Fetched, IMAGE_INDEX, Manifest, Repository};
+use crate::{Client, Descriptor, Digest, EMPTY_JSON, Error, IMAGE_INDEX, Manifest, Repository};
 
 /// How many referrers are fetched to learn a type that the list does not tell.
 const UNTYPED: usize = 100;
@@ -53,14 +54,21 @@ impl Client {
         Ok(found)
     }
 
+    /// `None` if the registry lacks the API.
     async fn by_api(&self, at: &Repository, subject: &Digest) -> Result<Option<Vec<Descriptor>>, Error> {
         let mut request = Request::new(Method::GET, at, format!("referrers/{subject}"));
-        let Some(pages) = optional(self.pages(&mut request).await)? else { return Ok(None) };
+        let pages = match self.pages(&mut request).await {
+            Err(error) if error.is_unknown_list() => return Ok(None),
+            other => other?,
+        };
         let mut found = Vec::new();
-        for page in pages {
-            found.extend(
-                Fetched::parse(page).map_err(|_| request.protocol("the answer is no index"))?.manifest.manifests,
-            );
+        for (number, page) in pages.iter().enumerate() {
+            match entries(page) {
+                Some(entries) => found.extend(entries),
+                // Some registries answer every path. An outage would spoil the read of the tag too.
+                None if number == 0 => return Ok(None),
+                None => return Err(request.protocol("the answer is no index")),
+            }
         }
         Ok(Some(found))
     }
@@ -110,6 +118,13 @@ impl Client {
         }
         Ok(kept)
     }
+}
+
+/// The entries of a page, if it is an index.
+fn entries(page: &[u8]) -> Option<Vec<Descriptor>> {
+    let document: Value = serde_json::from_slice(page).ok()?;
+    let is_index = document["mediaType"] == IMAGE_INDEX || document.get("manifests").is_some();
+    serde_json::from_value::<Manifest>(document).ok().filter(|_| is_index).map(|index| index.manifests)
 }
 
 pub(crate) fn tag(subject: &Digest) -> String {

@@ -43,6 +43,7 @@ const ACCEPT: &str = "application/vnd.oci.image.manifest.v1+json, application/vn
 /// Opens the body of a request, once for each time that it is sent.
 pub(crate) type Source<'a> = &'a (dyn Fn() -> Result<BoxStream<'static, io::Result<Bytes>>, Error> + Sync);
 
+#[derive(Clone)]
 pub(crate) struct Request<'a> {
     method: Method,
     pub(crate) repository: &'a Repository,
@@ -140,12 +141,14 @@ impl Client {
         })
     }
 
-    /// The pages of a list. Only the first can be "not found".
+    /// The pages of a list. Only the first can say that there is no such list.
     pub(crate) async fn pages(&self, request: &mut Request<'_>) -> Result<Vec<Bytes>, Error> {
         let (mut pages, mut size) = (Vec::new(), 0);
         while pages.len() < PAGES && size <= DOCUMENT {
             let answer = match self.call(request).await {
-                Err(error) if error.is_not_found() && !pages.is_empty() => Err(request.protocol("a page is missing")),
+                Err(error) if error.is_unknown_list() && !pages.is_empty() => {
+                    Err(request.protocol("a page is missing"))
+                }
                 other => other,
             }?;
             size += answer.body.len();
@@ -158,6 +161,20 @@ impl Client {
 
     /// One attempt, up to the head of a successful answer.
     pub(crate) fn open<'a>(&'a self, request: &'a Request<'a>) -> BoxFuture<'a, Result<Open, Error>> {
+        Box::pin(async move {
+            if !self.writing || request.push {
+                return self.authorized(request).await;
+            }
+            let widened = Request { push: true, ..request.clone() };
+            match self.authorized(&widened).await {
+                // Who may only read can still learn that there is nothing to write.
+                Err(error) if matches!(error.status(), Some(401 | 403)) => self.authorized(request).await,
+                other => other,
+            }
+        })
+    }
+
+    fn authorized<'a>(&'a self, request: &'a Request<'a>) -> BoxFuture<'a, Result<Open, Error>> {
         Box::pin(async move {
             let mut grant = self.session.granted(request);
             let (mut attempt, mut renewed) = (Attempt::default(), false);
@@ -245,21 +262,33 @@ impl Client {
         }
     }
 
-    /// The error of an answer. Of the body, only a registry's own code and message are shown.
+    /// The error of an answer. Of the body, only a registry's own code, message and detail are shown.
     pub(crate) async fn refusal(&self, request: &Request<'_>, open: Open) -> Error {
         let status = open.response.status();
         let retry_after = header(open.response.headers(), "retry-after").and_then(budget::retry_after);
         let body = open.body(64 << 10).await.ok().flatten().unwrap_or_default();
         let body: Value = serde_json::from_slice(&body).unwrap_or_default();
-        let parts = ["code", "message"].iter().filter_map(|name| body["errors"][0][name].as_str());
-        let said = self.session.scrub(parts.filter(|part| !part.is_empty()).collect::<Vec<_>>().join(": "));
-        let detail = if said.is_empty() { said } else { format!(" ({})", printable::line(&said, 200)) };
+        let first = &body["errors"][0];
+        let parts = [&first["code"], &first["message"], &first["detail"], &first["detail"]["message"]];
+        let mut parts: Vec<_> = parts.into_iter().filter_map(Value::as_str).filter(|part| !part.is_empty()).collect();
+        parts.dedup();
+        let said = without_queries(&self.session.scrub(parts.join(": ")));
+        let detail = if said.is_empty() { said } else { format!(" ({})", printable::line(&said, 300)) };
         Error::Status { action: request.action(), status, detail, retry_after }
     }
 }
 
 pub(crate) fn header<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     headers.get(name)?.to_str().ok()
+}
+
+/// A registry may quote a signed address of its storage.
+fn without_queries(text: &str) -> String {
+    let words = text.split(' ').map(|word| match word.split_once('?') {
+        Some((address, _)) if address.contains("://") => address,
+        _ => word,
+    });
+    words.collect::<Vec<_>>().join(" ")
 }
 
 fn next_link(links: &str) -> Option<&str> {

@@ -1,6 +1,6 @@
 //! Signs a digest and stores the signature beside it. IO: reads and writes the registry.
 
-use bko_registry::{Blob, Client, Descriptor, Digest, EMPTY_JSON, Error, IMAGE_MANIFEST, Manifest, Repository};
+use bko_registry::{Blob, Client, Descriptor, Digest, EMPTY_JSON, Error, IMAGE_MANIFEST, Manifest, Repository, Stored};
 use serde_json::json;
 
 use crate::format::{self, BUNDLE, PREDICATE_ANNOTATION, SIGN_PREDICATE};
@@ -25,6 +25,17 @@ pub enum SignError {
     Lost,
 }
 
+/// What signing did.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Attached {
+    /// Nothing: this key has signed the digest in this form already.
+    Unchanged,
+    /// The signature is stored, and verifiers find it.
+    Listed,
+    /// The registry has taken the signature as a referrer, and does not list it yet.
+    Unlisted,
+}
+
 /// Signs `digest`. Returns false, and writes nothing, if this key has signed it in this form already.
 ///
 /// # Errors
@@ -36,19 +47,37 @@ pub async fn sign(
     key: &SigningKey,
     form: Form,
 ) -> Result<bool, SignError> {
-    let (client, own) = (&client.origin(), Trust::only(&key.public));
+    Ok(Box::pin(sign_and_confirm(client, repository, digest, key, form)).await? != Attached::Unchanged)
+}
+
+/// Like [`sign`], and tells whether verifiers find the signature yet.
+///
+/// # Errors
+/// [`SignError`].
+pub async fn sign_and_confirm(
+    client: &Client,
+    repository: &Repository,
+    digest: &Digest,
+    key: &SigningKey,
+    form: Form,
+) -> Result<Attached, SignError> {
+    let (client, own) = (&client.writer(), Trust::only(&key.public));
     let subject = client.manifest(&repository.at(digest)).await.map_err(SignError::Registry)?.descriptor;
     let (layer, content) = format::write(form, repository, digest, key)?;
-    let mut written = 0;
+    let (mut written, mut is_kept) = (0, false);
     loop {
         match Box::pin(Search::new(client, repository, digest, &[form]).believed(&own)).await {
-            Ok(_) => return Ok(written > 0),
+            Ok(_) => return Ok(if written > 0 { Attached::Listed } else { Attached::Unchanged }),
             Err(VerifyError::Lookup(error)) => return Err(SignError::Registry(error)),
+            // Quay caches a list of referrers for a minute, and our first look has filled that cache.
+            Err(_) if is_kept => return Ok(Attached::Unlisted),
             Err(_) if written == ATTEMPTS => return Err(SignError::Lost),
             Err(_) => written += 1,
         }
         client.put_blob(repository, &layer, Blob::Bytes(content.clone().into())).await.map_err(SignError::Registry)?;
-        Box::pin(attach(client, repository, &subject, &layer, form)).await.map_err(SignError::Registry)?;
+        let stored = Box::pin(attach(client, repository, &subject, &layer, form)).await.map_err(SignError::Registry)?;
+        is_kept = stored.is_referrer
+            && client.find(&repository.at(&stored.digest)).await.map_err(SignError::Registry)?.is_some();
     }
 }
 
@@ -58,7 +87,7 @@ async fn attach(
     subject: &Descriptor,
     layer: &Descriptor,
     form: Form,
-) -> Result<(), Error> {
+) -> Result<Stored, Error> {
     let (tag, (mut manifest, config)) = match form {
         Form::Bundle => (None, referrer(subject, layer)),
         Form::Tag => {
@@ -75,7 +104,7 @@ async fn attach(
     client.put_blob(repository, &descriptor, Blob::Bytes(config.into())).await?;
     manifest.config = Some(descriptor);
     manifest.media_type = Some(IMAGE_MANIFEST.to_owned());
-    client.put_manifest(repository, tag.as_deref(), IMAGE_MANIFEST, manifest.to_bytes().into()).await.map(drop)
+    client.store_manifest(repository, tag.as_deref(), IMAGE_MANIFEST, manifest.to_bytes().into()).await
 }
 
 /// The manifest of a bundle, and its config.

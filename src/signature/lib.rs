@@ -15,7 +15,7 @@ use std::fmt;
 
 use serde::Serialize;
 
-pub use attach::{SignError, sign};
+pub use attach::{Attached, SignError, sign, sign_and_confirm};
 pub use key::{KeyError, SigningKey};
 pub use lookup::{VerifyError, claims, verify};
 pub use refusal::Refusal;

@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use bko_registry::Digest;
-use sigstore_crypto::{KeyAlgorithm, VerificationKey};
+use sigstore_crypto::{KeyAlgorithm, SigningScheme, VerificationKey};
 use sigstore_trust_root::TrustedRoot;
 use sigstore_types::{Bundle, DerPublicKey, Sha256Hash};
 use sigstore_verify::{CertificateError, Error, TimestampError, TransparencyLogError, VerificationPolicy, Verifier};
@@ -85,7 +85,7 @@ impl Trust {
 
     /// What a signature claims about its signer is not signed. It only chooses the words of a refusal.
     fn signer(&self, signature: &Signature, digest: &Digest) -> Result<Signer, Refusal> {
-        if let Some(key) = self.keys.iter().find(|key| key.key.verify(&signature.message, &signature.value).is_ok()) {
+        if let Some(key) = self.keys.iter().find(|key| key.verifies(signature)) {
             return Ok(key.signer());
         }
         match &signature.claimed {
@@ -127,7 +127,8 @@ fn refusal(error: Error) -> Refusal {
 
 #[derive(Clone, Debug)]
 pub(crate) struct PublicKey {
-    key: VerificationKey,
+    /// One for each hash that signers use with it.
+    keys: Vec<VerificationKey>,
     pub(crate) fingerprint: Sha256Hash,
 }
 
@@ -136,8 +137,19 @@ impl PublicKey {
         provider::install();
         let key = VerificationKey::from_spki(der).ok()?;
         sigstore_crypto::validate_raw_public_key(key.scheme(), key.as_bytes()).ok()?;
-        matches!(key.scheme().key_algorithm(), KeyAlgorithm::EcdsaP256 | KeyAlgorithm::EcdsaP384 | KeyAlgorithm::Rsa)
-            .then(|| Self { key, fingerprint: sigstore_crypto::sha256(der.as_bytes()) })
+        let keys = match key.scheme().key_algorithm() {
+            KeyAlgorithm::EcdsaP256 | KeyAlgorithm::Rsa => vec![key],
+            // Older releases of cosign hash with SHA-256 for every curve.
+            KeyAlgorithm::EcdsaP384 => {
+                vec![key, VerificationKey::from_spki_with_scheme(der, SigningScheme::EcdsaP384Sha256).ok()?]
+            }
+            _ => return None,
+        };
+        Some(Self { keys, fingerprint: sigstore_crypto::sha256(der.as_bytes()) })
+    }
+
+    fn verifies(&self, signature: &Signature) -> bool {
+        self.keys.iter().any(|key| key.verify(&signature.message, &signature.value).is_ok())
     }
 
     pub(crate) fn signer(&self) -> Signer {

@@ -23,6 +23,8 @@ pub struct Seen {
     /// With the query.
     pub path: String,
     pub headers: HeaderMap,
+    /// The first 64 KiB.
+    pub body: Vec<u8>,
 }
 
 /// What becomes of a request.
@@ -35,6 +37,8 @@ pub enum Fault {
     Answer(u16, Vec<(&'static str, String)>, String),
     /// Removes a header from request and answer.
     DropHeader(&'static str),
+    /// Sets a header of the answer.
+    SetHeader(&'static str, String),
     /// Ends the connection after so many bytes of the answer's body.
     CutAfter(usize),
     /// Changes one byte of the answer's body.
@@ -114,7 +118,8 @@ async fn answer(state: Arc<State>, request: Request<Incoming>) -> anyhow::Result
     let (mut head, body) = request.into_parts();
     let path = head.uri.path_and_query().map(ToString::to_string).unwrap_or_default();
     let (url, body) = (format!("{}{path}", state.upstream), body.collect().await?.to_bytes());
-    let seen = Seen { method: head.method.to_string(), path, headers: head.headers.clone() };
+    let first = body[..body.len().min(64 << 10)].to_vec();
+    let seen = Seen { method: head.method.to_string(), path, headers: head.headers.clone(), body: first };
     state.seen.lock().unwrap().push(seen.clone());
     let rule = state.rule.lock().unwrap().clone();
     let fault = tokio::task::spawn_blocking(move || rule(&seen)).await?;
@@ -133,8 +138,10 @@ async fn answer(state: Arc<State>, request: Request<Incoming>) -> anyhow::Result
     let upstream = state.http.request(head.method, url).headers(head.headers).body(body).send().await?;
     let (status, mut headers) = (upstream.status(), upstream.headers().clone());
     headers.remove("transfer-encoding");
-    if let Fault::DropHeader(name) = fault {
-        headers.remove(name);
+    match &fault {
+        Fault::DropHeader(name) => drop(headers.remove(*name)),
+        Fault::SetHeader(name, value) => drop(headers.insert(*name, value.parse()?)),
+        _ => {}
     }
     let mut response = Response::new(spoil(upstream.bytes().await?, &fault));
     (*response.status_mut(), *response.headers_mut()) = (status, headers);

@@ -53,6 +53,11 @@ impl RegistryArgs {
     /// # Errors
     /// The authorities cannot be read, or a login is not complete.
     pub fn client(&self) -> anyhow::Result<Client> {
+        self.client_hiding(None)
+    }
+
+    /// The same, with one more variable that no credential helper gets.
+    pub(super) fn client_hiding(&self, secret: Option<&str>) -> anyhow::Result<Client> {
         let mut settings = Settings {
             plain_http: self.plain_http.clone(),
             concurrency: self.registry_concurrency.get(),
@@ -70,7 +75,7 @@ impl RegistryArgs {
         let file = folder.map(|folder| folder.join("config.json"));
         let names = std::env::vars_os().map(|(name, _)| name);
         let hidden = names.filter(|name| HIDDEN.iter().any(|start| name.to_string_lossy().starts_with(start)));
-        Ok(Client::new(settings, self.login()?.or_docker(file, hidden.collect()))?)
+        Ok(Client::new(settings, self.login()?.or_docker(file, hidden.chain(secret.map(Into::into)).collect()))?)
     }
 
     fn login(&self) -> anyhow::Result<Credentials> {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail, ensure};
 use bko_delivery_core::package::layer::{self, Entry};
-use bko_delivery_core::package::{self, Blob, Config, Envelope, MAX_MANIFEST, Package, Sealed, Unpacker};
+use bko_delivery_core::package::{Blob, Config, Envelope, MAX_MANIFEST, Package, Sealed, Unpacker};
 use bko_registry::{
     Bytes, Client, Descriptor, IMAGE_INDEX, IMAGE_MANIFEST, Manifest, Published, Reference, Repository,
 };
@@ -69,7 +69,7 @@ impl Layout {
         write(folder, &blob_path(folder, &envelope.config.digest), &config)?;
         write(folder, &blob_path(folder, &envelope.digest), &manifest)?;
         let mut listed = Descriptor::of(IMAGE_MANIFEST, &manifest);
-        listed.artifact_type = Some(package::ARTIFACT_TYPE.to_owned());
+        listed.artifact_type = envelope.artifact_type().map(str::to_owned);
         listed.annotations.insert("org.opencontainers.image.ref.name".to_owned(), tag.to_owned());
         let index =
             Manifest { media_type: Some(IMAGE_INDEX.to_owned()), manifests: vec![listed], ..Manifest::default() };

@@ -2,6 +2,7 @@
 
 mod access;
 mod faults;
+mod logins;
 mod verbs;
 
 use bko_registry::{Blob, Bytes, Class, Client, Descriptor, Digest, Error, Manifest, Published, Repository};

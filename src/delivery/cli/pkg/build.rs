@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, anyhow, ensure};
+use bko_delivery_core::api::Mode;
 use bko_delivery_core::manifest::{self, Contents, Metadata};
 use bko_delivery_core::package::layer::Packed;
 use bko_delivery_core::package::{self, Image, Sealed, Stamp};
@@ -54,6 +55,9 @@ pub(super) struct SourceArgs {
     /// Record this time [default: the commit's with --git-stamp, else 0]
     #[arg(long, env = "SOURCE_DATE_EPOCH", value_name = "SECONDS")]
     source_date_epoch: Option<u32>,
+    /// Use only the media types of an image, for a registry that refuses others, as GitLab's does
+    #[arg(long)]
+    standard_types: bool,
 }
 
 /// A source without faults, and what the flags add to it.
@@ -63,6 +67,7 @@ pub(super) struct Draft {
     source: Source,
     contents: Contents,
     stamp: Stamp,
+    standard_types: bool,
 }
 
 #[derive(Serialize)]
@@ -104,21 +109,25 @@ pub(super) fn run(args: BuildArgs, global: &Global) -> Result<(), Failure> {
 impl SourceArgs {
     /// Whether a flag is given that only a source folder can follow.
     pub(super) fn is_set(&self) -> bool {
-        self.package_version.is_some() || self.image.is_some() || self.revision.is_some() || self.git_stamp
+        self.package_version.is_some()
+            || self.image.is_some()
+            || self.revision.is_some()
+            || self.git_stamp
+            || self.standard_types
     }
 
     pub(super) fn draft(&self, folder: &Path, registry: Option<&str>, global: &Global) -> Result<Draft, Failure> {
         let mut source = Source::read(folder);
         super::lint::accept(&source.report, global)?;
         let manifest::Linted { mut contents, image } = std::mem::take(&mut source.report.linted);
-        if self.image.is_some() && image.is_none() {
+        if self.image.is_some() && contents.transform.spec.mode == Some(Mode::Semantic) {
             return Err(usage(anyhow!("--image has no effect: a semantic package runs no image")));
         }
         if self.package_version.is_some() {
             contents.transform.metadata.version.clone_from(&self.package_version);
         }
         let stamp = self.stamp(folder, &source).map_err(usage)?;
-        let mut draft = Draft { image: None, source, contents, stamp };
+        let mut draft = Draft { image: None, source, contents, stamp, standard_types: self.standard_types };
         if let Some(template) = self.image.as_ref().or(image.as_ref()) {
             let filled = manifest::image::fill(template, draft.version(), registry);
             let parsed = filled.and_then(|text| text.parse::<Reference>().map_err(|error| error.to_string()));
@@ -149,6 +158,10 @@ impl Draft {
         self.metadata().version.as_deref().unwrap_or_default()
     }
 
+    pub(super) fn lacks_image(&self) -> bool {
+        self.image.is_none() && self.contents.transform.spec.mode != Some(Mode::Semantic)
+    }
+
     pub(super) fn pack(&self, folder: &Path) -> anyhow::Result<[Packed; 2]> {
         layout::prepare(folder)?;
         self.source.pack(&self.stamp, folder)
@@ -156,6 +169,7 @@ impl Draft {
 
     pub(super) fn seal(&self, image: Option<&str>, layers: &[Packed; 2]) -> Result<Sealed, Failure> {
         package::seal(&self.contents, image, &self.stamp, layers)
+            .and_then(|sealed| if self.standard_types { sealed.with_standard_types() } else { Ok(sealed) })
             .map_err(|error| usage(error.into()).hint("list the files that the package does not need in .dkignore"))
     }
 }

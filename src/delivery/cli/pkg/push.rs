@@ -96,6 +96,10 @@ impl Push<'_> {
 
     async fn build(&self, stops: &mut Stops) -> Result<Layout, Failure> {
         let draft = self.args.source.draft(&self.args.folder, Some(self.prefix), self.global)?;
+        if draft.lacks_image() {
+            let hint = "pass --image REFERENCE, or set spec.image in dk.yaml";
+            return Err(usage(anyhow!("the package names no image, so it could never run")).hint(hint));
+        }
         let target = self.target(draft.metadata())?;
         self.check_image(draft.image.as_ref(), &target)?;
         let layers = draft.pack(self.scratch)?;
@@ -148,9 +152,9 @@ impl Push<'_> {
     }
 
     async fn existing(&self, target: &Reference) -> Result<Option<Package>, Failure> {
-        let origin = self.client.origin();
-        let Some(digest) = origin.find(target).await.map_err(registry::failure)? else { return Ok(None) };
-        crate::package::fetch(&origin, &target.repository.at(&digest)).await.map(Some).map_err(failure)
+        let writer = self.client.writer();
+        let Some(digest) = writer.find(target).await.map_err(registry::failure)? else { return Ok(None) };
+        crate::package::fetch(&writer, &target.repository.at(&digest)).await.map(Some).map_err(failure)
     }
 
     /// A published version gets no second image. That would take the tag from the pinned one, which a registry's
@@ -201,10 +205,12 @@ impl Push<'_> {
             let known = [Code::Usage, Code::NotReady, Code::Interrupted]
                 .into_iter()
                 .find(|code| *code as u8 == os::code(status));
-            return Err(Failure::new(
-                known.unwrap_or(Code::Failed),
-                anyhow!("the image's build failed; no package is pushed"),
-            ));
+            let failure =
+                Failure::new(known.unwrap_or(Code::Failed), anyhow!("the image's build failed; no package is pushed"));
+            let hint = matches!(known, Some(Code::Usage | Code::NotReady)).then(|| {
+                format!("without a farm, build and push {image} with any tool, then run `pkg push` without --build")
+            });
+            return Err(Failure { hint, ..failure });
         }
         Ok(std::fs::read_to_string(&file).context("the image's build reported no digest")?.trim().parse()?)
     }
@@ -221,7 +227,7 @@ impl Push<'_> {
             }
         }
         let (wanted, tag) = (package.digest.parse::<Digest>()?, package::tag(package.version()));
-        let changed = match self.client.origin().find(&target).await.map_err(registry::failure)? {
+        let changed = match self.client.writer().find(&target).await.map_err(registry::failure)? {
             Some(existing) if existing == wanted => false,
             Some(existing) => return Err(taken(&target, existing, wanted)),
             None => matches!(

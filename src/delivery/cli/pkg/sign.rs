@@ -1,13 +1,14 @@
-//! `bko-install pkg sign`. IO: the key's file, `COSIGN_PASSWORD`, the registry.
+//! `bko-install pkg sign`. IO: the key's file or variable, `COSIGN_PASSWORD`, the registry.
 #![expect(clippy::disallowed_methods, reason = "shell: a password has no flag, so that it is in no argument list")]
 
 use std::path::{Path, PathBuf};
 
 use anyhow::anyhow;
+use bko_core::text;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::{Global, Output, OutputArgs, block_on, report};
 use bko_registry::{Client, Digest, Reference};
-use bko_signature::{Form, KeyError, SignError, Signer, SigningKey};
+use bko_signature::{Attached, Form, KeyError, SignError, Signer, SigningKey};
 use clap::{Args, ValueEnum};
 use serde::Serialize;
 
@@ -18,7 +19,7 @@ use crate::cli::registry::{self, RegistryArgs};
 pub struct SignArgs {
     /// What to sign: REPOSITORY@DIGEST, or REPOSITORY:VERSION
     reference: String,
-    /// An ECDSA P-256 private key: PKCS#8, or cosign.key with its password in $COSIGN_PASSWORD
+    /// An ECDSA P-256 private key: PKCS#8, or cosign.key with its password in $COSIGN_PASSWORD; env://NAME reads a variable
     #[arg(long, value_name = "FILE", allow_hyphen_values = true)]
     key: PathBuf,
     /// How the signature is stored
@@ -49,19 +50,25 @@ struct Report {
 
 /// Runs the command.
 pub fn run(args: SignArgs, global: &Global) -> Result<(), Failure> {
-    let (named, key, client) = (reference(&args.reference)?, key(&args.key)?, args.registry.client()?.origin());
+    let (named, key) = (reference(&args.reference)?, key(&args.key)?);
+    let client = args.registry.client_hiding(variable(&args.key))?.writer();
     let form = match args.form {
         FormArg::Bundle => Form::Bundle,
         FormArg::Sig => Form::Tag,
     };
-    let (digest, changed) = block_on(async {
+    let (digest, attached) = block_on(async {
         let digest = digest(&client, &named).await?;
-        match bko_signature::sign(&client, &named.repository, &digest, &key, form).await {
-            Ok(changed) => Ok((digest, changed)),
+        match bko_signature::sign_and_confirm(&client, &named.repository, &digest, &key, form).await {
+            Ok(attached) => Ok((digest, attached)),
             Err(SignError::Registry(error)) => Err(registry::failure(error)),
             Err(error) => Err(error.into()),
         }
     })?;
+    let changed = attached != Attached::Unchanged;
+    if attached == Attached::Unlisted {
+        let text = "warning: the registry has stored the signature, but does not list it yet; verify in a minute";
+        report::message(global, text);
+    }
     if named.digest.is_none() {
         report::message(global, "warning: a tag can move; sign the digest that `pkg push` printed");
     }
@@ -85,15 +92,32 @@ fn key(file: &Path) -> Result<SigningKey, Failure> {
     })
 }
 
-/// The text of the file that a flag names.
+/// The text of the file or variable that a flag names.
 pub(super) fn read(flag: &str, file: &Path) -> Result<String, Failure> {
+    let usage = |error| Failure::new(Code::Usage, error);
     // A key in the place of its file's name must not reach the log.
-    let read = if file.to_string_lossy().contains("-----") {
-        Err(anyhow!("{flag} takes the name of a file, not its content"))
-    } else {
-        std::fs::read_to_string(file).map_err(|error| anyhow!("cannot read {flag} {file:?}: {error}"))
+    if file.to_string_lossy().contains("-----") {
+        return Err(usage(anyhow!("{flag} takes the name of a file, not its content"))
+            .hint("for a variable that holds it, write env://NAME without a $"));
+    }
+    let bytes = match variable(file) {
+        Some(name) => std::env::var_os(name)
+            .filter(|value| !value.is_empty())
+            .map(|value| value.into_encoded_bytes())
+            .ok_or_else(|| "the variable is not set, or is empty".to_owned()),
+        None => std::fs::read(file).map_err(|error| match file.to_string_lossy().contains("://") {
+            true => "want a file or env://NAME; cosign can use a KMS or a Secret".to_owned(),
+            false => error.to_string(),
+        }),
     };
-    read.map_err(|error| Failure::new(Code::Usage, error))
+    let bytes = bytes.map_err(|why| usage(anyhow!("cannot read {flag} {file:?}: {why}")))?;
+    let text = text::decode(&bytes)
+        .map_err(|error| usage(anyhow!("cannot read {flag}: {}:{}: {error}", file.display(), error.line)));
+    Ok(text?.into_owned())
+}
+
+fn variable(file: &Path) -> Option<&str> {
+    file.to_str()?.strip_prefix("env://")
 }
 
 /// A reference to one version. A version's `+` is `_` in its tag.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use super::layer::{self, Packed};
 use super::{ARTIFACT_TYPE, BuildInfo, Error, File, Image, MAX_CONFIG, MAX_MANIFEST, digest, is_digest, within};
@@ -12,6 +12,10 @@ use crate::manifest::{Contents, Migration, Transform};
 
 const MANIFEST_TYPE: &str = "application/vnd.oci.image.manifest.v1+json";
 const CONFIG_TYPE: &str = "application/vnd.infoblox.dk.config.v1+json";
+const STANDARD_CONFIG: &str = "application/vnd.oci.image.config.v1+json";
+const STANDARD_LAYER: &str = "application/vnd.oci.image.layer.v1.tar+gzip";
+/// The annotation that holds the artifact type of a package with standard types, and tells it from an image.
+const MARK: &str = "io.infoblox.dk.artifact-type";
 
 /// An OCI descriptor.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -33,6 +37,7 @@ pub struct Blob {
 struct OciManifest {
     schema_version: u32,
     media_type: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
     artifact_type: String,
     config: Blob,
     layers: Vec<Blob>,
@@ -53,33 +58,41 @@ pub struct Envelope {
 }
 
 impl Envelope {
-    /// Parses an OCI manifest.
+    /// Parses an OCI manifest, with our own media types or with standard ones.
     ///
     /// # Errors
     /// It is not that of a package, or announces blobs beyond the limits.
     pub fn parse(bytes: &[u8]) -> Result<Self, Error> {
         let part = "OCI manifest";
         within(part, bytes.len() as u64, MAX_MANIFEST)?;
-        let OciManifest { media_type, artifact_type, config, layers, .. } =
+        let OciManifest { media_type, artifact_type, config, layers, annotations, .. } =
             serde_json::from_slice(bytes).map_err(|error| Error::malformed(part, &error))?;
-        if artifact_type != ARTIFACT_TYPE {
+        let is_standard = artifact_type.is_empty() && annotations.get(MARK).is_some_and(|kind| kind == ARTIFACT_TYPE);
+        if artifact_type != ARTIFACT_TYPE && !is_standard {
             let found = [artifact_type, config.media_type, media_type].into_iter().find(|name| !name.is_empty());
             return Err(Error::Foreign { found: bko_core::printable::line(&found.unwrap_or_default(), 200) });
         }
-        if config.media_type != CONFIG_TYPE || !(1..=2).contains(&layers.len()) {
-            return Err(Error::malformed(part, &format!("want a config of type {CONFIG_TYPE} and one or two layers")));
+        let config_type = if is_standard { STANDARD_CONFIG } else { CONFIG_TYPE };
+        if config.media_type != config_type || !(1..=2).contains(&layers.len()) {
+            return Err(Error::malformed(part, &format!("want a config of type {config_type} and one or two layers")));
         }
         if !layers.iter().chain([&config]).all(|blob| is_digest(&blob.digest)) {
             return Err(Error::malformed(part, &"want sha256 digests"));
         }
         within("config", config.size, MAX_CONFIG)?;
         for (blob, kind) in layers.iter().zip([&layer::MANIFESTS, &layer::CONTENT]) {
-            if blob.media_type != kind.media_type {
-                return Err(Error::malformed(kind.name, &format!("want the type {}", kind.media_type)));
+            let layer_type = if is_standard { STANDARD_LAYER } else { kind.media_type };
+            if blob.media_type != layer_type {
+                return Err(Error::malformed(kind.name, &format!("want the type {layer_type}")));
             }
             within(kind.name, blob.size, kind.packed)?;
         }
         Ok(Self { digest: digest(bytes), config, manifests: layers[0].clone(), content: layers.get(1).cloned() })
+    }
+
+    /// Its `artifactType`. A package with standard types has none.
+    pub fn artifact_type(&self) -> Option<&'static str> {
+        (self.config.media_type == CONFIG_TYPE).then_some(ARTIFACT_TYPE)
     }
 
     /// The config and the layers.
@@ -153,6 +166,30 @@ pub struct Sealed {
     pub config: Vec<u8>,
     /// The OCI manifest, parsed.
     pub envelope: Envelope,
+}
+
+impl Sealed {
+    /// The same package with the media types of an image, for a registry that takes no others. It has another digest.
+    ///
+    /// # Errors
+    /// A reader would refuse the package.
+    pub fn with_standard_types(&self) -> Result<Self, Error> {
+        let malformed = |error: serde_json::Error| Error::malformed("JSON", &error);
+        let mut manifest: OciManifest = serde_json::from_slice(&self.manifest).map_err(malformed)?;
+        let mut config: Map<String, Value> = serde_json::from_slice(&self.config).map_err(malformed)?;
+        // Registries parse these fields. Nothing runs a package, so the layers' own digests will do.
+        let layers: Value = manifest.layers.iter().map(|layer| layer.digest.as_str()).collect();
+        config.insert("rootfs".to_owned(), Value::from_iter([("type", "layers".into()), ("diff_ids", layers)]));
+        config.extend(["architecture", "os"].map(|field| (field.to_owned(), "unknown".into())));
+        let config = canonical(Ok(config.into()))?;
+        let (media_type, size) = (STANDARD_CONFIG.to_owned(), config.len() as u64);
+        manifest.config = Blob { media_type, digest: digest(&config), size, ..Blob::default() };
+        manifest.layers.iter_mut().for_each(|layer| STANDARD_LAYER.clone_into(&mut layer.media_type));
+        manifest.artifact_type.clear();
+        manifest.annotations.insert(MARK.to_owned(), ARTIFACT_TYPE.to_owned());
+        let manifest = canonical(serde_json::to_value(manifest))?;
+        Ok(Self { envelope: Envelope::parse(&manifest)?, manifest, config })
+    }
 }
 
 /// Makes the documents for two layers. `image` is pinned if it has a digest.

@@ -80,6 +80,10 @@ async fn only_a_404_means_free_or_none() {
     let (before, page) = (writes(&proxy), Fault::Answer(200, vec![("content-type", "text/html".into())], "<p>".into()));
     for fault in [401, 403, 429, 500].map(Fault::Status).into_iter().chain([Fault::Disconnect, page]) {
         for part in ["/manifests/1", "/referrers/", "/manifests/sha256-"] {
+            // Any other answer than an index leads on to the tag.
+            if part == "/referrers/" && matches!(fault, Fault::Answer(200, ..)) {
+                continue;
+            }
             let spoil = fault.clone();
             proxy.set(
                 move |seen| if seen.method == "GET" && seen.path.contains(part) { spoil.clone() } else { Fault::None },

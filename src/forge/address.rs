@@ -36,18 +36,25 @@ impl Address {
             "https://github.com" => Some(Kind::GitHub),
             "https://gitlab.com" => Some(Kind::GitLab),
             "https://gitea.com" | "https://codeberg.org" => Some(Kind::Gitea),
-            _ => None,
+            _ => self.ghe_host().map(|_| Kind::GitHub),
         }
     }
 
     /// The root of the REST API.
     pub fn api(&self, kind: Kind) -> String {
-        match kind {
-            Kind::GitHub if self.kind() == Some(kind) => "https://api.github.com".to_owned(),
-            Kind::GitHub => format!("{}/api/v3", self.origin),
-            Kind::GitLab => format!("{}/api/v4", self.origin),
-            Kind::Gitea => format!("{}/api/v1", self.origin),
+        match (kind, self.ghe_host()) {
+            (Kind::GitHub, Some(host)) => format!("https://api.{host}"),
+            (Kind::GitHub, _) if self.kind() == Some(kind) => "https://api.github.com".to_owned(),
+            (Kind::GitHub, _) => format!("{}/api/v3", self.origin),
+            (Kind::GitLab, _) => format!("{}/api/v4", self.origin),
+            (Kind::Gitea, _) => format!("{}/api/v1", self.origin),
         }
+    }
+
+    /// `NAME.ghe.com`, where GitHub hosts an enterprise.
+    fn ghe_host(&self) -> Option<&str> {
+        let host = self.origin.strip_prefix("https://")?;
+        host.strip_suffix(".ghe.com").filter(|name| !name.contains('.')).map(|_| host)
     }
 }
 

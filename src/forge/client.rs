@@ -182,6 +182,11 @@ impl Forge {
             code if code == 429 || said.contains("rate limit") => "the forge limits requests: try again later".into(),
             300..=399 => "the repository has moved: correct the remote's URL".into(),
             401 => format!("the token in {variable} is wrong or has expired"),
+            403 if said.contains("GitHub Actions is not permitted") => {
+                "turn on \"Allow GitHub Actions to create and approve pull requests\" in the repository's \
+                 Settings > Actions > General, or use another token"
+                    .into()
+            }
             403 => format!("the token in {variable} needs {right}"),
             404 => format!("check the repository's name; for a private one, the token in {variable} needs {right}"),
             _ => return None,

@@ -78,6 +78,9 @@ impl Kind {
     /// The right that requests to a path need, as the forge's settings name it.
     pub(crate) fn right(self, path: &str) -> &'static str {
         match self {
+            Self::GitHub if path.contains("labels") => {
+                "the permission \"Issues: write\" for a new label (a classic token: the scope \"repo\")"
+            }
             Self::GitHub => "the permission \"Pull requests: write\" (a classic token: the scope \"repo\")",
             Self::GitLab => "the scope \"api\" and the role Developer",
             Self::Gitea if path.contains("labels") => "the scope \"write:issue\"",

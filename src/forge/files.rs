@@ -9,26 +9,44 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use bko_core::fault::Fault;
+use bko_core::text;
+
 /// A file cannot be read or written.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot {verb} {path:?}")]
-pub struct Error {
-    verb: &'static str,
-    path: PathBuf,
-    source: io::Error,
+pub enum Error {
+    /// The file system failed.
+    #[error("cannot {verb} {path:?}")]
+    Io {
+        /// What was tried.
+        verb: &'static str,
+        /// The file or folder.
+        path: PathBuf,
+        /// The cause.
+        source: io::Error,
+    },
+    /// The file is in an encoding that is not read.
+    #[error("{0}")]
+    Encoding(Fault),
 }
 
-/// The text of a file, if it exists.
+/// The text of a file in UTF-8 or UTF-16, if it exists. A byte order mark stays, since the text may be written back.
 pub fn read(root: &Path, path: &str) -> Result<Option<String>, Error> {
-    match below(root, path).and_then(fs::read_to_string) {
+    match below(root, path).and_then(fs::read) {
+        Ok(bytes) => transcode(path, &bytes).map(Some),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        other => other.map(Some).map_err(|source| Error { verb: "read", path: root.join(path), source }),
+        Err(source) => Err(Error::Io { verb: "read", path: root.join(path), source }),
     }
+}
+
+pub(crate) fn transcode(path: &str, bytes: &[u8]) -> Result<String, Error> {
+    let text = text::transcode(bytes).map_err(|error| Error::Encoding(Fault::at(path, error.line, error.to_string())));
+    Ok(text?.into_owned())
 }
 
 /// The paths of all files below a folder, sorted.
 pub fn list(root: &Path, folder: &str) -> Result<Vec<String>, Error> {
-    let failed = |source| Error { verb: "list", path: root.join(folder), source };
+    let failed = |source| Error::Io { verb: "list", path: root.join(folder), source };
     let entries = match below(root, folder).and_then(fs::read_dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         other => other.map_err(failed)?,
@@ -58,7 +76,7 @@ pub fn write(root: &Path, path: &str, text: &str) -> Result<(), Error> {
         file.write_all(text.as_bytes())?;
         file.persist(&target).map(drop).map_err(|error| error.error)
     });
-    written.map_err(|source| Error { verb: "write", path: root.join(path), source })
+    written.map_err(|source| Error::Io { verb: "write", path: root.join(path), source })
 }
 
 fn below(root: &Path, path: &str) -> io::Result<PathBuf> {

@@ -30,9 +30,17 @@ pub enum Error {
     /// The server's rules refuse a push: the branch, and what the server said.
     #[error("branch {0:?} is protected: {1}")]
     Protected(String, String),
-    /// A file cannot be written.
+    /// A file cannot be written, or is no text.
     #[error(transparent)]
     File(files::Error),
+}
+
+impl Error {
+    /// Whether the branch that was asked for does not exist.
+    pub fn is_missing_branch(&self) -> bool {
+        let words = ["couldn't find remote ref", "not a valid ref"];
+        matches!(self, Self::Command(_, said) if words.iter().any(|words| said.to_lowercase().contains(words)))
+    }
 }
 
 /// A commit of a log.
@@ -116,17 +124,48 @@ impl Git {
         self.fetch(branch).await
     }
 
+    /// The branch that the remote's HEAD names. Where nothing names one: `master`, or the only branch.
+    pub async fn default_branch(&self) -> Result<Option<String>, Error> {
+        let listed = if self.line(&["remote"])?.is_empty() {
+            self.run(&["for-each-ref", "refs/heads"])?
+        } else {
+            let arguments = ["ls-remote", "--symref", "--", &self.remote, "HEAD", "refs/heads/*"];
+            checked("ls-remote", self.talk(&arguments).await?)?
+        };
+        let head = listed.lines().find_map(|line| line.strip_prefix("ref: refs/heads/")?.strip_suffix("\tHEAD"));
+        let branches: Vec<_> = listed.lines().filter_map(|line| Some(line.split_once("\trefs/heads/")?.1)).collect();
+        let only = branches.first().copied().filter(|_| branches.len() == 1);
+        Ok([head, Some("master"), only].into_iter().flatten().find(|name| branches.contains(name)).map(str::to_owned))
+    }
+
+    /// Deepens a shallow clone until two commits can be compared. They come from these branches of the remote.
+    pub async fn deepen(&self, [base, head]: [&str; 2], branches: [&str; 2]) -> Result<(), Error> {
+        let [first, second] = branches.map(|branch| format!("refs/heads/{branch}"));
+        for more in ["--deepen=32", "--deepen=1024", "--unshallow"] {
+            // Where history is cut, a commit has no parents. A merge base alone could be an older one than the true.
+            if self.line(&["rev-parse", "--is-shallow-repository"])? != "true"
+                || self.line(&["rev-list", "--max-parents=0", &format!("{base}...{head}"), "--"])?.is_empty()
+            {
+                break;
+            }
+            let arguments = ["fetch", "--quiet", "--no-tags", more, "--", &self.remote, &first, &second];
+            checked("fetch", self.talk(&arguments).await?)?;
+        }
+        Ok(())
+    }
+
     /// The paths of all files at or below a path in a commit.
     pub fn list(&self, commit: &str, path: &str) -> Result<Vec<String>, Error> {
         let paths = self.run(&["ls-tree", "-r", "-z", "--name-only", commit, "--", path])?;
         Ok(paths.split_terminator('\0').map(str::to_owned).collect())
     }
 
-    /// The text of a file in a commit, if it exists.
+    /// The text of a file in a commit, if it exists, as [`files::read`] gives it.
     pub fn read(&self, commit: &str, path: &str) -> Result<Option<String>, Error> {
-        match self.run(&["cat-file", "blob", &format!("{commit}:./{path}")]) {
+        let output = self.command(&["cat-file", "blob", &format!("{commit}:./{path}")]).output();
+        match output.map_err(Error::Run).and_then(|output| succeeded("cat-file", output)) {
             Err(_) if self.list(commit, path)?.is_empty() => Ok(None),
-            other => other.map(Some),
+            other => files::transcode(path, &other?).map(Some).map_err(Error::File),
         }
     }
 
@@ -224,11 +263,13 @@ impl Git {
     }
 }
 
+fn succeeded(verb: &str, output: Output) -> Result<Vec<u8>, Error> {
+    if output.status.success() { Ok(output.stdout) } else { Err(Error::Command(verb.to_owned(), said(&output))) }
+}
+
 fn checked(verb: &str, output: Output) -> Result<String, Error> {
-    if !output.status.success() {
-        return Err(Error::Command(verb.to_owned(), said(&output)));
-    }
-    String::from_utf8(output.stdout).map_err(|_| Error::Command(verb.to_owned(), "the text is not UTF-8".to_owned()))
+    String::from_utf8(succeeded(verb, output)?)
+        .map_err(|_| Error::Command(verb.to_owned(), "the text is not UTF-8".to_owned()))
 }
 
 fn said(output: &Output) -> String {

@@ -1,5 +1,6 @@
 //! `pkg promote`, `rollback` and `export` against real Git, a real Gitea and real registries.
 
+mod first_steps;
 mod folder;
 mod forges;
 mod git;

@@ -3,22 +3,24 @@
 //! IO: the tree, Git, the registry, the forge, clusters. A lost race repeats every step but the choice.
 
 mod args;
+mod branch;
 mod choose;
 mod cluster;
 mod gates;
 mod migrations;
+mod named;
 mod pull_request;
 mod retain;
 pub(super) mod tree;
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::anyhow;
 use bko_delivery_core::api::PackageDeployment;
 use bko_delivery_core::policy::{Cell, Environment, Policy};
-use bko_delivery_core::promotion::Promotion;
+use bko_delivery_core::promotion::{Promotion, fit};
 use bko_delivery_core::tree::render::{self, Rendered};
 use bko_delivery_core::tree::{Change, Files, Pin, Place};
 use bko_engine::cli::exit::{Code, Failure};
@@ -56,7 +58,8 @@ fn run(args: &StepArgs, origin: Option<&Origin>, global: &Global) -> Result<(), 
         let git = Git::new(&args.dir, &args.remote);
         let forge = (args.pr && !args.dry_run).then(|| args.forge.connect(&git)).transpose()?;
         let registry = args.registry.client()?.origin();
-        let session = Session { args, origin, global, git, forge, registry, said: RefCell::default() };
+        let (default_branch, said) = Default::default();
+        let session = Session { args, origin, global, git, forge, registry, default_branch, said };
         tokio::select! {
             biased;
             _ = stops.next() => Err(Failure::silent(Code::Interrupted)),
@@ -64,7 +67,10 @@ fn run(args: &StepArgs, origin: Option<&Origin>, global: &Global) -> Result<(), 
         }
     }));
     report::failed(args.output.output, &result);
-    result?.print(args, global)
+    let report = result?;
+    report.print(args, global)?;
+    report.what_follows(args).iter().for_each(|text| report::message(global, text));
+    Ok(())
 }
 
 /// What stays the same over all attempts.
@@ -76,6 +82,8 @@ struct Session<'a> {
     git: Git,
     forge: Option<Forge>,
     registry: bko_registry::Client,
+    /// The remote's, where it stands in for `main`.
+    default_branch: OnceCell<String>,
     said: RefCell<BTreeSet<String>>,
 }
 
@@ -120,6 +128,8 @@ struct Report {
     promotion: Promotion,
     #[serde(flatten)]
     written: Box<Written>,
+    #[serde(skip)]
+    branch: String,
 }
 
 impl Session<'_> {
@@ -128,7 +138,7 @@ impl Session<'_> {
         let _lock = if uses_git { Some(self.git.lock().await?) } else { None };
         let (mut chosen, mut base, mut lost, mut idle) = (None::<Choice>, None, 0, 0);
         loop {
-            let commit = if uses_git { Some(self.git.fetch(&self.args.branch).await?) } else { None };
+            let commit = if uses_git { Some(self.tip().await.map_err(git_failure)?) } else { None };
             idle = if uses_git && commit == base { idle + 1 } else { 0 };
             base = commit;
             let tree = Tree { folder: &self.args.dir, commit: base.as_deref().map(|commit| (&self.git, commit)) };
@@ -142,7 +152,9 @@ impl Session<'_> {
                 None => Box::pin(self.choose(&tree, &policy, &site)).await?,
             };
             match Box::pin(self.attempt(&tree, &policy, &site, &choice)).await? {
-                Attempt::Written(written) => return Ok(Report { promotion: choice.promotion, written }),
+                Attempt::Written(written) => {
+                    return Ok(Report { promotion: choice.promotion, written, branch: self.branch().to_owned() });
+                }
                 Attempt::Lost(said) if lost == ATTEMPTS || idle == IDLE_ATTEMPTS => {
                     return Err(anyhow!("gave up after {lost} retries: {said}").into());
                 }
@@ -168,6 +180,8 @@ impl Session<'_> {
         }
         let rendered =
             render::render(&site.environment, &site.place, &site.files, namespace, &promotion.pin).map_err(usage)?;
+        fit::check(&site.place, &site.files, &rendered.object, &choice.package)
+            .map_err(|fault| usage(anyhow!(fault)))?;
         rendered.warnings.iter().for_each(|warning| self.warn(warning.to_string()));
         let mut findings = self.gates(tree, policy, site, choice).await?;
         findings.extend(self.migrations(site, &choice.package).await);
@@ -190,12 +204,10 @@ impl Session<'_> {
             (Some((_, base)), Some(forge)) => return self.propose(forge, base, plan).await,
             (Some((_, base)), None) => {
                 let commit = self.commit(base, plan)?;
-                if let Pushed::Lost(said) =
-                    self.git.push(&commit, &self.args.branch, None).await.map_err(git_failure)?
-                {
+                if let Pushed::Lost(said) = self.git.push(&commit, self.branch(), None).await.map_err(git_failure)? {
                     return Ok(Attempt::Lost(said));
                 }
-                if let Err(error) = self.git.follow(&self.args.branch, &commit) {
+                if let Err(error) = self.git.follow(self.branch(), &commit) {
                     self.warn(format!("the promotion is pushed, but your local branch does not have it: {error}"));
                 }
                 written.commit = Some(commit);
@@ -234,6 +246,31 @@ impl Plan<'_> {
 }
 
 impl Report {
+    /// What the user cannot see from the result.
+    fn what_follows(&self, args: &StepArgs) -> Vec<String> {
+        let mut lines = Vec::new();
+        if args.dry_run || !self.written.changed {
+            return lines;
+        }
+        if !args.apply && self.written.pull_request.is_none() {
+            let folder = if args.dir.as_os_str() == "." { String::new() } else { format!(" --dir {:?}", args.dir) };
+            let when = if args.git { "" } else { " once it is pushed" };
+            lines.push(format!(
+                "Flux or Argo CD brings this into the cluster{when}; without them, run \
+                 `bko-install pkg export --env {}{folder} | kubectl apply -f -`",
+                args.to
+            ));
+        }
+        if let Some(previous) = self.promotion.previous.as_ref().filter(|_| self.promotion.rollback) {
+            lines.push(format!(
+                "once the cluster has the rollback, a Job of {} is not tried again; \
+                 a first attempt that is running goes on, and `pkg status` names it",
+                previous.version
+            ));
+        }
+        lines
+    }
+
     fn print(&self, args: &StepArgs, global: &Global) -> Result<(), Failure> {
         if args.output.output == Output::Json {
             return report::print_json(self);
@@ -243,7 +280,7 @@ impl Report {
             (Some(request), _) => format!("proposed in {}", request.url),
             _ if !written.changed => "unchanged".to_owned(),
             _ if args.dry_run => "dry run, nothing written".to_owned(),
-            (None, Some(commit)) => format!("pushed to {} as {commit:.12}", args.branch),
+            (None, Some(commit)) => format!("pushed to {} as {commit:.12}", self.branch),
             _ if args.apply => "applied".to_owned(),
             _ => format!("written to {}", place.folder()),
         };
@@ -268,6 +305,7 @@ fn git_failure(error: git::Error) -> Failure {
     match error {
         git::Error::Dirty(_) => refused(error).hint("commit or stash your changes, or use another clone with --dir"),
         git::Error::Protected(..) => refused(error).hint("use --pr, and allow pushes to the branches promote/**"),
+        _ if error.is_missing_branch() => Failure::from(error).hint(branch::HINT),
         _ => error.into(),
     }
 }

@@ -46,7 +46,7 @@ fn a_protected_branch_takes_a_promotion_by_one_pull_request() {
         outcome
     };
     promote(&token("read:user"), "1.0.0").fails(1, &["needs the scope \"write:repository\""]);
-    promote(&token("write:repository"), "1.0.0").fails(1, &["pulls/1 is open", "needs the scope \"write:issue\""]);
+    promote(&token("write:repository"), "1.0.0").fails(0, &["pulls/1 is open", "needs the scope \"write:issue\""]);
     let commit = promote(all, "2.0.0").ok().json()["commit"].clone();
     assert_eq!(promote(all, "2.0.0").ok().json()["commit"], commit);
 

@@ -33,7 +33,7 @@ def resolved(node):
 
 def act(forge, method, number, query, fields):
     """The requests that an answer shows. A page holds one."""
-    requests = STATE[forge]
+    requests = STATE.setdefault(forge, [dict(FORK)])
     if method == "GET":
         return [request for request in requests if request["open"]][int(query["page"]) - 1 :][:1]
     STATE["writes"].append(forge)
@@ -45,12 +45,12 @@ def act(forge, method, number, query, fields):
 
 
 def github(method, path, query, body):
-    kind, number, rest = re.fullmatch(r"/api/v3/repos/team/github/(\w+)(?:/(\d+))?(.*)", path).groups()
+    name, kind, number, rest = re.fullmatch(r"/api/v3/repos/team/(github[-\w]*)/(\w+)(?:/(\d+))?(.*)", path).groups()
     template = "/repos/{owner}/{repo}/" + kind + ("/{%s_number}" % kind[:-1] if number else "") + rest
     operation = OPENAPI["paths"][template][method.lower()]
     parameters = {one["name"]: one["schema"] for one in map(resolved, operation["parameters"])}
-    for name, value in query.items():
-        jsonschema.Draft4Validator(parameters[name]).validate(int(value) if value.isdigit() else value)
+    for key, value in query.items():
+        jsonschema.Draft4Validator(parameters[key]).validate(int(value) if value.isdigit() else value)
     if method != "GET":
         schema = operation["requestBody"]["content"]["application/json"]["schema"]
         jsonschema.Draft4Validator(schema).validate(body)
@@ -58,7 +58,7 @@ def github(method, path, query, body):
     status = min(operation["responses"])
     examples = operation["responses"][status]["content"]["application/json"]["examples"]
     example = resolved(next(iter(examples.values())))["value"]
-    requests = act("github", method, number, query, dict(body, open=body.get("state") != "closed"))
+    requests = act(name, method, number, query, dict(body, open=body.get("state") != "closed"))
     if rest:
         return int(status), example
     answers = [copy.deepcopy(example[0] if method == "GET" else example) for _ in requests]
@@ -122,6 +122,11 @@ class Handler(BaseHTTPRequestHandler):
             return 401, dict(message="Bad credentials")
         if token.endswith("-read") and self.command != "GET":
             return 403, dict(message=f"not accessible by {token}")
+        # As GitHub answers the token of Actions: without "issues: write", and where it may not open requests.
+        if token.endswith("-pulls") and path.endswith("/labels"):
+            return 403, dict(message="Resource not accessible by integration")
+        if token.endswith("-actions") and self.command == "POST":
+            return 403, dict(message="GitHub Actions is not permitted to create or approve pull requests.")
         try:
             return (github if path.startswith("/api/v3/") else gitlab)(self.command, path, query, body)
         except Exception:

@@ -3,7 +3,6 @@
 use std::path::PathBuf;
 
 use anyhow::anyhow;
-use bko_delivery_core::promotion::PackageName;
 use bko_engine::cli::OutputArgs;
 use bko_engine::cli::exit::Failure;
 use bko_forge::address::Address;
@@ -12,6 +11,7 @@ use bko_forge::{Forge, Kind};
 use bko_registry::Digest;
 use clap::Args;
 
+use super::named::Named;
 use super::usage;
 use crate::cli::registry::RegistryArgs;
 
@@ -39,8 +39,8 @@ pub(super) struct Origin {
 /// What promotion and rollback share.
 #[derive(Debug, Args)]
 pub struct StepArgs {
-    /// NAMESPACE/NAME of the package; after its first promotion NAME is enough
-    pub(super) package: PackageName,
+    /// NAMESPACE/NAME of the package, or the reference that `pkg push` printed; after its first promotion NAME is enough
+    pub(super) package: Named,
     /// The version
     #[arg(id = "package_version", value_name = "VERSION")]
     pub(super) version: Option<String>,
@@ -76,9 +76,9 @@ pub struct StepArgs {
     /// The Git remote
     #[arg(long, value_name = "NAME", default_value = "origin", value_parser = git_name, help_heading = TARGET)]
     pub(super) remote: String,
-    /// The branch that the clusters follow
-    #[arg(long, value_name = "NAME", default_value = "main", value_parser = git_name, help_heading = TARGET)]
-    pub(super) branch: String,
+    /// The branch that the clusters follow [default: main, else the remote's default branch]
+    #[arg(long, value_name = "NAME", value_parser = git_name, help_heading = TARGET)]
+    pub(super) branch: Option<String>,
     #[command(flatten)]
     pub(super) forge: ForgeArgs,
     #[command(flatten)]

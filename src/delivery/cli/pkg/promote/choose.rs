@@ -25,6 +25,9 @@ pub(super) struct Choice {
     pub(super) package: Package,
 }
 
+/// The failure for a version or digest that the repository lacks.
+type Absent<'a> = &'a dyn Fn(&str) -> Failure;
+
 impl Session<'_> {
     pub(super) async fn site(
         &self,
@@ -50,8 +53,14 @@ impl Session<'_> {
     }
 
     pub(super) async fn choose(&self, tree: &Tree<'_>, policy: &Policy, site: &Site) -> Result<Choice, Failure> {
+        let named = self.args.package.namespace(policy, &site.environment)?;
+        let (version, digest) = self.args.package.pin(self.args.version.clone(), self.args.digest.clone())?;
         let (recorded, inherited) = match self.origin {
-            None => (Some(self.earlier(tree, site).await?), None),
+            None => (Some(self.earlier(tree, site, version.as_deref(), digest.as_ref()).await?), None),
+            Some(Origin { from: Some(_), .. }) if version.is_some() || digest.is_some() => {
+                let error = anyhow!("both the reference and --from say what to promote");
+                return Err(usage(error).hint("leave --from out, or name the package as NAMESPACE/NAME"));
+            }
             Some(Origin { from: Some(from), from_cell }) => {
                 let source = self.site(tree, policy, from, from_cell.as_deref()).await?;
                 (Some(taken(policy, &source, site)?), source.namespace)
@@ -59,18 +68,19 @@ impl Session<'_> {
             Some(_) => (None, None),
         };
         let (name, registry) = (&site.place.package, site.environment.registry.clone());
-        let namespace = self.namespace(site, inherited)?;
+        let namespace = self.namespace(site, named, inherited)?;
         let repository: Repository =
             package::repository(&registry, namespace.as_deref(), name).parse().map_err(usage)?;
         let (version, given) = match recorded {
             Some(pin) => (Some(pin.version), pin.digest.map(|digest| digest.parse()).transpose().map_err(usage)?),
-            None => (self.args.version.clone(), self.args.digest.clone()),
+            None => (version, digest),
         };
+        let absent = |what: &str| absent(&repository, what, namespace.is_none().then_some(name));
         let digest = match given.clone() {
             Some(digest) => digest,
-            None => self.resolve(site, &repository, version.as_deref()).await?,
+            None => self.resolve(site, &repository, version.as_deref(), &absent).await?,
         };
-        let package = self.fetch(&repository, &digest).await?;
+        let package = self.fetch(&repository, &digest, &absent).await?;
         expect(&package, namespace.as_deref(), name, version.as_deref())?;
         if given.is_some() {
             self.compare_tag(&repository, package.version(), &digest).await?;
@@ -82,24 +92,38 @@ impl Session<'_> {
     }
 
     /// Packages of two teams may share a name. One must not replace the other.
-    fn namespace(&self, site: &Site, inherited: Option<String>) -> Result<Option<String>, Failure> {
-        match (self.args.package.namespace.clone().or(inherited), &site.namespace) {
-            (Some(wanted), Some(present)) if wanted != *present => {
+    fn namespace(
+        &self,
+        site: &Site,
+        named: Option<String>,
+        inherited: Option<String>,
+    ) -> Result<Option<String>, Failure> {
+        // A reference without a namespace says that there is none. A bare name leaves it open.
+        let is_exact = self.args.package.is_reference();
+        match (if is_exact { named } else { named.or(inherited) }, &site.namespace) {
+            (wanted, Some(present)) if wanted.as_ref().map_or(is_exact, |wanted| wanted != present) => {
                 let (place, name) = (&site.place, &site.place.package);
-                let error = anyhow!("{place} has {present}/{name}, which is another package than {wanted}/{name}");
+                let wanted = wanted.map_or(name.clone(), |wanted| format!("{wanted}/{name}"));
+                let error = anyhow!("{place} has {present}/{name}, which is another package than {wanted}");
                 Err(refused(error).hint("remove that one first, or choose another cell"))
             }
             (wanted, present) => Ok(wanted.or(present.clone())),
         }
     }
 
-    async fn resolve(&self, site: &Site, repository: &Repository, version: Option<&str>) -> Result<Digest, Failure> {
+    async fn resolve(
+        &self,
+        site: &Site,
+        repository: &Repository,
+        version: Option<&str>,
+        absent: Absent<'_>,
+    ) -> Result<Digest, Failure> {
         let version = version.ok_or_else(|| usage(anyhow!("say what to promote: a version, --digest or --from")))?;
         if site.environment.require_digest {
             let reason = format!("{} has requireDigest, so a version is not enough", site.environment.name);
             return Err(closed(reason).hint("promote with --from or --digest"));
         }
-        let digest = self.tagged(repository, version).await?.ok_or_else(|| absent(repository, version))?;
+        let digest = self.tagged(repository, version).await?.ok_or_else(|| absent(version))?;
         match site.pin.as_ref().filter(|pin| pin.version == version).and_then(|pin| pin.digest.as_deref()) {
             Some(pinned) if pinned != digest.as_str() => {
                 Err(closed(moved(version, &digest, pinned)).hint("pass --digest if the new content is wanted"))
@@ -125,19 +149,25 @@ impl Session<'_> {
         self.registry.find(&repository.tagged(&package::tag(version)).map_err(usage)?).await.map_err(registry::failure)
     }
 
-    async fn fetch(&self, repository: &Repository, digest: &Digest) -> Result<Package, Failure> {
+    async fn fetch(&self, repository: &Repository, digest: &Digest, absent: Absent<'_>) -> Result<Package, Failure> {
         use crate::package::Error;
         crate::package::fetch(&self.registry, &repository.at(digest)).await.map_err(|error| match error {
-            Error::Registry(error) if error.is_not_found() => absent(repository, digest.as_str()),
+            Error::Registry(error) if error.is_not_found() => absent(digest.as_str()),
             Error::Registry(error) => registry::failure(error),
             other => closed(other.to_string()),
         })
     }
 
     /// Where a rollback leads.
-    async fn earlier(&self, tree: &Tree<'_>, site: &Site) -> Result<Pin, Failure> {
+    async fn earlier(
+        &self,
+        tree: &Tree<'_>,
+        site: &Site,
+        version: Option<&str>,
+        digest: Option<&Digest>,
+    ) -> Result<Pin, Failure> {
         let (past, place) = (self.past(tree, site).await, &site.place);
-        let found = match (self.args.version.as_deref(), self.args.digest.as_ref().map(Digest::as_str)) {
+        let found = match (version, digest.map(Digest::as_str)) {
             (None, None) => site.pin.as_ref().and_then(|current| past.before(current)),
             (version, digest) => past.named(version, digest),
         };
@@ -196,11 +226,14 @@ fn moved(version: &str, tagged: &Digest, expected: &str) -> String {
     format!("the tag of {version} points at {tagged}, not at {expected}")
 }
 
-fn absent(repository: &Repository, what: &str) -> Failure {
-    closed(format!("{repository} has no {what}"))
-        .hint(format!(
-            "`pkg inspect {repository}` lists its versions; check the namespace, or bring it there with `pkg push` or `pkg copy`"
-        ))
+/// `bare` is the package's name, if no namespace is known.
+fn absent(repository: &Repository, what: &str, bare: Option<&String>) -> Failure {
+    let check = bare.map_or("check the namespace".to_owned(), |name| {
+        format!("if dk.yaml has a metadata.namespace, name the package as NAMESPACE/{name}")
+    });
+    closed(format!("{repository} has no {what}")).hint(format!(
+        "{check}; `pkg inspect {repository}` lists its versions, and `pkg push` or `pkg copy` brings it there"
+    ))
 }
 
 fn closed(reason: String) -> Failure {

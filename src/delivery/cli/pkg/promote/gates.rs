@@ -13,7 +13,7 @@ use bko_signature::{Trust, VerifyError};
 
 use super::choose::Choice;
 use super::tree::{self, Tree};
-use super::{Session, Site, now, reason, refused, usage};
+use super::{Session, Site, branch, now, reason, refused, usage};
 
 impl Session<'_> {
     /// What each gate found, or all refusals at once.
@@ -74,7 +74,13 @@ impl Session<'_> {
             _ if environment.evidence != Some(Evidence::Git) => None,
             Some((_, fetched)) => Some(fetched.to_owned()),
             // In a stale clone a digest goes on ageing after it was taken back.
-            None => Some(self.git.latest(&self.args.branch).await.map_err(|error| unproven(error.to_string()))?),
+            None => Some(self.tip().await.map_err(|error| match error.is_missing_branch() {
+                true => {
+                    let reason = format!("a run in {} is not proven ({error}); {}", before.name, branch::HINT);
+                    Refusal { gate: "run", reason }
+                }
+                false => unproven(error.to_string()),
+            })?),
         };
         let (mut oldest, mut unread) = (None, None);
         for cell in &before.cells {

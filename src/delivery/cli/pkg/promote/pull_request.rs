@@ -6,7 +6,7 @@ use bko_engine::cli::exit::Failure;
 use bko_forge::git::Pushed;
 use bko_forge::{Description, Error, Forge, PullRequest};
 
-use super::{Attempt, Plan, Session, git_failure, now, refused};
+use super::{Attempt, Plan, Session, git_failure, now, reason, refused};
 
 impl Session<'_> {
     pub(super) async fn propose(&self, forge: &Forge, base: &str, plan: &Plan<'_>) -> Result<Attempt, Failure> {
@@ -17,18 +17,18 @@ impl Session<'_> {
         };
         if let Attempt::Written(written) = &attempt
             && let Some(request) = &written.pull_request
+            && let Err(error) = forge.label(request, &promotion.labels()).await
         {
-            forge.label(request, &promotion.labels()).await.map_err(|error| {
-                let failure = failure(error);
-                let context = format!("{} is open, but cannot be labelled", request.url);
-                Failure { error: failure.error.map(|error| error.context(context)), ..failure }
-            })?;
+            // Requests are found by their branch, so nothing here depends on a label.
+            let failure = failure(error);
+            let hint = failure.hint.as_ref().map(|hint| format!("; {hint}")).unwrap_or_default();
+            self.warn(format!("{} is open, but cannot be labelled: {}{hint}", request.url, reason(&failure)));
         }
         Ok(attempt)
     }
 
     async fn find(&self, forge: &Forge, promotion: &Promotion) -> Result<Option<PullRequest>, Failure> {
-        forge.find(&promotion.branch_prefix(), &self.args.branch).await.map_err(failure)
+        forge.find(&promotion.branch_prefix(), self.branch()).await.map_err(failure)
     }
 
     async fn open(&self, forge: &Forge, base: &str, plan: &Plan<'_>) -> Result<Attempt, Failure> {
@@ -36,7 +36,7 @@ impl Session<'_> {
         if let Pushed::Lost(said) = self.git.push(&commit, &branch, None).await.map_err(git_failure)? {
             return Ok(Attempt::Lost(said));
         }
-        let opened = forge.open(&branch, &self.args.branch, &description(plan)).await;
+        let opened = forge.open(&branch, self.branch(), &description(plan)).await;
         // No forge opens a request only if there is none. So look again: the oldest stays.
         let request = match (opened, self.find(forge, plan.promotion).await?) {
             (Ok(ours), Some(first)) if first.number < ours.number => {
@@ -63,7 +63,7 @@ impl Session<'_> {
         plan: &Plan<'_>,
         request: PullRequest,
     ) -> Result<Attempt, Failure> {
-        let (mut head, description) = (self.git.fetch(&request.branch).await?, description(plan));
+        let (mut head, description) = (self.head(base, &request).await?, description(plan));
         let commits = self.git.ahead(base, &head)?;
         if let Some(foreign) = commits.iter().find(|commit| !plan.promotion.is_like(&commit.subject)) {
             let error = anyhow!(
@@ -96,6 +96,13 @@ impl Session<'_> {
         Ok(proposed(plan, request, head, changed))
     }
 
+    /// Fetches a request's commit, with enough history to tell its own commits from those of the base.
+    async fn head(&self, base: &str, request: &PullRequest) -> Result<String, Failure> {
+        let head = self.git.fetch(&request.branch).await?;
+        self.git.deepen([base, &head], [self.branch(), &request.branch]).await?;
+        Ok(head)
+    }
+
     async fn lost_refresh(
         &self,
         base: &str,
@@ -103,7 +110,7 @@ impl Session<'_> {
         request: &PullRequest,
         said: String,
     ) -> Result<Attempt, Failure> {
-        let head = self.git.fetch(&request.branch).await?;
+        let head = self.head(base, request).await?;
         match self.git.ahead(base, &head)?.first() {
             Some(first) if !self.is_current(base, &head, plan)? => {
                 Err(was_first(&first.author, &first.subject, request))

@@ -31,9 +31,10 @@ impl Session<'_> {
 
     async fn tag(&self, repository: &Repository, digest: &Digest) -> Result<(), Error> {
         let tag = format!("promoted-{}", &digest.hex()[..16]);
-        if self.registry.find(&repository.tagged(&tag)?).await?.as_ref() != Some(digest) {
-            let fetched = self.registry.manifest(&repository.at(digest)).await?;
-            self.registry.publish(repository, &tag, &fetched.descriptor.media_type, fetched.bytes).await?;
+        let writer = self.registry.writer();
+        if writer.find(&repository.tagged(&tag)?).await?.as_ref() != Some(digest) {
+            let fetched = writer.manifest(&repository.at(digest)).await?;
+            writer.publish(repository, &tag, &fetched.descriptor.media_type, fetched.bytes).await?;
         }
         Ok(())
     }

@@ -60,9 +60,13 @@ impl Tree<'_> {
     }
 
     fn read(&self, path: &str) -> Result<Option<String>, Failure> {
-        Ok(match self.commit {
-            Some((git, commit)) => git.read(commit, path)?,
-            None => files::read(self.folder, path)?,
+        let read = match self.commit {
+            Some((git, commit)) => git.read(commit, path),
+            None => files::read(self.folder, path).map_err(git::Error::File),
+        };
+        read.map_err(|error| match error {
+            git::Error::File(files::Error::Encoding(_)) => usage(error),
+            _ => error.into(),
         })
     }
 }

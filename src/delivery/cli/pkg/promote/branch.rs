@@ -1,0 +1,33 @@
+//! Finds and fetches the branch that the clusters follow. IO: Git.
+
+use bko_forge::git;
+
+use super::Session;
+
+/// What is taken without `--branch`, if it exists.
+const MAIN: &str = "main";
+/// How to mend a branch that does not exist.
+pub(super) const HINT: &str = "--branch names the branch that the clusters follow";
+
+impl Session<'_> {
+    /// Its name. It is settled by the first [`tip`](Self::tip).
+    pub(super) fn branch(&self) -> &str {
+        self.args.branch.as_ref().or(self.default_branch.get()).map_or(MAIN, String::as_str)
+    }
+
+    /// The commit that it has now.
+    pub(super) async fn tip(&self) -> Result<String, git::Error> {
+        match self.commit_of(self.branch()).await {
+            Err(error) if error.is_missing_branch() && self.args.branch.is_none() => {
+                let name = self.git.default_branch().await?.ok_or(error)?;
+                self.commit_of(self.default_branch.get_or_init(|| name)).await
+            }
+            other => other,
+        }
+    }
+
+    /// A run that writes through Git holds the clone's lock already.
+    async fn commit_of(&self, branch: &str) -> Result<String, git::Error> {
+        if self.args.git || self.args.pr { self.git.fetch(branch).await } else { self.git.latest(branch).await }
+    }
+}

@@ -8,15 +8,17 @@
 mod connector;
 mod contents;
 pub mod cron;
-mod document;
+pub(crate) mod document;
 pub mod image;
 mod lint;
 mod migration;
 mod references;
+pub(crate) mod resource;
 mod rules;
 pub mod scaffold;
 mod schema;
 mod transform;
+pub(crate) mod workload;
 
 use std::collections::BTreeMap;
 
@@ -25,12 +27,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::api::{DataSetSpec, StoreSpec};
 pub use connector::{Capability, ConnectionField, ConnectorSpec, Plugin};
-pub use contents::Contents;
+pub use contents::{Contents, MAX_FILE};
 pub use lint::{Linted, Report, lint};
 pub use migration::{Migration, MigrationSettings};
+pub use references::lacking_datasets;
 pub use rules::check_version;
 pub use schema::schema;
 pub use transform::{DataSetRef, Lineage, Resources, Runtime, Schedule, TransformSpec, Trigger, TriggerPolicy};
+pub use workload::is_zone;
 
 /// The file that makes a folder a package.
 pub const ROOT: &str = "dk.yaml";

@@ -1,5 +1,8 @@
 //! A source folder: walks it, lints it and packs its layers. IO: files.
 
+mod project;
+
+use std::collections::BTreeMap;
 use std::fs::{self, DirEntry, File};
 use std::io::{self, BufWriter, Read};
 use std::os::unix::fs::PermissionsExt as _;
@@ -7,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use bko_core::fault::Fault;
+use bko_core::text;
 use bko_delivery_core::manifest::{self, Files, ROOT, Report};
 use bko_delivery_core::package::layer::{self, Entry, Kind, Packed};
 use bko_delivery_core::package::{Stamp, source};
@@ -16,6 +20,7 @@ use super::layout;
 
 /// The file that lists what to leave out, in the syntax of `.gitignore`.
 pub const IGNORE: &str = ".dkignore";
+const SECRET: &str = "the file looks like a key or credentials";
 
 /// A folder with a `dk.yaml`.
 #[derive(Debug, Default)]
@@ -28,12 +33,23 @@ pub struct Source {
     stores: Vec<Entry>,
     /// What lint saw. These same bytes are packed.
     linted: Files,
+    /// For each data set that comes from the project, its path from the package's folder.
+    imported: BTreeMap<String, String>,
+}
+
+/// The folder that a path means: itself, or that of the `dk.yaml` that it names.
+pub fn folder_of(path: PathBuf) -> PathBuf {
+    if path.ends_with(ROOT) && path.is_file() { path.with_file_name(".") } else { path }
 }
 
 impl Source {
     /// Reads a folder. Whatever goes wrong is a fault in the report.
     pub fn read(root: &Path) -> Self {
         let mut source = Self { root: root.to_owned(), ..Self::default() };
+        if root.is_file() {
+            source.fault(&root.to_string_lossy(), &format!("is a file; name the folder that holds {ROOT}"));
+            return source;
+        }
         if let Err(error) = root.join(ROOT).symlink_metadata() {
             let message = format!("{error}; `bko-install pkg init` creates a package");
             source.fault(&root.join(ROOT).to_string_lossy(), &message);
@@ -46,7 +62,10 @@ impl Source {
         source.report.faults.extend(oversize(&layer::CONTENT, &source.content));
         match oversize(&layer::MANIFESTS, &source.manifests).or_else(|| oversize(&layer::MANIFESTS, &source.stores)) {
             Some(fault) => source.report.faults.push(fault),
-            None => source.lint(),
+            None => source.lint(&ignored),
+        }
+        for fault in source.report.faults.iter_mut().chain(&mut source.report.warnings) {
+            fault.place = source.imported.get(&fault.place).unwrap_or(&fault.place).clone();
         }
         source.report.faults.sort();
         source.report.warnings.sort();
@@ -58,10 +77,12 @@ impl Source {
     }
 
     fn ignored(&mut self) -> Gitignore {
-        let (mut builder, path) = (GitignoreBuilder::new("."), self.root.join(IGNORE));
-        let error = path.symlink_metadata().is_ok_and(|file| file.is_file()).then(|| builder.add(&path)).flatten();
-        error.map_or_else(|| builder.build(), Err).unwrap_or_else(|error| {
-            self.fault(IGNORE, &error.to_string());
+        let path = self.root.join(IGNORE);
+        if !path.symlink_metadata().is_ok_and(|file| file.is_file()) {
+            return Gitignore::empty();
+        }
+        patterns(&path).unwrap_or_else(|fault| {
+            self.report.faults.push(fault);
             Gitignore::empty()
         })
     }
@@ -107,19 +128,20 @@ impl Source {
             return Ok(());
         }
         let head = layout::head(&found.path(), source::HEAD)?;
-        anyhow::ensure!(!source::looks_secret(path, &head), "the file looks like a key or credentials");
+        anyhow::ensure!(!source::looks_secret(path, &head), SECRET);
         if source::is_manifest(path) { &mut self.manifests } else { &mut self.content }.push(entry);
         Ok(())
     }
 
-    fn lint(&mut self) {
+    fn lint(&mut self, ignored: &Gitignore) {
         for entry in self.manifests.iter().chain(&self.stores) {
             match layout::head(&self.root.join(&entry.path), entry.size + 1) {
                 Ok(bytes) => drop(self.linted.insert(entry.path.clone(), bytes)),
                 Err(error) => self.report.faults.push(Fault::of(&entry.path, error.to_string())),
             }
         }
-        let Report { faults, warnings, notes, linted } = manifest::lint(&self.linted, &is_zone);
+        self.import(ignored);
+        let Report { faults, warnings, notes, linted } = manifest::lint(&self.linted, &manifest::is_zone);
         self.report.faults.extend(faults);
         self.report.warnings.extend(warnings);
         (self.report.notes, self.report.linted) = (notes, linted);
@@ -133,9 +155,34 @@ impl Source {
         }
     }
 
-    /// The paths of the files that enter a layer.
+    /// Adds the data sets that the package names and only its project defines.
+    fn import(&mut self, ignored: &Gitignore) {
+        for name in manifest::lacking_datasets(&self.linted) {
+            let path = format!("dataset/{name}.yaml");
+            let found = project::dataset(&self.root, &name, ignored).filter(|_| !self.linted.contains_key(&path));
+            let Some(origin) = found else { continue };
+            match layout::head(&self.root.join(&origin), manifest::MAX_FILE as u64 + 1) {
+                Ok(bytes) if source::looks_secret(&origin, &bytes) => self.fault(&origin, SECRET),
+                Ok(bytes) => {
+                    self.manifests.push(Entry { path: path.clone(), size: bytes.len() as u64, executable: false });
+                    self.linted.insert(path.clone(), bytes);
+                    self.imported.insert(path, origin);
+                }
+                Err(error) => self.fault(&origin, &error.to_string()),
+            }
+        }
+        self.report.faults.extend(oversize(&layer::MANIFESTS, &self.manifests));
+    }
+
+    /// The paths of the folder's files that enter a layer.
     pub fn packed(&self) -> impl Iterator<Item = &str> {
-        self.manifests.iter().chain(&self.content).map(|entry| entry.path.as_str())
+        let paths = self.manifests.iter().chain(&self.content).map(|entry| entry.path.as_str());
+        paths.filter(|path| !self.imported.contains_key(*path))
+    }
+
+    /// The files of `store/`, each with its path.
+    pub fn stores(&self) -> impl Iterator<Item = (&str, &[u8])> {
+        self.linted.iter().filter(|(path, _)| source::is_store(path)).map(|(path, bytes)| (&**path, &**bytes))
     }
 
     /// Writes both layers as blobs of a layout.
@@ -184,8 +231,12 @@ fn at_largest(entries: &[Entry], message: &str) -> Option<Fault> {
     Some(Fault::of(&largest.path, format!("{message}, and this is its largest file; list files in {IGNORE}")))
 }
 
-/// Kubernetes minds the case. On a host without a time zone database, the cluster judges alone.
-fn is_zone(name: &str) -> bool {
-    let zones = jiff::tz::db();
-    zones.is_definitively_empty() || zones.get(name).is_ok_and(|zone| zone.iana_name() == Some(name))
+fn patterns(path: &Path) -> Result<Gitignore, Fault> {
+    let bytes = layout::head(path, u64::MAX).map_err(|error| Fault::of(IGNORE, error.to_string()))?;
+    let text = text::decode(&bytes).map_err(|error| Fault::at(IGNORE, error.line, error.to_string()))?;
+    let mut builder = GitignoreBuilder::new(".");
+    for (index, line) in text.lines().enumerate() {
+        builder.add_line(None, line).map_err(|error| Fault::at(IGNORE, index + 1, error.to_string()))?;
+    }
+    builder.build().map_err(|error| Fault::of(IGNORE, error.to_string()))
 }

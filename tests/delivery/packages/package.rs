@@ -1,6 +1,8 @@
 //! `pkg init`, `lint`, `build`, `push`, `inspect` and `pull`.
 
 mod build;
+mod datakit;
+mod files;
 mod fuzz;
 mod hostile;
 mod lint;

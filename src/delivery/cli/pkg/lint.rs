@@ -7,15 +7,16 @@ use bko_delivery_core::manifest::{self, Report};
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::{Global, Output, OutputArgs, report};
 use clap::Args;
+use clap::builder::{PathBufValueParser, TypedValueParser as _};
 use serde::Serialize;
 
-use crate::package::source::Source;
+use crate::package::source::{Source, folder_of};
 
 /// Options of `pkg lint`.
 #[derive(Debug, Args)]
 pub struct LintArgs {
-    /// Folder with dk.yaml
-    #[arg(value_name = "DIR", default_value = ".")]
+    /// Folder with dk.yaml, or that file
+    #[arg(value_name = "DIR", default_value = ".", value_parser = PathBufValueParser::new().map(folder_of))]
     folder: PathBuf,
     /// Treat warnings as faults
     #[arg(long)]

@@ -15,7 +15,8 @@ pub struct ConnectorSpec {
     /// Its semantic version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// The technology, for example `postgres`.
+    /// The technology, for example `postgres`. Default: `provider`, then its name.
+    #[serde(default)]
     pub r#type: String,
     /// Its wire protocol.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -67,6 +68,9 @@ pub struct ConnectionField {
     /// Its key in the store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub field: Option<String>,
+    /// The type of its value, for example `integer`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub r#type: Option<String>,
     /// Its usual value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub default: Option<String>,
@@ -76,4 +80,7 @@ pub struct ConnectionField {
     /// Whether a store may omit it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub optional: bool,
+    /// Whether a store must have it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub required: bool,
 }

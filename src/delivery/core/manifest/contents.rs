@@ -1,13 +1,15 @@
 //! Reads the manifests of a package that anybody may have made. Pure.
 
+use std::borrow::Cow;
+
 use bko_core::fault::Fault;
-use bko_core::{printable, yaml};
+use bko_core::{document, printable, text, yaml};
 use serde_json::Value;
 
 use super::{Connector, DataSet, Files, Migration, ROOT, Transform, kind_at};
 
 /// The largest manifest file, in bytes.
-const MAX_FILE: usize = 1 << 20;
+pub const MAX_FILE: usize = 1 << 20;
 /// The most memory for all manifests. YAML aliases make small files large, and the parser limits only each file.
 const MAX_WEIGHT: usize = 16 << 20;
 /// The most data sets, and the most inputs and outputs. Each of one is compared with each of the other.
@@ -63,24 +65,36 @@ impl Contents {
         normalize(&mut value);
         let added = match kind {
             "DataSet" => serde_json::from_value(value).map(|dataset| self.datasets.push(dataset)),
-            "Connector" => serde_json::from_value(value).map(|connector| self.connectors.push(connector)),
+            "Connector" => serde_json::from_value(value).map(|connector| self.connectors.push(typed(connector))),
             _ => serde_json::from_value(value).map(|transform| self.transform = transform),
         };
         added.map_err(|error| error.to_string())
     }
 }
 
-/// The documents of a file that are not empty.
-pub(super) fn values(path: &str, bytes: &[u8]) -> Result<Vec<Value>, Fault> {
+/// A connector that names no technology is called after it.
+fn typed(mut connector: Connector) -> Connector {
+    if connector.spec.r#type.is_empty() {
+        connector.spec.r#type = connector.spec.provider.clone().unwrap_or_else(|| connector.metadata.name.clone());
+    }
+    connector
+}
+
+/// The text of a manifest file.
+pub(super) fn decode<'a>(path: &str, bytes: &'a [u8]) -> Result<Cow<'a, str>, Fault> {
     if bytes.len() > MAX_FILE {
         return Err(Fault::of(path, "a manifest file may have 1 MiB at most; split it"));
     }
-    let text = str::from_utf8(bytes).map_err(|_| Fault::of(path, "the file is not UTF-8"))?;
-    let documents = yaml::documents::<Value>(text.trim_start_matches('\u{feff}')).into_iter();
-    documents.filter(|value| !matches!(value, Ok(Value::Null))).collect::<Result<_, _>>().map_err(|error| Fault {
-        place: path.to_owned(),
-        line: error.line(),
-        message: printable::line(&error.to_string(), 300),
+    text::decode(bytes).map_err(|error| Fault::at(path, error.line, error.to_string()))
+}
+
+/// The documents of a file that are not empty.
+pub(super) fn values(path: &str, bytes: &[u8]) -> Result<Vec<Value>, Fault> {
+    let text = decode(path, bytes)?;
+    let documents = yaml::documents::<Value>(&text).into_iter();
+    documents.filter(|value| !matches!(value, Ok(Value::Null))).collect::<Result<_, _>>().map_err(|error| {
+        let fault = document::syntax_fault(path, 0, &text, &error);
+        Fault { message: printable::line(&fault.message, 300), ..fault }
     })
 }
 
@@ -88,10 +102,18 @@ pub(super) fn values(path: &str, bytes: &[u8]) -> Result<Vec<Value>, Fault> {
 pub(super) fn normalize(document: &mut Value) {
     drop_nulls(document);
     for pointer in ["/spec/connection", "/spec/resources"] {
-        let fields = document.pointer_mut(pointer).and_then(Value::as_object_mut).into_iter().flatten();
-        for (_, value) in fields.filter(|(_, value)| value.is_number() || value.is_boolean()) {
-            *value = value.to_string().into();
-        }
+        fields(document, pointer).for_each(quote);
+    }
+    fields(document, "/spec/connectionSchema").filter_map(|field| field.get_mut("default")).for_each(quote);
+}
+
+fn fields<'a>(document: &'a mut Value, pointer: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
+    document.pointer_mut(pointer).and_then(Value::as_object_mut).into_iter().flatten().map(|(_, value)| value)
+}
+
+fn quote(value: &mut Value) {
+    if value.is_number() || value.is_boolean() {
+        *value = value.to_string().into();
     }
 }
 

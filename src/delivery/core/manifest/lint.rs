@@ -6,7 +6,7 @@ use bko_core::fault::Fault;
 use serde_json::Value;
 
 use super::document::Document;
-use super::{Contents, Files, Migration, ROOT, Store, contents, kind_at, references, rules, schema};
+use super::{Contents, Files, Migration, ROOT, Store, contents, kind_at, references, resource, rules, schema};
 
 /// What lint found.
 #[derive(Debug, Default)]
@@ -64,7 +64,7 @@ pub fn lint(files: &Files, is_zone: &dyn Fn(&str) -> bool) -> Report {
 }
 
 impl Parsed {
-    fn of(files: &Files, faults: &mut Vec<Fault>) -> Self {
+    pub(super) fn of(files: &Files, faults: &mut Vec<Fault>) -> Self {
         let (mut parsed, mut schemas) = (Self::default(), BTreeMap::new());
         for (path, bytes) in files {
             let Some(kind) = kind_at(path) else { continue };
@@ -79,20 +79,29 @@ impl Parsed {
 
     fn add_file(&mut self, path: &str, bytes: &[u8], kind: &'static str, schema: &Value) -> Result<(), Fault> {
         contents::values(path, bytes)?;
-        let text = String::from_utf8_lossy(bytes);
-        let (documents, faults) = bko_core::document::parse(path, text.trim_start_matches('\u{feff}'));
+        let text = contents::decode(path, bytes)?;
+        let (documents, faults) = bko_core::document::parse(path, &text);
         faults.into_iter().next().map_or(Ok(()), Err)?;
         if path == ROOT && documents.len() != 1 {
             return Err(Fault::of(ROOT, format!("want one Transform, found {} documents", documents.len())));
         }
         for mut parsed in documents {
             let mut value = parsed.value.take();
-            if value["kind"].as_str().is_some_and(|found| found != kind) {
-                return Err(Fault::at(path, parsed.line(&["kind"]), format!("kind: want {kind} in this file")));
+            if let Some(found) = value["kind"].as_str().filter(|found| *found != kind) {
+                let message = format!("kind: want {kind} in this file{}", home(found));
+                return Err(Fault::at(path, parsed.line(&["kind"]), message));
             }
             let document = Document::new(path, kind, parsed);
-            contents::normalize(&mut value);
-            schema::conform(&mut value, schema, "", &document);
+            resource::conform(&mut value, schema, &text, "", &document);
+            if kind == "Store" {
+                // This file reaches no cluster, but its copies in the cells do.
+                let faults = resource::spec_faults(kind, &value).into_iter();
+                for (field, message) in faults.filter(|(field, _)| document.is_sound(field)) {
+                    document.warn(&field, &format!("{message}; a cell would refuse this Store"));
+                }
+            } else if kind == "DataSet" && value["spec"].get("dev").is_some() {
+                document.warn("spec.dev", "the field has no effect; bko-install loads no sample data");
+            }
             let added = match kind {
                 "Store" => serde_json::from_value(value)
                     .map(|store| self.stores.push(store))
@@ -112,5 +121,16 @@ impl Parsed {
     /// The document of the Transform, if it could be parsed.
     pub(super) fn root(&self) -> Option<&Document> {
         self.documents("Transform").next()
+    }
+}
+
+/// Where a manifest belongs that is in the wrong file.
+fn home(kind: &str) -> &'static str {
+    match kind {
+        "DataSet" => "; a DataSet is no package: it belongs in dataset/ of a Transform, or in stores/ of a cell",
+        "Connector" => "; a Connector belongs in connector/ of a Transform",
+        "Store" => "; a Store belongs in store/ of a Transform, or in stores/ of a cell",
+        "Transform" => "; a Transform belongs in the dk.yaml of a folder of its own",
+        _ => "",
     }
 }

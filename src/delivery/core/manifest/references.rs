@@ -1,6 +1,6 @@
 //! The rules between manifests: input or output → data set → store → connector. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bko_core::dns;
 use bko_core::fault::Fault;
@@ -8,16 +8,17 @@ use bko_core::value::did_you_mean;
 
 use super::document::Document;
 use super::lint::Parsed;
-use super::{Capability, ConnectorSpec, DataSetRef, Migration, Runtime, rules, store_variable, transform};
+use super::{Capability, ConnectorSpec, DataSetRef, Files, Migration, Runtime, rules, store_variable, transform};
 use crate::api::Mode;
 
-/// Annotations of the Transform that list what only the cell defines. Without them, lint could not tell a typo.
+/// Annotations of the Transform that list what only the cell defines. Without them, lint warns of a typo.
 const CELL_DATASETS: &str = "datakit.infoblox.dev/cell-datasets";
 const CELL_STORES: &str = "datakit.infoblox.dev/cell-stores";
 
 pub(super) fn check(parsed: &Parsed) {
     for (dataset, document) in parsed.contents.datasets.iter().zip(parsed.documents("DataSet")) {
-        document.check("spec.store", defined_store(parsed, &dataset.spec.store));
+        document.require(!dataset.spec.store.is_empty(), "spec.store", "want the name of a Store");
+        document.doubt("spec.store", defined_store(parsed, &dataset.spec.store));
     }
     let Some(root) = parsed.root() else { return };
     let (spec, mut variables) = (&parsed.contents.transform.spec, BTreeMap::new());
@@ -44,6 +45,24 @@ pub(super) fn check(parsed: &Parsed) {
     }
 }
 
+/// The data sets that inputs and outputs name, and that neither `dataset/` nor the annotation has.
+///
+/// Each is a DNS name, and so is safe in a path.
+pub fn lacking_datasets(files: &Files) -> BTreeSet<String> {
+    let parsed = Parsed::of(files, &mut Vec::new());
+    let spec = &parsed.contents.transform.spec;
+    let packaged = parsed.contents.datasets.iter().map(|dataset| dataset.metadata.name.as_str());
+    let known: BTreeSet<&str> = packaged.chain(listed(&parsed, CELL_DATASETS)).collect();
+    let named = spec.inputs.iter().chain(&spec.outputs).filter_map(|reference| reference.dataset.clone());
+    let is_complete = !parsed.incomplete.contains(&"DataSet");
+    named.filter(|name| is_complete && dns::is_name(name) && !known.contains(name.as_str())).collect()
+}
+
+fn listed<'a>(parsed: &'a Parsed, annotation: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+    let names = parsed.contents.transform.metadata.annotations.get(annotation);
+    names.into_iter().flat_map(|names| names.split(',')).map(str::trim)
+}
+
 fn check_reference(parsed: &Parsed, reference: &DataSetRef, at: &str, root: &Document) {
     let (name, version) = (format!("{at}.dataset"), format!("{at}.version"));
     root.require(reference.dataset.is_some() == reference.tags.is_empty(), &name, "want either dataset or tags");
@@ -59,7 +78,8 @@ fn check_reference(parsed: &Parsed, reference: &DataSetRef, at: &str, root: &Doc
     let packaged: Vec<_> = parsed.contents.datasets.iter().map(|dataset| dataset.metadata.name.as_str()).collect();
     match reference.dataset.as_deref() {
         Some(wanted) if packaged.contains(&wanted) => root.fault(&version, "the data set has another version"),
-        Some(wanted) => root.check(&name, defined(parsed, wanted, packaged, "dataset/", CELL_DATASETS)),
+        Some("") => root.fault(&name, "want the name of a data set"),
+        Some(wanted) => root.doubt(&name, defined(parsed, wanted, packaged, "dataset/", CELL_DATASETS)),
         None if reference.tags.is_empty() => {}
         None => root.warn(&format!("{at}.tags"), "no data set in dataset/ matches, so the cell must have one"),
     }
@@ -85,8 +105,7 @@ fn defined<'a>(
     folder: &str,
     annotation: &str,
 ) -> Result<(), String> {
-    let listed = parsed.contents.transform.metadata.annotations.get(annotation);
-    known.extend(listed.into_iter().flat_map(|names| names.split(',')).map(str::trim));
+    known.extend(listed(parsed, annotation));
     if known.contains(&name) {
         return Ok(());
     }
@@ -135,10 +154,11 @@ pub(super) fn image(parsed: &Parsed) -> Option<String> {
     };
     let source = spec.inputs.iter().find_map(|input| plugin(input)?.source);
     let image = source.or_else(|| spec.outputs.iter().find_map(|output| plugin(output)?.destination));
-    root.require(
-        image.is_some(),
-        "spec.image",
-        "no connector of an input or output has a plugin; add one, or an image",
-    );
+    if image.is_none() {
+        root.warn(
+            "spec.image",
+            "no connector of an input or output has a plugin; add one or an image, or pass --image",
+        );
+    }
     image
 }

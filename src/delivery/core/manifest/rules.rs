@@ -3,16 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bko_core::dns;
-use bko_core::value::syntax::is_quantity;
 
 use super::document::Document;
 use super::lint::Parsed;
+use super::workload::{self, NAME, ZONE};
 use super::{ConnectorSpec, Files, Metadata, Transform, TransformSpec, TriggerPolicy, image};
 use crate::api::{DataSetSpec, Mode};
 
 pub(super) const LABEL: &str = "want 1 to 63 of a-z, 0-9 and inner \"-\"";
 pub(super) const UNCHECKED: &str = "the field is only a note; nothing is checked against it";
-const NAME: &str = "want a name of a-z, 0-9 and inner \"-\" or \".\"";
 
 /// Checks a version, which becomes a tag and the value of a label.
 ///
@@ -81,14 +80,9 @@ fn transform(Transform { metadata, spec, .. }: &Transform, root: &Document) {
         [("cpu", needs.cpu), ("memory", needs.memory), ("ephemeralStorage", needs.ephemeral_storage)]
     {
         let Some(quantity) = quantity else { continue };
-        let (field, valid) = (format!("spec.resources.{name}"), is_quantity(&quantity.0));
-        root.require(valid, &field, "want a quantity such as 500m or 2Gi");
-        // Kubernetes takes these too: a fraction of a byte, or millions of cores.
-        let (wrong_units, wanted) = match name {
-            "cpu" => (&['i', 'k', 'M', 'G'][..], "want cores such as 2 or 500m"),
-            _ => (&['m'][..], "want bytes such as 256Mi; m means thousandths"),
-        };
-        root.require(!valid || !quantity.0.ends_with(wrong_units), &field, wanted);
+        let field = format!("spec.resources.{name}");
+        root.check(&field, workload::quantity(name, &quantity.0));
+        root.doubt(&field, workload::limit(name, &quantity.0));
     }
     let emitter = spec.lineage.as_ref().and_then(|lineage| lineage.emitter.as_deref());
     root.require(matches!(emitter, None | Some("openlineage" | "marquez")), "spec.lineage.emitter", "want openlineage");
@@ -98,8 +92,12 @@ fn transform(Transform { metadata, spec, .. }: &Transform, root: &Document) {
 fn mode(spec: &TransformSpec, files: &Files, root: &Document) {
     let Some(mode) = spec.mode.filter(|_| root.is_sound("spec.mode")) else { return };
     let has_pods = mode != Mode::Semantic;
+    let is_timed = spec.trigger.as_ref().is_some_and(|trigger| trigger.policy == TriggerPolicy::Schedule);
+    if !is_timed && spec.schedule().is_some() && mode != Mode::Batch {
+        root.warn("spec.trigger.schedule", &format!("the field has no effect in mode {}", mode.as_str()));
+    }
     for (field, set, used) in [
-        ("spec.trigger", spec.schedule().is_some(), mode == Mode::Batch),
+        ("spec.trigger", is_timed && spec.schedule().is_some(), mode == Mode::Batch),
         ("spec.timeout", spec.timeout.is_some(), mode == Mode::Batch),
         ("spec.replicas", spec.replicas.is_some_and(|replicas| replicas != 1), mode == Mode::Streaming),
         ("spec.image", spec.image.is_some(), has_pods),
@@ -121,14 +119,25 @@ fn trigger(spec: &TransformSpec, root: &Document, is_zone: &dyn Fn(&str) -> bool
         _ if !root.is_sound(policy) => {}
         TriggerPolicy::Schedule => root.require(trigger.schedule.is_some(), field, "policy schedule needs this field"),
         TriggerPolicy::Manual => root.require(trigger.schedule.is_none(), field, "policy manual has no schedule"),
+        TriggerPolicy::Composite
+            if trigger.policies.contains(&TriggerPolicy::Schedule) || spec.schedule().is_some() =>
+        {
+            root.require(trigger.schedule.is_some(), field, "policy schedule needs this field");
+            if trigger.policies.contains(&TriggerPolicy::OnChange) {
+                root.warn("spec.trigger.policies", "nothing triggers on-change yet; the package runs on its schedule");
+            }
+        }
         TriggerPolicy::OnChange | TriggerPolicy::Composite => {
             root.warn(policy, "nothing triggers this policy yet; the package runs as with policy manual");
         }
     }
+    if trigger.policy != TriggerPolicy::Composite && !trigger.policies.is_empty() && root.is_sound(policy) {
+        root.warn("spec.trigger.policies", "the field has no effect without policy composite");
+    }
     let Some(schedule) = &trigger.schedule else { return };
     root.check("spec.trigger.schedule.cron", super::cron::check(&schedule.cron));
     let known = schedule.timezone.as_deref().is_none_or(is_zone);
-    root.require(known, "spec.trigger.schedule.timezone", "want an IANA time zone such as Europe/Paris");
+    root.require(known, "spec.trigger.schedule.timezone", ZONE);
 }
 
 fn environment(spec: &TransformSpec, root: &Document) {
@@ -146,7 +155,11 @@ fn environment(spec: &TransformSpec, root: &Document) {
 
 fn dataset(spec: &DataSetSpec, document: &Document) {
     let places = [&spec.table, &spec.prefix, &spec.topic].into_iter().flatten().count();
-    document.require(places == 1, "spec.table", "want exactly one of table, prefix and topic");
+    document.require(places <= 1, "spec.table", "want exactly one of table, prefix and topic");
+    // A source such as an API has no place within its store.
+    if places == 0 && document.is_sound("spec.table") {
+        document.warn("spec", "there is no table, prefix or topic, so the data set stands for its whole store");
+    }
     let single = spec.schema.is_empty() || spec.schema_ref.is_none();
     document.require(single, "spec.schemaRef", "want schema or schemaRef, not both");
     if spec.schema_ref.is_some() {

@@ -32,8 +32,15 @@ pub(super) fn of_kind(kind: &str) -> Value {
     schema["title"] = kind.into();
     schema["properties"]["kind"]["const"] = kind.into();
     schema["properties"]["apiVersion"]["const"] = API_VERSION.into();
-    if let Some(setting) = schema.pointer_mut("/properties/spec/properties/connection/additionalProperties") {
-        *setting = json_schema!({"type": ["string", "number", "boolean"]}).to_value();
+    for pointer in ["connection/additionalProperties", "connectionSchema/additionalProperties/properties/default"] {
+        if let Some(setting) = schema.pointer_mut(&format!("/properties/spec/properties/{pointer}")) {
+            setting["type"] = vec!["string", "number", "boolean"].into();
+        }
+    }
+    if kind == "DataSet" {
+        let dev =
+            json_schema!({"description": "Sample data for DataKit's `dk dev`. It has no effect.", "type": "object"});
+        schema["properties"]["spec"]["properties"]["dev"] = dev.to_value();
     }
     schema
 }

@@ -67,7 +67,7 @@ pub struct TransformSpec {
 impl TransformSpec {
     /// The schedule, if the trigger's policy uses it.
     pub fn schedule(&self) -> Option<&Schedule> {
-        self.trigger.as_ref().filter(|trigger| trigger.policy == TriggerPolicy::Schedule)?.schedule.as_ref()
+        self.trigger.as_ref().filter(|trigger| trigger.follows_schedule())?.schedule.as_ref()
     }
 }
 
@@ -142,9 +142,22 @@ pub(super) fn range(text: &str) -> Option<VersionReq> {
 pub struct Trigger {
     /// The kind of trigger.
     pub policy: TriggerPolicy,
-    /// The times, for policy `schedule`.
+    /// What policy `composite` combines.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub policies: Vec<TriggerPolicy>,
+    /// The times, for the policies `schedule` and `composite`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<Schedule>,
+}
+
+impl Trigger {
+    fn follows_schedule(&self) -> bool {
+        match self.policy {
+            TriggerPolicy::Schedule => true,
+            TriggerPolicy::Composite => self.policies.is_empty() || self.policies.contains(&TriggerPolicy::Schedule),
+            TriggerPolicy::OnChange | TriggerPolicy::Manual => false,
+        }
+    }
 }
 
 /// The kind of a trigger.
@@ -158,7 +171,7 @@ pub enum TriggerPolicy {
     /// Without a schedule.
     #[default]
     Manual,
-    /// Accepted, but nothing triggers it yet.
+    /// Several of the others. Only its schedule starts runs.
     Composite,
 }
 

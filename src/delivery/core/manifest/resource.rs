@@ -1,0 +1,123 @@
+//! A Store or DataSet as the API server judges it. Lint and the GitOps tree share this reader. Pure.
+
+use std::sync::LazyLock;
+
+use bko_core::dns;
+use schemars::json_schema;
+use serde_json::Value;
+
+use super::document::Document;
+use super::{contents, schema, workload};
+use crate::api::{bounds, label};
+
+static STORE: LazyLock<Value> = LazyLock::new(|| in_cluster("Store"));
+static DATA_SET: LazyLock<Value> = LazyLock::new(|| in_cluster("DataSet"));
+
+/// The schema of a package's file, with the metadata of Kubernetes and without what only packages have.
+fn in_cluster(kind: &str) -> Value {
+    let mut schema = schema::of_kind(kind);
+    if let Some(fields) = schema["properties"]["spec"]["properties"].as_object_mut() {
+        fields.shift_remove("dev");
+    }
+    let text = json_schema!({"type": "string"}).to_value();
+    let metadata = json_schema!({
+        "type": "object",
+        "required": ["name"],
+        "additionalProperties": false,
+        "properties": {
+            "name": text,
+            "generateName": text,
+            "namespace": text,
+            "labels": {"type": "object", "additionalProperties": text},
+            "annotations": {"type": "object", "additionalProperties": text},
+            "finalizers": {"type": "array", "items": text},
+            "ownerReferences": {"type": "array", "items": {"type": "object"}},
+        },
+    });
+    schema["properties"]["metadata"] = metadata.to_value();
+    schema
+}
+
+/// Checks an object of a cell, and leaves it as the API server takes it.
+///
+/// `text` is that of its file. `within` is empty, or the way to the object with a dot at its end.
+pub(crate) fn check(kind: &str, object: &mut Value, text: &str, within: &str, document: &Document) {
+    let fault = |field: &str, message: &str| document.fault(&format!("{within}{field}"), message);
+    if !object["metadata"]["version"].is_null() {
+        fault("metadata.version", &format!("only a package has this field; use the label {}", label::VERSION));
+    }
+    conform(object, if kind == "Store" { &STORE } else { &DATA_SET }, text, within, document);
+    let metadata = &object["metadata"];
+    if !metadata["name"].as_str().is_some_and(dns::is_name) {
+        fault("metadata.name", workload::NAME);
+    }
+    for list in ["labels", "annotations"] {
+        for (key, value) in metadata[list].as_object().into_iter().flatten() {
+            let value = value.as_str().unwrap_or_default();
+            // Only an annotation may have capitals in its prefix.
+            if !is_key(&if list == "labels" { key.clone() } else { key.to_lowercase() }) {
+                fault(
+                    &format!("metadata.{list}.{key}"),
+                    &format!("want a key as [DOMAIN/]NAME, with a NAME of {WORD}"),
+                );
+            } else if list == "labels" && !value.is_empty() && !is_word(value) {
+                fault(&format!("metadata.{list}.{key}"), &format!("want {WORD}"));
+            }
+        }
+    }
+    for (field, message) in spec_faults(kind, object) {
+        fault(&field, &message);
+    }
+}
+
+/// Gives a manifest the types of its schema, and reports what does not fit.
+pub(super) fn conform(value: &mut Value, schema: &Value, text: &str, within: &str, document: &Document) {
+    for (key, setting) in value["spec"]["connection"].as_object().into_iter().flatten() {
+        let is_kept = !setting.is_number() || is_spelt(text, key, &setting.to_string());
+        let field = format!("{within}spec.connection.{key}");
+        document.require(is_kept, &field, "as a number this value changes its spelling; put it in quotes");
+    }
+    contents::normalize(value);
+    schema::conform(value, schema, within.trim_end_matches('.'), document);
+}
+
+/// Whether a file spells the number of a key as it is printed. `1.10`, `1e3` and `0x1F` are not.
+fn is_spelt(text: &str, key: &str, printed: &str) -> bool {
+    let is_gap = |c: char| c.is_whitespace() || ":,{}\"'".contains(c);
+    let words = text.split(is_gap).filter(|word| !word.is_empty());
+    let values = words.clone().zip(words.skip(1)).filter(|(name, _)| *name == key).map(|(_, value)| value);
+    let mut numbers = values.filter(|value| value.starts_with(|c: char| c.is_ascii_digit() || "+-.".contains(c)));
+    numbers.clone().next().is_none() || numbers.any(|value| value == printed)
+}
+
+/// What the definition of the kind refuses beyond types, by field.
+pub(super) fn spec_faults(kind: &str, object: &Value) -> Vec<(String, String)> {
+    let (spec, mut faults) = (&object["spec"], bounds::faults(kind, &object["spec"]));
+    let count = |value: &Value, fields: &[&str]| fields.iter().filter(|field| value.get(field).is_some()).count();
+    let mut require = |holds: bool, field: &str, message: &str| {
+        faults.extend((!holds).then(|| (field.to_owned(), message.to_owned())));
+    };
+    if kind == "DataSet" {
+        let places = count(spec, &["table", "prefix", "topic"]);
+        require(places == 1, "spec.table", "want exactly one of table, prefix and topic");
+        require(count(spec, &["schema", "schemaRef"]) < 2, "spec.schemaRef", "want schema or schemaRef, not both");
+    }
+    for (index, source) in spec["migrations"]["envFrom"].as_array().into_iter().flatten().enumerate() {
+        let (field, given) =
+            (format!("spec.migrations.envFrom[{index}]"), count(source, &["secretRef", "configMapRef"]));
+        require(given == 1, &field, "want exactly one of secretRef and configMapRef");
+    }
+    faults
+}
+
+const WORD: &str = "at most 63 letters, digits and inner \"-\", \"_\" or \".\"";
+
+fn is_word(text: &str) -> bool {
+    let is_plain = |c: char| c.is_ascii_alphanumeric();
+    let has_ends = text.starts_with(is_plain) && text.ends_with(is_plain);
+    text.len() <= 63 && has_ends && text.chars().all(|c| is_plain(c) || "-_.".contains(c))
+}
+
+fn is_key(text: &str) -> bool {
+    text.split_once('/').map_or(is_word(text), |(domain, name)| dns::is_name(domain) && is_word(name))
+}

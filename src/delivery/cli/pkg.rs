@@ -5,6 +5,7 @@ pub mod copy;
 pub(super) mod deployed;
 pub mod export;
 pub mod init;
+pub mod init_tree;
 pub mod inspect;
 pub mod lint;
 pub mod logs;
@@ -25,6 +26,8 @@ use clap::Subcommand;
 pub enum PkgCommand {
     /// Create the files of a new package
     Init(Box<init::InitArgs>),
+    /// Create a GitOps tree, with its environments and their stores
+    InitTree(Box<init_tree::InitTreeArgs>),
     /// Check a package's source and report all faults
     Lint(Box<lint::LintArgs>),
     /// Build a package into an OCI layout, without a network
@@ -59,6 +62,7 @@ pub enum PkgCommand {
 pub fn run(command: PkgCommand, global: &Global) -> Result<(), Failure> {
     match command {
         PkgCommand::Init(args) => init::run(*args, global),
+        PkgCommand::InitTree(args) => init_tree::run(&args, global),
         PkgCommand::Lint(args) => lint::run(*args, global),
         PkgCommand::Build(args) => build::run(*args, global),
         PkgCommand::Push(args) => push::run(*args, global),

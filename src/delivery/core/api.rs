@@ -3,6 +3,7 @@
 //! They have every field of the reference's kinds, so existing objects keep working.
 //! `manifests/delivery-crd` is generated from these types. IO: none.
 
+pub(crate) mod bounds;
 mod cell;
 pub mod condition;
 pub mod definitions;

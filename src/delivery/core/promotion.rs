@@ -3,7 +3,6 @@
 //! In: what the tree, its history and the clusters show. Out: refusals, and the words of commits and pull requests.
 //! IO: none.
 
-pub mod fit;
 pub mod gates;
 pub mod history;
 

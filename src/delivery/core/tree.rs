@@ -2,9 +2,11 @@
 //!
 //! In: the text of files. Out: their new text. IO: none.
 
+mod chart;
 mod check;
 pub mod export;
 pub mod render;
+pub mod stores;
 pub mod values;
 
 use std::fmt;

@@ -15,6 +15,7 @@ use crate::fixture::{Delivery, resource};
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test("kinds::a_bad_spec_is_refused_with_its_reason", a_bad_spec_is_refused_with_its_reason),
+        test("kinds::a_setting_may_be_a_number_or_a_boolean", a_setting_may_be_a_number_or_a_boolean),
         test("kinds::a_migration_keeps_its_place", a_migration_keeps_its_place),
         test("kinds::objects_of_the_reference_keep_every_field", objects_of_the_reference_keep_every_field).serial(),
     ]
@@ -58,6 +59,15 @@ async fn a_bad_spec_is_refused_with_its_reason(cluster: Arc<Cluster>) -> Result<
     ] {
         refuses(&delivery, &resource(kind, "bad", yaml::from_str(spec)?), why).await?;
     }
+    Ok(())
+}
+
+async fn a_setting_may_be_a_number_or_a_boolean(cluster: Arc<Cluster>) -> Result<()> {
+    let delivery = Delivery::shared(&cluster).await?;
+    delivery.namespace("settings").await?;
+    let spec = json!({"connector": "kafka", "connection": {"host": "h", "port": 9092, "tls": true, "more": [1]}});
+    let made: Store = serde_json::from_value(delivery.put("settings", &resource("Store", "typed", spec)).await?)?;
+    assert_eq!(json!(made.spec.connection), json!({"host": "h", "more": "[1]", "port": "9092", "tls": "true"}));
     Ok(())
 }
 

@@ -9,7 +9,7 @@ use bko_core::fault::{Fault, Faults};
 use bko_core::manifest::export::{Argo, Flux, FluxSource};
 use bko_core::names::dns_label;
 use bko_delivery_core::policy::{Cell, Environment};
-use bko_delivery_core::tree::{Place, cell_folder, export, render};
+use bko_delivery_core::tree::{Place, cell_folder, export, render, stores};
 use bko_engine::cli::exit::Failure;
 use bko_engine::cli::{Global, report};
 use bko_forge::files;
@@ -134,8 +134,13 @@ impl ExportArgs {
         cell: &Cell,
         global: &Global,
     ) -> Result<Vec<String>, Failure> {
-        let mut objects: Vec<String> = tree.stores(&environment.name, cell)?.iter().map(emit::to_yaml).collect();
-        let apps = cell_folder(&environment.name, &cell.name) + "/apps";
+        let (folder, stores) =
+            (cell_folder(&environment.name, &cell.name), tree.stores_folder(&environment.name, cell)?);
+        for warning in stores.warnings.into_iter().chain(strays(&folder, &files::list(&self.dir, &folder)?)) {
+            report::message(global, &format!("warning: {warning}"));
+        }
+        let mut objects: Vec<String> = stores.objects.iter().map(emit::to_yaml).collect();
+        let apps = folder + "/apps";
         let (paths, mut faults, mut changes) = (files::list(&self.dir, &apps)?, Vec::new(), Vec::new());
         for package in packages(&apps, &paths) {
             let place = Place::new(&environment.name, &cell.name, package);
@@ -190,6 +195,19 @@ impl ExportArgs {
 fn packages<'a>(apps: &str, paths: &'a [String]) -> BTreeSet<&'a str> {
     let files = paths.iter().filter_map(|path| path[apps.len() + 1..].rsplit_once('/'));
     files.filter(|(_, file)| ["values.yaml", "packagedeployment.yaml"].contains(file)).map(|(name, _)| name).collect()
+}
+
+/// The YAML files of a cell that lie where none is read, such as `store/a.yaml` or `apps/a/values.yml`.
+fn strays(cell: &str, paths: &[String]) -> Vec<Fault> {
+    let is_known = |path: &str| {
+        let steps: Vec<_> = path[cell.len() + 1..].split('/').collect();
+        matches!(
+            steps[..],
+            ["stores", ..] | ["apps", _, "values.yaml" | "packagedeployment.yaml"] | [.., "kustomization.yaml"]
+        )
+    };
+    let strays = paths.iter().filter(|path| stores::is_read(path) && !is_known(path));
+    strays.map(|path| Fault::of(path, "is left out; a cell has stores/*.yaml and apps/PACKAGE/values.yaml")).collect()
 }
 
 fn or(flag: &Option<String>, default: &str) -> String {

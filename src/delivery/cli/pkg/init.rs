@@ -56,6 +56,6 @@ pub(super) fn run(args: InitArgs, global: &Global) -> Result<(), Failure> {
     Ok(())
 }
 
-fn label(text: &str) -> Result<String, &'static str> {
+pub(super) fn label(text: &str) -> Result<String, &'static str> {
     dns::is_label(text).then(|| text.to_owned()).ok_or("want 1 to 63 of a-z, 0-9 and inner \"-\"")
 }

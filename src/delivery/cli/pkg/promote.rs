@@ -20,7 +20,7 @@ use std::time::Duration;
 use anyhow::anyhow;
 use bko_delivery_core::api::PackageDeployment;
 use bko_delivery_core::policy::{Cell, Environment, Policy};
-use bko_delivery_core::promotion::{Promotion, fit};
+use bko_delivery_core::promotion::Promotion;
 use bko_delivery_core::tree::render::{self, Rendered};
 use bko_delivery_core::tree::{Change, Files, Pin, Place};
 use bko_engine::cli::exit::{Code, Failure};
@@ -180,8 +180,7 @@ impl Session<'_> {
         }
         let rendered =
             render::render(&site.environment, &site.place, &site.files, namespace, &promotion.pin).map_err(usage)?;
-        fit::check(&site.place, &site.files, &rendered.object, &choice.package)
-            .map_err(|fault| usage(anyhow!(fault)))?;
+        render::fits(&site.place, &site.files, &rendered.object, &choice.package).map_err(usage)?;
         rendered.warnings.iter().for_each(|warning| self.warn(warning.to_string()));
         let mut findings = self.gates(tree, policy, site, choice).await?;
         findings.extend(self.migrations(site, &choice.package).await);

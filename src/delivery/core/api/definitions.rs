@@ -14,6 +14,9 @@ pub fn installed() -> Vec<Value> {
     data_set.one_of("spec", &["table", "prefix", "topic"]);
     data_set.rule("spec", "!(has(self.schema) && has(self.schemaRef))", "set schema or schemaRef, not both");
     let mut store = Definition::new(Store::crd());
+    // People write `port: 5432`. No type of a definition allows a string, a number and a boolean.
+    store.at("spec.connection")["additionalProperties"] =
+        Value::from_iter([("x-kubernetes-preserve-unknown-fields", true)]);
     store.one_of("spec.migrations.envFrom.*", &["secretRef", "configMapRef"]);
     [vec![Definition::new(Cell::crd()).0, data_set.0, package_deployment(), store.0], migrations()].concat()
 }

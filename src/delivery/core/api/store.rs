@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube_derive::CustomResource;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
 
 use super::NameRef;
 
@@ -25,7 +26,7 @@ pub struct StoreSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub connector_version: Option<String>,
     /// Settings that are not secret, for example `host`.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default, deserialize_with = "as_texts", skip_serializing_if = "BTreeMap::is_empty")]
     pub connection: BTreeMap<String, String>,
     /// Secret settings. `${KEY}` stands for that key of the store's Secret.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -39,6 +40,17 @@ pub struct StoreSpec {
     /// What the migrations of this store get unless they say otherwise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub migrations: Option<super::MigrationDefaults>,
+}
+
+/// The API server takes any value as a setting. One Store that could not be read would stop the watch of all.
+fn as_texts<'de, D: Deserializer<'de>>(deserializer: D) -> Result<BTreeMap<String, String>, D::Error> {
+    let settings = Option::<BTreeMap<String, Value>>::deserialize(deserializer)?.into_iter().flatten();
+    let text = |(key, value)| match value {
+        Value::Null => None,
+        Value::String(text) => Some((key, text)),
+        other => Some((key, other.to_string())),
+    };
+    Ok(settings.filter_map(text).collect())
 }
 
 /// How a store is checked.

@@ -3,15 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bko_core::document;
-use bko_core::fault::{Fault, Faults};
-use bko_core::value::strict;
-use serde_json::{Map, Value};
+use bko_core::fault::Faults;
+use serde_json::Value;
 
-use crate::api::{API_VERSION, Cell, CellSpec, DataSet, DataSetSpec, Store, StoreSpec};
+use crate::api::{Cell, CellSpec, DataSet, Store};
 use crate::package::Package;
 use crate::policy::{self, Environment};
 use crate::stores::{Catalog, lookup};
+use crate::tree;
 
 /// A gate is closed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -45,52 +44,7 @@ pub fn has_run(environment: &Environment, before: &str, age: Option<Duration>) -
 
 /// The Stores and DataSets in a file of `stores/`, placed in the cell's namespace.
 pub fn store_objects(path: &str, text: &str, cell: &policy::Cell) -> Result<Vec<Value>, Faults> {
-    let (documents, mut faults) = document::parse(path, text);
-    let mut objects = Vec::new();
-    for document in documents {
-        let mut object = document.value.clone();
-        if object["apiVersion"] != API_VERSION || !matches!(object["kind"].as_str(), Some("Store" | "DataSet")) {
-            continue;
-        }
-        let (namespace, given) = (cell.namespace(), &object["metadata"]["namespace"]);
-        if !object["metadata"]["name"].is_string() || (!given.is_null() && *given != namespace) {
-            let message = format!("metadata: want a name, and the cell's namespace {namespace:?} or none");
-            faults.push(Fault::at(path, document.line(&["metadata"]), message));
-            continue;
-        }
-        if let Some(message) = spec_fault(&object) {
-            let field = message.split(':').next().unwrap_or_default();
-            let steps: Vec<_> = ["spec"].into_iter().chain(field.split('.')).collect();
-            faults.push(Fault::at(path, document.line(&steps), format!("spec: {message}")));
-        }
-        object["metadata"]["namespace"] = namespace.into();
-        objects.push(object);
-    }
-    if faults.is_empty() { Ok(objects) } else { Err(Faults(faults)) }
-}
-
-/// A field that is missing, unknown or of the wrong type. The API server would refuse the object.
-fn spec_fault(object: &Value) -> Option<String> {
-    let mut spec = object["spec"].clone();
-    drop_empty(&mut spec);
-    if object["kind"] == "Store" {
-        strict::read::<StoreSpec>(&spec).err()
-    } else {
-        strict::read::<DataSetSpec>(&spec).err()
-    }
-}
-
-/// The types do not write these values back, so they would pass for unknown fields.
-fn drop_empty(value: &mut Value) {
-    match value {
-        Value::Object(fields) => fields.retain(|_, field| {
-            drop_empty(field);
-            let is_empty = field.as_object().is_some_and(Map::is_empty) || field.as_array().is_some_and(Vec::is_empty);
-            !(is_empty || field.is_null())
-        }),
-        Value::Array(items) => items.iter_mut().for_each(drop_empty),
-        _ => {}
-    }
+    tree::stores::read([(path, text)], cell).map(|stores| stores.objects)
 }
 
 /// The Stores and DataSets that an environment is known to have.

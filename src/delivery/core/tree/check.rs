@@ -2,23 +2,19 @@
 //!
 //! It is refused before the commit, because one bad object stops Flux for a whole cell.
 
-use std::sync::LazyLock;
-
-use kube_core::CustomResourceExt;
+use bko_core::dns;
 use serde_json::{Map, Value};
 
-use crate::api::PackageDeployment;
-use crate::manifest::cron;
-use crate::reconcile::validate;
+use crate::api::{PackageDeployment, PackageDeploymentSpec, bounds};
+use crate::manifest::{cron, workload};
+use crate::reconcile::validate::{self, given};
 
-static SPEC: LazyLock<Value> = LazyLock::new(|| {
-    let definition = serde_json::to_value(PackageDeployment::crd()).unwrap_or_default();
-    definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"].clone()
-});
+const KIND: &str = "PackageDeployment";
+const RESOURCES: [&str; 2] = ["cpu", "memory"];
 
 /// The names of the fields of the spec.
 pub(super) fn fields() -> impl Iterator<Item = &'static str> + Clone {
-    SPEC["properties"].as_object().into_iter().flat_map(Map::keys).map(String::as_str)
+    bounds::schema(KIND)["properties"].as_object().into_iter().flat_map(Map::keys).map(String::as_str)
 }
 
 /// Each message begins with its field.
@@ -28,55 +24,63 @@ pub(super) fn faults(raw: &Value) -> Vec<String> {
         Err(error) => return vec![error.to_string()],
     };
     let mut faults = validate::faults(&object);
-    if let Some(schedule) = &object.spec.schedule {
-        let fault = schedule.cron.as_deref().and_then(|text| cron::check(text).err());
-        faults.extend(fault.map(|fault| format!("spec.schedule: {fault}")));
-        if object.spec.package.name.len() > 52 {
-            faults.push("spec.schedule: needs a package name of at most 52 characters".to_owned());
+    let more = [workload_faults(&object.spec), resource_faults(&raw["spec"]), bounds::faults(KIND, &raw["spec"])];
+    for (field, message) in more.concat() {
+        let is_told = |fault: &String| fault.strip_prefix(&field).is_some_and(|rest| rest.starts_with([' ', ':']));
+        if !faults.iter().any(is_told) {
+            faults.push(format!("{field}: {message}"));
         }
-    }
-    if faults.is_empty() {
-        within_schema("spec", &raw["spec"], &SPEC, &mut faults);
     }
     faults
 }
 
-fn within_schema(path: &str, value: &Value, schema: &Value, faults: &mut Vec<String>) {
-    let (size, least, most) = match value {
-        Value::Object(fields) => {
-            for (name, field) in fields {
-                within_schema(&format!("{path}.{name}"), field, &schema["properties"][name], faults);
-            }
-            return;
-        }
-        Value::Array(items) => {
-            items.iter().for_each(|item| within_schema(path, item, &schema["items"], faults));
-            (items.len() as f64, "minItems", "maxItems")
-        }
-        Value::String(text) => {
-            faults.extend(wanted(path, text).map(|wanted| format!("{path}: want {wanted}")));
-            (text.len() as f64, "minLength", "maxLength")
-        }
-        Value::Number(number) => (number.as_f64().unwrap_or_default(), "minimum", "maximum"),
-        Value::Null | Value::Bool(_) => return,
+/// What the cluster takes, and nobody means. Each message begins with its field.
+pub(super) fn warnings(raw: &Value) -> Vec<String> {
+    let doubt = |name: &str| {
+        let message = workload::limit(name, raw["spec"]["resources"]["limits"][name].as_str()?).err()?;
+        Some(format!("spec.resources.limits.{name}: {message}"))
     };
-    faults.extend(
-        schema[least].as_f64().filter(|limit| size < *limit).map(|limit| format!("{path}: {least} is {limit}")),
-    );
-    faults
-        .extend(schema[most].as_f64().filter(|limit| size > *limit).map(|limit| format!("{path}: {most} is {limit}")));
+    RESOURCES.into_iter().filter_map(doubt).collect()
 }
 
-/// What a text should be, if it does not match the schema's pattern.
-fn wanted(path: &str, text: &str) -> Option<&'static str> {
-    let is_hash = |hex: &str| hex.len() == 64 && hex.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
-    let mut units = text.split(|c: char| c.is_ascii_digit() || c == '.');
-    let (matches, wanted) = match path.rsplit('.').next()? {
-        "digest" => (text.strip_prefix("sha256:").is_some_and(is_hash), "sha256: and 64 hex digits"),
-        "timeout" => (units.all(|unit| ["", "ms", "s", "m", "h"].contains(&unit)), "the units h, m, s or ms"),
-        "scheme" => (["HTTP", "HTTPS"].contains(&text), "HTTP or HTTPS"),
-        "cpu" | "memory" => (!text.is_empty() && !text.starts_with('-'), "a quantity such as 250m or 512Mi"),
-        _ => return None,
+/// What Kubernetes would refuse in the Job, CronJob or Deployment.
+fn workload_faults(spec: &PackageDeploymentSpec) -> Vec<(String, String)> {
+    let mut faults = Vec::new();
+    let mut require = |holds: bool, field: &str, message: &str| {
+        faults.extend((!holds).then(|| (format!("spec.{field}"), message.to_owned())));
     };
-    (!matches).then_some(wanted)
+    if let Some(schedule) = &spec.schedule {
+        if let Some(Err(message)) = schedule.cron.as_deref().map(cron::check) {
+            require(false, "schedule", &message);
+        }
+        require(spec.package.name.len() <= 52, "schedule", "needs a package name of at most 52 characters");
+        require(given(&schedule.timezone).is_none_or(workload::is_zone), "schedule.timezone", workload::ZONE);
+    }
+    require(given(&spec.package.namespace).is_none_or(dns::is_name), "namespace", workload::NAME);
+    require(given(&spec.service_account_name).is_none_or(dns::is_name), "serviceAccountName", workload::NAME);
+    for (index, secret) in spec.image_pull_secrets.iter().enumerate() {
+        let is_name = secret.name.is_empty() || dns::is_name(&secret.name);
+        require(is_name, &format!("imagePullSecrets[{index}].name"), workload::NAME);
+    }
+    let successes = spec.liveness_probe.as_ref().and_then(|probe| probe.success_threshold);
+    require(successes.is_none_or(|count| count == 1), "livenessProbe.successThreshold", "want 1, or remove the field");
+    faults
+}
+
+fn resource_faults(spec: &Value) -> Vec<(String, String)> {
+    let mut faults = Vec::new();
+    for name in RESOURCES {
+        let [request, limit] = ["requests", "limits"].map(|side| {
+            let text = spec["resources"][side][name].as_str()?;
+            let checked = workload::quantity(name, text);
+            checked.map_err(|message| faults.push((format!("spec.resources.{side}.{name}"), message))).ok()?;
+            Some(text)
+        });
+        if let Some((request, limit)) = request.zip(limit).filter(|(request, limit)| workload::exceeds(request, limit))
+        {
+            let message = format!("{request} is above the limit of {limit}; lower it, or raise the limit");
+            faults.push((format!("spec.resources.requests.{name}"), message));
+        }
+    }
+    faults
 }

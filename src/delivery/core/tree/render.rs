@@ -2,14 +2,17 @@
 //!
 //! A key of the values is a field of the spec. Other keys may belong to a chart, so they only cause a warning. IO: none.
 
+use bko_core::document::Document;
 use bko_core::fault::{Fault, Faults};
 use bko_core::value::{did_you_mean, strict};
 use bko_core::{dns, emit, yaml};
 use serde_json::{Map, Value};
 
-use super::{Change, Files, Pin, Place, check, values};
+use super::{Change, Files, Pin, Place, chart, check, values};
 use crate::api::{API_VERSION, PackageDeploymentSpec, PackageRef, label};
+use crate::package::Package;
 use crate::policy::Environment;
+use crate::reconcile::settings::Settings;
 
 const HEADER: &str = "# Rendered from values.yaml by `bko-install pkg`. Edit that file, not this one.\n";
 const KUSTOMIZATION: &str =
@@ -71,18 +74,39 @@ pub fn render(
     let fixed = serde_json::to_value(fixed).unwrap_or_default();
     // Lines are those of the file as its author sees it.
     let (_, document) = values::parse(&path, files.values.as_deref().unwrap_or_default()).map_err(one)?;
-    let at = |key: &str, message: String| Fault::at(&path, document.line(&[key]), message);
-    let (spec, warnings) = spec(&fixed, values::parse(&path, &text).map_err(one)?.0, &at)?;
+    let mut given = values::parse(&path, &text).map_err(one)?.0;
+    if given.keys().any(|key| chart::holds_text(key)) {
+        given.extend(values::spelt(&path, &text).map_err(one)?.into_iter().filter(|(key, _)| chart::holds_text(key)));
+    }
+    let (spec, mut warnings) = spec(&fixed, given, &path, &document)?;
     let object = object(place, environment.cell(Some(&place.cell)).map_err(one)?.namespace(), spec);
-    let located = |message: &String| {
-        let message = message.trim_start_matches("spec.");
-        at(message.split([' ', '.', ':']).next().unwrap_or_default(), message.to_owned())
-    };
+    let located = |message: &String| located(&path, &document, message);
     let faults: Vec<Fault> = check::faults(&object).iter().map(located).collect();
+    warnings.extend(check::warnings(&object).iter().map(located));
     if !faults.is_empty() {
         return Err(Faults(faults));
     }
     Ok(Rendered { changes: changes(place, files, text, &object), object, warnings })
+}
+
+/// Holds a rendered object against the package that it pins, as the controller will.
+pub fn fits(place: &Place, files: &Files, object: &Value, package: &Package) -> Result<(), Faults> {
+    let (path, one) = (place.values(), |fault| Faults(vec![fault]));
+    let object = serde_json::from_value(object.clone()).map_err(|error| one(Fault::of(&path, error.to_string())))?;
+    let Err(verdict) = Settings::merge(&object, package) else { return Ok(()) };
+    if !verdict.message.starts_with("spec.") {
+        return Err(one(Fault::of(format!("{} {}", package.name(), package.version()), verdict.message)));
+    }
+    let (_, document) = values::parse(&path, files.values.as_deref().unwrap_or_default()).map_err(one)?;
+    Err(one(located(&path, &document, &verdict.message)))
+}
+
+/// The fault of a message that begins with its field.
+fn located(path: &str, document: &Document, message: &str) -> Fault {
+    let message = message.trim_start_matches("spec.");
+    let field = message.split([' ', ':']).next().unwrap_or_default();
+    let steps: Vec<_> = field.split(['.', '[', ']']).filter(|step| !step.is_empty()).collect();
+    Fault::at(path, document.line(&steps), message)
 }
 
 fn changes(place: &Place, files: &Files, values: String, object: &Value) -> Vec<Change> {
@@ -115,20 +139,28 @@ fn object(place: &Place, namespace: String, spec: Value) -> Value {
 fn spec(
     fixed: &Value,
     given: Map<String, Value>,
-    at: &dyn Fn(&str, String) -> Fault,
+    path: &str,
+    document: &Document,
 ) -> Result<(Value, Vec<Fault>), Faults> {
+    let at = |key: &str, message: String| Fault::at(path, document.line(&[key]), message);
     let (mut spec, mut faults, mut warnings) = (fixed.clone(), Vec::new(), Vec::new());
-    for (key, value) in given.into_iter().filter(|(_, value)| !is_empty(value)) {
+    for (key, value) in given.into_iter().filter(|(_, value)| !chart::is_empty(value)) {
         match (key.as_str(), fixed.get(&key).or(fixed["package"].get(&key))) {
             (values::VERSION | values::DIGEST, _) => {}
             (_, Some(decided)) if *decided == value => {}
             (_, Some(decided)) => faults.push(at(&key, format!("{key}: the promotion sets {decided}; remove the key"))),
+            _ if chart::is_foreign(&key, &value) => {
+                warnings.push(at(&key, format!("{key:?} holds no list or mapping and is not rendered")));
+            }
             _ if check::fields().any(|field| field == key) => {
                 let mut alone = fixed.clone();
-                alone[&key] = in_full(&key, value);
-                match strict::read::<PackageDeploymentSpec>(&alone) {
+                let read = chart::in_full(&key, value).and_then(|value| {
+                    alone[&key] = value;
+                    strict::read::<PackageDeploymentSpec>(&alone)
+                });
+                match read {
                     Ok(_) => spec[&key] = alone[&key].take(),
-                    Err(message) => faults.push(at(&key, message)),
+                    Err(message) => faults.push(located(path, document, &message)),
                 }
             }
             _ => {
@@ -139,24 +171,4 @@ fn spec(
         }
     }
     if faults.is_empty() { Ok((spec, warnings)) } else { Err(Faults(faults)) }
-}
-
-/// Charts write "not set" in these ways.
-fn is_empty(value: &Value) -> bool {
-    value.is_null()
-        || value == ""
-        || value.as_array().is_some_and(Vec::is_empty)
-        || value.as_object().is_some_and(Map::is_empty)
-}
-
-/// Spells out the short forms of charts: a schedule that is only a cron line, a quantity that is a number.
-fn in_full(key: &str, value: Value) -> Value {
-    match (key, value) {
-        ("schedule", cron @ Value::String(_)) => Value::from_iter([("cron", cron)]),
-        ("resources", Value::Number(number)) => number.to_string().into(),
-        ("resources", Value::Object(inner)) => {
-            inner.into_iter().map(|(name, value)| (name, in_full(key, value))).collect()
-        }
-        (_, value) => value,
-    }
 }

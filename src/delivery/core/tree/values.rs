@@ -51,6 +51,26 @@ pub(super) fn parse(path: &str, text: &str) -> Result<(Map<String, Value>, Docum
     Ok((values, document))
 }
 
+/// The same with each number as the text that spells it. As numbers, `1.10` and `0x1F` would become `1.1` and `31`.
+pub(super) fn spelt(path: &str, text: &str) -> Result<Map<String, Value>, Fault> {
+    let text = text.trim_start_matches(BYTE_ORDER_MARK);
+    // The parser counts characters.
+    let offsets: Vec<usize> = text.char_indices().map(|(at, _)| at).collect();
+    let (mut quoted, mut done) = (String::new(), 0);
+    for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
+        let (Event::Scalar(word, ScalarStyle::Plain, _, None), Some(start)) = (event, offsets.get(span.start.index()))
+        else {
+            continue;
+        };
+        let at = text.len() - after_properties(&text[*start..]).len();
+        if at >= done && text[at..].starts_with(&*word) && document::parse_value(&word).is_ok_and(|it| it.is_number()) {
+            quoted.extend([&text[done..at], "'", &word, "'"]);
+            done = at + word.len();
+        }
+    }
+    Ok(parse(path, &(quoted + &text[done..]))?.0)
+}
+
 fn merge(mapping: &mut Map<String, Value>) {
     mapping.values_mut().flat_map(mappings).for_each(merge);
     let Some(mut sources) = mapping.shift_remove("<<") else { return };

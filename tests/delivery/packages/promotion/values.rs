@@ -113,6 +113,20 @@ fn values_become_the_spec_or_a_fault_at_their_line() {
 }
 
 #[test]
+fn a_number_that_becomes_text_keeps_its_spelling() {
+    let values = "note: é 1.0\nreplicas: &n 0x2\npodLabels: {version: 1.10, n: *n, on: true}\nenv:\n  A: &a 1e3\n  B: 007\n  C: *a\n";
+    let spec = spec(Some(values)).unwrap();
+    assert_eq!(
+        (&spec["replicas"], &spec["podLabels"]),
+        (&json!(2), &json!({"version": "1.10", "n": "0x2", "on": "true"}))
+    );
+    assert_eq!(
+        spec["env"],
+        json!([{"name": "A", "value": "1e3"}, {"name": "B", "value": "007"}, {"name": "C", "value": "1e3"}])
+    );
+}
+
+#[test]
 fn names_are_those_of_the_reference_and_its_files_are_read() {
     let recorded: Value = serde_json::from_str(include_str!("../../../vectors/promotion.json")).unwrap();
     for case in &recorded["cases"].as_array().unwrap()[..7] {
@@ -126,6 +140,9 @@ fn names_are_those_of_the_reference_and_its_files_are_read() {
         assert_eq!(promotion.message().lines().next(), case["commitMessage"].as_str());
         assert_eq!(promotion.title(), case["pullRequest"]["title"]);
         assert_eq!(json!(promotion.labels()), case["labels"]);
-        assert_eq!(spec(case["before"].as_str()).unwrap(), spec(case["after"].as_str()).unwrap());
+        let [mut before, mut after] = ["before", "after"].map(|file| spec(case[file].as_str()).unwrap());
+        // The reference writes the file anew, and changes the spelling of numbers and dates.
+        assert_eq!(before["env"].take().as_array().map(Vec::len), after["env"].take().as_array().map(Vec::len));
+        assert_eq!(before, after);
     }
 }

@@ -3,9 +3,10 @@
 use std::path::Path;
 
 use anyhow::anyhow;
+use bko_core::fault::Fault;
 use bko_delivery_core::policy::{self, Cell, Policy};
-use bko_delivery_core::promotion::gates::store_objects;
 use bko_delivery_core::promotion::history::Merged;
+use bko_delivery_core::tree::stores::{self, Stores};
 use bko_delivery_core::tree::{Files, Place, cell_folder, values};
 use bko_engine::cli::exit::Failure;
 use bko_forge::files;
@@ -25,9 +26,9 @@ pub(crate) struct Tree<'a> {
 
 impl Tree<'_> {
     pub(crate) fn policy(&self) -> Result<Policy, Failure> {
-        let text = self.needed(policy::FILE);
-        let hint = "--dir names the folder that holds gitops/; docs/promotion.md describes the file";
-        Policy::parse(&text.map_err(|failure| failure.hint(hint))?).map_err(usage)
+        let hint = "`bko-install pkg init-tree` creates a tree; --dir names the folder that holds gitops/";
+        let text = self.read(policy::FILE)?.ok_or_else(|| self.lacks(policy::FILE).hint(hint))?;
+        Policy::parse(&text).map_err(usage)
     }
 
     pub(crate) fn files(&self, place: &Place) -> Result<Files, Failure> {
@@ -40,23 +41,33 @@ impl Tree<'_> {
 
     /// The Stores and DataSets of a cell.
     pub(crate) fn stores(&self, environment: &str, cell: &Cell) -> Result<Vec<Value>, Failure> {
+        Ok(self.stores_folder(environment, cell)?.objects)
+    }
+
+    /// The same, with a warning of everything else in their folder.
+    pub(crate) fn stores_folder(&self, environment: &str, cell: &Cell) -> Result<Stores, Failure> {
         let folder = cell_folder(environment, &cell.name) + "/stores";
         let paths = match self.commit {
             Some((git, commit)) => git.list(commit, &folder)?,
             None => files::list(self.folder, &folder)?,
         };
-        let mut objects = Vec::new();
-        for path in paths.iter().filter(|path| path.ends_with(".yaml") || path.ends_with(".yml")) {
-            objects.extend(store_objects(path, &self.needed(path)?, cell).map_err(usage)?);
-        }
-        Ok(objects)
+        let (read, others): (Vec<_>, Vec<_>) = paths.iter().map(String::as_str).partition(|path| stores::is_read(path));
+        let texts = read.iter().map(|path| self.needed(path)).collect::<Result<Vec<_>, _>>()?;
+        let mut found = stores::read(read.into_iter().zip(texts.iter().map(String::as_str)), cell).map_err(usage)?;
+        let visible = others.into_iter().filter(|path| !path.contains("/."));
+        found.warnings.extend(visible.map(|path| Fault::of(path, "is left out; only *.yaml and *.yml are read")));
+        Ok(found)
     }
 
     pub(super) fn needed(&self, path: &str) -> Result<String, Failure> {
-        self.read(path)?.ok_or_else(|| match self.commit {
+        self.read(path)?.ok_or_else(|| self.lacks(path))
+    }
+
+    fn lacks(&self, path: &str) -> Failure {
+        match self.commit {
             Some(_) => usage(anyhow!("the remote's branch has no {path}")),
             None => usage(anyhow!("{:?} has no {path}", self.folder)),
-        })
+        }
     }
 
     fn read(&self, path: &str) -> Result<Option<String>, Failure> {

@@ -303,6 +303,96 @@ spec:
                     - "Replace"
                     - "Allow"
                   type: "string"
+                env:
+                  description: "Environment variables. Each replaces the package's of the same name."
+                  items:
+                    description: "EnvVar represents an environment variable present in a Container."
+                    properties:
+                      name:
+                        description: "Name of the environment variable. May consist of any printable ASCII characters except '='."
+                        type: "string"
+                      value:
+                        type: "string"
+                      valueFrom:
+                        description: "Source for the environment variable's value. Cannot be used if value is not empty."
+                        properties:
+                          configMapKeyRef:
+                            description: "Selects a key of a ConfigMap."
+                            properties:
+                              key:
+                                description: "The key to select."
+                                type: "string"
+                              name:
+                                type: "string"
+                              optional:
+                                description: "Specify whether the ConfigMap or its key must be defined"
+                                type: "boolean"
+                            required:
+                              - "key"
+                              - "name"
+                            type: "object"
+                          fieldRef:
+                            properties:
+                              apiVersion:
+                                description: "Version of the schema the FieldPath is written in terms of, defaults to \"v1\"."
+                                type: "string"
+                              fieldPath:
+                                description: "Path of the field to select in the specified API version."
+                                type: "string"
+                            required:
+                              - "fieldPath"
+                            type: "object"
+                          fileKeyRef:
+                            description: "FileKeyRef selects a key of the env file. Requires the EnvFiles feature gate to be enabled."
+                            properties:
+                              key:
+                                type: "string"
+                              optional:
+                                type: "boolean"
+                              path:
+                                type: "string"
+                              volumeName:
+                                description: "The name of the volume mount containing the env file."
+                                type: "string"
+                            required:
+                              - "key"
+                              - "path"
+                              - "volumeName"
+                            type: "object"
+                          resourceFieldRef:
+                            properties:
+                              containerName:
+                                description: "Container name: required for volumes, optional for env vars"
+                                type: "string"
+                              divisor:
+                                description: "Specifies the output format of the exposed resources, defaults to \"1\""
+                                x-kubernetes-int-or-string: true
+                              resource:
+                                description: "Required: resource to select"
+                                type: "string"
+                            required:
+                              - "resource"
+                            type: "object"
+                          secretKeyRef:
+                            description: "Selects a key of a secret in the pod's namespace"
+                            properties:
+                              key:
+                                description: "The key of the secret to select from.  Must be a valid secret key."
+                                type: "string"
+                              name:
+                                type: "string"
+                              optional:
+                                description: "Specify whether the Secret or its key must be defined"
+                                type: "boolean"
+                            required:
+                              - "key"
+                              - "name"
+                            type: "object"
+                        type: "object"
+                    required:
+                      - "name"
+                    type: "object"
+                  type: "array"
                 historyLimit:
                   description: "How many ended Jobs are kept."
                   properties:
@@ -409,6 +499,11 @@ spec:
                     - "streaming"
                     - "semantic"
                   type: "string"
+                nodeSelector:
+                  additionalProperties:
+                    type: "string"
+                  description: "Labels that the node of a pod must have."
+                  type: "object"
                 nonRetryableExitCodes:
                   description: "Exit codes that fail a run at once."
                   items:
@@ -444,6 +539,16 @@ spec:
                     - "name"
                     - "registry"
                     - "version"
+                  type: "object"
+                podAnnotations:
+                  additionalProperties:
+                    type: "string"
+                  description: "Further annotations of the pods."
+                  type: "object"
+                podLabels:
+                  additionalProperties:
+                    type: "string"
+                  description: "Further labels of the pods."
                   type: "object"
                 readinessProbe:
                   description: "Says when a pod is ready."
@@ -610,6 +715,23 @@ spec:
                   description: "How long a run or a rollout may take, for example `1h30m`."
                   pattern: "^([0-9]+(\\.[0-9]+)?(ms|s|m|h))+$"
                   type: "string"
+                tolerations:
+                  description: "Taints that the node of a pod may have."
+                  items:
+                    properties:
+                      effect:
+                        type: "string"
+                      key:
+                        type: "string"
+                      operator:
+                        type: "string"
+                      tolerationSeconds:
+                        format: "int64"
+                        type: "integer"
+                      value:
+                        type: "string"
+                    type: "object"
+                  type: "array"
               required:
                 - "package"
               type: "object"
@@ -667,8 +789,15 @@ spec:
                         description: "Exit code of its last container."
                         format: "int32"
                         type: "integer"
+                      failedAttempts:
+                        description: "How many of its attempts have failed."
+                        format: "int32"
+                        type: "integer"
                       id:
                         description: "Name of the Job."
+                        type: "string"
+                      lastExit:
+                        description: "While it retries: how the last attempt ended."
                         type: "string"
                       message:
                         description: "Why it failed."
@@ -715,8 +844,15 @@ spec:
                       description: "Exit code of its last container."
                       format: "int32"
                       type: "integer"
+                    failedAttempts:
+                      description: "How many of its attempts have failed."
+                      format: "int32"
+                      type: "integer"
                     id:
                       description: "Name of the Job."
+                      type: "string"
+                    lastExit:
+                      description: "While it retries: how the last attempt ended."
                       type: "string"
                     message:
                       description: "Why it failed."
@@ -849,7 +985,7 @@ spec:
               properties:
                 connection:
                   additionalProperties:
-                    type: "string"
+                    x-kubernetes-preserve-unknown-fields: true
                   description: "Settings that are not secret, for example `host`."
                   type: "object"
                 connector:
@@ -1082,6 +1218,12 @@ spec:
                   description: "How long a statement may take. Default: `10m`."
                   pattern: "^([0-9]+(\\.[0-9]+)?(ms|s|m|h))+$"
                   type: "string"
+                transaction:
+                  description: "With `false`, each statement runs by itself. Default: as the text's markers say, else `true`."
+                  type: "boolean"
+                variables:
+                  description: "Whether `${NAME}` is a variable. Default: `true`, unless the text has an undo section."
+                  type: "boolean"
               required:
                 - "database"
                 - "order"
@@ -1129,6 +1271,9 @@ spec:
                 checksum:
                   description: "SHA-256 of the text that ran."
                   type: "string"
+                complete:
+                  description: "Whether the ledger then had all of that release's migrations of this database."
+                  type: "boolean"
                 conditions:
                   description: "What holds, and why."
                   items:
@@ -1181,6 +1326,27 @@ spec:
                   description: "How many of its statements are done."
                   format: "int32"
                   type: "integer"
+                survey:
+                  description: "What another tool has applied, if that was asked."
+                  properties:
+                    order:
+                      description: "The highest order that the tool has applied. It has all lower ones too."
+                      format: "int64"
+                      type: "integer"
+                    refusal:
+                      description: "Why the database cannot be taken over, if it cannot."
+                      type: "string"
+                    request:
+                      description: "A hash of the annotation that has asked."
+                      type: "string"
+                    strangers:
+                      description: "The first versions in the table for which there is no migration."
+                      items:
+                        type: "string"
+                      type: "array"
+                  required:
+                    - "request"
+                  type: "object"
               type: "object"
               default:
                 observedGeneration: -1
@@ -1296,6 +1462,12 @@ spec:
                   description: "How long a statement may take. Default: `10m`."
                   pattern: "^([0-9]+(\\.[0-9]+)?(ms|s|m|h))+$"
                   type: "string"
+                transaction:
+                  description: "With `false`, each statement runs by itself. Default: as the text's markers say, else `true`."
+                  type: "boolean"
+                variables:
+                  description: "Whether `${NAME}` is a variable. Default: `true`, unless the text has an undo section."
+                  type: "boolean"
               required:
                 - "database"
                 - "order"
@@ -1343,6 +1515,9 @@ spec:
                 checksum:
                   description: "SHA-256 of the text that ran."
                   type: "string"
+                complete:
+                  description: "Whether the ledger then had all of that release's migrations of this database."
+                  type: "boolean"
                 conditions:
                   description: "What holds, and why."
                   items:
@@ -1395,6 +1570,27 @@ spec:
                   description: "How many of its statements are done."
                   format: "int32"
                   type: "integer"
+                survey:
+                  description: "What another tool has applied, if that was asked."
+                  properties:
+                    order:
+                      description: "The highest order that the tool has applied. It has all lower ones too."
+                      format: "int64"
+                      type: "integer"
+                    refusal:
+                      description: "Why the database cannot be taken over, if it cannot."
+                      type: "string"
+                    request:
+                      description: "A hash of the annotation that has asked."
+                      type: "string"
+                    strangers:
+                      description: "The first versions in the table for which there is no migration."
+                      items:
+                        type: "string"
+                      type: "array"
+                  required:
+                    - "request"
+                  type: "object"
               type: "object"
               default:
                 observedGeneration: -1

@@ -2,8 +2,8 @@
 
 use bko_core::readiness::{self, Trouble};
 use k8s_openapi::api::core::v1::{
-    Capabilities, Container, EnvVar, LocalObjectReference, Pod, PodSecurityContext, PodSpec, Probe,
-    ResourceRequirements, SeccompProfile, SecurityContext,
+    Capabilities, Container, ContainerStateTerminated, EnvVar, LocalObjectReference, Pod, PodSecurityContext, PodSpec,
+    Probe, ResourceRequirements, SeccompProfile, SecurityContext,
 };
 
 /// An image that is named by its digest. No pod is built from any other.
@@ -112,6 +112,19 @@ pub fn trouble<'a>(pods: impl IntoIterator<Item = &'a Pod>) -> Option<Trouble> {
     let staying = pods.into_iter().filter(|pod| pod.metadata.deletion_timestamp.is_none());
     let troubles = staying.filter_map(|pod| readiness::trouble(&serde_json::to_value(pod).ok()?));
     troubles.min_by_key(|trouble| (!trouble.is_fatal(), trouble.describe()))
+}
+
+/// The runtime's words for a container that it could not start. Any other message is the program's, and may hold secrets.
+pub fn start_error(exit: &ContainerStateTerminated) -> Option<&str> {
+    exit.message.as_deref().filter(|_| matches!(exit.reason.as_deref(), Some("StartError" | "ContainerCannotRun")))
+}
+
+/// The same for a pod, also while the kubelet waits to try again.
+pub fn failed_start(pod: &Pod) -> Option<&str> {
+    pod.status.as_ref()?.container_statuses.as_ref()?.iter().find_map(|status| {
+        let state = status.state.as_ref().filter(|state| state.running.is_none())?;
+        start_error(state.terminated.as_ref().or_else(|| status.last_state.as_ref()?.terminated.as_ref())?)
+    })
 }
 
 #[cfg(test)]

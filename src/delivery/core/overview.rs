@@ -2,6 +2,7 @@
 //!
 //! In: the tree's pin, the PackageDeployment, and what its namespace shows. Out: a [`Row`]. IO: none.
 
+pub mod causes;
 pub mod request;
 pub mod text;
 
@@ -11,7 +12,8 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use serde::Serialize;
 
-use crate::api::{PackageDeployment, Phase, Run, condition};
+use crate::api::{PackageDeployment, Phase, Run, RunStatus, condition};
+use crate::reconcile::history;
 use crate::tree::Pin;
 
 /// A package in a cell.
@@ -103,7 +105,7 @@ impl Row {
             state: State::Phase(ready.and(status.phase).unwrap_or_default()),
             ready: ready.is_some_and(|ready| ready.status == "True"),
             last_run: status.last_run,
-            notes: why_not(object).into_iter().collect(),
+            notes: why_not(object).into_iter().chain(open_runs(object)).collect(),
         }
     }
 
@@ -129,6 +131,22 @@ fn why_not(object: &PackageDeployment) -> Option<String> {
     let unmet =
         [Some(ready), current(object, condition::VERIFIED)].into_iter().flatten().find(|one| one.status != "True")?;
     Some(format!("{}: {}", unmet.reason, unmet.message))
+}
+
+/// The runs that go on and need attention: those that retry, and those of another version.
+fn open_runs(object: &PackageDeployment) -> Vec<String> {
+    let Some(status) = &object.status else { return Vec::new() };
+    let namespace = status.namespace.as_ref().or(object.metadata.namespace.as_ref()).map_or("", String::as_str);
+    let mut notes = Vec::new();
+    for run @ Run { id, version, .. } in status.history.iter().filter(|run| run.status == RunStatus::Running) {
+        if run.is_of_another(&object.spec.package.version) {
+            notes.push(format!(
+                "Job {id:?} of version {version} still runs; `kubectl -n {namespace} delete job {id}` ends it"
+            ));
+        }
+        notes.extend(history::attempts(run).map(|attempts| format!("Job {id:?}: {attempts}")));
+    }
+    notes
 }
 
 /// The rows that are new, changed or gone.

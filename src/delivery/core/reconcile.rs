@@ -8,9 +8,10 @@
 //! | [`observed`], [`plan`], [`verdict`] | what goes in and what comes out |
 //! | [`validate`], [`pull`], [`settings`] | whether and how the package may run |
 //! | [`migrations`] | the objects of its migrations, which the workload waits for |
-//! | [`build`] | the desired objects |
+//! | [`build`], [`shape`] | the desired objects, and what the spec adds to their pods |
 //! | [`once`], [`scheduled`], [`streaming`], [`semantic`] | the next step of each kind of workload |
-//! | [`prune`] | what goes |
+//! | [`obstacle`] | why a pod does not start |
+//! | [`prune`], [`withdrawn`] | what goes, and what a rollback stops |
 //! | [`history`], [`status`], [`events`] | what is reported |
 
 pub mod build;
@@ -18,6 +19,7 @@ pub mod events;
 pub mod history;
 pub mod migrations;
 pub mod observed;
+pub mod obstacle;
 pub mod once;
 pub mod plan;
 pub mod prune;
@@ -25,10 +27,12 @@ pub mod pull;
 pub mod scheduled;
 pub mod semantic;
 pub mod settings;
+pub mod shape;
 pub mod status;
 pub mod streaming;
 pub mod validate;
 pub mod verdict;
+pub mod withdrawn;
 
 use bko_workload::job;
 use k8s_openapi::api::batch::v1::{CronJob, Job};
@@ -47,6 +51,7 @@ pub fn decide(observed: &Observed) -> Plan {
     history::follow(observed, &mut plan);
     if matches!(observed.pull, Pull::Repeating) {
         // The conditions know more than this pass. Runs cannot wait: their Jobs may be gone by the end of the pull.
+        withdrawn::stop_jobs(observed, &mut plan);
         history::trim(&mut plan.status);
         return plan;
     }
@@ -60,6 +65,8 @@ pub fn decide(observed: &Observed) -> Plan {
             verdict
         }
     };
+    withdrawn::stop_jobs(observed, &mut plan);
+    obstacle::plan_next_look(observed, &mut plan);
     history::trim(&mut plan.status);
     status::conclude(observed, &verdict, &mut plan);
     plan
@@ -98,9 +105,10 @@ fn rehearse(desired: &Desired<'_>, plan: &mut Plan) -> Result<(), Verdict> {
     Ok(())
 }
 
-/// All that is done for a spec that cannot be applied. What runs is left alone.
+/// All that is done for a spec that cannot be applied. What runs is left alone, unless it is withdrawn.
 fn hold_back(observed: &Observed, plan: &mut Plan) {
     scheduled::suspend_if_asked(observed, plan);
+    withdrawn::stop_schedule(observed, plan);
     once::drop_superseded(observed, plan);
 }
 

@@ -13,6 +13,7 @@ mod forge;
 mod golden;
 mod guide;
 mod images;
+mod pods;
 mod runs;
 mod schemas;
 mod signatures;
@@ -38,6 +39,9 @@ fn main() -> ExitCode {
         test!(streaming::the_old_mode_goes_when_the_new_is_ready),
         test!(runs::an_eviction_is_no_attempt),
         test!(runs::failures_are_told),
+        test!(pods::one_that_cannot_start_is_named_with_its_cause),
+        test!(pods::a_rollback_ends_the_attempts_of_the_withdrawn_version),
+        test!(pods::an_environment_shapes_them),
     ];
     let mut arguments = Arguments::from_args();
     // These tests mostly wait for pods.

@@ -7,8 +7,12 @@ use bko_core::names::{dns_label, object_name};
 use bko_delivery_core::api::PackageDeployment;
 use bko_engine::cli::exit::Failure;
 use clap::Args;
+use k8s_openapi::api::core::v1::Event;
 use kube::api::{ApiResource, DynamicObject, ListParams};
 use kube::{Api, Client, ResourceExt as _};
+use serde::de::DeserializeOwned;
+
+use crate::cli::cell::inspect::{cell_name, read_cell};
 
 /// The pause between two looks of a command that waits.
 pub(super) const PAUSE: Duration = Duration::from_secs(1);
@@ -23,9 +27,20 @@ pub(super) struct Deployed {
     /// Its namespace [default: the context's]
     #[arg(long, short, value_parser = dns_label)]
     namespace: Option<String>,
+    /// Use the namespace of this Cell
+    #[arg(long, conflicts_with = "namespace", value_parser = cell_name)]
+    cell: Option<String>,
 }
 
 impl Deployed {
+    /// Turns `--cell` into its namespace.
+    pub(super) async fn locate(&mut self, client: &Client) -> Result<(), Failure> {
+        if let Some(cell) = &self.cell {
+            self.namespace = Some(read_cell(client, cell).await?.spec.namespace);
+        }
+        Ok(())
+    }
+
     pub(super) fn namespace<'a>(&'a self, client: &'a Client) -> &'a str {
         self.namespace.as_deref().unwrap_or(client.default_namespace())
     }
@@ -70,6 +85,21 @@ pub(crate) async fn list(
         Err(_) => Err(anyhow!("the API server does not answer")),
     };
     Ok(listed.with_context(|| format!("cannot list {}", kind.plural))?.items)
+}
+
+/// The objects of a kind of Kubernetes in one namespace.
+pub(super) async fn typed<K: kube::Resource<DynamicType = ()> + DeserializeOwned>(
+    client: &Client,
+    namespace: &str,
+    params: ListParams,
+) -> anyhow::Result<Vec<K>> {
+    let listed = list(client, ApiResource::erase::<K>(&()), Some(namespace), params).await?;
+    Ok(serde_json::from_value(serde_json::to_value(listed)?)?)
+}
+
+/// The Events of a namespace that are warnings.
+pub(super) async fn warnings(client: &Client, namespace: &str) -> anyhow::Result<Vec<Event>> {
+    typed(client, namespace, ListParams::default().fields("type=Warning")).await
 }
 
 /// The API server's own sentence, without the dump of its answer.

@@ -6,7 +6,9 @@ use std::pin::pin;
 use anyhow::{Context as _, anyhow};
 use bko_core::names::object_name;
 use bko_core::printable::{self, printable};
-use bko_delivery_core::api::{Mode, PackageDeployment, RunStatus, annotation, label};
+use bko_delivery_core::api::{Mode, PackageDeployment, RunStatus, annotation, condition, label};
+use bko_delivery_core::overview::causes;
+use bko_delivery_core::reconcile::obstacle::POD_NOT_STARTING;
 use bko_delivery_core::reconcile::settings::CONTAINER;
 use bko_engine::cli::connect::connect;
 use bko_engine::cli::exit::Failure;
@@ -19,7 +21,7 @@ use kube::api::{ListParams, LogParams};
 use kube::{Api, Client, ResourceExt as _};
 use serde::Serialize;
 
-use super::deployed::{Deployed, PAUSE, plain};
+use super::deployed::{Deployed, PAUSE, plain, warnings};
 
 const JOB: &str = "batch.kubernetes.io/job-name";
 /// A longer line is printed in parts.
@@ -62,21 +64,27 @@ struct Seen {
     pods: Vec<Pod>,
     /// Whether no further pod will come.
     ended: bool,
+    /// What the logs do not tell: that they are of another version, and why a pod has none.
+    remarks: Vec<String>,
 }
 
-pub(super) fn run(args: LogsArgs, global: &Global) -> Result<(), Failure> {
+pub(super) fn run(mut args: LogsArgs, global: &Global) -> Result<(), Failure> {
     block_on(async {
-        let logs = Logs { client: connect(global).await?, args };
+        let client = connect(global).await?;
+        args.deployed.locate(&client).await?;
+        let logs = Logs { args, client };
         let seen = logs.look(logs.args.run.clone()).await?;
         if logs.args.follow && !seen.ended {
             if seen.pods.is_empty() {
                 report::message(global, "waiting for a pod to start");
             }
-            return logs.follow(seen).await;
+            return logs.follow(seen, global).await;
         }
+        seen.remarks.iter().for_each(|remark| report::message(global, remark));
         if seen.pods.is_empty() {
             let hint = match seen.ended {
                 true => "logs go with their Job, and spec.historyLimit says how many Jobs are kept",
+                false if !seen.remarks.is_empty() => "--follow waits for one",
                 false => "`bko-install pkg status` says why, and --follow waits",
             };
             let name = seen.run.as_ref().unwrap_or(&logs.args.deployed.name);
@@ -104,16 +112,51 @@ impl Logs {
             .and_then(|pod| pod.labels().get(label::MODE))
             .is_some_and(|mode| mode == Mode::Streaming.as_str());
         // An entry without a UID is a rollout.
-        let newest = status.last_run.filter(|last| !last.uid.is_empty() && !streams).map(|last| last.id);
+        let newest = status.last_run.clone().filter(|last| !last.uid.is_empty() && !streams).map(|last| last.id);
         let run = run.or(newest.filter(|_| !(self.args.follow && is_run_requested(&object))));
-        pods.retain(|pod| pod.labels().get(JOB) == run.as_ref() && container(pod).is_some());
+        pods.retain(|pod| pod.labels().get(JOB) == run.as_ref());
+        let remarks = self.remarks(&object, namespace, run.as_ref(), &pods).await;
+        pods.retain(|pod| container(pod).is_some());
         let is_over = |id: &String| status.history.iter().all(|run| run.id != *id || run.status != RunStatus::Running);
-        Ok(Seen { ended: run.as_ref().is_some_and(is_over), run, pods })
+        Ok(Seen { ended: run.as_ref().is_some_and(is_over), run, pods, remarks })
     }
 
-    async fn follow(&self, mut seen: Seen) -> Result<(), Failure> {
-        let (mut known, mut streams) = (BTreeSet::new(), FuturesUnordered::new());
+    async fn remarks(
+        &self,
+        object: &PackageDeployment,
+        namespace: &str,
+        job: Option<&String>,
+        pods: &[Pod],
+    ) -> Vec<String> {
+        let Some(status) = &object.status else { return Vec::new() };
+        let (run, wanted) = (status.history.iter().find(|run| Some(&run.id) == job), &object.spec.package.version);
+        let other = run.filter(|run| run.is_of_another(wanted));
+        let mut remarks = Vec::from_iter(
+            other.map(|run| format!("Job {:?} is a run of version {}, not of {wanted}", run.id, run.version)),
+        );
+        let failed = |pod: &Pod| {
+            Some(format!("pod {:?} could not start: {}", pod.name_any(), bko_workload::pod::failed_start(pod)?))
+        };
+        remarks.extend(pods.iter().filter_map(failed));
+        let waiting = causes::waiting(run, &pods.iter().collect::<Vec<_>>());
+        if !waiting.is_empty() {
+            // Events expire, and a condition does not.
+            let ready = condition::find(&status.conditions, condition::READY);
+            remarks.extend(ready.filter(|ready| ready.reason == POD_NOT_STARTING).map(|ready| ready.message.clone()));
+            match warnings(&self.client, namespace).await {
+                Ok(warnings) => remarks.extend(causes::tell(&waiting, &warnings, &remarks)),
+                Err(error) => remarks.push(format!("{error:#}")),
+            }
+        }
+        remarks
+    }
+
+    async fn follow(&self, mut seen: Seen, global: &Global) -> Result<(), Failure> {
+        let (mut known, mut said, mut streams) = (BTreeSet::new(), BTreeSet::new(), FuturesUnordered::new());
         loop {
+            for remark in seen.remarks.iter().filter(|remark| said.insert((*remark).clone())) {
+                report::message(global, remark);
+            }
             for pod in seen.pods {
                 if known.insert(container(&pod).map(str::to_owned)) {
                     streams.push(self.print(pod, seen.run.is_none() || known.len() > 1));

@@ -47,9 +47,10 @@ struct Requested<'a> {
     run: Option<&'a Run>,
 }
 
-pub(super) fn run(args: RunArgs, global: &Global) -> Result<(), Failure> {
+pub(super) fn run(mut args: RunArgs, global: &Global) -> Result<(), Failure> {
     block_on(async {
         let client = connect(global).await?;
+        args.deployed.locate(&client).await?;
         let (name, namespace) = (&args.deployed.name, args.deployed.namespace(&client));
         let request = &ask(&args.deployed, &client).await?;
         let run = if args.wait { Some(wait(&args, &client, request, global).await?) } else { None };

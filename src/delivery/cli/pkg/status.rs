@@ -3,6 +3,7 @@
 #![expect(clippy::disallowed_methods, reason = "reads the tree, and tells ages at the time of asking")]
 
 mod survey;
+mod workloads;
 
 use std::path::PathBuf;
 use std::time::Duration;

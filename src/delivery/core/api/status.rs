@@ -124,6 +124,19 @@ pub struct Run {
     /// Why it failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
+    /// How many of its attempts have failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failed_attempts: Option<i32>,
+    /// While it retries: how the last attempt ended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_exit: Option<String>,
+}
+
+impl Run {
+    /// Whether it is known to be of another version than this.
+    pub fn is_of_another(&self, version: &str) -> bool {
+        !self.version.is_empty() && self.version != version
+    }
 }
 
 /// How a run stands.

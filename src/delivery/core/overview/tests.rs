@@ -93,3 +93,40 @@ fn a_request_is_judged_by_its_own_run() {
     assert!(matches!(progress(&failed, "third"), Progress::Waiting(_)));
     assert_eq!(obstacle(&object("a", "Failed", "CellNotOpen", "why")).unwrap(), "CellNotOpen: why");
 }
+
+#[test]
+fn a_run_of_another_version_is_named_with_its_attempts_and_its_end() {
+    let mut object = object("a", "Completed", "JobCompleted", "");
+    let run =
+        json!({"id": "a-1", "version": "1.3.0", "status": "Running", "failedAttempts": 1, "lastExit": "exit code 3"});
+    let (status, run) = (object.status.as_mut().unwrap(), serde_json::from_value::<Run>(run).unwrap());
+    (status.last_run, status.history) = (Some(run.clone()), vec![run]);
+    let row = Row::of(&object, Activity::default());
+    let ending = "Job \"a-1\" of version 1.3.0 still runs; `kubectl -n dk-c0 delete job a-1` ends it";
+    assert_eq!(row.notes, [ending, "Job \"a-1\": 1 attempt has failed, the last with exit code 3"]);
+    assert!(text::page(&[row], Timestamp::UNIX_EPOCH, 120).contains("1.3.0 began"));
+}
+
+#[test]
+fn the_newest_warning_of_what_waits_is_told_once() {
+    let pod = |uid: &str, phase: &str| {
+        let metadata = json!({"uid": uid, "ownerReferences": [{"uid": "busy"}]});
+        serde_json::from_value(json!({"metadata": metadata, "status": {"phase": phase}})).unwrap()
+    };
+    let runs = ["busy", "podless"].map(|uid| Run { uid: uid.into(), ..Run::default() });
+    let waiting = causes::waiting(&runs, &[&pod("pending", "Pending"), &pod("running", "Running")]);
+    assert_eq!(Vec::from_iter(&waiting), ["pending", "podless"]);
+    let warnings = [
+        ("pending", "Failed", "new", 2),
+        ("pending", "Failed", "Error: ImagePullBackOff", 3),
+        ("pending", "Failed", "old", 1),
+        ("pending", "FailedScheduling", "no node", 1),
+        ("running", "FailedMount", "past", 1),
+    ]
+    .map(|(uid, reason, message, minute)| {
+        let event = json!({"involvedObject": {"kind": "Pod", "name": "p", "uid": uid}, "reason": reason,
+            "message": message, "lastTimestamp": format!("2026-01-01T00:0{minute}:00Z")});
+        serde_json::from_value(event).unwrap()
+    });
+    assert_eq!(causes::tell(&waiting, &warnings, &["Unschedulable: no node".into()]), ["Pod \"p\": Failed: new"]);
+}

@@ -35,7 +35,11 @@ fn line(row: &Row, now: Timestamp, wide: bool) -> Line {
         State::Phase(phase) => format!("{phase:?}"),
         other => format!("{other:?}"),
     });
-    cells.push(row.last_run.as_ref().map_or_else(|| "-".to_owned(), |run| last(run, now)));
+    cells.push(match &row.last_run {
+        Some(run) if run.is_of_another(&row.version) => format!("{} {}", run.version, last(run, now)),
+        Some(run) => last(run, now),
+        None => "-".to_owned(),
+    });
     cells.push(match row.activity.next_run {
         Some(start) => format!("in {}", span(now, start)),
         None if row.activity.suspended => "suspended".to_owned(),

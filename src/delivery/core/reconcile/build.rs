@@ -14,6 +14,7 @@ use sha2::{Digest, Sha256};
 use super::observed::{Observed, annotated, name, namespace, uid};
 use super::pull::Pulled;
 use super::settings::Settings;
+use super::shape;
 use super::validate::given;
 use super::verdict::Verdict;
 use crate::api::{annotation, label};
@@ -80,6 +81,11 @@ impl Desired<'_> {
         marks
     }
 
+    /// The labels and annotations of a pod.
+    pub fn pod_marks(&self) -> ObjectMeta {
+        shape::marked(self.marks(), &self.observed.object.spec)
+    }
+
     /// The metadata of an object. An owner in another namespace would count as gone, so there it has none.
     pub fn metadata(&self, name: &str) -> ObjectMeta {
         let object = &self.observed.object;
@@ -139,12 +145,12 @@ impl Desired<'_> {
             defaults.retain(|secret| !process.pull_secrets.contains(secret));
             process.pull_secrets.extend(defaults);
         }
-        Ok(pod::spec(image, process))
+        Ok(shape::placed(pod::spec(image, process), &self.observed.object.spec))
     }
 
     /// One run.
     pub fn job(&self) -> Result<JobSpec, Verdict> {
-        Ok(job::spec(self.marks(), self.pod()?, &self.settings.limits))
+        Ok(job::spec(self.pod_marks(), self.pod()?, &self.settings.limits))
     }
 }
 

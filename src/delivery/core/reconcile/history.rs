@@ -1,8 +1,9 @@
 //! The runs that a status remembers. An entry outlives its Job, and does not change once it has ended.
 
 use bko_core::printable;
-use bko_workload::job;
+use bko_workload::{job, pod};
 use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::ContainerStateTerminated;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::build::{Desired, VERSION, hash, json};
@@ -58,17 +59,37 @@ pub fn record(observed: &Observed, job: &Job, plan: &mut Plan) -> Run {
 }
 
 fn close(observed: &Observed, job: &Job, run: &mut Run) {
-    let Some(end) = job::end(job) else { return };
     let exit = job::last_exit(&observed.live.pods_of(job), CONTAINER);
+    run.failed_attempts = job.status.as_ref().and_then(|status| status.failed).filter(|failed| *failed > 0);
+    let Some(end) = job::end(job) else {
+        let failure = exit.filter(|exit| exit.exit_code != 0 && run.failed_attempts.is_some());
+        run.last_exit = failure.map(describe).or(run.last_exit.take());
+        return;
+    };
+    run.last_exit = None;
     run.status = if end.failure.is_some() { RunStatus::Failed } else { RunStatus::Succeeded };
     run.completion_time = Some(Time(end.at.unwrap_or(observed.now)));
     run.exit_code = exit.map(|exit| exit.exit_code);
     run.records_processed = exit.and_then(job::records);
-    let cause = exit.map(|exit| match exit.reason.as_deref().filter(|reason| *reason != "Error") {
-        Some(reason) => format!("exit code {} ({reason}); ", exit.exit_code),
-        None => format!("exit code {}; ", exit.exit_code),
-    });
-    run.message = end.failure.map(|failure| printable::line(&(cause.unwrap_or_default() + &failure), 300));
+    let cause = exit.map(|exit| describe(exit) + "; ").unwrap_or_default();
+    run.message = end.failure.map(|failure| cause + &printable::line(&failure, 250));
+}
+
+fn describe(exit: &ContainerStateTerminated) -> String {
+    let code = exit.exit_code;
+    let text = match (exit.reason.as_deref().filter(|reason| *reason != "Error"), pod::start_error(exit)) {
+        (Some(reason), Some(words)) => format!("exit code {code} ({reason}: {})", words.trim()),
+        (Some(reason), None) => format!("exit code {code} ({reason})"),
+        (None, _) => format!("exit code {code}"),
+    };
+    printable::line(&text, 500)
+}
+
+/// The failed attempts of a run that goes on.
+pub fn attempts(run: &Run) -> Option<String> {
+    let failed = run.failed_attempts.filter(|_| run.status == RunStatus::Running)?;
+    let count = if failed == 1 { "1 attempt has failed".to_owned() } else { format!("{failed} attempts have failed") };
+    Some(run.last_exit.as_ref().map_or_else(|| count.clone(), |exit| format!("{count}, the last with {exit}")))
 }
 
 /// Notes that a streaming or semantic package has become ready. Promotion takes that as evidence.

@@ -78,9 +78,14 @@ impl Live {
         all
     }
 
-    /// The Jobs that have not ended.
+    /// The Jobs that have not ended. Kubernetes 1.30 calls a Job failed while its pod is still in its grace period.
     pub fn unfinished(&self) -> impl Iterator<Item = &Job> {
-        self.jobs.iter().map(Arc::as_ref).filter(|job| bko_workload::job::end(job).is_none())
+        self.jobs.iter().map(Arc::as_ref).filter(|job| bko_workload::job::end(job).is_none() || self.works(job))
+    }
+
+    /// Whether a pod of this Job runs.
+    pub fn works(&self, job: &Job) -> bool {
+        self.pods_of(job).into_iter().any(|pod| bko_workload::pod::phase(pod) == "Running")
     }
 
     /// The pods of one Job.

@@ -4,15 +4,13 @@
 //! if the status has changed. Only the Job with the recorded UID is released. A second Job of the same
 //! revision, made after a crash or by a former leader, therefore never starts.
 
-use std::time::Duration;
-
-use bko_core::readiness::Why;
-use bko_workload::{job, pod};
+use bko_workload::job;
 use k8s_openapi::api::batch::v1::{Job, JobSpec};
 
 use super::build::{Desired, annotate, hash, json};
 use super::history;
 use super::observed::{Observed, annotated, name, uid};
+use super::obstacle::{self, POD_NOT_STARTING};
 use super::plan::{Kind, Object, Plan, Write};
 use super::verdict::{PROGRESSING, Verdict};
 use crate::api::{ConcurrencyPolicy, Phase, Run, RunStatus, annotation, reason};
@@ -21,8 +19,6 @@ use crate::api::{ConcurrencyPolicy, Phase, Run, RunStatus, annotation, reason};
 pub const HELD: &str = "datakit.infoblox.dev/held";
 /// The reason while another run is in the way.
 pub const WAITING_FOR_RUN: &str = "WaitingForRun";
-/// A Job that has had no pod for so long is refused its pods, for example by a quota.
-const PODLESS: Duration = Duration::from_secs(60);
 
 /// Whether a Job waits for its release.
 pub fn is_held(job: &Job) -> bool {
@@ -51,9 +47,8 @@ pub fn converge(desired: &Desired<'_>, plan: &mut Plan) -> Result<Verdict, Verdi
         Err(waiting) => return Ok(waiting),
     };
     let live = &desired.observed.live;
-    let works = |job: &Job| live.pods_of(job).into_iter().any(|pod| pod::phase(pod) == "Running");
-    plan.proven =
-        run.status == RunStatus::Succeeded || live.unfinished().any(|job| uid(&job.metadata) == run.uid && works(job));
+    plan.proven = run.status == RunStatus::Succeeded
+        || live.unfinished().any(|job| uid(&job.metadata) == run.uid && live.works(job));
     Ok(judge(desired, &run))
 }
 
@@ -143,16 +138,8 @@ fn make_way(desired: &Desired<'_>, plan: &mut Plan) -> Result<(), Verdict> {
 
 /// Whether a Job cannot start. It would never end, and keep out the very revision that mends it.
 pub fn is_stuck(desired: &Desired<'_>, job: &Job, plan: &mut Plan) -> bool {
-    let pods = desired.observed.live.pods_of(job);
-    let podless = pods.is_empty() && has_had_no_pod(job);
-    job::obstacle(&pods).is_some() || (podless && plan.has_aged(&job.metadata, PODLESS, desired.observed.now))
-}
-
-fn has_had_no_pod(job: &Job) -> bool {
-    let mut counts =
-        job.status.iter().flat_map(|status| [status.active, status.failed, status.succeeded, status.terminating]);
-    let suspended = job.spec.as_ref().and_then(|spec| spec.suspend) == Some(true);
-    job::has_started(job) && !suspended && counts.all(|count| count.unwrap_or_default() == 0)
+    obstacle::plan_next_look(desired.observed, plan);
+    obstacle::of_job(desired.observed, job).is_some()
 }
 
 /// What a run means for its PackageDeployment.
@@ -172,18 +159,14 @@ fn running(desired: &Desired<'_>, run: &Run) -> Verdict {
     let Some(job) = live.jobs.iter().find(|job| uid(&job.metadata) == run.uid && job::has_started(job)) else {
         return starting(id);
     };
-    let pods = live.pods_of(job);
-    let message = match job::obstacle(&pods) {
-        Some(trouble) if trouble.why == Why::Unschedulable => {
-            format!("Job {id:?} waits for a node: {}", trouble.describe())
+    if let Some(why) = obstacle::of_job(desired.observed, job) {
+        return Verdict::waiting(POD_NOT_STARTING, format!("waiting for the pod of Job {id:?}: {why}"));
+    }
+    let message = match history::attempts(run) {
+        Some(attempts) => format!("Job {id:?} retries: {attempts}"),
+        None if obstacle::podless_since(desired.observed, job).is_some() => {
+            format!("Job {id:?} has no pod yet: its Events say why")
         }
-        Some(trouble) => {
-            return Verdict::waiting(
-                "PodNotStarting",
-                format!("waiting for the pod of Job {id:?}: {}", trouble.describe()),
-            );
-        }
-        None if pods.is_empty() && has_had_no_pod(job) => format!("Job {id:?} has no pod yet: its Events say why"),
         None => format!("Job {id:?} has started"),
     };
     Verdict::ready(reason::JOB_RUNNING, message).during(Phase::Running)

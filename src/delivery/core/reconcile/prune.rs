@@ -61,7 +61,8 @@ fn jobs(desired: &Desired<'_>, plan: &mut Plan) {
                 *room < 0
             }
         };
-        if goes {
+        // The next run waits for a pod in its grace period, and knows of it only through its Job.
+        if goes && !(job::end(job).is_some() && desired.observed.live.works(job)) {
             plan.delete(Kind::Job, &job.metadata);
         }
     }

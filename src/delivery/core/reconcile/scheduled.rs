@@ -5,9 +5,10 @@ use k8s_openapi::api::batch::v1::{CronJob, CronJobSpec, Job, JobSpec};
 
 use super::build::{Desired, annotate, covers, hash, is_current, json, overlaid};
 use super::observed::{Observed, annotated, is_scheduled};
+use super::obstacle::POD_NOT_STARTING;
 use super::plan::{Kind, Object, Plan, Write};
 use super::verdict::{PROGRESSING, Verdict};
-use super::{once, settings};
+use super::{once, settings, shape};
 use crate::api::{Phase, RunStatus};
 
 /// On the Jobs of a CronJob: a hash of the package and of how it is run, without the stores.
@@ -16,8 +17,7 @@ const TEMPLATE: &str = "datakit.infoblox.dev/template";
 /// The next step.
 pub fn converge(desired: &Desired<'_>, schedule: &Schedule, plan: &mut Plan) -> Result<Verdict, Verdict> {
     let (run, live) = (desired.job()?, &desired.observed.live);
-    let process = &desired.settings.process;
-    let template = hash(json(&(desired.digest(), &process.resources, &process.account, &process.pull_secrets)));
+    let template = template(desired);
     let mut marks = desired.marks();
     annotate(&mut marks, TEMPLATE, &template);
     if !keep(desired, job::scheduled(marks, run.clone(), schedule), plan) {
@@ -31,6 +31,15 @@ pub fn converge(desired: &Desired<'_>, schedule: &Schedule, plan: &mut Plan) -> 
         }
     }
     Ok(serve_request(desired, run, plan).unwrap_or_else(|| judge(desired, schedule, plan)))
+}
+
+/// The value of [`TEMPLATE`]. A field that is not set adds nothing, so an upgrade outdates no Job.
+fn template(desired: &Desired<'_>) -> String {
+    let process = &desired.settings.process;
+    let mut parts =
+        vec![json(&desired.digest()), json(&process.resources), json(&process.account), json(&process.pull_secrets)];
+    parts.extend(shape::fields(&desired.observed.object.spec).iter().map(json));
+    hash(parts.into())
 }
 
 /// Writes the CronJob if it differs. Returns whether it was of this revision already.
@@ -85,6 +94,7 @@ fn judge(desired: &Desired<'_>, schedule: &Schedule, plan: &Plan) -> Verdict {
     let is_current = last.digest == desired.digest();
     let is_recent = last.start_time.as_ref().map(|time| time.0.as_second()) >= since;
     match (last.status, once::judge(desired, last)) {
+        (RunStatus::Running, run) if is_current && run.reason == POD_NOT_STARTING => run,
         (RunStatus::Running, run) if is_current && run.reason != PROGRESSING && !schedule.suspend => run,
         (RunStatus::Running, _) => idle.during(Phase::Running),
         (RunStatus::Failed, run) if is_current && is_recent => run,

@@ -7,6 +7,7 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::observed::name;
+use super::shape;
 use super::validate::{self, given};
 use super::verdict::Verdict;
 use crate::api::{self, ConcurrencyPolicy, Mode, PackageDeployment, PackageDeploymentSpec};
@@ -89,7 +90,8 @@ impl Settings {
             ("readinessProbe", spec.readiness_probe.is_some(), pods),
             ("terminationGracePeriodSeconds", spec.termination_grace_period_seconds.is_some(), pods),
         ];
-        fields.into_iter().filter(|(_, set, used)| *set && !used).map(|(field, ..)| field).collect()
+        let shaping = shape::fields(spec).into_iter().map(|(field, _)| (field, true, pods));
+        fields.into_iter().chain(shaping).filter(|(_, set, used)| *set && !used).map(|(field, ..)| field).collect()
     }
 }
 
@@ -145,7 +147,7 @@ fn process(spec: &PackageDeploymentSpec, packaged: &TransformSpec) -> Process {
     Process {
         name: CONTAINER.into(),
         command: packaged.command.clone(),
-        env: packaged.env.clone(),
+        env: shape::variables(&packaged.env, spec),
         liveness: spec.liveness_probe.as_ref().map(probe),
         readiness: spec.readiness_probe.as_ref().map(probe),
         grace_seconds: spec.termination_grace_period_seconds.unwrap_or(30),

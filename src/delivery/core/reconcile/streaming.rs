@@ -10,10 +10,11 @@ use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 use super::build::{Desired, VERSION, annotate, covers, is_current, json, overlaid};
-use super::history;
 use super::observed::{annotated, labelled, name};
+use super::obstacle::{self, POD_NOT_STARTING};
 use super::plan::{Object, Plan, Write};
 use super::verdict::{PROGRESSING, Verdict};
+use super::{history, shape};
 use crate::api::{Mode, Phase, Strategy, annotation, label, reason};
 
 /// The replicas that were last asked for. While they stay, the live number belongs to whoever scales.
@@ -25,7 +26,7 @@ const ROLLED_BACK: &str = "datakit.infoblox.dev/rolled-back";
 
 /// The next step.
 pub fn converge(desired: &Desired<'_>, plan: &mut Plan) -> Result<Verdict, Verdict> {
-    let spec = deployment::spec(desired.marks(), desired.pod()?, service(desired));
+    let spec = deployment::spec(desired.pod_marks(), desired.pod()?, service(desired));
     let mut metadata = desired.revised(&json(&spec));
     annotate(&mut metadata, REPLICAS, &desired.settings.replicas.to_string());
     let written = progressing(desired, "the change is not observed yet");
@@ -70,8 +71,10 @@ fn changed(live: &Deployment, metadata: ObjectMeta, mut spec: DeploymentSpec) ->
     if annotated(&live.metadata, REPLICAS) == annotated(&metadata, REPLICAS) {
         spec.replicas = old.replicas;
     }
-    spec.template.metadata =
-        spec.template.metadata.map(|marks| overlaid(&old.template.metadata.unwrap_or_default(), marks));
+    spec.template.metadata = spec
+        .template
+        .metadata
+        .map(|marks| overlaid(&shape::unmarked(old.template.metadata.unwrap_or_default()), marks));
     Deployment { metadata: overlaid(&live.metadata, metadata), spec: Some(spec), status: None }
 }
 
@@ -95,7 +98,10 @@ fn judge(desired: &Desired<'_>, live: &Deployment, plan: &mut Plan) -> Verdict {
             Verdict::ready(reason::DEPLOYMENT_RUNNING, format!("Deployment {name:?} is rolled out"))
                 .during(Phase::Running)
         }
-        Rollout::Progressing(missing) => progressing(desired, &with_cause(desired, missing)),
+        Rollout::Progressing(missing) => {
+            let reason = if unstarted(desired).is_some() { POD_NOT_STARTING } else { PROGRESSING };
+            Verdict { reason, ..progressing(desired, &with_cause(desired, missing)) }
+        }
         Rollout::Failed(missing) => {
             let why =
                 format!("Deployment {name:?} has exceeded its progress deadline: {}", with_cause(desired, missing));
@@ -109,13 +115,26 @@ fn judge(desired: &Desired<'_>, live: &Deployment, plan: &mut Plan) -> Verdict {
     }
 }
 
-fn with_cause(desired: &Desired<'_>, missing: String) -> String {
+fn new_pods<'a>(desired: &Desired<'a>) -> Vec<&'a Pod> {
     let is_new = |pod: &&Pod| {
         labelled(&pod.metadata, label::MODE) == Some(Mode::Streaming.as_str())
             && annotated(&pod.metadata, annotation::DIGEST) == Some(desired.digest())
+            && pod.metadata.deletion_timestamp.is_none()
     };
-    match pod::trouble(desired.observed.live.pods.iter().map(|pod| &**pod).filter(is_new)) {
-        Some(trouble) => format!("{missing}: {}", trouble.describe()),
+    desired.observed.live.pods.iter().map(|pod| &**pod).filter(is_new).collect()
+}
+
+/// Why the program of a new pod does not start.
+fn unstarted(desired: &Desired<'_>) -> Option<String> {
+    let pods = new_pods(desired);
+    let refused =
+        || pods.iter().copied().filter_map(pod::failed_start).min().map(|words| format!("StartError: {words}"));
+    obstacle::of_pods(&pods, desired.observed.now).or_else(refused)
+}
+
+fn with_cause(desired: &Desired<'_>, missing: String) -> String {
+    match unstarted(desired).or_else(|| Some(pod::trouble(new_pods(desired))?.describe())) {
+        Some(cause) => format!("{missing}: {cause}"),
         None => missing,
     }
 }
@@ -129,7 +148,7 @@ fn rolled_back(desired: &Desired<'_>, live: &Deployment, why: &str) -> Option<De
     if good == spec.template || pod::secrets(good.spec.as_ref()?).any(is_gone) {
         return None;
     }
-    let mut metadata = overlaid(&live.metadata, good.metadata.clone()?);
+    let mut metadata = overlaid(&live.metadata, shape::unmarked(good.metadata.clone()?));
     annotate(&mut metadata, ROLLED_BACK, &printable::line(why, 800));
     Some(Deployment { metadata, spec: Some(DeploymentSpec { template: good, ..spec }), status: None })
 }

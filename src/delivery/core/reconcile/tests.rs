@@ -1,8 +1,13 @@
 //! Decisions on views that a real API server does not show on demand.
 
+mod pods;
+mod rollback;
+mod shaping;
+
 use std::sync::Arc;
 
 use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
 use super::observed::{Live, Observed};
@@ -12,6 +17,8 @@ use super::settings::Settings;
 use super::{decide, events, validate};
 use crate::api::{PackageDeployment, Phase, RunStatus, condition};
 use crate::package::{Image, Package};
+
+const NOW: &str = "2026-03-01T00:00:00Z";
 
 fn parsed<T: serde::de::DeserializeOwned>(value: Value) -> T {
     serde_json::from_value(value).unwrap()
@@ -44,7 +51,7 @@ fn observed(spec: Value, package: Package) -> Observed {
         cell_pull_secrets: Vec::new(),
         live: Live { namespaces: vec!["c0".into()], ..Live::default() },
         refusal: None,
-        now: "2026-03-01T00:00:00Z".parse().unwrap(),
+        now: NOW.parse().unwrap(),
     }
 }
 
@@ -66,6 +73,37 @@ fn written_job(plan: &Plan, uid: &str) -> Arc<Job> {
     let mut job = job.clone();
     job.metadata.uid = Some(uid.into());
     job.into()
+}
+
+/// The reason and the message of `Ready`.
+fn ready(plan: &Plan) -> (&str, &str) {
+    let ready = condition::find(&plan.status.conditions, condition::READY).unwrap();
+    (&ready.reason, &ready.message)
+}
+
+/// A pod of the Job `first`, which has had its node since the time of the pass.
+fn pod(status: Value) -> Arc<Pod> {
+    let metadata = json!({"name": "p", "creationTimestamp": NOW, "ownerReferences": [{"uid": "first"}]});
+    parsed(json!({"metadata": metadata, "spec": {"nodeName": "n"}, "status": status}))
+}
+
+/// Gives the first Job a start and these fields of a status.
+fn report(seen: &mut Observed, mut status: Value) {
+    status["startTime"] = NOW.into();
+    Arc::make_mut(&mut seen.live.jobs[0]).status = parsed(status);
+}
+
+/// Stores the CronJob or the Deployment that a pass writes.
+fn store_workload(seen: &mut Observed) {
+    match pass(seen).writes.remove(0) {
+        Write::Create(Object::CronJob(new)) | Write::Update(Object::CronJob(new)) => {
+            seen.live.cron_jobs = vec![new.into()]
+        }
+        Write::Create(Object::Deployment(new)) | Write::Update(Object::Deployment(new)) => {
+            seen.live.deployments = vec![new.into()]
+        }
+        other => panic!("{:?}", other.subject()),
+    }
 }
 
 /// A batch package whose Job `first` is released.

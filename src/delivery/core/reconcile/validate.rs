@@ -7,6 +7,7 @@ use std::time::Duration;
 use bko_core::value::syntax::is_quantity;
 
 use super::observed::{Observed, annotated, name, namespace};
+use super::shape;
 use super::verdict::Verdict;
 use crate::api::{Cell, PackageDeployment, annotation, reason};
 
@@ -67,6 +68,7 @@ pub fn faults(object: &PackageDeployment) -> Vec<String> {
             );
         }
     }
+    faults.extend(shape::rules::faults(spec));
     faults
 }
 

@@ -1,27 +1,23 @@
 //! Gathers the rows of `pkg status`. IO: the tree's files, and the API server of each environment.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::path::Path;
 
 use anyhow::Context as _;
 use bko_core::fault::{Fault, Faults};
-use bko_delivery_core::api::{PackageDeployment, annotation, label};
-use bko_delivery_core::manifest::cron;
-use bko_delivery_core::overview::{Activity, Row, State};
+use bko_delivery_core::api::PackageDeployment;
+use bko_delivery_core::overview::{Row, State};
 use bko_delivery_core::policy::{self, Cell, Environment, Policy};
 use bko_delivery_core::tree::{self, Pin, Place, values};
 use bko_engine::cli::Global;
 use bko_engine::cli::connect::connect;
 use bko_engine::cli::exit::{Code, Failure};
-use jiff::Timestamp;
-use jiff::tz::TimeZone;
-use k8s_openapi::api::batch::v1::CronJob;
-use k8s_openapi::api::core::v1::Pod;
-use kube::api::{ApiResource, DynamicObject, ListParams};
+use kube::api::{ApiResource, ListParams};
 use kube::{Client, ResourceExt as _};
 
 use super::StatusArgs;
+use super::workloads::Workloads;
 use crate::cli::pkg::deployed::list;
 
 pub(super) struct Survey<'a> {
@@ -54,8 +50,9 @@ impl<'a> Survey<'a> {
 
     async fn tree(&mut self, root: &Path) -> Result<Vec<Row>, Failure> {
         let file = root.join(policy::FILE);
-        let text = std::fs::read_to_string(&file).with_context(|| format!("cannot read {file:?}"))?;
-        let policy = Policy::parse(&text).map_err(|faults| Failure::new(Code::Usage, faults))?;
+        let bytes = std::fs::read(&file).with_context(|| format!("cannot read {file:?}"))?;
+        let policy =
+            Policy::parse(&decode(policy::FILE, &bytes)?).map_err(|faults| Failure::new(Code::Usage, faults))?;
         let environments = match &self.args.env {
             Some(name) => std::slice::from_ref(policy.environment(name).map_err(usage)?),
             None => &policy.environments,
@@ -72,13 +69,25 @@ impl<'a> Survey<'a> {
 
     /// A cluster that cannot be read does not hide the others.
     async fn cell(&mut self, environment: &Environment, cell: &Cell, pins: Vec<(String, Pin)>) -> Vec<Row> {
+        let export = format!("`bko-install pkg export --env {} | kubectl apply -f -`", environment.name);
         let (live, state, note) = match environment.context.clone().or(self.global.context.clone()) {
-            None => (Vec::new(), State::Unknown, "the environment has no context: pass --context"),
+            None => (
+                Vec::new(),
+                State::Unknown,
+                format!(
+                    "the environment has no context: pass --context, or set it in {}; a promotion runs once Flux, Argo CD or {export} has applied it",
+                    policy::FILE
+                ),
+            ),
             context => match self.cluster(context, Some(&cell.namespace())).await {
-                Ok(live) => (live, State::OutOfSync, "the cluster does not have it"),
+                Ok(live) => (
+                    live,
+                    State::OutOfSync,
+                    format!("the cluster does not have it: run {export}, or wait for Flux or Argo CD"),
+                ),
                 Err(failure) => {
                     self.unread.push(format!("cannot read {}/{}: {}", environment.name, cell.name, why(failure)));
-                    (Vec::new(), State::Unknown, "the cluster cannot be read")
+                    (Vec::new(), State::Unknown, "the cluster cannot be read".to_owned())
                 }
             },
         };
@@ -90,7 +99,7 @@ impl<'a> Survey<'a> {
                 name,
                 namespace: cell.namespace(),
                 state,
-                notes: vec![note.into()],
+                notes: vec![note.clone()],
                 ..Row::default()
             };
             rows.entry(absent.name.clone()).or_insert(absent).want(pin);
@@ -122,39 +131,19 @@ impl<'a> Survey<'a> {
             };
             let target = object.status.as_ref().and_then(|status| status.namespace.clone()).unwrap_or(own);
             if !seen.contains_key(&target) {
-                seen.insert(target.clone(), activities(client, &target).await);
+                seen.insert(target.clone(), Workloads::read(client, &target).await);
             }
-            let of = |all: &BTreeMap<_, Activity>| all.get(&object.uid()).cloned().unwrap_or_else(idle);
-            let mut row = Row::of(&object, seen[&target].as_ref().map(of).unwrap_or_default());
-            row.notes.extend(seen[&target].as_ref().err().map(|error| format!("{error:#}")));
-            rows.push(row);
+            rows.push(match seen.get_mut(&target) {
+                Some(Ok(workloads)) => workloads.row(client, &object).await,
+                unread => {
+                    let mut row = Row::of(&object, Default::default());
+                    row.notes.extend(unread.and_then(|unread| unread.as_ref().err()).map(|error| format!("{error:#}")));
+                    row
+                }
+            });
         }
         Ok(rows)
     }
-}
-
-fn idle() -> Activity {
-    Activity { running: Some(BTreeSet::new()), ..Activity::default() }
-}
-
-/// What the pods and CronJobs of a namespace show, by the UID of their PackageDeployment.
-async fn activities(client: &Client, namespace: &str) -> anyhow::Result<BTreeMap<Option<String>, Activity>> {
-    let (ours, mut all) = (ListParams::default().labels(label::OWNER), BTreeMap::new());
-    let owner = |object: &DynamicObject| object.labels().get(label::OWNER).cloned();
-    for pod in
-        list(client, ApiResource::erase::<Pod>(&()), Some(namespace), ours.clone().fields("status.phase=Running"))
-            .await?
-    {
-        let running = all.entry(owner(&pod)).or_insert_with(idle).running.get_or_insert_default();
-        running.extend(pod.annotations().get(annotation::DIGEST).cloned());
-    }
-    for cron_job in list(client, ApiResource::erase::<CronJob>(&()), Some(namespace), ours).await? {
-        let (activity, spec) = (all.entry(owner(&cron_job)).or_insert_with(idle), &cron_job.data["spec"]);
-        activity.suspended = spec["suspend"] == true;
-        let zone = TimeZone::get(spec["timeZone"].as_str().unwrap_or("UTC")).ok().filter(|_| !activity.suspended);
-        activity.next_run = zone.and_then(|zone| cron::next(spec["schedule"].as_str()?, &zone, Timestamp::now()));
-    }
-    Ok(all)
 }
 
 /// What is promoted to a cell.
@@ -163,11 +152,16 @@ fn pins(root: &Path, environment: &str, cell: &str) -> Result<Vec<(String, Pin)>
     for entry in present(std::fs::read_dir(&apps), &apps)?.into_iter().flatten() {
         let place = Place::new(environment, cell, &entry?.file_name().to_string_lossy());
         let file = root.join(place.values());
-        if let Some(text) = present(std::fs::read_to_string(&file), &file)? {
+        if let Some(bytes) = present(std::fs::read(&file), &file)? {
+            let text = decode(&place.values(), &bytes)?;
             pins.extend(values::pin(&place.values(), &text).map_err(usage)?.map(|pin| (place.package, pin)));
         }
     }
     Ok(pins)
+}
+
+fn decode(path: &str, bytes: &[u8]) -> Result<String, Failure> {
+    bko_core::text::decode(bytes).map(Into::into).map_err(|error| usage(Fault::at(path, error.line, error.to_string())))
 }
 
 fn present<T>(read: std::io::Result<T>, path: &Path) -> anyhow::Result<Option<T>> {

@@ -16,10 +16,14 @@ tar -cf base.tar --mode=a+rX -C root .
 tar -cf example.tar --mode=a+rX -C "$CHECKOUT/examples/package" run.sh
 sha256sum base.tar example.tar"#;
 
-/// Pushes `base:1`, which runs as root, and `tools:1`, which is like the image of `examples/package`.
+/// Pushes `base:1`, which runs as root, `tools:1`, which is like the image of `examples/package`, and `starter:1`, which
+/// is like that of `pkg init`.
 pub(crate) async fn push(world: &World) -> Result<()> {
     let (client, sums) = (world.registry.client(), world.sh(LAYERS).await?);
-    for (name, user, count) in [("base", "", 1), ("tools", "65532", 2)] {
+    let (example, starter) = ("exec sh /run.sh", "echo writing to a store of type $DK_STORE_TYPE_WAREHOUSE");
+    for (name, user, count, script) in
+        [("base", "", 1, example), ("tools", "65532", 2, example), ("starter", "65532", 1, starter)]
+    {
         let repository: Repository = format!("{}/{name}", world.registry.prefix()).parse()?;
         let mut layers = Vec::new();
         for (hex, file) in sums.lines().filter_map(|line| line.split_once("  ")).take(count) {
@@ -34,7 +38,7 @@ pub(crate) async fn push(world: &World) -> Result<()> {
         }
         let config = serde_json::to_vec(&json!({
             "architecture": if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" }, "os": "linux",
-            "config": {"User": user, "Env": ["PATH=/bin"], "Cmd": ["sh", "/run.sh"]},
+            "config": {"User": user, "Env": ["PATH=/bin"], "Cmd": ["sh", "-c", script]},
             "rootfs": {"type": "layers", "diff_ids": layers.iter().map(|layer| &layer.digest).collect::<Vec<_>>()},
         }))?;
         let described = Descriptor::of("application/vnd.oci.image.config.v1+json", &config);

@@ -290,9 +290,14 @@ impl Engine for Postgres {
         // In one write, so that a pooler gives the session to nobody before it is tidy.
         let is_changed = !own.is_empty() || !query.settings().is_empty() || query.changes_session;
         let (sql, tidy) = (self.tagged(query, row), is_changed.then_some(TIDY));
+        // Class 42 is raised before a statement does anything, but a procedure may have committed by then.
+        let verb = query.text.split(|c: char| !c.is_ascii_alphabetic()).next().unwrap_or_default();
+        let is_procedure = ["DO", "CALL"].iter().any(|word| verb.eq_ignore_ascii_case(word));
         let outcome = match self.wire.run_before(&["COMMIT", &sql], tidy, timeout).await? {
             Ok(()) => Outcome::Done,
-            Err(Rejection { code, message }) if harmless || code.starts_with("42") => Outcome::Failed(message),
+            Err(Rejection { code, message }) if harmless || (code.starts_with("42") && !is_procedure) => {
+                Outcome::Failed(message)
+            }
             Err(Rejection { message, .. }) => Outcome::Doubtful(format!("it may be half done: {message}")),
         };
         self.check_index(row, outcome).await

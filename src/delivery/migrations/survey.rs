@@ -51,14 +51,20 @@ pub(super) async fn other_tool(inputs: &Inputs, engines: &mut Engines) -> Result
     let Some(engine) = engines.get_mut(first.place().0).filter(|_| !inputs.steps.iter().any(is_taken_over)) else {
         return Ok(None);
     };
-    for tool in survey::suspects(first).iter().copied() {
+    let mut tools = Vec::new();
+    for tool in inputs.steps.iter().flat_map(survey::suspects).copied() {
+        tools.extend((!tools.contains(&tool)).then_some(tool));
+    }
+    for tool in tools {
         let rows = match rows(&mut **engine, &Survey { tool, table: None }).await {
             // The table is another user's.
             Err(problem) if problem.reason == "PermissionDenied" => None,
             rows => rows?,
         };
-        if rows.is_some_and(|rows| History::has_begun(tool, &rows, &survey::path(first))) {
-            return Ok(Some(survey::obstacle(tool, first)));
+        let Some(rows) = rows else { continue };
+        let mut its_own = inputs.steps.iter().filter(|step| survey::suspects(step).contains(&tool));
+        if let Some(step) = its_own.find(|step| History::has_begun(tool, &rows, &survey::path(step))) {
+            return Ok(Some(survey::obstacle(tool, step)));
         }
     }
     Ok(None)

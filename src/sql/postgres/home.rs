@@ -32,7 +32,7 @@ impl Home {
                AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(c.oid, 'SELECT'))",
             literal(schema)
         );
-        if wire.ask(&sql).await?.map_err(unusable)? == [PUBLIC] {
+        if wire.ask(&sql).await?.map_err(unusable)?.iter().any(|found| found == PUBLIC) {
             let sql = r#"SELECT DISTINCT "order" || ' ' || name FROM public._bko_migrations
                          WHERE detail ->> 'trimmed' IS NULL"#;
             let earlier: std::collections::BTreeSet<_> = wire.ask(sql).await?.map_err(unusable)?.into_iter().collect();

@@ -1,7 +1,7 @@
 //! Flyway: versions of several parts, in any subfolder.
 
 use super::{File, Folder, Read, is_off, name};
-use crate::Style;
+use crate::{Style, undo};
 
 /// The parts of the version in `V1.2__name.sql`.
 pub(crate) fn version(path: &str) -> Option<Vec<u128>> {
@@ -41,6 +41,11 @@ pub(super) fn unsupported(name: &str) -> Option<&'static str> {
 pub(super) fn add<'a>(folder: &mut Folder<'a>, paths: &[&'a str], read: &Read<'_>) {
     let mut all: Vec<_> = paths.iter().filter_map(|path| Some((version(path)?, *path))).collect();
     all.sort();
+    let is_back = |path: &str| [".down.", ".undo."].iter().any(|word| name(path).to_ascii_lowercase().contains(word));
+    let (back, all): (Vec<_>, Vec<_>) = all.into_iter().partition(|(_, path)| is_back(path));
+    for (_, path) in back.iter().filter(|(version, _)| all.iter().all(|(other, _)| other != version)) {
+        folder.fault(path, undo::file_problem().message);
+    }
     for (index, (version, path)) in all.iter().enumerate() {
         let is_twin = index > 0 && all[index - 1].0 == *version;
         let follows = |order: &u64| is_twin || folder.files.last().is_none_or(|last| last.order < *order);
@@ -50,6 +55,12 @@ pub(super) fn add<'a>(folder: &mut Folder<'a>, paths: &[&'a str], read: &Read<'_
             continue;
         };
         let settings = read(&format!("{path}.conf")).unwrap_or_default();
+        let condition =
+            settings.lines().filter_map(|line| line.split_once('=')).find(|(key, _)| key.trim() == "shouldExecute");
+        if condition.is_some_and(|(_, value)| value.trim() != "true") {
+            let advice = "remove shouldExecute from its .conf, or list both files in .dkignore";
+            folder.fault(path, format!("a migration runs in every environment; {advice}"));
+        }
         let off = |key| is_off(&settings, key).then_some(false);
         let style = Style { transaction: off("executeInTransaction"), variables: off("placeholderReplacement") };
         folder.files.push(File { path, order, style });

@@ -21,9 +21,9 @@ pub(super) fn add<'a>(folder: &mut Folder<'a>, names: &[&'a str], is_atlas: bool
         for (order, path) in twins.iter().copied() {
             // Atlas runs a checkpoint in place of the files before it.
             let is_checkpoint =
-                || read(path).is_some_and(|text| text.lines().any(|it| it.trim() == "-- atlas:checkpoint"));
+                || read(path).is_some_and(|text| text.lines().any(|it| it.starts_with("-- atlas:checkpoint")));
             if twins.iter().any(|(_, twin)| undo::takes_back(path, twin))
-                || (is_atlas && !folder.files.is_empty() && is_checkpoint())
+                || (!folder.files.is_empty() && is_checkpoint())
             {
                 continue;
             }

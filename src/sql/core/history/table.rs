@@ -87,7 +87,10 @@ impl History {
                 return dirty("atlas migrate set VERSION");
             }
             // It may begin at a baseline or a checkpoint.
-            Tool::Atlas => self.floor = version.max(self.floor.take()),
+            Tool::Atlas => {
+                self.floor = self.floor.take().into_iter().chain(version.clone()).min();
+                self.set(version, true);
+            }
             Tool::Sqlx if !row.is("success")? => return dirty("DELETE FROM _sqlx_migrations WHERE NOT success"),
             Tool::Prisma | Tool::Sqlx | Tool::Diesel | Tool::SqlMigrate => self.set(version, true),
         }

@@ -80,8 +80,19 @@ pub(crate) fn forward_part(dialect: Dialect, text: &str) -> Result<&str, Problem
         Some(line) => {
             Err(Problem::at(REASON, line, "this Down marker stands inside a quote or comment, or has words after it"))
         }
-        None => Ok(text),
+        None => match line_with(text, 0, is_misspelt_down) {
+            Some(line) => {
+                Err(Problem::at(REASON, line, "this is no Down marker, but looks like one; spell it as its tool does"))
+            }
+            None => Ok(text),
+        },
     }
+}
+
+fn is_misspelt_down(line: &str) -> bool {
+    let lower = line.to_ascii_lowercase();
+    let words: Vec<&str> = lower.split(|c: char| !c.is_alphanumeric()).filter(|it| !it.is_empty()).collect();
+    lower.trim_start().starts_with("--") && matches!(words[..], ["goose" | "migrate", "down"])
 }
 
 /// Only `-- Down` between the statements of a file that began with `-- Up` is sure. Anything like it is refused.

@@ -50,6 +50,11 @@ pub(crate) async fn a_file_has_a_say_in_its_transaction(database: Database) -> R
     texts.iter_mut().for_each(|text| *text += "\n\t\n");
     database.apply(&database.wanted(&texts)).await?;
     ensure!(database.count("t").await? == 6);
+    texts.push("DO $$ BEGIN INSERT INTO t VALUES ('once'); COMMIT; INSERT INTO missing VALUES (1); END $$".to_owned());
+    for _ in 0..2 {
+        database.expect(&database.wanted(&texts), "OutcomeUnknown", "half done").await?;
+    }
+    ensure!(database.count("t").await? == 7);
     Ok(())
 }
 

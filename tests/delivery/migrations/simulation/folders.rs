@@ -122,3 +122,23 @@ fn a_table_covers_what_its_tool_would_not_run_again() {
         }
     }
 }
+
+#[test]
+fn what_its_tool_would_not_run_is_left_out_or_refused() {
+    let text = |path: &str| match path {
+        "V4__d.sql.conf" => Some("shouldExecute=${environment}==dev".into()),
+        "2_all.sql" => Some("-- atlas:checkpoint v1\n".into()),
+        _ => None,
+    };
+    let flyway = Folder::read(&["V1__a.sql", "V1__a.down.sql", "V2__a.undo.sql", "V4__d.sql", "V4__d.sql.conf"], &text);
+    assert_eq!(Vec::from_iter(flyway.files.iter().map(|file| file.path)), ["V1__a.sql", "V4__d.sql"]);
+    assert_eq!(Vec::from_iter(flyway.faults.iter().map(|fault| fault.0)), ["V2__a.undo.sql", "V4__d.sql"]);
+    let atlas = Folder::read(&["1_a.sql", "2_all.sql", "3_c.sql"], &text);
+    assert_eq!(Vec::from_iter(atlas.files.iter().map(|file| file.path)), ["1_a.sql", "3_c.sql"]);
+}
+
+#[test]
+fn a_file_that_atlas_has_skipped_is_not_taken_as_applied() {
+    let rows = json!(["1", "3"].map(|version| json!({"version": version, "type": 2, "applied": 1, "total": 1})));
+    assert!(cover(Tool::Atlas, &rows, &["1_a.sql", "2_b.sql", "3_c.sql"]).unwrap_err().contains("2_b.sql"));
+}

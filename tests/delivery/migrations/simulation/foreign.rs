@@ -1,5 +1,7 @@
 //! Files that were written for other tools.
 
+#![allow(clippy::expect_used, reason = "tests")]
+
 use bko_sql_core::Dialect::Postgres;
 use bko_sql_core::{Entry, Remark, Script, Style};
 
@@ -109,4 +111,12 @@ fn white_space_at_the_end_is_no_edit() {
     row.checksum = script("SELECT 1;\t \n\n").checksum;
     row.detail.trimmed = script("SELECT 1;\t \n\n").trimmed().to_owned();
     assert!(script("SELECT 1;").is_text_of(&row));
+}
+
+#[test]
+fn a_misspelt_down_marker_is_refused() {
+    for marker in ["-- goose Down", "-- migrate: down", "-- +goose Down;"] {
+        let script = Script::parse(Postgres, &format!("-- +goose Up\nSELECT 1;\n{marker}\nDROP TABLE t;")).unwrap();
+        assert_eq!(script.runnable().unwrap_err().reason, "Undo", "{marker}");
+    }
 }

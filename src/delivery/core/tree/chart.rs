@@ -50,6 +50,13 @@ fn named(name: &str, value: Value) -> Result<Value, String> {
 }
 
 fn variable(field: &str, mut variable: Value) -> Result<Value, String> {
+    // A later message would quote these.
+    if variable["name"].as_str().is_none_or(|name| name.contains('=')) {
+        return Err(format!("{field}: want {{name: NAME, value: VALUE}}, or NAME: VALUE in place of a list"));
+    }
+    if variable["valueFrom"].is_string() {
+        return Err(format!("{field}.valueFrom: want a mapping such as {{secretKeyRef: {{name: NAME, key: KEY}}}}"));
+    }
     if let Some(value) = variable.get_mut("value").filter(|value| !value.is_null()) {
         *value = text(&format!("{field}.value"), value.take())?;
     }
@@ -82,6 +89,9 @@ mod tests {
             ("podAnnotations", "{a/port: 9090, cpu: false}", "{a/port: '9090', cpu: 'false'}"),
         ] {
             assert_eq!(full(key, short), parse_value(long));
+        }
+        for short in ["[A=secret]", "[{name: A=secret}]", "[{name: A, valueFrom: secret}]"] {
+            assert!(!full("env", short).unwrap_err().replace("secretKeyRef", "").contains("secret"), "{short}");
         }
         assert!(full("nodeSelector", "{a: null}").unwrap_err().starts_with("nodeSelector.a: want a value"));
     }

@@ -13,7 +13,7 @@ use crate::policy::Cell;
 
 const KINDS: [&str; 2] = ["Store", "DataSet"];
 /// Metadata that `kubectl get` prints, and that a write must not carry.
-const OF_ONE_CLUSTER: [&str; 3] = ["uid", "resourceVersion", "managedFields"];
+const OF_ONE_CLUSTER: [&str; 4] = ["ownerReferences", "uid", "resourceVersion", "managedFields"];
 /// Metadata that it prints, and that a write cannot set.
 const IGNORED: [&str; 5] =
     ["creationTimestamp", "generation", "selfLink", "deletionTimestamp", "deletionGracePeriodSeconds"];
@@ -91,7 +91,8 @@ impl Reader {
                 .warn(&field("kind"), &format!("{what} is left out; only Stores and DataSets are exported"));
         }
         if forget_cluster(&mut object) {
-            let message = "uid, resourceVersion and managedFields are left out; remove them for Flux or Argo CD";
+            let message =
+                "ownerReferences, uid, resourceVersion and managedFields are left out; remove them for Flux or Argo CD";
             document.warn(&field("metadata"), message);
         }
         resource::check(&kind, &mut object, text, within, document);

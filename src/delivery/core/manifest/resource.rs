@@ -73,10 +73,9 @@ pub(crate) fn check(kind: &str, object: &mut Value, text: &str, within: &str, do
 /// Gives a manifest the types of its schema, and reports what does not fit.
 pub(super) fn conform(value: &mut Value, schema: &Value, text: &str, within: &str, document: &Document) {
     for (key, setting) in value["spec"]["connection"].as_object().into_iter().flatten() {
-        if setting.is_f64() || (setting.is_number() && !is_spelt(text, key, &setting.to_string())) {
-            let field = format!("{within}spec.connection.{key}");
-            document.fault(&field, "as a number this value changes its spelling; put it in quotes");
-        }
+        let is_kept = !setting.is_number() || is_spelt(text, key, &setting.to_string());
+        let field = format!("{within}spec.connection.{key}");
+        document.require(is_kept, &field, "as a number this value changes its spelling; put it in quotes");
     }
     contents::normalize(value);
     schema::conform(value, schema, within.trim_end_matches('.'), document);

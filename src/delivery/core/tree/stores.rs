@@ -92,7 +92,7 @@ impl Reader {
         }
         if forget_cluster(&mut object) {
             let message =
-                "ownerReferences, uid, resourceVersion and managedFields are left out; remove them for Flux or Argo CD";
+                "uid, ownerReferences and other fields of one cluster are left out; remove them for Flux or Argo CD";
             document.warn(&field("metadata"), message);
         }
         resource::check(&kind, &mut object, text, within, document);

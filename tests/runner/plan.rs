@@ -58,10 +58,11 @@ fn ordinary() -> Vec<Stage> {
     let [cluster, cluster_serial] = halves("cluster", "cluster-serial");
     let [node, node_serial] = halves("node", "node-serial");
     // Three lanes fill two cores. More only make every test slower, and keep more idle servers alive.
+    // One lane has all nodes: beside two others, a node's pods take minutes to start.
     let lanes = vec![
-        [node_serial, lane(["delivery_node", "apps", "migrations"])].concat(),
-        [cluster_serial, lane(["apps_node", "delivery", "packages", "apps_registry", "apps_builder"])].concat(),
-        [cluster, node, lane(["local", "it", UNIT])].concat(),
+        [node, node_serial, lane(["delivery_node", "apps_node"])].concat(),
+        [cluster_serial, lane(["delivery", "migrations", "packages", "apps_registry", "apps_builder"])].concat(),
+        [cluster, lane(["local", "apps", "it", UNIT])].concat(),
         lane(["simulation", "mutants", "delivery_simulation", "apps_simulation", "migrations_simulation"]),
     ];
     // What tests have left behind shows when none runs.

@@ -94,7 +94,8 @@ impl Step {
     /// Its statements.
     pub fn script(&self) -> Result<Script, Problem> {
         let spec = &self.spec.migration;
-        let style = Style { transaction: spec.transaction, variables: spec.variables };
+        let is_foreign = self.file().is_some_and(bko_sql_core::folder::is_foreign);
+        let style = Style { transaction: spec.transaction, variables: spec.variables, is_foreign };
         match (&spec.sql, spec.statements.as_slice()) {
             (Some(sql), []) => Script::parse_with(self.engine, sql, style),
             (None, statements) => Script::from_statements_with(self.engine, statements, style),

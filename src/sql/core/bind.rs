@@ -100,7 +100,9 @@ impl Script {
         if holes.filter_map(|hole| variables.get(hole.name.as_ref()?)).map(String::len).sum::<usize>() > SIZE_LIMIT {
             return Err(Problem::new("TooLarge", "the values of the variables add more than 900 KiB"));
         }
-        let queries = self.statements.iter().map(|statement| query(self.dialect, statement, variables));
+        let is_verbatim = self.is_verbatim() || (self.has_optional_variables && variables.is_empty());
+        let given = (!is_verbatim).then_some(variables);
+        let queries = self.statements.iter().map(|statement| query(self.dialect, statement, given));
         let (mut queries, mut settings) = (queries.collect::<Result<Vec<_>, _>>()?, Vec::new());
         for (query, statement) in queries.iter_mut().zip(&self.statements) {
             query.settings.1 = settings.len();
@@ -113,7 +115,17 @@ impl Script {
     }
 }
 
-fn query(dialect: Dialect, statement: &Statement, variables: &BTreeMap<String, String>) -> Result<Query, Problem> {
+/// Without variables, it is the statement as it stands.
+fn query(dialect: Dialect, statement: &Statement, variables: Option<&BTreeMap<String, String>>) -> Result<Query, Problem> {
+    let with = |text, subject: Option<&str>| Query {
+        subject: subject.map(fingerprint),
+        isolation: statement.form.traits.isolation,
+        changes_session: statement.form.traits.session != Session::Nothing,
+        ..Query::new(text)
+    };
+    let Some(variables) = variables.filter(|_| !statement.holes.is_empty()) else {
+        return Ok(with(statement.text.clone(), statement.subject.as_deref()));
+    };
     let at_line = |problem: Problem| Problem::new(problem.reason, format!("line {}: {problem}", statement.line));
     let (mut text, mut copied) = (String::new(), 0);
     for hole in &statement.holes {
@@ -131,15 +143,6 @@ fn query(dialect: Dialect, statement: &Statement, variables: &BTreeMap<String, S
         copied = hole.range.end;
     }
     text += &statement.text[copied..];
-    let with = |text, subject: Option<&str>| Query {
-        subject: subject.map(fingerprint),
-        isolation: statement.form.traits.isolation,
-        changes_session: statement.form.traits.session != Session::Nothing,
-        ..Query::new(text)
-    };
-    if statement.holes.is_empty() {
-        return Ok(with(text, statement.subject.as_deref()));
-    }
     // The harmless characters still spell `--` and `COMMIT`.
     let tokens = token::tokens(dialect, &text).unwrap_or_default();
     let words = token::words(&text, &tokens);
@@ -211,6 +214,7 @@ pub(crate) fn holes(text: &str, tokens: &[Token]) -> Vec<Hole> {
         let within = match tokens.get(index)?.kind {
             Kind::Comment => return None,
             _ if name.is_none() && tokens[index].range.start == tokens[0].range.start + range.start => return None,
+            _ if name.is_none() && opens_inner_quote(text, &range, tokens, index) => return None,
             Kind::EscapedLiteral if escaped => Kind::Other,
             Kind::Literal if before().is_some_and(|token| token.kind != Kind::Other) => Kind::Other,
             kind => kind,
@@ -218,6 +222,13 @@ pub(crate) fn holes(text: &str, tokens: &[Token]) -> Vec<Hole> {
         Some(Hole { range, name: name.map(str::to_owned), within })
     };
     find(text).filter_map(hole).collect()
+}
+
+/// Whether `$${` begins `$${…}$$` within a body that has other quotes around it, such as `$_$`.
+fn opens_inner_quote(text: &str, hole: &Range<usize>, tokens: &[Token], index: usize) -> bool {
+    let body = tokens[index].range.start - tokens[0].range.start..tokens[index].range.end - tokens[0].range.start;
+    let after = text.get(hole.end..body.end).and_then(|rest| rest.split_once("$$"));
+    !text[body].starts_with("$$") && after.is_some_and(|(inner, rest)| inner.ends_with('}') && !rest.starts_with('{'))
 }
 
 /// The literals and comments, which no value may add to or take from.

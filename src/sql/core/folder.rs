@@ -98,6 +98,11 @@ fn name(path: &str) -> &str {
     path.rsplit('/').next().unwrap_or(path)
 }
 
+/// Whether a file is named for golang-migrate or sqlx, which have no variables.
+pub fn is_foreign(path: &str) -> bool {
+    path.ends_with(".up.sql")
+}
+
 /// Whether a file among migrations is for people or for Git.
 pub fn is_note(path: &str) -> bool {
     path.ends_with(".md") || path.starts_with('.') || path.contains("/.") || name(path).starts_with("README")

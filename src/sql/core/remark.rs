@@ -13,6 +13,8 @@ pub enum Remark<'a> {
     Escape,
     /// This variable is filled in.
     Variable(&'a str),
+    /// This variable is filled in if any variable is given, and is text otherwise.
+    Optional(&'a str),
     /// This looks like a variable, and is sent as it stands.
     Unfilled(&'a str),
     /// This stands between `${` and `}`, and is no name of a variable.
@@ -25,6 +27,13 @@ impl Script {
     /// The remarks, each with its line.
     pub fn remarks(&self) -> Vec<(usize, Remark<'_>)> {
         let mut remarks: Vec<_> = self.statements.iter().flat_map(variables).collect();
+        let is_verbatim = self.is_verbatim();
+        remarks.retain(|(_, remark)| !is_verbatim || *remark != Remark::Escape);
+        for (_, remark) in remarks.iter_mut().filter(|_| self.has_optional_variables) {
+            if let Remark::Variable(name) = *remark {
+                *remark = Remark::Optional(name);
+            }
+        }
         for segment in self.segments() {
             let statements = &self.statements[segment];
             let added = statements.iter().enumerate().filter_map(|(at, it)| Some((at, new_value(it)?)));

@@ -23,6 +23,8 @@ pub struct Style {
     pub transaction: Option<bool>,
     /// Whether `${NAME}` is a variable. By default it is, unless the file has an undo section.
     pub variables: Option<bool>,
+    /// Its name is [that of a tool without variables](crate::folder::is_foreign).
+    pub is_foreign: bool,
 }
 
 /// The statements of a migration, before interpolation.
@@ -41,6 +43,8 @@ pub struct Script {
     alike: Vec<String>,
     has_up: bool,
     chooses_variables: bool,
+    /// It is written for a tool without variables, and may have been given some for us.
+    pub(crate) has_optional_variables: bool,
 }
 
 /// One statement.
@@ -86,7 +90,8 @@ impl Script {
         let marks = Marks::of(dialect, &sql, forward.len());
         let is_code = |line: &str| !line.trim().is_empty() && !line.trim_start().starts_with("--");
         let has_undo = sql[forward.len()..].lines().skip(1).any(is_code);
-        let filled = match marks.variables.or(style.variables) {
+        let chosen = marks.variables.or(style.variables);
+        let filled = match chosen {
             None if !marks.substituted.is_empty() => &marks.substituted,
             wanted if wanted.unwrap_or(!has_undo) => EVERYWHERE,
             _ => &[],
@@ -109,6 +114,7 @@ impl Script {
             refusals,
             has_up: marks.has_up,
             chooses_variables: marks.variables.is_some(),
+            has_optional_variables: chosen.is_none() && filled == EVERYWHERE && (marks.has_up || style.is_foreign),
             ..Self::new(dialect, &sql, statements)
         })
     }
@@ -187,6 +193,7 @@ impl Script {
             alike: alike.into(),
             has_up: false,
             chooses_variables: false,
+            has_optional_variables: false,
         }
     }
 
@@ -220,6 +227,11 @@ impl Script {
     /// A fingerprint of the first `count` statements, if there are as many.
     pub fn prefix(&self, count: usize) -> Option<&str> {
         Some(self.statements.get(..count)?.last().map_or("", |last| &last.chain))
+    }
+
+    /// Whether all of it is sent as it stands, even where variables are given.
+    pub(crate) fn is_verbatim(&self) -> bool {
+        self.has_optional_variables && self.variables().is_empty()
     }
 
     /// The names of its variables.

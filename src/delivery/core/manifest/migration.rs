@@ -82,7 +82,8 @@ impl Migration {
 
     /// How it runs in a package with these settings.
     pub fn style(&self, settings: Option<&MigrationSettings>) -> Style {
-        Style { transaction: self.transaction, variables: settings.and_then(|it| it.variables).or(self.variables) }
+        let variables = settings.and_then(|it| it.variables).or(self.variables);
+        Style { transaction: self.transaction, variables, is_foreign: folder::is_foreign(&self.path) }
     }
 
     /// Its path within the folder of its database.

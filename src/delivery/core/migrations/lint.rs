@@ -99,6 +99,13 @@ fn remark(migration: &Migration, is_chosen: bool, script: &Script, report: &mut 
                     "needs the variable {name} from the Store's migrations.envFrom; if it is text, write `-- bko:no-variables`"
                 ),
             ),
+            Remark::Optional(name) if named.insert(name) => (
+                &mut report.notes,
+                format!(
+                    "${{{name}}} stays as it is, unless the Store has migrations.envFrom; \
+                     `-- bko:variables` or `-- bko:no-variables` decides it"
+                ),
+            ),
             Remark::Unfilled(name) if !is_chosen && named.insert(name) => (
                 &mut report.notes,
                 format!(

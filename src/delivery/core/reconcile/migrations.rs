@@ -104,7 +104,7 @@ fn object(desired: &Desired<'_>, file: &manifest::Migration, is_last: bool) -> R
         annotate(&mut body.metadata, annotation::RELEASE, &release);
     }
     let (store, database, order) = (store.clone(), database.clone(), order.cast_signed());
-    let Style { transaction, variables } = file.style(desired.pulled.package.transform.spec.migrations.as_ref());
+    let Style { transaction, variables, .. } = file.style(desired.pulled.package.transform.spec.migrations.as_ref());
     body.spec.migration = Migration {
         store,
         database,

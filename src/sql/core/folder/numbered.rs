@@ -31,7 +31,7 @@ pub(super) fn add<'a>(folder: &mut Folder<'a>, names: &[&'a str], is_atlas: bool
             folder.files.push(File {
                 path,
                 order,
-                style: Style { transaction: None, variables: is_foreign.then_some(false) },
+                style: Style { variables: is_foreign.then_some(false), ..Style::default() },
             });
         }
     }

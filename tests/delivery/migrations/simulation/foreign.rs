@@ -61,7 +61,7 @@ fn each_tool_s_marker_takes_a_file_out_of_the_transaction() {
     assert_eq!(segments("-- +goose Up\nSELECT 1;\n-- +goose Down\n-- +goose NO TRANSACTION\n"), [-1]);
     assert_eq!(segments("-- migrate:up\nSELECT 1;\n-- migrate:down transaction:false\nSELECT 2"), [1]);
     assert_eq!(segments("SELECT '\n-- bko:no-transaction\n';\n-- no-transaction is needed\nSELECT 2"), [2]);
-    let beside = Script::parse_with(Postgres, "SELECT 1", Style { transaction: Some(false), variables: None });
+    let beside = Script::parse_with(Postgres, "SELECT 1", Style { transaction: Some(false), ..Style::default() });
     assert!(!beside.unwrap().statements[0].form.transactional);
 }
 
@@ -70,6 +70,9 @@ fn text_is_rewritten_only_where_its_author_means_that() {
     for (text, wanted) in [
         (r#"SELECT $${"a": 1}$$, $${}$$, $${A}$$, '${A}'"#, r#"SELECT $${"a": 1}$$, $${}$$, $${A}$$, 'a'"#),
         ("DO $$ SELECT '$${A}', ${A} $$", "DO $$ SELECT '${A}', a $$"),
+        (r#"DO $_$ SELECT $${"a": 1}$$, $${A}$$, '$${A}' $_$"#, r#"DO $_$ SELECT $${"a": 1}$$, $${A}$$, '${A}' $_$"#),
+        ("SELECT '$${A}$${A}', '$${A} $$'", "SELECT '${A}${A}', '${A} $$'"),
+        ("-- migrate:up\nSELECT 'Total: $${amount}';\n-- migrate:down\n", "SELECT 'Total: $${amount}'"),
         ("-- bko:no-variables\nSELECT '${A} $${A}'", "SELECT '${A} $${A}'"),
         ("-- +goose Up\nSELECT '${A} $${A}';\n-- +goose Down\nSELECT 2", "SELECT '${A} $${A}'"),
         ("-- bko:variables\n-- migrate:up\nSELECT '${A}';\n-- migrate:down\nSELECT 2", "SELECT 'a'"),
@@ -80,6 +83,24 @@ fn text_is_rewritten_only_where_its_author_means_that() {
     ] {
         assert_eq!(sent(text), [wanted]);
     }
+}
+
+#[test]
+fn a_tool_s_file_without_an_undo_has_variables_only_where_some_are_given() {
+    let named = Style { is_foreign: true, ..Style::default() };
+    for (head, style) in [("-- +goose Up", Style::default()), ("-- migrate:up", Style::default()), ("--", named)] {
+        let script = Script::parse_with(Postgres, &format!("{head}\nSELECT 'Dear ${{A}}, $${{sum}}'"), style).unwrap();
+        let sent = |names: &[&str]| {
+            let bound = script.bind(&names.iter().map(|name| (name.to_string(), "a".to_owned())).collect());
+            bound.map(|bound| bound.queries[0].text.clone()).map_err(|problem| problem.reason)
+        };
+        assert_eq!(sent(&[]).unwrap(), "SELECT 'Dear ${A}, $${sum}'");
+        assert_eq!(sent(&["A"]).unwrap(), "SELECT 'Dear a, ${sum}'");
+        assert_eq!(sent(&["B"]), Err("VariableMissing"));
+        assert_eq!(script.remarks(), [(2, Remark::Optional("A")), (2, Remark::Escape)]);
+    }
+    let chosen = Script::parse(Postgres, "-- +goose Up\n-- +goose ENVSUB ON\nSELECT '${A}'").unwrap();
+    assert_eq!(chosen.bind(&Default::default()).unwrap_err().reason, "VariableMissing");
 }
 
 #[test]

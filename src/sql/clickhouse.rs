@@ -7,6 +7,7 @@ mod http;
 mod ledger;
 mod mutations;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -101,11 +102,12 @@ impl ClickHouse {
         epoch: u64,
         sql: &str,
         with: &[(&str, &str)],
+        own: &BTreeMap<String, String>,
         limit: Duration,
     ) -> Result<http::Answer, Problem> {
         let (id, timeout) = (self.session(epoch), SESSION.as_secs().to_string());
         let session = [("session_id", id.as_str()), ("session_timeout", &timeout), ("session_check", "1")];
-        self.http.post(sql, &[&session, with].concat(), limit).await
+        self.http.post_under(sql, &[&session, with].concat(), own, limit).await
     }
 }
 
@@ -160,7 +162,7 @@ impl Engine for ClickHouse {
             self.look().await?;
         }
         for round in ROUNDS {
-            match self.fenced(self.epoch, &sql, &with, PATIENCE).await? {
+            match self.fenced(self.epoch, &sql, &with, &BTreeMap::new(), PATIENCE).await? {
                 Err(Exception { code: SESSION_NOT_FOUND, .. }) => self.look().await?,
                 Err(Exception { code: SESSION_IS_LOCKED, .. }) => pause(round).await,
                 answer => return answer.map(drop).map_err(|exception| self.http.explain(&exception)),
@@ -198,9 +200,11 @@ impl Engine for ClickHouse {
         // The server names the task of ON CLUSTER when it gives up waiting. That must come before we do.
         let wait = (timeout.as_secs() / 2).clamp(1, 20).to_string();
         let own = [("query_id", row.detail.query_id.as_str()), ("distributed_ddl_task_timeout", &wait)];
-        let sql = format!("{} {}", self.tag(row.detail.query_id.as_str(), self.epoch), query.text);
+        // A SET would stay in the session, which later files share. So the server only checks its settings.
+        let (text, settings) = (if query.changes_session { "SELECT 1" } else { &query.text }, query.parameters());
+        let sql = format!("{} {text}", self.tag(row.detail.query_id.as_str(), self.epoch));
         for round in ROUNDS {
-            match self.fenced(self.epoch, &sql, &[&own[..], &STATEMENT].concat(), timeout).await? {
+            match self.fenced(self.epoch, &sql, &[&own[..], &STATEMENT].concat(), &settings, timeout).await? {
                 Err(it) if it.code == SESSION_NOT_FOUND => break,
                 Err(it) if it.code == SESSION_IS_LOCKED => pause(round).await,
                 Err(it) => {

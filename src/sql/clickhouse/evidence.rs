@@ -92,7 +92,7 @@ impl ClickHouse {
         if self.epoch == 0 {
             return Ok(false);
         }
-        match self.fenced(row.epoch, "SELECT 1", &[], PATIENCE).await? {
+        match self.fenced(row.epoch, "SELECT 1", &[], &Default::default(), PATIENCE).await? {
             Err(Exception { code: SESSION_NOT_FOUND, .. }) => Ok(false),
             Ok(_) | Err(Exception { code: SESSION_IS_LOCKED, .. }) => Ok(true),
             Err(exception) => Err(self.http.explain(&exception)),

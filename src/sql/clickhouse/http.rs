@@ -1,5 +1,6 @@
 //! ClickHouse's HTTP interface: one statement a request, never repeated.
 
+use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::time::Duration;
 
@@ -50,10 +51,23 @@ impl Http {
 
     /// Sends a statement. Settings that the server lacks are left out.
     pub(super) async fn post(&self, sql: &str, with: &[(&str, &str)], limit: Duration) -> Result<Answer, Problem> {
+        self.post_under(sql, with, &BTreeMap::new(), limit).await
+    }
+
+    /// The same under a file's own settings, which the server judges. Ours win.
+    pub(super) async fn post_under(
+        &self,
+        sql: &str,
+        with: &[(&str, &str)],
+        own: &BTreeMap<String, String>,
+        limit: Duration,
+    ) -> Result<Answer, Problem> {
         let known = |name: &str| name.starts_with("session_") || name == "query_id" || self.has(name);
         // A profile may ask for progress, and the first report goes out with the status 200.
         let with = [with, &[("send_progress_in_http_headers", "0")]].concat();
         let mut parameters: Vec<_> = with.iter().copied().filter(|(name, _)| known(name)).collect();
+        let own = own.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        parameters.extend(own.filter(|(name, _)| with.iter().all(|(ours, _)| ours != name)));
         // Without waiting, the status says 200 before the statement has ended.
         parameters.extend([("database", self.target.database.as_str()), ("wait_end_of_query", "1")]);
         // The server runs a plain body that was cut short, such as a DELETE without its last condition.

@@ -116,7 +116,11 @@ impl Script {
 }
 
 /// Without variables, it is the statement as it stands.
-fn query(dialect: Dialect, statement: &Statement, variables: Option<&BTreeMap<String, String>>) -> Result<Query, Problem> {
+fn query(
+    dialect: Dialect,
+    statement: &Statement,
+    variables: Option<&BTreeMap<String, String>>,
+) -> Result<Query, Problem> {
     let with = |text, subject: Option<&str>| Query {
         subject: subject.map(fingerprint),
         isolation: statement.form.traits.isolation,

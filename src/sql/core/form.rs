@@ -23,7 +23,7 @@ pub struct Form {
     pub(crate) traits: Traits,
 }
 
-/// What only PostgreSQL's statements have.
+/// What decides how statements share a session and a transaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Traits {
     pub(crate) session: Session,
@@ -133,7 +133,7 @@ pub(crate) fn of(dialect: Dialect, words: &[&str]) -> Result<Form, Refusal> {
     let outline = Outline::new(words);
     match dialect {
         Dialect::Postgres => postgres::refuse(&outline, words).and_then(|()| postgres::form(&outline, words)),
-        Dialect::ClickHouse => clickhouse::refuse(&outline).map(|()| clickhouse::form(&outline, words)),
+        Dialect::ClickHouse => clickhouse::refuse(&outline, words).map(|()| clickhouse::form(&outline, words)),
     }
 }
 

@@ -11,6 +11,7 @@ pub mod plan;
 mod remark;
 mod script;
 mod segment;
+mod setting;
 mod split;
 mod token;
 pub mod undo;

@@ -62,7 +62,11 @@ pub(super) fn add<'a>(folder: &mut Folder<'a>, paths: &[&'a str], read: &Read<'_
             folder.fault(path, format!("a migration runs in every environment; {advice}"));
         }
         let off = |key| is_off(&settings, key).then_some(false);
-        let style = Style { transaction: off("executeInTransaction"), variables: off("placeholderReplacement"), ..Style::default() };
+        let style = Style {
+            transaction: off("executeInTransaction"),
+            variables: off("placeholderReplacement"),
+            ..Style::default()
+        };
         folder.files.push(File { path, order, style });
     }
 }

@@ -20,7 +20,11 @@ pub(super) fn add<'a>(folder: &mut Folder<'a>, paths: &[&'a str], layout: Layout
         }
         let settings = path.strip_suffix("up.sql").and_then(|own| read(&format!("{own}metadata.toml")));
         let transaction = settings.is_some_and(|text| is_off(&text, "run_in_transaction")).then_some(false);
-        folder.files.push(File { path, order, style: Style { transaction, variables: Some(false), ..Style::default() } });
+        folder.files.push(File {
+            path,
+            order,
+            style: Style { transaction, variables: Some(false), ..Style::default() },
+        });
     }
 }
 

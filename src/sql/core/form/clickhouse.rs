@@ -1,11 +1,19 @@
 //! The forms of ClickHouse's statements.
 
-use super::{Effect, Form, Outline, Refusal, Traits, after, bare};
+use super::{Effect, Form, Outline, Refusal, Session, Traits, after, bare};
+use crate::setting;
 
-pub(super) fn refuse(outline: &Outline) -> Result<(), Refusal> {
-    if outline.begins("SET|USE|CREATE TEMPORARY") && !outline.begins("SET DEFAULT ROLE") {
-        let instead = "a migration may resume in a new session; write a SETTINGS clause, full names, ordinary tables";
+fn sets(outline: &Outline) -> bool {
+    outline.begins("SET") && !outline.begins("SET DEFAULT ROLE")
+}
+
+pub(super) fn refuse(outline: &Outline, words: &[&str]) -> Result<(), Refusal> {
+    if sets(outline) && setting::pairs(words).is_none() {
+        let instead = "want SET name = value, with a number or a plain literal; write anything else as SETTINGS";
         return Err(("SessionState", instead));
+    }
+    if outline.begins("USE|CREATE TEMPORARY") {
+        return Err(("SessionState", "a migration may resume in a new session; write full names and ordinary tables"));
     }
     if outline.begins("INSERT") && outline.has("FORMAT|FROM INFILE") && !outline.has("VALUES|SELECT") {
         return Err(("InlineData", "data in another format cannot be split; write INSERT … VALUES"));
@@ -22,7 +30,7 @@ pub(super) fn form(outline: &Outline, words: &[&str]) -> Form {
         && (each_action(" ADD ", " IF NOT EXISTS ") || each_action(" DROP ", " IF EXISTS "));
     let effect = if outline.begins("ALTER TABLE|DELETE FROM") {
         Effect::Mutation
-    } else if outline.begins("CREATE|SELECT|GRANT|REVOKE") && !fills {
+    } else if sets(outline) || (outline.begins("CREATE|SELECT|GRANT|REVOKE") && !fills) {
         Effect::Atomic
     } else {
         Effect::Any
@@ -31,7 +39,8 @@ pub(super) fn form(outline: &Outline, words: &[&str]) -> Form {
     // A join may be on a column of that name.
     let on_cluster = !outline.0.split(" ON CLUSTER ").next().is_some_and(|head| head.contains(" JOIN "));
     let cluster = named.first().filter(|_| on_cluster && outline.has("ON CLUSTER")).map(|name| bare(name).to_owned());
-    let repeatable = (alters || (outline.guarded() && !fills)) && !outline.has("PARALLEL WITH");
+    let session = if sets(outline) { Session::Sets } else { Session::Nothing };
+    let repeatable = (alters || sets(outline) || (outline.guarded() && !fills)) && !outline.has("PARALLEL WITH");
     Form {
         transactional: false,
         local: false,
@@ -39,7 +48,7 @@ pub(super) fn form(outline: &Outline, words: &[&str]) -> Form {
         compound: compound(outline),
         cluster,
         effect,
-        traits: Traits::default(),
+        traits: Traits { session, ..Traits::default() },
     }
 }
 

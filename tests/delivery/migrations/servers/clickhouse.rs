@@ -163,3 +163,23 @@ pub(crate) async fn a_body_that_is_cut_short_does_not_run(database: Database) ->
     ensure!(database.count("t").await? == 0);
     Ok(())
 }
+
+pub(crate) async fn a_setting_holds_for_its_file_also_after_a_stop(database: Database) -> Result<()> {
+    database.sql("CREATE TABLE seen (step UInt8, size String) ENGINE = Log").await?;
+    let note =
+        |step| format!("INSERT INTO seen SELECT {step}, value FROM system.settings WHERE name = 'max_block_size'");
+    let first = format!(
+        "SET max_block_size = 7, log_queries = false; {}; set max_block_size = '9'; \
+         CREATE TABLE IF NOT EXISTS copy AS late; {}",
+        note(1),
+        note(2)
+    );
+    let mut wanted = database.wanted(&[first, note(3), "SET max_blok_size = 1".to_owned()]);
+    database.expect(&wanted[..2], "ExecutionFailed", "late").await?;
+    database.sql("CREATE TABLE late (n UInt8) ENGINE = Log").await?;
+    database.resolve(&mut wanted[0], false).await?;
+    database.expect(&wanted, "ExecutionFailed", "max_blok_size").await?;
+    let seen = database.sql("SELECT toUInt64(size) > 9 ? 'default' : size FROM seen ORDER BY step").await?;
+    assert_eq!(seen, "7\n9\ndefault");
+    Ok(())
+}

@@ -47,6 +47,7 @@ fn main() -> ExitCode {
     let tests = [
         soaked(on!([Old], clickhouse::a_host_that_is_down_is_waited_for)),
         on!([Old], clickhouse::a_mutation_is_waited_for),
+        on!([Old, Current], clickhouse::a_setting_holds_for_its_file_also_after_a_stop),
         on!([Old], clickhouse::a_body_that_is_cut_short_does_not_run),
         on!([Old, Current], clickhouse::a_failure_halfway_is_not_retried),
         on!([Current], clickhouse::a_list_that_fails_halfway_is_not_retried),

@@ -54,7 +54,10 @@ fn bad_text_is_refused_with_place_and_remedy() {
         (Postgres, "SELECT pg_catalog.set_config('role', 'a', true); VACUUM", "SessionState", "setting of line 1"),
         (Postgres, "DO $$ BEGIN set  local role a; END $$; VACUUM", "SessionState", "setting of line 1"),
         (Postgres, "WITH s AS (SELECT set_config('a', 'b', false)) TABLE s; VACUUM", "SessionState", "plain SET"),
-        (ClickHouse, "SET max_threads = 1", "SessionState", "SETTINGS"),
+        (ClickHouse, "SET ROLE a", "SessionState", "SETTINGS"),
+        (ClickHouse, "SET max_threads = 1, database = 'other'", "SessionState", "SETTINGS"),
+        (ClickHouse, "SET log_comment = '${SECRET}'", "SessionState", "SETTINGS"),
+        (ClickHouse, "USE other", "SessionState", "full names"),
         (Postgres, &" ".repeat(SIZE_LIMIT + 1), "TooLarge", "900 KiB"),
     ] {
         let problem = Script::parse(dialect, text).unwrap_err();

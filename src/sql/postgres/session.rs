@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bko_sql_core::{Entry, Outcome, Problem, Query};
 
+use super::home::identifier;
 use super::{Postgres, literal, milliseconds};
 use crate::target::PATIENCE;
 
@@ -22,8 +23,17 @@ impl Postgres {
     /// To follow a setting. A dump switches off the limits that end a frozen holder and a statement without end.
     pub(super) fn guards(&self, timeout: Duration) -> String {
         let [idle, statement] = [self.options.lock_ttl, timeout].map(milliseconds);
+        // For a pod, whose DSN has the path, `RESET` returns to that.
+        let path: Vec<_> = self.home.search_path.iter().map(|schema| identifier(schema)).collect();
+        let path = (!path.is_empty()).then(|| {
+            format!(
+                "SELECT set_config(name, {}, false) FROM pg_settings WHERE name = 'search_path' AND source <> 'session';",
+                literal(&path.join(", "))
+            )
+        });
+        let path = path.unwrap_or_default();
         format!(
-            "\n; SET LOCAL idle_in_transaction_session_timeout = {idle};
+            "\n; {path} SET LOCAL idle_in_transaction_session_timeout = {idle};
              SELECT set_config('statement_timeout', '{statement}', true)
              WHERE current_setting('statement_timeout')::interval NOT BETWEEN '1 ms' AND '{statement} ms'"
         )

@@ -14,7 +14,7 @@ use crate::support::Database;
 pub(crate) async fn migrations_and_ledger_follow_the_schema(mut database: Database) -> Result<()> {
     let name = database.target.database.clone();
     database.sql(&format!("ALTER DATABASE {name} OWNER TO postgres; REVOKE ALL ON SCHEMA public FROM public")).await?;
-    let wanted = database.wanted(&["CREATE TABLE parcels (id int); CREATE INDEX CONCURRENTLY ON parcels (id)"]);
+    let wanted = database.wanted(&["SET search_path = pg_catalog; RESET search_path; CREATE TABLE parcels (id int); CREATE INDEX CONCURRENTLY ON parcels (id)", "RESET ALL; ALTER TABLE parcels ADD n int"]);
     for schema in ["sales", "Post $$ 'Office\""] {
         database.scope.search_path = vec!["$user".to_owned(), schema.to_owned()];
         database.expect(&wanted, "PermissionDenied", "run: CREATE SCHEMA \"").await?;

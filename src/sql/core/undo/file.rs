@@ -18,7 +18,8 @@ const BACK: [&str; 5] = ["down", "downgrade", "revert", "rollback", "undo"];
 impl Name {
     fn of(file: &str) -> Self {
         let name = file.to_ascii_lowercase();
-        let stem = name.strip_suffix(".sql").unwrap_or(&name).trim_start_matches(|c: char| c.is_ascii_digit());
+        let stem =
+            original(name.strip_suffix(".sql").unwrap_or(&name)).trim_start_matches(|c: char| c.is_ascii_digit());
         let is_known = |word: &&str| FORWARD.contains(word) || BACK.contains(word);
         let dotted = stem.split('.').skip(1).find(is_known).map(|word| (stem.split('.').next().unwrap_or(stem), word));
         let last = stem.rsplit_once(['_', '-']).filter(|(_, word)| is_known(word));
@@ -30,6 +31,12 @@ impl Name {
     fn goes_back(&self) -> bool {
         BACK.contains(&self.word.as_str())
     }
+}
+
+/// Without what a file manager adds to a copy: ` (1)`, ` 2`, ` copy` or ` - copy`.
+fn original(stem: &str) -> &str {
+    let is_added = |word: &str| word == "copy" || word.chars().all(|c| c.is_ascii_digit() || "()-".contains(c));
+    stem.split_once(' ').filter(|(_, rest)| rest.split(' ').all(is_added)).map_or(stem, |(first, _)| first)
 }
 
 /// Whether a file's name says that it is an undo. `beside` has the names in its folder.

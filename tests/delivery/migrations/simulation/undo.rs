@@ -120,6 +120,9 @@ fn an_undo_file_is_known_by_its_name() {
         "2_parcels_down.sql",
         "2_down.sql",
         "2_a.down.postgres.sql",
+        "2_a.down (1).sql",
+        "2_a.down - Copy.sql",
+        "2_parcels_down copy 2.sql",
     ] {
         assert!(undo::is_file(file, beside), "{file}");
     }

@@ -1,6 +1,6 @@
 //! Files whose names begin with their order.
 
-use super::{File, Folder, Read, digits};
+use super::{File, Folder, Read, digits, is_foreign};
 use crate::{Style, undo};
 
 pub(super) fn fits(name: &str) -> bool {
@@ -27,15 +27,20 @@ pub(super) fn add<'a>(folder: &mut Folder<'a>, names: &[&'a str], is_atlas: bool
             {
                 continue;
             }
-            let is_foreign = is_atlas || twins.iter().any(|(_, twin)| undo::takes_back(twin, path));
+            let is_verbatim = is_atlas || twins.iter().any(|(_, twin)| undo::takes_back(twin, path));
             folder.files.push(File {
                 path,
                 order,
-                style: Style { variables: is_foreign.then_some(false), ..Style::default() },
+                style: Style { variables: is_verbatim.then_some(false), ..Style::default() },
             });
         }
     }
     check_order(folder, is_atlas, read);
+    // A plain file after the last one is for us.
+    let count = folder.files.iter().rposition(|file| is_foreign(file.path)).unwrap_or(0);
+    let plain = folder.files[..count].iter().skip_while(|file| !is_foreign(file.path));
+    let message = "it runs, though golang-migrate leaves it out; end its name in .up.sql, or list it in .dkignore";
+    folder.warnings.extend(plain.filter(|file| !is_foreign(file.path)).map(|file| (file.path, message.to_owned())));
 }
 
 /// Tells where the numbers give another order than the names were meant to.

@@ -61,10 +61,11 @@ fn what_cannot_run_as_its_tool_runs_it_is_named() {
         assert!(matches!(&faults[..], [(found, said)] if *found == path && said.contains(words)), "{faults:?}");
     }
     for (paths, words) in [
-        (["20260301120000_a.sql", "20260315_b.sql"], "runs before 20260301120000_a.sql"),
-        (["1_a.sql", "2026_03_01_120000_b.sql"], "its order is 2026"),
+        (&["20260301120000_a.sql", "20260315_b.sql"][..], "runs before 20260301120000_a.sql"),
+        (&["1_a.sql", "2026_03_01_120000_b.sql"], "its order is 2026"),
+        (&["1_a.up.sql", "2_b.sql", "3_c.up.sql", "4_d.sql"], "golang-migrate leaves it out"),
     ] {
-        let warnings = read(&paths).warnings;
+        let warnings = read(paths).warnings;
         assert!(matches!(&warnings[..], [(found, said)] if *found == paths[1] && said.contains(words)), "{warnings:?}");
     }
 }

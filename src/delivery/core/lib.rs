@@ -19,6 +19,7 @@ pub mod policy;
 pub mod promotion;
 pub mod reconcile;
 pub mod rights;
+mod spelling;
 pub mod stores;
 pub mod table;
 pub mod tree;

@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::document::Document;
 use super::{Contents, Files, Migration, ROOT, Store, contents, kind_at, references, resource, rules, schema};
+use crate::spelling;
 
 /// What lint found.
 #[derive(Debug, Default)]
@@ -85,6 +86,7 @@ impl Parsed {
         if path == ROOT && documents.len() != 1 {
             return Err(Fault::of(ROOT, format!("want one Transform, found {} documents", documents.len())));
         }
+        let mut spelt = spelling::documents(&text);
         for mut parsed in documents {
             let mut value = parsed.value.take();
             if let Some(found) = value["kind"].as_str().filter(|found| *found != kind) {
@@ -92,7 +94,10 @@ impl Parsed {
                 return Err(Fault::at(path, parsed.line(&["kind"]), message));
             }
             let document = Document::new(path, kind, parsed);
-            resource::conform(&mut value, schema, &text, "", &document);
+            for field in resource::respelt(&value, &spelt.next().unwrap_or_default()) {
+                document.warn(&field, resource::RESPELT);
+            }
+            resource::conform(&mut value, schema, "", &document);
             if kind == "Store" {
                 // This file reaches no cluster, but its copies in the cells do.
                 let faults = resource::spec_faults(kind, &value).into_iter();

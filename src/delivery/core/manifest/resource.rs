@@ -10,6 +10,8 @@ use super::document::Document;
 use super::{contents, schema, workload};
 use crate::api::{bounds, label};
 
+pub(super) const RESPELT: &str = "as a number this value changes its spelling; put it in quotes";
+
 static STORE: LazyLock<Value> = LazyLock::new(|| in_cluster("Store"));
 static DATA_SET: LazyLock<Value> = LazyLock::new(|| in_cluster("DataSet"));
 
@@ -40,13 +42,14 @@ fn in_cluster(kind: &str) -> Value {
 
 /// Checks an object of a cell, and leaves it as the API server takes it.
 ///
-/// `text` is that of its file. `within` is empty, or the way to the object with a dot at its end.
-pub(crate) fn check(kind: &str, object: &mut Value, text: &str, within: &str, document: &Document) {
+/// `spelt` is the same with its numbers as they are written. `within` is empty, or the way to the object with a dot at its end.
+pub(crate) fn check(kind: &str, object: &mut Value, spelt: &Value, within: &str, document: &Document) {
     let fault = |field: &str, message: &str| document.fault(&format!("{within}{field}"), message);
     if !object["metadata"]["version"].is_null() {
         fault("metadata.version", &format!("only a package has this field; use the label {}", label::VERSION));
     }
-    conform(object, if kind == "Store" { &STORE } else { &DATA_SET }, text, within, document);
+    respelt(object, spelt).for_each(|field| fault(&field, RESPELT));
+    conform(object, if kind == "Store" { &STORE } else { &DATA_SET }, within, document);
     let metadata = &object["metadata"];
     if !metadata["name"].as_str().is_some_and(dns::is_name) {
         fault("metadata.name", workload::NAME);
@@ -71,23 +74,19 @@ pub(crate) fn check(kind: &str, object: &mut Value, text: &str, within: &str, do
 }
 
 /// Gives a manifest the types of its schema, and reports what does not fit.
-pub(super) fn conform(value: &mut Value, schema: &Value, text: &str, within: &str, document: &Document) {
-    for (key, setting) in value["spec"]["connection"].as_object().into_iter().flatten() {
-        let is_kept = !setting.is_number() || is_spelt(text, key, &setting.to_string());
-        let field = format!("{within}spec.connection.{key}");
-        document.require(is_kept, &field, "as a number this value changes its spelling; put it in quotes");
-    }
+pub(super) fn conform(value: &mut Value, schema: &Value, within: &str, document: &Document) {
     contents::normalize(value);
     schema::conform(value, schema, within.trim_end_matches('.'), document);
 }
 
-/// Whether a file spells the number of a key as it is printed. `1.10`, `1e3` and `0x1F` are not.
-fn is_spelt(text: &str, key: &str, printed: &str) -> bool {
-    let is_gap = |c: char| c.is_whitespace() || ":,{}\"'".contains(c);
-    let words = text.split(is_gap).filter(|word| !word.is_empty());
-    let values = words.clone().zip(words.skip(1)).filter(|(name, _)| *name == key).map(|(_, value)| value);
-    let mut numbers = values.filter(|value| value.starts_with(|c: char| c.is_ascii_digit() || "+-.".contains(c)));
-    numbers.clone().next().is_none() || numbers.any(|value| value == printed)
+/// The fields of a connection whose numbers are printed otherwise than they are written, as `1.10` and `0x1F` are.
+pub(super) fn respelt(object: &Value, spelt: &Value) -> impl Iterator<Item = String> {
+    let differs = move |(key, setting): &(&String, &Value)| {
+        let (written, printed) = (spelt["spec"]["connection"][key].as_str(), setting.to_string());
+        setting.is_number() && written.is_some_and(|written| written != printed)
+    };
+    let settings = object["spec"]["connection"].as_object().into_iter().flatten();
+    settings.filter(differs).map(|(key, _)| format!("spec.connection.{key}"))
 }
 
 /// What the definition of the kind refuses beyond types, by field.

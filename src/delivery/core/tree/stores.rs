@@ -10,6 +10,7 @@ use crate::api::{API_VERSION, GROUP, bounds};
 use crate::manifest::document::Document;
 use crate::manifest::resource;
 use crate::policy::Cell;
+use crate::spelling;
 
 const KINDS: [&str; 2] = ["Store", "DataSet"];
 /// Metadata that `kubectl get` prints, and that a write must not carry.
@@ -43,10 +44,11 @@ pub fn read<'a>(files: impl IntoIterator<Item = (&'a str, &'a str)>, cell: &Cell
             warnings.push(Fault::of(path, "the file holds no object"));
         }
         faults.extend(malformed);
+        let mut spelt = spelling::documents(text);
         for mut parsed in documents {
             let object = parsed.value.take();
             let document = Document::new(path, "object", parsed);
-            reader.add(object, text, "", &document);
+            reader.add(object, &spelt.next().unwrap_or_default(), "", &document);
             faults.extend(document.faults.into_inner());
             warnings.extend(document.warnings.into_inner());
         }
@@ -64,12 +66,12 @@ struct Reader {
 
 impl Reader {
     /// `within` is empty, or the way to an item of a List with a dot at its end.
-    fn add(&mut self, mut object: Value, text: &str, within: &str, document: &Document) {
+    fn add(&mut self, mut object: Value, spelt: &Value, within: &str, document: &Document) {
         let field = |name: &str| format!("{within}{name}");
         let [version, kind] = ["apiVersion", "kind"].map(|key| object[key].as_str().unwrap_or_default().to_owned());
         if let Some(items) = object.get_mut("items").and_then(Value::as_array_mut).filter(|_| kind.ends_with("List")) {
             for (index, item) in items.drain(..).enumerate() {
-                self.add(item, text, &field(&format!("items[{index}].")), document);
+                self.add(item, &spelt["items"][index], &field(&format!("items[{index}].")), document);
             }
             return;
         }
@@ -95,7 +97,7 @@ impl Reader {
                 "uid, ownerReferences and other fields of one cluster are left out; remove them for Flux or Argo CD";
             document.warn(&field("metadata"), message);
         }
-        resource::check(&kind, &mut object, text, within, document);
+        resource::check(&kind, &mut object, spelt, within, document);
         let (namespace, given) = (self.namespace.as_str(), &object["metadata"]["namespace"]);
         let message = format!("want the cell's namespace {namespace:?} or none");
         document.require(given.is_null() || given == namespace, &field("metadata.namespace"), &message);

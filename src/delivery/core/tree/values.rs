@@ -10,6 +10,7 @@ use saphyr_parser::{Event, Parser, ScalarStyle};
 use serde_json::{Map, Value};
 
 use super::Pin;
+use crate::spelling::{after_properties, quote_numbers};
 
 pub(super) const VERSION: &str = "appVersion";
 pub(super) const DIGEST: &str = "digest";
@@ -51,24 +52,9 @@ pub(super) fn parse(path: &str, text: &str) -> Result<(Map<String, Value>, Docum
     Ok((values, document))
 }
 
-/// The same with each number as the text that spells it. As numbers, `1.10` and `0x1F` would become `1.1` and `31`.
+/// The same with each number as the text that spells it.
 pub(super) fn spelt(path: &str, text: &str) -> Result<Map<String, Value>, Fault> {
-    let text = text.trim_start_matches(BYTE_ORDER_MARK);
-    // The parser counts characters.
-    let offsets: Vec<usize> = text.char_indices().map(|(at, _)| at).collect();
-    let (mut quoted, mut done) = (String::new(), 0);
-    for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
-        let (Event::Scalar(word, ScalarStyle::Plain, _, None), Some(start)) = (event, offsets.get(span.start.index()))
-        else {
-            continue;
-        };
-        let at = text.len() - after_properties(&text[*start..]).len();
-        if at >= done && text[at..].starts_with(&*word) && document::parse_value(&word).is_ok_and(|it| it.is_number()) {
-            quoted.extend([&text[done..at], "'", &word, "'"]);
-            done = at + word.len();
-        }
-    }
-    Ok(parse(path, &(quoted + &text[done..]))?.0)
+    Ok(parse(path, &quote_numbers(text))?.0)
 }
 
 fn merge(mapping: &mut Map<String, Value>) {
@@ -191,12 +177,4 @@ impl Entry {
         let literal = if let Event::Scalar(value, ..) = event { Some(value.to_string()) } else { None };
         Self { key, start, value, literal }
     }
-}
-
-/// The span of a node begins with its anchor and its tag.
-fn after_properties(mut node: &str) -> &str {
-    while node.starts_with(['&', '!']) {
-        node = node.trim_start_matches(|c: char| !c.is_whitespace()).trim_start();
-    }
-    node
 }

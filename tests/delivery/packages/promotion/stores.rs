@@ -37,6 +37,12 @@ fn lint_and_export_agree_on_a_connection() {
     for changed in ["1.10", "1e3", "0x1F"] {
         both(&format!("a: {changed}"), 2, &[".yaml:4: spec.connection.a", "put it in quotes"]);
     }
+    tree.pkg(&format!("lint {}", source.path().display())).fails(0, &["warning", "put it in quotes"]);
+    both("a: &n 1.10", 2, &["spec.connection.a", "put it in quotes"]);
+    let store = |name, rest| object("Store", &format!("name: {name}"), &format!("connector: s3, connection: {rest}"));
+    export(&tree, &[store("a", "{v: 1.1}"), store("b", "{v: 1.10}")].join("---\n"))
+        .fails(2, &[":9: spec.connection.v"]);
+    export(&tree, &format!("# v: 2.0\n{}", store("a", "{v: &n 5}"))).ok();
     for nested in ["[b]", "{b: c}"] {
         both(&format!("a: {nested}"), 2, &[".yaml:4: spec.connection.a: want a string"]);
     }

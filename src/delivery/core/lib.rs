@@ -9,6 +9,7 @@ use kube_core as core;
 pub mod api;
 pub mod config;
 pub mod install;
+pub mod label_syntax;
 pub mod lineage;
 pub mod manifest;
 pub mod metrics;

@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::document::Document;
 use super::{contents, schema, workload};
 use crate::api::{bounds, label};
+use crate::label_syntax::{KEY, VALUE, is_annotation_key, is_key, is_value};
 
 pub(super) const RESPELT: &str = "as a number this value changes its spelling; put it in quotes";
 
@@ -50,26 +51,41 @@ pub(crate) fn check(kind: &str, object: &mut Value, spelt: &Value, within: &str,
     }
     respelt(object, spelt).for_each(|field| fault(&field, RESPELT));
     conform(object, if kind == "Store" { &STORE } else { &DATA_SET }, within, document);
-    let metadata = &object["metadata"];
-    if !metadata["name"].as_str().is_some_and(dns::is_name) {
-        fault("metadata.name", workload::NAME);
-    }
-    for list in ["labels", "annotations"] {
-        for (key, value) in metadata[list].as_object().into_iter().flatten() {
-            let value = value.as_str().unwrap_or_default();
-            // Only an annotation may have capitals in its prefix.
-            if !is_key(&if list == "labels" { key.clone() } else { key.to_lowercase() }) {
-                fault(
-                    &format!("metadata.{list}.{key}"),
-                    &format!("want a key as [DOMAIN/]NAME, with a NAME of {WORD}"),
-                );
-            } else if list == "labels" && !value.is_empty() && !is_word(value) {
-                fault(&format!("metadata.{list}.{key}"), &format!("want {WORD}"));
-            }
-        }
-    }
+    check_metadata(&object["metadata"], &|field, message| fault(&format!("metadata.{field}"), message));
     for (field, message) in spec_faults(kind, object) {
         fault(&field, &message);
+    }
+}
+
+fn check_metadata(metadata: &Value, fault: &dyn Fn(&str, &str)) {
+    if !metadata["name"].as_str().is_some_and(dns::is_name) {
+        fault("name", workload::NAME);
+    }
+    let prefix = metadata["generateName"].as_str().unwrap_or_default();
+    if !prefix.is_empty() && !dns::is_name(prefix.trim_end_matches('-')) {
+        fault("generateName", "it has no effect beside a name; remove it");
+    }
+    let entries = |list: &str| metadata[list].as_object().into_iter().flatten();
+    for (key, value) in entries("labels") {
+        if !is_key(key) {
+            fault(&format!("labels.{key}"), KEY);
+        } else if !is_value(value.as_str().unwrap_or_default()) {
+            fault(&format!("labels.{key}"), VALUE);
+        }
+    }
+    for (key, _) in entries("annotations").filter(|(key, _)| !is_annotation_key(key)) {
+        fault(&format!("annotations.{key}"), KEY);
+    }
+    let size = |(key, value): (&String, &Value)| key.len() + value.as_str().map_or(0, str::len);
+    if entries("annotations").map(size).sum::<usize>() > 256 << 10 {
+        fault("annotations", "may have 256 KiB at most");
+    }
+    let finalizers: Vec<_> =
+        metadata["finalizers"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
+    if let Some(index) = finalizers.iter().position(|name| !is_key(name)) {
+        fault(&format!("finalizers[{index}]"), KEY);
+    } else if finalizers.contains(&"orphan") && finalizers.contains(&"foregroundDeletion") {
+        fault("finalizers", "want orphan or foregroundDeletion, not both");
     }
 }
 
@@ -107,16 +123,4 @@ pub(super) fn spec_faults(kind: &str, object: &Value) -> Vec<(String, String)> {
         require(given == 1, &field, "want exactly one of secretRef and configMapRef");
     }
     faults
-}
-
-const WORD: &str = "at most 63 letters, digits and inner \"-\", \"_\" or \".\"";
-
-fn is_word(text: &str) -> bool {
-    let is_plain = |c: char| c.is_ascii_alphanumeric();
-    let has_ends = text.starts_with(is_plain) && text.ends_with(is_plain);
-    text.len() <= 63 && has_ends && text.chars().all(|c| is_plain(c) || "-_.".contains(c))
-}
-
-fn is_key(text: &str) -> bool {
-    text.split_once('/').map_or(is_word(text), |(domain, name)| dns::is_name(domain) && is_word(name))
 }

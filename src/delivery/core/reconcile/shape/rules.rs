@@ -6,9 +6,10 @@ use bko_core::dns;
 use k8s_openapi::api::core::v1::{EnvVar, EnvVarSource, ResourceFieldSelector, Toleration};
 
 use crate::api::{GROUP, PackageDeploymentSpec, label};
+use crate::label_syntax::{KEY, VALUE, is_annotation_key, is_key, is_plain, is_value};
+use crate::reconcile::settings::CONTAINER;
 
-const KEY: &str = "want [DOMAIN/]NAME, where NAME has 1 to 63 letters, digits and inner \"-\", \"_\" or \".\"";
-const VALUE: &str = "want at most 63 letters, digits and inner \"-\", \"_\" or \".\"";
+const APP_ARMOR: &str = "container.apparmor.security.beta.kubernetes.io";
 /// Kubernetes allows an object 256 KiB, and a Deployment keeps its last good template in an annotation.
 const ANNOTATION_KIB: usize = 64;
 /// Ours, and those by which Kubernetes' controllers find their pods.
@@ -43,13 +44,7 @@ pub fn faults(spec: &PackageDeploymentSpec) -> Vec<String> {
         }
     }
     for (key, value) in &spec.pod_annotations {
-        if !is_key(&key.to_ascii_lowercase()) {
-            faults.push(format!("spec.podAnnotations: key {key:?}: {KEY}"));
-        } else if is_below(key, GROUP) || key == "kubernetes.io/config.mirror" {
-            faults.push(format!("spec.podAnnotations: a controller sets the annotation {key:?}; choose another key"));
-        } else if key == "controller.kubernetes.io/pod-deletion-cost" && !is_int32(value) {
-            faults.push(format!("spec.podAnnotations: value {value:?} of {key:?}: want a whole number of 32 bits"));
-        }
+        faults.extend(annotation(key, value).map(|fault| format!("spec.podAnnotations: {fault}")));
     }
     if spec.pod_annotations.iter().map(|(key, value)| key.len() + value.len()).sum::<usize>() > ANNOTATION_KIB * 1024 {
         faults.push(format!("spec.podAnnotations: may have {ANNOTATION_KIB} KiB at most"));
@@ -63,6 +58,29 @@ pub fn faults(spec: &PackageDeploymentSpec) -> Vec<String> {
         faults.extend(fault.map(|fault| format!("spec.env: variable {:?}: {fault}", entry.name)));
     }
     faults
+}
+
+fn annotation(key: &str, value: &str) -> Option<String> {
+    let is_profile = ["", "runtime/default", "unconfined"].contains(&value) || value.starts_with("localhost/");
+    Some(match key.split_once('/').unwrap_or_default() {
+        _ if !is_annotation_key(key) => format!("key {key:?}: {KEY}"),
+        (GROUP, _) | ("kubernetes.io", "config.mirror") => {
+            format!("a controller sets the annotation {key:?}; choose another key")
+        }
+        ("controller.kubernetes.io", "pod-deletion-cost") if !is_int32(value) => {
+            format!("value {value:?} of {key:?}: want a whole number of 32 bits")
+        }
+        (APP_ARMOR, name) if name != CONTAINER => format!("key {key:?}: the container is called {CONTAINER:?}"),
+        (APP_ARMOR, _) if !is_profile => {
+            format!("value {value:?} of {key:?}: want runtime/default, unconfined or localhost/NAME")
+        }
+        ("seccomp.security.alpha.kubernetes.io", "pod")
+        | ("container.seccomp.security.alpha.kubernetes.io", _)
+        | ("scheduler.alpha.kubernetes.io", "tolerations") => {
+            format!("key {key:?}: Kubernetes checks this annotation, and no longer follows it; remove it")
+        }
+        _ => return None,
+    })
 }
 
 fn toleration(toleration: &Toleration) -> Option<String> {
@@ -118,7 +136,7 @@ fn source(from: &EnvVarSource) -> Option<String> {
             let key = |map: &str| path.strip_prefix(map)?.strip_prefix("['")?.strip_suffix("']");
             let is_known = FIELD_PATHS.contains(&path)
                 || key("metadata.labels").is_some_and(is_key)
-                || key("metadata.annotations").is_some_and(|key| is_key(&key.to_ascii_lowercase()));
+                || key("metadata.annotations").is_some_and(is_annotation_key);
             let is_valid = is_known && matches!(field.api_version.as_deref(), None | Some("" | "v1"));
             let paths = FIELD_PATHS.join(", ");
             (!is_valid).then(|| {
@@ -154,21 +172,8 @@ fn is_below(key: &str, domain: &str) -> bool {
     key.split_once('/').is_some_and(|(prefix, _)| prefix == domain)
 }
 
-fn is_key(key: &str) -> bool {
-    let (prefix, name) = key.split_once('/').map_or((None, key), |(prefix, name)| (Some(prefix), name));
-    prefix.is_none_or(dns::is_name) && !name.is_empty() && is_value(name)
-}
-
-fn is_value(text: &str) -> bool {
-    text.len() <= 63 && is_plain(text) && text.trim_matches(['-', '_', '.']) == text
-}
-
 fn is_data_key(text: &str) -> bool {
     (1..=253).contains(&text.len()) && is_plain(text) && text != "." && !text.starts_with("..")
-}
-
-fn is_plain(text: &str) -> bool {
-    text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
 }
 
 fn is_int32(text: &str) -> bool {

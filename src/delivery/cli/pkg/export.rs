@@ -85,6 +85,11 @@ pub fn run(args: &ExportArgs, global: &Global) -> Result<(), Failure> {
         None => &environment.cells[..],
         named => std::slice::from_ref(environment.cell(named).map_err(|fault| usage(anyhow!(fault)))?),
     };
+    if args.cell.is_none() {
+        for warning in unlisted(environment, &files::list(&args.dir, cell_folder(name, "").trim_end_matches('/'))?) {
+            report::message(global, &format!("warning: {warning}"));
+        }
+    }
     let mut documents = Vec::new();
     for cell in cells {
         let objects = args.objects(&tree, environment, cell, global)?;
@@ -195,6 +200,15 @@ impl ExportArgs {
 fn packages<'a>(apps: &str, paths: &'a [String]) -> BTreeSet<&'a str> {
     let files = paths.iter().filter_map(|path| path[apps.len() + 1..].rsplit_once('/'));
     files.filter(|(_, file)| ["values.yaml", "packagedeployment.yaml"].contains(file)).map(|(name, _)| name).collect()
+}
+
+/// The folders among an environment's cells that it does not list.
+fn unlisted(environment: &Environment, paths: &[String]) -> Vec<Fault> {
+    let cells = cell_folder(&environment.name, "");
+    let names: BTreeSet<_> =
+        paths.iter().filter_map(|path| Some(path.strip_prefix(&cells)?.split_once('/')?.0)).collect();
+    let names = names.into_iter().filter(|name| environment.cells.iter().all(|cell| cell.name != *name));
+    names.map(|name| Fault::of(format!("{cells}{name}"), "is left out; environments.yaml has no such cell")).collect()
 }
 
 /// The YAML files of a cell that lie where none is read, such as `store/a.yaml` or `apps/a/values.yml`.

@@ -107,7 +107,9 @@ items:
     for path in ["stores/b.json", "stores/.gitkeep", "stores/c.yaml", "store/d.yaml", "apps/e/values.yml"] {
         tree.write(&format!("{CELL}/{path}"), "");
     }
+    tree.write(&format!("{CELL}-old/stores/a.yaml"), "");
     let warnings = [
+        "c0-old: is left out; environments.yaml has no such cell",
         "a.yaml:6: items[0].metadata: uid",
         "a.yaml:11: items[1].kind: Secret is left out",
         "b.json: is left out",

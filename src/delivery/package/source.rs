@@ -180,6 +180,11 @@ impl Source {
         paths.filter(|path| !self.imported.contains_key(*path))
     }
 
+    /// The data sets that come from the project, by their paths from the package's folder.
+    pub fn imported(&self) -> impl Iterator<Item = &str> {
+        self.imported.values().map(String::as_str)
+    }
+
     /// The files of `store/`, each with its path.
     pub fn stores(&self) -> impl Iterator<Item = (&str, &[u8])> {
         self.linted.iter().filter(|(path, _)| source::is_store(path)).map(|(path, bytes)| (&**path, &**bytes))

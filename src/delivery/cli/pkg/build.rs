@@ -142,6 +142,11 @@ impl SourceArgs {
             let changed = git(folder, &["status", "--porcelain", "--untracked-files=normal", "."])?;
             ensure!(changed.is_empty(), "--git-stamp needs a clean folder; commit or remove these changes:\n{changed}");
             ensure_tracked(folder, source)?;
+            for path in source.imported() {
+                let changed =
+                    git(folder, &["--literal-pathspecs", "status", "--porcelain", "-uall", "--ignored", "--", path])?;
+                ensure!(changed.is_empty(), "--git-stamp packs only what Git has; commit the data set {path}");
+            }
             revision = Some(git(folder, &["rev-parse", "HEAD"])?);
             seconds = git(folder, &["log", "-1", "--no-show-signature", "--format=%ct"])?.parse()?;
         }

@@ -83,6 +83,12 @@ fn data_sets_come_from_the_project_unless_the_package_or_the_cell_has_them() {
     let script = "bko-install pkg pull out got >&2; cd got/dataset; ls; cat * | grep -c right";
     assert_eq!(shell(project.path(), script), "far.yaml\nflat.yaml\nmine.yaml\nnear.yaml\n4\n");
 
+    shell(project.path(), "git init -q; git add .; git -c user.name=a -c user.email=a@example.com commit -qm one");
+    pkg(project.path(), "build transforms/p --git-stamp --layout out").ok();
+    project.write("datasets/far/dk.yaml", dataset("far", "store: depot, table: edited"));
+    pkg(project.path(), "build transforms/p --git-stamp --layout out")
+        .fails(2, &["commit the data set ../../datasets/far"]);
+
     project.write("datasets/far/dk.yaml", dataset("far", "store: depot, tabel: t"));
     pkg(project.path(), "lint transforms/p").fails(2, &["../../datasets/far/dk.yaml:4: spec.tabel: unknown field"]);
     pkg(project.path(), "lint datasets/near").fails(2, &["dk.yaml:2", "belongs in dataset/ of a Transform"]);

@@ -128,8 +128,10 @@ fn connector<'a>(parsed: &'a Parsed, store: &str) -> Option<&'a ConnectorSpec> {
 
 /// Checks sorted migrations, and adds their engines.
 pub(super) fn migrations(parsed: &Parsed, mut all: Vec<Migration>, faults: &mut Vec<Fault>) -> Vec<Migration> {
-    for Migration { engine, store, path, .. } in &mut all {
-        faults.extend(defined_store(parsed, store).err().map(|message| Fault::of(path.as_str(), message)));
+    for first in all.chunk_by(|a, b| a.store == b.store).map(|of_store| &of_store[0]) {
+        faults.extend(defined_store(parsed, &first.store).err().map(|message| Fault::of(&first.path, message)));
+    }
+    for Migration { engine, store, .. } in &mut all {
         *engine =
             connector(parsed, store).map(|connector| &connector.r#type).or(connector_name(parsed, store)).cloned();
     }

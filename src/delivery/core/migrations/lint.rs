@@ -58,15 +58,26 @@ pub(crate) fn forward(all: Vec<Migration>, files: &Files, report: &mut Report) -
 /// Adds the findings of all migrations of a package.
 pub(crate) fn check_all(contents: &Contents, files: &Files, report: &mut Report) {
     let settings = contents.transform.spec.migrations.as_ref();
-    contents.migrations.iter().for_each(|migration| check_with(migration, settings, &files[&migration.path], report));
+    for of_store in contents.migrations.chunk_by(|a, b| a.store == b.store) {
+        for (index, migration) in of_store.iter().enumerate() {
+            check_with(migration, settings, &files[&migration.path], index == 0, report);
+        }
+    }
 }
 
 /// Adds the faults and warnings of one file.
 pub fn check(migration: &Migration, bytes: &[u8], report: &mut Report) {
-    check_with(migration, None, bytes, report);
+    check_with(migration, None, bytes, true, report);
 }
 
-fn check_with(migration: &Migration, settings: Option<&MigrationSettings>, bytes: &[u8], report: &mut Report) {
+/// What holds for a whole store is said only of its first file.
+fn check_with(
+    migration: &Migration,
+    settings: Option<&MigrationSettings>,
+    bytes: &[u8],
+    is_first: bool,
+    report: &mut Report,
+) {
     let path = &migration.path;
     let located = |problem: &Problem| match problem.located() {
         Some((line, message)) => Fault::at(path, line, message),
@@ -77,7 +88,8 @@ fn check_with(migration: &Migration, settings: Option<&MigrationSettings>, bytes
         Err(problems) => return report.faults.extend(problems.iter().map(located)),
     };
     if migration.engine.is_none() {
-        report.warnings.push(Fault::of(path, "its engine is not known; define the store in store/ for a full check"));
+        let message = "its engine is not known; define the store in store/ for a full check";
+        report.warnings.extend(is_first.then(|| Fault::of(path, message)));
     } else {
         let message = "this statement cannot be repeated, so a lost connection may need `migrate resolve`; \
                        use IF [NOT] EXISTS or OR REPLACE where it has such a form";

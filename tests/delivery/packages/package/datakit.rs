@@ -95,3 +95,13 @@ fn data_sets_come_from_the_project_unless_the_package_or_the_cell_has_them() {
     project.write("transforms/.git/HEAD", "");
     pkg(project.path(), "lint transforms/p").fails(0, &["nothing in dataset/ defines \"far\""]);
 }
+
+#[test]
+fn a_store_that_a_long_history_lacks_is_named_once() {
+    let source = Source::new("a", "1.0.0");
+    for order in 1..=3 {
+        source.write(&format!("migrations/depot/shop/{order}.sql"), "SELECT 1");
+    }
+    let said = pkg(source.path(), "lint").fails(2, &["1.sql: nothing in store/", "1.sql: its engine"]).stderr;
+    assert!(!said.contains("2.sql"), "{said}");
+}

@@ -54,6 +54,7 @@ pub enum MigrateCommand {
         args: DecisionArgs,
     },
     /// Record all migrations up to an order as applied, for a database that has their schema
+    #[command(mut_arg("reason", |it| it.required(false).required_unless_present("dry_run").default_value_if("dry_run", "true", "")))]
     Baseline {
         /// The highest order that the database has
         #[arg(required_unless_present = "from", conflicts_with_all = ["from", "table", "dry_run"])]

@@ -124,12 +124,13 @@ pub(super) async fn goose_and_golang_migrate_are_taken_over_halfway(cluster: Arc
         site.waits_for(tool, database).await?;
     }
     site.migrate(2, "baseline --from goose --reason=moved").await?;
+    assert!(site.migrate(2, "baseline --from goose --database any").await?.contains("--reason"));
     let baseline = |tool: &str, database: &str| format!("baseline --from {tool} --database {database} --reason=moved");
     assert!(site.migrate(5, &baseline("golang-migrate", &folders[1].1)).await?.contains("dirty: 2 has failed"));
     assert!(site.migrate(5, &baseline("flyway", &folders[0].1)).await?.contains("no table \"flyway_schema_history\""));
     site.postgres.sql(&folders[1].1, "UPDATE schema_migrations SET dirty = false").await?;
     for (tool, database) in &folders {
-        let shown = site.migrate(0, &format!("{} --dry-run", baseline(tool, database))).await?;
+        let shown = site.migrate(0, &format!("baseline --from {tool} --database {database} --dry-run")).await?;
         assert!(shown.contains("02_greeting") && !shown.contains("03_large"), "{shown}");
         assert_eq!(site.postgres.sql(database, "SELECT to_regclass('_bko_migrations')").await?, "");
         assert!(

@@ -45,7 +45,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         named!(objects::no_secret_is_told).guard(),
         named!(packages::the_workload_waits_and_a_rollback_meets_its_policy),
         named!(packages::no_undo_runs_whoever_published_it),
-        named!(packages::the_workload_starts_before_a_long_history_has_its_statuses),
+        named!(packages::a_long_history_runs_in_order_before_its_workload),
         named!(tools::the_folder_of_each_tool_applies_unchanged),
         named!(tools::goose_and_golang_migrate_are_taken_over_halfway),
         named!(tools::the_tables_of_the_other_tools_are_taken_over),

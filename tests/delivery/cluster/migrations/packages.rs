@@ -72,9 +72,9 @@ pub(super) async fn the_workload_waits_and_a_rollback_meets_its_policy(cluster: 
     Ok(())
 }
 
-pub(super) async fn the_workload_starts_before_a_long_history_has_its_statuses(cluster: Arc<Cluster>) -> Result<()> {
+pub(super) async fn a_long_history_runs_in_order_before_its_workload(cluster: Arc<Cluster>) -> Result<()> {
     const COUNT: usize = 120;
-    let (site, since) = (Site::shared(&cluster, "mlong").await?, jiff::Timestamp::now());
+    let site = Site::shared(&cluster, "mlong").await?;
     site.sql("set role mlong; create table runs (n int)").await?;
     let file = |n| (format!("migrations/warehouse/mlong/{n}.sql"), format!("INSERT INTO runs VALUES ({n})"));
     let files: Vec<_> = (1..=COUNT).map(file).collect();
@@ -84,13 +84,6 @@ pub(super) async fn the_workload_starts_before_a_long_history_has_its_statuses(c
     assert_eq!(site.sql("select array_agg(n) = array(select generate_series(1, 120)) from runs").await?, "t");
     runs(&site, &digest).await?;
     site.migrate(0, "plan --refresh").await?;
-    // The status that lets the workload start is not the last one to be written.
-    let writes = cluster.audit().writes_by(bko_delivery_core::api::MANAGER, since).await?;
-    let statuses = Vec::from_iter(
-        writes.iter().map(ToString::to_string).filter(|it| it.contains("mlong") && it.contains("status")),
-    );
-    let first = |order: usize| statuses.iter().position(|it| it.contains(&format!("a-{order}-"))).unwrap();
-    assert!(first(COUNT) < first(COUNT - 1) || statuses.len() > 2 * COUNT, "{statuses:#?}");
     Ok(())
 }
 

@@ -27,6 +27,25 @@ pub(crate) async fn migrations_and_ledger_follow_the_schema(mut database: Databa
     Ok(())
 }
 
+pub(crate) async fn a_history_that_began_in_public_goes_on_there(mut database: Database) -> Result<()> {
+    let (old, name) = (database.wanted(&["CREATE TABLE a ()", "CREATE TABLE b ()"]), database.target.database.clone());
+    database.apply(&old[..1]).await?;
+    // As an executable wrote it that knew no schemas.
+    database.sql("UPDATE _bko_migrations SET detail = (detail::jsonb - 'trimmed')::json").await?;
+    database.sql(&format!("GRANT CREATE ON DATABASE {name} TO app")).await?;
+    let mut new = database.wanted(&["CREATE TABLE c ()"]);
+    new[0].name = "other".to_owned();
+    database.scope.search_path = vec!["sales".to_owned()];
+    for wanted in [new, old] {
+        database.scope.migrations = wanted.iter().map(|it| (it.order, it.name.clone())).collect();
+        database.apply(&wanted).await?;
+    }
+    let tables = "SELECT string_agg(schemaname || '.' || tablename, ' ' ORDER BY tablename) FROM pg_tables
+                  WHERE tablename IN ('a', 'b', 'c')";
+    assert_eq!(database.sql(tables).await?, "public.a public.b sales.c");
+    Ok(())
+}
+
 pub(crate) async fn default_grants_do_not_open_the_ledger(database: Database) -> Result<()> {
     database.sql("CREATE ROLE anon; ALTER DEFAULT PRIVILEGES FOR ROLE app GRANT ALL ON TABLES TO anon, public").await?;
     database.apply(&database.wanted(&["CREATE TABLE parcels ()"])).await?;

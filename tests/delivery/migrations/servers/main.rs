@@ -61,6 +61,7 @@ fn main() -> ExitCode {
         on!([Postgres], sessions::a_dump_gives_its_schema_and_keeps_the_timeout),
         on!([Postgres], sessions::a_transaction_timeout_ends_no_session),
         on!([Postgres, Pooled], hosted::migrations_and_ledger_follow_the_schema),
+        on!([Postgres], hosted::a_history_that_began_in_public_goes_on_there),
         on!([Postgres], hosted::default_grants_do_not_open_the_ledger).into_iter().map(Test::guard).collect(),
         on!([Old], hosted::a_replicated_database_gets_a_ledger_without_a_path),
         on!(all, hosted::another_tool_s_table_is_read),

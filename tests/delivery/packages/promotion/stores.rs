@@ -97,7 +97,7 @@ kind: List
 items:
 - apiVersion: datakit.infoblox.dev/v1alpha1
   kind: Store
-  metadata: {name: a, namespace: dk-c0, uid: u, resourceVersion: '1', generation: 2, creationTimestamp: t}
+  metadata: {name: a, namespace: dk-c0, uid: u, ownerReferences: [{}], resourceVersion: '1', generation: 2, creationTimestamp: t}
   spec:
     connector: postgres
   status: {ready: true}

@@ -262,7 +262,9 @@ impl Engine for Postgres {
                 }
                 _ => String::new(),
             };
-            return Ok(Outcome::Failed(format!("statement {number}: {message}{advice}")));
+            // Each item of `statements` begins in a line 1 of its own.
+            let line = if query.line > 1 { format!("line {}, ", query.line) } else { String::new() };
+            return Ok(Outcome::Failed(format!("{line}statement {number}: {message}{advice}")));
         }
         // Deferred triggers still need the file's settings and tables.
         let is_changed = !settings.is_empty() || queries.iter().any(|query| query.changes_session);

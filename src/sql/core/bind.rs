@@ -36,6 +36,8 @@ pub struct Bound {
 pub struct Query {
     /// It holds secrets.
     pub text: String,
+    /// Where it begins in its text, from 1.
+    pub line: usize,
     /// The [`fingerprint`] of the index that it builds or the table that it mutates.
     pub subject: Option<String>,
     /// The isolation level that its transaction must begin with.
@@ -49,7 +51,7 @@ pub struct Query {
 impl Query {
     /// A statement that stands alone.
     pub fn new(text: String) -> Self {
-        Self { text, subject: None, isolation: None, changes_session: false, settings: Default::default() }
+        Self { text, line: 1, subject: None, isolation: None, changes_session: false, settings: Default::default() }
     }
 
     /// The earlier statements of its file that set something for the session. They hold secrets.
@@ -122,6 +124,7 @@ fn query(
     variables: Option<&BTreeMap<String, String>>,
 ) -> Result<Query, Problem> {
     let with = |text, subject: Option<&str>| Query {
+        line: statement.line,
         subject: subject.map(fingerprint),
         isolation: statement.form.traits.isolation,
         changes_session: statement.form.traits.session != Session::Nothing,

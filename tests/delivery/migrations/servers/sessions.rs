@@ -15,7 +15,9 @@ pub(crate) async fn a_setting_holds_for_its_file_and_no_longer(database: Databas
          CREATE TABLE u (a int); CREATE INDEX CONCURRENTLY ON u (a); {note}; SELECT ${{LATER}}"
     );
     // It fails after the index, and goes on in another session.
-    database.expect(&database.wanted(&[first.replace("${LATER}", "1 / 0")]), "ExecutionFailed", "statement 7").await?;
+    database
+        .expect(&database.wanted(&[first.replace("${LATER}", "1 / 0")]), "ExecutionFailed", "line 2, statement 7")
+        .await?;
     let temporary = "CREATE TEMP TABLE scratch AS SELECT 1; TABLE scratch";
     database.apply(&database.wanted(&[&first.replace("${LATER}", "1"), temporary, temporary, note])).await?;
     assert_eq!(database.sql("SELECT v FROM t").await?, "other 7MB\n\"$user\", public 4MB");

@@ -18,11 +18,12 @@ const BACK: [&str; 5] = ["down", "downgrade", "revert", "rollback", "undo"];
 impl Name {
     fn of(file: &str) -> Self {
         let name = file.to_ascii_lowercase();
-        let stem =
-            original(name.strip_suffix(".sql").unwrap_or(&name)).trim_start_matches(|c: char| c.is_ascii_digit());
+        let stem = name.strip_suffix(".sql").unwrap_or(&name).trim_start_matches(|c: char| c.is_ascii_digit());
         let is_known = |word: &&str| FORWARD.contains(word) || BACK.contains(word);
-        let dotted = stem.split('.').skip(1).find(is_known).map(|word| (stem.split('.').next().unwrap_or(stem), word));
-        let last = stem.rsplit_once(['_', '-']).filter(|(_, word)| is_known(word));
+        let mut parts = stem.split('.');
+        let first = parts.next().unwrap_or(stem);
+        let dotted = parts.map(direction).find(is_known).map(|word| (first, word));
+        let last = original(stem).rsplit_once(['_', '-']).filter(|(_, word)| is_known(word));
         let (title, word) = dotted.or(last).unwrap_or((stem, ""));
         let title = title.trim_start_matches(['_', '-']).to_owned();
         Self { title, word: word.to_owned(), is_dotted: dotted.is_some() }
@@ -33,10 +34,16 @@ impl Name {
     }
 }
 
-/// Without what a file manager adds to a copy: ` (1)`, ` 2`, ` copy` or ` - copy`.
+/// A part between dots, without what follows a word such as `down` in `down (1)` or `down_old`.
+fn direction(part: &str) -> &str {
+    part.split(|c: char| !c.is_ascii_alphabetic()).next().filter(|word| BACK.contains(word)).unwrap_or(part)
+}
+
+/// Without what a file manager adds to a copy: ` (1)`, ` copy 2` or ` - copy`.
 fn original(stem: &str) -> &str {
-    let is_added = |word: &str| word == "copy" || word.chars().all(|c| c.is_ascii_digit() || "()-".contains(c));
-    stem.split_once(' ').filter(|(_, rest)| rest.split(' ').all(is_added)).map_or(stem, |(first, _)| first)
+    let end = ["(", " - copy", " copy"].iter().find_map(|added| stem.rfind(added).map(|at| (at, at + added.len())));
+    let is_number = |rest: &str| rest.chars().all(|c| c.is_ascii_digit() || " )".contains(c));
+    end.filter(|(_, after)| is_number(&stem[*after..])).map_or(stem, |(at, _)| stem[..at].trim_end())
 }
 
 /// Whether a file's name says that it is an undo. `beside` has the names in its folder.

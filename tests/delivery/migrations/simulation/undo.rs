@@ -111,6 +111,7 @@ fn an_undo_file_is_known_by_its_name() {
     assert!(undo::is_file("2_drop_a_down.sql", ["1_create_a_up.sql"]));
     assert!(undo::takes_back("1_drop.down.sql", "1_make.up.sql") && undo::takes_back("1_a_undo.sql", "1_a.sql"));
     assert!(undo::takes_back("1_undo_a.sql", "1_a.sql") && undo::takes_back("1_drop_down.sql", "1_make_up.sql"));
+    assert!(undo::is_file("2_step 1_down.sql", ["1_step 1.sql"]) && !undo::is_file("2_rollback 2024.sql", beside));
     assert!(!undo::takes_back("5_add_can_undo.sql", "5_add_index.sql"));
     for file in [
         "2_x.down.sql",
@@ -121,7 +122,10 @@ fn an_undo_file_is_known_by_its_name() {
         "2_down.sql",
         "2_a.down.postgres.sql",
         "2_a.down (1).sql",
-        "2_a.down - Copy.sql",
+        "2_a b.down(1).sql",
+        "2_a.down - Kopie.sql",
+        "2_a.down_old.sql",
+        "2_parcels_down - Copy.sql",
         "2_parcels_down copy 2.sql",
     ] {
         assert!(undo::is_file(file, beside), "{file}");

@@ -102,7 +102,7 @@ impl Script {
         if holes.filter_map(|hole| variables.get(hole.name.as_ref()?)).map(String::len).sum::<usize>() > SIZE_LIMIT {
             return Err(Problem::new("TooLarge", "the values of the variables add more than 900 KiB"));
         }
-        let is_verbatim = self.is_verbatim() || (self.has_optional_variables && variables.is_empty());
+        let is_verbatim = self.has_optional_variables && (variables.is_empty() || self.variables().is_empty());
         let given = (!is_verbatim).then_some(variables);
         let queries = self.statements.iter().map(|statement| query(self.dialect, statement, given));
         let (mut queries, mut settings) = (queries.collect::<Result<Vec<_>, _>>()?, Vec::new());
@@ -235,7 +235,8 @@ pub(crate) fn holes(text: &str, tokens: &[Token]) -> Vec<Hole> {
 fn opens_inner_quote(text: &str, hole: &Range<usize>, tokens: &[Token], index: usize) -> bool {
     let body = tokens[index].range.start - tokens[0].range.start..tokens[index].range.end - tokens[0].range.start;
     let after = text.get(hole.end..body.end).and_then(|rest| rest.split_once("$$"));
-    !text[body].starts_with("$$") && after.is_some_and(|(inner, rest)| inner.ends_with('}') && !rest.starts_with('{'))
+    text[body].strip_prefix('$').is_some_and(|tag| !tag.starts_with('$'))
+        && after.is_some_and(|(inner, rest)| inner.trim_end().ends_with('}') && !rest.starts_with('{'))
 }
 
 /// The literals and comments, which no value may add to or take from.

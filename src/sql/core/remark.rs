@@ -11,6 +11,8 @@ const NEW_VALUES: usize = 100;
 pub enum Remark<'a> {
     /// `$${` is sent as `${`.
     Escape,
+    /// `$${` is sent as it stands, unless an [optional](Self::Optional) variable is filled in.
+    KeptEscape,
     /// This variable is filled in.
     Variable(&'a str),
     /// This variable is filled in if any variable is given, and is text otherwise.
@@ -27,11 +29,11 @@ impl Script {
     /// The remarks, each with its line.
     pub fn remarks(&self) -> Vec<(usize, Remark<'_>)> {
         let mut remarks: Vec<_> = self.statements.iter().flat_map(variables).collect();
-        let is_verbatim = self.is_verbatim();
-        remarks.retain(|(_, remark)| !is_verbatim || *remark != Remark::Escape);
         for (_, remark) in remarks.iter_mut().filter(|_| self.has_optional_variables) {
-            if let Remark::Variable(name) = *remark {
-                *remark = Remark::Optional(name);
+            match *remark {
+                Remark::Variable(name) => *remark = Remark::Optional(name),
+                Remark::Escape => *remark = Remark::KeptEscape,
+                _ => {}
             }
         }
         for segment in self.segments() {

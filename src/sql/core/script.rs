@@ -110,11 +110,17 @@ impl Script {
                 return Err(refusals);
             }
         }
+        // A placeholder must never become a password.
+        let is_login = |it: &Statement| {
+            let kind = it.text.split_whitespace().nth(1).unwrap_or_default();
+            !it.holes.is_empty() && ["ROLE", "USER"].iter().any(|word| kind.eq_ignore_ascii_case(word))
+        };
+        let is_foreign = (marks.has_up || style.is_foreign) && !statements.iter().any(is_login);
         Ok(Self {
             refusals,
             has_up: marks.has_up,
             chooses_variables: marks.variables.is_some(),
-            has_optional_variables: chosen.is_none() && filled == EVERYWHERE && (marks.has_up || style.is_foreign),
+            has_optional_variables: chosen.is_none() && filled == EVERYWHERE && is_foreign,
             ..Self::new(dialect, &sql, statements)
         })
     }
@@ -227,11 +233,6 @@ impl Script {
     /// A fingerprint of the first `count` statements, if there are as many.
     pub fn prefix(&self, count: usize) -> Option<&str> {
         Some(self.statements.get(..count)?.last().map_or("", |last| &last.chain))
-    }
-
-    /// Whether all of it is sent as it stands, even where variables are given.
-    pub(crate) fn is_verbatim(&self) -> bool {
-        self.has_optional_variables && self.variables().is_empty()
     }
 
     /// The names of its variables.

@@ -111,8 +111,13 @@ fn remark(migration: &Migration, is_chosen: bool, script: &Script, report: &mut 
                     "needs the variable {name} from the Store's migrations.envFrom; if it is text, write `-- bko:no-variables`"
                 ),
             ),
-            Remark::Optional(name) if named.insert(name) => (
+            Remark::KeptEscape if named.insert("") => (
                 &mut report.notes,
+                "$${ stays as it is while no variable is filled in; to send it as ${, write `-- bko:variables`"
+                    .to_owned(),
+            ),
+            Remark::Optional(name) if named.insert(name) => (
+                &mut report.warnings,
                 format!(
                     "${{{name}}} stays as it is, unless the Store has migrations.envFrom; \
                      `-- bko:variables` or `-- bko:no-variables` decides it"

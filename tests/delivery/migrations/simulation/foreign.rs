@@ -70,7 +70,7 @@ fn text_is_rewritten_only_where_its_author_means_that() {
     for (text, wanted) in [
         (r#"SELECT $${"a": 1}$$, $${}$$, $${A}$$, '${A}'"#, r#"SELECT $${"a": 1}$$, $${}$$, $${A}$$, 'a'"#),
         ("DO $$ SELECT '$${A}', ${A} $$", "DO $$ SELECT '${A}', a $$"),
-        (r#"DO $_$ SELECT $${"a": 1}$$, $${A}$$, '$${A}' $_$"#, r#"DO $_$ SELECT $${"a": 1}$$, $${A}$$, '${A}' $_$"#),
+        (r#"DO $_$ SELECT $${"a": 1} $$, $${A}$$, '$${A}' $_$"#, r#"DO $_$ SELECT $${"a": 1} $$, $${A}$$, '${A}' $_$"#),
         ("SELECT '$${A}$${A}', '$${A} $$'", "SELECT '${A}${A}', '${A} $$'"),
         ("-- migrate:up\nSELECT 'Total: $${amount}';\n-- migrate:down\n", "SELECT 'Total: $${amount}'"),
         ("-- bko:no-variables\nSELECT '${A} $${A}'", "SELECT '${A} $${A}'"),
@@ -97,10 +97,12 @@ fn a_tool_s_file_without_an_undo_has_variables_only_where_some_are_given() {
         assert_eq!(sent(&[]).unwrap(), "SELECT 'Dear ${A}, $${sum}'");
         assert_eq!(sent(&["A"]).unwrap(), "SELECT 'Dear a, ${sum}'");
         assert_eq!(sent(&["B"]), Err("VariableMissing"));
-        assert_eq!(script.remarks(), [(2, Remark::Optional("A")), (2, Remark::Escape)]);
+        assert_eq!(script.remarks(), [(2, Remark::Optional("A")), (2, Remark::KeptEscape)]);
     }
-    let chosen = Script::parse(Postgres, "-- +goose Up\n-- +goose ENVSUB ON\nSELECT '${A}'").unwrap();
-    assert_eq!(chosen.bind(&Default::default()).unwrap_err().reason, "VariableMissing");
+    for text in ["-- +goose ENVSUB ON\nSELECT '${A}'", "create role app password '${A}'"] {
+        let script = Script::parse(Postgres, &format!("-- +goose Up\n{text}")).unwrap();
+        assert_eq!(script.bind(&Default::default()).unwrap_err().reason, "VariableMissing");
+    }
 }
 
 #[test]

@@ -33,6 +33,16 @@ const STATEMENT: [(&str, &str); 8] = [
     ("max_query_size", "4194304"),
 ];
 
+/// A file's `SET` of these has no effect: they are other names of the above, or would undo them.
+const OVERRULED: [&str; 6] = [
+    "alter_sync",
+    "distributed_foreground_insert",
+    "lightweight_deletes_sync",
+    "log_queries_min_query_duration_ms",
+    "log_queries_min_type",
+    "log_queries_probability",
+];
+
 const OTHER_SETTINGS: &str = "'distributed_ddl_task_timeout', 'insert_quorum', 'insert_quorum_timeout',
   'receive_timeout', 'skip_unavailable_shards', 'send_progress_in_http_headers'";
 
@@ -201,7 +211,8 @@ impl Engine for ClickHouse {
         let wait = (timeout.as_secs() / 2).clamp(1, 20).to_string();
         let own = [("query_id", row.detail.query_id.as_str()), ("distributed_ddl_task_timeout", &wait)];
         // A SET would stay in the session, which later files share. So the server only checks its settings.
-        let (text, settings) = (if query.changes_session { "SELECT 1" } else { &query.text }, query.parameters());
+        let (text, mut settings) = (if query.changes_session { "SELECT 1" } else { &query.text }, query.parameters());
+        settings.retain(|name, _| !OVERRULED.contains(&name.as_str()));
         let sql = format!("{} {text}", self.tag(row.detail.query_id.as_str(), self.epoch));
         for round in ROUNDS {
             match self.fenced(self.epoch, &sql, &[&own[..], &STATEMENT].concat(), &settings, timeout).await? {

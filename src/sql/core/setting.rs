@@ -36,11 +36,11 @@ pub(crate) fn pairs(words: &[&str]) -> Option<Vec<(String, String)>> {
 
 /// A variable is no value here: proxies log the parameters of a request.
 fn value(words: &[&str]) -> Option<String> {
-    let ([word] | ["-", word]) = words else { return None };
+    let ([word] | ["-" | "+", word]) = words else { return None };
     if let Some(text) = word.strip_prefix('\'').and_then(|rest| rest.strip_suffix('\'')) {
         return (words.len() == 1 && !text.contains('\\') && !text.contains("${")).then(|| text.replace("''", "'"));
     }
-    match words.concat().to_ascii_lowercase().as_str() {
+    match words.concat().to_ascii_lowercase().trim_start_matches('+') {
         "true" => Some("1".to_owned()),
         "false" => Some("0".to_owned()),
         number => number.parse::<f64>().is_ok().then(|| number.to_owned()),

@@ -169,7 +169,7 @@ pub(crate) async fn a_setting_holds_for_its_file_also_after_a_stop(database: Dat
     let note =
         |step| format!("INSERT INTO seen SELECT {step}, value FROM system.settings WHERE name = 'max_block_size'");
     let first = format!(
-        "SET max_block_size = 7, log_queries = false; {}; set max_block_size = '9'; \
+        "SET max_block_size = 7, log_queries = false, alter_sync = 0; {}; set max_block_size = '9'; \
          CREATE TABLE IF NOT EXISTS copy AS late; {}",
         note(1),
         note(2)

@@ -29,10 +29,11 @@ pub(crate) fn quote_numbers(text: &str) -> String {
     quoted + &text[done..]
 }
 
-/// The span of a node begins with its anchor and its tag.
+/// The span of a node begins with its anchor and its tag, and comments may follow those.
 pub(crate) fn after_properties(mut node: &str) -> &str {
-    while node.starts_with(['&', '!']) {
-        node = node.trim_start_matches(|c: char| !c.is_whitespace()).trim_start();
+    while node.starts_with(['&', '!', '#']) {
+        let is_comment = node.starts_with('#');
+        node = node.trim_start_matches(|c: char| if is_comment { c != '\n' } else { !c.is_whitespace() }).trim_start();
     }
     node
 }

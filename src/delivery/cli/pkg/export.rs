@@ -207,7 +207,9 @@ fn unlisted(environment: &Environment, paths: &[String]) -> Vec<Fault> {
     let cells = cell_folder(&environment.name, "");
     let names: BTreeSet<_> =
         paths.iter().filter_map(|path| Some(path.strip_prefix(&cells)?.split_once('/')?.0)).collect();
-    let names = names.into_iter().filter(|name| environment.cells.iter().all(|cell| cell.name != *name));
+    let names = names
+        .into_iter()
+        .filter(|name| !name.starts_with('.') && environment.cells.iter().all(|cell| cell.name != *name));
     names.map(|name| Fault::of(format!("{cells}{name}"), "is left out; environments.yaml has no such cell")).collect()
 }
 

@@ -98,8 +98,9 @@ pub(super) fn conform(value: &mut Value, schema: &Value, within: &str, document:
 /// The fields of a connection whose numbers are printed otherwise than they are written, as `1.10` and `0x1F` are.
 pub(super) fn respelt(object: &Value, spelt: &Value) -> impl Iterator<Item = String> {
     let differs = move |(key, setting): &(&String, &Value)| {
-        let (written, printed) = (spelt["spec"]["connection"][key].as_str(), setting.to_string());
-        setting.is_number() && written.is_some_and(|written| written != printed)
+        let printed = setting.to_string();
+        // Behind a tag, the spelling is not known.
+        setting.is_number() && spelt["spec"]["connection"][key].as_str().map_or(setting.is_f64(), |it| it != printed)
     };
     let settings = object["spec"]["connection"].as_object().into_iter().flatten();
     settings.filter(differs).map(|(key, _)| format!("spec.connection.{key}"))

@@ -38,7 +38,9 @@ fn lint_and_export_agree_on_a_connection() {
         both(&format!("a: {changed}"), 2, &[".yaml:4: spec.connection.a", "put it in quotes"]);
     }
     tree.pkg(&format!("lint {}", source.path().display())).fails(0, &["warning", "put it in quotes"]);
-    both("a: &n 1.10", 2, &["spec.connection.a", "put it in quotes"]);
+    for hidden in ["&n 1.10", "&n # why\n  1.10", "!!float 1.10"] {
+        both(&format!("a: {hidden}"), 2, &["spec.connection.a", "put it in quotes"]);
+    }
     let store = |name, rest| object("Store", &format!("name: {name}"), &format!("connector: s3, connection: {rest}"));
     export(&tree, &[store("a", "{v: 1.1}"), store("b", "{v: 1.10}")].join("---\n"))
         .fails(2, &[":9: spec.connection.v"]);

@@ -60,13 +60,14 @@ fn ordinary() -> Vec<Stage> {
     // Three lanes fill two cores. More only make every test slower, and keep more idle servers alive.
     // One lane has all nodes: beside two others, a node's pods take minutes to start.
     let lanes = vec![
-        [node, node_serial, lane(["delivery_node", "apps_node"])].concat(),
+        [node_serial, lane(["delivery_node", "apps_node"])].concat(),
         [cluster_serial, lane(["delivery", "migrations", "packages", "apps_registry", "apps_builder"])].concat(),
         [cluster, lane(["local", "apps", "it", UNIT])].concat(),
         lane(["simulation", "mutants", "delivery_simulation", "apps_simulation", "migrations_simulation"]),
     ];
+    // The farm's shared node starts ten daemons at once, which fills two cores by itself.
     // What tests have left behind shows when none runs.
-    vec![lanes, vec![lane(["sandbox"])]]
+    vec![vec![node], lanes, vec![lane(["sandbox"])]]
 }
 
 /// The stages of `make test`, or of a part of `make test-full`.

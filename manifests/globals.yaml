@@ -14,6 +14,15 @@ values:
     format: registry
     default: ""
     description: Registry, with a path where it has one, that every image is pulled from instead of its own; images that somebody names are taken as they are
+  images.repository:
+    type: string
+    format: repository
+    default: ""
+    description: Repository that `cluster init` pushes the executable's image to, and that our pods pull it from by its digest; a named image wins
+  images.makePullSecret:
+    type: bool
+    default: false
+    description: Whether our pods pull with the Secret bko-install-pull, which `cluster init` makes of Docker's login for the image's registry
   images.architectures:
     type: list
     items: enum

@@ -59,6 +59,8 @@ impl Check {
     pub const LOAD_BALANCER: Self = Self::new(70, "load-balancer");
     /// Whether there are nodes for our pods.
     pub const NODES: Self = Self::new(80, "nodes");
+    /// Whether the nodes can get the image of our pods.
+    pub const IMAGE: Self = Self::new(85, "image");
     /// Whether namespaces are there to stay.
     pub const NAMESPACES: Self = Self::new(90, "namespaces");
     /// Quotas of the namespaces.

@@ -5,6 +5,7 @@
 
 mod levels;
 mod nest;
+mod own_image;
 mod values;
 
 use std::collections::BTreeMap;
@@ -22,8 +23,17 @@ pub use values::{ResolvedValue, Source, Values};
 /// the image of this executable is used.
 pub const IMAGE: &str = "image";
 
+/// Name of the value with the repository that the executable's image is pushed to.
+pub const REPOSITORY: &str = "images.repository";
+
+/// Name of the value that lets the installer make [`PULL_SECRET`].
+pub const MAKE_PULL_SECRET: &str = "images.makePullSecret";
+
+/// Name of the installer's own pull Secret.
+pub const PULL_SECRET: &str = "bko-install-pull";
+
 /// Name of the value with the architectures of that image.
-const ARCHITECTURES: &str = "images.architectures";
+pub const ARCHITECTURES: &str = "images.architectures";
 
 /// Name of the value with the registry that images come from instead of their own.
 const REGISTRY: &str = "images.registry";
@@ -109,7 +119,8 @@ pub fn resolve(bundle: &Bundle, request: &Request) -> Result<(Profile, Values), 
     if let Some(image) = &request.image {
         layers.image(image);
     }
-    let values = layers.finish();
+    let mut values = layers.finish();
+    values.add_pull_secret();
     compose(&mut runlevels, bundle, &values);
     let profile = Profile { name: chain.name, description: chain.description, runlevels };
     unless(faults, (profile, values))

@@ -9,6 +9,7 @@ pub mod exit;
 pub mod files;
 pub mod log;
 pub mod platform;
+pub mod push;
 pub mod report;
 pub mod screen;
 pub mod session;

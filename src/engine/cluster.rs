@@ -145,6 +145,15 @@ impl Cluster {
         Self { report, ..self.clone() }
     }
 
+    /// Awaits work that is no request, unless the deadline or an interruption comes first.
+    pub(crate) async fn within_limits<T>(&self, what: &str, work: impl Future<Output = T>) -> Result<T, RequestError> {
+        let late = |_| RequestError::Deadline { request: what.to_owned(), last: None };
+        tokio::select! {
+            result = tokio::time::timeout_at(self.limits.deadline, work) => result.map_err(late),
+            () = self.interrupt.cancelled() => Err(RequestError::Interrupted),
+        }
+    }
+
     /// Whether the run was asked to end.
     pub fn is_interrupted(&self) -> bool {
         self.interrupt.is_cancelled()

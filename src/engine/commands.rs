@@ -30,7 +30,7 @@ enum Verb {
     /// List and show profiles
     #[command(subcommand)]
     Profile(profile::ProfileCommand),
-    /// Write this executable as an OCI image; needs no Docker
+    /// Write this executable as an OCI image, or push it; needs no Docker
     Image(image::ImageArgs),
     /// List the images that an installation pulls; needs no cluster
     #[command(subcommand)]

@@ -2,12 +2,14 @@
 //! `ctr images import`, `docker load`, `skopeo` and `kind load` read.
 //!
 //! In: Linux executables, and the libraries of a dynamic one. Out: a tar archive, the same bytes for the
-//! same input. IO: reads executables twice, once for digests and once to copy, and holds none of them in memory.
+//! same input, or that image in a registry. IO: reads executables twice, once for digests and once to copy, and holds
+//! none of them in memory.
 
 mod archive;
 pub mod elf;
 mod layer;
 mod libraries;
+mod push;
 mod reference;
 mod relink;
 mod search;
@@ -24,6 +26,7 @@ use sha2::{Digest, Sha256};
 
 use layer::ExecutableLayer;
 pub use libraries::LibraryError;
+pub use push::{PushError, own_reference_in, push};
 pub use reference::{ReferenceError, normalize_reference};
 pub use transplant::transplant;
 
@@ -32,6 +35,9 @@ pub const USER: u32 = 65_532;
 
 /// Where the executable is within the image.
 pub const ENTRYPOINT: &str = "/bko-install";
+
+/// Where an image is that was never pushed: nodes have it by import only.
+pub const DEFAULT_REPOSITORY: &str = "docker.io/library/bko-install";
 
 /// The running executable on Linux, whatever became of its file.
 const OWN: &str = "/proc/self/exe";
@@ -54,7 +60,7 @@ pub struct Written {
     pub digest: String,
     /// Architectures, in order.
     pub architectures: Vec<Arch>,
-    /// Bytes of the archive.
+    /// Bytes of the archive, or of the blobs that the registry has.
     pub size: u64,
 }
 
@@ -153,14 +159,31 @@ fn shown(path: &Path) -> String {
 /// # Errors
 /// The executable cannot be read.
 pub fn default_reference(executable: &Path) -> Result<String, ImageError> {
+    Ok(reference_of(&checksum(executable)?))
+}
+
+/// The SHA-256 of an executable.
+///
+/// # Errors
+/// It cannot be read.
+pub fn checksum(executable: &Path) -> Result<[u8; 32], ImageError> {
     let error = |source| ImageError::Read { path: shown(executable), source };
     let mut hash = Sha256::new();
     copy(&mut File::open(executable).map_err(error)?, |bytes| hash.write_all(bytes)).map_err(error)?;
-    Ok(reference_of(&hash.finalize()))
+    Ok(hash.finalize().into())
 }
 
 fn reference_of(digest: &[u8]) -> String {
-    format!("docker.io/library/bko-install:{}-{}", VERSION, &hex::encode(digest)[..12])
+    format!("{DEFAULT_REPOSITORY}:{VERSION}-{}", &hex::encode(digest)[..12])
+}
+
+/// The running executable, as the one platform of its image.
+///
+/// # Errors
+/// It cannot be found, or no image exists for this machine's architecture.
+pub fn own_platform() -> Result<Platform, ImageError> {
+    let executable = running_executable().map_err(|source| ImageError::Read { path: OWN.into(), source })?;
+    Ok(Platform { arch: native_arch().ok_or(ImageError::Empty)?, executable })
 }
 
 /// Writes the image of `platforms` to `out`. With no `reference`, it is named
@@ -169,8 +192,7 @@ fn reference_of(digest: &[u8]) -> String {
 /// # Errors
 /// An executable that cannot be read or cannot run in the image, or `out`.
 pub fn write(platforms: &[Platform], reference: Option<&str>, out: &mut dyn Write) -> Result<Written, ImageError> {
-    let mut executables = platforms.iter().map(open).collect::<Result<Vec<_>, _>>()?;
-    executables.sort_by_key(|executable| executable.arch);
+    let mut executables = open_all(platforms)?;
     let native = native_arch();
     let naming =
         executables.iter().find(|e| Some(e.arch) == native).or(executables.first()).ok_or(ImageError::Empty)?;
@@ -192,6 +214,12 @@ struct Executable {
     layer_digest: String,
     /// The layer of its loader and libraries, unless it is static.
     libraries: Option<Vec<u8>>,
+}
+
+fn open_all(platforms: &[Platform]) -> Result<Vec<Executable>, ImageError> {
+    let mut executables = platforms.iter().map(open).collect::<Result<Vec<_>, _>>()?;
+    executables.sort_by_key(|executable| executable.arch);
+    if executables.is_empty() { Err(ImageError::Empty) } else { Ok(executables) }
 }
 
 fn open(platform: &Platform) -> Result<Executable, ImageError> {

@@ -10,6 +10,7 @@ mod desired;
 mod error;
 mod export_bootstrap;
 mod failpoint;
+pub mod image;
 mod installation;
 pub mod permissions;
 mod preflight;
@@ -94,15 +95,21 @@ async fn decide(
 /// See [`InstallError`].
 pub async fn init(cluster: &Cluster, wanted: &Installation) -> Result<Plan, InstallError> {
     let prepared = prepare(cluster, wanted).await.map(|prepared| (prepared.plan, prepared.installed));
+    let is_new = prepared.as_ref().is_ok_and(|(_, installed)| image::is_new(&wanted.settings, installed.as_ref()));
     let plan = preflight::checked(cluster, wanted, prepared).await?;
     if plan.is_empty() {
+        image::supply(cluster, wanted, false).await?;
         cluster.report(Event::planned(&plan));
         cluster.report(Event::UpToDate);
         run::levels(cluster, &plan, &wanted.rendered.policies, &mut run::Journal::none(&wanted.options)).await?;
         return Ok(plan);
     }
     run::check_guards(&plan, &wanted.options)?;
+    image::supply(cluster, wanted, is_new).await?;
     let made = run::make_namespace(cluster, &plan, &wanted.rendered.operator_namespace).await?;
+    if (is_new || image::changes_login(&plan)) && !wanted.options.skip_checks {
+        image::trial::run(cluster, wanted).await?;
+    }
     let dry_runs = DryRunCache::of(&plan);
     drop(plan);
     locked(cluster, &wanted.rendered.operator_namespace, async {

@@ -83,6 +83,17 @@ impl Credentials {
         entry(&self.auths, repository).is_some()
     }
 
+    /// The user and the password for a repository. An identity token is none, since a kubelet cannot use it.
+    ///
+    /// # Errors
+    /// Docker's configuration cannot be read, or its helper fails.
+    pub async fn password(&self, repository: &Repository) -> Result<Option<(String, String)>, Error> {
+        Ok(match self.find(repository).await? {
+            Login::Password(user, password) => Some((user, password)),
+            Login::Anonymous | Login::Identity(_) => None,
+        })
+    }
+
     /// The login for a repository, or why its source failed.
     pub(crate) async fn find(&self, repository: &Repository) -> Result<Login, Error> {
         if let Some((_, login)) = self.login.as_ref().filter(|(host, _)| host == repository.host()) {

@@ -30,6 +30,17 @@ pub fn target() -> PathBuf {
     test.ancestors().nth(3).unwrap_or(Path::new("target")).to_owned()
 }
 
+/// A copy of the executable under test with another checksum, as a later build would have.
+///
+/// # Errors
+/// It cannot be copied.
+pub fn another(path: &Path) -> anyhow::Result<PathBuf> {
+    let script = r#"install -m 755 "$0" "$1" && echo "$1" >>"$1""#;
+    let status = Command::new("sh").args(["-c", script]).arg(executable()?).arg(path).status()?;
+    ensure!(status.success(), "cannot copy the executable to \"{}\"", path.display());
+    Ok(path.to_owned())
+}
+
 /// Lets a file that this process has written be run.
 ///
 /// A child that another thread forks during the write holds the file open until it starts its program, and so long

@@ -134,6 +134,16 @@ impl Node {
         format!("[registry.\"{}\"]\n  http = true\n", registry::ADDRESS)
     }
 
+    /// Makes the node believe an authority of the registry at `HOST:PORT`.
+    ///
+    /// # Errors
+    /// The runtime's configuration cannot be written.
+    pub fn trust_registry(&self, host: &str, authority: &Path) -> anyhow::Result<()> {
+        let folder = format!("{ROOT}/containerd/registries/{host}");
+        std::fs::create_dir_all(&folder)?;
+        Ok(std::fs::write(format!("{folder}/hosts.toml"), format!("[host.\"https://{host}\"]\nca = {authority:?}\n"))?)
+    }
+
     /// Pushes the image of an archive as `<registry>/<name>`, and returns that reference.
     ///
     /// # Errors

@@ -31,7 +31,7 @@ fn dependencies(member: &str) -> BTreeSet<String> {
 fn a_member_depends_only_on_those_below_it() {
     for (member, below) in [
         ("src/core", ""),
-        ("src/engine", "bko-core"),
+        ("src/engine", "bko-core bko-registry"),
         ("src/farm/core", "bko-core"),
         ("src/farm/gateway/core", ""),
         ("src/farm/gateway", "bko-core bko-engine bko-farm-core bko-gateway-core"),

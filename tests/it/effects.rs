@@ -113,6 +113,7 @@ pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
         (_, _, Some("proxy")) => json!("http://other.example.com:3128"),
         (_, _, Some("url" | "lineage-url")) => json!("https://other.example.com"),
         (_, _, Some("registry")) => json!("mirror.example.com"),
+        (_, _, Some("repository")) => json!("registry.example.com/bko-install"),
         (_, _, Some("tolerations")) => json!([{"key": "a", "operator": "Exists"}]),
         (_, Type::Bool, _) => json!(spec.default != json!(true)),
         (_, Type::Int, _) => {
@@ -135,7 +136,7 @@ pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
 }
 
 /// Values that change no object, and why they are there all the same.
-const WITHOUT_OBJECTS: [(&str, &str); 0] = [];
+const WITHOUT_OBJECTS: [(&str, &str); 1] = [("images.repository", "the command line names the image by it")];
 
 #[test]
 fn every_value_of_the_profiles_changes_something() {

@@ -10,6 +10,7 @@
 )]
 
 mod dynamic;
+mod push;
 
 use std::collections::BTreeMap;
 use std::io::{Cursor, Read};

@@ -35,7 +35,7 @@ fn yaml(text: &str) -> Value {
 }
 
 fn settings() -> Settings {
-    Settings { profile: "dev".into(), overrides: BTreeMap::new(), image: "registry.example/bko:1".into() }
+    Settings { profile: "dev".into(), image: "registry.example/bko:1".into(), ..Settings::default() }
 }
 
 /// Every kind of change: created, changed in several ways, unchanged, secret.

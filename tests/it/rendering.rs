@@ -636,7 +636,7 @@ fn as_the_api_server_says(value: &mut Value) {
 fn every_declared_value_is_used() {
     let bundle = PLATFORM.bundle().unwrap();
     // Where images come from is settled before anything is rendered.
-    let mut read: String = "images.registry ".to_owned();
+    let mut read: String = "images.registry images.repository images.makePullSecret ".to_owned();
     read.extend(bundle.certificates.iter().map(|(_, text)| text.as_str()));
     for component in bundle.components.values() {
         read.extend(component.files.iter().map(|(_, text)| text.as_str()));

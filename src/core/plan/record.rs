@@ -120,6 +120,9 @@ pub struct Settings {
     /// The image that is really used.
     #[serde(default)]
     pub image: String,
+    /// SHA-256 of the executable that a named image was given to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub executable: Option<String>,
 }
 
 impl Record {

@@ -65,7 +65,7 @@ pub struct ResolvedValue {
 /// Every value of the bundle, resolved.
 #[derive(Clone, Debug)]
 pub struct Values {
-    entries: IndexMap<String, ResolvedValue>,
+    pub(super) entries: IndexMap<String, ResolvedValue>,
     overrides: BTreeMap<String, Value>,
     forgotten: Vec<String>,
 }
@@ -258,7 +258,7 @@ impl<'a> Layers<'a> {
         }
         let Values { entries, overrides, .. } = &mut self.values;
         for (name, entry) in entries.iter_mut().filter(|(_, entry)| entry.spec.kind == Type::Image) {
-            let named = overrides.contains_key(name.as_str());
+            let named = overrides.get(name.as_str()).is_some_and(|image| image != "");
             if let Some(image) = entry.value.as_str().filter(|image| !image.is_empty() && !named) {
                 entry.value = relocated(image, &registry).into();
             }

@@ -39,6 +39,9 @@ impl Format {
         Self::text("registry", "a registry such as registry.example.com/mirror", |text| {
             Ok(text.is_empty() || syntax::is_registry(text))
         }),
+        Self::text("repository", "a repository without a tag, such as registry.example.com/bko-install", |text| {
+            Ok(text.is_empty() || (text.contains('/') && !text.ends_with('/') && syntax::is_registry(text)))
+        }),
         Self::text("proxy", PROXY, proxy),
         Self { name: "mirrors", rule: Rule::Map(mirrors) },
         Self {

@@ -70,10 +70,15 @@ impl BundleArgs {
         };
         // A file that is missing hides no other fault.
         let resolved = profile::resolve(self.bundle(global)?, &request).map_err(|Faults(faults)| unread.extend(faults));
-        let (profile, values) = match resolved {
+        let (profile, mut values) = match resolved {
             Ok(resolved) if unread.is_empty() => resolved,
             _ => return Err(usage(Faults(unread))),
         };
+        if let Some(repository) = values.repository() {
+            // Any other default is the image of an earlier run.
+            let is_own = default_image.starts_with(image::DEFAULT_REPOSITORY);
+            values.pin_image(&if is_own { image::own_reference_in(repository)? } else { default_image.to_owned() });
+        }
         for name in values.forgotten() {
             tracing::warn!(value.name = %name, "recorded override of a value that this version does not have");
         }

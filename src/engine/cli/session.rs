@@ -88,6 +88,11 @@ pub fn failure(error: InstallError) -> Failure {
             let hint = refusal.hint();
             Failure::new(Code::Failed, *refusal).hint(hint)
         }
+        InstallError::Push(error) => super::push::failure(error),
+        InstallError::Pull { ref image, .. } => {
+            let hint = missing_image(image);
+            Failure::new(Code::NotReady, error).hint(hint)
+        }
         InstallError::Record(error) => record(error),
         InstallError::Lock(error) => lock(error),
         InstallError::Wait(error) => wait(error),
@@ -140,20 +145,23 @@ fn wait(error: WaitError) -> Failure {
         WaitError::Interrupted => request(RequestError::Interrupted),
         WaitError::Request(error) => request(error),
         WaitError::NotReady(ref why) => {
-            let hint = why.missing_image().map_or_else(
-                || format!("look closer with `{}`", why.next_command()),
-                |image| {
-                    format!(
-                        "the nodes cannot get image \"{image}\": push it to a registry that they reach and pass \
-                     `--image REF`, or write it with `bko-install image --output bko-install.tar` and import it \
-                     on every node with `ctr -n k8s.io images import bko-install.tar`"
-                    )
-                },
-            );
+            let closer = || format!("look closer with `{}`", why.next_command());
+            let hint = why.missing_image().map_or_else(closer, missing_image);
             Failure::new(Code::NotReady, error).hint(hint)
         }
         error => Failure::new(Code::Failed, error),
     }
+}
+
+fn missing_image(image: &str) -> String {
+    let cure = if image.starts_with(crate::image::DEFAULT_REPOSITORY) {
+        "push it to a registry that they reach with `--push-image REPOSITORY`, or write it with `bko-install image \
+         --output bko-install.tar` and import it on every node with `ctr -n k8s.io images import bko-install.tar`"
+    } else {
+        "check its name, and that they reach and trust its registry; `--make-pull-secret` gives them Docker's login \
+         for the registry of our own image, and `--push-image REPOSITORY` pushes that image"
+    };
+    format!("the nodes cannot get image \"{image}\": {cure}")
 }
 
 /// An error of one request.

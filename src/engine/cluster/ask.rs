@@ -29,13 +29,19 @@ impl Cluster {
         self.question(&format!("read {path}"), || Request::get(path).body(Vec::new())).await
     }
 
-    /// Posts to a path what changes nothing: a review, a dry run.
+    /// Posts to a path what changes no installation: a review, a dry run, a trial.
     pub async fn ask_with(&self, what: &str, path: &str, body: &Value) -> Result<ApiAnswer, RequestError> {
         let request = || {
             let json = Request::post(path).header(http::header::CONTENT_TYPE, "application/json");
             json.body(body.to_string().into_bytes())
         };
         self.question(what, request).await
+    }
+
+    /// Deletes the object at a path at once, without an event.
+    pub(crate) async fn discard(&self, path: &str) -> Result<ApiAnswer, RequestError> {
+        let request = || Request::delete(format!("{path}?gracePeriodSeconds=0")).body(Vec::new());
+        self.question(&format!("delete {path}"), request).await
     }
 
     /// What somebody behind the API server answers, once; `Err` in its words.

@@ -35,6 +35,13 @@ pub enum Event {
     },
     /// Nothing has to be written.
     UpToDate,
+    /// Something is done so that the nodes have our image.
+    Image {
+        /// Its reference.
+        image: String,
+        /// `pushing it`.
+        step: String,
+    },
     /// The record was written.
     Recorded {
         /// The recorded state.
@@ -219,6 +226,7 @@ impl fmt::Display for Event {
                 let count: usize = steps.iter().map(|step| step.objects.len()).sum();
                 write!(f, "removing: {count} to delete, {} kept", kept.len())
             }
+            Self::Image { image, step } => write!(f, "image {image}: {step}"),
             Self::UpToDate => write!(f, "nothing to write"),
             Self::Recorded { state: Progress::Applying } => write!(f, "recorded the intent"),
             Self::Recorded { state: Progress::Installed } => write!(f, "recorded the success"),

@@ -5,22 +5,29 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
 use bko_core::arch::Arch;
+use bko_registry::{Reference, Settings};
 use clap::Args;
 
 use crate::cli::exit::{Code, Failure};
 use crate::cli::files::Replacement;
-use crate::cli::{Global, report};
+use crate::cli::push::{self, PushArgs};
+use crate::cli::{Global, block_on, report};
 use crate::image::{self, ImageError, Platform, Written};
 
-/// Write this executable as an OCI image; needs no Docker.
+/// Write this executable as an OCI image, or push it; needs no Docker.
 #[derive(Debug, Args)]
 #[command(after_long_help = "The archive is an OCI layout that `ctr images import`, `docker load`, `skopeo` and \
     `kind load image-archive` read. The same executables give the same bytes. Prints the reference and the digest. \
     --output is a file here, so --json stands for the `--output json` of other commands.")]
 pub struct ImageArgs {
     /// File to write; `-` is standard output, and the summary then goes to standard error
-    #[arg(long, short, value_name = "FILE")]
-    output: PathBuf,
+    #[arg(long, short, value_name = "FILE", required_unless_present = "push")]
+    output: Option<PathBuf>,
+    /// Push the image with Docker's credentials instead; the tag is <version>-<12 hex of the image's digest> unless one is given
+    #[arg(long, value_name = "REPOSITORY[:TAG]", value_parser = push::destination, conflicts_with_all = ["output", "reference"])]
+    push: Option<Reference>,
+    #[command(flatten)]
+    registry: PushArgs,
     /// Executable of one architecture (amd64 or arm64); repeat for an image of several. This one is included as its own architecture's unless another is named
     #[arg(long, value_name = "ARCH=PATH", value_parser = platform)]
     executable: Vec<Platform>,
@@ -45,10 +52,24 @@ fn platform(text: &str) -> Result<Platform, String> {
 /// Runs the command.
 pub fn run(args: ImageArgs, global: &Global) -> Result<(), Failure> {
     let platforms = platforms(args.executable)?;
+    if let Some(to) = &args.push {
+        let client = args.registry.client(Settings::default())?;
+        return block_on(async {
+            let pushed = image::push(&platforms, &client, &to.repository, to.tag.as_deref()).await;
+            let written = pushed.map_err(push::failure)?;
+            summary(&written, args.json, &mut report::stdout())?;
+            let architectures: Vec<String> = written.architectures.iter().map(ToString::to_string).collect();
+            let flags =
+                format!("--image {} --set 'images.architectures=[{}]'", written.reference, architectures.join(","));
+            report::message(global, &format!("install it with `bko-install cluster init {flags}`"));
+            Ok(())
+        });
+    }
+    let output = args.output.unwrap_or_default();
     let reference = args.reference.as_deref().map(image::normalize_reference).transpose();
     let reference = reference.map_err(|error| Failure::new(Code::Usage, error))?;
     let reference = reference.as_deref();
-    if args.output == Path::new("-") {
+    if output == Path::new("-") {
         let mut out = report::stdout();
         if io::stdout().is_terminal() {
             let error = anyhow!("refusing to write an archive to a terminal");
@@ -62,8 +83,8 @@ pub fn run(args: ImageArgs, global: &Global) -> Result<(), Failure> {
         }
         return Ok(());
     }
-    let place = || format!("cannot write \"{}\"", args.output.display());
-    let mut file = Replacement::new(&args.output, 0o644).with_context(place)?;
+    let place = || format!("cannot write \"{}\"", output.display());
+    let mut file = Replacement::new(&output, 0o644).with_context(place)?;
     let written = image::write(&platforms, reference, file.writer()).map_err(fail)?;
     file.commit().with_context(place)?;
     Ok(summary(&written, args.json, &mut report::stdout())?)

@@ -101,15 +101,19 @@ struct Layout {
     image_layout_version: &'static str,
 }
 
-enum Blob {
+pub(super) enum Blob {
     Bytes(Vec<u8>),
     /// The layer of the executable at this place.
     Executable(usize),
 }
 
 /// An image whose every digest is known, ready to be written.
+#[derive(Default)]
 pub(super) struct Image {
-    blobs: BTreeMap<String, Blob>,
+    /// By their hexadecimal digests.
+    pub(super) blobs: BTreeMap<String, Blob>,
+    /// Media type and hexadecimal digest of the blobs that are manifests; an index is the last.
+    pub(super) manifests: Vec<(&'static str, String)>,
     index: Vec<u8>,
     docker: Vec<u8>,
     digest: String,
@@ -117,7 +121,7 @@ pub(super) struct Image {
 
 impl Image {
     pub(super) fn new(executables: &[Executable], reference: &str) -> Self {
-        let mut image = Self { blobs: BTreeMap::new(), index: Vec::new(), docker: Vec::new(), digest: String::new() };
+        let mut image = Self::default();
         let base = image.add(LAYER, layer::base());
         let mut manifests = Vec::new();
         let mut docker = Vec::new();
@@ -161,6 +165,9 @@ impl Image {
     fn add(&mut self, media_type: &'static str, bytes: Vec<u8>) -> Descriptor {
         let digest = hex::encode(Sha256::digest(&bytes));
         let descriptor = Descriptor::new(media_type, &digest, bytes.len() as u64);
+        if [MANIFEST, INDEX].contains(&media_type) {
+            self.manifests.push((media_type, digest.clone()));
+        }
         self.blobs.insert(digest, Blob::Bytes(bytes));
         descriptor
     }
@@ -190,6 +197,12 @@ impl Image {
 fn write_executable(executable: &mut Executable, path: &str, out: &mut Counting<'_>) -> Result<(), ImageError> {
     let size = executable.layer.size();
     out.head(path, EntryType::Regular, 0o644, size).map_err(ImageError::Write)?;
+    write_layer(executable, out)?;
+    out.pad(size).map_err(ImageError::Write)
+}
+
+/// Writes the layer of an executable, which must still have its digest.
+pub(super) fn write_layer(executable: &mut Executable, out: &mut dyn Write) -> Result<(), ImageError> {
     out.write_all(executable.layer.head()).map_err(ImageError::Write)?;
     let mut hash = Sha256::new();
     let mut failed = None;
@@ -209,7 +222,7 @@ fn write_executable(executable: &mut Executable, path: &str, out: &mut Counting<
     if hash.finalize()[..] != executable.executable_digest {
         return Err(ImageError::Changed { path: executable.path.clone() });
     }
-    out.write_all(&executable.layer.tail()).and_then(|()| out.pad(size)).map_err(ImageError::Write)
+    out.write_all(&executable.layer.tail()).map_err(ImageError::Write)
 }
 
 fn config(executable: &Executable, layers: &[Descriptor]) -> Config {

@@ -10,6 +10,7 @@ use crate::cluster::RequestError;
 use crate::cluster::lock::LockError;
 use crate::cluster::record::RecordError;
 use crate::cluster::wait::WaitError;
+use crate::image::PushError;
 
 /// Why an installation did not succeed.
 #[derive(Debug, thiserror::Error)]
@@ -43,6 +44,19 @@ pub enum InstallError {
     /// The cluster is not fit for it; nothing was written.
     #[error(transparent)]
     Preflight(Box<PreflightRefusal>),
+    /// Our image cannot be pushed; nothing was written.
+    #[error(transparent)]
+    Push(PushError),
+    /// A node cannot pull our image; the installation is as it was.
+    #[error("node \"{node}\" cannot pull image \"{image}\", so the installation was not changed: {why}")]
+    Pull {
+        /// The node that tried.
+        node: String,
+        /// The reference.
+        image: String,
+        /// The kubelet's words.
+        why: String,
+    },
     /// A request failed.
     #[error(transparent)]
     Apply(RequestError),

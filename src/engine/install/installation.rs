@@ -6,6 +6,7 @@ use bko_core::manifest::Rendered;
 use bko_core::plan::{Consent, Settings};
 
 use super::failpoint::Failpoint;
+use super::image::ImageOrigin;
 
 /// What is to be installed, and how.
 #[derive(Clone, Debug)]
@@ -35,6 +36,8 @@ pub struct Options {
     pub only: Vec<String>,
     /// All but these components.
     pub skip: Vec<String>,
+    /// How the image of our pods gets to the nodes.
+    pub image: ImageOrigin,
     /// Where to cut the run off, for tests of what follows.
     pub stop_after: Option<Failpoint>,
 }

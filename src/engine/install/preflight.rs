@@ -11,7 +11,7 @@ use bko_core::preflight::{Check, CheckStatus, Finding, Report};
 use super::adopt::AdoptError;
 use super::error::InstallError;
 use super::installation::Installation;
-use super::permissions;
+use super::{image, permissions};
 use crate::cluster::record::{self, RecordError};
 use crate::cluster::{Cluster, Event, RequestError};
 use crate::collect;
@@ -109,8 +109,8 @@ fn told(finding: &Finding) -> String {
 /// What kept the plan from being made; [`InstallError::Preflight`] where checks
 /// explain it.
 pub async fn review(cluster: &Cluster, wanted: &Installation, prepared: PlanResult) -> Result<Reviewed, InstallError> {
-    let plan = match prepared {
-        Ok((plan, _)) => plan,
+    let (plan, installed) = match prepared {
+        Ok(prepared) => prepared,
         Err(error) if is_refusal(&error) => return Err(explained(cluster, wanted, error).await),
         Err(error) => return Err(error),
     };
@@ -122,8 +122,9 @@ pub async fn review(cluster: &Cluster, wanted: &Installation, prepared: PlanResu
         extra.releases.insert(wanted.rendered.operator_namespace.clone());
     }
     let report = collect::before(cluster, &wanted.rendered, &extra).await;
-    let report = report.map_err(|error| InstallError::Observe(vec![error]))?;
-    Ok(Reviewed { plan, report })
+    let mut findings = report.map_err(|error| InstallError::Observe(vec![error]))?.findings;
+    findings.extend(image::check::outdated(wanted, installed.as_ref()));
+    Ok(Reviewed { plan, report: Report::new(findings) })
 }
 
 /// Whether the API server has answered, and said no.

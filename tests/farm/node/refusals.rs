@@ -26,21 +26,23 @@ async fn refused(node: &Node, prefix: &str, image: &str) -> anyhow::Result<Strin
     let output = in_time("init gives up", init.output()).await??;
     // Without its record no other test takes this installation for its own.
     let maps: Api<ConfigMap> = Api::namespaced(node.client(), &names.operator);
-    maps.delete("bko-install", &DeleteParams::default()).await?;
+    let has_record = maps.delete("bko-install", &DeleteParams::default()).await.is_ok();
     names.delete(&node.client()).await?;
     let said = String::from_utf8(output.stderr)?;
     ensure!(output.status.code() == Some(4), "{said}");
-    ensure!(
-        said.contains(&format!("Deployment {}/buildkit-operator-buildd will not become ready", names.operator)),
-        "{said}"
-    );
+    let is_told =
+        said.contains(&format!("Deployment {}/buildkit-operator-buildd will not become ready", names.operator));
+    ensure!(is_told == has_record, "{said}");
     Ok(said)
 }
 
 pub(crate) async fn a_missing_image_is_told_with_a_way_to_have_it(node: Arc<Node>) -> anyhow::Result<()> {
     let image = "registry.invalid/bko-install:none";
     let said = refused(&node, "no-image", image).await?;
-    ensure!(said.contains("container \"") && said.contains("ImagePullBackOff: "), "{said}");
+    ensure!(
+        said.contains(&format!("node \"node1\" cannot pull image \"{image}\", so the installation was not changed")),
+        "{said}"
+    );
     ensure!(said.contains(&format!("hint: the nodes cannot get image \"{image}\"")), "{said}");
     Ok(())
 }

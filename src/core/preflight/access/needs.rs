@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{EVERYTHING, Needs, Permission, STAND_IN};
 use crate::manifest::{Declarations, Rendered};
-use crate::names::INSTALLER_MANAGER;
+use crate::names::{IMAGE_TRIAL, INSTALLER_MANAGER};
 use crate::object::ObjectId;
 use crate::plan::Plan;
 use crate::preflight::requirements::Requirements;
@@ -93,6 +93,10 @@ pub fn install(rendered: &Rendered, known: &Known, extra: &ExtraOperations) -> N
     let ours = rendered.objects.iter().filter(|object| is_role(&object.id)).map(|object| &*object.body);
     needs.grants = grants(ours.chain(roles));
     checks(&mut needs.checks);
+    for resource in ["pods", "secrets"] {
+        let namespace = Some(rendered.operator_namespace.as_str());
+        add(&mut needs.checks, namespace, &Place::new("", resource), Some(IMAGE_TRIAL), &["delete"]);
+    }
     needs.checks.extend(requirements.permissions.iter().cloned());
     needs
 }

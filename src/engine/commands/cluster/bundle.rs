@@ -102,6 +102,7 @@ impl<'a> Source<'a> {
             profile: name,
             overrides: values.overrides().clone(),
             image: values.get(IMAGE).and_then(Value::as_str).unwrap_or(default_image).to_owned(),
+            executable: earlier.and_then(|settings| settings.executable.clone()),
         };
         Ok(Wanted { rendered, settings, values, record, release: None })
     }

@@ -8,14 +8,17 @@ use bko_core::plan::Progress;
 use bko_core::preflight::access::Purpose;
 use bko_core::preflight::role::{self, ServiceAccount};
 use bko_core::preflight::{Check, CheckStatus, Finding, Report};
+use bko_core::profile::ARCHITECTURES;
 use clap::Args;
 
 use super::LookArgs;
 use super::bundle::{Source, Wanted};
+use super::image::ImageArgs;
 use crate::cli::exit::{Code, Failure};
 use crate::cli::{Global, Output, report, session};
 use crate::cluster::{Cluster, RequestError};
 use crate::collect;
+use crate::install::image::ImageOrigin;
 use crate::install::{self, InstallError, Installation, Status};
 
 /// [`Purpose::USUAL`] as the command line has it.
@@ -27,6 +30,9 @@ pub struct CheckArgs {
     /// What is looked at.
     #[command(flatten)]
     pub look: LookArgs,
+    /// How the image gets to the nodes.
+    #[command(flatten)]
+    pub own_image: ImageArgs,
     /// Print the minimal roles for these commands, as manifests for `kubectl apply --server-side`,
     /// and check nothing; without names, the roles for init, rollback, uninstall and rotate
     #[arg(long, value_name = "COMMAND", num_args = 0.., require_equals = true, value_delimiter = ',', default_missing_values = USUAL)]
@@ -66,11 +72,13 @@ impl FromStr for Subject {
 pub(super) async fn run(args: CheckArgs, global: &Global) -> Result<(), Failure> {
     let cluster =
         session::open(global, args.look.limits.concurrency, args.look.timeout, report::warnings(global)).await?;
-    let source = Source::new(&cluster, global, &args.look.bundle)?;
-    let wanted = match args.print_rbac {
+    let bundle = args.own_image.beside(&args.look.bundle);
+    let source = Source::new(&cluster, global, &bundle)?;
+    let mut wanted = match args.print_rbac {
         Some(_) => source.on_top_of(source.record().await?)?,
         None => source.wanted(false).await?,
     };
+    let origin = args.own_image.complete(&cluster, &mut wanted).await?;
     let asked = |error| session::failure(InstallError::Observe(vec![error]));
     if let Some(purposes) = &args.print_rbac {
         let needs = install::permissions::needs(&cluster, &wanted.rendered, wanted.record.as_ref(), purposes).await;
@@ -80,6 +88,7 @@ pub(super) async fn run(args: CheckArgs, global: &Global) -> Result<(), Failure>
     let extra = install::permissions::extra_operations(&cluster, &wanted.rendered, wanted.record.as_ref()).await;
     let extra = extra.map_err(asked)?;
     let mut findings = collect::before(&cluster, &wanted.rendered, &extra).await.map_err(asked)?.findings;
+    findings.extend(image(&cluster, &wanted, origin).await?);
     findings.extend(planned(&cluster, &wanted, &findings).await?);
     if let Some(installed) = installation(&cluster, &source, &wanted).await? {
         findings.push(installed);
@@ -94,6 +103,20 @@ pub(super) async fn run(args: CheckArgs, global: &Global) -> Result<(), Failure>
         Output::Text => report::print(&text(&checks, global))?,
     }
     if checks.verdict() == CheckStatus::Fail { Err(Failure::silent(Code::Failed)) } else { Ok(()) }
+}
+
+/// What is found of the image of our own pods.
+async fn image(cluster: &Cluster, wanted: &Wanted, origin: ImageOrigin) -> Result<Vec<Finding>, Failure> {
+    let mut installation = Installation::of(wanted.rendered.clone(), wanted.settings.clone());
+    installation.options.image = origin;
+    if let Some(outdated) =
+        wanted.record.as_ref().and_then(|it| install::image::check::outdated(&installation, Some(it)))
+    {
+        // The installation that is there works; only a run of this executable is refused.
+        return Ok(vec![Finding { verdict: CheckStatus::Warn, ..outdated }]);
+    }
+    let is_bound = wanted.values.get(ARCHITECTURES).is_some_and(|list| list.get(0).is_some());
+    install::image::check::on_nodes(cluster, &installation, is_bound).await.map_err(session::failure)
 }
 
 /// What `init` would find when it plans, beyond what the checks say.

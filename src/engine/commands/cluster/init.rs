@@ -6,6 +6,7 @@ use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::consents::Consents;
+use super::image::ImageArgs;
 use super::options::{AllowArgs, ChoiceArgs, options};
 use super::{LIVE, RunArgs, WaitArgs, bundle, told};
 use crate::cli::bundle::BundleArgs;
@@ -21,6 +22,9 @@ pub struct InitArgs {
     /// Which bundle.
     #[command(flatten)]
     pub bundle: BundleArgs,
+    /// How the image gets to the nodes.
+    #[command(flatten)]
+    pub own_image: ImageArgs,
     /// Output and limits.
     #[command(flatten)]
     pub run: RunArgs,
@@ -81,7 +85,9 @@ pub(super) async fn run(args: InitArgs, global: &Global) -> Result<(), Failure> 
 
 async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Result<Installed, Failure> {
     let cluster = args.run.open(global, reporter).await?.with_optional_timeout(args.wait.optional_timeout);
-    let wanted = bundle::Source::new(&cluster, global, &args.bundle)?.wanted(args.allow.adopt).await?;
+    let asked = args.own_image.beside(&args.bundle);
+    let mut wanted = bundle::Source::new(&cluster, global, &asked)?.wanted(args.allow.adopt).await?;
+    let image = args.own_image.complete(&cluster, &mut wanted).await?;
     for message in wanted.release.iter().flat_map(ReleaseValues::warnings) {
         cluster.report(Event::Warning { message });
     }
@@ -91,7 +97,8 @@ async fn carry_out(args: &InitArgs, global: &Global, reporter: Reporter) -> Resu
     }
     let (stop_after, skip_checks) = (args.stop_after, args.skip_checks);
     let scope = args.consents.0.clone();
-    let options = Options { scope, stop_after, skip_checks, ..options(args.allow, &args.choice, &wanted.rendered)? };
+    let options =
+        Options { scope, stop_after, skip_checks, image, ..options(args.allow, &args.choice, &wanted.rendered)? };
     let installation = Installation { rendered: wanted.rendered, settings: wanted.settings, options };
     let plan = install::init(&cluster, &installation).await.map_err(session::failure)?;
     let Installation { rendered, settings, .. } = installation;

@@ -6,11 +6,12 @@ use bko_core::yaml;
 use clap::Args;
 use serde_json::Value;
 
+use super::image::ImageArgs;
 use super::options::{AllowArgs, ChoiceArgs, options};
 use super::{LookArgs, bundle};
 use crate::cli::exit::{Code, Failure};
 use crate::cli::{Global, Output, report, session};
-use crate::install::{self, InstallError, Installation, PreflightRefusal, Reviewed};
+use crate::install::{self, InstallError, Installation, Options, PreflightRefusal, Reviewed};
 
 /// Print what `init` would do.
 #[derive(Debug, Args)]
@@ -22,6 +23,9 @@ pub struct PlanArgs {
     /// What is looked at.
     #[command(flatten)]
     pub look: LookArgs,
+    /// How the image gets to the nodes.
+    #[command(flatten)]
+    pub own_image: ImageArgs,
     /// What is allowed.
     #[command(flatten)]
     pub allow: AllowArgs,
@@ -40,8 +44,10 @@ pub(super) async fn run(args: PlanArgs, global: &Global) -> Result<(), Failure> 
 async fn look(args: PlanArgs, global: &Global) -> Result<(), Failure> {
     let cluster =
         session::open(global, args.look.limits.concurrency, args.look.timeout, report::warnings(global)).await?;
-    let wanted = bundle::Source::new(&cluster, global, &args.look.bundle)?.wanted(args.allow.adopt).await?;
-    let options = options(args.allow, &args.choice, &wanted.rendered)?;
+    let asked = args.own_image.beside(&args.look.bundle);
+    let mut wanted = bundle::Source::new(&cluster, global, &asked)?.wanted(args.allow.adopt).await?;
+    let image = args.own_image.complete(&cluster, &mut wanted).await?;
+    let options = Options { image, ..options(args.allow, &args.choice, &wanted.rendered)? };
     let installation = Installation { rendered: wanted.rendered, settings: wanted.settings, options };
     let prepared = install::prepare(&cluster, &installation).await.map(|prepared| (prepared.plan, prepared.installed));
     let Reviewed { mut plan, report: checks } =

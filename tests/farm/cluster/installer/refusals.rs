@@ -118,7 +118,7 @@ pub(crate) async fn an_image_that_is_missing_ends_the_run_before_its_deadline(
     run.says(&format!("pod \"{}\": container \"", pod.name_any()));
     run.says("ImagePullBackOff: Back-off pulling image");
     run.says(&format!("hint: the nodes cannot get image \"{IMAGE}\""));
-    run.says("bko-install image --output");
+    run.says("--push-image REPOSITORY");
     let record = farm.record().await?.context("no record")?;
     assert_eq!(record["state"], "failed");
     assert!(record["message"].as_str().unwrap_or_default().contains("ImagePullBackOff"), "{record}");

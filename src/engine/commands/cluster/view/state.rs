@@ -118,7 +118,9 @@ impl View {
                 component.ready = component.waiting.is_empty().then_some(at);
             }),
             Event::UpToDate | Event::Recorded { .. } => {}
-            Event::Retrying { .. } | Event::Stopping | Event::Warning { .. } => return Some(event.to_string()),
+            Event::Image { .. } | Event::Retrying { .. } | Event::Stopping | Event::Warning { .. } => {
+                return Some(event.to_string());
+            }
         }
         None
     }

@@ -1,0 +1,67 @@
+//! How the commands that push our image reach a registry.
+#![expect(clippy::disallowed_methods, reason = "the command line reads the files that it is given")]
+
+use std::path::PathBuf;
+
+use anyhow::Context as _;
+use bko_registry::{Client, Credentials, Reference, Settings};
+use clap::Args;
+
+use super::exit::{Code, Failure};
+use crate::image::PushError;
+
+/// How the registry of our image is reached.
+#[derive(Args, Clone, Debug, Default)]
+pub struct PushArgs {
+    /// Folder of Docker's config.json, for logins and credential helpers [default: ~/.docker]
+    #[arg(long, env = "DOCKER_CONFIG", value_name = "DIR")]
+    docker_config: Option<String>,
+    /// Certificate authorities to trust for the push beside the system's, in PEM
+    #[arg(long, value_name = "FILE")]
+    registry_ca: Option<PathBuf>,
+    /// Push to this registry without TLS
+    #[arg(long, value_name = "HOST")]
+    plain_http: Vec<String>,
+}
+
+impl PushArgs {
+    /// Docker's logins and credential helpers.
+    pub fn credentials(&self) -> Credentials {
+        let named = self.docker_config.as_deref().filter(|folder| !folder.is_empty()).map(PathBuf::from);
+        let folder = named.or_else(|| Some(std::env::home_dir()?.join(".docker")));
+        Credentials::default().or_docker(folder.map(|folder| folder.join("config.json")), Vec::new())
+    }
+
+    /// A client with these settings and those of the flags.
+    ///
+    /// # Errors
+    /// Exit code 2 when the authorities cannot be read.
+    pub fn client(&self, mut settings: Settings) -> Result<Client, Failure> {
+        settings.plain_http.extend(self.plain_http.iter().cloned());
+        if let Some(file) = &self.registry_ca {
+            let read = std::fs::read(file).with_context(|| format!("cannot read --registry-ca {file:?}"));
+            settings.authorities.extend(read.map_err(|error| Failure::new(Code::Usage, error))?);
+        }
+        Client::new(settings, self.credentials()).map_err(|error| Failure::new(Code::Usage, error))
+    }
+}
+
+/// Reads `REPOSITORY[:TAG]`.
+///
+/// # Errors
+/// It is malformed, has a digest, or lacks the registry or the name.
+pub fn destination(text: &str) -> Result<Reference, String> {
+    const WANT: &str = "want a registry and a name in lower case, such as registry.example.org/tools/bko-install";
+    // A registry alone would be read as the name of an official image of Docker Hub.
+    let reference = text.parse::<Reference>().ok().filter(|_| text.contains('/')).ok_or(WANT)?;
+    if reference.digest.is_some() {
+        Err("leave the digest out: it follows from the image".into())
+    } else {
+        Ok(reference)
+    }
+}
+
+/// A push that failed, with its hint.
+pub fn failure(error: PushError) -> Failure {
+    Failure { code: Code::Failed, hint: error.hint(), error: Some(error.into()) }
+}

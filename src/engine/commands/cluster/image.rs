@@ -1,0 +1,102 @@
+//! The flags of `init`, `plan` and `check` that bring the image along.
+
+use anyhow::anyhow;
+use bko_core::profile::{ARCHITECTURES, IMAGE, MAKE_PULL_SECRET, REPOSITORY, Source, Values};
+use bko_registry::{Repository, Settings};
+use clap::Args;
+use serde_json::Value;
+
+use super::bundle::Wanted;
+use super::pull_secret;
+use crate::cli::bundle::BundleArgs;
+use crate::cli::exit::{Code, Failure};
+use crate::cli::push::{self, PushArgs};
+use crate::cluster::Cluster;
+use crate::image;
+use crate::install::image::ImageOrigin;
+
+/// How the image of our own pods gets to the nodes.
+#[derive(Clone, Debug, Default, Args)]
+#[group(id = "OwnImage")]
+pub struct ImageArgs {
+    /// Let `init` push this executable's image there with Docker's credentials, and install it by its digest; later runs remember it
+    #[arg(long, value_name = "REPOSITORY", value_parser = repository, conflicts_with = "image")]
+    push_image: Option<Repository>,
+    /// Let `init` copy Docker's login for the image's registry into pull Secrets; later runs keep them
+    #[arg(long)]
+    make_pull_secret: bool,
+    #[command(flatten)]
+    registry: PushArgs,
+}
+
+fn repository(text: &str) -> Result<Repository, String> {
+    let reference = push::destination(text)?;
+    match reference.tag {
+        Some(_) => Err(format!("leave the tag out, since each image gets its own: {}", reference.repository)),
+        None => Ok(reference.repository),
+    }
+}
+
+impl ImageArgs {
+    /// The bundle's options, and the values that these flags stand for.
+    pub(super) fn beside(&self, bundle: &BundleArgs) -> BundleArgs {
+        let mut bundle = bundle.clone();
+        if let Some(repository) = &self.push_image {
+            bundle.set.extend([format!("{REPOSITORY}={repository}"), format!("{IMAGE}=")]);
+        }
+        bundle.set.extend(self.make_pull_secret.then(|| format!("{MAKE_PULL_SECRET}=true")));
+        bundle
+    }
+
+    /// Adds the pull Secrets to what is wanted, and says where its image comes from.
+    pub(super) async fn complete(&self, cluster: &Cluster, wanted: &mut Wanted) -> Result<ImageOrigin, Failure> {
+        if wanted.values.makes_pull_secret() {
+            pull_secret::add(cluster, wanted, &self.registry.credentials(), self.make_pull_secret).await?;
+        }
+        let origin = match (wanted.values.repository(), wanted.values.image_source()) {
+            (Some(repository), _) => ImageOrigin::Pushed {
+                client: self.registry.client(registries(&wanted.values))?,
+                repository: repository.parse().map_err(|error| Failure::new(Code::Usage, error))?,
+                always: self.push_image.is_some(),
+            },
+            (None, Some(Source::Recorded)) => ImageOrigin::Remembered,
+            _ if wanted.settings.image.starts_with(image::DEFAULT_REPOSITORY) && is_own(&wanted.values) => {
+                ImageOrigin::Executable
+            }
+            _ => ImageOrigin::Named,
+        };
+        if matches!(origin, ImageOrigin::Pushed { .. }) {
+            refuse_other_architectures(&wanted.values)?;
+        }
+        // The name of the executable's own image tells its executable.
+        let checksum = || Ok::<_, Failure>(hex::encode(image::checksum(&image::running_executable()?)?));
+        wanted.settings.executable = if is_own(&wanted.values) { None } else { Some(checksum()?) };
+        Ok(origin)
+    }
+}
+
+/// `init` pushes one executable, so pods that may run elsewhere would crash there.
+fn refuse_other_architectures(values: &Values) -> Result<(), Failure> {
+    let own = image::own_platform()?.arch.to_string();
+    let mut all = values.get(ARCHITECTURES).and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
+    let Some(other) = all.find(|architecture| *architecture != own) else { return Ok(()) };
+    let error = anyhow!("value \"{ARCHITECTURES}\" has {other}, but this executable's image is for {own} only");
+    let hint =
+        format!("use `--unset {ARCHITECTURES}`, or push both with `bko-install image --push` and pass `--image`");
+    Err(Failure::new(Code::Usage, error).hint(hint))
+}
+
+fn is_own(values: &Values) -> bool {
+    values.image_source() == Some(&Source::Executable)
+}
+
+/// What the installation knows of registries holds for the push too, so that a later run needs no flag.
+fn registries(values: &Values) -> Settings {
+    let bundle = values.get("registries.caBundle").and_then(Value::as_str).unwrap_or_default();
+    let plain = values.get("registries.http").and_then(Value::as_array).into_iter().flatten();
+    Settings {
+        authorities: if bundle.is_empty() { Vec::new() } else { format!("{bundle}\n").into_bytes() },
+        plain_http: plain.filter_map(Value::as_str).map(str::to_owned).collect(),
+        ..Settings::default()
+    }
+}

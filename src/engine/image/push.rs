@@ -1,0 +1,135 @@
+//! The image in a registry. It has the digest that the archive has, so its reference is known before the push.
+
+use bko_core::VERSION;
+use bko_registry::{Client, Descriptor, Digest, Repository};
+
+use super::archive::{self, Blob, Image};
+use super::{Executable, ImageError, Platform, Written, open_all, own_platform};
+
+/// Why the image is not in the registry.
+#[derive(Debug, thiserror::Error)]
+pub enum PushError {
+    /// There is no image.
+    #[error(transparent)]
+    Image(#[from] ImageError),
+    /// The registry does not take it.
+    #[error("cannot push the image to \"{repository}\"")]
+    Registry {
+        /// Where it should go.
+        repository: Repository,
+        /// The cause.
+        source: Box<bko_registry::Error>,
+    },
+}
+
+impl PushError {
+    /// How to mend it, where there is a way.
+    pub fn hint(&self) -> Option<String> {
+        let (host, source) = match self {
+            Self::Image(error) => return error.hint(),
+            Self::Registry { repository, source } => (repository.host(), &**source),
+        };
+        Some(match (source, source.status()) {
+            (bko_registry::Error::Tls { .. }, _) => {
+                format!("--registry-ca FILE trusts a private authority, and --plain-http {host} turns TLS off")
+            }
+            (_, Some(401)) => format!("log in with `docker login {host}`, as an account that may push there"),
+            (_, Some(404)) => "create the repository first: some registries make none by themselves".to_owned(),
+            (_, Some(429)) => "try again later".to_owned(),
+            _ => return source.hint(),
+        })
+    }
+}
+
+/// `REPOSITORY:TAG@DIGEST` of the running executable's image, as [`push`] will name it.
+///
+/// # Errors
+/// The executable cannot be read, or cannot run in an image.
+pub fn own_reference_in(repository: &str) -> Result<String, ImageError> {
+    let image = Image::new(&open_all(&[own_platform()?])?, repository);
+    Ok(format!("{repository}:{}@{}", tag_of(&image), image.digest()))
+}
+
+/// Each image has a tag of its own, so that a registry which collects untagged ones keeps those of earlier revisions.
+fn tag_of(image: &Image) -> String {
+    format!("{VERSION}-{}", &image.digest().trim_start_matches("sha256:")[..12])
+}
+
+/// Pushes the image of `platforms`, with an index if there are several. A tag that has this image is left alone.
+///
+/// # Errors
+/// An executable that cannot be read or cannot run in the image, or the registry.
+pub async fn push(
+    platforms: &[Platform],
+    client: &Client,
+    repository: &Repository,
+    tag: Option<&str>,
+) -> Result<Written, PushError> {
+    let mut executables = open_all(platforms)?;
+    let image = Image::new(&executables, "");
+    let tag = tag.map_or_else(|| tag_of(&image), str::to_owned);
+    let to = Destination { client: client.writer(), repository };
+    if !to.holds(&tag, &image).await.map_err(|error| to.failed(error))? {
+        to.put_layers(&image, &mut executables).await?;
+        to.put_manifests(&image, &tag).await.map_err(|error| to.failed(error))?;
+    }
+    Ok(Written {
+        reference: format!("{repository}:{tag}@{}", image.digest()),
+        digest: image.digest().to_owned(),
+        architectures: executables.iter().map(|executable| executable.arch).collect(),
+        size: image.blobs.values().map(|blob| size(blob, &executables)).sum(),
+    })
+}
+
+fn size(blob: &Blob, executables: &[Executable]) -> u64 {
+    match blob {
+        Blob::Bytes(bytes) => bytes.len() as u64,
+        Blob::Executable(place) => executables[*place].layer.size(),
+    }
+}
+
+struct Destination<'a> {
+    client: Client,
+    repository: &'a Repository,
+}
+
+impl Destination<'_> {
+    fn failed(&self, error: bko_registry::Error) -> PushError {
+        PushError::Registry { repository: self.repository.clone(), source: Box::new(error) }
+    }
+
+    async fn holds(&self, tag: &str, image: &Image) -> Result<bool, bko_registry::Error> {
+        let found = self.client.find(&self.repository.tagged(tag)?).await?;
+        Ok(found.is_some_and(|digest| digest.as_str() == image.digest()))
+    }
+
+    /// Uploads layers and configurations.
+    async fn put_layers(&self, image: &Image, executables: &mut [Executable]) -> Result<(), PushError> {
+        let is_manifest = |hex: &String| image.manifests.iter().any(|(_, manifest)| manifest == hex);
+        for (hex, blob) in image.blobs.iter().filter(|(hex, _)| !is_manifest(hex)) {
+            let digest = Digest::try_from(format!("sha256:{hex}")).map_err(|error| self.failed(error.into()))?;
+            let descriptor = Descriptor::new("application/octet-stream", digest, size(blob, executables));
+            let mut file;
+            let content = match blob {
+                Blob::Bytes(bytes) => bko_registry::Blob::Bytes(bytes.clone().into()),
+                Blob::Executable(place) => {
+                    file = tempfile::NamedTempFile::new().map_err(ImageError::Write)?;
+                    archive::write_layer(&mut executables[*place], &mut file)?;
+                    bko_registry::Blob::File(file.path().to_owned())
+                }
+            };
+            self.client.put_blob(self.repository, &descriptor, content).await.map_err(|error| self.failed(error))?;
+        }
+        Ok(())
+    }
+
+    /// Writes the manifests, and the last of them under the tag.
+    async fn put_manifests(&self, image: &Image, tag: &str) -> Result<(), bko_registry::Error> {
+        for (media_type, hex) in &image.manifests {
+            let Some(Blob::Bytes(bytes)) = image.blobs.get(hex) else { continue };
+            let tag = image.digest().ends_with(hex.as_str()).then_some(tag);
+            self.client.put_manifest(self.repository, tag, media_type, bytes.clone().into()).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,73 @@
+//! What can be said of our image without a write.
+
+use std::collections::BTreeSet;
+
+use bko_core::plan::Record;
+use bko_core::preflight::{Check, Finding};
+
+use super::local::Tool;
+use super::{ImageOrigin, holds, nodes, text};
+use crate::cluster::Cluster;
+use crate::install::{InstallError, Installation};
+
+/// Refuses an image that was named for another executable: it need not know the arguments that this one gives it.
+pub fn outdated(wanted: &Installation, installed: Option<&Record>) -> Option<Finding> {
+    let is_remembered = matches!(wanted.options.image, ImageOrigin::Remembered);
+    let image = &wanted.settings.image;
+    // Without a record it is remembered from an export, which does not say who made it.
+    let is_other = installed.is_none_or(|last| last.run.settings.executable != wanted.settings.executable);
+    let source = if installed.is_some() { "a run of another executable" } else { "an export" };
+    (is_remembered && is_other).then(|| {
+        Check::IMAGE.fail(
+            format!("image \"{image}\" is remembered from {source}, and may not work with this executable"),
+            "push this executable's image with `--push-image REPOSITORY`, or name it with `--image REF`; \
+             to keep the remembered one, name that again",
+        )
+    })
+}
+
+/// Whether the nodes have the image or will get it. `is_bound` says that our pods choose nodes by architecture.
+///
+/// # Errors
+/// The API server does not answer.
+pub async fn on_nodes(cluster: &Cluster, wanted: &Installation, is_bound: bool) -> Result<Vec<Finding>, InstallError> {
+    let (nodes, image) = (nodes(cluster).await?, &wanted.settings.image);
+    if nodes.is_empty() {
+        return Ok(Vec::new());
+    }
+    let holders = nodes.iter().filter(|node| holds(node, image)).count();
+    let is_cloud = nodes.iter().any(|node| !["", "k3s"].contains(&provider(text(node, "/spec/providerID"))));
+    let push = "`cluster init --push-image REPOSITORY` pushes it to a registry that the nodes reach";
+    let mut findings = vec![match (&wanted.options.image, Tool::of(&nodes)) {
+        (ImageOrigin::Executable, Some(tool)) => Check::IMAGE.ok(format!("`init` loads {image} with {}", tool.program)),
+        (ImageOrigin::Executable, None) if holders < nodes.len() => {
+            let lacking = nodes.len() - holders;
+            Check::IMAGE
+                .warn(format!("{image} is in no registry, and {lacking} of {} nodes do not list it", nodes.len()), push)
+        }
+        (ImageOrigin::Executable, None) if is_cloud => {
+            Check::IMAGE.warn(format!("{image} is in no registry, so a node that the cloud adds will lack it"), push)
+        }
+        _ if holders > 0 => Check::IMAGE.ok(format!("{holders} of {} nodes have {image}", nodes.len())),
+        (ImageOrigin::Pushed { .. }, _) => Check::IMAGE.ok(format!("`init` pushes {image}, and lets a node pull it")),
+        _ => Check::IMAGE.warn(
+            format!("no node lists {image}, so it is not known whether they can pull it"),
+            "`cluster init` lets a node pull it before it changes anything",
+        ),
+    }];
+    let architectures: BTreeSet<&str> = nodes.iter().map(|node| text(node, "/status/nodeInfo/architecture")).collect();
+    if !is_bound && architectures.len() > 1 {
+        findings.push(Check::IMAGE.warn(
+            format!(
+                "our pods may run on nodes of {}, whatever {image} is for",
+                Vec::from_iter(architectures).join(" and ")
+            ),
+            "name the image's architectures, for example with --set 'images.architectures=[amd64]'",
+        ));
+    }
+    Ok(findings)
+}
+
+fn provider(id: &str) -> &str {
+    id.split_once("://").map_or("", |(provider, _)| provider)
+}

@@ -1,0 +1,94 @@
+//! The image of our own pods, where no kubelet pulls it.
+
+use k8s_openapi::api::core::v1::Node;
+
+use super::*;
+
+/// `cluster VERB` of an executable, without `--image`.
+fn plain(farm: &Farm, program: &Path, verb: &str) -> Command {
+    let mut command = Command::new(program);
+    command.args(["cluster", verb, "--profile=dev", "--kubeconfig"]).arg(farm.cluster.kubeconfig()).args(farm.sets());
+    command.stdin(Stdio::null()).kill_on_drop(true);
+    command
+}
+
+pub(crate) async fn an_image_that_was_named_for_another_executable_is_refused_before_any_write(
+    cluster: Arc<Cluster>,
+) -> anyhow::Result<()> {
+    let farm = Farm::new(cluster, "outdated");
+    farm.init(&[]).await?.expect(0);
+    Run::of(plain(&farm, &program(), "plan").output()).await?.expect(0);
+    let folder = tempfile::tempdir()?;
+    let later = executable::another(&folder.path().join("later"))?;
+    let before = farm.record().await?;
+    for verb in ["plan", "init"] {
+        let run = Run::of(plain(&farm, &later, verb).output()).await?.expect(1);
+        run.says(&format!("image \"{IMAGE}\" is remembered from a run of another executable"));
+        run.says("--push-image REPOSITORY");
+    }
+    assert_eq!(farm.record().await?, before);
+    Run::of(plain(&farm, &later, "init").args(["--image", IMAGE]).output()).await?.expect(0);
+    Run::of(plain(&farm, &later, "plan").output()).await?.expect(0);
+    Ok(())
+}
+
+/// The tool is a script, since kind needs a Docker engine. It notes its arguments and reads the archive.
+pub(crate) async fn a_local_cluster_gets_the_image_from_its_own_tool(cluster: Arc<Cluster>) -> anyhow::Result<()> {
+    let farm = Farm::new(cluster, "loaded");
+    let folder = tempfile::tempdir()?;
+    let (tool, noted) = (folder.path().join("kind"), folder.path().join("noted"));
+    std::fs::write(&tool, format!("#!/bin/sh\n{{ echo \"$1 $2 $3\"; tar -xOf \"$4\" manifest.json; }} >{noted:?}\n"))?;
+    executable::make_runnable(&tool)?;
+    let nodes = Api::<Node>::all(farm.client());
+    let node = json!({
+        "metadata": {"name": "dev-control-plane"},
+        "spec": {"providerID": "kind://docker/dev/dev-control-plane"},
+        "status": {"nodeInfo": {"containerRuntimeVersion": "containerd://2.1.0"}},
+    });
+    nodes.create(&PostParams::default(), &serde_json::from_value(node)?).await?;
+    let path = format!("{}:{}", folder.path().display(), std::env::var("PATH")?);
+    let check = Run::of(plain(&farm, &program(), "check").output()).await;
+    let init = Run::of(plain(&farm, &program(), "init").arg("--skip-checks").env("PATH", path).output()).await;
+    nodes.delete("dev-control-plane", &Default::default()).await?;
+
+    init?.expect(0);
+    let record = farm.record().await?.context("no record")?;
+    let (image, noted) = (record["image"].as_str().context("no image")?, std::fs::read_to_string(noted)?);
+    assert!(noted.starts_with("load image-archive --name=dev\n") && noted.contains(image), "{noted}");
+    let check = check?.out;
+    assert!(check.contains(&format!("ok    image: `init` loads {image} with kind")), "{check}");
+    Ok(())
+}
+
+pub(crate) async fn a_login_enters_the_cluster_only_when_asked_for_and_stays(
+    cluster: Arc<Cluster>,
+) -> anyhow::Result<()> {
+    let farm = Farm::new(cluster, "login");
+    let docker = tempfile::tempdir()?;
+    let log_in = |password: &str| {
+        let login = json!({"username": "me", "password": password});
+        let auths = json!({"auths": {"a.example": login, "b.example": login, "private.example": login}});
+        std::fs::write(docker.path().join("config.json"), auths.to_string())
+    };
+    let init = async |words: &[&str]| {
+        Run::of(plain(&farm, &program(), "init").args(words).env("DOCKER_CONFIG", docker.path()).output()).await
+    };
+    let stored = async || {
+        let key = format!("{}/bko-install-pull/.dockerconfigjson", farm.names.builds);
+        Ok::<Value, anyhow::Error>(serde_json::from_slice(&farm.secrets().await?[&key])?)
+    };
+    let (first, second) = (json!({"auth": "bWU6b25l"}), json!({"auth": "bWU6dHdv"}));
+    log_in("one")?;
+    init(&["--image=a.example/bko:1", "--make-pull-secret"]).await?.expect(0);
+    log_in("two")?;
+    init(&["--image=a.example/bko:2"]).await?.expect(0);
+    init(&["--image=b.example/bko:2"]).await?.expect(5).says("has no login for \"b.example\"");
+    assert_eq!(stored().await?, json!({"auths": {"a.example": first}}));
+    init(&["--image=b.example/bko:2", "--make-pull-secret"]).await?.expect(0);
+    assert_eq!(stored().await?, json!({"auths": {"a.example": first, "b.example": second}}));
+
+    let both =
+        ["--push-image=127.0.0.1:1/bko", "--set=images.architectures=[amd64,arm64]", "--unset=images.makePullSecret"];
+    init(&both).await?.expect(2).says("this executable's image is for");
+    Ok(())
+}

@@ -29,6 +29,8 @@ pub struct Family {
     pub formats: &'static [Format],
     /// Reads its rendered configuration as its servers will, so that nothing is installed that cannot start.
     pub validate: fn(&Rendered) -> Result<(), Faults>,
+    /// What is allowed but risky in its rendered configuration. `export` prints it, having no cluster to check.
+    pub warnings: fn(&Rendered) -> Vec<String>,
     /// What it needs of a cluster beyond its rendered objects.
     pub requirements: fn(&Rendered) -> Requirements,
     /// Judges the cluster before the first write.
@@ -104,6 +106,7 @@ impl Family {
             folders,
             formats: &[],
             validate: |_| Ok(()),
+            warnings: |_| Vec::new(),
             requirements: |_| Requirements::default(),
             check: |_, _| Vec::new(),
             kubernetes: None,

@@ -146,6 +146,9 @@ fn rendered(args: &BundleArgs, global: &Global) -> Result<Rendered, Failure> {
     let (level, component) = BOOTSTRAP;
     profile.runlevels.entry(level).or_default().push(component.to_owned());
     let mut rendered = args.render(global, &profile, &values)?;
+    for warning in global.platform.of(&rendered).flat_map(|on| (on.family.warnings)(&rendered)) {
+        report::message(global, &format!("warning: {warning}"));
+    }
     if rendered.declarations().is_empty() {
         rendered.objects.retain(|object| object.component != component);
         rendered.policies.remove(component);

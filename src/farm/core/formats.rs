@@ -87,9 +87,7 @@ mod tests {
             (
                 "type: list, items: map, format: providers",
                 json!([{"type": "github", "issuer": "https://ghes.acme.example/_services/token"}]),
-                Err("want identity providers, found a wrong one as item 0: host: is missing; the issuer \
-                     \"https://ghes.acme.example/_services/token\" is not github.com's, so say whose repositories it \
-                     signs for: host: ghes.acme.example"),
+                Ok(json!([{"type": "github", "issuer": "https://ghes.acme.example/_services/token"}])),
             ),
             (
                 "type: list, items: string, format: event",

@@ -12,6 +12,7 @@ pub mod authorities;
 pub mod claims;
 pub mod config;
 pub mod keys;
+mod known;
 pub mod provider;
 mod signature;
 pub mod token;

@@ -9,6 +9,7 @@ pub mod daemon;
 pub mod dns;
 mod helm_values;
 pub mod preflight;
+mod providers;
 mod resources;
 mod risks;
 pub mod server_config;
@@ -29,6 +30,7 @@ pub const FAMILY: Family = Family {
     folders: &bundle::FOLDERS,
     formats: formats::FORMATS,
     validate,
+    warnings: providers::warnings,
     requirements: preflight::requirements,
     check: preflight::check,
     kubernetes: None,

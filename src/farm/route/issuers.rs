@@ -231,6 +231,9 @@ impl Issuers {
                  an audience of its own"
             );
         }
+        if let Some(warning) = provider.warning() {
+            warn!(oidc.issuer = provider.issuer.as_str(), "providers[{index}].{warning}");
+        }
         let mut failures = 0u32;
         loop {
             let began = Instant::now();

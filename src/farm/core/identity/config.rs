@@ -162,6 +162,10 @@ fn providers(raw: Vec<RawProvider>) -> Result<Vec<Provider>, (usize, String)> {
         }
         all.push(provider);
     }
+    for (index, provider) in all.iter().enumerate() {
+        let mut others = all.iter().filter(|other| other.issuer != provider.issuer);
+        others.try_for_each(|other| provider.check_beside(other)).map_err(|what| (index, what))?;
+    }
     Ok(all)
 }
 
@@ -308,8 +312,11 @@ repoAllowlist: [github.com/acme/*]
                 "--trust-events: want the name of an event such as issue_comment, found \"Issue-Comment\"",
             ),
             (
-                sources("providers: [{type: github, issuer: 'https://ghes.acme.example/_services/token'}]"),
-                "--oidc-config \"oidc.yaml\": providers[0].host: is missing; the issuer",
+                sources(
+                    "providers: [{type: github, issuer: 'https://ghes.acme.example/_services/token'}, {type: github}]",
+                ),
+                "--oidc-config \"oidc.yaml\": providers[0].host: is missing, and the issuer \
+                 \"https://token.actions.githubusercontent.com\" may sign for github.com too; `host: github.com` keeps",
             ),
         ] {
             let got = Config::read(sources).unwrap_err().to_string();

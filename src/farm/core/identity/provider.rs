@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use super::accounts::{self, RawRule, Rule};
 use super::claims::Claims;
+use super::known;
 use super::url::Issuer;
 use super::{TokenRefusal, Verified};
 use crate::key::{Repo, RepositoryIds};
@@ -24,6 +25,8 @@ pub const TRUSTED_EVENTS: [&str; 7] =
 
 /// The issuer of github.com. Enterprises there may have a path of their own below it.
 const GITHUB_ISSUER: &str = "https://token.actions.githubusercontent.com";
+
+const GITHUB: &str = "github.com";
 
 /// Stands for the own cluster in logs and metrics. Its API server tells the real issuer.
 const OWN_CLUSTER: &str = "https://kubernetes.default.svc";
@@ -54,7 +57,7 @@ pub struct RawProvider {
 #[derive(Clone, Debug)]
 pub struct Provider {
     kind: Kind,
-    /// Its type, as it is written.
+    /// Its type: a known one in lower case, a custom one as it is written.
     name: String,
     /// The issuer that signs its tokens.
     pub issuer: Issuer,
@@ -62,6 +65,8 @@ pub struct Provider {
     pub audience: String,
     repo_claim: String,
     host: String,
+    /// Whether the host is github.com only because none is given, although the issuer is another.
+    host_assumed: bool,
     allow_non_ascii: bool,
     /// Authorities to trust for its TLS certificate, instead of the public ones.
     pub ca_file: Option<PathBuf>,
@@ -86,7 +91,7 @@ impl TryFrom<RawProvider> for Provider {
 
     /// Says which field is wrong, and what is wanted.
     fn try_from(raw: RawProvider) -> Result<Self, String> {
-        let name = raw.kind.trim().to_owned();
+        let name = known::name(&raw.kind)?;
         if name == "kubernetes" {
             return Self::kubernetes(raw);
         }
@@ -111,9 +116,9 @@ impl TryFrom<RawProvider> for Provider {
             None => default.map(str::to_owned).ok_or_else(|| format!("{field}: is missing; type {name:?} needs it")),
         };
         let issuer: Issuer = text("issuer", raw.issuer, issuer)?.parse().map_err(|error| format!("issuer: {error}"))?;
+        let host_assumed = name == "github" && raw.host.is_none() && !is_github(&issuer);
         let host = match name.as_str() {
-            "github" if is_github(&issuer) => Some("github.com"),
-            "github" if raw.host.is_none() => return Err(elsewhere(&issuer)),
+            "github" => Some(GITHUB),
             "gitlab" | "forgejo" | "gitea" => Some(issuer.host()),
             _ => None,
         };
@@ -126,6 +131,7 @@ impl TryFrom<RawProvider> for Provider {
             audience: text("audience", raw.audience, Some(AUDIENCE))?,
             repo_claim: text("repoClaim", raw.repo_claim, claim)?,
             host,
+            host_assumed,
             allow_non_ascii: raw.allow_non_ascii,
             ca_file: raw.ca_file,
             own_cluster: false,
@@ -142,13 +148,14 @@ fn is_github(issuer: &Issuer) -> bool {
     rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// Repositories of another server must not be taken for those of github.com.
-fn elsewhere(issuer: &Issuer) -> String {
+/// The host is part of every key, so each choice has a cost.
+fn hosts(issuer: &Issuer) -> String {
     let host = issuer.host();
     let host = host.strip_prefix("token.actions.").unwrap_or(host);
     format!(
-        "host: is missing; the issuer {:?} is not github.com's, so say whose repositories it signs for: host: {host}",
-        issuer.as_str()
+        "`host: {GITHUB}` keeps the keys, caches and repoAllowlist of an existing farm, but a repository of the same \
+         name on {GITHUB} shares its cache; `host: {host}` keeps them apart, but starts every project empty and needs \
+         that host in repoAllowlist"
     )
 }
 
@@ -183,6 +190,7 @@ impl Provider {
             audience: audience.to_owned(),
             repo_claim: String::new(),
             host: String::new(),
+            host_assumed: false,
             allow_non_ascii: false,
             ca_file: raw.ca_file,
             own_cluster: raw.issuer.is_none(),
@@ -193,6 +201,37 @@ impl Provider {
     /// Whether it uses the default audience, so that its tokens also work on any other farm that does.
     pub fn has_default_audience(&self) -> bool {
         self.audience == AUDIENCE
+    }
+
+    /// What is allowed but risky about it, beginning with the field.
+    pub fn warning(&self) -> Option<String> {
+        if self.kind == Kind::Custom {
+            return Some(format!(
+                "type: {:?} is a custom type, so all its tokens are trusted, those of pull requests too; if its tokens \
+                 are those of github, gitlab or forgejo, name that type",
+                self.name
+            ));
+        }
+        self.host_assumed.then(|| {
+            format!(
+                "host: is missing, so the repositories of issuer {:?} are taken for those of {GITHUB}; {}",
+                self.issuer.as_str(),
+                hosts(&self.issuer)
+            )
+        })
+    }
+
+    /// Refuses an assumed host where the jobs of another provider could share its caches.
+    pub(super) fn check_beside(&self, other: &Self) -> Result<(), String> {
+        let shares = other.kind == Kind::Kubernetes || other.host.eq_ignore_ascii_case(GITHUB);
+        if !self.host_assumed || !shares {
+            return Ok(());
+        }
+        Err(format!(
+            "host: is missing, and the issuer {:?} may sign for {GITHUB} too; {}",
+            other.issuer.as_str(),
+            hosts(&self.issuer)
+        ))
     }
 
     /// Derives a job's identity from verified claims.
@@ -437,21 +476,6 @@ mod tests {
             ("{type: acme, issuer: https://ci.acme.example}", "host: is missing; type \"acme\" needs it"),
             ("{type: acme, issuer: https://a.b, host: a.b}", "repoClaim: is missing; type \"acme\" needs it"),
             ("{type: github, audience: ' '}", "audience: is blank"),
-            (
-                "{type: github, issuer: https://ghes.acme.example/_services/token}",
-                "host: is missing; the issuer \"https://ghes.acme.example/_services/token\" is not github.com's, so say \
-                 whose repositories it signs for: host: ghes.acme.example",
-            ),
-            (
-                "{type: github, issuer: https://token.actions.acme.ghe.com}",
-                "host: is missing; the issuer \"https://token.actions.acme.ghe.com\" is not github.com's, so say whose \
-                 repositories it signs for: host: acme.ghe.com",
-            ),
-            (
-                "{type: github, issuer: https://token.actions.githubusercontent.com.evil.example}",
-                "host: is missing; the issuer \"https://token.actions.githubusercontent.com.evil.example\" is not \
-                 github.com's, so say whose repositories it signs for: host: githubusercontent.com.evil.example",
-            ),
             ("{type: github, host: a/b}", "host: want a host such as git.example.org, found \"a/b\""),
             (
                 "{type: github, issuer: http://a.b}",
@@ -468,6 +492,39 @@ mod tests {
         let enterprise = "{type: github, issuer: https://token.actions.githubusercontent.com/acme}";
         assert_eq!(provider(enterprise).unwrap().host, "github.com");
         assert!(provider("{type: github, isuer: x}").unwrap_err().contains("unknown field `isuer`"));
+    }
+
+    #[test]
+    fn a_known_type_in_capitals_trusts_no_pull_request_and_a_custom_one_warns() {
+        let pull = json!({"repository": "acme/shop", "ref": "refs/pull/7/merge", "event_name": "pull_request"});
+        let of = |kind: &str| format!("{{type: {kind}, issuer: https://a.b, host: a.b, repoClaim: repository}}");
+        for kind in ["Forgejo", "GitHub", "GITEA"] {
+            assert_eq!(identity(&of(kind), &pull, &[]).unwrap(), ("a.b/acme/shop".to_owned(), true, Some(7)));
+            assert_eq!(provider(&of(kind)).unwrap().warning(), None);
+        }
+        assert!(provider(&of("github-actions")).unwrap_err().contains("did you mean \"github\"?"));
+        assert!(provider(&of("acme")).unwrap().warning().unwrap().contains("all its tokens are trusted"));
+    }
+
+    #[test]
+    fn another_github_without_a_host_keeps_its_keys_and_is_told_both_choices() {
+        for (issuer, host) in [
+            ("https://ghes.acme.example/_services/token", "ghes.acme.example"),
+            ("https://token.actions.acme.ghe.com", "acme.ghe.com"),
+            ("https://token.actions.githubusercontent.com.other.example", "githubusercontent.com.other.example"),
+        ] {
+            let yaml = format!("{{type: github, issuer: {issuer}}}");
+            assert_eq!(identity(&yaml, &json!({"repository": "acme/shop"}), &[]).unwrap().0, "github.com/acme/shop");
+            let warning = provider(&yaml).unwrap().warning().unwrap();
+            for part in ["`host: github.com` keeps the keys", &format!("`host: {host}`"), "every project empty"] {
+                assert!(warning.contains(part), "{warning}");
+            }
+            assert_eq!(
+                provider(&format!("{{type: github, issuer: {issuer}, host: github.com}}")).unwrap().warning(),
+                None
+            );
+        }
+        assert_eq!(provider("{type: github}").unwrap().warning(), None);
     }
 
     #[test]

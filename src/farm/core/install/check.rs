@@ -16,6 +16,8 @@ pub const POD_SECURITY: Check = Check::new(110, "pod-security");
 pub const DAEMON_PODS: Check = Check::new(130, "daemon-pods");
 /// Whether the routing API is open to everybody.
 pub const ACCESS: Check = Check::new(150, "access");
+/// Whether an identity provider trusts more than its owner may think.
+pub const IDENTITY: Check = Check::new(152, "identity");
 /// Whether a step that wants too much memory ends its daemon.
 pub const MEMORY_LIMITS: Check = Check::new(160, "memory-limits");
 /// Whether the routing API answers.

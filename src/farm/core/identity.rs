@@ -11,6 +11,7 @@ pub mod allowlist;
 pub mod authorities;
 pub mod claims;
 pub mod config;
+mod gitlab;
 pub mod keys;
 mod known;
 pub mod provider;
@@ -43,7 +44,7 @@ pub struct Verified {
     pub repo: Repo,
     /// Whether its code may come from somebody who may not push.
     pub untrusted: bool,
-    /// The pull or merge request that it works for, if the token names one.
+    /// The pull request that it works for, if the token names one. Of GitLab, a number for its source branch.
     pub pull_request: Option<NonZeroU32>,
     /// The repository's ids, if the token has them.
     pub ids: Option<RepositoryIds>,

@@ -9,9 +9,8 @@ use serde_json::Value;
 
 use super::accounts::{self, RawRule, Rule};
 use super::claims::Claims;
-use super::known;
 use super::url::Issuer;
-use super::{TokenRefusal, Verified};
+use super::{TokenRefusal, Verified, gitlab, known};
 use crate::key::{Repo, RepositoryIds};
 
 /// The audience that clients ask for when nobody says otherwise.
@@ -254,9 +253,18 @@ impl Provider {
         })
     }
 
+    /// The name of a claim about the repository that the job works for.
+    fn claim(&self, claims: &Claims, name: &str) -> String {
+        match self.kind {
+            Kind::Gitlab { .. } => gitlab::of_target(claims, name),
+            _ => name.to_owned(),
+        }
+    }
+
     fn repo(&self, claims: &Claims) -> Result<Repo, TokenRefusal> {
-        let path = claims.need_text(&self.repo_claim)?;
-        let wrong = |why: &str| TokenRefusal::Claim(format!("{} {why}", self.repo_claim));
+        let claim = self.claim(claims, &self.repo_claim);
+        let path = claims.need_text(&claim)?;
+        let wrong = |why: &str| TokenRefusal::Claim(format!("{claim} {why}"));
         let no_path = || wrong("is no path of a repository");
         if !path.is_ascii() && !self.allow_non_ascii {
             return Err(wrong("is not ASCII, which its provider must allow by allowNonAscii"));
@@ -286,7 +294,7 @@ impl Provider {
             Kind::Gitlab { .. } => ("project_id", "namespace_id"),
             Kind::Kubernetes | Kind::Custom => return Ok(None),
         };
-        Ok(RepositoryIds::new(id(claims, repository)?, id(claims, owner)?))
+        Ok(RepositoryIds::new(id(claims, &self.claim(claims, repository))?, id(claims, &self.claim(claims, owner))?))
     }
 
     /// A missing claim makes the job untrusted, and so does an unlisted event.
@@ -299,21 +307,23 @@ impl Provider {
             }
             Kind::Gitlab { strict } => {
                 let protected = claims.get("ref_protected").is_some_and(|it| it == "true" || *it == true);
-                strict && !protected
+                gitlab::is_from_fork(claims) || (strict && !protected)
             }
             Kind::Kubernetes | Kind::Custom => false,
         }
     }
 
     fn pull_request(&self, claims: &Claims) -> Option<NonZeroU32> {
-        let (claim, prefix) = match self.kind {
-            Kind::Actions => ("ref", "refs/pull/"),
-            Kind::Gitlab { .. } => ("ref_path", "refs/merge-requests/"),
-            Kind::Kubernetes | Kind::Custom => return None,
+        let number = |claim: &str, prefix: &str| -> Option<NonZeroU32> {
+            let (number, rest) = claims.text(claim)?.strip_prefix(prefix)?.split_once('/')?;
+            let canonical = !number.starts_with(['0', '+']) && !rest.is_empty();
+            canonical.then(|| number.parse().ok()).flatten()
         };
-        let (number, rest) = claims.text(claim)?.strip_prefix(prefix)?.split_once('/')?;
-        let canonical = !number.starts_with(['0', '+']) && !rest.is_empty();
-        canonical.then(|| number.parse().ok()).flatten()
+        match self.kind {
+            Kind::Actions => number("ref", "refs/pull/"),
+            Kind::Gitlab { .. } => number("ref_path", "refs/merge-requests/").or_else(|| gitlab::source(claims)),
+            Kind::Kubernetes | Kind::Custom => None,
+        }
     }
 }
 
@@ -364,8 +374,6 @@ mod tests {
             claims[key] = value;
             claims
         };
-        let merge_request =
-            json!({"project_path": "a/b/c", "ref_path": "refs/merge-requests/12/head", "ref_protected": "false"});
         for (yaml, claims, want) in [
             ("{type: github}", push.clone(), ("github.com/acme/shop", false, None)),
             ("{type: github, host: ghe.acme.example}", push.clone(), ("ghe.acme.example/acme/shop", false, None)),
@@ -379,8 +387,11 @@ mod tests {
             ("{type: github}", with("event_name", json!("pull_request_target")), ("github.com/acme/shop", true, None)),
             ("{type: github}", with("event_name", json!("issue_comment")), ("github.com/acme/shop", true, None)),
             ("{type: github}", with("event_name", json!("workflow_run")), ("github.com/acme/shop", true, None)),
-            (gitlab, merge_request.clone(), ("git.acme.example/a/b/c", false, Some(12))),
-            (strict, merge_request, ("gitlab.com/a/b/c", true, Some(12))),
+            (
+                gitlab,
+                json!({"project_path": "a/b/c", "ref_protected": "false"}),
+                ("git.acme.example/a/b/c", false, None),
+            ),
             (strict, json!({"project_path": "a/b", "ref_protected": "true"}), ("gitlab.com/a/b", false, None)),
             (strict, json!({"project_path": "a/b", "ref_protected": true}), ("gitlab.com/a/b", false, None)),
             (strict, json!({"project_path": "a/b"}), ("gitlab.com/a/b", true, None)),
@@ -423,6 +434,33 @@ mod tests {
         let target = with("event_name", json!("pull_request_target"));
         assert!(!identity("{type: github}", &target, &["pull_request_target"]).unwrap().1);
         assert!(identity("{type: github}", &target, &["workflow_run"]).unwrap().1);
+    }
+
+    #[test]
+    fn gitlab_s_merge_requests_are_kept_apart_by_their_source() {
+        let job = |yaml: &str, (id, path): (&str, &str), branch: &str| {
+            let claims = json!({
+                "project_id": id, "project_path": path, "namespace_id": format!("1{id}"),
+                "job_project_id": "22", "job_project_path": "acme/shop", "job_namespace_id": "122",
+                "pipeline_source": "merge_request_event", "ref": branch, "ref_path": format!("refs/heads/{branch}"),
+                "ref_protected": (branch == "main").to_string(),
+            });
+            let claims = Claims::parse(claims.to_string().as_bytes()).unwrap();
+            let verified = provider(yaml).unwrap().identity(&claims, &BTreeSet::new()).unwrap();
+            assert_eq!(verified.repo.as_str(), "gitlab.com/acme/shop");
+            assert_eq!(verified.ids.unwrap().to_string(), "repository 22 of owner 122");
+            verified.pull_request.filter(|_| verified.untrusted).map(NonZeroU32::get)
+        };
+        let (lax, strict) = ("{type: gitlab}", "{type: gitlab, strictUnprotectedRefs: true}");
+        let (own, ann, bob) = (("22", "acme/shop"), ("31", "ann/shop"), ("32", "bob/shop"));
+        assert_eq!([job(lax, own, "fix"), job(strict, own, "main")], [None, None], "trusted");
+        let members = [job(strict, own, "fix"), job(strict, own, "feature")].map(Option::unwrap);
+        let strangers = [job(lax, ann, "fix"), job(lax, bob, "fix"), job(strict, ann, "main")].map(Option::unwrap);
+        assert_eq!(members.iter().chain(&strangers).collect::<BTreeSet<_>>().len(), 5);
+        assert!(members.iter().all(|n| *n < 2_000_000_000) && strangers.iter().all(|n| *n >= 2_000_000_000));
+        assert_eq!(job("{type: gitlab, repoClaim: job_project_path}", ann, "fix"), Some(strangers[0]));
+        let nameless = json!({"project_id": "31", "project_path": "ann/shop", "job_project_id": "22"});
+        assert!(matches!(identity(lax, &nameless, &[]), Err(TokenRefusal::Claim(_))));
     }
 
     #[test]

@@ -7,6 +7,19 @@ values:
     type: bool
     default: true
     description: Whether network policies are installed
+  networkPolicy.dnsPeers:
+    type: list
+    items: map
+    format: peers
+    default:
+      - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: kube-system}}
+        podSelector: {matchLabels: {k8s-app: kube-dns}}
+      - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: kube-system}}
+        podSelector: {matchLabels: {k8s-app: node-local-dns}}
+      # NodeLocal DNSCache at its customary address, and the resolver of Cloud DNS for GKE.
+      - ipBlock: {cidr: 169.254.20.10/32}
+      - ipBlock: {cidr: 169.254.169.254/32}
+    description: Resolvers that daemons and apps may ask, on port 53 only; peers as in a NetworkPolicy
   networkPolicy.extraEgress:
     type: list
     items: map

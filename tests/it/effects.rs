@@ -99,6 +99,7 @@ pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
         ("delivery.signatures.identities", ..) => json!([{"issuer": "https://a.example.com", "subject": "b"}]),
         ("projects.defaults", ..) => json!([{"tier": "hot"}]),
         ("networkPolicy.extraEgress", ..) => json!([{"to": [{"ipBlock": {"cidr": "192.0.2.0/24"}}]}]),
+        ("networkPolicy.dnsPeers", ..) => json!([{"ipBlock": {"cidr": "192.0.2.53/32"}}]),
         ("daemon.scheduling", ..) => json!({"nodeSelector": {"a": "b"}}),
         ("registries.mirrors", ..) => json!({"docker.io": ["mirror.example.com"]}),
         ("registries.ownAuthority", ..) => json!(["registry.example.com:5000"]),

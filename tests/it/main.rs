@@ -15,6 +15,7 @@ mod architecture;
 mod build;
 mod certificates;
 mod cli;
+mod clouds;
 mod companion;
 mod compatibility;
 mod config;

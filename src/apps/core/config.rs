@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use serde::{Deserialize, Serialize};
 
 use crate::quantity::Amounts;
@@ -59,6 +60,8 @@ pub struct Config {
     pub quota: BTreeMap<String, String>,
     /// Whether projects get network policies.
     pub network_policy: bool,
+    /// The resolvers that those policies let pods ask.
+    pub dns_peers: Vec<NetworkPolicyPeer>,
     /// How `web` is reached from outside.
     pub routing: Routing,
 }
@@ -125,6 +128,7 @@ impl Default for Config {
             globals: BTreeMap::new(),
             quota: BTreeMap::new(),
             network_policy: true,
+            dns_peers: crate::render::usual_resolvers(),
             routing: Routing::default(),
         }
     }
@@ -150,6 +154,9 @@ impl std::str::FromStr for Config {
         }
         if let Some((name, _)) = config.quota.iter().find(|(_, text)| crate::quantity::millis(text).is_none()) {
             return Err(format!("quota.{name}: want a quantity, such as 4 or 8Gi"));
+        }
+        if config.dns_peers.is_empty() {
+            return Err("dnsPeers: want at least one, since a rule without any allows every address".into());
         }
         let routing = &config.routing;
         if routing.mode != RoutingMode::None && routing.domain.is_empty() {

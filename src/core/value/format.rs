@@ -1,7 +1,7 @@
 //! Formats: rules for a value beyond its type. Families add their own. Pure.
 
 use k8s_openapi::api::core::v1::Toleration;
-use k8s_openapi::api::networking::v1::NetworkPolicyEgressRule;
+use k8s_openapi::api::networking::v1::{NetworkPolicyEgressRule, NetworkPolicyPeer};
 use serde_json::{Map, Value};
 
 use super::{strict, syntax};
@@ -49,6 +49,7 @@ impl Format {
             rule: Rule::List(|items| each(items, |item| strict::read::<Toleration>(item).map(drop))),
         },
         Self { name: "egress", rule: Rule::List(|items| each(items, egress)) },
+        Self { name: "peers", rule: Rule::List(peers) },
     ];
 
     /// A format of strings; see [`Rule::Text`].
@@ -82,6 +83,24 @@ fn egress(item: &Value) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// Peers of a NetworkPolicy. A rule without any would allow every address.
+fn peers(items: &[Value]) -> Result<(), String> {
+    if items.is_empty() {
+        return Err("want at least one peer, such as {ipBlock: {cidr: 10.96.0.10/32}}, found none".to_owned());
+    }
+    each(items, |item| {
+        let peer: NetworkPolicyPeer = strict::read(item)?;
+        if peer.ip_block.is_some() == (peer.namespace_selector.is_some() || peer.pod_selector.is_some()) {
+            return Err("want either ipBlock, or namespaceSelector and podSelector".to_owned());
+        }
+        let mut networks = peer.ip_block.iter().flat_map(|block| block.except.iter().flatten().chain([&block.cidr]));
+        match networks.find(|network| !is_cidr(network)) {
+            Some(bad) => Err(format!("ipBlock: want networks such as 10.0.0.0/8, found {bad:?}")),
+            None => Ok(()),
+        }
+    })
 }
 
 /// Registries, each with the mirrors that are asked first.

@@ -85,6 +85,15 @@ fn block(cidr: &str, except: &[&str]) -> NetworkPolicyPeer {
     NetworkPolicyPeer { ip_block: Some(IPBlock { cidr: cidr.into(), except }), ..NetworkPolicyPeer::default() }
 }
 
+/// The default of the value `networkPolicy.dnsPeers`, for a configuration that names none.
+pub(crate) fn usual_resolvers() -> Vec<NetworkPolicyPeer> {
+    let pods = |name: &str| NetworkPolicyPeer {
+        pod_selector: Some(selector(&[("k8s-app", name)])),
+        ..namespace("kube-system")
+    };
+    vec![pods("kube-dns"), pods("node-local-dns"), block("169.254.20.10/32", &[]), block("169.254.169.254/32", &[])]
+}
+
 /// One for all pods, and one that also lets builds reach the farm and the registry.
 pub(crate) fn policies(app: &App, name: &str, config: &Config) -> [NetworkPolicy; 2] {
     let to = |peers: Vec<NetworkPolicyPeer>| NetworkPolicyEgressRule { to: Some(peers), ports: None };
@@ -94,8 +103,6 @@ pub(crate) fn policies(app: &App, name: &str, config: &Config) -> [NetworkPolicy
     let from = [own.clone()].into_iter().chain(allowed.chain(config.routing.namespaces.iter().cloned()).map(namespace));
     // Each other project decides by its own policy whom it lets in.
     let projects = NetworkPolicyPeer { namespace_selector: Some(having(label::APP)), ..NetworkPolicyPeer::default() };
-    let dns =
-        NetworkPolicyPeer { pod_selector: Some(selector(&[("k8s-app", "kube-dns")])), ..namespace("kube-system") };
     let port = |protocol: &str| NetworkPolicyPort {
         port: Some(IntOrString::Int(53)),
         protocol: Some(protocol.into()),
@@ -107,10 +114,7 @@ pub(crate) fn policies(app: &App, name: &str, config: &Config) -> [NetworkPolicy
         ingress: Some(vec![NetworkPolicyIngressRule { from: Some(from.collect()), ports: None }]),
         egress: Some(vec![
             to(vec![own, projects]),
-            NetworkPolicyEgressRule {
-                ports: Some(vec![port("UDP"), port("TCP")]),
-                ..to(vec![dns, block("169.254.20.10/32", &[])])
-            },
+            NetworkPolicyEgressRule { ports: Some(vec![port("UDP"), port("TCP")]), ..to(config.dns_peers.clone()) },
             to(INTERNET.map(|(cidr, except)| block(cidr, except)).into()),
         ]),
     };
@@ -123,4 +127,21 @@ pub(crate) fn policies(app: &App, name: &str, config: &Config) -> [NetworkPolicy
     };
     [(name.to_owned(), all), (format!("{name}-build"), builds)]
         .map(|(policy, spec)| NetworkPolicy { metadata: owned_by(app, name, policy), spec: Some(spec) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_project_asks_the_resolvers_of_the_configuration_on_port_53_only() {
+        let config: Config = r#"{"dnsPeers": [{"ipBlock": {"cidr": "172.20.0.10/32"}}]}"#.parse().unwrap();
+        let [all, _] = policies(&App::new("shop", Default::default()), "shop", &config);
+        let want = json!({
+            "to": [{"ipBlock": {"cidr": "172.20.0.10/32"}}],
+            "ports": [{"port": 53, "protocol": "UDP"}, {"port": 53, "protocol": "TCP"}],
+        });
+        assert_eq!(json!(all)["spec"]["egress"][1], want);
+        assert!(r#"{"dnsPeers": []}"#.parse::<Config>().unwrap_err().starts_with("dnsPeers: "));
+    }
 }

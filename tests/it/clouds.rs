@@ -1,6 +1,9 @@
 //! What clouds need of the rendered manifests. No test here meets a cloud, or a network that enforces policies.
 
 use bko_core::manifest::Rendered;
+use bko_core::preflight::CheckStatus;
+use bko_core::preflight::requirements::Observed;
+use bko_farm_core::install::FAMILY;
 use serde_json::{Value, json};
 
 use crate::rendering::embedded;
@@ -39,5 +42,60 @@ fn one_value_names_the_resolvers_of_daemons_forks_and_apps() {
     ] {
         let faults = embedded("default", &[&format!("networkPolicy.dnsPeers={peers}")]).err().unwrap().to_string();
         assert!(faults.contains(want), "{faults}");
+    }
+}
+
+/// The warnings of one check, each with its hint.
+fn warnings(rendered: &Rendered, check: &str) -> Vec<String> {
+    let findings = (FAMILY.check)(rendered, &Observed::default()).into_iter();
+    let warnings = findings.filter(|found| found.check.name() == check && found.verdict == CheckStatus::Warn);
+    warnings.map(|found| format!("{} {}", found.message, found.hint.unwrap())).collect()
+}
+
+#[test]
+fn a_service_for_outside_callers_is_let_in_unless_that_would_undo_a_limit() {
+    let balanced = ["server.service.type=LoadBalancer", "server.service.loadBalancerSourceRanges=192.0.2.0/24"];
+    let port = "server.service.type=NodePort";
+    for (set, open, warned) in [
+        (&[][..], false, false),
+        (&balanced, true, false),
+        (&[port], true, false),
+        (&[port, "server.service.aliases=old"], true, false),
+        (&[port, "networkPolicy.apiNetworks=192.0.2.0/24"], false, false),
+        (&[port, "networkPolicy.apiNamespaces=ci"], false, true),
+        (&[port, "auth.open=true"], false, true),
+    ] {
+        let rendered = embedded("default", set).unwrap();
+        let rules = &body(&rendered, "NetworkPolicy", "buildkit-operator-buildd-ingress")["spec"]["ingress"];
+        let for_anybody: Vec<_> = rules.as_array().unwrap().iter().filter(|rule| rule.get("from").is_none()).collect();
+        let api = json!({"ports": [{"port": "http", "protocol": "TCP"}, {"port": "https", "protocol": "TCP"}]});
+        assert_eq!(for_anybody, Vec::from_iter(open.then_some(&api)), "{set:?}");
+        assert_eq!(warnings(&rendered, "network-policies").concat().contains("apiNetworks"), warned, "{set:?}");
+    }
+}
+
+#[test]
+fn a_cloud_that_enforces_no_policy_at_first_is_warned_of() {
+    let of = |profile: &str, set: &[&str]| warnings(&embedded(profile, set).unwrap(), "network-policies").concat();
+    assert!(of("eks", &[]).contains("VPC CNI") && of("gke", &[]).contains("Dataplane V2"));
+    assert_eq!([of("default", &[]), of("eks", &["networkPolicy.enabled=false"])], ["", ""]);
+}
+
+#[test]
+fn check_and_export_warn_of_a_risky_provider() {
+    for (provider, want) in [
+        ("{type: acme, issuer: 'https://a.b', host: a.b, repoClaim: repo}", "type: \"acme\" is a custom type"),
+        ("{type: github, issuer: 'https://ghe.example.org/_services/token'}", "host: is missing, so"),
+    ] {
+        let set = format!("oidc.providers=[{{type: GitLab}}, {provider}]");
+        let want = format!("oidc.providers[1].{want}");
+        let found = warnings(&embedded("default", &[&set]).unwrap(), "identity");
+        assert!(found.len() == 1 && found[0].starts_with(&want), "{found:?}");
+        let folder = tempfile::tempdir().unwrap();
+        let mut export = std::process::Command::new(crate::executable());
+        export.args(["export", "--image=registry.example.com/bko-install:1", "--set", &set, "--dir"]);
+        let output = export.arg(folder.path().join("out")).output().unwrap();
+        let said = String::from_utf8_lossy(&output.stderr);
+        assert!(output.status.success() && said.contains("oidc.providers[1]."), "{said}");
     }
 }

@@ -8,6 +8,7 @@ pub mod check;
 pub mod daemon;
 pub mod dns;
 mod helm_values;
+mod policies;
 pub mod preflight;
 mod providers;
 mod resources;

@@ -18,6 +18,8 @@ pub const DAEMON_PODS: Check = Check::new(130, "daemon-pods");
 pub const ACCESS: Check = Check::new(150, "access");
 /// Whether an identity provider trusts more than its owner may think.
 pub const IDENTITY: Check = Check::new(152, "identity");
+/// Whether the network policies may do less, or more, than is wanted.
+pub const NETWORK_POLICIES: Check = Check::new(154, "network-policies");
 /// Whether a step that wants too much memory ends its daemon.
 pub const MEMORY_LIMITS: Check = Check::new(160, "memory-limits");
 /// Whether the routing API answers.

@@ -65,6 +65,7 @@ pub(super) fn check(rendered: &Rendered, observed: &Observed) -> Vec<Finding> {
     let Some(settings) = daemon::settings(rendered) else { return Vec::new() };
     let mut findings = volumes(rendered, observed, &settings);
     findings.extend(risks::access(rendered));
+    findings.extend(super::policies::findings(rendered));
     findings.extend(super::providers::findings(rendered));
     findings.extend(settings.sandbox.as_ref().map(|sandbox| match observed.list(&RUNTIME.path()) {
         Listed::Items(live) => {

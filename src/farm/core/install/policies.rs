@@ -1,0 +1,51 @@
+//! What the network policies do, as far as their manifests tell. Pure.
+
+use bko_core::manifest::Rendered;
+use bko_core::preflight::Finding;
+use serde_json::Value;
+
+use super::check;
+
+/// Profiles whose clouds enforce no policy until they are told to, and how to tell them.
+const OFF_AT_FIRST: [(&str, &str); 3] = [
+    ("eks", "switch network policies on in the VPC CNI add-on, or in Auto Mode"),
+    ("gke", "use Dataplane V2, or switch network policy enforcement on"),
+    ("oci", "install Calico"),
+];
+
+/// Nothing where no policy is installed.
+pub(super) fn findings(rendered: &Rendered) -> Vec<Finding> {
+    let of_kind = |kind: &'static str| rendered.objects.iter().filter(move |object| object.id.kind == kind);
+    let Some(policy) = of_kind("NetworkPolicy").find(|object| object.id.name == "buildkit-operator-buildd-ingress")
+    else {
+        return Vec::new();
+    };
+    let unseen = "network policies are part of the installation; whether the network enforces them cannot be seen";
+    let mut findings = vec![match OFF_AT_FIRST.iter().find(|(profile, _)| *profile == rendered.profile) {
+        Some((profile, how)) => check::NETWORK_POLICIES.warn(
+            format!("{unseen}, and on this cloud it may not: builds of forks then reach the cluster"),
+            format!("unless you have done so, {how}: docs/profiles.md#{profile}"),
+        ),
+        None => check::NETWORK_POLICIES.ok(unseen),
+    }];
+    let exposed = of_kind("Service").find(|service| {
+        let spec = &service.body["spec"];
+        spec["selector"]["app.kubernetes.io/component"] == "buildd" && spec["type"] != "ClusterIP"
+    });
+    if let Some(service) = exposed.filter(|_| !admits_addresses(&policy.body)) {
+        findings.push(check::NETWORK_POLICIES.warn(
+            format!(
+                "Service \"{}\" is for callers outside the cluster, but the policy admits only pods",
+                service.id.name
+            ),
+            "list the networks of the callers, the nodes and the load balancer in networkPolicy.apiNetworks",
+        ));
+    }
+    findings
+}
+
+/// Whether a rule of a policy is for anybody, or for a network.
+fn admits_addresses(policy: &Value) -> bool {
+    let mut rules = policy["spec"]["ingress"].as_array().into_iter().flatten();
+    rules.any(|rule| rule["from"].as_array().is_none_or(|peers| peers.iter().any(|peer| peer.get("ipBlock").is_some())))
+}

@@ -79,6 +79,12 @@ values:
     max: 86400
     default: 3600
     description: How long a gateway pod that ends lets running builds go on
+  gateway.shutdownDelaySeconds:
+    type: int
+    min: 0
+    max: 3600
+    default: 15
+    description: How long a gateway pod that ends goes on accepting connections, while its load balancer still sends some
   gateway.loops:
     type: int
     min: 0

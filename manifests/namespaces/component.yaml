@@ -10,6 +10,11 @@ values:
     format: label
     default: buildkit-operator
     description: Namespace of the server, the gateway and the installation's record
+  namespaces.operatorLabels:
+    type: map
+    items: string
+    default: {}
+    description: Further labels of that namespace, such as the one that makes its pods wait for a load balancer
   namespaces.builds:
     type: string
     format: label

@@ -99,3 +99,45 @@ fn check_and_export_warn_of_a_risky_provider() {
         assert!(output.status.success() && said.contains("oidc.providers[1]."), "{said}");
     }
 }
+
+#[test]
+fn a_gateway_on_eks_waits_for_its_load_balancer_and_keeps_its_streams() {
+    let rendered = embedded("eks", &["gateway.domains=builds.example.com"]).unwrap();
+    let annotations = &body(&rendered, "Service", "buildkit-operator-gateway")["metadata"]["annotations"];
+    let attributes = annotations["service.beta.kubernetes.io/aws-load-balancer-target-group-attributes"].as_str();
+    let attributes: Vec<_> = attributes.unwrap().split(',').collect();
+    for attribute in [
+        "preserve_client_ip.enabled=true",
+        "deregistration_delay.timeout_seconds=3600",
+        "target_health_state.unhealthy.connection_termination.enabled=false",
+    ] {
+        assert!(attributes.contains(&attribute), "{attributes:?}");
+    }
+    let labels = &body(&rendered, "Namespace", "buildkit-operator")["metadata"]["labels"];
+    assert_eq!(labels["elbv2.k8s.aws/pod-readiness-gate-inject"], "enabled");
+    let pod = &body(&rendered, "Deployment", "buildkit-operator-gateway")["spec"]["template"]["spec"];
+    assert!(pod["containers"][0]["args"].as_array().unwrap().contains(&json!("--shutdown-delay-seconds=180")));
+    assert!(pod["terminationGracePeriodSeconds"].as_u64().unwrap() > 180 + 3600);
+    let weaker = embedded("eks", &["namespaces.operatorLabels.pod-security.kubernetes.io/enforce=privileged"]);
+    assert!(weaker.err().unwrap().to_string().contains("sets pod-security.kubernetes.io/enforce itself"));
+}
+
+#[test]
+fn oci_asks_only_for_what_oke_gives() {
+    let set = ["gateway.domains=builds.example.com", "delivery.enabled=true", "mirror.enabled=true"];
+    let rendered = embedded("oci", &set).unwrap();
+    let service = body(&rendered, "Service", "buildkit-operator-gateway");
+    assert_eq!(service["metadata"]["annotations"]["oci.oraclecloud.com/load-balancer-type"], "nlb");
+    assert_eq!(service["spec"]["externalTrafficPolicy"], "Local");
+    assert!(warnings(&rendered, "network-policies").concat().contains("Calico"));
+    // CRI-O takes no short names.
+    let apps = embedded("apps", &[]).unwrap();
+    let objects = rendered.objects.iter().chain(&apps.objects);
+    let pods = (FAMILY.requirements)(&rendered).pods.into_iter().map(|trial| trial.pod);
+    let pods = pods.chain(objects.filter_map(|object| object.body.pointer("/spec/template").cloned()));
+    let containers: Vec<_> = pods.filter_map(|pod| pod["spec"]["containers"].as_array().cloned()).flatten().collect();
+    assert!(containers.len() > 5, "{containers:?}");
+    for image in containers.iter().map(|container| container["image"].as_str().unwrap()) {
+        assert!(image.split_once('/').is_some_and(|(registry, _)| registry.contains('.')), "{image}");
+    }
+}

@@ -150,7 +150,7 @@ fn an_issuer_that_was_named_signs_all() {
 fn profiles_differ_from_the_default_as_reviewed() {
     let set = ["gateway.domains=builds.example.com"];
     let default = embedded("default", &set).unwrap();
-    for profile in ["ha", "eks", "gke", "ovh"] {
+    for profile in ["ha", "eks", "gke", "oci", "ovh"] {
         let rendered = embedded(profile, &set).unwrap();
         let new = rendered.objects.iter().filter(|o| default.objects.iter().all(|d| d.body != o.body));
         let documents: Vec<_> = new

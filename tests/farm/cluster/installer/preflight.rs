@@ -101,17 +101,17 @@ pub(crate) async fn without_a_default_class_nothing_is_written(cluster: Arc<Clus
     Ok(())
 }
 
-/// By dry run. The classes that two of the profiles name are made here: that the
+/// By dry run. The classes that three of the profiles name are made here: that the
 /// clouds have classes of these names is for their documentation to say.
 pub(crate) async fn every_profile_is_taken_where_its_storage_classes_are(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = Farm::new(Arc::clone(&cluster), "profiled");
     let classes: Api<StorageClass> = Api::all(cluster.client());
-    let names = ["premium-rwo", "csi-cinder-high-speed-gen2"];
+    let names = ["premium-rwo", "oci-bv", "csi-cinder-high-speed-gen2"];
     for name in names {
         let class = json!({"metadata": {"name": name}, "provisioner": "csi.example", "allowVolumeExpansion": true});
         classes.create(&PostParams::default(), &serde_json::from_value(class)?).await?;
     }
-    for profile in ["default", "ha", "eks", "gke", "ovh"] {
+    for profile in ["default", "ha", "eks", "gke", "oci", "ovh"] {
         let args = ["--profile", profile, "--set=gateway.domains=builds.example.com"];
         let plan = farm.run_profile("plan", &args).await?.expect(3);
         assert!(plan.out.contains("create     Deployment"), "{profile}: {}", plan.out);

@@ -141,6 +141,9 @@ impl Bucket<'_> {
             StatusCode::FORBIDDEN => {
                 "check the credentials; they need s3:GetLifecycleConfiguration and s3:PutLifecycleConfiguration"
             }
+            _ if verb == "write" && matches!(&*code, "InvalidRequest" | "InvalidArgument" | "MalformedXML") => {
+                "the server refuses our rules beside those that the bucket has: look for one that overlaps manifests/ or blobs/"
+            }
             _ => "check that the bucket exists in this region, at this endpoint",
         };
         Failure::new(Code::Failed, anyhow!("cannot {verb} {}: {} {code}", self.url, response.status.as_u16()))

@@ -53,9 +53,22 @@ impl Expiry {
                  <DaysAfterInitiation>{abort}</DaysAfterInitiation></AbortIncompleteMultipartUpload></Rule>"
             );
         }
-        rules.extend(others.iter().map(|rule| &live[rule.range()]));
+        rules.extend(others.iter().map(|rule| with_filter(live, *rule)));
         let namespace = "http://s3.amazonaws.com/doc/2006-03-01/";
         Ok((!same).then(|| format!("<LifecycleConfiguration xmlns=\"{namespace}\">{rules}</LifecycleConfiguration>")))
+    }
+}
+
+/// The text of a rule. AWS refuses a bare `Prefix` beside rules with a `Filter`, in which it means the same.
+fn with_filter(live: &str, rule: Node<'_, '_>) -> String {
+    let child = |name: &str| rule.children().find(|node| node.has_tag_name(name));
+    let whole = rule.range();
+    match (child("Prefix").map(|prefix| prefix.range()), child("Filter")) {
+        (Some(bare), None) => {
+            let (before, after) = (&live[whole.start..bare.start], &live[bare.end..whole.end]);
+            format!("{before}<Filter>{}</Filter>{after}", &live[bare])
+        }
+        _ => live[whole].to_owned(),
     }
 }
 
@@ -72,6 +85,20 @@ fn text<'a>(node: Node<'a, '_>, name: &str) -> Option<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_bare_prefix_moves_into_a_filter() {
+        for (prefix, want) in [
+            ("<Prefix>a &amp; b/</Prefix>", "<Filter><Prefix>a &amp; b/</Prefix></Filter>"),
+            ("<Prefix/>", "<Filter><Prefix/></Filter>"),
+            ("<Filter><And><Prefix>a/</Prefix></And></Filter>", "<Filter><And><Prefix>a/</Prefix></And></Filter>"),
+        ] {
+            let rule = |part: &str| format!("<Rule><ID>old</ID>{part}<Status>Enabled</Status></Rule>");
+            let live = format!("<LifecycleConfiguration xmlns=\"urn:s3\">{}</LifecycleConfiguration>", rule(prefix));
+            let merged = Expiry { days: 60, abort_days: 7 }.merge(Some(&live)).unwrap().unwrap();
+            assert!(merged.contains(&rule(want)), "{merged}");
+        }
+    }
 
     #[test]
     fn our_rules_are_replaced_and_those_of_others_stay() {

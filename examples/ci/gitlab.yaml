@@ -14,7 +14,11 @@ build-image:
     - mkdir -p "${DOCKER_CONFIG:=$HOME/.docker}"
     - auth=$(printf '%s:%s' "$CI_REGISTRY_USER" "$CI_REGISTRY_PASSWORD" | base64 | tr -d '\n')
     - printf '{"auths":{"%s":{"auth":"%s"}}}\n' "$CI_REGISTRY" "$auth" >"$DOCKER_CONFIG/config.json"
-    - wget -q -O ./bko-install "$BKO_INSTALL_URL"
-    - chmod +x ./bko-install
+    # Outside of the checkout, which is the build's context.
+    - tools=$(mktemp -d)
+    - trap 'rm -r "$tools"' EXIT
+    - wget -q -O "$tools/bko-install" "$BKO_INSTALL_URL"
+    - chmod +x "$tools/bko-install"
+    - PATH=$tools:$PATH
   script:
-    - ./bko-install build --push --tag "$CI_REGISTRY_IMAGE:$CI_COMMIT_SHA" .
+    - bko-install build --push --tag "$CI_REGISTRY_IMAGE:$CI_COMMIT_SHA" .

@@ -247,6 +247,7 @@ async fn gitlab(name: &str) {
     let printed = ends_with(0, command).await;
     assert!(!printed.contains(TOKEN), "{printed}");
     ci.has(&format!("{}/acme/shop:{SHA}", ci.registry)).await;
+    assert!(!ci.farm.path("context/bko-install").exists(), "`COPY . .` would put it into the image");
     assert!(job["id_tokens"]["BUILDKIT_OPERATOR_ID_TOKEN"]["aud"] == "buildkit-operator");
     ci.farm.is_clean();
 }

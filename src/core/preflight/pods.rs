@@ -93,6 +93,15 @@ pub fn prepared(trial: &DryRunPod, absent: &BTreeSet<(String, String)>, stand_in
     pod
 }
 
+/// What mends a refusal for which [`lacks_resources`] holds.
+pub const LIMIT_RANGE: &str = "this quota wants limits or requests on every container, and raising it does not help; \
+                               add a LimitRange with `default` and `defaultRequest` for them to the namespace";
+
+/// Whether a quota refuses a pod because a container does not state a resource that the quota counts.
+pub fn lacks_resources(message: &str) -> bool {
+    message.contains("failed quota") && message.contains("must specify")
+}
+
 /// What it means that the API server does not take a pod.
 pub fn refused(trial: &DryRunPod, code: u16, message: &str, room: Room) -> Finding {
     let DryRunPod { what, namespace, class: PodClass { check, level, .. }, .. } = trial;
@@ -109,6 +118,8 @@ pub fn refused(trial: &DryRunPod, code: u16, message: &str, room: Room) -> Findi
     }
     let hint = if security {
         format!("kubectl label namespace {namespace} pod-security.kubernetes.io/enforce={level} --overwrite")
+    } else if lacks_resources(message) {
+        format!("{LIMIT_RANGE}: `kubectl -n {namespace} describe resourcequota,limitrange`")
     } else if quota {
         format!("raise the quota, or ask for less: `kubectl -n {namespace} describe resourcequota`")
     } else if message.contains("LimitRange") || message.contains("usage per Container") {
@@ -161,6 +172,9 @@ mod tests {
             let finding = refused(&trial(), 403, message, room);
             assert_eq!(finding.verdict, expected, "{message} {room:?}");
         }
+        let hint = |message| refused(&trial(), 403, message, room(false, false)).hint.unwrap();
+        assert!(hint("failed quota: team: must specify limits.cpu for: buildkitd,companion").contains("a LimitRange"));
+        assert!(hint("exceeded quota: team, requested: limits.cpu=2").starts_with("raise the quota"));
         let finding = refused(&trial(), 403, security, room(false, false));
         assert!(finding.hint.unwrap().contains("pod-security.kubernetes.io/enforce=privileged"));
     }

@@ -1,5 +1,6 @@
 //! What went wrong with a build, as an exit code and a way to mend it.
 
+use bko_core::preflight::pods::{LIMIT_RANGE, lacks_resources};
 use bko_engine::cli::exit::{Code, Failure};
 
 use crate::cli::access::{self, RENEW};
@@ -45,7 +46,23 @@ pub(crate) fn no_builder(error: FindError) -> Failure {
     )
 }
 
+/// A quota that refuses the daemon's pod does so however long one waits.
+fn quota(error: &ApiError) -> Option<String> {
+    let ApiError::Refused { text, waiting_for, .. } = error else { return None };
+    let said = format!("{text} {}", waiting_for.as_deref().unwrap_or_default());
+    if lacks_resources(&said) {
+        return Some(format!("{LIMIT_RANGE} of the daemons; `bko-install cluster check` then tries a daemon's pod"));
+    }
+    let used_up = "a quota of the daemons' namespace is used up: raise it, or build again when fewer daemons are awake";
+    said.contains("exceeded quota").then(|| used_up.to_owned())
+}
+
 fn hint(error: &BuildError, shown: Shown, local: Option<&Info>) -> Option<String> {
+    if let BuildError::Refused { source, .. } | BuildError::NotInTime { source: Some(source), .. } = error
+        && let Some(hint) = quota(source)
+    {
+        return Some(hint);
+    }
     let state = local.map(Info::state_flag).unwrap_or_default();
     Some(match error {
         BuildError::Refused { source, .. } => return access::hint(source, shown),
@@ -126,6 +143,19 @@ mod tests {
         let (local, cluster) = (hint(&late, Shown::Token, Some(&info())), hint(&late, Shown::Token, None));
         assert!(local.unwrap().contains("`bko-install logs KEY --state-dir '/my farm'`"));
         assert!(cluster.unwrap().contains("kubectl"));
+    }
+
+    #[test]
+    fn a_quota_is_not_waited_out() {
+        for (said, want) in [
+            ("pods \"x\" is forbidden: failed quota: team: must specify limits.cpu for: buildkitd", "add a LimitRange"),
+            ("pods \"x\" is forbidden: exceeded quota: team, requested: pods=1", "is used up"),
+        ] {
+            let source = Some(refused(StatusCode::SERVICE_UNAVAILABLE, said));
+            let late = BuildError::NotInTime { what: "x".into(), waited: std::time::Duration::ZERO, source };
+            let hint = hint(&late, Shown::Token, None).unwrap();
+            assert!(hint.contains(want) && !hint.contains("--route-wait"), "{hint}");
+        }
     }
 
     #[test]

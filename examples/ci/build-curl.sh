@@ -63,6 +63,20 @@ warm=$(said WAIT_WARM)
 [ "$(said TUNNEL)" = false ] || fail "BUILDKIT_OPERATOR_TUNNEL is for \`bko-install build\`"
 
 arch=$(given ARCH)
+# One --platform that a daemon builds natively chooses that daemon.
+platforms='' before=''
+for word; do
+    case $before,$word in
+    --platform,*) platforms=$platforms,$word ;;
+    *,--platform=*) platforms=$platforms,${word#*=} ;;
+    esac
+    before=$word
+done
+case $platforms in
+,*,*) ;;
+,linux/amd64 | ,linux/amd64/*) arch=amd64 ;;
+,linux/arm64 | ,linux/arm64/*) arch=arm64 ;;
+esac
 arch=${arch#linux/}
 case ${arch:-$(uname -m)} in
 arm64 | aarch64) arch=arm64 ;;

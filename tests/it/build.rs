@@ -16,6 +16,7 @@ mod builders;
 mod ci;
 mod connection_errors;
 pub(crate) mod daemon;
+mod docker_flags;
 mod ends;
 mod farm;
 mod local;

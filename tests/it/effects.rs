@@ -267,6 +267,8 @@ fn every_flag_is_read_by_somebody() {
     flags(&root, &mut all);
     // These are named by the family and read by their prefix; the tests of `uninstall` show their effect.
     assert!(["cut-builds", "delete-caches", "cut-packages", "cut-apps"].iter().all(|flag| all.remove(*flag)));
+    // docker build takes it too, and ignores it.
+    assert!(all.remove("rm"));
     assert!(all.len() > 100, "{}", all.len());
     let source = [source(), source_of(&["src/delivery", "src/apps"])].concat();
     let read: HashSet<_> = source.iter().flat_map(|(_, code)| fields_read(code)).collect();

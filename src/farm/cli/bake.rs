@@ -1,7 +1,7 @@
 //! `bko-install bake`: builds a bake or Compose file on the project's daemon.
 
 use std::ffi::OsString;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::anyhow;
@@ -10,11 +10,13 @@ use bko_engine::cli::{Global, block_on};
 use clap::Args;
 
 use super::build::args::{AccessArgs, RouteArgs, RunArgs, SecretArgs};
-use super::build::check::to_write;
+use super::build::check::{gives, to_write};
+use super::build::docker::SharedFlags;
+use super::build::platforms::{self, EVERY_TARGET};
 use super::build::secrets::secrets;
 use super::build::trip::{self, Cargo, Keep, Trip};
-use crate::client::ProgressPrinter;
-use crate::client::builder::{Bake, Builder, Job, Wanted, find, is_remote};
+use crate::client::builder::{Bake, Builder, Flag, Job, Unsupported, Wanted, find, is_remote};
+use crate::client::{self, ProgressPrinter};
 
 /// Build what a bake or Compose file says on the farm: route, build with docker buildx, release.
 #[derive(Debug, Args)]
@@ -42,6 +44,9 @@ pub struct BakeArgs {
     /// How it is done.
     #[command(flatten)]
     run: RunArgs,
+    /// What goes on to the builder.
+    #[command(flatten)]
+    docker: SharedFlags,
 }
 
 /// What shall be baked.
@@ -79,6 +84,12 @@ struct DefinitionArgs {
     /// Write what was built to this file, as JSON
     #[arg(long, value_name = "FILE")]
     metadata_file: Option<PathBuf>,
+    /// Print the resolved definition and build nothing; needs no farm
+    #[arg(long)]
+    print: bool,
+    /// List the file's targets or variables and build nothing; needs no farm
+    #[arg(long, value_name = "WHAT", conflicts_with = "print")]
+    list: Option<String>,
 }
 
 /// Runs the command; the exit code is the builder's.
@@ -94,12 +105,25 @@ async fn bake(mut args: BakeArgs, global: &Global) -> Result<u8, Failure> {
         let error = anyhow!("--context means nothing to bake: the file names what is built");
         return Err(Failure::new(Code::Usage, error).hint("run it in the folder that the file's paths are relative to"));
     }
+    if args.definition.print || args.definition.list.is_some() {
+        return show(&args, global).await;
+    }
     let local = trip::host(&mut args.access).await?;
     let context = args.targets.first().filter(|target| is_remote(target)).map_or(".", String::as_str);
     let cargo = Cargo { context, digest_file: None };
     let trip = Trip { route: &args.route, access: &args.access, run: &args.run, global, local };
     let builder = async || builder(global).await;
-    trip.go(cargo, |keep| args.job(keep).map(Job::Bake), builder, &ProgressPrinter::new(global.quiet)).await
+    trip.go(cargo, |keep| args.job(global.quiet, keep).map(Job::Bake), builder, &ProgressPrinter::new(global.quiet))
+        .await
+}
+
+/// Lets buildx show the definition. No secret's value is written for that.
+async fn show(args: &BakeArgs, global: &Global) -> Result<u8, Failure> {
+    let bake = args.job(global.quiet, &mut |name, _| Ok(Path::new("<private>").join(name)))?;
+    let Builder::Buildx(program) = builder(global).await? else {
+        return Err(super::build::fail::unsupported(Unsupported::Bake));
+    };
+    Ok(client::plainly(&bake.without_daemon(&program), &trip::surroundings(global)).await?)
 }
 
 /// buildctl knows no bake files.
@@ -112,7 +136,7 @@ async fn builder(global: &Global) -> Result<Builder, Failure> {
 }
 
 impl BakeArgs {
-    fn job(&self, keep: &mut Keep<'_>) -> Result<Bake, Failure> {
+    fn job(&self, quiet: bool, keep: &mut Keep<'_>) -> Result<Bake, Failure> {
         let DefinitionArgs { files, metadata_file, .. } = &self.definition;
         for file in files.iter().filter(|file| file.as_os_str() != "-" && !is_remote(&file.to_string_lossy())) {
             // If the first target is a repository URL, the file is in that repository.
@@ -125,10 +149,20 @@ impl BakeArgs {
         if let Some(path) = metadata_file {
             to_write("--metadata-file", path)?;
         }
+        let (mut named, mut overrides) = (self.route.platforms.clone(), Vec::new());
+        for given in &self.definition.overrides {
+            match given.strip_prefix(EVERY_TARGET) {
+                Some(list) if !list.is_empty() => named.push(list.to_owned()),
+                _ => overrides.push(given.clone()),
+            }
+        }
+        let (platforms, extra) = platforms::gather(&named, &self.extra);
+        let hushed = quiet && !gives(&extra, "\0", "progress");
+        let shown = [Flag::switch("print", self.definition.print), Flag::each("list", &self.definition.list)];
         Ok(Bake {
             targets: self.targets.clone(),
             files: files.clone(),
-            overrides: self.definition.overrides.clone(),
+            overrides,
             variables: self.definition.variables.clone(),
             push: self.definition.push,
             load: self.definition.load,
@@ -138,9 +172,11 @@ impl BakeArgs {
             cache_from: Vec::new(),
             cache_to: Vec::new(),
             metadata_file: metadata_file.clone(),
-            progress: self.run.progress.clone(),
+            progress: self.run.progress.clone().or_else(|| hushed.then(|| "quiet".to_owned())),
             no_cache: self.definition.no_cache,
-            extra: self.extra.clone(),
+            extra,
+            platforms,
+            flags: [self.docker.flags(), shown.concat()].concat(),
         })
     }
 }

@@ -5,8 +5,10 @@
 
 pub(super) mod args;
 pub(super) mod check;
+pub(super) mod docker;
 pub(super) mod fail;
 mod origin;
+pub(super) mod platforms;
 pub(super) mod secrets;
 mod spec;
 pub(super) mod trip;
@@ -33,7 +35,8 @@ async fn build(mut args: BuildArgs, global: &Global) -> Result<u8, exit::Failure
     let local = trip::host(&mut args.access).await?;
     let context = spec::context(&args, global)?;
     let cargo = Cargo { context: &context, digest_file: args.image.digest_file.clone() };
-    let job = |keep: &mut trip::Keep<'_>| Ok(Job::Build(spec::spec(&args, context.clone(), &narrator, keep)?));
+    let job =
+        |keep: &mut trip::Keep<'_>| Ok(Job::Build(spec::spec(&args, context.clone(), global.quiet, &narrator, keep)?));
     let builder = async || find(args.builder, &trip::surroundings(global)).await.map_err(fail::no_builder);
     let trip = Trip { route: &args.route, access: &args.access, run: &args.run, global, local };
     trip.go(cargo, job, builder, &narrator).await

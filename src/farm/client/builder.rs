@@ -7,6 +7,8 @@ mod bake;
 mod buildctl;
 mod buildx;
 mod find;
+mod flag;
+pub mod platform;
 pub mod stale;
 
 use std::ffi::OsString;
@@ -18,6 +20,7 @@ use super::{Certificates, Paths};
 pub use bake::Bake;
 pub use buildctl::Unsupported;
 pub use find::{FindError, Wanted, find};
+pub use flag::Flag;
 
 /// What the builder has to do.
 #[derive(Clone, Debug)]
@@ -42,6 +45,14 @@ impl Job {
         match self {
             Self::Build(spec) => &mut spec.metadata_file,
             Self::Bake(bake) => &mut bake.metadata_file,
+        }
+    }
+
+    /// The platforms that it is built for; none means those of its daemons.
+    pub fn platforms(&self) -> &[String] {
+        match self {
+            Self::Build(spec) => &spec.platforms,
+            Self::Bake(bake) => &bake.platforms,
         }
     }
 
@@ -111,6 +122,12 @@ pub struct Spec {
     pub no_cache: bool,
     /// Further arguments of the builder, untouched.
     pub extra: Vec<OsString>,
+    /// Such as `linux/arm64`; none means those of the daemons.
+    pub platforms: Vec<String>,
+    /// Where to write the image's ID.
+    pub iid_file: Option<PathBuf>,
+    /// Other flags of `docker build`.
+    pub flags: Vec<Flag>,
 }
 
 /// One daemon of a build.
@@ -197,13 +214,20 @@ impl Builder {
 /// Finds an export that buildx supports with a single daemon only.
 fn archive(job: &Job) -> Option<String> {
     let kinds = ["type=oci", "type=docker", "type=tar"];
-    let is_archive =
-        |output: &&String| *output == "-" || output.split(',').any(|field| kinds.contains(&field.trim_matches('"')));
-    let outputs = match job {
-        Job::Build(spec) => spec.outputs.as_slice(),
-        Job::Bake(_) => &[],
+    let is_archive = |output: &String| {
+        let is_kind = |field: &str| kinds.iter().any(|kind| field.trim_matches('"').ends_with(kind));
+        output == "-" || output.split(',').any(is_kind)
     };
-    let output = outputs.iter().find(is_archive).map(|output| format!("--output \"{output}\""));
+    let (outputs, extra) = match job {
+        Job::Build(spec) => (&spec.outputs, &spec.extra),
+        Job::Bake(bake) => (&bake.overrides, &bake.extra),
+    };
+    let further: Vec<String> = extra.iter().map(|word| word.to_string_lossy().into_owned()).collect();
+    if further.iter().any(|word| word == "--load") {
+        return Some("--load".to_owned());
+    }
+    let output = outputs.iter().chain(&further).find(|output| is_archive(output));
+    let output = output.map(|output| format!("--output \"{output}\""));
     output.or_else(|| job.loads().then(|| "--load".to_owned()))
 }
 
@@ -291,7 +315,7 @@ mod tests {
             progress: Some("plain".into()),
             no_cache: true,
             extra: vec!["--allow=network.host".into()],
-            load: false,
+            ..Spec::default()
         }
     }
 
@@ -399,6 +423,7 @@ mod tests {
             progress: Some("plain".into()),
             no_cache: true,
             extra: vec!["--allow=network.host".into()],
+            ..Bake::default()
         };
         let job = Job::Bake(bake);
         insta::assert_snapshot!("bake", told(&buildx(), &job, &[node("amd64")]));

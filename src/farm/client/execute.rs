@@ -87,6 +87,15 @@ pub(super) async fn attached(
     Ok(Ended { code, stopped, progress })
 }
 
+/// Runs a builder that needs no daemon, with its own output; returns its exit code.
+///
+/// # Errors
+/// It does not start, or cannot be waited for.
+pub async fn plainly(command: &Command, surroundings: &Surroundings) -> Result<u8, ExecuteError> {
+    let mut stops = Stops::listen().map_err(ExecuteError::Wait)?;
+    Ok(attached(command, surroundings, false, &mut stops).await?.code)
+}
+
 async fn wait(child: &mut Child, stops: &mut Stops) -> io::Result<(u8, Option<Stop>)> {
     let mut stopped = None;
     let mut deadline = None;

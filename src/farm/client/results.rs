@@ -5,17 +5,27 @@ use std::fs::OpenOptions;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::builder::Builder;
+use super::builder::{Builder, Job};
 use super::error::BuildError;
 use super::session::Build;
 
+/// The field of the metadata that has the digest of the image.
+const IMAGE: &str = "containerimage.digest";
+
 /// Removes what an earlier build wrote.
 pub(super) fn forget(build: &mut Build) -> Result<(), (PathBuf, io::Error)> {
-    let files = [build.job.metadata_file().clone(), build.digest_file.clone()];
+    let files = [build.job.metadata_file().clone(), build.digest_file.clone(), iid_file(build).cloned()];
     for path in files.into_iter().flatten() {
         remove(&path).map_err(|source| (path, source))?;
     }
     Ok(())
+}
+
+fn iid_file(build: &Build) -> Option<&PathBuf> {
+    match &build.job {
+        Job::Build(spec) => spec.iid_file.as_ref(),
+        Job::Bake(_) => None,
+    }
 }
 
 /// A file is removed, or emptied where that cannot be; a pipe or a device holds
@@ -33,7 +43,8 @@ fn remove(path: &Path) -> io::Result<()> {
 pub(super) fn keep_metadata(build: &mut Build) -> Option<PathBuf> {
     let buildctl = matches!(build.builder, Builder::Buildctl(_));
     let wanted = build.job.metadata_file().take_if(|_| buildctl);
-    if wanted.is_some() || (build.digest_file.is_some() && build.job.metadata_file().is_none()) {
+    let identified = buildctl && iid_file(build).is_some();
+    if wanted.is_some() || identified || (build.digest_file.is_some() && build.job.metadata_file().is_none()) {
         *build.job.metadata_file() = Some(build.private.path("metadata.json"));
     }
     wanted
@@ -46,16 +57,22 @@ pub(super) fn write(build: &mut Build, wanted: Option<PathBuf>) -> Result<(), Bu
         let written = std::fs::read(&kept).and_then(|text| std::fs::write(&path, text));
         written.map_err(|source| BuildError::Metadata { path, source })?;
     }
+    // buildx writes the ID by itself, and like this.
+    if let Some(path) = iid_file(build).filter(|_| matches!(build.builder, Builder::Buildctl(_))) {
+        let id = digest(&kept, "containerimage.config.digest").or_else(|_| digest(&kept, IMAGE));
+        let written = std::fs::write(path, id.unwrap_or_default());
+        written.map_err(|error| BuildError::Digest { path: path.clone(), why: error.to_string() })?;
+    }
     let Some(path) = &build.digest_file else { return Ok(()) };
     let failed = |why: String| BuildError::Digest { path: path.clone(), why };
-    let digest = digest(&kept).map_err(failed)?;
+    let digest = digest(&kept, IMAGE).map_err(failed)?;
     std::fs::write(path, format!("{digest}\n")).map_err(|error| failed(error.to_string()))
 }
 
-fn digest(metadata: &Path) -> Result<String, String> {
+fn digest(metadata: &Path, field: &str) -> Result<String, String> {
     let text = std::fs::read_to_string(metadata).map_err(|error| error.to_string())?;
     let json: serde_json::Value = serde_json::from_str(&text).map_err(|error| error.to_string())?;
-    let digest = json["containerimage.digest"].as_str().map(str::to_owned);
+    let digest = json[field].as_str().map(str::to_owned);
     digest.ok_or_else(|| "the builder names none: nothing was exported as an image".into())
 }
 

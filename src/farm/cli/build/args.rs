@@ -6,6 +6,8 @@ use std::time::Duration;
 
 use clap::Args;
 
+use super::docker::BuildFlags;
+use super::platforms::ArchTyped;
 use crate::cli::access::{ApiArgs, Maybe, or_nothing};
 use crate::cli::key::yes_or_no;
 use crate::client::builder::Wanted;
@@ -41,6 +43,9 @@ pub struct BuildArgs {
     /// How it is done.
     #[command(flatten)]
     pub(super) run: RunArgs,
+    /// What goes on to the builder.
+    #[command(flatten)]
+    pub(super) docker: BuildFlags,
 }
 
 /// How a build is done, whatever is built.
@@ -118,6 +123,9 @@ pub(super) struct ImageArgs {
     /// Write the image's digest to this file
     #[arg(long, value_name = "FILE")]
     pub(super) digest_file: Option<PathBuf>,
+    /// Write the image's ID to this file, as docker build does
+    #[arg(long, value_name = "FILE")]
+    pub(super) iidfile: Option<PathBuf>,
 }
 
 /// What only the build itself may know.
@@ -149,10 +157,16 @@ pub(crate) struct RouteArgs {
     /// Target that has a daemon of its own; for `build` also the stage of the Dockerfile, unless --stage names another
     #[arg(long, env = "BUILDKIT_OPERATOR_TARGET", value_name = "TARGET")]
     pub(super) target: Option<String>,
+    // Before `arches`, whose parsing takes its source out of the matches.
+    #[command(flatten)]
+    pub(super) arch_typed: ArchTyped,
     /// Architecture to build natively: amd64, arm64; several make one image for all, with docker
     /// buildx only [default: this machine's]
     #[arg(long = "arch", env = "BUILDKIT_OPERATOR_ARCH", value_name = "ARCH", value_delimiter = ',')]
     pub(super) arches: Vec<String>,
+    /// Platform to build for, such as linux/arm64; without --arch it chooses the daemon too; may be repeated
+    #[arg(long = "platform", value_name = "PLATFORM")]
+    pub(crate) platforms: Vec<String>,
     /// The build comes from code that nobody has reviewed: a fork
     #[arg(long, env = "BUILDKIT_OPERATOR_UNTRUSTED", value_parser = yes_or_no)]
     pub(super) untrusted: bool,

@@ -20,7 +20,11 @@ pub(super) fn check(args: &BuildArgs, spec: &Spec) -> Result<Vec<String>, Failur
     }
     spec.tags.iter().try_for_each(|tag| named(tag))?;
     spec.ssh.iter().try_for_each(|ssh| reachable(ssh))?;
-    for (flag, path) in [("--metadata-file", &spec.metadata_file), ("--digest-file", &args.image.digest_file)] {
+    for (flag, path) in [
+        ("--metadata-file", &spec.metadata_file),
+        ("--digest-file", &args.image.digest_file),
+        ("--iidfile", &spec.iid_file),
+    ] {
         if let Some(path) = path {
             to_write(flag, path)?;
         }
@@ -72,7 +76,7 @@ fn is_definition(file: &Path) -> bool {
 }
 
 /// Whether the extra arguments for the builder contain this flag.
-fn gives(extra: &[OsString], short: &str, long: &str) -> bool {
+pub(crate) fn gives(extra: &[OsString], short: &str, long: &str) -> bool {
     extra.iter().any(|word| {
         let word = word.to_string_lossy();
         let whole = word.strip_prefix("--").is_some_and(|rest| rest.split('=').next() == Some(long));

@@ -28,7 +28,7 @@ fn instead(error: &Unsupported) -> &'static str {
         }
         Unsupported::BuildArgument(_) => "write its value, as in NAME=VALUE, or choose --builder buildx",
         Unsupported::Bake => "install Docker with buildx, or buildx: https://github.com/docker/buildx",
-        Unsupported::Architectures | Unsupported::Load | Unsupported::StandardInput => {
+        Unsupported::Architectures | Unsupported::Load | Unsupported::StandardInput | Unsupported::Flag(_) => {
             "choose the builder with --builder buildx"
         }
     }

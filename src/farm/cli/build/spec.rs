@@ -5,7 +5,8 @@ use bko_engine::cli::Global;
 use bko_engine::cli::exit::{Code, Failure};
 
 use super::args::BuildArgs;
-use super::check::check;
+use super::check::{check, gives};
+use super::platforms;
 use super::secrets::secrets;
 use super::trip::Keep;
 use crate::cli::access::value;
@@ -27,6 +28,7 @@ pub(super) fn context(args: &BuildArgs, global: &Global) -> Result<String, Failu
 pub(super) fn spec(
     args: &BuildArgs,
     context: String,
+    quiet: bool,
     narrator: &ProgressPrinter,
     keep: &mut Keep<'_>,
 ) -> Result<Spec, Failure> {
@@ -37,6 +39,10 @@ pub(super) fn spec(
     }
     // `--stage` picks the Dockerfile stage without changing the project.
     let target = value(image.stage.as_ref()).or(value(args.route.target.as_ref())).unwrap_or_default();
+    let (platforms, extra) = platforms::gather(&args.route.platforms, &args.extra);
+    // A quiet buildx prints the image's ID, which must not end up in an archive on standard output.
+    let piped = image.outputs.iter().any(|output| output == "-" || output.split(',').any(|field| field == "dest=-"));
+    let hushed = quiet && !piped && !gives(&extra, "o", "output") && !gives(&extra, "\0", "progress");
     let spec = Spec {
         context,
         file: image.file.clone(),
@@ -54,9 +60,12 @@ pub(super) fn spec(
         cache_from: image.cache_from.clone(),
         cache_to: image.cache_to.clone(),
         metadata_file: image.metadata_file.clone(),
-        progress: args.run.progress.clone(),
+        progress: args.run.progress.clone().or_else(|| hushed.then(|| "quiet".to_owned())),
         no_cache: image.no_cache,
-        extra: args.extra.clone(),
+        extra,
+        platforms,
+        iid_file: image.iidfile.clone(),
+        flags: args.docker.flags(),
     };
     check(args, &spec)?.iter().for_each(|warning| narrator.warn(warning));
     Ok(spec)

@@ -20,7 +20,7 @@ use super::fail;
 use super::origin::repository;
 use crate::cli::access::{self, value};
 use crate::cli::{host, key};
-use crate::client::builder::{Builder, Commands, Job, Node};
+use crate::client::builder::{Builder, Commands, Job, Node, platform};
 use crate::client::{
     self, Api, Build, Certificates, Endpoint, ExecuteError, Given, Paths, Private, ProgressPrinter, RouteRequest,
     Tunnel,
@@ -70,10 +70,10 @@ impl Trip<'_> {
         narrator: &ProgressPrinter,
     ) -> Result<u8, Failure> {
         if self.run.dry_run {
-            report::print(&self.dry_run(cargo, job, builder).await?)?;
+            report::print(&self.dry_run(cargo, job, builder, narrator).await?)?;
             return Ok(0);
         }
-        let build = self.plan(cargo, job, builder).await?;
+        let build = self.plan(cargo, job, builder, narrator).await?;
         let shown = build.api.token.shown();
         client::run(build, narrator).await.map_err(|error| fail::failure(error, shown, self.local.as_ref()))
     }
@@ -84,13 +84,13 @@ impl Trip<'_> {
         cargo: Cargo<'_>,
         job: impl FnOnce(&mut Keep<'_>) -> Result<Job, Failure>,
         builder: impl AsyncFnOnce() -> Result<Builder, Failure>,
+        narrator: &ProgressPrinter,
     ) -> Result<Build, Failure> {
         let private = Private::new()?;
         let (api, certificates) = self.open(&private)?;
         let job = job(&mut |name, value| private.write(name, value.as_bytes()).map_err(access::certificates))?;
-        let requests = requests(self.route, cargo.context, api.token.vouches()).await?;
-        let nodes: Vec<_> = requests.iter().map(|request| node(request, "tcp://daemon:1234")).collect();
-        let builder = builder().await?;
+        let (requests, builder) = self.daemons(&cargo, &job, api.token.vouches(), builder, narrator).await?;
+        let nodes = stand_ins(&requests);
         commands(&builder, &job, &nodes, &certificates.paths, self.global).await?;
         let tunnel = self.route.tunnel.then(|| Tunnel::new(value(self.route.tunnel_proxy.as_ref())));
         Ok(Build {
@@ -110,6 +110,36 @@ impl Trip<'_> {
             surroundings: surroundings(self.global),
             builders: self.run.builders(),
         })
+    }
+
+    /// The daemons to ask for, and the builder. `--arch` chooses them, or else the platforms do.
+    async fn daemons(
+        &self,
+        cargo: &Cargo<'_>,
+        job: &Job,
+        vouched: bool,
+        builder: impl AsyncFnOnce() -> Result<Builder, Failure>,
+        narrator: &ProgressPrinter,
+    ) -> Result<(Vec<RouteRequest>, Builder), Failure> {
+        let route = self.route;
+        let typed = route.arch_typed.0 && route.arches.iter().any(|arch| !arch.trim().is_empty());
+        let native = job.platforms().iter().filter(|_| !typed).filter_map(|name| platform::native(name));
+        let native: Vec<String> = native.map(|arch| arch.to_string()).collect();
+        let given = if native.is_empty() { &route.arches } else { &native };
+        let mut requests = requests(route, given, cargo.context, vouched).await?;
+        let builder = builder().await?;
+        // What several daemons cannot do together, one can, as it does for Docker.
+        if !native.is_empty()
+            && requests.len() > 1
+            && let Err(why) = builder.commands(job, &stand_ins(&requests), &placeholders(), "")
+        {
+            let usual = arches(&route.arches).unwrap_or_default();
+            let at = requests.iter().position(|request| usual.contains(&request.arch)).unwrap_or_default();
+            let one = requests.swap_remove(at);
+            narrator.warn(&format!("the daemon of {} builds all platforms, if it can emulate them: {why}", one.arch));
+            requests = vec![one];
+        }
+        Ok((requests, builder))
     }
 
     /// Opens the routing API client and the client certificate for the daemons.
@@ -141,19 +171,15 @@ impl Trip<'_> {
         cargo: Cargo<'_>,
         job: impl FnOnce(&mut Keep<'_>) -> Result<Job, Failure>,
         builder: impl AsyncFnOnce() -> Result<Builder, Failure>,
+        narrator: &ProgressPrinter,
     ) -> Result<String, Failure> {
         let access = self.access;
         let certificates = certificates(access, &Private::new()?)?;
-        let folder = PathBuf::from("<certificates>");
         let paths = certificates.filter(|certificates| certificates.lasting).map(|certificates| certificates.paths);
-        let paths = paths.unwrap_or_else(|| Paths {
-            ca: folder.join("ca.pem"),
-            cert: folder.join("cert.pem"),
-            key: folder.join("key.pem"),
-        });
+        let paths = paths.unwrap_or_else(placeholders);
         let job = job(&mut |name, _| Ok(Path::new("<private>").join(name)))?;
         let token = access.api.token()?;
-        let requests = requests(self.route, cargo.context, token.vouches()).await?;
+        let (requests, builder) = self.daemons(&cargo, &job, token.vouches(), builder, narrator).await?;
         let base = match access.api.base()? {
             Some(base) => access.api.api(base)?.base.to_string(),
             None => "<address of the routing API>".to_owned(),
@@ -171,7 +197,7 @@ impl Trip<'_> {
             writeln!(text, "# POST {base}/route {}", serde_json::to_string(request)?)?;
             writeln!(ends, "# POST {base}/complete {{\"key\":\"{key}\",\"buildId\":\"<of the answer>\"}}")?;
         }
-        let commands = commands(&builder().await?, &job, &nodes, &paths, self.global).await?;
+        let commands = commands(&builder, &job, &nodes, &paths, self.global).await?;
         for command in commands.create.iter().chain([&commands.build]).chain(&commands.remove) {
             writeln!(text, "{}", shell::command_line(command))?;
         }
@@ -219,6 +245,17 @@ impl RunArgs {
     }
 }
 
+/// Stand for the files of certificates that are not written yet.
+fn placeholders() -> Paths {
+    let folder = Path::new("<certificates>");
+    Paths { ca: folder.join("ca.pem"), cert: folder.join("cert.pem"), key: folder.join("key.pem") }
+}
+
+/// Stand for daemons that are not routed yet.
+fn stand_ins(requests: &[RouteRequest]) -> Vec<Node> {
+    requests.iter().map(|request| node(request, "tcp://daemon:1234")).collect()
+}
+
 fn node(request: &RouteRequest, endpoint: &str) -> Node {
     let unknown = Endpoint { host: "daemon".to_owned(), port: DAEMON_PORT, address: None };
     Node { arch: request.arch.clone(), endpoint: Endpoint::parse(endpoint).unwrap_or(unknown), cache: None, own: None }
@@ -256,7 +293,12 @@ fn certificates(access: &AccessArgs, private: &Private) -> Result<Option<Certifi
 const UNKNOWN: &str = "identity/of/the-job";
 
 /// One route request per architecture.
-async fn requests(route: &RouteArgs, context: &str, vouched: bool) -> Result<Vec<RouteRequest>, Failure> {
+async fn requests(
+    route: &RouteArgs,
+    given: &[String],
+    context: &str,
+    vouched: bool,
+) -> Result<Vec<RouteRequest>, Failure> {
     let repo = match repository(value(route.repo.as_ref()), context).await {
         Err(_) if vouched && value(route.repo.as_ref()).is_none() => None,
         repo => Some(repo?),
@@ -273,7 +315,7 @@ async fn requests(route: &RouteArgs, context: &str, vouched: bool) -> Result<Vec
         let Project { repo, arch, .. } = project(&request, &request.repo)?;
         Ok(RouteRequest { repo: repo.to_string(), arch: arch.to_string(), ..request })
     };
-    arches(&route.arches)?.into_iter().map(request).collect()
+    arches(given)?.into_iter().map(request).collect()
 }
 
 /// The project, derived the way the server derives it.

@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use super::{Command, Node, words};
+use super::{Command, Flag, Node, platform, words};
 
 /// What to bake, and what differs from the file.
 #[derive(Clone, Debug, Default)]
@@ -38,15 +38,26 @@ pub struct Bake {
     pub no_cache: bool,
     /// Further arguments of bake, untouched.
     pub extra: Vec<OsString>,
+    /// Platforms of every target; none means those of the file, or of several daemons.
+    pub platforms: Vec<String>,
+    /// Other flags of `docker buildx bake`.
+    pub flags: Vec<Flag>,
 }
 
 impl Bake {
     /// Bakes on the builder of this name.
     pub(super) fn command(&self, program: &[OsString], name: &str, nodes: &[Node]) -> Command {
-        let mut command = [program, &words(&["bake", "--builder", name])].concat();
-        if nodes.len() > 1 {
-            let platforms: Vec<_> = nodes.iter().map(|node| format!("linux/{}", node.arch)).collect();
-            command.extend(words(&["--set", &format!("*.platform={}", platforms.join(","))]));
+        self.run([program, &words(&["bake", "--builder", name])].concat(), nodes)
+    }
+
+    /// The command without a builder, for flags such as `--print` with which nothing is built.
+    pub fn without_daemon(&self, program: &[OsString]) -> Command {
+        self.run([program, &words(&["bake"])].concat(), &[])
+    }
+
+    fn run(&self, mut command: Command, nodes: &[Node]) -> Command {
+        if let Some(platforms) = platform::list(&self.platforms, nodes) {
+            command.extend(words(&["--set", &format!("*.platform={platforms}")]));
         }
         command.extend(self.definition(&self.secrets));
         for (name, value) in
@@ -59,6 +70,7 @@ impl Bake {
         }
         let switches = [("--push", self.push), ("--load", self.load), ("--no-cache", self.no_cache)];
         command.extend(switches.iter().filter(|(_, on)| *on).map(|(name, _)| OsString::from(name)));
+        command.extend(self.flags.iter().map(Flag::for_buildx));
         self.ended(command)
     }
 

@@ -3,7 +3,7 @@
 use std::ffi::{OsStr, OsString};
 use std::path::{Path, PathBuf};
 
-use super::{Command, Node, Spec, csv, is_remote, words};
+use super::{Command, Node, Spec, csv, flag, is_remote, words};
 use crate::client::certificates::Paths;
 
 /// What buildctl cannot do.
@@ -29,6 +29,9 @@ pub enum Unsupported {
     /// It does not read variables by itself.
     #[error("build argument \"{0}\" has no value, and buildctl takes none from the environment: want NAME=VALUE")]
     BuildArgument(String),
+    /// A flag of `docker build` that it has no option for.
+    #[error("buildctl has no option for this --{0}: that needs `docker buildx`")]
+    Flag(&'static str),
 }
 
 pub(super) fn build(program: &OsStr, spec: &Spec, nodes: &[Node], paths: &Paths) -> Result<Command, Unsupported> {
@@ -49,6 +52,7 @@ pub(super) fn build(program: &OsStr, spec: &Spec, nodes: &[Node], paths: &Paths)
     for option in options(spec)? {
         command.extend(words(&["--opt", &option]));
     }
+    command.extend(flag::for_buildctl(&spec.flags)?);
     for output in outputs(spec) {
         command.extend(words(&["--output", &output]));
     }
@@ -102,6 +106,9 @@ fn options(spec: &Spec) -> Result<Vec<String>, Unsupported> {
     let mut options = Vec::new();
     if !spec.target.is_empty() {
         options.push(format!("target={}", spec.target));
+    }
+    if !spec.platforms.is_empty() {
+        options.push(format!("platform={}", spec.platforms.join(",")));
     }
     for argument in &spec.build_args {
         if !argument.contains('=') {

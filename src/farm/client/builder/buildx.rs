@@ -5,7 +5,7 @@ use std::ffi::OsString;
 use sha2::{Digest as _, Sha256};
 
 use super::stale::PREFIX;
-use super::{Command, Node, Spec, csv, words};
+use super::{Command, Flag, Node, Spec, csv, platform, words};
 use crate::client::certificates::Paths;
 
 /// A builder name derived from the daemons, certificates and build, so that concurrent builds never
@@ -61,9 +61,8 @@ pub(super) fn build(program: &[OsString], name: &str, spec: &Spec, nodes: &[Node
     let mut command = program.to_vec();
     command.extend(words(&["build", "--builder", name]));
     let mut flag = |name: &str, value: &str| command.extend(words(&[name, value]));
-    if nodes.len() > 1 {
-        let platforms: Vec<_> = nodes.iter().map(|node| format!("linux/{}", node.arch)).collect();
-        flag("--platform", &platforms.join(","));
+    if let Some(platforms) = platform::list(&spec.platforms, nodes) {
+        flag("--platform", &platforms);
     }
     let lists = [
         ("--tag", &spec.tags),
@@ -88,13 +87,16 @@ pub(super) fn build(program: &[OsString], name: &str, spec: &Spec, nodes: &[Node
     for (name, value) in options {
         value.into_iter().for_each(|value| flag(name, value));
     }
-    for (name, path) in [("--file", &spec.file), ("--metadata-file", &spec.metadata_file)] {
+    for (name, path) in
+        [("--file", &spec.file), ("--metadata-file", &spec.metadata_file), ("--iidfile", &spec.iid_file)]
+    {
         if let Some(path) = path {
             command.extend([name.into(), path.clone().into_os_string()]);
         }
     }
     let switches = [("--push", spec.push), ("--load", spec.load), ("--no-cache", spec.no_cache)];
     command.extend(switches.iter().filter(|(_, on)| *on).map(|(name, _)| OsString::from(name)));
+    command.extend(spec.flags.iter().map(Flag::for_buildx));
     command.extend(spec.extra.iter().cloned());
     command.push((&spec.context).into());
     command

@@ -28,7 +28,7 @@ pub use api::{Api, ApiError, BaseUrl, Cache, ParseBaseUrl, RouteRequest, Routed}
 pub use certificates::{Certificates, CertificatesError, Given, Paths, Private, authority, pem};
 pub use dial::{DialError, Endpoint};
 pub use error::BuildError;
-pub use execute::{ExecuteError, plainly, quietly};
+pub use execute::{ExecuteError, plainly, printed, quietly};
 pub use gateway::GatewayOverride;
 pub use output::Progress;
 pub use progress::ProgressPrinter;

@@ -177,6 +177,7 @@ impl BakeArgs {
             extra,
             platforms,
             flags: [self.docker.flags(), shown.concat()].concat(),
+            resolved: Vec::new(),
         })
     }
 }

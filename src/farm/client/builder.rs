@@ -22,6 +22,9 @@ pub use buildctl::Unsupported;
 pub use find::{FindError, Wanted, find};
 pub use flag::Flag;
 
+/// Up to so many targets of a bake read each other's cold caches. The requests for that grow with the square.
+const MOST_SHARED: usize = 16;
+
 /// What the builder has to do.
 #[derive(Clone, Debug)]
 pub enum Job {
@@ -71,12 +74,31 @@ impl Job {
             Self::Build(spec) => (&mut spec.cache_from, &mut spec.cache_to),
             Self::Bake(bake) => (&mut bake.cache_from, &mut bake.cache_to),
         };
-        from.extend(nodes.iter().filter_map(|node| node.cache.as_ref()).filter_map(import));
-        if let [node] = nodes {
-            // With several daemons, each would write the caches of all.
-            to.extend(node.cache.as_ref().and_then(export));
+        let caches = || nodes.iter().filter_map(|node| node.cache.as_ref());
+        from.extend(caches().filter_map(import));
+        // With several daemons, each would write the caches of all.
+        let written = caches().next().filter(|_| nodes.len() == 1);
+        let mut overrides = Vec::new();
+        match self {
+            Self::Build(Spec { cache_part: Some(stage), .. }) => {
+                from.extend(caches().filter_map(|cache| import(&part(cache, stage))));
+                to.extend(written.and_then(|cache| export(&part(cache, stage))));
+            }
+            Self::Bake(Bake { resolved, .. }) if !resolved.is_empty() => {
+                for target in resolved {
+                    let readers = if resolved.len() <= MOST_SHARED { "*" } else { target };
+                    let read = caches().filter_map(|cache| import(&part(cache, target)));
+                    overrides.extend(read.map(|cache| format!("{readers}.cache-from+={cache}")));
+                    let export = written.and_then(|cache| export(&part(cache, target)));
+                    overrides.extend(export.map(|cache| format!("{target}.cache-to+={cache},ignore-error=true")));
+                }
+            }
+            _ => to.extend(written.and_then(export)),
         }
         to.iter_mut().for_each(forgive);
+        if let Self::Bake(bake) = &mut job {
+            bake.overrides.extend(overrides);
+        }
         job
     }
 }
@@ -128,6 +150,8 @@ pub struct Spec {
     pub iid_file: Option<PathBuf>,
     /// Other flags of `docker build`.
     pub flags: Vec<Flag>,
+    /// A stage that shares its project with others, and so has a cold cache of its own.
+    pub cache_part: Option<String>,
 }
 
 /// One daemon of a build.
@@ -229,6 +253,12 @@ fn archive(job: &Job) -> Option<String> {
     let output = outputs.iter().chain(&further).find(|output| is_archive(output));
     let output = output.map(|output| format!("--output \"{output}\""));
     output.or_else(|| job.loads().then(|| "--load".to_owned()))
+}
+
+/// The cache of one of several builds of a project. An export replaces the whole manifest of its name.
+fn part(cache: &Cache, name: &str) -> Cache {
+    let plain = |c: char| if c.is_ascii_alphanumeric() || c == '-' || c == '.' { c } else { '_' };
+    Cache { name: format!("{}-{}", cache.name, name.chars().map(plain).collect::<String>()), ..cache.clone() }
 }
 
 fn import(cache: &Cache) -> Option<String> {
@@ -386,6 +416,32 @@ mod tests {
             let text = printed(&builder, &spec, &[with(Cache { kind: "later".into(), ..cache.clone() })]);
             assert!(!text.contains("cache"), "{text}");
         }
+    }
+
+    #[test]
+    fn each_target_and_stage_has_a_cold_cache_of_its_own() {
+        let cache =
+            Cache { kind: "s3".into(), bucket: "b".into(), region: "r".into(), name: "p1".into(), ..Cache::default() };
+        let nodes = [Node { cache: Some(cache), ..node("amd64") }];
+        let s3 = |name: &str| format!("type=s3,region=r,bucket=b,name={name}");
+        let bake = |resolved: Vec<String>| told(&buildx(), &Job::Bake(Bake { resolved, ..Bake::default() }), &nodes);
+        let text = bake(vec!["web".into(), "worker".into()]);
+        for target in ["web", "worker"] {
+            let own = s3(&format!("p1-{target}"));
+            assert!(text.contains(&format!("'*.cache-from+={own}'")), "{text}");
+            assert!(text.contains(&format!("{target}.cache-to+={own},mode=max,ignore-error=true")), "{text}");
+        }
+        assert!(text.contains(&format!("'*.cache-from+={}'", s3("p1"))) && !text.contains("*.cache-to"), "{text}");
+        let many = bake((0..=MOST_SHARED).map(|n| format!("t{n}")).collect());
+        assert!(many.matches("*.cache-from").count() == 1 && many.contains("t3.cache-from+="), "{many}");
+        assert!(bake(Vec::new()).contains(&format!("*.cache-to+={},mode=max", s3("p1"))), "a file that was not read");
+        let spec = Spec { context: ".".into(), cache_part: Some("test".into()), ..Spec::default() };
+        let text = printed(&buildx(), &spec, &nodes);
+        let (project, stage) = (s3("p1"), s3("p1-test"));
+        assert!(
+            text.contains(&format!("--cache-from {project} --cache-from {stage} --cache-to {stage},mode")),
+            "{text}"
+        );
     }
 
     #[test]

@@ -144,6 +144,14 @@ async fn pass_through(mut stderr: ChildStderr) -> Progress {
 /// # Errors
 /// The command fails, does not start or times out. A failure carries its last line of output.
 pub async fn quietly(command: &Command, surroundings: &Surroundings) -> Result<(), ExecuteError> {
+    printed(command, surroundings).await.map(drop)
+}
+
+/// Runs a short command, and returns its standard output.
+///
+/// # Errors
+/// See [`quietly`].
+pub async fn printed(command: &Command, surroundings: &Surroundings) -> Result<Vec<u8>, ExecuteError> {
     let shown = || shell::command_line(command);
     let mut process = process(command, surroundings);
     let output = tokio::time::timeout(SHORT, process.stdin(Stdio::null()).output())
@@ -151,7 +159,7 @@ pub async fn quietly(command: &Command, surroundings: &Surroundings) -> Result<(
         .map_err(|_| ExecuteError::Failed { command: shown(), said: "it does not end".into() })?
         .map_err(|source| ExecuteError::Start { command: shown(), source })?;
     if output.status.success() {
-        return Ok(());
+        return Ok(output.stdout);
     }
     let said = String::from_utf8_lossy(&output.stderr);
     let said = said.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or("without a word").trim().to_owned();

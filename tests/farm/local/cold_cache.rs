@@ -78,6 +78,29 @@ pub(crate) async fn a_cold_daemon_builds_from_what_another_exported(machine: Arc
     second.stop().await
 }
 
+pub(crate) async fn every_target_of_a_bake_comes_back_from_the_bucket(machine: Arc<Machine>) -> anyhow::Result<()> {
+    let s3 = S3::start(&machine.tools, "127.0.0.1").await?;
+    let context = host::context("s3-bake", 0.0)?;
+    let step = r#"RUN ["/busybox", "sh", "-c", "/busybox cat /proc/sys/kernel/random/uuid >/word"]"#;
+    std::fs::write(context.join("Dockerfile"), format!("FROM scratch\nCOPY busybox /busybox\nARG WHO\n{step}\n"))?;
+    let service = |name: &str| format!("{name}: {{build: {{context: ., args: {{WHO: {name}}}}}}}");
+    std::fs::write(context.join("compose.yaml"), format!("services: {{{}, {}}}", service("web"), service("worker")))?;
+    let mut words = Vec::new();
+    for round in ["first", "second"] {
+        let mut farm = up(&machine, &s3, &[]).await?;
+        let outputs = ["web", "worker"].map(|target| format!("--set={target}.output=type=local,dest={round}/{target}"));
+        let mut command = farm.prepared("bake", &["--repo", REPO, "--progress=plain", &outputs[0], &outputs[1]]);
+        command.current_dir(&context).env("BUILDX_CONFIG", farm.state.with_extension("buildx"));
+        command.env("AWS_EC2_METADATA_DISABLED", "true");
+        let printed = process::combined_output(command).await?;
+        let word = |target: &str| std::fs::read_to_string(context.join(round).join(target).join("word"));
+        words.push([word("web")?, word("worker")?]);
+        ensure!(words.first() == words.last() && words[0][0] != words[0][1], "a step ran again: {words:?}\n{printed}");
+        farm.stop().await?;
+    }
+    Ok(())
+}
+
 pub(crate) async fn builds_succeed_when_the_bucket_is_slow_forbidden_or_away(
     machine: Arc<Machine>,
 ) -> anyhow::Result<()> {

@@ -103,6 +103,7 @@ fn tests() -> Vec<Test<Machine>> {
         test!(clients::a_password_in_a_malformed_url_is_kept_nowhere).guard(),
         test!(clones::a_saturated_project_builds_on_copies_of_its_cache),
         test!(cold_cache::a_cold_daemon_builds_from_what_another_exported).guard(),
+        test!(cold_cache::every_target_of_a_bake_comes_back_from_the_bucket),
         test!(cold_cache::lifecycle_rules_are_signed_and_written_once),
         test!(lifecycle::two_first_routes_start_one_daemon),
         test!(lifecycle::daemons_start_one_after_the_other_with_one_slot),

@@ -66,6 +66,8 @@ pub(super) fn spec(
         platforms,
         iid_file: image.iidfile.clone(),
         flags: args.docker.flags(),
+        cache_part: Some(target.to_lowercase())
+            .filter(|_| Some(target) != value(args.route.target.as_ref()) && !target.is_empty()),
     };
     check(args, &spec)?.iter().for_each(|warning| narrator.warn(warning));
     Ok(spec)

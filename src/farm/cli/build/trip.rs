@@ -88,10 +88,10 @@ impl Trip<'_> {
     ) -> Result<Build, Failure> {
         let private = Private::new()?;
         let (api, certificates) = self.open(&private)?;
-        let job = job(&mut |name, value| private.write(name, value.as_bytes()).map_err(access::certificates))?;
+        let mut job = job(&mut |name, value| private.write(name, value.as_bytes()).map_err(access::certificates))?;
         let (requests, builder) = self.daemons(&cargo, &job, api.token.vouches(), builder, narrator).await?;
         let nodes = stand_ins(&requests);
-        commands(&builder, &job, &nodes, &certificates.paths, self.global).await?;
+        commands(&builder, &mut job, &nodes, &certificates.paths, self.global).await?;
         let tunnel = self.route.tunnel.then(|| Tunnel::new(value(self.route.tunnel_proxy.as_ref())));
         Ok(Build {
             api,
@@ -177,7 +177,7 @@ impl Trip<'_> {
         let certificates = certificates(access, &Private::new()?)?;
         let paths = certificates.filter(|certificates| certificates.lasting).map(|certificates| certificates.paths);
         let paths = paths.unwrap_or_else(placeholders);
-        let job = job(&mut |name, _| Ok(Path::new("<private>").join(name)))?;
+        let mut job = job(&mut |name, _| Ok(Path::new("<private>").join(name)))?;
         let token = access.api.token()?;
         let (requests, builder) = self.daemons(&cargo, &job, token.vouches(), builder, narrator).await?;
         let base = match access.api.base()? {
@@ -197,7 +197,7 @@ impl Trip<'_> {
             writeln!(text, "# POST {base}/route {}", serde_json::to_string(request)?)?;
             writeln!(ends, "# POST {base}/complete {{\"key\":\"{key}\",\"buildId\":\"<of the answer>\"}}")?;
         }
-        let commands = commands(&builder, &job, &nodes, &paths, self.global).await?;
+        let commands = commands(&builder, &mut job, &nodes, &paths, self.global).await?;
         for command in commands.create.iter().chain([&commands.build]).chain(&commands.remove) {
             writeln!(text, "{}", shell::command_line(command))?;
         }
@@ -208,10 +208,10 @@ impl Trip<'_> {
 /// The hint for a pull request from a fork, which gets no secrets.
 const FORK: &str = "A pull request from a fork is given no secrets: docs/build.md says how to build those";
 
-/// The builder's commands. Fails if the builder cannot do the job.
+/// The builder's commands; a bake learns its targets here. Fails if the builder cannot do the job.
 async fn commands(
     builder: &Builder,
-    job: &Job,
+    job: &mut Job,
     nodes: &[Node],
     paths: &Paths,
     global: &Global,
@@ -221,11 +221,12 @@ async fn commands(
     if let (Builder::Buildx(program), Job::Bake(bake)) = (builder, job)
         && let Some(dry_run) = bake.dry_run(program)
     {
-        client::quietly(&dry_run, &surroundings(global)).await.map_err(|error| match error {
+        let printed = client::printed(&dry_run, &surroundings(global)).await.map_err(|error| match error {
             ExecuteError::Failed { said, .. } => Failure::new(Code::Usage, anyhow!("nothing can be baked: {said}"))
                 .hint("`docker buildx bake --print` with the same files and targets says more, and needs no farm"),
             error => error.into(),
         })?;
+        bake.resolve(&printed);
     }
     Ok(commands)
 }

@@ -42,6 +42,8 @@ pub struct Bake {
     pub platforms: Vec<String>,
     /// Other flags of `docker buildx bake`.
     pub flags: Vec<Flag>,
+    /// The names of all targets that will be built; none if the definition was not read.
+    pub resolved: Vec<String>,
 }
 
 impl Bake {
@@ -82,6 +84,12 @@ impl Bake {
         let piped = self.files.iter().any(|file| file.as_os_str() == "-");
         let command = [program, &words(&["bake", "--print", "--progress", "quiet"]), &self.definition(&[])].concat();
         (!elsewhere && !piped).then(|| self.ended(command))
+    }
+
+    /// Takes the targets from what [`Bake::dry_run`] printed.
+    pub fn resolve(&mut self, printed: &[u8]) {
+        let definition: serde_json::Value = serde_json::from_slice(printed).unwrap_or_default();
+        self.resolved = definition["target"].as_object().into_iter().flat_map(|all| all.keys().cloned()).collect();
     }
 
     fn definition(&self, secrets: &[String]) -> Command {

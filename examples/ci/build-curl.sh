@@ -250,6 +250,8 @@ if [ -n "$(field bucket)" ]; then
     [ -z "$(field endpointUrl)" ] || cache="$cache,endpoint_url=$(field endpointUrl),use_path_style=true"
     case $url in
     https://* | http://127.0.0.1:* | http://localhost:*)
+        # The daemon has the bucket's key: buildx need not ask the cloud's metadata service for one.
+        case $* in *type=s3*) ;; *) export AWS_EC2_METADATA_DISABLED="${AWS_EC2_METADATA_DISABLED:-true}" ;; esac
         set -- --cache-from "$cache" "$@"
         case $answer in *'"skipExport":true'*) ;; *) set -- --cache-to "$cache,mode=max,ignore-error=true" "$@" ;; esac
         ;;

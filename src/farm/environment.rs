@@ -7,6 +7,8 @@
 
 use std::ffi::OsString;
 
+use bko_farm_core::cold_cache::NO_METADATA;
+
 /// The prefix of our own variables, which are all hidden.
 const OWN: &str = "BUILDKIT_OPERATOR_";
 
@@ -30,18 +32,33 @@ pub struct Surroundings {
     pub hidden: Vec<OsString>,
     /// Whether to turn off colour in the child too.
     pub plain: bool,
+    /// Whether the client's own environment says if the cloud's metadata service may be asked.
+    decided: bool,
+    /// Whether the child is told not to ask it.
+    no_metadata: bool,
 }
 
 impl Surroundings {
     /// Takes the names of the variables that are set.
     pub fn new(names: impl Iterator<Item = OsString>, plain: bool) -> Self {
-        Self { hidden: secrets(names), plain }
+        let names: Vec<OsString> = names.collect();
+        let decided = names.iter().any(|name| name == NO_METADATA.0);
+        Self { hidden: secrets(names.into_iter()), plain, decided, no_metadata: false }
+    }
+
+    /// For a build with the cold cache. buildx looks for AWS credentials for each S3 cache, at last
+    /// at the metadata service, and would send those of the runner to a daemon that has its own.
+    pub(super) fn without_metadata(&self) -> Self {
+        Self { no_metadata: !self.decided, ..self.clone() }
     }
 
     /// Applies it to a program that is about to be run.
     pub(super) fn apply(&self, process: &mut tokio::process::Command) {
         for name in &self.hidden {
             process.env_remove(name);
+        }
+        if self.no_metadata {
+            process.env(NO_METADATA.0, NO_METADATA.1);
         }
         if self.plain {
             process.env("NO_COLOR", "1");
@@ -70,5 +87,20 @@ mod tests {
         let kept = kept.iter().chain(&["SSH_AUTH_SOCK", "BUILDKIT_HOST", "BUILDKIT_PROGRESS", "CI_JOB_TOKEN"]);
         let found = secrets(names.iter().chain(kept).map(OsString::from));
         assert_eq!(found, names.map(OsString::from));
+    }
+
+    #[test]
+    fn a_builder_is_kept_from_the_metadata_service_unless_the_user_has_decided() {
+        let told = |surroundings: Surroundings| {
+            let mut process = tokio::process::Command::new("true");
+            surroundings.apply(&mut process);
+            process
+                .as_std()
+                .get_envs()
+                .any(|(name, value)| name == NO_METADATA.0 && value.is_some_and(|it| it == "true"))
+        };
+        let with = |name: &str| Surroundings::new([OsString::from(name)].into_iter(), false);
+        assert!(told(with("HOME").without_metadata()));
+        assert!(!told(with("HOME")) && !told(with(NO_METADATA.0).without_metadata()));
     }
 }

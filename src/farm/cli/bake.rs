@@ -178,6 +178,7 @@ impl BakeArgs {
             platforms,
             flags: [self.docker.flags(), shown.concat()].concat(),
             resolved: Vec::new(),
+            own_s3: false,
         })
     }
 }

@@ -59,6 +59,18 @@ impl Job {
         }
     }
 
+    /// Whether it has an S3 cache of the user's, whose credentials may come from anywhere.
+    pub(super) fn names_s3(&self) -> bool {
+        let (lists, extra) = match self {
+            Self::Build(spec) => ([&spec.cache_from, &spec.cache_to], &spec.extra),
+            // A definition that was not read may have one.
+            Self::Bake(bake) => return bake.own_s3 || bake.resolved.is_empty(),
+        };
+        let mut own =
+            lists.into_iter().flatten().map(Into::into).chain(extra.iter().map(|word| word.to_string_lossy()));
+        own.any(|word: std::borrow::Cow<'_, str>| word.contains("type=s3"))
+    }
+
     /// Whether it is handed to Docker.
     fn loads(&self) -> bool {
         match self {

@@ -133,7 +133,9 @@ impl Build {
         };
         let nonce = self.private.path("").display().to_string();
         let commands = self.builder.commands(&self.job, &nodes, &self.certificates.paths, &nonce)?;
-        let ended = self.work(&commands, stops, !narrator.terminal()).await;
+        let only_ours = nodes.iter().any(|node| node.cache.is_some()) && !self.job.names_s3();
+        let surroundings = if only_ours { self.surroundings.without_metadata() } else { self.surroundings.clone() };
+        let ended = self.work(&commands, &surroundings, stops, !narrator.terminal()).await;
         if let Some(remove) = &commands.remove
             && let Err(error) = execute::quietly(remove, &self.surroundings).await
         {
@@ -152,7 +154,13 @@ impl Build {
         Ok(Attempt::Ended { code: ended.code, stopped: ended.stopped })
     }
 
-    async fn work(&self, commands: &Commands, stops: &mut Stops, watched: bool) -> Result<Ended, ExecuteError> {
+    async fn work(
+        &self,
+        commands: &Commands,
+        surroundings: &Surroundings,
+        stops: &mut Stops,
+        watched: bool,
+    ) -> Result<Ended, ExecuteError> {
         let create = async {
             for create in &commands.create {
                 execute::quietly(create, &self.surroundings).await?;
@@ -164,7 +172,7 @@ impl Build {
             stop = stops.next() => return Ok(Ended { code: stop.code(), stopped: Some(stop), progress: None }),
             created = create => created?,
         }
-        execute::attached(&commands.build, &self.surroundings, watched, stops).await
+        execute::attached(&commands.build, surroundings, watched, stops).await
     }
 
     /// Finds out how far a failed build got. Output to a terminal is not captured, so then the

@@ -44,6 +44,8 @@ pub struct Bake {
     pub flags: Vec<Flag>,
     /// The names of all targets that will be built; none if the definition was not read.
     pub resolved: Vec<String>,
+    /// Whether one of them has an S3 cache of its own.
+    pub own_s3: bool,
 }
 
 impl Bake {
@@ -90,6 +92,10 @@ impl Bake {
     pub fn resolve(&mut self, printed: &[u8]) {
         let definition: serde_json::Value = serde_json::from_slice(printed).unwrap_or_default();
         self.resolved = definition["target"].as_object().into_iter().flat_map(|all| all.keys().cloned()).collect();
+        let caches =
+            |name: &String| ["cache-from", "cache-to"].map(|field| definition["target"][name][field].to_string());
+        self.own_s3 =
+            self.resolved.iter().flat_map(caches).any(|list| list.contains("\"s3\"") || list.contains("type=s3"));
     }
 
     fn definition(&self, secrets: &[String]) -> Command {

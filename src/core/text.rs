@@ -4,6 +4,7 @@
 //! another, so none is guessed.
 
 use std::borrow::Cow;
+use std::io;
 
 /// The byte order mark.
 pub const MARK: char = '\u{feff}';
@@ -27,7 +28,22 @@ pub fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, Error> {
     })
 }
 
-/// The same with its mark, for a file that is edited and written back.
+/// [`decode`] as a step of reading a file: `fs::read(path).and_then(text::of_file)`.
+///
+/// # Errors
+/// Invalid data, with the line.
+pub fn of_file(bytes: Vec<u8>) -> io::Result<String> {
+    let invalid = |error: Error| io::Error::new(io::ErrorKind::InvalidData, format!("line {}: {error}", error.line));
+    decode(&bytes).map(Cow::into_owned).map_err(invalid)
+}
+
+/// PEM as its parsers want it. Files that were joined have a mark each. Between the blocks any bytes may stand, so
+/// another encoding is no error.
+pub fn pem(bytes: Vec<u8>) -> Vec<u8> {
+    decode(&bytes).map(|text| text.replace(MARK, "").into_bytes()).unwrap_or(bytes)
+}
+
+/// [`decode`] with the mark, for a file that is edited and written back.
 ///
 /// # Errors
 /// See [`struct@Error`].
@@ -64,6 +80,12 @@ mod tests {
                 assert_eq!(transcode(&bytes).unwrap(), saved);
             }
         }
+    }
+
+    #[test]
+    fn pem_loses_every_mark_and_keeps_other_bytes() {
+        assert_eq!(pem(format!("{MARK}a\n{MARK}b\n").into()), b"a\nb\n");
+        assert_eq!(pem(b"# caf\xe9\n".into()), b"# caf\xe9\n");
     }
 
     #[test]

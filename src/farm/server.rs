@@ -223,7 +223,9 @@ impl TryFrom<ServerArgs> for ServerSetup {
 }
 
 fn read(path: &Path, roles: &BTreeSet<Role>) -> Result<FarmConfig, ReloadError> {
-    let text = std::fs::read_to_string(path).map_err(|error| ReloadError::Read(path.to_owned(), error))?;
+    let text = std::fs::read(path)
+        .and_then(bko_core::text::of_file)
+        .map_err(|error| ReloadError::Read(path.to_owned(), error))?;
     // Such a file holds only the gateway's rules, and the gateway checks it.
     if roles.contains(&Role::Gateway) && rules::is_earlier_format(&text) {
         return Ok(FarmConfig::defaults().clone());

@@ -65,8 +65,9 @@ impl RegistryArgs {
             ..Settings::default()
         };
         if let Some(file) = &self.registry_ca {
-            settings.authorities =
-                std::fs::read(file).with_context(|| format!("cannot read --registry-ca {file:?}"))?;
+            settings.authorities = std::fs::read(file)
+                .map(bko_core::text::pem)
+                .with_context(|| format!("cannot read --registry-ca {file:?}"))?;
         }
         for (host, mirror) in &self.registry_mirror {
             settings.mirrors.entry(host.clone()).or_default().push(mirror.clone());

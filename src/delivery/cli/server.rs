@@ -77,7 +77,11 @@ impl ServerArgs {
         let config = match &self.config {
             Some(path) => {
                 let flag = || format!("--config {}", path.display());
-                std::fs::read_to_string(path).with_context(flag)?.parse::<Config>().with_context(flag)?
+                std::fs::read(path)
+                    .and_then(bko_core::text::of_file)
+                    .with_context(flag)?
+                    .parse::<Config>()
+                    .with_context(flag)?
             }
             None => Config::default(),
         };

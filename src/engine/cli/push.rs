@@ -39,7 +39,9 @@ impl PushArgs {
     pub fn client(&self, mut settings: Settings) -> Result<Client, Failure> {
         settings.plain_http.extend(self.plain_http.iter().cloned());
         if let Some(file) = &self.registry_ca {
-            let read = std::fs::read(file).with_context(|| format!("cannot read --registry-ca {file:?}"));
+            let read = std::fs::read(file)
+                .map(bko_core::text::pem)
+                .with_context(|| format!("cannot read --registry-ca {file:?}"));
             settings.authorities.extend(read.map_err(|error| Failure::new(Code::Usage, error))?);
         }
         Client::new(settings, self.credentials()).map_err(|error| Failure::new(Code::Usage, error))

@@ -144,7 +144,9 @@ impl ResolvesServerCert for Certificate {
 
 impl Pem {
     fn read(files: &Files) -> Result<Self, TlsError> {
-        let read = |path: &PathBuf| std::fs::read(path).map_err(|error| TlsError::Read(path.clone(), error));
+        let read = |path: &PathBuf| {
+            std::fs::read(path).map(bko_core::text::pem).map_err(|error| TlsError::Read(path.clone(), error))
+        };
         Ok(Self { certificate: read(&files.certificate)?, key: read(&files.key)? })
     }
 

@@ -112,7 +112,9 @@ impl ApiArgs {
         // An explicit token or identity takes precedence.
         let given = value(self.token.as_ref()).or(value(self.id_token.as_ref())).or(value(self.id_token_file.as_ref()));
         if let (None, Some(path)) = (given, &info.token) {
-            let token = std::fs::read_to_string(path).with_context(|| format!("cannot read \"{}\"", path.display()))?;
+            let token = std::fs::read(path)
+                .and_then(bko_core::text::of_file)
+                .with_context(|| format!("cannot read \"{}\"", path.display()))?;
             self.token = Some(token.trim().to_owned());
         }
         Ok(())

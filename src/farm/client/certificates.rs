@@ -147,15 +147,9 @@ impl Certificates {
     /// Says what is missing or malformed.
     pub fn open(given: &Given, private: &Private) -> Result<Self, CertificatesError> {
         match given {
-            Given::Folder(folder) => Self::folder(folder),
+            Given::Folder(folder) => Self::folder(folder)?.decoded(private),
             Given::Values { ca, cert, key } => {
-                let (ca, cert, key) = (pem("CA", ca)?, pem("certificate", cert)?, pem("key", key)?);
-                let paths = Paths {
-                    ca: private.write("ca.pem", &ca)?,
-                    cert: private.write("cert.pem", &cert)?,
-                    key: private.write("key.pem", &key)?,
-                };
-                Ok(Self { ca, cert, key, paths, lasting: false })
+                Self::copied([pem("CA", ca)?, pem("certificate", cert)?, pem("key", key)?], private)
             }
         }
     }
@@ -195,6 +189,24 @@ impl Certificates {
         let (ca, cert, key) = (read(&paths.ca)?, read(&paths.cert)?, read(&paths.key)?);
         Ok(Self { ca, cert, key, paths, lasting: true })
     }
+
+    /// The builder reads the files too, and takes neither a byte order mark nor UTF-16: it gets copies of those.
+    fn decoded(self, private: &Private) -> Result<Self, CertificatesError> {
+        let [ca, cert, key] = [&self.ca, &self.cert, &self.key].map(|bytes| bko_core::text::pem(bytes.clone()));
+        if (&ca, &cert, &key) == (&self.ca, &self.cert, &self.key) {
+            return Ok(self);
+        }
+        Self::copied([ca, cert, key], private)
+    }
+
+    fn copied([ca, cert, key]: [Vec<u8>; 3], private: &Private) -> Result<Self, CertificatesError> {
+        let paths = Paths {
+            ca: private.write("ca.pem", &ca)?,
+            cert: private.write("cert.pem", &cert)?,
+            key: private.write("key.pem", &key)?,
+        };
+        Ok(Self { ca, cert, key, paths, lasting: false })
+    }
 }
 
 /// Reads the authority from a folder. The other two files may be missing.
@@ -204,7 +216,7 @@ impl Certificates {
 pub fn authority(folder: &Path) -> Result<Vec<u8>, CertificatesError> {
     let found = NAMES.map(|[ca, ..]| folder.join(ca)).into_iter().find(|path| path.is_file());
     let path = found.ok_or_else(|| incomplete(folder))?;
-    std::fs::read(&path).map_err(|source| CertificatesError::Read { path, source })
+    std::fs::read(&path).map(bko_core::text::pem).map_err(|source| CertificatesError::Read { path, source })
 }
 
 fn incomplete(folder: &Path) -> CertificatesError {
@@ -232,7 +244,8 @@ pub fn pem(what: &'static str, value: &str) -> Result<Vec<u8>, CertificatesError
     }
     let path = Path::new(value.trim());
     if value.len() < 4096 && path.is_file() {
-        let text = std::fs::read_to_string(path)
+        let text = std::fs::read(path)
+            .and_then(bko_core::text::of_file)
             .map_err(|source| CertificatesError::Read { path: path.to_owned(), source })?;
         return decoded(&text).ok_or(CertificatesError::NotPem { what });
     }
@@ -245,10 +258,10 @@ fn decoded(value: &str) -> Option<Vec<u8>> {
     if value.contains(BEGIN) {
         // Some CI systems store a multi-line value on one line.
         let lines = if value.trim().contains('\n') { value.to_owned() } else { value.replace("\\n", "\n") };
-        return Some(format!("{}\n", lines.trim()).into_bytes());
+        return Some(bko_core::text::pem(format!("{}\n", lines.trim()).into_bytes()));
     }
     let packed: String = value.split_whitespace().collect();
-    let bytes = STANDARD.decode(packed).ok()?;
+    let bytes = bko_core::text::pem(STANDARD.decode(packed).ok()?);
     std::str::from_utf8(&bytes).ok().filter(|text| text.contains(BEGIN))?;
     Some(bytes)
 }
@@ -258,6 +271,20 @@ mod tests {
     use super::*;
 
     const PEM: &str = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+
+    #[test]
+    fn pem_that_windows_has_saved_is_read() {
+        let (folder, marked) = (tempfile::tempdir().unwrap(), format!("\u{feff}{PEM}"));
+        let wide: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for saved in [marked.as_bytes(), &wide] {
+            let file = folder.path().join("ca.pem");
+            std::fs::write(&file, saved).unwrap();
+            assert_eq!(authority(folder.path()).unwrap(), PEM.as_bytes());
+            for value in [file.display().to_string(), STANDARD.encode(saved), marked.clone()] {
+                assert_eq!(pem("CA", &value).unwrap(), PEM.as_bytes());
+            }
+        }
+    }
 
     #[test]
     fn pem_comes_in_every_way_that_a_variable_can_hold_it() {

@@ -32,7 +32,9 @@ pub enum ReloadError {
 /// # Errors
 /// See [`ReloadError`].
 pub fn read(flags: &Overrides, file: &Path) -> Result<(Rules, String), ReloadError> {
-    let text = std::fs::read_to_string(file).map_err(|error| ReloadError::Read(file.to_owned(), error))?;
+    let text = std::fs::read(file)
+        .and_then(bko_core::text::of_file)
+        .map_err(|error| ReloadError::Read(file.to_owned(), error))?;
     let rules = flags.rules(&text).map_err(|error| ReloadError::Rules(file.to_owned(), error))?;
     Ok((rules, text))
 }

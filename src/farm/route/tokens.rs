@@ -97,7 +97,7 @@ fn read(folder: &Path) -> Result<Vec<Secret>, TokenDirError> {
     for (index, name) in FILES.iter().enumerate() {
         let path = folder.join(name);
         let read = std::fs::metadata(&path).and_then(|about| match about.len() {
-            0..=MAX_FILE => std::fs::read_to_string(&path).map(Some),
+            0..=MAX_FILE => std::fs::read(&path).and_then(bko_core::text::of_file).map(Some),
             _ => Ok(None),
         });
         match read {
@@ -178,5 +178,11 @@ mod tests {
         assert!(matches!(TokenDir::open(path.clone()).unwrap_err(), TokenDirError::TooLarge { .. }));
         std::fs::write(path.join("token"), "s3cret").unwrap();
         assert!(!format!("{:?}", TokenDir::open(path).unwrap()).contains("s3cret"));
+    }
+
+    #[test]
+    fn a_byte_order_mark_is_no_part_of_a_token() {
+        let mounted = Mounted::new(&[(FILES[0], "\u{feff}one\r\n")]);
+        assert!(read(mounted.0.path()).unwrap() == [Secret::new("one")]);
     }
 }

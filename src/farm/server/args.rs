@@ -232,14 +232,17 @@ pub enum FarmError {
 
 #[expect(clippy::disallowed_methods, reason = "shell: reads a file that a flag names")]
 fn project_defaults(path: &PathBuf) -> Result<ProjectDefaults, FarmError> {
-    let text = std::fs::read_to_string(path).map_err(|source| FarmError::Read { path: path.clone(), source })?;
+    let text = std::fs::read(path)
+        .and_then(bko_core::text::of_file)
+        .map_err(|source| FarmError::Read { path: path.clone(), source })?;
     ProjectDefaults::read(&text).map_err(|source| FarmError::Defaults { path: path.clone(), source })
 }
 
 #[expect(clippy::disallowed_methods, reason = "shell: reads a file that a flag names")]
 fn registry_ca(path: &PathBuf) -> Result<String, FarmError> {
-    let text =
-        std::fs::read_to_string(path).map_err(|source| FarmError::ReadAuthorities { path: path.clone(), source })?;
+    let text = std::fs::read(path)
+        .and_then(bko_core::text::of_file)
+        .map_err(|source| FarmError::ReadAuthorities { path: path.clone(), source })?;
     match authorities::check(&text) {
         Ok(()) => Ok(text),
         Err(_) => Err(FarmError::Authorities { path: path.clone() }),

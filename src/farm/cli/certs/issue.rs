@@ -72,5 +72,7 @@ pub(super) fn lines(ensured: &[Ensured]) -> String {
 
 #[expect(clippy::disallowed_methods, reason = "reads the file that it is given")]
 fn read(path: &PathBuf) -> Result<String, Failure> {
-    Ok(std::fs::read_to_string(path).with_context(|| format!("cannot read \"{}\"", path.display()))?)
+    Ok(std::fs::read(path)
+        .and_then(bko_core::text::of_file)
+        .with_context(|| format!("cannot read \"{}\"", path.display()))?)
 }

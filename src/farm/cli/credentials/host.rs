@@ -15,10 +15,11 @@ pub(super) fn gather(args: &CredentialsArgs, url: Option<BaseUrl>, info: &Info) 
     let folder = &info.certificates;
     let path = format!("\"{}\"", folder.display());
     let data = read(folder).map_err(anyhow::Error::new)?;
-    let token = info
-        .token
-        .as_deref()
-        .map(|path| std::fs::read_to_string(path).with_context(|| format!("cannot read \"{}\"", path.display())));
+    let token = info.token.as_deref().map(|path| {
+        std::fs::read(path)
+            .and_then(bko_core::text::of_file)
+            .with_context(|| format!("cannot read \"{}\"", path.display()))
+    });
     let token = token.transpose()?.map(|token| token.trim().to_owned());
     let certificate = valid(&data, &path, "a running `bko-install up` renews it")?;
     let host = args.gateway_host.clone().filter(|host| !host.is_empty()).or_else(|| info.domain.clone());

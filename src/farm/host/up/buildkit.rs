@@ -24,7 +24,9 @@ pub(super) async fn common(
 ) -> Result<Common, UpError> {
     let base = match &args.daemons.buildkitd_config {
         Some(path) => {
-            let text = std::fs::read_to_string(path).map_err(|error| UpError::ReadBase(path.clone(), error))?;
+            let text = std::fs::read(path)
+                .and_then(bko_core::text::of_file)
+                .map_err(|error| UpError::ReadBase(path.clone(), error))?;
             Base::parse(&text, None).map_err(UpError::Base)?
         }
         None => Base::default(),

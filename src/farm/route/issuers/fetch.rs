@@ -229,6 +229,8 @@ impl Fetcher {
 }
 
 fn add(roots: &mut RootCertStore, path: &Path) -> Result<(), RootsError> {
-    let pem = std::fs::read(path).map_err(|source| RootsError::Read { path: path.to_owned(), source })?;
+    let pem = std::fs::read(path)
+        .map(bko_core::text::pem)
+        .map_err(|source| RootsError::Read { path: path.to_owned(), source })?;
     authorities::add(roots, &pem).map_err(|_| RootsError::None { path: path.to_owned() })
 }

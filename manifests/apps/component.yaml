@@ -52,6 +52,7 @@ values:
   apps.quota:
     type: map
     items: string
+    format: quota
     default: {}
     description: ResourceQuota of a new project, such as requests.cpu to "4"; empty sets none
   apps.routing.mode:

@@ -34,6 +34,12 @@ pub enum Error {
     /// Not YAML, or not what was asked for.
     #[error("{0}")]
     Parse(#[source] serde_yaml::Error),
+    /// A tab where YAML takes none. The parser does not name it.
+    #[error("want spaces, found a tab at line {line}")]
+    Tab {
+        /// From 1.
+        line: usize,
+    },
     /// More than any configuration holds.
     #[error("the text has {found} bytes, more than the {MAX_BYTES} that are read")]
     TooLong {
@@ -55,20 +61,62 @@ impl Error {
     pub fn line(&self) -> Option<usize> {
         match self {
             Self::Parse(error) => error.location().map(|location| location.line()),
+            Self::Tab { line } => Some(*line),
             Self::TooLong { .. } | Self::TooDeep | Self::TooLarge => None,
         }
     }
 }
 
-/// The value of a text of one document.
+/// The value of a text of one document. Merge keys (`<<: *anchor`) are followed.
 ///
 /// # Errors
 /// See [`Error`].
 pub fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
+    let text = text.trim_start_matches(crate::text::MARK);
     let walk = Walk::default();
     walk.text(text)?;
-    walk.document(serde_yaml::Deserializer::from_str(text))?;
+    walk.document(serde_yaml::Deserializer::from_str(text)).map_err(|error| tab(text, &error).unwrap_or(error))?;
+    // Errors of a value know no line, so only a text that merges becomes one first.
+    if text.contains(MERGE)
+        && let Ok(mut value) = serde_yaml::from_str::<Value>(text)
+        && merge(&mut value)
+    {
+        return serde_yaml::from_value(value).map_err(Error::Parse);
+    }
     serde_yaml::from_str(text).map_err(Error::Parse)
+}
+
+const MERGE: &str = "<<";
+
+/// Replaces merge keys by what they name, and tells whether there were any. A mapping's own keys win, then those of
+/// the earlier source. The parser's `apply_merge` misses a source that merges, too.
+fn merge(value: &mut Value) -> bool {
+    let inner = |found: bool, item: &mut Value| merge(item) | found;
+    let map = match value {
+        Value::Sequence(list) => return list.iter_mut().fold(false, inner),
+        Value::Mapping(map) => map,
+        _ => return false,
+    };
+    let found = map.values_mut().fold(false, inner);
+    let sources = match map.get(MERGE) {
+        Some(Value::Sequence(list)) => list.iter().map(|item| item.as_mapping().cloned()).collect(),
+        Some(Value::Mapping(source)) => Some(vec![source.clone()]),
+        _ => None,
+    };
+    let Some(sources) = sources else { return found };
+    map.shift_remove(MERGE);
+    for (key, item) in sources.into_iter().flatten() {
+        map.entry(key).or_insert(item);
+    }
+    true
+}
+
+/// The same error in plain words, if the parser has stopped at a tab.
+fn tab(text: &str, error: &Error) -> Option<Error> {
+    let Error::Parse(error) = error else { return None };
+    let at = error.location()?;
+    let found = text.lines().nth(at.line().checked_sub(1)?)?.chars().nth(at.column().checked_sub(1)?)?;
+    (found == '\t').then_some(Error::Tab { line: at.line() })
 }
 
 /// The documents of a text, up to and including the first that is not YAML. A document of the wrong
@@ -316,6 +364,21 @@ mod tests {
         assert!(matches!(refused(&text), Error::TooLong { found } if found == MAX_BYTES + 1));
         let many = "- 1\n".repeat(MAX_NODES);
         assert!(matches!(refused(&many), Error::TooLarge));
+    }
+
+    #[test]
+    fn merge_keys_are_followed_and_own_keys_win() {
+        let text = "a: &a {x: 1, y: 1}\nb: &b {y: 2, <<: *a}\nc: [{<<: [*b, {x: 3, z: 3}]}]\nd: {<<: text}\n";
+        let value: serde_json::Value = from_str(text).expect("read");
+        assert_eq!(value["c"], serde_json::json!([{"x": 1, "y": 2, "z": 3}]));
+        assert_eq!(value["d"]["<<"], "text");
+    }
+
+    #[test]
+    fn a_tab_is_named_and_a_byte_order_mark_is_skipped() {
+        let error = from_str::<Value>("a:\n\tb: 1\n").expect_err("a tab");
+        assert_eq!((error.line(), error.to_string().as_str()), (Some(2), "want spaces, found a tab at line 2"));
+        assert_eq!(from_str::<Value>("\u{feff}a: 1\nb: 2\n").expect("read")["b"], 2);
     }
 
     #[test]

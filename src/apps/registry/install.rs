@@ -39,7 +39,8 @@ pub const FAMILY: Family = Family {
     formats: &[
         Format::text("address", "an address such as 10.96.0.50", |text| Ok(text.parse::<IpAddr>().is_ok())),
         Format::text("node-folder", "a folder such as /etc/containerd/certs.d", |text| Ok(is_folder(text))),
-        Format { name: "sizes", rule: Rule::Map(sizes) },
+        Format { name: "sizes", rule: Rule::Quantities(sizes) },
+        Format { name: "quota", rule: Rule::Quantities(|_| Ok(())) },
     ],
     validate: |rendered| configuration(rendered).map(drop),
     requirements,

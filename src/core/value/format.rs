@@ -23,10 +23,14 @@ pub struct Format {
 pub enum Rule {
     /// For a string, or each string of a list: what is wanted, and whether a text is that.
     Text(&'static str, fn(&str) -> Result<bool, String>),
+    /// As `Text`, for a string that holds a number. A plain number is taken too.
+    Number(&'static str, fn(&str) -> Result<bool, String>),
     /// For a whole list.
     List(fn(&[Value]) -> Result<(), String>),
     /// For a whole mapping.
     Map(fn(&Map<String, Value>) -> Result<(), String>),
+    /// As `Map`, for a mapping of quantities. Its plain numbers become strings first, at any depth.
+    Quantities(fn(&Map<String, Value>) -> Result<(), String>),
 }
 
 impl Format {

@@ -81,9 +81,9 @@ impl ValueSpec {
         let format = Format::BUILT_IN.iter().chain(more).find(|format| format.name == name);
         let rule = format.ok_or_else(|| format!("unknown format \"{name}\""))?.rule;
         let fits = match rule {
-            Rule::Text(..) => self.items.unwrap_or(self.kind) == Type::String,
+            Rule::Text(..) | Rule::Number(..) => self.items.unwrap_or(self.kind) == Type::String,
             Rule::List(_) => self.kind == Type::List,
-            Rule::Map(_) => self.kind == Type::Map,
+            Rule::Map(_) | Rule::Quantities(_) => self.kind == Type::Map,
         };
         if !fits {
             return Err(format!("format \"{name}\" is not for the type {}", self.type_name()));
@@ -97,7 +97,8 @@ impl ValueSpec {
     /// # Errors
     /// What was wanted and what was found; the value itself unless it is secret.
     pub fn accept(&self, raw: &Value) -> Result<Value, String> {
-        self.accept_as(self.kind, raw).map_err(|problem| match (self.secret, problem) {
+        let spelt = matches!(self.rule, Some(Rule::Number(..) | Rule::Quantities(_))).then(|| numbers_as_text(raw));
+        self.accept_as(self.kind, spelt.as_ref().unwrap_or(raw)).map_err(|problem| match (self.secret, problem) {
             (true, _) => format!("want {}, found something else (the value is secret and not shown)", self.wanted()),
             (false, Problem(message)) => message,
         })
@@ -161,7 +162,7 @@ impl ValueSpec {
             Type::String => {
                 let text = text()?;
                 let valid = match self.rule {
-                    Some(Rule::Text(_, check)) => check(text).map_err(Problem)?,
+                    Some(Rule::Text(_, check) | Rule::Number(_, check)) => check(text).map_err(Problem)?,
                     _ => true,
                 };
                 valid.then(|| raw.clone()).ok_or_else(problem)
@@ -173,8 +174,8 @@ impl ValueSpec {
                 self.within(seconds).then(|| format!("{seconds}s").into()).ok_or_else(problem)
             }
             // A CPU count is a number to people, and a string to the API server.
-            Type::Quantity if raw.is_u64() => Ok(raw.to_string().into()),
-            Type::Size if raw.is_u64() && syntax::is_size(&raw.to_string()) => Ok(raw.to_string().into()),
+            Type::Quantity if raw.is_number() && syntax::is_quantity(&raw.to_string()) => Ok(raw.to_string().into()),
+            Type::Size if raw.is_number() && syntax::is_size(&raw.to_string()) => Ok(raw.to_string().into()),
             Type::Quantity => syntax::is_quantity(text()?).then(|| raw.clone()).ok_or_else(problem),
             Type::Size => syntax::is_size(text()?).then(|| raw.clone()).ok_or_else(problem),
             Type::Host => dns::is_name(text()?).then(|| raw.clone()).ok_or_else(problem),
@@ -199,7 +200,7 @@ impl ValueSpec {
 
     fn accept_map(&self, kind: Type, raw: &Value) -> Result<Value, Problem> {
         let map = raw.as_object().ok_or_else(|| Problem::new(&self.wanted_as(kind), &describe(raw)))?;
-        if let Some(Rule::Map(check)) = self.rule {
+        if let Some(Rule::Map(check) | Rule::Quantities(check)) = self.rule {
             check(map).map_err(Problem)?;
         }
         // Items of a list of maps are free in form.
@@ -232,7 +233,7 @@ impl ValueSpec {
         };
         let wanted = match kind {
             Type::String => match self.rule {
-                Some(Rule::Text(wanted, _)) => wanted,
+                Some(Rule::Text(wanted, _) | Rule::Number(wanted, _)) => wanted,
                 _ => "a string",
             },
             Type::Int => return format!("an integer{bounds}"),
@@ -266,6 +267,14 @@ impl fmt::Display for Type {
             Self::Map => "map",
             Self::Enum => "enum",
         })
+    }
+}
+
+fn numbers_as_text(value: &Value) -> Value {
+    match value {
+        Value::Number(number) => number.to_string().into(),
+        Value::Object(map) => map.iter().map(|(key, item)| (key.clone(), numbers_as_text(item))).collect(),
+        other => other.clone(),
     }
 }
 
@@ -335,6 +344,8 @@ mod tests {
                 Err("want a duration such as \"90s\" or \"5m\" of at most 60 seconds, found \"2m\""),
             ),
             ("type: quantity", json!(2), Ok(json!("2"))),
+            ("type: quantity", json!(0.5), Ok(json!("0.5"))),
+            ("type: quantity", json!(-0.5), Err("want a quantity such as \"500m\" or \"2Gi\", found -0.5")),
             ("type: quantity", json!("1.5Gi"), Ok(json!("1.5Gi"))),
             ("type: size", json!("1.5Gi"), Ok(json!("1.5Gi"))),
             ("type: size", json!(0), Ok(json!("0"))),

@@ -16,7 +16,10 @@ pub const FORMATS: &[Format] = &[
     Format::text("pattern", "\"*\", \"host/owner/*\" or \"host/owner/repository\"", |text| {
         Ok(text.parse::<Pattern>().is_ok())
     }),
-    Format::text("factor", "a number from 1.01 to 10 in quotes", |text| Ok(crate::growth::percent(text).is_some())),
+    Format {
+        name: "factor",
+        rule: Rule::Number("a number from 1.01 to 10", |text| Ok(crate::growth::percent(text).is_some())),
+    },
     Format::text("event", "an event such as issue_comment", |text| check_event(text).map(|()| true)),
     Format::text("authorities", AUTHORITIES, certificates),
     Format::text("s3-name", "a name of a bucket or region", |text| cold_cache::name(text).map(|_| true)),

@@ -106,6 +106,7 @@ values:
   apps.nodeSelector:
     type: map
     items: string
+    format: labels
     default: {}
     description: Labels of the nodes that the apps controller and the registry run on
   apps.tolerations:

@@ -98,6 +98,7 @@ values:
   delivery.nodeSelector:
     type: map
     items: string
+    format: labels
     default: {}
     description: Labels of the nodes that the delivery server runs on
   delivery.tolerations:

@@ -115,6 +115,7 @@ values:
   gateway.service.annotations:
     type: map
     items: string
+    format: annotations
     default: {}
     description: Annotations of the gateway's Service; a load balancer's idle timeout must exceed the longest build
   gateway.service.loadBalancerSourceRanges:
@@ -149,11 +150,13 @@ values:
   gateway.podAnnotations:
     type: map
     items: string
+    format: annotations
     default: {}
     description: Annotations of the gateway pods
   gateway.nodeSelector:
     type: map
     items: string
+    format: labels
     default: {}
     description: Labels of the nodes that gateway pods may run on
   gateway.tolerations:

@@ -41,6 +41,7 @@ values:
   server.service.annotations:
     type: map
     items: string
+    format: annotations
     default: {}
     description: Annotations of the routing API's Service
   server.service.loadBalancerSourceRanges:
@@ -52,11 +53,13 @@ values:
   server.podAnnotations:
     type: map
     items: string
+    format: annotations
     default: {}
     description: Annotations of the server pods
   server.nodeSelector:
     type: map
     items: string
+    format: labels
     default: {}
     description: Labels of the nodes that server pods may run on
   server.tolerations:

@@ -12,11 +12,13 @@ values:
     description: Its name
   storage.class.provisioner:
     type: string
+    format: driver
     optional: true
     default: ""
     description: Its CSI driver, such as ebs.csi.aws.com
   storage.class.parameters:
     type: map
     items: string
+    format: parameters
     default: {}
     description: What its driver is told

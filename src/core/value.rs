@@ -3,7 +3,10 @@
 //! In: a declaration, and a value from a profile or the command line. Out: the value as templates see it, or what is
 //! wrong with it. IO: none.
 
+mod egress;
 mod format;
+mod labels;
+pub mod placement;
 mod spec;
 pub mod strict;
 pub mod suggest;

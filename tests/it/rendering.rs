@@ -476,8 +476,8 @@ fn daemons_are_pulled_with_the_same_secrets() {
 
 #[test]
 fn a_mapping_reaches_the_server_as_it_was_given() {
-    let scheduling = config(&["daemon.scheduling={pinArch: true, nodeSelector: {a: \"b'c\"}}"]).daemon.scheduling;
-    assert_eq!(scheduling, r#"{"pinArch":true,"nodeSelector":{"a":"b'c"}}"#.parse().unwrap());
+    let scheduling = config(&["daemon.scheduling={pinArch: true, nodeSelector: {a: \"1.10\"}}"]).daemon.scheduling;
+    assert_eq!(scheduling, r#"{"pinArch":true,"nodeSelector":{"a":"1.10"}}"#.parse().unwrap());
 }
 
 #[test]

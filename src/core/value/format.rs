@@ -1,10 +1,10 @@
 //! Formats: rules for a value beyond its type. Families add their own. Pure.
 
 use k8s_openapi::api::core::v1::Toleration;
-use k8s_openapi::api::networking::v1::{NetworkPolicyEgressRule, NetworkPolicyPeer};
+use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use serde_json::{Map, Value};
 
-use super::{strict, syntax};
+use super::{egress, labels, placement, strict, syntax};
 use crate::dns;
 use crate::document::describe;
 use crate::network::{is_cidr, is_network};
@@ -48,11 +48,14 @@ impl Format {
         }),
         Self::text("proxy", PROXY, proxy),
         Self { name: "mirrors", rule: Rule::Map(mirrors) },
-        Self {
-            name: "tolerations",
-            rule: Rule::List(|items| each(items, |item| strict::read::<Toleration>(item).map(drop))),
-        },
-        Self { name: "egress", rule: Rule::List(|items| each(items, egress)) },
+        Self::text("driver", "a driver such as ebs.csi.aws.com", |text| {
+            Ok(text.is_empty() || labels::is_key(&text.to_ascii_lowercase()))
+        }),
+        Self { name: "parameters", rule: Rule::Map(parameters) },
+        Self { name: "labels", rule: Rule::Map(labels::labels) },
+        Self { name: "annotations", rule: Rule::Map(labels::annotations) },
+        Self { name: "tolerations", rule: Rule::List(|items| each(items, toleration)) },
+        Self { name: "egress", rule: Rule::List(|items| each(items, egress::check)) },
         Self { name: "peers", rule: Rule::List(peers) },
     ];
 
@@ -71,22 +74,13 @@ fn proxy(text: &str) -> Result<bool, String> {
     Err(format!("want {PROXY}, found something else (not shown: it may hold a password)"))
 }
 
-/// A rule of a NetworkPolicy, and what of it the API server would refuse.
-fn egress(item: &Value) -> Result<(), String> {
-    let rule: NetworkPolicyEgressRule = strict::read(item)?;
-    for (at, port) in rule.ports.iter().flatten().enumerate() {
-        if let Some(other) = port.protocol.as_deref().filter(|name| !matches!(*name, "TCP" | "UDP" | "SCTP")) {
-            return Err(format!("ports[{at}].protocol: want TCP, UDP or SCTP, found {other:?}"));
-        }
-    }
-    for (at, block) in rule.to.iter().flatten().enumerate().filter_map(|(at, peer)| Some((at, peer.ip_block.as_ref()?)))
-    {
-        let networks = std::iter::once(&block.cidr).chain(block.except.iter().flatten());
-        if let Some(bad) = networks.into_iter().find(|network| !is_cidr(network)) {
-            return Err(format!("to[{at}].ipBlock: want networks such as 10.0.0.0/8, found {bad:?}"));
-        }
-    }
-    Ok(())
+fn toleration(item: &Value) -> Result<(), String> {
+    strict::read::<Toleration>(item).and_then(|_| placement::toleration(item))
+}
+
+/// Those of a StorageClass.
+fn parameters(map: &Map<String, Value>) -> Result<(), String> {
+    if map.contains_key("") { Err("want a name for each parameter, found \"\"".into()) } else { Ok(()) }
 }
 
 /// Peers of a NetworkPolicy. A rule without any would allow every address.
@@ -94,17 +88,7 @@ fn peers(items: &[Value]) -> Result<(), String> {
     if items.is_empty() {
         return Err("want at least one peer, such as {ipBlock: {cidr: 10.96.0.10/32}}, found none".to_owned());
     }
-    each(items, |item| {
-        let peer: NetworkPolicyPeer = strict::read(item)?;
-        if peer.ip_block.is_some() == (peer.namespace_selector.is_some() || peer.pod_selector.is_some()) {
-            return Err("want either ipBlock, or namespaceSelector and podSelector".to_owned());
-        }
-        let mut networks = peer.ip_block.iter().flat_map(|block| block.except.iter().flatten().chain([&block.cidr]));
-        match networks.find(|network| !is_cidr(network)) {
-            Some(bad) => Err(format!("ipBlock: want networks such as 10.0.0.0/8, found {bad:?}")),
-            None => Ok(()),
-        }
-    })
+    each(items, |item| strict::read::<NetworkPolicyPeer>(item).and_then(|_| egress::peer(item)))
 }
 
 /// Registries, each with the mirrors that are asked first.

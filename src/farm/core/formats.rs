@@ -1,6 +1,6 @@
 //! Formats of the farm's values. Each is checked by the parser that will read the value. Pure.
 
-use bko_core::value::{Format, Rule};
+use bko_core::value::{Format, Rule, placement};
 use serde_json::{Map, Value};
 
 use crate::cold_cache;
@@ -61,7 +61,9 @@ fn rules(items: &[Value]) -> Result<(), String> {
 }
 
 fn scheduling(map: &Map<String, Value>) -> Result<(), String> {
-    Value::Object(map.clone()).to_string().parse::<Scheduling>().map(drop).map_err(|error| error.to_string())
+    let raw = Value::Object(map.clone());
+    raw.to_string().parse::<Scheduling>().map_err(|error| error.to_string())?;
+    placement::check(&raw)
 }
 
 #[cfg(test)]

@@ -1,3 +1,7 @@
+# Values, or groups of them, that a release had. They are accepted with this warning, and change nothing.
+retired:
+  storage.snapshotClass: no VolumeSnapshotClass is installed; for snapshots, create one and name it in snapshots.class
+
 # Values that several components use.
 values:
   image:

@@ -30,6 +30,8 @@ pub struct Bundle {
     pub certificates: Vec<(String, String)>,
     /// Every value that may be set, in the order of its declaration.
     pub values: IndexMap<String, Declared>,
+    /// Values, or groups of them, that earlier releases had, each with what to do instead.
+    pub retired: BTreeMap<String, String>,
 }
 
 /// A value and who declares it.
@@ -114,6 +116,8 @@ struct ComponentFile {
 #[serde(deny_unknown_fields)]
 struct GlobalsFile {
     values: IndexMap<String, ValueSpec>,
+    #[serde(default)]
+    retired: BTreeMap<String, String>,
 }
 
 impl Bundle {
@@ -140,6 +144,7 @@ struct Reader {
     profiles: BTreeMap<String, String>,
     certificates: Vec<(String, String)>,
     values: IndexMap<String, Declared>,
+    retired: BTreeMap<String, String>,
     objects: Vec<(String, String, String)>,
     faults: Vec<Fault>,
 }
@@ -149,7 +154,8 @@ impl Reader {
         let parts: Vec<&str> = path.split('/').collect();
         match parts.as_slice() {
             ["manifests", "globals.yaml"] => {
-                if let Some(GlobalsFile { values }) = self.read(&path, &text) {
+                if let Some(GlobalsFile { values, retired }) = self.read(&path, &text) {
+                    self.retired = retired;
                     self.declare(&path, GLOBAL, values);
                 }
             }
@@ -241,8 +247,8 @@ impl Reader {
         });
         let unknown: Vec<_> = unknown.collect();
         self.faults.extend(unknown);
-        let Self { components, profiles, certificates, values, faults, .. } = self;
-        unless(faults, Bundle { components, profiles, certificates, values })
+        let Self { components, profiles, certificates, values, retired, faults, .. } = self;
+        unless(faults, Bundle { components, profiles, certificates, values, retired })
     }
 
     /// Every family can be switched off, and nothing outside it needs its components.

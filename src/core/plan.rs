@@ -101,7 +101,17 @@ pub fn plan(
     let Pruned { deletions, mut kept, .. } = pruned;
     let untouched = installed.into_iter().flat_map(|record| &record.inventory);
     kept.extend(untouched.filter(|entry| desired.untouched.contains(&entry.component)).cloned());
-    let mut plan = Plan { levels, deletions, releases: Vec::new(), values: None, kept, guards, made: 0, record: None };
+    let mut plan = Plan {
+        levels,
+        deletions,
+        releases: Vec::new(),
+        values: None,
+        remembered: Default::default(),
+        kept,
+        guards,
+        made: 0,
+        record: None,
+    };
     plan.record = record::pending(&plan, installed, settings);
     Ok(plan)
 }

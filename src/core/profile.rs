@@ -4,8 +4,12 @@
 //! Out: a [`Profile`] and [`Values`], or every fault at once. IO: none.
 
 mod levels;
+mod names;
 mod nest;
 mod own_image;
+mod remembered;
+mod set;
+mod set_syntax;
 mod values;
 
 use std::collections::BTreeMap;
@@ -73,6 +77,8 @@ pub struct Request {
     pub profile: ProfileSource,
     /// Overrides of earlier runs, by name of the value.
     pub recorded: BTreeMap<String, Value>,
+    /// Names of those that are to be forgotten.
+    pub unset: Vec<String>,
     /// Values files: path and text.
     pub files: Vec<(String, String)>,
     /// `NAME=VALUE` arguments.
@@ -89,6 +95,7 @@ impl Request {
         Self {
             profile: ProfileSource::Named(profile.to_owned()),
             recorded: BTreeMap::new(),
+            unset: Vec::new(),
             files: Vec::new(),
             set: Vec::new(),
             image: None,
@@ -112,10 +119,11 @@ pub fn resolve(bundle: &Bundle, request: &Request) -> Result<(Profile, Values), 
         }
     }
     layers.recorded(&request.recorded);
+    request.unset.iter().for_each(|name| layers.unset(name));
     for (path, text) in &request.files {
         layers.file(path, text);
     }
-    request.set.iter().for_each(|argument| layers.set(argument));
+    layers.set(&request.set);
     if let Some(image) = &request.image {
         layers.image(image);
     }

@@ -46,6 +46,7 @@ mod rendering;
 mod router;
 mod runtime;
 mod supply;
+mod values;
 
 /// The executable under test: this build's own, unless `$BKO_EXECUTABLE` names another.
 fn executable() -> &'static str {

@@ -267,7 +267,7 @@ fn an_override_that_this_version_does_not_know_is_dropped_and_named() {
     assert_eq!(
         faults(&request),
         [
-            "recorded override: value \"web.replicas\": want an integer of at least 1, found \"two\"; give it anew with --set"
+            "recorded override: value \"web.replicas\": want an integer of at least 1, found \"two\"; give it anew with --set, or --unset it"
         ]
     );
 }

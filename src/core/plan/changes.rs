@@ -1,5 +1,6 @@
 //! The plan as a value: levels, changes and their counts. No IO.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -31,6 +32,9 @@ pub struct Plan {
     /// What is taken over of a release's values.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub values: Option<ReleaseValues>,
+    /// Values that hold only because an earlier run was given them.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub remembered: BTreeMap<String, Value>,
     /// Entries of the inventory that stay although nothing wants them.
     #[serde(skip)]
     pub kept: Vec<InventoryEntry>,

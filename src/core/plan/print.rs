@@ -9,6 +9,9 @@ use super::changes::{Action, Change, Counts, Plan};
 use super::difference::{FieldChange, OWNERSHIP};
 use super::observation::ApplyOptions;
 
+/// A remembered value may be a whole file of certificates.
+const WIDTH_OF_VALUE: usize = 200;
+
 impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} to create, {} to configure", self.create, self.configure)?;
@@ -28,6 +31,14 @@ impl fmt::Display for Plan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(values) = &self.values {
             write!(f, "{values}")?;
+        }
+        if !self.remembered.is_empty() {
+            writeln!(f, "remembered from earlier runs (forget with --unset NAME or --reset-values)")?;
+        }
+        for (name, value) in &self.remembered {
+            let text = crate::emit::to_flow(value);
+            let more = if text.chars().count() > WIDTH_OF_VALUE { " …" } else { "" };
+            writeln!(f, "  {name}: {text:.WIDTH_OF_VALUE$}{more}")?;
         }
         for level in &self.levels {
             if !level.changes.iter().any(|change| change.action.is_change()) {

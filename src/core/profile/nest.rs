@@ -1,44 +1,76 @@
-//! A dotted path below a value. Pure.
+//! A path below a value: `a.b[0].c`. Pure.
 
 use serde_json::{Map, Value};
 
 use crate::document::describe;
+use crate::yaml::MAX_DEPTH;
 
-/// Puts a value where a path leads, and makes the mappings on its way. A dot
-/// within a key is written `\.`.
+/// A list is filled up to an index, so a slip must not ask for all memory.
+const MAX_INDEX: usize = 9999;
+
+enum Step {
+    Key(String),
+    Index(usize),
+}
+
+/// Puts a value where a path leads, and makes the mappings and lists on its way. Null removes a key. A dot within a
+/// key is written `\.`.
 ///
 /// # Errors
-/// When a key is empty, or the path leads through something else.
-pub(super) fn nest(map: &mut Map<String, Value>, path: &str, value: Value) -> Result<(), String> {
-    let mut keys = keys(path);
-    if keys.iter().any(String::is_empty) {
-        return Err(format!("\"{path}\" has an empty key"));
-    }
-    let Some(last) = keys.pop() else { return Ok(()) };
-    let mut inner = map;
-    for key in keys {
-        inner = match inner.entry(key.clone()).or_insert_with(|| Value::Object(Map::new())) {
-            Value::Object(next) => next,
-            other => return Err(format!("\"{key}\" of \"{path}\" is {}, no mapping", describe(other))),
+/// When the path is malformed, or leads through something else.
+pub(super) fn nest(root: &mut Value, path: &str, value: Value) -> Result<(), String> {
+    let steps = steps(path)?;
+    let (mut inner, mut parent) = (root, "");
+    for (at, step) in steps.iter().enumerate() {
+        if inner.is_null() {
+            *inner = if matches!(step, Step::Key(_)) { Map::new().into() } else { Value::Array(Vec::new()) };
+        }
+        inner = match (step, inner) {
+            (Step::Key(key), Value::Object(map)) => {
+                if value.is_null() && (at + 1 == steps.len() || !map.contains_key(key)) {
+                    map.shift_remove(key);
+                    return Ok(());
+                }
+                parent = key;
+                map.entry(key).or_insert(Value::Null)
+            }
+            (Step::Index(index), Value::Array(list)) => {
+                list.resize(list.len().max(index + 1), Value::Null);
+                &mut list[*index]
+            }
+            (step, other) => {
+                let wanted = if matches!(step, Step::Key(_)) { "mapping" } else { "list" };
+                let what = if parent.is_empty() { "the start".to_owned() } else { format!("\"{parent}\"") };
+                return Err(format!("{what} of \"{path}\" is {}, no {wanted}", describe(other)));
+            }
         };
     }
-    inner.insert(last, value);
+    *inner = value;
     Ok(())
 }
 
-fn keys(path: &str) -> Vec<String> {
-    let (mut keys, mut key) = (Vec::new(), String::new());
-    for part in path.split('.') {
-        match part.strip_suffix('\\') {
-            Some(part) => key.extend([part, "."]),
-            None => {
-                key.push_str(part);
-                keys.push(std::mem::take(&mut key));
+fn steps(path: &str) -> Result<Vec<Step>, String> {
+    let (mut steps, mut rest) = (Vec::new(), path);
+    while steps.len() < MAX_DEPTH {
+        if let Some(after) = rest.strip_prefix('[') {
+            let index = after.split_once(']').and_then(|(index, after)| Some((index.parse().ok()?, after)));
+            let (index, after) = index
+                .filter(|(index, after)| *index <= MAX_INDEX && (after.is_empty() || after.starts_with(['.', '['])))
+                .ok_or_else(|| format!("\"{path}\": want an index from [0] to [{MAX_INDEX}]"))?;
+            steps.push(Step::Index(index));
+            rest = after;
+        } else {
+            let end = super::set_syntax::unescaped(rest, &['.', '[']).next().unwrap_or(rest.len());
+            if end == 0 {
+                return Err(format!("\"{path}\" has an empty key"));
             }
+            steps.push(Step::Key(super::set_syntax::unescape(&rest[..end])));
+            rest = &rest[end..];
         }
+        if rest.is_empty() {
+            return Ok(steps);
+        }
+        rest = rest.strip_prefix('.').unwrap_or(rest);
     }
-    if !key.is_empty() {
-        keys.push(key);
-    }
-    keys
+    Err(format!("want a path of at most {MAX_DEPTH} steps"))
 }

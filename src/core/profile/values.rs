@@ -1,18 +1,16 @@
 //! Values in layers: component default < profile chain < recorded overrides <
 //! values files < `--set` < `--image`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use indexmap::IndexMap;
 use serde_json::{Map, Value};
 
-use super::nest::nest;
 use super::{ARCHITECTURE, ARCHITECTURES, IMAGE, REGISTRY};
 use crate::bundle::{Bundle, Declared};
-use crate::document::{Document, kind_of, parse_mapping, parse_value};
+use crate::document::{Document, kind_of, parse_mapping};
 use crate::fault::Fault;
-use crate::value::suggest::did_you_mean;
 use crate::value::syntax::relocated;
 use crate::value::{Type, ValueSpec};
 
@@ -67,7 +65,9 @@ pub struct ResolvedValue {
 pub struct Values {
     pub(super) entries: IndexMap<String, ResolvedValue>,
     overrides: BTreeMap<String, Value>,
-    forgotten: Vec<String>,
+    pub(super) remembered: BTreeMap<String, Value>,
+    pub(super) forgotten: Vec<String>,
+    pub(super) warnings: Vec<Fault>,
 }
 
 impl Values {
@@ -85,6 +85,16 @@ impl Values {
     /// given now. Never a secret, nothing of the profile.
     pub fn overrides(&self) -> &BTreeMap<String, Value> {
         &self.overrides
+    }
+
+    /// What holds only because an earlier run was given it. Of a map that this run changes, the other entries.
+    pub fn remembered(&self) -> &BTreeMap<String, Value> {
+        &self.remembered
+    }
+
+    /// What was accepted, and may not do what was meant.
+    pub fn warnings(&self) -> &[Fault] {
+        &self.warnings
     }
 
     /// Recorded overrides that this version has no value for.
@@ -118,17 +128,21 @@ fn insert(map: &mut Map<String, Value>, name: &str, value: Value) {
 
 /// Values while layers are laid on one another.
 pub(super) struct Layers<'a> {
-    bundle: &'a Bundle,
+    pub(super) bundle: &'a Bundle,
     default_image: &'a str,
-    values: Values,
-    faults: &'a mut Vec<Fault>,
+    pub(super) values: Values,
+    pub(super) faults: &'a mut Vec<Fault>,
     /// Recorded overrides that this version cannot take, unless somebody gives them anew.
-    stale: BTreeMap<String, Fault>,
+    pub(super) stale: BTreeMap<String, Fault>,
+    /// What the profile sets.
+    base: BTreeMap<String, (Value, Source)>,
+    /// Names that this run has given a value.
+    given: BTreeSet<String>,
 }
 
 /// Whether a layer is an override that the record keeps.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Kept {
+pub(super) enum Kept {
     Yes,
     No,
 }
@@ -148,13 +162,30 @@ impl<'a> Layers<'a> {
             (name.clone(), ResolvedValue { owner, value: spec.default.clone(), spec, source: Source::Default })
         };
         let entries = bundle.values.iter().map(entry).collect();
-        let values = Values { entries, overrides: BTreeMap::new(), forgotten: Vec::new() };
-        Self { bundle, default_image, values, faults, stale: BTreeMap::new() }
+        let values = Values {
+            entries,
+            overrides: BTreeMap::new(),
+            remembered: BTreeMap::new(),
+            forgotten: Vec::new(),
+            warnings: Vec::new(),
+        };
+        Self {
+            bundle,
+            default_image,
+            values,
+            faults,
+            stale: BTreeMap::new(),
+            base: BTreeMap::new(),
+            given: BTreeSet::new(),
+        }
     }
 
     /// The `values` of a profile.
     pub(super) fn mapping(&mut self, place: &str, values: &Value, document: &Document, at: &[&str]) {
         let at: Vec<String> = at.iter().map(|step| (*step).to_owned()).collect();
+        if values.is_null() {
+            return;
+        }
         let Value::Object(map) = values else {
             let message = format!("want a mapping of values, found {}", kind_of(values));
             self.faults.push(Fault::at(place, document.line(&at), message));
@@ -164,19 +195,28 @@ impl<'a> Layers<'a> {
         self.group(&mut reading, "", &at, map);
     }
 
-    pub(super) fn recorded(&mut self, overrides: &BTreeMap<String, Value>) {
-        for (name, raw) in overrides {
-            match self.values.entries.get(name) {
-                None => self.values.forgotten.push(name.clone()),
-                Some(entry) => match entry.spec.accept(raw) {
-                    Ok(value) => self.assign(name, value, Source::Recorded, Kept::Yes),
-                    Err(problem) => {
-                        let message = format!("value \"{name}\": {problem}; give it anew with --set");
-                        self.stale.insert(name.clone(), Fault::of("recorded override", message));
-                    }
-                },
-            }
-        }
+    /// The profile is complete: what is forgotten later returns to this.
+    pub(super) fn keep_as_base(&mut self) {
+        let set = self.values.entries.iter().filter(|(_, entry)| entry.source != Source::Default);
+        self.base = set.map(|(name, entry)| (name.clone(), (entry.value.clone(), entry.source.clone()))).collect();
+    }
+
+    /// A declared value without any override.
+    pub(super) fn base_of(&self, name: &str) -> (Value, Source) {
+        self.base.get(name).cloned().unwrap_or_else(|| (self.bundle.values[name].spec.default.clone(), Source::Default))
+    }
+
+    /// Takes every override of a declared value back.
+    pub(super) fn reset(&mut self, name: &str) {
+        let (value, source) = self.base_of(name);
+        self.assign(name, value, source, Kept::No);
+        self.values.overrides.remove(name);
+        self.stale.remove(name);
+        self.given.remove(name);
+    }
+
+    pub(super) fn is_given(&self, name: &str) -> bool {
+        self.given.contains(name)
     }
 
     /// A values file of the user's.
@@ -187,34 +227,6 @@ impl<'a> Layers<'a> {
                 self.group(&mut reading, "", &[], &map);
             }
             Err(fault) => self.faults.push(fault),
-        }
-    }
-
-    /// `NAME=VALUE`; a map takes `NAME.KEY=VALUE` too.
-    pub(super) fn set(&mut self, argument: &str) {
-        let Some((name, text)) = argument.split_once('=') else {
-            self.faults.push(Fault::of(format!("--set {argument}"), "want NAME=VALUE"));
-            return;
-        };
-        let (name, read) = match self.values.entries.get(name) {
-            Some(entry) => {
-                self.stale.remove(name);
-                (name, entry.spec.read(text))
-            }
-            None => match self.map_entry(name, text) {
-                Some(found) => found,
-                None => {
-                    let message = self.unknown(name);
-                    self.faults.push(Fault::of(format!("--set {name}"), message));
-                    return;
-                }
-            },
-        };
-        match read {
-            Ok(value) => self.assign(name, value, Source::Argument("--set"), Kept::Yes),
-            Err(problem) => {
-                self.faults.push(Fault::of(format!("--set {name}"), format!("value \"{name}\": {problem}")));
-            }
         }
     }
 
@@ -271,7 +283,11 @@ impl<'a> Layers<'a> {
             let at: Vec<String> = at.iter().chain([key]).cloned().collect();
             let line = reading.document.line(&at);
             match self.values.entries.get(&name) {
-                Some(entry) => match entry.spec.accept(raw) {
+                Some(_) if raw.is_null() && !reading.given.contains_key(&name) => {
+                    self.reset(&name);
+                    reading.given.insert(name, line);
+                }
+                Some(entry) => match entry.spec.accept(&without_null_entries(&entry.spec, raw)) {
                     Ok(_) if reading.given.contains_key(&name) => {
                         let message = format!("value \"{name}\" is given in line {} already", reading.given[&name]);
                         self.faults.push(Fault::at(reading.place, line, message));
@@ -279,6 +295,14 @@ impl<'a> Layers<'a> {
                     Ok(value) => {
                         if reading.kept == Kept::Yes {
                             self.stale.remove(&name);
+                        }
+                        // A key without a value may be meant as an empty label.
+                        for key in
+                            raw.as_object().into_iter().flat_map(Map::keys).filter(|key| value.get(*key).is_none())
+                        {
+                            let message =
+                                format!("value \"{name}\": \"{key}\" is null and left out; an empty text is \"\"");
+                            self.values.warnings.push(Fault::at(reading.place, line, message));
                         }
                         let source = Source::File { path: reading.place.to_owned(), line };
                         self.assign(&name, value, source, reading.kept);
@@ -292,6 +316,11 @@ impl<'a> Layers<'a> {
                     Value::Object(inner) if self.members(&name).next().is_some() => {
                         self.group(reading, &name, &at, inner);
                     }
+                    // All its lines are comments.
+                    Value::Null if self.members(&name).next().is_some() => {}
+                    // A place for anchors, as in Compose files.
+                    _ if name.starts_with("x-") => {}
+                    _ if self.warn_if_retired(&name, &Fault::at(reading.place, line, "")) => {}
                     _ => {
                         let message = self.unknown(&name);
                         self.faults.push(Fault::at(reading.place, line, message));
@@ -301,46 +330,40 @@ impl<'a> Layers<'a> {
         }
     }
 
-    fn assign(&mut self, name: &str, value: Value, source: Source, kept: Kept) {
+    pub(super) fn assign(&mut self, name: &str, value: Value, source: Source, kept: Kept) {
         let Some(entry) = self.values.entries.get_mut(name) else { return };
         if kept == Kept::Yes && !entry.spec.secret {
             self.values.overrides.insert(name.to_owned(), value.clone());
+        }
+        self.values.remembered.remove(name);
+        if source == Source::Recorded {
+            self.values.remembered.insert(name.to_owned(), entry.spec.show(&value));
+        } else if kept == Kept::Yes {
+            self.given.insert(name.to_owned());
         }
         entry.value = value;
         entry.source = source;
     }
 
-    /// `--set server.nodeSelector.disk=ssd`: one entry of a map, the others stay.
-    /// Keys of texts may have dots; in a map that is free in form, dots nest.
-    fn map_entry<'n>(&self, name: &'n str, text: &str) -> Option<(&'n str, Result<Value, String>)> {
-        let split = name.match_indices('.').rev().map(|(at, _)| (&name[..at], &name[at + 1..]));
-        let mut maps = split.filter_map(|(group, key)| {
-            let entry = self.values.entries.get(group)?;
-            entry.value.as_object().map(|map| (group, key, map.clone(), &entry.spec))
-        });
-        let (group, key, mut map, spec) = maps.next()?;
-        let put = match spec.items {
-            Some(_) => {
-                map.insert(key.to_owned(), spec.read_item(text));
-                Ok(())
-            }
-            None if text.is_empty() => nest(&mut map, key, "".into()),
-            None => parse_value(text).and_then(|value| nest(&mut map, key, value)),
-        };
-        Some((group, put.and_then(|()| spec.accept(&Value::Object(map)))))
-    }
-
-    fn members<'n>(&'n self, group: &'n str) -> impl Iterator<Item = &'n str> {
-        let within = move |name: &&str| name.strip_prefix(group).is_some_and(|rest| rest.starts_with('.'));
-        self.bundle.values.keys().map(String::as_str).filter(within)
-    }
-
-    fn unknown(&self, name: &str) -> String {
-        let members: Vec<&str> = self.members(name).collect();
-        if members.is_empty() {
-            let hint = did_you_mean(name, self.bundle.values.keys().map(String::as_str));
-            return format!("unknown value \"{name}\"{hint}");
+    /// Assigns what was changed in parts: the untouched entries of a map are still remembered ones.
+    pub(super) fn amend(&mut self, name: &str, value: Value, source: Source) {
+        let before = self.values.remembered.get(name).and_then(Value::as_object).into_iter().flatten();
+        let left: Map<String, Value> = before
+            .filter(|(key, item)| value.get(key) == Some(item))
+            .map(|(key, item)| (key.clone(), item.clone()))
+            .collect();
+        self.assign(name, value, source, Kept::Yes);
+        if !left.is_empty() {
+            self.values.remembered.insert(name.to_owned(), left.into());
         }
-        format!("\"{name}\" is a group of values: want a mapping of {}", members.join(", "))
     }
+}
+
+/// As with Helm, null leaves an entry out of a map of texts.
+fn without_null_entries(spec: &ValueSpec, raw: &Value) -> Value {
+    let mut raw = raw.clone();
+    if let (Value::Object(map), Some(_)) = (&mut raw, spec.items) {
+        map.retain(|_, item| !item.is_null());
+    }
+    raw
 }

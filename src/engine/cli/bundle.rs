@@ -12,22 +12,28 @@ use bko_core::profile::{self, Profile, ProfileSource, Request, Values};
 use clap::Args;
 use serde_json::Value;
 
-use super::Global;
 use super::exit::{Code, Failure};
+use super::{Global, report};
 use crate::image;
 
 /// Which profile, with which values.
 #[derive(Clone, Debug, Default, Args)]
 pub struct BundleArgs {
-    /// Profile to use: a name of `profile list`, or a file [default: the installed one, else `default`]
+    /// Profile to use: a name of `profile list`, or a file [default: `default`; for the verbs of `cluster`, the installed one]
     #[arg(long, value_name = "NAME|FILE")]
     pub profile: Option<String>,
     /// File with values; may be repeated, later ones win
     #[arg(long = "values", short = 'f', value_name = "FILE")]
     pub files: Vec<PathBuf>,
-    /// One value; may be repeated, wins over files
+    /// A value, or several with commas between them, as with Helm; may be repeated, wins over files
     #[arg(long, value_name = "NAME=VALUE")]
     pub set: Vec<String>,
+    /// Forget a value, a group of values or a map's key that an earlier run was given; may be repeated
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    pub unset: Vec<String>,
+    /// Forget all values that earlier runs were given, except the namespaces and where the image is pushed
+    #[arg(long)]
+    pub reset_values: bool,
     /// Image of our own pods [default: the one named in an earlier run, else the one that `bko-install image` makes of this executable]
     #[arg(long, value_name = "REF")]
     pub image: Option<String>,
@@ -48,7 +54,7 @@ pub struct Recorded {
 }
 
 impl BundleArgs {
-    /// Reads the files, merges the values.
+    /// Reads the files, merges the values, and prints their warnings.
     ///
     /// # Errors
     /// Exit code 2 with every fault of the profile and the values.
@@ -58,11 +64,33 @@ impl BundleArgs {
         recorded: Recorded,
         default_image: &str,
     ) -> Result<(Profile, Values), Failure> {
+        let (profile, values) = self.resolve_quietly(global, recorded, default_image)?;
+        values.warnings().iter().for_each(|warning| report::message(global, &format!("warning: {warning}")));
+        Ok((profile, values))
+    }
+
+    /// The same for a caller that reports [`Values::warnings`] itself.
+    ///
+    /// # Errors
+    /// Exit code 2 with every fault of the profile and the values.
+    pub fn resolve_quietly(
+        &self,
+        global: &Global,
+        mut recorded: Recorded,
+        default_image: &str,
+    ) -> Result<(Profile, Values), Failure> {
+        if self.reset_values {
+            // Other namespaces would be another installation, and without the repository its nodes have no image.
+            let of_image = [profile::REPOSITORY, profile::MAKE_PULL_SECRET];
+            let is_place = |name: &str| name.starts_with("namespaces.") || name.ends_with(".namespace");
+            recorded.overrides.retain(|name, _| is_place(name) || of_image.contains(&name.as_str()));
+        }
         let profile = profile_source(self.profile_name(&recorded))?;
         let (files, mut unread) = self.values_files();
         let request = Request {
             profile,
             recorded: recorded.overrides,
+            unset: self.unset.clone(),
             files: recorded.release.into_iter().chain(files).collect(),
             set: self.set.clone(),
             image: self.image.clone(),
@@ -147,6 +175,11 @@ impl BundleArgs {
     pub fn profile_name<'a>(&'a self, recorded: &'a Recorded) -> &'a str {
         self.profile.as_deref().or(recorded.profile.as_deref()).unwrap_or(DEFAULT_PROFILE)
     }
+}
+
+/// Hides the options that forget values, in a command that remembers none.
+pub(crate) fn without_record(arg: clap::Arg) -> clap::Arg {
+    if matches!(arg.get_id().as_str(), "unset" | "reset_values") { arg.hide(true) } else { arg }
 }
 
 /// The embedded bundle.

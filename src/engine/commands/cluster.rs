@@ -22,9 +22,9 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
-use crate::cli::bundle::BundleArgs;
+use crate::cli::bundle::{BundleArgs, Recorded};
 use crate::cli::duration::{at_most_an_hour, whole_seconds};
-use crate::cli::exit::Failure;
+use crate::cli::exit::{Code, Failure};
 use crate::cli::screen::TerminalArgs;
 use crate::cli::{Global, OutputArgs, block_on, report, session};
 use crate::cluster::{Cluster, Reporter, lock};
@@ -162,4 +162,17 @@ pub fn run(command: ClusterCommand, global: &Global) -> Result<(), Failure> {
         ClusterCommand::Uninstall(args) => block_on(uninstall::run(args, global)),
         ClusterCommand::Unadopt(args) => block_on(unadopt::run(args, global)),
     }
+}
+
+/// What the installation in the cluster remembers.
+pub(super) fn recorded(args: &BundleArgs, global: &Global) -> Result<Recorded, Failure> {
+    let found = block_on(async {
+        let cluster = session::open(global, 16, Duration::from_secs(60), report::warnings(global)).await?;
+        bundle::Source::new(&cluster, global, args)?.record().await
+    })?;
+    let Some(settings) = found.map(|record| record.run.settings) else {
+        let error = anyhow::anyhow!("nothing is installed in this cluster");
+        return Err(Failure::new(Code::NotReady, error).hint("leave --installed out"));
+    };
+    Ok(Recorded { profile: Some(settings.profile), overrides: settings.overrides, release: None })
 }

@@ -17,6 +17,7 @@ use crate::cli::{Global, Output, OutputArgs};
 
 /// Write the manifests for GitOps; needs no cluster.
 #[derive(Debug, Args)]
+#[command(mut_args(crate::cli::bundle::without_record))]
 pub struct ExportArgs {
     /// Format of the export
     #[arg(long, value_enum, default_value_t = Form::Plain)]

@@ -17,6 +17,7 @@ pub enum ImagesCommand {
 
 /// Options of `images list`.
 #[derive(Debug, Args)]
+#[command(mut_args(crate::cli::bundle::without_record))]
 pub struct ListArgs {
     /// Of which bundle.
     #[command(flatten)]

@@ -28,9 +28,12 @@ pub enum ProfileCommand {
 /// Options of `profile show`.
 #[derive(Debug, Args)]
 pub struct ShowArgs {
-    /// Profile to show: a name of `profile list`, or a file [default: default]
+    /// Profile to show: a name of `profile list`, or a file [default: `default`; with --installed, the installed one]
     #[arg(value_name = "NAME|FILE", conflicts_with = "profile")]
     name: Option<String>,
+    /// Begin from the cluster's installation: its profile, and the values that it remembers
+    #[arg(long)]
+    installed: bool,
     /// Which values
     #[command(flatten)]
     bundle: BundleArgs,
@@ -48,10 +51,11 @@ pub fn run(command: ProfileCommand, global: &Global) -> Result<(), Failure> {
     let mut out = report::stdout();
     match command {
         ProfileCommand::List { output } => list(&mut out, bundle, output.output),
-        ProfileCommand::Show(ShowArgs { name, bundle: mut args, output }) => {
+        ProfileCommand::Show(ShowArgs { name, installed, bundle: mut args, output }) => {
             args.profile = name.or(args.profile);
             let image = args.default_image()?;
-            let (profile, values) = args.resolve(global, Recorded::default(), &image)?;
+            let recorded = if installed { super::cluster::recorded(&args, global)? } else { Recorded::default() };
+            let (profile, values) = args.resolve(global, recorded, &image)?;
             match output.output {
                 Output::Text => Ok(show_text(&mut out, bundle, &profile, &values)?),
                 Output::Json => Ok(show_json(&mut out, bundle, &profile, &values)?),

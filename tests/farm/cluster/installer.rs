@@ -21,6 +21,7 @@ mod removal;
 mod runs;
 mod terminal;
 mod unchanged;
+mod values;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -62,6 +63,7 @@ pub(crate) use removal::*;
 pub(crate) use runs::*;
 pub(crate) use terminal::*;
 pub(crate) use unchanged::*;
+pub(crate) use values::*;
 
 use crate::waiting::{until_object, until_some, until_true};
 

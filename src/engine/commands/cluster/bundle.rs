@@ -34,7 +34,7 @@ pub(super) struct Source<'a> {
 
 impl<'a> Source<'a> {
     pub(super) fn new(cluster: &'a Cluster, global: &'a Global, args: &'a BundleArgs) -> Result<Self, Failure> {
-        let (_, values) = args.resolve(global, Recorded::default(), "unused/image:v0")?;
+        let (_, values) = args.resolve_quietly(global, Recorded::default(), "unused/image:v0")?;
         let namespace = values.get("namespaces.operator").and_then(Value::as_str).unwrap_or_default().to_owned();
         Ok(Self { cluster, global, args, namespace })
     }
@@ -96,7 +96,10 @@ impl<'a> Source<'a> {
             release,
         };
         let name = self.args.profile_name(&recorded).to_owned();
-        let (profile, values) = self.args.resolve(self.global, recorded, default_image)?;
+        let (profile, values) = self.args.resolve_quietly(self.global, recorded, default_image)?;
+        for warning in values.warnings() {
+            self.cluster.report(crate::cluster::Event::Warning { message: warning.to_string() });
+        }
         let rendered = self.args.render(self.global, &profile, &values)?;
         let settings = Settings {
             profile: name,

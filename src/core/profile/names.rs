@@ -1,0 +1,60 @@
+//! What a name that somebody gives stands for: a value, a group, a part of a value, or something retired. Pure.
+
+use super::values::Layers;
+use crate::fault::Fault;
+use crate::value::{Type, did_you_mean};
+
+impl Layers<'_> {
+    pub(super) fn is_known(&self, name: &str) -> bool {
+        self.bundle.values.contains_key(name)
+            || self.members(name).next().is_some()
+            || self.part(name).is_some()
+            || self.retired(name).is_some()
+    }
+
+    pub(super) fn members<'n>(&'n self, group: &'n str) -> impl Iterator<Item = &'n str> {
+        let within = move |name: &&str| name.strip_prefix(group).is_some_and(|rest| rest.starts_with('.'));
+        self.bundle.values.keys().map(String::as_str).filter(within)
+    }
+
+    /// The value of this name, or those of this group.
+    pub(super) fn named(&self, name: &str) -> Result<Vec<String>, String> {
+        let own = self.bundle.values.contains_key(name).then_some(name);
+        let names: Vec<String> = own.into_iter().chain(self.members(name)).map(str::to_owned).collect();
+        if names.is_empty() { Err(self.unknown(name)) } else { Ok(names) }
+    }
+
+    /// The map or list that a name leads into, and the path within it.
+    pub(super) fn part<'n>(&self, name: &'n str) -> Option<(&'n str, &'n str)> {
+        name.match_indices(['.', '[']).find_map(|(at, mark)| {
+            match (self.bundle.values.get(&name[..at])?.spec.kind, mark) {
+                (Type::Map, ".") => Some((&name[..at], &name[at + 1..])),
+                (Type::List, "[") => Some(name.split_at(at)),
+                _ => None,
+            }
+        })
+    }
+
+    fn retired(&self, name: &str) -> Option<&String> {
+        let covers =
+            |old: &str| name.strip_prefix(old).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']));
+        self.bundle.retired.iter().find(|(old, _)| covers(old)).map(|(_, instead)| instead)
+    }
+
+    /// Whether only earlier releases had this name.
+    pub(super) fn warn_if_retired(&mut self, name: &str, place: &Fault) -> bool {
+        let Some(instead) = self.retired(name) else { return false };
+        let message = format!("value \"{name}\" was removed and changes nothing: {instead}");
+        self.values.warnings.push(Fault { message, ..place.clone() });
+        true
+    }
+
+    pub(super) fn unknown(&self, name: &str) -> String {
+        let members: Vec<&str> = self.members(name).collect();
+        if members.is_empty() {
+            let hint = did_you_mean(name, self.bundle.values.keys().map(String::as_str));
+            return format!("unknown value \"{name}\"{hint}");
+        }
+        format!("\"{name}\" is a group of values: want a mapping of {}", members.join(", "))
+    }
+}

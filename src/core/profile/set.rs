@@ -1,0 +1,146 @@
+//! The layer of `--set`. Pure.
+//!
+//! It is read as Helm reads it, except where that would change a spelling that has a meaning of its own here.
+
+use std::collections::BTreeMap;
+
+use serde_json::Value;
+
+use super::nest::nest;
+use super::set_syntax::{assignments, braced, items, names_within, unescape, unterminated};
+use super::values::{Kept, Layers, Source};
+use crate::document::parse_value;
+use crate::fault::Fault;
+use crate::value::{Type, ValueSpec};
+
+/// Lists and maps that are given in parts, by name. Only the whole can be judged: a toleration's operator may come
+/// before its key.
+type Drafts = BTreeMap<String, Value>;
+
+/// What backslashes in a text mean.
+type Unescape = fn(&str) -> String;
+
+impl Layers<'_> {
+    /// All `--set` arguments, in their order.
+    pub(super) fn set(&mut self, arguments: &[String]) {
+        let mut drafts = Drafts::new();
+        for argument in arguments {
+            for assignment in assignments(argument, |name| self.is_known(name)) {
+                let (name, result) = match assignment.split_once('=') {
+                    Some((name, text)) => (name, self.set_one(name, text, &mut drafts)),
+                    None => (assignment, Err("want NAME=VALUE".to_owned())),
+                };
+                if let Err(message) = result {
+                    let name = self.part(name).map_or(name, |(whole, _)| whole);
+                    self.faults.push(Fault::of(format!("--set {name}"), message));
+                }
+            }
+        }
+        for (name, draft) in drafts {
+            match self.bundle.values[&name].spec.accept(&draft) {
+                Ok(value) => self.amend(&name, value, Source::Argument("--set")),
+                Err(what) => self.faults.push(Fault::of(format!("--set {name}"), format!("value \"{name}\": {what}"))),
+            }
+        }
+    }
+
+    fn set_one(&mut self, name: &str, text: &str, drafts: &mut Drafts) -> Result<(), String> {
+        let place = Fault::of(format!("--set {name}"), "");
+        if self.warn_if_retired(name, &place) {
+            return Ok(());
+        }
+        let is_null = unterminated(text).eq_ignore_ascii_case("null");
+        if let Some((whole, path)) = self.part(name) {
+            let text = (!is_null).then_some(text);
+            self.set_part(whole, path, text, drafts).map_err(|what| format!("value \"{whole}\": {what}"))?;
+        } else if is_null {
+            for name in self.named(name)? {
+                drafts.remove(&name);
+                self.reset(&name);
+            }
+        } else {
+            let spec = &self.bundle.values.get(name).ok_or_else(|| self.unknown(name))?.spec;
+            let value = either(text, |text, unescape| whole(spec, text, unescape));
+            let value = value.map_err(|what| format!("value \"{name}\": {what}"))?;
+            self.warn_if_unlike_helm(&value, text, &place);
+            drafts.remove(name);
+            self.stale.remove(name);
+            self.assign(name, value, Source::Argument("--set"), Kept::Yes);
+        }
+        Ok(())
+    }
+
+    /// `server.nodeSelector.disk=ssd`, `server.tolerations[0].key=ci`: the other parts stay. No text removes the part.
+    fn set_part(&mut self, name: &str, path: &str, text: Option<&str>, drafts: &mut Drafts) -> Result<(), String> {
+        let spec = &self.bundle.values[name].spec;
+        let draft = drafts.entry(name.to_owned()).or_insert_with(|| match spec.kind {
+            // As with Helm, an index counts within what this run has given.
+            Type::List if !self.is_given(name) => Value::Array(Vec::new()),
+            _ => self.values.get(name).cloned().unwrap_or_default(),
+        });
+        match (draft, spec.items, text) {
+            // Keys of texts have dots of their own, escaped or not.
+            (Value::Object(map), Some(_), None) => drop(map.shift_remove(&unescape(path))),
+            (Value::Object(map), Some(_), Some(text)) => {
+                let key = unescape(path);
+                let entry = either(text, |text, unescape| {
+                    spec.accept(&[(key.clone(), spec.read_item(&unescape(text)))].into_iter().collect())
+                })?;
+                self.warn_if_unlike_helm(&entry[&key], text, &Fault::of(format!("--set {name}.{path}"), ""));
+                map.insert(key.clone(), entry[&key].clone());
+            }
+            (draft, _, None) => nest(draft, path, Value::Null)?,
+            (draft, None | Some(Type::Map), Some(text)) => nest(draft, path, free(unterminated(text))?)?,
+            (draft, Some(_), Some(text)) => nest(draft, path, spec.read_item(&unescape(unterminated(text))))?,
+        }
+        if spec.kind == Type::List {
+            self.stale.remove(name);
+        }
+        Ok(())
+    }
+
+    /// A text takes anything, so no error would show that Helm reads it in another way.
+    fn warn_if_unlike_helm(&mut self, value: &Value, text: &str, place: &Fault) {
+        let Some(read) = value.as_str() else { return };
+        let is_ours = |name: &&str| name.split_once('.').is_some_and(|(group, _)| self.members(group).next().is_some());
+        let message = match names_within(text).map(|(_, name)| name).find(is_ours) {
+            Some(name) => format!("{}; it is taken as part of the text before it", self.unknown(name)),
+            None if read.contains("\\.") => "the backslash before a dot stays in the text; a dot needs none".into(),
+            None => return,
+        };
+        self.values.warnings.push(Fault { message, ..place.clone() });
+    }
+}
+
+/// Reads a text with its backslashes kept, but for `\,`. Where the value cannot be that, reads it as Helm does.
+fn either(text: &str, read: impl Fn(&str, Unescape) -> Result<Value, String>) -> Result<Value, String> {
+    read(text, |text| text.replace("\\,", ",")).or_else(|what| read(unterminated(text), unescape).map_err(|_| what))
+}
+
+fn whole(spec: &ValueSpec, text: &str, unescape: Unescape) -> Result<Value, String> {
+    match spec.kind {
+        Type::List if !text.starts_with('[') => {
+            if text.starts_with('{') && braced(text).is_none() {
+                return Err("want a list that ends with }".into());
+            }
+            spec.accept(&items(braced(text).unwrap_or(text)).map(|item| spec.read_item(&unescape(item))).collect())
+        }
+        Type::List | Type::Map => spec.read(text),
+        _ => spec.read(&unescape(text)),
+    }
+}
+
+/// A part of something that is free in form: Helm's list, YAML, or a text.
+fn free(text: &str) -> Result<Value, String> {
+    let is_yaml =
+        |inner: &str| inner.trim().is_empty() || inner.contains(": ") || inner.contains(['"', '\'', '{', '[']);
+    if let Some(inner) = braced(text).filter(|inner| !is_yaml(inner)) {
+        return Ok(items(inner).map(unescape).collect());
+    }
+    match parse_value(text) {
+        parsed if text.starts_with(['[', '{', '"', '\'']) => parsed,
+        // A fraction keeps its spelling.
+        Ok(value) if !(value.is_string() || value.is_f64() || value.is_null()) => Ok(value),
+        _ => Ok(unescape(text).into()),
+    }
+}

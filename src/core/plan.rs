@@ -33,7 +33,7 @@ use crate::object::{Object, ObjectId, Runlevel};
 use crate::readiness::Pin;
 pub use changes::{Action, Body, Change, Counts, Level, Plan};
 pub use check::{BrokenInvariant, check};
-pub use definition::{Tightened, Tightening, dropped_served, dropped_stored, storage, tightened, violates};
+pub use definition::{Tightened, Tightening, dropped_served, dropped_stored, holds_data, storage, tightened, violates};
 pub use difference::{FieldChange, MASK, difference, is_secret, mask};
 pub use entry::InventoryEntry;
 pub use observation::{ApplyOptions, Observation, Observations};

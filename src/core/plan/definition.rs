@@ -235,6 +235,17 @@ pub fn violates(object: &Value, tightening: &Tightening) -> bool {
     reach(object, &tightening.path).into_iter().any(|value| breaks(value, &tightening.what))
 }
 
+/// Whether an object has a value in a field that the new schema lacks, other than the default that the API server has
+/// put there. `live` is the definition that still has the field.
+pub fn holds_data(live: &Value, object: &Value, path: &[String]) -> bool {
+    let stored = versions(live).find(|version| version["storage"] == true).unwrap_or(&Value::Null);
+    let schema = path.iter().fold(&stored["schema"]["openAPIV3Schema"], |schema, name| match name.as_str() {
+        "[]" => schema.get("items").unwrap_or(&schema["additionalProperties"]),
+        name => &schema["properties"][name],
+    });
+    reach(object, path).into_iter().any(|value| *value != schema["default"])
+}
+
 fn breaks(value: &Value, what: &Tightened) -> bool {
     match what {
         Tightened::Removed => true,

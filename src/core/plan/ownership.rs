@@ -92,6 +92,8 @@ pub struct Consent {
     pub force: bool,
     /// Nothing will be written, so ownership does not matter.
     pub look: bool,
+    /// Live objects may lose fields that a new definition lacks.
+    pub prune: bool,
 }
 
 /// A Helm release that an object belongs to.

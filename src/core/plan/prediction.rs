@@ -211,7 +211,7 @@ mod tests {
     use super::*;
     use crate::object::{ObjectId, Runlevel};
 
-    const PLAIN: Consent = Consent { adopt: false, force: false, look: false };
+    const PLAIN: Consent = Consent { adopt: false, force: false, look: false, prune: false };
     const ADOPT: Consent = Consent { adopt: true, ..PLAIN };
     const LOOK: Consent = Consent { look: true, ..PLAIN };
     const DEFINITION: &str = "CustomResourceDefinition";

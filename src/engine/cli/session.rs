@@ -175,6 +175,7 @@ fn code(error: &RequestError) -> Code {
         RequestError::Interrupted => Code::Interrupted,
         RequestError::Deadline { .. } | RequestError::Webhook { .. } => Code::NotReady,
         RequestError::Tracked { .. } | RequestError::Inherited { .. } | RequestError::Immutable { .. } => Code::Refused,
+        RequestError::Lossy { .. } => Code::Refused,
         // A predecessor owns these fields, as with an inherited object: only consent is missing.
         RequestError::Contested { fields, .. } if fields.iter().all(|field| field.adoptable) => Code::Refused,
         _ => Code::Failed,
@@ -211,7 +212,12 @@ fn hint(error: &RequestError) -> Option<String> {
         },
         RequestError::Unfit { .. } => {
             "change these objects, or delete them (a cache volume outlives its object): with the new schema \
-             nothing could be written to them, their status neither"
+             the API server may refuse every write to them, of their status too"
+                .into()
+        }
+        RequestError::Lossy { .. } => {
+            "the objects stay, but these settings stop working, and the API server drops them for good at the next \
+             write: save them with `kubectl get --output yaml`, then go on with --confirm-prune"
                 .into()
         }
         RequestError::NotServed { object } if object.group == "snapshot.storage.k8s.io" => {

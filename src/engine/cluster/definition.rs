@@ -3,7 +3,7 @@
 
 use bko_core::names::INSTALLER_MANAGER;
 use bko_core::object::{Object, ObjectId};
-use bko_core::plan::{self, Tightening};
+use bko_core::plan::{self, Consent, Tightened, Tightening};
 use kube::api::{Patch, PatchParams, PostParams};
 use kube::core::DynamicObject;
 use serde_json::{Value, json};
@@ -12,9 +12,14 @@ use super::request::Target;
 use super::{Cluster, Event, RequestError};
 
 /// Looks at what an upgrade would do to live objects: an error when one of them
-/// would no longer be accepted, and the stored versions that objects have to be
+/// would no longer be accepted or would lose data, and the stored versions that objects have to be
 /// moved out of first.
-pub(super) async fn examine(cluster: &Cluster, object: &Object, live: &Value) -> Result<Vec<String>, RequestError> {
+pub(super) async fn examine(
+    cluster: &Cluster,
+    object: &Object,
+    live: &Value,
+    consent: Consent,
+) -> Result<Vec<String>, RequestError> {
     let refused = |message: String| RequestError::Refused {
         object: Box::new(object.id.clone()),
         message,
@@ -32,20 +37,7 @@ pub(super) async fn examine(cluster: &Cluster, object: &Object, live: &Value) ->
     }
     let tightened = plan::tightened(live, &object.body);
     if !tightened.is_empty() {
-        let instances = cluster.instances(live).await?;
-        let broken: Vec<String> =
-            instances.iter().flat_map(|(id, instance)| broken(id, instance, &tightened)).collect();
-        if !broken.is_empty() {
-            return Err(RequestError::Unfit { object: Box::new(object.id.clone()), broken });
-        }
-        let places: Vec<String> = tightened.iter().map(ToString::to_string).collect();
-        let message = format!(
-            "{}: its schema becomes tighter ({}); all {} live objects are accepted",
-            object.id,
-            places.join(", "),
-            instances.len()
-        );
-        cluster.report(Event::Warning { message });
+        judge(cluster, &object.id, live, &tightened, consent).await?;
     }
     for version in plan::dropped_served(live, &object.body) {
         let message = format!("{}: version {version} is no longer served; requests for it get a 404", object.id);
@@ -54,10 +46,46 @@ pub(super) async fn examine(cluster: &Cluster, object: &Object, live: &Value) ->
     Ok(stored)
 }
 
-/// The parts of a live object that the new schema refuses.
-fn broken(id: &ObjectId, instance: &DynamicObject, tightened: &[Tightening]) -> Vec<String> {
-    let value = serde_json::to_value(instance).unwrap_or_default();
-    tightened.iter().filter(|t| plan::violates(&value, t)).map(|t| format!("{id}: {t}")).collect()
+/// The API server refuses no object for a field that the schema lacks: it drops the field. A status is the
+/// controller's to write again, but anything else is what somebody has asked for.
+async fn judge(
+    cluster: &Cluster,
+    definition: &ObjectId,
+    live: &Value,
+    tightened: &[Tightening],
+    consent: Consent,
+) -> Result<(), RequestError> {
+    let instances = cluster.instances(live).await?;
+    let (mut broken, mut lost) = (Vec::new(), Vec::new());
+    for (id, instance) in &instances {
+        let value = serde_json::to_value(instance).unwrap_or_default();
+        for tightening in tightened.iter().filter(|tightening| plan::violates(&value, tightening)) {
+            let is_status = tightening.path.first().is_some_and(|name| name == "status");
+            if tightening.what != Tightened::Removed {
+                broken.push(format!("{id}: {tightening}"));
+            } else if !is_status && plan::holds_data(live, &value, &tightening.path) {
+                lost.push(format!("{id}: {tightening}"));
+            }
+        }
+    }
+    if !broken.is_empty() {
+        return Err(RequestError::Unfit { object: Box::new(definition.clone()), broken });
+    }
+    if !lost.is_empty() && !consent.prune {
+        return Err(RequestError::Lossy { object: Box::new(definition.clone()), lost });
+    }
+    let places: Vec<String> = tightened.iter().map(ToString::to_string).collect();
+    let drops = tightened.iter().any(|tightening| tightening.what == Tightened::Removed);
+    let loss = match lost.len() {
+        0 if drops => ", and lose only status fields and defaults".to_owned(),
+        0 => String::new(),
+        count => format!(", and lose {count} values that were set in those fields"),
+    };
+    let (places, count) = (places.join(", "), instances.len());
+    let message =
+        format!("{definition}: its schema becomes tighter ({places}); all {count} live objects are accepted{loss}");
+    cluster.report(Event::Warning { message });
+    Ok(())
 }
 
 impl Cluster {

@@ -90,6 +90,14 @@ pub enum RequestError {
         /// `Thing a/b: .spec.size must be at most 64`, everything that is wrong.
         broken: Vec<String>,
     },
+    /// The new definition lacks fields in which live objects have more than status and defaults.
+    #[error("{object}: with the new schema, existing objects lose what is set in these fields:{}", lines(lost))]
+    Lossy {
+        /// The definition.
+        object: Box<ObjectId>,
+        /// `Thing a/b: .spec.size is no longer a field`, for each object and field.
+        lost: Vec<String>,
+    },
     /// The API server's schema of the kind has no place for a field, or another
     /// type of value there.
     #[error("{object} does not fit the API server's schema: {why}")]

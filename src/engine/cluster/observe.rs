@@ -255,7 +255,7 @@ async fn predict(
     loop {
         match prediction::decide(&observed) {
             Step::ExamineDefinition => {
-                observed.storage_migrations = Some(definition::examine(cluster, object, &live).await?)
+                observed.storage_migrations = Some(definition::examine(cluster, object, &live, bundle.consent).await?)
             }
             Step::DryRunApply => {
                 let answer = apply_as_allowed(cluster, bundle, object, &live, &mut observed.resolution).await;

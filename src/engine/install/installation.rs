@@ -44,7 +44,7 @@ pub struct Options {
 
 impl Options {
     pub(super) fn consent(&self) -> Consent {
-        Consent { adopt: self.adopt, force: self.force_conflicts, look: false }
+        Consent { adopt: self.adopt, force: self.force_conflicts, look: false, prune: self.confirm_prune }
     }
 
     /// Whether a run leaves a component as it is.

@@ -89,7 +89,7 @@ impl Status {
 pub async fn status(cluster: &Cluster, installed: &Installation, record: &Record) -> Result<Status, InstallError> {
     let desired = desired::desired(cluster, &installed.rendered).await?;
     // A field that another manager has taken is drift here, not a conflict.
-    let consent = Consent { force: true, look: true, adopt: false };
+    let consent = Consent { force: true, look: true, adopt: false, prune: true };
     let dry_runs = DryRunCache::default();
     let policies = &installed.rendered.policies;
     let observed = observe::observe(cluster, &desired.objects, policies, consent, &dry_runs).await;

@@ -132,6 +132,7 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(installer::a_stateful_set_with_caches_is_never_made_anew),
         test!(installer::a_broken_stateful_set_is_mended_and_its_stuck_pod_named),
         test!(installer::a_definition_may_come_with_the_second_version),
+        test!(installer::a_rollback_drops_status_fields_and_asks_before_it_drops_settings),
         test!(installer::set_gives_the_values_that_helm_gives),
         test!(installer::values_are_refused_where_the_api_server_refuses_them),
         test!(installer::remembered_values_are_listed_and_forgotten),

@@ -17,7 +17,7 @@ pub struct AllowArgs {
     #[arg(long)]
     pub force_conflicts: bool,
     /// Allow deletions that need consent: namespaces that hold anything else, definitions with live
-    /// objects, volumes, more than a third of all objects
+    /// objects, fields that a definition no longer has, volumes, more than a third of all objects
     #[arg(long)]
     pub confirm_prune: bool,
 }

@@ -238,3 +238,46 @@ pub(crate) async fn a_stored_version_is_left_only_when_nothing_is_lost(cluster: 
     farm.kubectl(&["delete", "crd", &name], "").await?;
     Ok(())
 }
+
+pub(crate) async fn a_rollback_drops_status_fields_and_asks_before_it_drops_settings(
+    cluster: Arc<Cluster>,
+) -> anyhow::Result<()> {
+    let farm = Bundled::new(cluster, "dropped")?;
+    let group = format!("{}.example.org", farm.namespace());
+    let name = format!("things.{group}");
+    let install = async |spec: &str, status: &str| {
+        let status = format!("status: {{type: object, properties: {{phase: {{type: string}}{status}}}}}, spec: ");
+        let version = version("v1", true, &format!("size: {{type: integer}}{spec}")).replace("spec: ", &status);
+        farm.component("rc0", "things", "", &definition(&group, &version))?;
+        anyhow::Ok(farm.init(&[]).await?.expect(0))
+    };
+    install("", "").await?;
+    install(", colour: {type: string, default: red}", ", callers: {type: array, items: {type: string}}").await?;
+    let thing = format!(
+        "apiVersion: {group}/v1\nkind: Thing\nmetadata: {{name: one, namespace: NS}}\nspec: {{size: 9, colour: COLOUR}}\n\
+         status: {{phase: Ready, callers: [a]}}\n"
+    );
+    let paint = async |colour: &str| {
+        farm.kubectl(&["apply", "--server-side", "--filename=-"], &thing.replace("COLOUR", colour)).await
+    };
+
+    eventually("the second schema is served", async || paint("blue").await).await?;
+    let before = farm.writes().await?.len();
+    let refused = farm.run("rollback", &[]).await?.expect(5);
+    refused.says("/one: .spec.colour is no longer a field");
+    refused.says("go on with --confirm-prune");
+    assert!(!refused.err.contains(".status.callers"), "{}", refused.err);
+    assert_eq!(farm.writes().await?.len(), before);
+    farm.run("rollback", &["--confirm-prune", "--dry-run"]).await?.expect(3).says("lose 1 values");
+
+    paint("red").await?;
+    farm.run("rollback", &[]).await?.expect(0).says("lose only status fields and defaults");
+    until_true("the API server drops the fields, and keeps the rest", async || {
+        let thing = farm.get(&name, "one").await?;
+        Ok((&thing["spec"], &thing["status"]) == (&json!({"size": 9}), &json!({"phase": "Ready"})))
+    })
+    .await?;
+    farm.kubectl(&["delete", &name, "--all"], "").await?;
+    farm.kubectl(&["delete", "crd", &name], "").await?;
+    Ok(())
+}

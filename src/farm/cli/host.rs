@@ -7,7 +7,7 @@ use std::io::{self, IsTerminal as _, Read as _, Seek as _, SeekFrom, Write as _}
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, anyhow};
 use bko_core::printable::printable;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::{Global, Output, OutputArgs, block_on, report};
@@ -152,6 +152,11 @@ pub fn refused(error: AskError) -> Failure {
             (Code::Failed, Some("start one with `bko-install up`, or name its folder with --state-dir"))
         }
         AskError::Refused(StatusCode::CONFLICT, _) => (Code::Refused, None),
+        // The farm gives a reason for all that it refuses, but for a call that it does not know.
+        AskError::Refused(StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED, why) if why.is_empty() => {
+            return Failure::new(Code::Failed, anyhow!("the running farm does not know this command")).hint(RESTART);
+        }
+        AskError::Broken(cause) if cause.is::<serde_json::Error>() => (Code::Failed, Some(RESTART)),
         AskError::Refused(StatusCode::NOT_FOUND, _) => (Code::Failed, Some(LISTS)),
         _ => (Code::Failed, None),
     };
@@ -161,6 +166,9 @@ pub fn refused(error: AskError) -> Failure {
         None => failure,
     }
 }
+
+/// The hint for a farm that speaks otherwise.
+const RESTART: &str = "the running farm is of another version: restart `bko-install up` with this executable";
 
 /// The hint that says where to find project keys.
 const LISTS: &str = "`bko-install ps --all` lists the projects";
@@ -222,7 +230,9 @@ pub fn stop(args: &StopArgs, global: &Global) -> Result<(), Failure> {
     let socket = layout(&args.state)?.control();
     let path = format!("/projects/{}/stop?cut={}", args.key, args.cut_builds);
     block_on(async {
-        let stopped: Stopped = ask(&socket, Method::POST, &path, STOP).await.map_err(refused)?;
+        let stopped: Option<Stopped> = ask(&socket, Method::POST, &path, STOP).await.map_err(refused)?;
+        // An earlier version answers without a body, and waits only for a daemon that it cuts.
+        let stopped = stopped.unwrap_or(Stopped { ended: args.cut_builds });
         let how = if stopped.ended { "is stopped" } else { "still runs, and goes to zero when no build uses it" };
         let document = json!({"key": args.key.as_str(), "cut": args.cut_builds, "ended": stopped.ended});
         told(args.output, global, &document, &format!("{} {how}", args.key))

@@ -1,5 +1,8 @@
 //! The farm's own socket in the state folder: for `ps`, `logs`, `stop`, `rm`, `prune` and `accept`,
 //! and for monitoring. Plain HTTP.
+//!
+//! A farm may run on for an hour after its executable was replaced, so both ends may be of other versions. A new field
+//! needs a default, and an old one stays.
 #![expect(clippy::disallowed_methods, reason = "shell: judges entries at the time of asking")]
 
 use std::io;
@@ -41,7 +44,8 @@ pub struct Info {
     pub state: PathBuf,
     /// Whether that is the usual one of its user.
     pub usual: bool,
-    /// Socket of the routing API, which its owner opens.
+    /// Socket of the routing API, which its owner opens. Empty in the answer of a version that has none.
+    #[serde(default)]
     pub socket: PathBuf,
     /// Its address on this host, if it has one.
     #[serde(default)]
@@ -66,7 +70,10 @@ pub struct Info {
 impl Info {
     /// Where clients of this host reach the routing API.
     pub fn base(&self) -> String {
-        format!("unix://{}", self.socket.display())
+        match &self.api {
+            Some(api) if self.socket.as_os_str().is_empty() => api.clone(),
+            _ => format!("unix://{}", self.socket.display()),
+        }
     }
 
     /// The flag that names its state folder, with a leading space; empty for the default folder.
@@ -133,7 +140,9 @@ const LOOK: Duration = Duration::from_millis(20);
 const ENDED: Duration = Duration::from_secs(20);
 
 async fn info(State(control): Shared) -> Json<Info> {
-    Json(control.info.clone())
+    let info = &control.info;
+    // Clients from before the socket know only `api`, and read no answer without it.
+    Json(Info { api: Some(info.api.clone().unwrap_or_else(|| info.base())), ..info.clone() })
 }
 
 #[derive(Deserialize)]

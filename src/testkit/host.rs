@@ -176,7 +176,7 @@ impl Farm {
         self.open_files = Some(limit);
     }
 
-    /// From its next start on, nothing but the gateway has a port.
+    /// From its next start on, no flag names an address for the routing API or for metrics.
     pub fn use_sockets_only(&mut self) {
         self.sockets_only = true;
     }

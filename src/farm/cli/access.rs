@@ -241,6 +241,11 @@ pub(super) fn hint(error: &ApiError, shown: Shown) -> Option<String> {
                 }
                 _ => "no farm runs there (any more): start one with `bko-install up`".into(),
             },
+            (HttpError::Connect { address, .. }, _) if is_loopback(address) => format!(
+                "`bko-install up` serves that address with --api-listen {address}, and says at its start when it leaves \
+                 out the default; check BUILDKIT_OPERATOR_BUILDD_URL: `bko-install credentials` prints it"
+            ),
+            (HttpError::Connect { address, .. }, _) if address.contains(".localhost:") => FORWARD.into(),
             _ => "check BUILDKIT_OPERATOR_BUILDD_URL: `bko-install credentials` prints it".into(),
         },
         ApiError::Token(TokenError::Refused { .. } | TokenError::NoToken) => {
@@ -250,6 +255,15 @@ pub(super) fn hint(error: &ApiError, shown: Shown) -> Option<String> {
         ApiError::Token(error) => return error.source().map(|_| "is the CI system reachable from the job?".into()),
         ApiError::Foreign(_) => "use the address that answers by itself; redirections are not followed".into(),
     })
+}
+
+/// The hint for a name below `.localhost` at which nobody listens.
+pub(super) const FORWARD: &str = "that name means this machine: start the port forward that `bko-install credentials` \
+    prints, or check BUILDKIT_OPERATOR_BUILDD_URL";
+
+/// Whether `HOST:PORT` is a loopback address.
+fn is_loopback(address: &str) -> bool {
+    address.rsplit_once(':').is_some_and(|(host, _)| host.parse().is_ok_and(|host: IpAddr| host.is_loopback()))
 }
 
 /// Picks a hint by the message of the TLS library.
@@ -330,6 +344,17 @@ mod tests {
         ] {
             assert!(unauthorized("Unauthorized", shown).contains(want), "{shown:?}");
         }
+    }
+
+    #[test]
+    fn an_address_of_this_machine_where_nobody_listens_has_its_hint() {
+        let hint = |address: &str| {
+            let source = std::io::ErrorKind::ConnectionRefused.into();
+            hint(&ApiError::Http(HttpError::Connect { address: address.into(), source }), Shown::Token).unwrap()
+        };
+        assert!(hint("127.0.0.1:8080").contains("--api-listen 127.0.0.1:8080"));
+        assert!(hint("api.buildkit.localhost:1234").contains("port forward"));
+        assert!(hint("192.0.2.7:8080").starts_with("check BUILDKIT_OPERATOR_BUILDD_URL"));
     }
 
     #[test]

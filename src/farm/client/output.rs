@@ -25,6 +25,8 @@ pub enum Trouble {
     NoTls,
     /// The Dockerfile has no such stage.
     NoStage,
+    /// The daemon has asked at this port of its own loopback, which is not the host's.
+    Loopback(u16),
 }
 
 impl Trouble {
@@ -39,6 +41,23 @@ impl Trouble {
         ]
         .into_iter()
         .find_map(|(words, trouble)| said.contains(words).then_some(trouble))
+        .or_else(|| Self::loopback(said))
+    }
+
+    /// A refused request, as to a registry. A builder that cannot dial its daemon names no URL.
+    fn loopback(said: &str) -> Option<Self> {
+        let (request, dialled) = said.rsplit_once("dial tcp ")?;
+        let port = ["127.0.0.1:", "[::1]:"].iter().find_map(|host| dialled.strip_prefix(host))?;
+        let (port, _) = port.split_once(": connect: connection refused")?;
+        request.contains("\"http").then_some(Self::Loopback(port.parse().ok()?))
+    }
+
+    /// The hint, with the words to type where the error names them.
+    pub fn advice(self) -> String {
+        match self {
+            Self::Loopback(port) => self.hint().replace("PORT", &port.to_string()),
+            _ => self.hint().to_owned(),
+        }
     }
 
     /// How to mend it.
@@ -56,6 +75,10 @@ impl Trouble {
                 "the Dockerfile has no such stage. If it was named with --target, that made a project of its own: \
                  `bko-install rm KEY` on one host, `kubectl delete buildproject KEY` in a cluster remove it, and \
                  `bko-install ps --all` lists the keys"
+            }
+            Self::Loopback(_) => {
+                "a daemon has a loopback of its own: on one host, `up --host-port PORT` lets builds reach that port of \
+                 the host's; in a cluster, use an address that pods reach"
             }
         }
     }
@@ -176,6 +199,18 @@ mod tests {
         ] {
             assert_eq!(after(&format!("#1 [internal] load\n{line}\n")).trouble, want, "{line}");
         }
+    }
+
+    #[test]
+    fn a_registry_on_loopback_is_told_with_its_port() {
+        let advice =
+            |line: String| after(&format!("{line}: connect: connection refused\n")).trouble.map(Trouble::advice);
+        for address in ["127.0.0.1:5000", "[::1]:5000"] {
+            let push = format!("error: failed to do request: Head \"http://localhost:5000/v2/\": dial tcp {address}");
+            assert!(advice(push).unwrap().contains("`up --host-port 5000`"), "{address}");
+        }
+        assert_eq!(advice("ERROR: Head \"https://a.test/v2/\": dial tcp 192.0.2.7:443".into()), None);
+        assert_eq!(advice("error: desc = \"transport: Error while dialing: dial tcp 127.0.0.1:1234".into()), None);
     }
 
     #[test]

@@ -148,7 +148,7 @@ impl Build {
                 return Ok(Attempt::Again("the daemon has gone away".to_owned()));
             }
             if let Some(trouble) = progress.trouble {
-                narrator.hint(trouble.hint());
+                narrator.hint(&trouble.advice());
             }
         }
         Ok(Attempt::Ended { code: ended.code, stopped: ended.stopped })

@@ -79,13 +79,18 @@ pub struct UpArgs {
           value_parser = domain_or_nothing)]
     pub domain: String,
     /// Loopback address of the routing API, without TLS, beside its socket in the state folder; other hosts use
-    /// `https://api.<domain>`
+    /// `https://api.<domain>`. The default is left out when its port is taken, or builds could reach it
+    /// [default: 127.0.0.1:8080]
     #[arg(long, value_name = "ADDRESS")]
     pub api_listen: Option<ListenAddress>,
     /// Address of /metrics, /healthz and /readyz, without authentication, in addition to
-    /// `control.sock` in the state folder
+    /// `control.sock` in the state folder. The default is left out as that of --api-listen is
+    /// [default: 127.0.0.1:8081]
     #[arg(long, value_name = "ADDRESS")]
     pub metrics_addr: Option<ListenAddress>,
+    /// Leave out the defaults of --api-listen and --metrics-addr, so that other users of this host reach neither
+    #[arg(long)]
+    pub sockets_only: bool,
     /// How long builds may go on after the first Ctrl-C or SIGTERM; the second ends them
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = humantime::parse_duration)]
     pub drain: Duration,

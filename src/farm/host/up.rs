@@ -5,6 +5,7 @@
 
 mod buildkit;
 mod error;
+mod loopback;
 mod prepare;
 mod serve;
 mod steps;
@@ -51,6 +52,7 @@ pub async fn run(args: UpArgs, progress: Progress<'_>, greet: impl FnOnce(&Info,
     let uid = rustix::process::geteuid().as_raw();
     let prepared = prepare(&args, uid)?;
     let layout = prepared.layout.clone();
+    steps::warn_of_first_isolation(&args, &layout);
     let reserve = Reserve::new(layout.root());
     let opened = match Store::open(&layout) {
         Err(error) if error.lacks_room() && reserve.give().unwrap_or(false) => Store::open(&layout),

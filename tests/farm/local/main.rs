@@ -162,6 +162,7 @@ fn tests() -> Vec<Test<Machine>> {
         test!(neighbours::daemons_get_named_variables_and_nothing_else).guard(),
         test!(neighbours::a_fork_sees_no_cache_mount_and_no_history_of_its_project).guard(),
         test!(sockets::the_routing_api_is_a_socket_of_its_owner_and_nothing_listens_beside_it).guard(),
+        test!(sockets::the_usual_ports_are_served_unless_builds_could_reach_them).guard(),
         test!(sockets::a_client_whose_farm_is_killed_is_told_and_ends),
         test!(rows::the_builder_line_that_is_printed_builds),
         test!(rows::what_cannot_begin_says_what_to_set),

@@ -36,7 +36,7 @@ pub(crate) async fn the_routing_api_is_a_socket_of_its_owner_and_nothing_listens
     machine: Arc<Machine>,
 ) -> anyhow::Result<()> {
     for who in [Who::Root, Who::Ordinary] {
-        let mut farm = Farm::new(&machine.tools, who, &[])?;
+        let mut farm = Farm::new(&machine.tools, who, &["--sockets-only"])?;
         farm.use_sockets_only();
         farm.start().await?;
         let ports = listening(farm.pid().context("it does not run")?)?;
@@ -76,6 +76,43 @@ pub(crate) async fn the_routing_api_is_a_socket_of_its_owner_and_nothing_listens
         farm.stop().await?;
         ensure!(!farm.state.join("api.sock").exists());
     }
+    Ok(())
+}
+
+/// No other test uses these two ports.
+pub(crate) async fn the_usual_ports_are_served_unless_builds_could_reach_them(
+    machine: Arc<Machine>,
+) -> anyhow::Result<()> {
+    let mut farm = Farm::new(&machine.tools, Who::Root, &[])?;
+    farm.use_sockets_only();
+    for (flags, taken, served, told) in [
+        (&[][..], false, &[8080, 8081][..], ""),
+        (&[], true, &[8081], "not serving the routing API on 127.0.0.1:8080: Address already in use"),
+        (&["--host-port=8081"], false, &[8080], "not serving metrics on 127.0.0.1:8081: builds could reach it"),
+        (&["--allow-host-network"], false, &[], "(--allow-host-network). Name an address with --api-listen"),
+        (&["--metrics-addr=127.0.0.1:8080"], false, &[8080], ""),
+    ] {
+        let _other = taken.then(|| std::net::TcpListener::bind("127.0.0.1:8080")).transpose()?;
+        farm.set_flags(flags);
+        farm.start().await?;
+        let mut ports = listening(farm.pid().context("it does not run")?)?;
+        ports.retain(|port| *port != farm.ports.gateway);
+        ports.sort_unstable();
+        ensure!(ports == served && farm.said().contains(told), "{flags:?}: {ports:?}\n{}", farm.said());
+        // The first release reads no answer in which this is null.
+        let (_, info) = farm.request_on("control.sock", "", "GET", "/info", "")?;
+        ensure!(serde_json::from_str::<serde_json::Value>(&info)?["api"].is_string(), "{info}");
+        if served.len() == 2 {
+            let token = std::fs::read_to_string(farm.state.join("token"))?;
+            let mut ps = farm.elsewhere("ps");
+            ps.env("BUILDKIT_OPERATOR_BUILDD_URL", "http://127.0.0.1:8080");
+            ensure!(!ps.output()?.status.success(), "it answers without the token");
+            printed(ps.env("BUILDKIT_OPERATOR_TOKEN", token.trim()).output()?)?;
+            ensure!(bko_testkit::process::get("http://127.0.0.1:8081/metrics").await?.contains("# EOF"));
+        }
+        farm.stop().await?;
+    }
+    ensure!(!farm.said().contains("from now on"), "its own folder is taken for an older one: {}", farm.said());
     Ok(())
 }
 

@@ -13,6 +13,7 @@ use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::TcpListener;
 
 use super::UpError;
+use super::loopback::{API, METRICS};
 use crate::host::args::{GatewayListen, UpArgs};
 use crate::host::certificates::replace;
 use crate::host::folder::{self, FolderError};
@@ -73,6 +74,8 @@ pub(super) fn prepare(args: &UpArgs, uid: u32) -> Result<PreparedHost, UpError> 
     }
     let api = args.api_listen.map(|address| listen(address, "--api-listen")).transpose()?;
     let admin = args.metrics_addr.map(|address| listen(address, "--metrics-addr")).transpose()?;
+    // After those that are named, which may want the same ports.
+    let (api, admin) = (api.or_else(|| API.open(args)), admin.or_else(|| METRICS.open(args)));
     Ok(PreparedHost { layout, lock, gateway, api, admin, route, token, port })
 }
 

@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use super::UpError;
 use crate::host::args::UpArgs;
 use crate::host::configuration::{Common, Programs};
+use crate::host::layout::Layout;
 use crate::host::programs::{self, User};
 use crate::host::steps::{Network, Steps};
 
@@ -56,6 +57,17 @@ pub(super) fn find(args: &UpArgs, programs: &Programs, base: &Base, user: &User)
     }
     let program = std::env::current_exe().map_err(|error| UpError::System("find this program", error))?;
     Ok(Steps { program, network, own_processes: !flags.allow_host_processes })
+}
+
+/// Tells once, in the folder of a version whose builds had this host's network, what they no longer reach. Such a
+/// version has left a store, but no runtime for steps.
+pub(super) fn warn_of_first_isolation(args: &UpArgs, layout: &Layout) {
+    if !args.daemons.allow_host_network && layout.store().exists() && !Steps::runtime(layout).exists() {
+        tracing::warn!(
+            "builds of this state folder have a network of their own from now on, without this host's loopback: \
+             --host-port PORT opens a port of 127.0.0.1 to them, such as a registry's, and --allow-host-network all"
+        );
+    }
 }
 
 /// Tests the daemons' isolation once, with a program that exits by itself.

@@ -309,3 +309,21 @@ fn a_change_restarts_the_pods_that_read_it_only_once() {
         assert_eq!(names.map(|name| pod(&before, name) != pod(&after, name)), want, "{set}");
     }
 }
+
+/// They read no ConfigMap. What they find must not differ from it, since a flag wins.
+#[test]
+fn the_server_has_the_arguments_that_clients_of_the_first_release_read() {
+    let sets = ["namespaces.builds=mine", "gateway.domains=a.test,b.test", "gateway.externalPort=443"];
+    for (sets, want) in [
+        (&sets[..], &["--namespace=mine", "--gateway-host=a.test", "--gateway-port=443"][..]),
+        (&[], &["--namespace=buildkit-builds"]),
+    ] {
+        let rendered = embedded("default", sets).unwrap();
+        let server = &object(&rendered, "Deployment", SERVER_CONFIG_MAP)["spec"]["template"]["spec"]["containers"][0];
+        let mut args: Vec<_> = server["args"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
+        args.retain(|arg| arg.starts_with("--namespace") || arg.starts_with("--gateway-"));
+        assert_eq!(args, want);
+        let file = object(&rendered, "ConfigMap", SERVER_CONFIG_MAP)["data"][FILE].as_str().unwrap();
+        assert_eq!(format!("{:?}", settings(file, want)), format!("{:?}", settings(file, &[])));
+    }
+}

@@ -4,6 +4,7 @@
 //! environment names one.
 
 mod error;
+mod localhost;
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -29,6 +30,7 @@ use crate::os;
 pub use error::HttpError;
 use error::broken;
 pub use error::of_tls;
+pub use localhost::{is_below_localhost, localhost_address};
 
 const CONNECT: Duration = Duration::from_secs(10);
 /// Fits our longest answer: a page of 500 entries.
@@ -93,7 +95,8 @@ impl Http {
         let origin = url.path_and_query().map_or("/", |path| path.as_str());
         let request = request(method, &target.authority(), origin, headers, body)?;
         let pinned = self.pinned.as_ref().filter(|pinned| pinned.matches(&target.host)).map(|pinned| pinned.address);
-        let Some(proxy) = self.proxies.intercept(url).filter(|_| pinned.is_none()) else {
+        let is_far = pinned.is_none() && !is_below_localhost(&target.host);
+        let Some(proxy) = self.proxies.intercept(url).filter(|_| is_far) else {
             let stream = dial(&target.host, target.port, pinned).await?;
             return match target.secure {
                 true => exchange(self.encrypt(stream, &target).await?, request, &target.host).await,
@@ -213,6 +216,7 @@ impl Target {
 pub async fn dial(host: &str, port: u16, pinned: Option<IpAddr>) -> Result<TcpStream, HttpError> {
     let address = format!("{host}:{port}");
     let connect = async {
+        let pinned = if pinned.is_some() { pinned } else { localhost_address(host).await };
         let found: Vec<_> = match pinned {
             Some(address) => vec![(address, port).into()],
             None => tokio::net::lookup_host((host, port))

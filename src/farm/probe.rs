@@ -10,6 +10,7 @@ use bko_core::preflight::Finding;
 use bko_core::profile::Values;
 use bko_engine::cli::platform::NextSteps;
 use bko_engine::cluster::{ApiAnswer, Cluster, RequestError};
+use bko_engine::http::is_below_localhost;
 use bko_farm_core::config::{FarmConfig, GATEWAY_CONFIG_MAP};
 use bko_farm_core::install::dns::{self, Addresses};
 use bko_farm_core::install::preflight::ROUTE_SERVICE;
@@ -38,18 +39,37 @@ pub(crate) async fn next_steps(cluster: &Cluster, rendered: &Rendered, values: &
         let records: Vec<String> = records.filter(|text| !text.is_empty()).collect();
         let service = gateway_service(rendered);
         let port = values.get("gateway.externalPort").and_then(Value::as_i64).unwrap_or_default();
-        if records.is_empty() {
+        let forward = port_forward(first, namespace, service, port);
+        if let Some(forward) = &forward {
+            lines.push(("connect", forward.clone()));
+        } else if records.is_empty() {
             let names = domains.iter().map(|domain| format!("*.{domain}")).collect::<Vec<_>>().join(", ");
             lines.push((
                 "dns",
                 format!("point {names} at the address of Service {namespace}/{service}, once it has one"),
             ));
         }
-        lines.extend(records.iter().map(|record| ("dns", record.clone())));
+        let needs_records = domains.iter().any(|domain| !is_own_machine(domain));
+        lines.extend(records.iter().filter(|_| needs_records).map(|record| ("dns", record.clone())));
         lines.push(("builds", format!("tcp://<daemon>.{first}:{port}")));
         outside = json!({"domains": domains, "port": port, "records": records, "service": service});
+        if let Some(forward) = forward {
+            outside["portForward"] = forward.into();
+        }
     }
     NextSteps { lines, fields: vec![("route", route.into()), ("gateway", outside)] }
+}
+
+/// The Service of the gateway. One that was taken over has a second, of its earlier name.
+pub(crate) const GATEWAY_SERVICE: &str = "buildkit-operator-gateway";
+
+fn is_own_machine(domain: &str) -> bool {
+    is_below_localhost(&format!("api.{domain}"))
+}
+
+/// The command that brings the gateway to this machine, if its domain means this machine.
+pub(crate) fn port_forward(domain: &str, namespace: &str, service: &str, port: i64) -> Option<String> {
+    is_own_machine(domain).then(|| format!("kubectl -n {namespace} port-forward service/{service} {port}"))
 }
 
 /// Room in the caches of projects. Who may not look at projects is told nothing of them.
@@ -82,12 +102,11 @@ async fn route(cluster: &Cluster, rendered: &Rendered) -> Result<Vec<Finding>, R
 /// The Service by which clients reach the gateway: of another name, where an
 /// installation of that name was taken over.
 fn gateway_service(rendered: &Rendered) -> &str {
-    const USUAL: &str = "buildkit-operator-gateway";
     let is_gateways = |object: &&Object| {
         object.id.kind == "Service" && object.body["metadata"]["labels"]["app.kubernetes.io/component"] == "gateway"
     };
     let mut names = rendered.objects.iter().filter(is_gateways).map(|object| object.id.name.as_str());
-    names.find(|name| *name != USUAL).unwrap_or(USUAL)
+    names.find(|name| *name != GATEWAY_SERVICE).unwrap_or(GATEWAY_SERVICE)
 }
 
 /// Where the gateway of an installation is reached from outside.

@@ -20,6 +20,7 @@ use super::access::base_url;
 use super::certs::{export, fetch};
 use crate::client::{self, Token};
 use crate::host::args::StateArgs;
+use crate::probe::{GATEWAY_SERVICE, port_forward};
 use format::Credentials;
 use installed::Installed;
 
@@ -85,7 +86,13 @@ enum Format {
 
 /// Runs the command.
 pub fn run(args: CredentialsArgs, global: &Global) -> Result<(), Failure> {
-    let Handover { credentials, unread } = block_on(gather(&args, global))?;
+    let Handover { credentials, unread, forward } = block_on(gather(&args, global))?;
+    if let Some(forward) = forward {
+        report::message(
+            global,
+            &format!("these addresses mean this machine; keep this running beside them: {forward}"),
+        );
+    }
     let outside = credentials.reachable_from_outside();
     if let Some(objects) = unread.filter(|_| !outside) {
         report::message(
@@ -116,6 +123,8 @@ pub fn run(args: CredentialsArgs, global: &Global) -> Result<(), Failure> {
 struct Handover {
     credentials: Credentials,
     unread: Option<String>,
+    /// The command that makes the addresses lead to the cluster, where they need one.
+    forward: Option<String>,
 }
 
 async fn gather(args: &CredentialsArgs, global: &Global) -> Result<Handover, Failure> {
@@ -123,7 +132,7 @@ async fn gather(args: &CredentialsArgs, global: &Global) -> Result<Handover, Fai
     let url = args.url.as_deref().map(base_url).transpose().map_err(address)?;
     let elsewhere = args.state.named().is_none() && (global.kubeconfig.is_some() || global.context.is_some());
     if !elsewhere && let Some((_, info)) = super::host::running(&args.state).await? {
-        return Ok(Handover { credentials: host::gather(args, url, &info)?, unread: None });
+        return Ok(Handover { credentials: host::gather(args, url, &info)?, unread: None, forward: None });
     }
     let client = connect(global).await.map_err(|failure| {
         let hint = failure.hint.clone().unwrap_or_default();
@@ -149,10 +158,13 @@ async fn gather(args: &CredentialsArgs, global: &Global) -> Result<Handover, Fai
             format!("http://buildkit-operator-buildd.{}.svc:8080", args.place.operator_namespace)
         }
     };
+    let operator = &args.place.operator_namespace;
+    let forward =
+        gateway_host.as_ref().and_then(|host| port_forward(host, operator, GATEWAY_SERVICE, gateway_port.into()));
     let gateway = gateway_host.map(|host| (host, gateway_port));
     let mend = format!("delete Secret \"{path}\", and let whoever made it make it anew: `bko-install cluster init`");
     let found = Found { url, token, gateway, path: format!("Secret \"{path}\""), expires: certificate.not_after, mend };
-    Ok(Handover { credentials: made(found, &secret.data)?, unread: installed.unread })
+    Ok(Handover { credentials: made(found, &secret.data)?, unread: installed.unread, forward })
 }
 
 /// Everything except the certificate, and where to find the certificate.

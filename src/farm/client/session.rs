@@ -212,6 +212,10 @@ impl Build {
             if let Some(tunnel) = &self.tunnel {
                 endpoint = tunnel.open(endpoint).await.map_err(BuildError::Tunnel)?;
             }
+            if endpoint.address.is_none() {
+                // Builders have resolvers of their own.
+                endpoint.address = bko_engine::http::localhost_address(&endpoint.host).await;
+            }
             let what = format!("connecting to {}", endpoint.host);
             narrator
                 .wait(&what, dial::probe(&endpoint, &tls))

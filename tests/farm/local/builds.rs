@@ -125,3 +125,17 @@ pub(crate) async fn untrusted_builds_are_refused_unless_they_are_allowed(machine
     ensure!(keys == [routed.key], "{keys:?}");
     Ok(())
 }
+
+/// The sandbox's resolver knows no such name, like that of most containers.
+pub(crate) async fn names_below_localhost_lead_to_this_machine(machine: Arc<Machine>) -> anyhow::Result<()> {
+    let farm = Farm::up(&machine.tools, Who::Root, &["--domain=buildkit.localhost"]).await?;
+    let credentials = farm.state.with_extension("env");
+    std::fs::write(&credentials, farm.run("credentials", &[])?.stdout)?;
+    let script = r#". "$0"; bko-install build --repo "$1" "$2" && bko-install ps"#;
+    let mut client = tokio::process::Command::new("sh");
+    client.args(["-c", script]).arg(credentials).arg(REPO).arg(bko_testkit::host::context("localhost", 0.1)?);
+    client.env_clear().env("PATH", format!("{}:/usr/bin:/bin", bko_testkit::host::PROGRAMS));
+    client.env("HOME", farm.state.with_extension("home"));
+    ensure!(printed(client.output().await?)?.contains(REPO));
+    Ok(())
+}

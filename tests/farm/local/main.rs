@@ -96,6 +96,7 @@ fn tests() -> Vec<Test<Machine>> {
         test!(builds::a_stock_client_builds_without_dns_and_the_second_time_from_the_cache).also_in(Part::Release),
         test!(builds::an_ordinary_user_runs_a_farm).also_in(Part::Release),
         test!(builds::names_below_a_domain_lead_there_too),
+        test!(builds::names_below_localhost_lead_to_this_machine),
         test!(builds::untrusted_builds_are_refused_unless_they_are_allowed).guard(),
         test!(clients::bake_and_compose_build_on_the_daemon_of_the_project),
         test!(clients::no_builder_is_left_that_wakes_a_daemon),

@@ -218,11 +218,16 @@ pub(crate) async fn the_records_to_create_are_told_when_the_address_is_known(
 ) -> anyhow::Result<()> {
     let farm = Farm::new(cluster, "records");
     let init = farm.init(&[]).await?.expect(0);
-    assert!(init.out.contains("dns      point *.buildkit.localhost at the address of Service"), "{}", init.out);
+    let forward = format!("kubectl -n {} port-forward service/buildkit-operator-gateway 1234\n", farm.names.operator);
+    assert!(init.out.contains(&forward) && !init.out.contains("dns  "), "{}", init.out);
+    let domain = ["--set=gateway.domains=[builds.example.test]"];
+    let init = farm.init(&domain).await?.expect(0);
+    assert!(!init.out.contains("port-forward"), "{}", init.out);
+    assert!(init.out.contains("dns      point *.builds.example.test at the address of Service"), "{}", init.out);
     let patch = r#"{"spec":{"externalIPs":["192.0.2.7"]}}"#;
     let service = ["patch", "service", "buildkit-operator-gateway", "--type=merge", "--patch", patch, "--namespace"];
     farm.kubectl(&[&service[..], &[&farm.names.operator]].concat()).await?.expect(0);
-    let init = farm.init(&[]).await?.expect(0);
-    assert!(init.out.contains("dns      *.buildkit.localhost. A 192.0.2.7\n"), "{}", init.out);
+    let init = farm.init(&domain).await?.expect(0);
+    assert!(init.out.contains("dns      *.builds.example.test. A 192.0.2.7\n"), "{}", init.out);
     Ok(())
 }

@@ -18,7 +18,7 @@ STATIC := RUSTFLAGS="$$RUSTFLAGS -C target-feature=+crt-static" cargo
 SIMULATE := $(STATIC) test --release --locked --target $(HOST)
 TIMED = TIMEFORMAT='$(1): %0R s, CPU %0U + %0S s'; time
 
-PARTS := release simulation soak-node soak-host soak-cluster soak-delivery soak-apps fuzz flux helm3 kubernetes
+PARTS := release simulation soak-node soak-host soak-cluster soak-delivery soak-apps fuzz flux helm3 kubernetes upgrade
 
 .PHONY: help tools build release check test test-full simulation demo demo-cluster bench bench-gateway fuzz lint audit sbom format clean
 
@@ -106,6 +106,11 @@ part-kubernetes: compiled
 	@$(call TIMED,Kubernetes) tests/tools/install.sh kubernetes
 	@KUBEBUILDER_ASSETS=$(BKO_CACHE)/kubernetes $(RUN_PART)
 
+# RELEASE names an earlier one.
+RELEASE = 6ca6f3f
+part-upgrade: compiled
+	@$(call TIMED,$(RELEASE)) previous=$$(tests/tools/released.sh $(RELEASE)) && BKO_PREVIOUS=$$previous $(RUN_PART)
+
 # With SEED, one history is printed: of the product, or of a broken variant of it.
 simulation: export BKO_REPEAT = full
 simulation: export BKO_SEED = $(SEED)
@@ -159,7 +164,7 @@ lint:
 	cargo clippy --locked --all-targets -- -D warnings
 	cargo clippy --locked --test demo -- -D warnings
 	@tests/tools/install.sh lint
-	shellcheck .ci/run tests/tools/{notices,prebuilt,release}.sh
+	shellcheck .ci/run tests/tools/{notices,prebuilt,release,released}.sh tests/farm/node/builds/releases.sh
 	PATH="$(BKO_CACHE)/bin:$$PATH" cargo deny --log-level error check licenses bans sources
 	RUSTDOCFLAGS='-D warnings' cargo doc --locked --no-deps
 

@@ -89,6 +89,8 @@ pub(crate) fn stages(part: Option<&str>) -> Result<Vec<Stage>> {
         "soak-apps" => (vec![lane(["apps_node"]), lane(["apps"])], SOAK),
         "flux" => (vec![lane(["delivery_node"])], &[("BKO_PART", "flux")]),
         "helm3" => (vec![lane(["node"])], &[("BKO_PART", "helm3")]),
+        // `$BKO_PREVIOUS` chooses its test.
+        "upgrade" => (vec![lane(["node"])], &[]),
         "kubernetes" => ([nodes, vec![shared, serial, lane(["delivery", "apps"])]].concat(), &[]),
         _ => bail!("no part is called \"{part}\""),
     };

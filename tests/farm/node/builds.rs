@@ -8,6 +8,7 @@ pub(crate) mod killed;
 pub(crate) mod leader;
 pub(crate) mod limits;
 mod recycling;
+pub(crate) mod releases;
 pub(crate) mod servers;
 pub(crate) mod upgrades;
 

@@ -85,9 +85,10 @@ fn one_after_the_other() -> Vec<Test<Node>> {
 }
 
 fn tests() -> Vec<Test<Node>> {
-    // Before a release: the upgrade from the last one, on a node that has seen nothing else.
+    // The part `upgrade`: from the last release, on a node that has seen nothing else.
     if std::env::var_os("BKO_PREVIOUS").is_some() {
-        return vec![test!(builds::upgrades::from_an_earlier_executable).guard()];
+        let upgrade = test!(builds::releases::the_last_release_is_upgraded_under_load_and_rolled_back);
+        return vec![upgrade.guard().limit(LONG)];
     }
     beside_each_other().into_iter().chain(one_after_the_other().into_iter().map(Test::serial)).collect()
 }

@@ -2,17 +2,16 @@
 //! succeeds, its daemon is the same.
 
 use std::process::Command;
-use std::sync::Arc;
 
 use anyhow::{Context, ensure};
-use bko_testkit::installation::{FLAGS, Installation, OPERATOR, bko};
-use bko_testkit::{Node, executable, process};
+use bko_testkit::installation::{Installation, OPERATOR, bko};
+use bko_testkit::{executable, process};
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::Api;
 use serde_json::Value;
 
 use super::{daemon, same_pod};
-use crate::installed::{PATIENT, init};
+use crate::installed::init;
 
 const SECOND: &str = "docker.io/library/bko-install:second";
 
@@ -36,35 +35,6 @@ pub(crate) async fn another_image_and_back(farm: &Installation<'_>) -> anyhow::R
     build.succeeds("an upgrade and a rollback").await?;
     same_pod(farm, &route, &uid).await?;
     farm.complete(&route).await
-}
-
-/// An earlier executable installs the farm, and this one upgrades it: under a build, beside an idle daemon.
-pub(crate) async fn from_an_earlier_executable(node: Arc<Node>) -> anyhow::Result<()> {
-    let earlier = std::env::var_os("BKO_PREVIOUS").context("BKO_PREVIOUS is not set")?;
-    let archive = "/run/bko/earlier.tar";
-    let mut image = Command::new(&earlier);
-    image.args(["image", "--output", archive]);
-    process::output(image).await?;
-    node.import(archive.as_ref()).await?;
-    node.own_image().await?;
-    let patient = [PATIENT, "--set=projects.idleSeconds=600"];
-    let mut install = Command::new(&earlier);
-    install.args(["cluster", "init"]).args(FLAGS).args(patient).env("KUBECONFIG", node.kubeconfig());
-    process::combined_output(install).await?;
-
-    let farm = &Installation::open(&node).await?;
-    let ((busy, busy_pod), (idle, idle_pod)) = tokio::try_join!(daemon(farm, "busy"), daemon(farm, "idle"))?;
-    farm.complete(&idle).await?;
-    let build = farm.hold(&busy.endpoint, "busy").await?;
-    let first = image_of(farm).await?;
-    init(farm.node, &patient).await?;
-    ensure!(image_of(farm).await? != first, "the server still runs {first}");
-    build.succeeds("an upgrade from an earlier executable").await?;
-    farm.complete(&busy).await?;
-    let (again, _) = daemon(farm, "idle").await?;
-    farm.begin(&again.endpoint, "again", 1).await?.succeeds("a new gateway").await?;
-    same_pod(farm, &busy, &busy_pod).await?;
-    same_pod(farm, &idle, &idle_pod).await
 }
 
 async fn image_of(farm: &Installation<'_>) -> anyhow::Result<String> {

@@ -1,0 +1,188 @@
+//! The part `upgrade`: a release installs all its families, this executable upgrades them under load, and goes back.
+//! `releases.sh` has the commands.
+
+use std::os::unix::fs::symlink;
+use std::path::{Path, absolute};
+use std::process::Command;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use anyhow::{Context as _, Result, ensure};
+use bko_testkit::executable::executable;
+use bko_testkit::held::Held;
+use bko_testkit::{Node, eventually, process};
+
+const HOME: &str = "/run/bko/upgrade";
+
+/// The images of our own servers.
+const IMAGES: &str = "kubectl get deployments,daemonsets -A -o 'jsonpath={..image}' | tr ' ' '\\n' | grep bko-install";
+/// The pods of users, which no run of the installer may replace.
+const PODS: &str = "for namespace in buildkit-builds dk-c0 app-hello; do kubectl -n $namespace get pods \
+    --field-selector status.phase=Running -o 'jsonpath={range .items[*]}{.metadata.uid}{\"\\n\"}{end}'; done";
+
+/// `$BKO_PREVIOUS` is the executable of the release. With `$BKO_RECORD`, what it has stored is written to that folder.
+pub(crate) async fn the_last_release_is_upgraded_under_load_and_rolled_back(node: Arc<Node>) -> Result<()> {
+    let user = User::new(node).await?;
+    let told = Box::pin(story(&user)).await;
+    if told.is_err() {
+        let state = "kubectl get pods -A; kubectl get events -A --field-selector type=Warning | tail -n 30";
+        eprintln!("{}", user.sh(state).await.unwrap_or_default());
+    }
+    told
+}
+
+async fn story(user: &User) -> Result<()> {
+    let registry = user.node.archive("registry.tar")?;
+    user.node.import(registry.path()).await?;
+    user.step(&["install", registry.reference()]).await?;
+    let has_families = user.step(&["has_families"]).await.is_ok();
+    let pages = Box::pin(use_the_release(user, has_families)).await?;
+    if let Ok(folder) = std::env::var("BKO_RECORD") {
+        user.step(&["record", &folder]).await?;
+    }
+    let first = user.sh(IMAGES).await?;
+
+    Box::pin(under_load(&pages, upgrade_under_builds(user))).await?;
+    let images = user.sh(IMAGES).await?;
+    ensure!(images.lines().all(|image| !first.contains(image)), "these still run:\n{images}");
+    user.sh("earlier credentials | cmp -s - farm.env && current credentials | cmp -s - farm.env").await?;
+    for executable in ["earlier", "current"] {
+        user.builds_from_the_cache(executable).await?;
+    }
+    if let [package, app] = &pages[..] {
+        tokio::try_join!(user.step(&["publish", "current", "2.0.0"]), user.step(&["second_app"]))?;
+        tokio::try_join!(shows(package, "2.0.0"), shows(app, "Hello again.\ngreeting: bonjour"))?;
+        // The pods that these replace have gone.
+        eventually("no pod is ending", async || {
+            user.sh("! kubectl get pods -A | grep -E '^(dk|app)-.*Terminating'").await
+        })
+        .await?;
+    }
+
+    Box::pin(under_load(&pages, user.sh("current cluster rollback --timeout 5m"))).await?;
+    ensure!(user.sh(IMAGES).await? == first, "the servers were not rolled back");
+    user.builds_from_the_cache("earlier").await?;
+    if let [package, app] = &pages[..] {
+        // The earlier servers work with what the later ones have written.
+        tokio::try_join!(user.step(&["earlier_package"]), user.sh("earlier app rollback --app hello"))?;
+        tokio::try_join!(shows(package, "1.0.0"), shows(app, "Hello from a release."))?;
+    }
+    Ok(())
+}
+
+/// Builds, and runs a package and an app where the release has them. Returns the URLs of these two.
+async fn use_the_release(user: &User, has_families: bool) -> Result<Vec<String>> {
+    // On a busy node the first daemon may be too late for a route.
+    eventually("a first build", async || user.step(&["shop", "earlier", "push"]).await).await?;
+    if !has_families {
+        return Ok(Vec::new());
+    }
+    tokio::try_join!(user.step(&["first_package"]), user.step(&["first_app"]))?;
+    let package = format!("http://{}:8080/", user.step(&["address", "dk-c0", "site"]).await?);
+    let app = format!("http://{}/", user.step(&["address", "app-hello", "hello-web"]).await?);
+    tokio::try_join!(shows(&package, "1.0.0"), shows(&app, "Hello from a release."))?;
+    Ok(vec![package, app])
+}
+
+/// A plain `cluster init`, under one build that lasts and short ones that follow each other.
+async fn upgrade_under_builds(user: &User) -> Result<()> {
+    let (held, upgraded) = (Held::new(), AtomicBool::new(false));
+    let line = held.step();
+    let long = ["build", "earlier", "shop", &line];
+    let short = async {
+        while !upgraded.load(Ordering::Relaxed) {
+            user.step(&["build", "earlier", "short", "echo short"]).await?;
+            tokio::time::sleep(Duration::from_secs(3)).await;
+        }
+        anyhow::Ok(())
+    };
+    let upgrade = async {
+        held.reached().await;
+        let before = user.sh(PODS).await?;
+        user.sh("current cluster init --timeout 5m").await?;
+        upgraded.store(true, Ordering::Relaxed);
+        let after = user.sh(PODS).await?;
+        ensure!(before.lines().all(|pod| after.contains(pod)), "a pod was replaced:\n{before}\n{after}");
+        held.release().await;
+        anyhow::Ok(())
+    };
+    tokio::try_join!(user.step(&long), short, upgrade).map(drop)
+}
+
+/// Does the work while the pages are asked for. No request may fail.
+async fn under_load<T>(pages: &[String], work: impl Future<Output = Result<T>>) -> Result<T> {
+    tokio::select! {
+        done = work => done,
+        Err(failed) = load(pages) => Err(failed),
+    }
+}
+
+/// Returns only with an error.
+async fn load(pages: &[String]) -> Result<()> {
+    loop {
+        for page in pages {
+            process::get(page).await.with_context(|| format!("a request to {page} has failed"))?;
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+async fn shows(page: &str, words: &str) -> Result<()> {
+    eventually(&format!("{page} shows {words:?}"), async || {
+        let text = process::get(page).await?;
+        ensure!(text.contains(words), "{text}");
+        Ok(())
+    })
+    .await
+}
+
+/// Has a kubeconfig, and both executables.
+struct User {
+    node: Arc<Node>,
+    begun: Instant,
+}
+
+impl User {
+    async fn new(node: Arc<Node>) -> Result<Self> {
+        let earlier = std::env::var_os("BKO_PREVIOUS").context("BKO_PREVIOUS is not set")?;
+        let bin = Path::new(HOME).join("bin");
+        std::fs::create_dir_all(&bin)?;
+        symlink(absolute(earlier)?, bin.join("earlier"))?;
+        symlink(absolute(executable()?)?, bin.join("current"))?;
+        let user = Self { node, begun: Instant::now() };
+        let earlier = async {
+            user.sh("earlier image --output earlier.tar").await?;
+            user.node.import(&Path::new(HOME).join("earlier.tar")).await
+        };
+        let busybox = user.node.archive("busybox.tar")?;
+        tokio::try_join!(earlier, user.node.own_image(), user.node.push(&busybox, "library/busybox:1.37"))?;
+        Ok(user)
+    }
+
+    async fn run(&self, arguments: &[&str]) -> Result<String> {
+        let mut command = Command::new("bash");
+        command.args(arguments).current_dir(HOME).env_clear().env("HOME", HOME);
+        command.env("PATH", format!("{HOME}/bin:{}", std::env::var("PATH")?)).env("KUBECONFIG", self.node.kubeconfig());
+        command.env("HUB", self.node.registry_address()).env("CHECKOUT", std::env::current_dir()?);
+        command.env("DK_PLAIN_HTTP", self.node.registry_address());
+        let printed = process::combined_output(command).await;
+        eprintln!("[{:>4} s] {:.80}", self.begun.elapsed().as_secs(), arguments[1..].join(" "));
+        printed
+    }
+
+    async fn sh(&self, script: &str) -> Result<String> {
+        self.run(&["-ec", script]).await
+    }
+
+    async fn step(&self, arguments: &[&str]) -> Result<String> {
+        let script = absolute("tests/farm/node/builds/releases.sh")?.display().to_string();
+        self.run(&[&[script.as_str()], arguments].concat()).await
+    }
+
+    async fn builds_from_the_cache(&self, executable: &str) -> Result<()> {
+        let printed = self.step(&["shop", executable]).await?;
+        ensure!(bko_testkit::host::cached(&printed), "the cache is gone:\n{printed}");
+        Ok(())
+    }
+}

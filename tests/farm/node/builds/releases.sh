@@ -1,0 +1,120 @@
+#!/usr/bin/env bash
+# The steps of releases.rs, as a user types them: `releases.sh STEP [ARGUMENT...]`.
+# The commands `earlier` and `current` are the two executables. $HUB is the node's registry, which stands for Docker Hub.
+set -euo pipefail
+export DK_REGISTRY=$HUB/data DK_PLAIN_HTTP=$HUB
+
+has_families() { earlier profile show apps >/dev/null 2>&1; }
+address() { kubectl -n "$1" get service "$2" -o 'jsonpath={.spec.clusterIP}'; }
+
+install() {
+    cat >farm.yaml <<END
+gateway: {domains: [builds.example.test], replicas: 1, drainSeconds: 600, service: {type: NodePort}}
+server: {replicas: 1}
+cache: {sizeGi: 1}
+projects: {idleSeconds: 3000}
+daemon: {requests: {cpu: 50m, memory: 64Mi}}
+END
+    cat >families.yaml <<END
+registries: {mirrors: {docker.io: ["$HUB"]}, http: ["$HUB"]}
+delivery: {enabled: true, cells: [{name: c0, namespace: dk-c0}]}
+apps:
+  registry: {image: "$1"}
+  nodes: {containerdPath: /run/bko/containerd/registries, crioPath: ""}
+END
+    local flags=(--profile dev)
+    if has_families; then flags=(--profile apps --values families.yaml); fi
+    earlier cluster init --timeout 5m --values farm.yaml "${flags[@]}"
+    earlier credentials >farm.env
+    address buildkit-operator buildkit-operator-gateway >gateway
+}
+
+# build EXECUTABLE NAME LINE [FLAG...]: one step, with the credentials that the earlier release has printed.
+build() {
+    mkdir -p "builds/$2"
+    cp -n "$(command -v busybox)" "builds/$2/busybox" || true
+    # shellcheck disable=SC2016
+    printf '%s\n' 'FROM scratch' 'COPY busybox /bin/busybox' 'ARG LINE' \
+        'RUN ["/bin/busybox", "sh", "-c", "eval \"$LINE\""]' 'USER 65532' >"builds/$2/Dockerfile"
+    # shellcheck disable=SC1091
+    (. ./farm.env && "$1" build --gateway-ip "$(cat gateway)" --builder buildctl --progress plain \
+        --repo "github.com/acme/$2" --build-arg "LINE=$3" "${@:4}" "builds/$2")
+}
+
+# The project `shop`. Its image is that of the package.
+shop() {
+    local push=()
+    if [ "${2-}" = push ] && has_families; then push=(--push --tag "$HUB/shop:1"); fi
+    build "$1" shop '/bin/busybox mkdir -p -m 1777 /tmp' "${push[@]}"
+}
+
+# publish EXECUTABLE VERSION: a package that serves its version, promoted through the tree.
+publish() {
+    mkdir -p site
+    cat >site/dk.yaml <<END
+apiVersion: datakit.infoblox.dev/v1alpha1
+kind: Transform
+metadata: {name: site, namespace: sales, version: $2}
+spec:
+  runtime: generic-go
+  mode: streaming
+  image: $HUB/shop:1
+  command: [/bin/busybox, sh, -c, "echo $2 >/tmp/index.html; trap exit TERM; /bin/busybox httpd -f -p 8080 -h /tmp & wait"]
+END
+    "$1" pkg push site
+    "$1" pkg promote sales/site "$2" --to dev --dir tree
+    deliver "$1"
+}
+
+# deliver EXECUTABLE: commits the tree, and brings it into the cluster.
+deliver() {
+    git -C tree add gitops
+    git -C tree -c user.name=test -c user.email=test@example.org commit --quiet --message Promote
+    "$1" pkg export --env dev --dir tree | kubectl apply -f -
+}
+
+earlier_package() {
+    earlier pkg rollback site 1.0.0 --to dev --dir tree
+    deliver earlier
+}
+
+first_package() {
+    git init --quiet --initial-branch=main tree
+    mkdir -p tree/gitops/envs/dev/cells/c0/stores
+    cat >tree/gitops/environments.yaml <<END
+environments:
+  - {name: dev, registry: "$DK_REGISTRY", context: test}
+END
+    cat >tree/gitops/envs/dev/cells/c0/stores/lake.yaml <<END
+apiVersion: datakit.infoblox.dev/v1alpha1
+kind: Store
+metadata: {name: lake}
+spec: {connector: s3, connection: {bucket: sales, region: eu-west-1}}
+END
+    publish earlier 1.0.0
+    kubectl -n dk-c0 wait --for=create deployment/site --timeout=3m
+    kubectl -n dk-c0 expose deployment site --port 8080
+}
+
+first_app() {
+    cp -r "$CHECKOUT/examples/hello-web" hello
+    cd hello
+    earlier app create hello
+    earlier app volumes create data --size 1Gi
+    earlier app config set GREETING=bonjour
+    earlier app deploy
+}
+
+# The later executable builds from the app's cache, and adds a release to those of the earlier.
+second_app() {
+    cd hello
+    echo 'Hello again.' >message.txt
+    current app deploy
+}
+
+# The objects and files that the earlier release has stored, for tests/released.
+record() {
+    "$CHECKOUT/tests/released/record.py" cluster "$1"
+}
+
+"$@"

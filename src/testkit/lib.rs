@@ -28,6 +28,7 @@ pub mod issuer;
 pub mod kubelet;
 mod layout;
 pub mod lineage;
+mod local_volumes;
 pub mod namespaces;
 pub mod network;
 pub mod node;

@@ -22,7 +22,7 @@ use crate::image::Archive;
 use crate::kubelet::{self, Kubelet};
 use crate::process::output;
 use crate::tools::Tools;
-use crate::{ADDRESS, ROOT, Tier, control_plane, executable, network, registry, volumes};
+use crate::{ADDRESS, ROOT, Tier, control_plane, executable, local_volumes, network, registry, volumes};
 
 /// The name of the node.
 pub const NAME: &str = "node1";
@@ -77,6 +77,7 @@ impl Tier for Node {
             Cluster::with_controllers(Arc::clone(&tools), "*,-node-ipam-controller,-cloud-node-lifecycle-controller"),
             async { tokio::try_join!(ContainerRuntime::start(&tools), registry::start(&tools)) }
         )?;
+        local_volumes::provision_in_background(cluster.client()).await?;
         let scheduler = control_plane::start_scheduler(&tools)?;
         let (kubelet, (proxy, dns)) =
             tokio::try_join!(kubelet::start(&tools, cluster.client()), network::start(&tools, cluster.client()))?;

@@ -26,6 +26,9 @@ pub(crate) const PATIENT: &str = "--set=gateway.drainSeconds=600";
 /// A busy kubelet may take long to mount a volume.
 pub(crate) const SLOW_VOLUMES: &str = "--set=daemon.volumeWaitSeconds=3600";
 
+/// Caches on volumes that honour `fsGroup`.
+const LOCAL_VOLUMES: &str = "--set=cache.storageClass=local";
+
 /// What is on the node.
 pub(crate) enum Left {
     Nothing,
@@ -63,7 +66,7 @@ async fn shared(node: Arc<Node>) -> anyhow::Result<Arc<Installation<'static>>> {
         return Ok(Arc::clone(farm));
     }
     remove(&node, std::mem::replace(&mut *left, Left::Remains)).await?;
-    init(&node, &[PATIENT, SLOW_VOLUMES]).await?;
+    init(&node, &[PATIENT, SLOW_VOLUMES, LOCAL_VOLUMES]).await?;
     // The farm outlives the test that installs it.
     let farm = Arc::new(Installation::open(Box::leak(Box::new(node))).await?);
     *left = Left::Shared(Arc::clone(&farm));

@@ -1,0 +1,72 @@
+//! The storage class `local` of the node. The kubelet applies a pod's `fsGroup` to `local` volumes, as it does to a
+//! cloud's disks. Kubernetes has no provisioner for them, so this is one.
+
+use std::path::Path;
+use std::pin::pin;
+
+use futures::StreamExt;
+use k8s_openapi::api::core::v1::{PersistentVolume, PersistentVolumeClaim};
+use k8s_openapi::api::storage::v1::StorageClass;
+use kube::api::{DeleteParams, PostParams};
+use kube::runtime::{WatchStreamExt, watcher};
+use kube::{Api, Client, Resource, ResourceExt};
+use serde_json::json;
+
+use crate::node::NAME;
+
+const CLASS: &str = "local";
+
+/// On the file system of the host-path volumes, which can carry overlays.
+const FOLDER: &str = "/tmp/hostpath_pv/local";
+
+/// Creates the class, and serves its claims for the rest of the run.
+pub(crate) async fn provision_in_background(client: Client) -> anyhow::Result<()> {
+    let class = serde_json::from_value(json!({"metadata": {"name": CLASS}, "provisioner": "bko.test/local"}))?;
+    Api::<StorageClass>::all(client.clone()).create(&PostParams::default(), &class).await?;
+    tokio::spawn(async move {
+        let volumes = Api::<PersistentVolume>::all(client.clone());
+        let claims = Api::<PersistentVolumeClaim>::all(client);
+        let mut events = pin!(watcher(claims, watcher::Config::default()).default_backoff());
+        while let Some(event) = events.next().await {
+            match event {
+                // A failure shows as a claim that stays unbound.
+                Ok(watcher::Event::Apply(claim) | watcher::Event::InitApply(claim)) => {
+                    drop(provide(&volumes, &claim).await);
+                }
+                Ok(watcher::Event::Delete(claim)) => {
+                    let name = volume_name(&claim);
+                    if std::fs::remove_dir_all(Path::new(FOLDER).join(&name)).is_ok() {
+                        drop(volumes.delete(&name, &DeleteParams::default()).await);
+                    }
+                }
+                _ => {}
+            }
+        }
+    });
+    Ok(())
+}
+
+fn volume_name(claim: &PersistentVolumeClaim) -> String {
+    format!("local-{}", claim.uid().unwrap_or_default())
+}
+
+async fn provide(volumes: &Api<PersistentVolume>, claim: &PersistentVolumeClaim) -> anyhow::Result<()> {
+    let spec = json!(claim.spec);
+    if spec["storageClassName"] != CLASS || spec["volumeName"].is_string() {
+        return Ok(());
+    }
+    let name = volume_name(claim);
+    let folder = Path::new(FOLDER).join(&name);
+    std::fs::create_dir_all(&folder)?;
+    let node = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": [NAME]});
+    let volume = serde_json::from_value(json!({"metadata": {"name": name}, "spec": {
+        "storageClassName": CLASS,
+        "accessModes": spec["accessModes"],
+        "capacity": spec["resources"]["requests"],
+        "claimRef": claim.object_ref(&()),
+        "local": {"path": folder},
+        "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [node]}]}},
+    }}))?;
+    volumes.create(&PostParams::default(), &volume).await?;
+    Ok(())
+}

@@ -144,7 +144,7 @@ fn without_a_companion_the_daemon_is_asked_itself() {
     let project = project(CANONICAL);
     let resources = build(&validate(&project).unwrap(), &Settings::default(), &Base::default(), None);
     let pod = resources.stateful_set.spec.unwrap().template.spec.unwrap();
-    assert_eq!(pod.init_containers, None);
+    assert_eq!(pod.init_containers.iter().flatten().map(|c| &c.name).collect::<Vec<_>>(), ["prepare-cache"]);
     let daemon = &pod.containers[0];
     assert!(daemon.lifecycle.is_none() && daemon.liveness_probe.as_ref().unwrap().exec.is_some());
     assert!(!serde_yaml::to_string(&pod).unwrap().contains("companion"));

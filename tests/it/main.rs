@@ -13,6 +13,7 @@ mod answering;
 mod apps;
 mod architecture;
 mod build;
+mod cache_folder;
 mod certificates;
 mod cli;
 mod clouds;

@@ -43,6 +43,22 @@ use crate::packed::Packed;
 use crate::protobuf::{self, Listed};
 pub(crate) use follow::{PAGE, next};
 
+/// Of a pod's containers only the names and the Secrets of their environment are read.
+const UNREAD_OF_PODS: &[&str] = &[
+    MANAGED_FIELDS,
+    "volumes",
+    "volumeMounts",
+    "env",
+    "command",
+    "args",
+    "ports",
+    "resources",
+    "startupProbe",
+    "readinessProbe",
+    "livenessProbe",
+    "lifecycle",
+];
+
 /// The caches. Shared by all roles of a process.
 pub struct Caches {
     /// What the client authorities of daemons are derived from.
@@ -111,8 +127,7 @@ impl Caches {
         let sets = lean::client(&protobuf::client::<StatefulSet>(client), &[MANAGED_FIELDS, "template", "selector"]);
         let services = lean::client(&protobuf::client::<Service>(client), &[MANAGED_FIELDS]);
         let claims = lean::client(&protobuf::client::<PersistentVolumeClaim>(client), &[MANAGED_FIELDS]);
-        // Of a pod's spec only the node and the names of its sidecars are read.
-        let pods = lean::client(client, &[MANAGED_FIELDS, "containers", "volumes", "volumeMounts", "env"]);
+        let pods = lean::client(client, UNREAD_OF_PODS);
         let client = &lean::client(client, &[MANAGED_FIELDS]);
         let (configured, first_look) = oneshot::channel();
         tokio::spawn(view.clone().follow_base(client.clone(), config_map.to_owned(), configured, shutdown.clone()));
@@ -175,7 +190,7 @@ impl Caches {
         self.own(&self.services, key, project)
     }
 
-    /// The daemon's pod, without containers, volumes, mounts and environment in its spec.
+    /// The daemon's pod, without volumes, and with little of its containers but their names and `envFrom`.
     pub fn pod(&self, key: &ProjectKey) -> Option<Arc<Pod>> {
         self.pods.get(&ObjectRef::new(&format!("{}-0", key.daemon())).within(&self.namespace))
     }

@@ -23,6 +23,7 @@ pub mod api;
 pub mod availability;
 pub mod build;
 pub mod bundle;
+pub mod cache_folder;
 pub mod callers;
 pub mod clones;
 pub mod cold_cache;

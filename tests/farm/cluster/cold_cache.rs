@@ -29,7 +29,7 @@ pub(crate) async fn replicas_elect_one_exporter_and_forks_get_nothing(cluster: A
     for (prefix, want) in [("", 1), ("fork", 0)] {
         let spec = json!(sets.get(&format!("buildkitd-{prefix}{KEY}")).await?.spec).to_string();
         let found = ["bucket-keys", "AWS_EC2_METADATA_DISABLED"].map(|word| spec.matches(word).count());
-        ensure!(found == [want; 2], "{spec}");
+        ensure!(found == [2 * want, want], "{spec}");
     }
     Ok(())
 }

@@ -11,6 +11,7 @@ mod gate;
 mod harness_checks;
 mod identity;
 mod installed;
+mod layers;
 mod lifetime;
 mod pods;
 mod pushed_image;
@@ -35,6 +36,7 @@ fn beside_each_other() -> Vec<Test<Node>> {
     let clones = story!(builds::clones::builds_beyond_64_run_on_clones_and_shrinking_cuts_none).guard();
     vec![
         story!(farm::the_main_job).also_in(Part::Release),
+        story!(layers::modes_and_owners_are_those_of_a_plain_buildkitd),
         story!(builds::leader::the_leader_killed_in_mid_scale_down).guard().also_in(Part::Soak).limit(LONG),
         story!(builds::killed::a_killed_daemon_comes_back_warm).also_in(Part::Soak).limit(LONG),
         story!(builds::limits::a_twentieth_of_a_cpu).guard().only_in(Part::Soak).limit(LONG),

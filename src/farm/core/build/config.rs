@@ -97,6 +97,11 @@ impl Base {
             .as_table_mut()
     }
 
+    /// The folder of the daemon's state, if it names one.
+    pub fn root(&self) -> Option<&str> {
+        self.table.get("root")?.as_str()
+    }
+
     /// Whether it lets steps ask for the network that the daemon has.
     pub fn allows_host_network(&self) -> bool {
         let allowed = self.table.get("insecure-entitlements").and_then(Value::as_array);

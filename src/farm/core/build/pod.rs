@@ -20,6 +20,7 @@ use super::profile::Confinement;
 use super::room::Room;
 use super::{UNTRUSTED, labels};
 use crate::api::Tier;
+use crate::cache_folder::{self, Preparation};
 use crate::cold_cache::{self, NO_METADATA};
 use crate::settings::{CacheKind, Settings};
 use crate::validate::Valid;
@@ -66,6 +67,10 @@ pub fn template(project: &Valid<'_>, settings: &Settings, base: &Base, room: Roo
         companion::CompanionSettings { drain_seconds: drain_seconds(settings), snapshotters: &base.snapshotters() };
     let confinement = Confinement::of(project, settings);
     let scheduling = &settings.scheduling;
+    let daemon = daemon(project, settings, confinement);
+    // The sidecar comes first: it copies its executable for the daemon's probe while the cache is prepared.
+    let sidecar = companion.map(|image| companion::container(image, confinement, &told));
+    let init_containers = sidecar.into_iter().chain([prepare_cache(&daemon, confinement, base)]).collect();
     PodTemplateSpec {
         metadata: Some(ObjectMeta {
             labels: Some(labels),
@@ -73,8 +78,8 @@ pub fn template(project: &Valid<'_>, settings: &Settings, base: &Base, room: Roo
             ..ObjectMeta::default()
         }),
         spec: Some(PodSpec {
-            init_containers: companion.map(|image| vec![companion::container(image, confinement, &told)]),
-            containers: vec![daemon(project, settings, confinement)],
+            init_containers: Some(init_containers),
+            containers: vec![daemon],
             volumes: Some(volumes(project, settings)),
             // Builds run untrusted code: nothing of the cluster is handed to the pod.
             automount_service_account_token: Some(false),
@@ -152,6 +157,25 @@ fn daemon(project: &Valid<'_>, settings: &Settings, confinement: Confinement<'_>
         termination_message_policy: Some("FallbackToLogsOnError".to_owned()),
         volume_mounts: Some(mounts),
         security_context: Some(confinement.container_security()),
+        ..Container::default()
+    }
+}
+
+/// It ends before the daemon starts, so the daemon's resources add nothing to the pod's, and satisfy the same quotas.
+fn prepare_cache(daemon: &Container, confinement: Confinement<'_>, base: &Base) -> Container {
+    let volume = confinement.data_dir();
+    let preparation =
+        Preparation { volume, root: base.root(), owners: confinement.owners(), snapshotters: &base.snapshotters() };
+    Container {
+        name: cache_folder::CONTAINER.to_owned(),
+        image: daemon.image.clone(),
+        command: Some(preparation.command()),
+        env_from: daemon.env_from.clone(),
+        resources: daemon.resources.clone(),
+        termination_message_policy: daemon.termination_message_policy.clone(),
+        volume_mounts: Some(vec![mount("cache", volume, false)]),
+        // Root needs no privileges to remove files.
+        security_context: daemon.security_context.clone().filter(|_| confinement == Confinement::Rootless),
         ..Container::default()
     }
 }

@@ -4,6 +4,7 @@
 use k8s_openapi::api::core::v1::{AppArmorProfile, PodSecurityContext, SeccompProfile, SecurityContext};
 
 use crate::api::SecurityProfile;
+use crate::cache_folder::Owners;
 use crate::settings::{Sandbox, Settings};
 use crate::validate::Valid;
 
@@ -47,6 +48,15 @@ impl<'a> Confinement<'a> {
     /// Where the daemon keeps its cache.
     pub fn data_dir(self) -> &'static str {
         if self == Self::Rootless { "/home/user/.local/share/buildkit" } else { "/var/lib/buildkit" }
+    }
+
+    /// How the daemon stores the owners of files.
+    pub fn owners(self) -> Owners {
+        match self {
+            Self::Rootless => Owners::Rootless,
+            Self::Userns => Owners::Userns,
+            Self::Privileged | Self::Sandboxed(_) => Owners::Root,
+        }
     }
 
     /// Arguments beside those that every daemon has.

@@ -82,7 +82,7 @@ impl<'a> Farm<'a> {
     /// Writes a file there.
     pub(crate) fn write(&self, name: &str, text: &str) -> Result<PathBuf, BuildFailure> {
         let path = self.path(name);
-        let written = std::fs::create_dir_all(path.with_file_name("")).and_then(|()| std::fs::write(&path, text));
+        let written = crate::tree::make_folders(&path.with_file_name("")).and_then(|()| std::fs::write(&path, text));
         written.map_err(|error| broken(&format!("write \"{}\"", path.display()), &error))?;
         Ok(path)
     }

@@ -95,6 +95,12 @@ pub(crate) fn make_folder(path: &Path) -> io::Result<()> {
     set_mode(path, 0o755)
 }
 
+/// Makes the missing folders of a path in the same way.
+pub(crate) fn make_folders(path: &Path) -> io::Result<()> {
+    let missing: Vec<_> = path.ancestors().take_while(|up| !up.as_os_str().is_empty() && !up.exists()).collect();
+    missing.into_iter().rev().try_for_each(make_folder)
+}
+
 #[cfg(unix)]
 pub(crate) fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
     std::fs::set_permissions(path, std::os::unix::fs::PermissionsExt::from_mode(mode))
@@ -117,6 +123,16 @@ pub(crate) fn symlink(_: impl AsRef<Path>, _: impl AsRef<Path>) -> io::Result<()
 #[expect(clippy::disallowed_methods, reason = "makes a source")]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_folder_inherits_the_setgid_bit_of_the_volume() {
+        use std::os::unix::fs::PermissionsExt;
+        let work = tempfile::tempdir().unwrap();
+        set_mode(work.path(), 0o2777).unwrap();
+        make_folders(&work.path().join("plan/keep/")).unwrap();
+        let mode = |name| work.path().join(name).metadata().unwrap().permissions().mode() & 0o7777;
+        assert_eq!(["", "plan", "plan/keep"].map(mode), [0o2777, 0o755, 0o755]);
+    }
 
     #[test]
     fn nothing_outside_of_the_source_is_read() {

@@ -24,15 +24,22 @@ pub(super) async fn offer(
 ) -> Option<ColdCache> {
     let project = view.project(key.as_str());
     let (s3, export) = cold_cache::decide(key, project.as_deref(), purpose, settings, settings.clock.now())?;
+    let pod = view.pod(key);
+    // A pod that is still to come will have the credentials.
+    if !pod.as_deref().map_or(purpose == Purpose::Prewarm, |pod| cold_cache::has_credentials(pod, s3)) {
+        tracing::info!(project.key = key.as_str(), "no cold cache: the daemon was started without the bucket's key");
+        return None;
+    }
+    let cache = |exports| Some(ColdCache::new(s3, key, exports).for_pod(pod.as_deref()));
     if export != Export::IfGranted {
-        return Some(ColdCache::new(s3, key, export == Export::Yes));
+        return cache(export == Export::Yes);
     }
     let granted = tokio::time::timeout(BUDGET, writer.submit(key.as_str(), Operation::GrantExport, BUDGET)).await;
     let error = match granted {
-        Ok(Ok(outcome)) => return Some(ColdCache::new(s3, key, outcome == Outcome::Done)),
+        Ok(Ok(outcome)) => return cache(outcome == Outcome::Done),
         Ok(Err(error)) => error.to_string(),
         Err(late) => late.to_string(),
     };
     tracing::warn!(project.key = key.as_str(), error, "no export grant was stored, so this build only imports");
-    Some(ColdCache::new(s3, key, false))
+    cache(false)
 }

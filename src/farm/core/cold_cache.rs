@@ -8,11 +8,13 @@ pub mod signature;
 
 use bko_core::dns;
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use crate::api::{BuildProject, S3CachePolicy};
+use crate::cache_folder;
 use crate::config::S3;
 use crate::key::ProjectKey;
 use crate::settings::Settings;
@@ -93,6 +95,15 @@ pub fn decide<'a>(
     Some((s3, export))
 }
 
+/// Whether a pod was started with the bucket's credentials. A busy daemon keeps the environment that it began with.
+/// Where no Secret is named, daemons get theirs in a way that the farm cannot see.
+pub fn has_credentials(pod: &Pod, s3: &S3) -> bool {
+    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+    let mut secrets = containers.flat_map(|c| c.env_from.iter().flatten()).filter_map(|from| from.secret_ref.as_ref());
+    s3.creds_secret.is_empty()
+        || (secrets.any(|secret| secret.name == s3.creds_secret) && !cache_folder::lacks_bucket_key(pod))
+}
+
 /// Takes this interval's export, unless another build has it.
 pub fn grant(project: &mut BuildProject, settings: &Settings, now: Timestamp) -> bool {
     let due = settings.cold_cache.as_ref().is_some_and(|s3| is_due(project, s3, now));
@@ -119,6 +130,16 @@ impl ColdCache {
             name: key.to_string(),
             skip_export: !exports,
         }
+    }
+
+    /// The cache for this pod. On a volume with the setgid bit, the plain name may hold layers with that bit, from a
+    /// daemon that was not prepared. An import would bring them back, and each export would renew them.
+    #[must_use]
+    pub fn for_pod(mut self, pod: Option<&Pod>) -> Self {
+        if pod.is_some_and(cache_folder::has_setgid_volume) {
+            self.name.push_str(".2");
+        }
+        self
     }
 }
 

@@ -7,10 +7,13 @@ use bko_testkit::Cluster;
 use bko_testkit::server::{self, KEY, REPO, Server};
 use futures::future::try_join_all;
 use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::Pod;
 use kube::Api;
+use kube::api::{Patch, PatchParams};
 use serde_json::json;
 
-use crate::routes;
+use crate::routes::{self, POD};
+use crate::waiting::{until_object, until_true};
 
 pub(crate) async fn replicas_elect_one_exporter_and_forks_get_nothing(cluster: Arc<Cluster>) -> anyhow::Result<()> {
     let farm = routes::farm(&cluster, "bucket").await?;
@@ -30,6 +33,40 @@ pub(crate) async fn replicas_elect_one_exporter_and_forks_get_nothing(cluster: A
         let spec = json!(sets.get(&format!("buildkitd-{prefix}{KEY}")).await?.spec).to_string();
         let found = ["bucket-keys", "AWS_EC2_METADATA_DISABLED"].map(|word| spec.matches(word).count());
         ensure!(found == [2 * want, want], "{spec}");
+    }
+    Ok(())
+}
+
+/// Pods are played, so nothing dials anything.
+pub(crate) async fn a_route_names_the_cache_that_the_running_pod_can_use(cluster: Arc<Cluster>) -> anyhow::Result<()> {
+    let farm = routes::farm(&cluster, "late-bucket").await?;
+    let pods = Api::<Pod>::namespaced(cluster.client(), &farm.namespace);
+    let environment = async || {
+        let daemon = json!(pods.get(POD).await?.spec)["containers"][0].to_string();
+        anyhow::Ok(["bucket-keys", "AWS_EC2_METADATA_DISABLED"].map(|word| daemon.contains(word)))
+    };
+    let before = Server::start(&cluster, &farm.flags(&["--idle-seconds=1", "--adaptive-idle-max-seconds=0"])).await?;
+    let running = before.route(REPO).await?;
+    before.kill().await?;
+
+    let flags = farm.flags(&["--s3-bucket=cold", "--s3-creds-secret=bucket-keys", "--adaptive-idle-max-seconds=0"]);
+    let server = Server::start(&cluster, &flags).await?;
+    let early = server.route(REPO).await?;
+    ensure!(early.get("cache").is_none() && environment().await? == [false; 2], "{early}");
+    let status = server::status(&cluster, &farm.namespace, KEY).await.unwrap_or_default();
+    ensure!(status.last_cache_export_grant.is_none(), "{status:?}");
+
+    tokio::try_join!(server.complete(&running), server.complete(&early))?;
+    until_object(pods.clone(), POD, "gone", |pod| pod.is_none()).await?;
+    let first = server.route(REPO).await?;
+    ensure!(first["cache"]["name"] == KEY && first["cache"]["skipExport"] != true, "{first}");
+    ensure!(environment().await? == [true; 2]);
+
+    for (report, name) in [("setgid-volume\n", json!(format!("{KEY}.2"))), ("no-bucket-key\n", json!(null))] {
+        let mut status = json!(pods.get(POD).await?.status);
+        status["initContainerStatuses"][1]["state"] = json!({"terminated": {"exitCode": 0, "message": report}});
+        pods.patch_status(POD, &PatchParams::default(), &Patch::Merge(json!({"status": status}))).await?;
+        until_true(report, async || Ok(server.route(REPO).await?["cache"]["name"] == name)).await?;
     }
     Ok(())
 }

@@ -165,6 +165,11 @@ values:
     max: 65535
     default: 200
     description: Projects that one repository may have, and as many forks of pull requests at once; 0 for any number
+  projects.securityProfile:
+    type: enum
+    choices: [rootless, userns, privileged]
+    default: rootless
+    description: How the daemons of new projects and of their forks are confined; privileged is root on the node
   projects.defaults:
     type: list
     items: map

@@ -20,6 +20,7 @@ mod notify;
 pub mod provisioner;
 mod report;
 mod roll;
+mod safeguards;
 pub mod scale;
 pub mod seeds;
 mod snapshots;
@@ -125,6 +126,9 @@ pub enum ReconcileError {
     /// The daemon's client authority could not be made.
     #[error(transparent)]
     Trust(DeriveError),
+    /// The API server would not keep what confines the daemon. The status says so.
+    #[error("{0}")]
+    Unsafe(String),
     /// The status could not be written.
     #[error(transparent)]
     Status(#[from] WriteError),
@@ -136,7 +140,7 @@ impl ReconcileError {
         match self {
             Self::Object { source, .. } => is_conflict(source),
             Self::Overtaken(_) => true,
-            Self::Trust(_) | Self::Status(_) => false,
+            Self::Trust(_) | Self::Unsafe(_) | Self::Status(_) => false,
         }
     }
 }
@@ -145,6 +149,7 @@ impl ReconcileError {
 const CONCURRENCY: u16 = 48;
 const GOING_DOWN: usize = 32;
 const RETRY: Duration = Duration::from_secs(2);
+const RETRY_UNSAFE: Duration = Duration::from_secs(60);
 const STATUS_BUDGET: Duration = Duration::from_secs(30);
 
 impl Controller {
@@ -301,6 +306,9 @@ fn retry(project: Arc<BuildProject>, error: &ReconcileError, ctx: Arc<Controller
         // Somebody else wrote in between; the watch brings the newer copy.
         return Action::requeue(Duration::from_millis(100));
     }
+    if matches!(error, ReconcileError::Unsafe(_)) {
+        return Action::requeue(RETRY_UNSAFE);
+    }
     ctx.yield_slot(&project, error);
     ctx.metrics.reconcile_errors.inc();
     tracing::warn!(project.key = project.name_any(), %error, "reconcile failed, trying again");
@@ -339,6 +347,7 @@ impl Controller {
         if let (Step::Revive(_), Some(left)) = (step, self.stays_paused(valid, now)) {
             return Ok(Some(Scaled { replicas: 0, again: Some(left) }));
         }
+        self.try_safeguards(valid, step, &stateful_set).await?;
         if self.must_queue(valid, step).await? {
             return Ok(Some(Scaled::to(0)));
         }

@@ -80,7 +80,12 @@ fn the_reference_lists_every_field() {
 #[test]
 fn the_installer_writes_every_field() {
     // These are written only when set.
-    let set = ["registries.ownAuthority=a.test", "daemon.memorySettleSeconds=1", "daemon.volumeWaitSeconds=1"];
+    let set = [
+        "registries.ownAuthority=a.test",
+        "daemon.memorySettleSeconds=1",
+        "daemon.volumeWaitSeconds=1",
+        "projects.securityProfile=userns",
+    ];
     let rendered = embedded("dev", &set).unwrap();
     let file = |map| serde_json::from_str(object(&rendered, "ConfigMap", map)["data"][FILE].as_str().unwrap()).unwrap();
     let mut written = [SERVER_CONFIG_MAP, GATEWAY_CONFIG_MAP].map(|map| names(&file(map), "")).concat();

@@ -11,6 +11,7 @@ use bko_farm_core::key::ProjectKey;
 use bko_farm_core::lifecycle;
 use bko_farm_core::pass::Step;
 use bko_farm_core::queue::{self, Queue};
+use bko_farm_core::safeguards;
 use bko_farm_core::validate::{Valid, servable, validate};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use tokio::sync::SemaphorePermit;
@@ -131,7 +132,7 @@ impl Controller {
     /// The key of a project whose daemon should run.
     fn wanted(&self, project: &BuildProject) -> Option<ProjectKey> {
         let wanted = lifecycle::want(project, &self.settings, self.settings.clock.now()).replicas() > 0;
-        let valid = validate(project).ok()?;
+        let valid = validate(project).ok().filter(|_| safeguards::held(project).is_none())?;
         let wanted = wanted && self.stays_paused(&valid, self.settings.clock.now()).is_none();
         (wanted && servable(valid.spec.arch, &self.settings).is_ok()).then_some(valid.key)
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bko_core::certificate::derived::ClientPair;
 use bko_core::names::CONTROLLER_MANAGER;
-use bko_farm_core::api::{BuildProject, BuildProjectSpec, SecurityProfile};
+use bko_farm_core::api::{BuildProject, BuildProjectSpec};
 use bko_farm_core::clones::{self, Load};
 use bko_farm_core::cold_cache::{ColdCache, Purpose};
 use bko_farm_core::events::DaemonEvent;
@@ -290,7 +290,7 @@ impl Farm {
             restore_from_snapshot: None,
             fanout: 0,
             s3_cache_policy: seed.s3_cache.unwrap_or_default(),
-            security_profile: parent.map_or_else(SecurityProfile::default, |p| p.security_profile),
+            security_profile: parent.map_or(self.settings.security_profile, |p| p.security_profile),
             resources: parent.map_or(seed.resources, |p| p.resources.clone()),
         }
     }

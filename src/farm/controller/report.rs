@@ -88,11 +88,14 @@ impl Controller {
         invalid: &Invalid,
     ) -> Result<Action, ReconcileError> {
         let generation = project.metadata.generation.unwrap_or(0);
-        let before = project.status_or_default();
-        let report = Report::invalid(invalid, before.replicas, generation);
-        let moments = events::told_by(&before, &report);
+        let report = Report::invalid(invalid, project.status_or_default().replicas, generation);
+        self.report_refusal(project, report).await.map(|()| Action::await_change())
+    }
+
+    pub(super) async fn report_refusal(&self, project: &BuildProject, report: Report) -> Result<(), ReconcileError> {
+        let moments = events::told_by(&project.status_or_default(), &report);
         self.writer.submit(&project.name_any(), Operation::Report(Box::new(report)), STATUS_BUDGET).await?;
         moments.into_iter().for_each(|daemon_event| self.notifier.publish(project, daemon_event));
-        Ok(Action::await_change())
+        Ok(())
     }
 }

@@ -17,7 +17,7 @@ use bko_farm_core::build::{self, GATE_EPOCH, ROLL_HELD_SINCE, TEMPLATE_HASH, sta
 use bko_farm_core::roll::RollFacts;
 use bko_farm_core::status_ops::{Closing, Operation, Outcome};
 use bko_farm_core::validate::Valid;
-use bko_farm_core::{lifecycle, recycle};
+use bko_farm_core::{lifecycle, recycle, safeguards};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt;
 use tokio::time::{Instant, sleep};
@@ -338,7 +338,10 @@ impl Controller {
 fn set_replicas(live: &mut StatefulSet, desired: &StatefulSet, replicas: i32, epoch: i64) {
     let hash = desired.annotations().get(TEMPLATE_HASH).cloned().unwrap_or_default();
     let goes_on = replicas > 0 && live.spec.as_ref().and_then(|s| s.replicas).unwrap_or(1) > 0;
-    let outdated = !goes_on && live.annotations().get(TEMPLATE_HASH) != Some(&hash);
+    // The hash is that of the template as it was sent, not as it was stored.
+    let stored = live.spec.as_ref().map(|spec| &spec.template);
+    let is_weakened = stored.is_some_and(|stored| safeguards::lost_by_template(stored, stored).is_some());
+    let outdated = !goes_on && (is_weakened || live.annotations().get(TEMPLATE_HASH) != Some(&hash));
     if outdated {
         live.annotations_mut().insert(TEMPLATE_HASH.to_owned(), hash);
     }

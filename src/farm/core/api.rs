@@ -134,7 +134,7 @@ pub enum S3CachePolicy {
 }
 
 /// How a daemon is confined.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum SecurityProfile {
     /// An ordinary user with its own user namespace inside the container.

@@ -14,7 +14,7 @@ use kube_core::{Resource, ResourceExt};
 use crate::api::BuildProject;
 use crate::event_hints::{EventHints, waits_since};
 use crate::health::{self, DaemonFault, DaemonState, Evidence};
-use crate::{build, status};
+use crate::{build, safeguards, status};
 
 /// A fault by its reason, by the epoch of the gate, and by the pod: what was seen
 /// before a daemon went to zero, or of an earlier pod, says nothing of the next.
@@ -59,6 +59,15 @@ pub fn decide(observed: &Observed, unschedulable: Duration, now: Timestamp) -> S
 pub fn decide_with(observed: &Observed, unschedulable: Duration, volume_wait: Duration, now: Timestamp) -> Step {
     let (project, pod) = (&observed.project, observed.pod.as_deref());
     let gate = project.status.as_ref().map(|status| status.gate).unwrap_or_default();
+    let unsafe_by = |message: String| {
+        let fault =
+            DaemonFault { reason: safeguards::DROPPED, message, tolerate_for: Some(Duration::ZERO), heard: None };
+        Step::NoteFault((fault.reason, gate.epoch, None), fault)
+    };
+    let is_at_zero = observed.set.as_deref().is_none_or(|set| set.spec.as_ref().and_then(|s| s.replicas) == Some(0));
+    if let Some(why) = safeguards::held(project).filter(|_| is_at_zero) {
+        return unsafe_by(why.to_owned());
+    }
     if gate.closed {
         return Step::Wait("waiting for the daemon to come back from zero");
     }
@@ -72,6 +81,10 @@ pub fn decide_with(observed: &Observed, unschedulable: Duration, volume_wait: Du
     }
     if pod.is_some_and(|pod| owned_by_other_uid(pod, &set.metadata)) {
         return Step::Wait("waiting for the pod");
+    }
+    let stays = pod.filter(|pod| pod.metadata.deletion_timestamp.is_none());
+    if let Some(why) = stays.and_then(|pod| safeguards::lost_by_pod(pod, project.spec.security_profile)) {
+        return unsafe_by(why);
     }
     let evidence = Evidence {
         pod,

@@ -19,6 +19,7 @@ use bko_core::yaml;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use crate::api::SecurityProfile;
 use crate::scheduling::Scheduling;
 
 /// The ConfigMap of the roles controller and route.
@@ -106,7 +107,7 @@ groups! {
         #[serde(with = "duration")]
         cache_export_interval: Duration,
     }
-    Projects { idle_seconds: u32, max_per_repository: u16 }
+    Projects { idle_seconds: u32, max_per_repository: u16, security_profile: SecurityProfile }
     Forks { idle_seconds: u32, sandbox: Sandbox }
     Sandbox { runtime_class: String, image: String }
     AdaptiveIdle { max_seconds: u32 }

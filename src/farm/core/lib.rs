@@ -50,6 +50,7 @@ pub mod queue;
 pub mod recycle;
 pub mod roll;
 pub mod rootless_advice;
+pub mod safeguards;
 pub mod scheduling;
 pub mod settings;
 pub mod snapshot;

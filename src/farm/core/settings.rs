@@ -6,6 +6,7 @@ use std::time::Duration;
 use bko_core::arch::Arch;
 use bko_core::clock::Clock;
 
+use crate::api::SecurityProfile;
 pub use crate::config::CacheKind;
 use crate::config::{AutoGrow, CertsLayout, FarmConfig, Identity, Proxy, S3, Snapshots, Sweep};
 use crate::defaults::ProjectDefaults;
@@ -69,6 +70,8 @@ pub struct Settings {
     pub sweep: Sweep,
     /// Idle timeout stamped on new projects.
     pub idle: Duration,
+    /// Security profile stamped on new projects.
+    pub security_profile: SecurityProfile,
     /// What new projects begin with instead, by rules.
     pub project_defaults: ProjectDefaults,
     /// Secrets with which the images of daemons are pulled.
@@ -142,6 +145,7 @@ impl From<&FarmConfig> for Settings {
             auto_grow: config.auto_grow.clone(),
             sweep: config.sweep.clone(),
             idle: seconds(projects.idle_seconds),
+            security_profile: projects.security_profile,
             project_defaults: ProjectDefaults::default(),
             pull_secrets: config.image_pull_secrets.clone(),
             fork_idle: seconds(forks.idle_seconds),

@@ -135,9 +135,13 @@ impl Report {
 
     /// The report on a project that no daemon can be built from.
     pub fn invalid(invalid: &Invalid, replicas: i32, generation: i64) -> Self {
-        let message = invalid.to_string();
+        Self::refused("InvalidSpec", &invalid.to_string(), replicas, generation)
+    }
+
+    /// The report on a project whose daemon is not started, for this reason.
+    pub fn refused(reason: &'static str, message: &str, replicas: i32, generation: i64) -> Self {
         let conditions = [(READY, false), (PROGRESSING, false), (DEGRADED, true)];
-        let conditions = conditions.map(|(type_, holds)| verdict(type_, holds, "InvalidSpec", &message)).to_vec();
+        let conditions = conditions.map(|(type_, holds)| verdict(type_, holds, reason, message)).to_vec();
         Self { phase: Phase::Failed, replicas, endpoint: String::new(), generation, ticket: None, conditions }
     }
 

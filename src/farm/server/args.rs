@@ -8,6 +8,7 @@ use bko_core::arch::Arch;
 use bko_core::dns;
 use bko_core::names::{dns_label, domain_or_nothing};
 use bko_core::value::syntax::is_quantity;
+use bko_farm_core::api::SecurityProfile;
 use bko_farm_core::cold_cache;
 use bko_farm_core::config::{CacheKind, CertsLayout, DataPath, FarmConfig, SweepMode, help};
 use bko_farm_core::defaults::{DefaultsFault, ProjectDefaults};
@@ -138,6 +139,8 @@ pub struct FarmArgs {
     sweep_min_age: Option<Duration>,
     #[arg(long, value_name = "SECONDS", help = help("projects.idleSeconds"))]
     idle_seconds: Option<u32>,
+    #[arg(long, value_name = "PROFILE", help = help("projects.securityProfile"))]
+    default_security_profile: Option<SecurityProfile>,
     /// File of rules that say otherwise for some new projects, in YAML or JSON: tier, idleTimeoutSec, cacheVolumeGi,
     /// s3Cache and resources, by match.repo, match.name and match.arch
     #[arg(long, value_name = "FILE")]
@@ -315,6 +318,7 @@ impl FarmArgs {
         set(&mut config.sweep.every, &self.sweep_every);
         set(&mut config.sweep.min_age, &self.sweep_min_age);
         set(&mut config.projects.idle_seconds, &self.idle_seconds);
+        set(&mut config.projects.security_profile, &self.default_security_profile);
         set(&mut config.forks.idle_seconds, &self.fork_idle_seconds);
         set(&mut config.adaptive_idle.max_seconds, &self.adaptive_idle_max_seconds);
         set(&mut config.unused_entry_seconds, &self.unused_entry_seconds);

@@ -17,6 +17,7 @@ mod model_conformance;
 mod projects;
 mod queue;
 mod routes;
+mod safeguards;
 mod scale;
 mod service_accounts;
 mod timers;
@@ -217,6 +218,8 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(view::a_project_tells_what_its_daemon_does_until_it_is_at_zero).guard(),
         test!(view::what_builds_told_is_written_once_each),
         test!(view::a_companion_that_does_not_answer_is_no_reason_to_wait),
+        test!(safeguards::a_daemon_that_would_lose_its_user_namespace_stays_at_zero),
+        test!(safeguards::a_pod_that_has_lost_its_user_namespace_gets_no_build),
         test!(cold_cache::a_route_names_the_cache_that_the_running_pod_can_use),
         test!(cold_cache::replicas_elect_one_exporter_and_forks_get_nothing).guard(),
         test!(installer::a_load_balancer_is_waited_for_as_long_as_it_is_set),

@@ -22,6 +22,7 @@ use super::{UNTRUSTED, labels};
 use crate::api::Tier;
 use crate::cache_folder::{self, Preparation};
 use crate::cold_cache::{self, NO_METADATA};
+use crate::safeguards;
 use crate::settings::{CacheKind, Settings};
 use crate::validate::Valid;
 pub use companion::{COMPANION, COMPANION_PORT};
@@ -71,7 +72,7 @@ pub fn template(project: &Valid<'_>, settings: &Settings, base: &Base, room: Roo
     // The sidecar comes first: it copies its executable for the daemon's probe while the cache is prepared.
     let sidecar = companion.map(|image| companion::container(image, confinement, &told));
     let init_containers = sidecar.into_iter().chain([prepare_cache(&daemon, confinement, base)]).collect();
-    PodTemplateSpec {
+    let mut template = PodTemplateSpec {
         metadata: Some(ObjectMeta {
             labels: Some(labels),
             annotations: Some(annotations(toml, settings)),
@@ -94,7 +95,9 @@ pub fn template(project: &Valid<'_>, settings: &Settings, base: &Base, room: Roo
             security_context: Some(confinement.pod_security()),
             ..PodSpec::default()
         }),
-    }
+    };
+    safeguards::note(&mut template);
+    template
 }
 
 fn annotations(toml: String, settings: &Settings) -> BTreeMap<String, String> {

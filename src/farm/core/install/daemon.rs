@@ -7,7 +7,7 @@ use bko_core::preflight::pods::{self, DryRunPod, PodClass};
 use k8s_openapi::api::core::v1::PodTemplateSpec;
 
 use super::{admission, check};
-use crate::api::{BuildProject, BuildProjectSpec, SecurityProfile};
+use crate::api::{BuildProject, BuildProjectSpec};
 use crate::build::config::Base;
 use crate::build::{build, pod};
 use crate::config::{FarmConfig, SERVER_CONFIG_MAP};
@@ -37,7 +37,7 @@ fn trial(settings: &Settings, what: &str, key: &str) -> Option<DryRunPod> {
         "key": key,
         "arch": Arch::Amd64,
         "cacheVolumeGi": settings.cache_volume_gi,
-        "securityProfile": SecurityProfile::default(),
+        "securityProfile": settings.security_profile,
     }))
     .ok()?;
     let project = BuildProject::new(key, spec);

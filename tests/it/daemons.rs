@@ -217,3 +217,12 @@ fn a_disruption_budget_selects_its_daemon_by_one_label() {
     let key = template.metadata.unwrap().labels.unwrap().remove_entry(PROJECT_KEY).unwrap();
     assert_eq!(selected, [key].into());
 }
+
+#[test]
+fn every_unconfined_container_says_so_in_the_annotation_of_kubernetes_1_29_too() {
+    let annotation = |name: &str| format!("container.apparmor.security.beta.kubernetes.io/{name}: unconfined");
+    let rootless = render(CANONICAL);
+    assert!(rootless.contains(&annotation("buildkitd")) && rootless.contains(&annotation("prepare-cache")));
+    assert_eq!(rootless.matches("appArmorProfile").count(), 2);
+    assert!(!render(&CANONICAL.replace("arch: amd64", "arch: amd64, securityProfile: userns")).contains("apparmor"));
+}

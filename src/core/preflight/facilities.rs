@@ -11,7 +11,8 @@ use crate::manifest::Rendered;
 /// Native sidecars are on by default from here on.
 const OLDEST: u32 = 29;
 
-/// The newest that the tests run against.
+/// The versions that the tests run against.
+const USUAL: u32 = 34;
 const NEWEST: u32 = 36;
 
 /// Findings about the answer of `/version`.
@@ -41,9 +42,12 @@ pub fn version_for(answer: &Value, families: &[&Family]) -> Finding {
             format!("the API server is {git}; this needs 1.{OLDEST} or later, for native sidecars"),
             "upgrade the cluster",
         ),
-        (Some(1), Some(minor)) if minor <= NEWEST => Check::SERVER_VERSION.ok(git),
+        (Some(1), Some(USUAL | NEWEST)) => Check::SERVER_VERSION.ok(git),
+        (Some(1), Some(minor)) if minor < NEWEST => {
+            Check::SERVER_VERSION.ok(format!("{git}; supported, but tested only with 1.{USUAL} and 1.{NEWEST}"))
+        }
         _ => Check::SERVER_VERSION.warn(
-            format!("the API server is {git}; this is tested with 1.{OLDEST} to 1.{NEWEST}"),
+            format!("the API server is {git}; this is tested with 1.{USUAL} and 1.{NEWEST}"),
             "look for a newer bko-install, and try on a cluster that may break",
         ),
     }
@@ -159,6 +163,14 @@ mod tests {
         ] {
             assert_eq!(version(&json!({"major": major, "minor": minor})).verdict, verdict, "{major}.{minor}");
         }
+    }
+
+    #[test]
+    fn only_the_versions_that_are_tested_are_called_so() {
+        let said = |minor| version(&json!({"major": "1", "minor": minor, "gitVersion": "v"})).message;
+        assert_eq!((said("34"), said("36")), ("v".to_owned(), "v".to_owned()));
+        assert_eq!(said("29"), "v; supported, but tested only with 1.34 and 1.36");
+        assert_eq!(said("37"), "the API server is v; this is tested with 1.34 and 1.36");
     }
 
     #[test]

@@ -43,6 +43,12 @@ pub const CONFIG_ANNOTATION: &str = "buildkit-operator.socialgouv.github.io/buil
 /// Annotation that carries authorities of registries in the same way.
 pub const REGISTRY_CA_ANNOTATION: &str = "buildkit-operator.socialgouv.github.io/registry-ca.pem";
 
+/// Prefix of the annotation for a container's AppArmor profile. Kubernetes 1.29 drops the field, and knows only this.
+const APP_ARMOR: &str = "container.apparmor.security.beta.kubernetes.io";
+
+/// Name of the daemon's container.
+const DAEMON: &str = "buildkitd";
+
 /// Where the daemon looks for authorities beside its own file of the public
 /// ones: where distributions have them, and where ours are mounted.
 const CERTIFICATE_DIRS: &str = "/etc/ssl/certs:/etc/buildkit";
@@ -75,7 +81,7 @@ pub fn template(project: &Valid<'_>, settings: &Settings, base: &Base, room: Roo
     let mut template = PodTemplateSpec {
         metadata: Some(ObjectMeta {
             labels: Some(labels),
-            annotations: Some(annotations(toml, settings)),
+            annotations: Some(annotations(toml, settings, confinement)),
             ..ObjectMeta::default()
         }),
         spec: Some(PodSpec {
@@ -100,10 +106,14 @@ pub fn template(project: &Valid<'_>, settings: &Settings, base: &Base, room: Roo
     template
 }
 
-fn annotations(toml: String, settings: &Settings) -> BTreeMap<String, String> {
+fn annotations(toml: String, settings: &Settings, confinement: Confinement<'_>) -> BTreeMap<String, String> {
     let mut annotations = BTreeMap::from([(CONFIG_ANNOTATION.to_owned(), toml)]);
     if !settings.registry_ca.is_empty() {
         annotations.insert(REGISTRY_CA_ANNOTATION.to_owned(), settings.registry_ca.clone());
+    }
+    if confinement.container_security().app_armor_profile.is_some() {
+        let containers = [DAEMON, cache_folder::CONTAINER];
+        annotations.extend(containers.map(|name| (format!("{APP_ARMOR}/{name}"), "unconfined".to_owned())));
     }
     annotations
 }
@@ -140,7 +150,7 @@ fn daemon(project: &Valid<'_>, settings: &Settings, confinement: Confinement<'_>
     let bucket = bucket_credentials(project, settings);
     let no_metadata = bucket.as_ref().map(|_| variable(NO_METADATA.0, NO_METADATA.1));
     Container {
-        name: "buildkitd".to_owned(),
+        name: DAEMON.to_owned(),
         image: Some(confinement.image(settings)),
         args: Some(arguments(settings.port).into_iter().chain(confinement.arguments()).collect()),
         env: Some(variables(settings).into_iter().chain(no_metadata).collect()),

@@ -50,6 +50,12 @@ pub(super) fn effect(mutation: &Mutation) -> (CheckStatus, &'static str) {
     let ends = |end: &str| path.ends_with(end);
     let companion = path.contains("[companion]");
     let got = mutation.got.as_ref();
+    if ends(".appArmorProfile") && got.is_none() {
+        return (CheckStatus::Ok, "Kubernetes 1.29 drops the field, and reads the annotation that says the same");
+    }
+    if ends(".hostUsers") && got.is_none() {
+        return (CheckStatus::Fail, "projects.securityProfile userns needs Kubernetes 1.33: no daemon will be started");
+    }
     if companion && path.contains(".securityContext") {
         return (CheckStatus::Warn, "the companion may not read the daemon's files any more");
     }
@@ -204,6 +210,16 @@ mod tests {
             assert!(found[0].path.ends_with(path), "{found:?}");
             assert_eq!(effect(&found[0]).0, verdict, "{found:?}");
         }
+    }
+
+    #[test]
+    fn of_the_fields_that_an_old_api_server_drops_only_host_users_matters() {
+        let mut sent = sent();
+        sent["spec"]["containers"][0]["securityContext"]["appArmorProfile"] = json!({"type": "Unconfined"});
+        let verdicts = |sent: &Value| mutations(sent, &untouched()).iter().map(|m| effect(m).0).max();
+        assert_eq!(verdicts(&sent), Some(CheckStatus::Ok));
+        sent["spec"]["hostUsers"] = false.into();
+        assert_eq!(verdicts(&sent), Some(CheckStatus::Fail));
     }
 
     #[test]

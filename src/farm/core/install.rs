@@ -8,6 +8,7 @@ pub mod check;
 pub mod daemon;
 pub mod dns;
 mod helm_values;
+mod nodes;
 mod policies;
 pub mod preflight;
 mod providers;

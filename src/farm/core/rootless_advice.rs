@@ -2,33 +2,40 @@
 //! output. Pure.
 
 /// What a daemon says, and what to do about it.
-const KNOBS: [(&[&str], &str); 6] = [
-    (
-        &["newuidmap", "uid_map failed: Operation not permitted"],
-        "newuidmap may not raise its privileges: allow privilege escalation to daemons (no policy may force \
-         allowPrivilegeEscalation: false, and /usr/bin/newuidmap of the image must be setuid)",
-    ),
+const KNOBS: [(&[&str], &str); 9] = [
+    (&["newuidmap", "uid_map failed: Operation not permitted"], NO_ESCALATION),
+    (&["newuidmap", "Could not set caps"], NO_CAPABILITIES),
+    (&["newuidmap: operation not permitted"], NO_CAPABILITIES),
     (&["newuidmap", "executable file not found"], "the image has no newuidmap: use one whose tag ends in -rootless"),
     (
         &["no subuid ranges found"],
         "the image has no subordinate ids for this user: use one whose tag ends in -rootless, which runs as 1000",
     ),
-    (
-        &["/proc/self/exe", "operation not permitted"],
-        "the node lets no ordinary user make user namespaces: sysctl -w \
-         kernel.apparmor_restrict_unprivileged_userns=0 (Ubuntu 23.10 and later), or \
-         kernel.unprivileged_userns_clone=1 (Debian), or use securityProfile: userns",
-    ),
+    (&["/proc/self/exe", "operation not permitted"], RESTRICTED),
+    (&["/proc/self/exe", "permission denied"], RESTRICTED),
     (
         &["/proc/self/exe", "no space left on device"],
-        "the node allows no user namespaces: sysctl -w user.max_user_namespaces=28633",
+        "the node allows no user namespaces: set the sysctl user.max_user_namespaces=28633 in the configuration of its \
+         node pool (Bottlerocket: settings.kernel.sysctl); where that is impossible, as in EKS Auto Mode, use other \
+         nodes, or securityProfile: privileged (projects.securityProfile for new projects)",
     ),
     (
         &["failed to share mount point"],
         "AppArmor or seccomp forbids mounts to the daemon: the node must let pods be Unconfined, or use \
-         securityProfile: userns",
+         securityProfile: userns (Kubernetes 1.33 or later)",
     ),
 ];
+
+const NO_ESCALATION: &str = "newuidmap may not raise its privileges: allow privilege escalation to daemons (no policy \
+    may force allowPrivilegeEscalation: false, and /usr/bin/newuidmap of the image must be setuid)";
+
+const NO_CAPABILITIES: &str = "newuidmap does not get the capabilities SETUID and SETGID: no policy may drop them or \
+    force allowPrivilegeEscalation: false; where the cluster does not allow that, as GKE Autopilot may not, use other \
+    nodes";
+
+const RESTRICTED: &str = "the node lets no ordinary user make user namespaces: set the sysctl \
+    kernel.apparmor_restrict_unprivileged_userns=0 (Ubuntu 23.10 and later) or kernel.unprivileged_userns_clone=1 \
+    (Debian) in the configuration of its node pool, or use securityProfile: userns (Kubernetes 1.33 or later)";
 
 /// What to change so that a daemon that ended with these words starts.
 pub fn advice(words: &str) -> Option<&'static str> {
@@ -68,6 +75,13 @@ mod tests {
                  device",
                 "user.max_user_namespaces",
             ),
+            (
+                "[rootlesskit:parent] error: failed to start the child: fork/exec /proc/self/exe: permission denied",
+                "apparmor_restrict_unprivileged_userns",
+            ),
+            ("failed to setup UID/GID map: newuidmap 9 [0 1000 1] failed: newuidmap: Could not set caps", "SETUID"),
+            ("newuidmap 9 [0 1000 1] failed: : fork/exec /usr/bin/newuidmap: operation not permitted", "SETUID"),
+            ("fork/exec /proc/self/exe: no space left on device", "projects.securityProfile"),
             ("[rootlesskit:child ] error: failed to share mount point: /: permission denied", "AppArmor"),
         ] {
             assert!(advice(words).is_some_and(|advice| advice.contains(named)), "{words}");

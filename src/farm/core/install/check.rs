@@ -14,6 +14,8 @@ pub const RUNTIME_CLASS: Check = Check::new(60, "runtime-class");
 pub const POD_SECURITY: Check = Check::new(110, "pod-security");
 /// Whether it takes a daemon's pod, and as it is.
 pub const DAEMON_PODS: Check = Check::new(130, "daemon-pods");
+/// Whether the security profile of new projects suits the nodes.
+pub const SECURITY_PROFILE: Check = Check::new(135, "security-profile");
 /// Whether the routing API is open to everybody.
 pub const ACCESS: Check = Check::new(150, "access");
 /// Whether an identity provider trusts more than its owner may think.

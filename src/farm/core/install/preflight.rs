@@ -7,12 +7,15 @@ use bko_core::preflight::{Finding, namespaces};
 use serde_json::Value;
 
 use super::storage::{self, CacheStorage};
-use super::{admission, check, daemon, risks};
+use super::{admission, check, daemon, nodes, risks};
 use crate::names::GROUP;
 use crate::settings::Settings;
 
 /// The routing API's Service, as the API server's proxy names it.
 pub const ROUTE_SERVICE: &str = "http:buildkit-operator-buildd:http";
+
+/// The check `nodes` asks for the right to list them, and says when it is missing.
+const NODES: &str = "/api/v1/nodes";
 
 /// Group and plural of a cluster-wide resource in version `v1`.
 #[derive(Clone, Copy)]
@@ -52,7 +55,7 @@ pub(super) fn requirements(rendered: &Rendered) -> Requirements {
     });
     let Some(settings) = daemon::settings(rendered) else { return needs };
     needs.pods = daemon::trials(&settings);
-    needs.lists.insert(projects(&settings));
+    needs.lists.extend([projects(&settings), NODES.to_owned()]);
     needs.kubelets.push(|rendered, observed| memory_limits(rendered, observed).is_some());
     if CacheStorage::of(&settings) != CacheStorage::Ephemeral {
         needs.lists.extend([STORAGE.path(), SNAPSHOT.path()]);
@@ -67,6 +70,10 @@ pub(super) fn check(rendered: &Rendered, observed: &Observed) -> Vec<Finding> {
     findings.extend(risks::access(rendered));
     findings.extend(super::policies::findings(rendered));
     findings.extend(super::providers::findings(rendered));
+    findings.extend(match observed.list(NODES) {
+        Listed::Items(live) => nodes::security_profile(&settings, live),
+        Listed::Forbidden | Listed::Unserved => nodes::security_profile(&settings, &[]),
+    });
     findings.extend(settings.sandbox.as_ref().map(|sandbox| match observed.list(&RUNTIME.path()) {
         Listed::Items(live) => {
             admission::runtime_class(&sandbox.runtime_class, &with_ours(live, rendered, "RuntimeClass"))

@@ -69,7 +69,12 @@ impl Caches {
         let parsed = Base::parse(text, data.get("gc").map(String::as_str));
         let mut base = self.base.lock().unwrap_or_else(PoisonError::into_inner);
         match parsed {
-            Ok(new) => *base = (new, None),
+            Ok(new) => {
+                if let Some(warning) = new.warning() {
+                    tracing::warn!(object.kind = "ConfigMap", object.name = name, "{warning}");
+                }
+                *base = (new, None);
+            }
             Err(error) => {
                 tracing::error!(object.kind = "ConfigMap", object.name = name, %error, "keeping the last configuration");
                 base.1 = Some(error);

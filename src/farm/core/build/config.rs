@@ -15,6 +15,7 @@ const REPLACED: [&str; 4] = ["gckeepstorage", "reservedSpace", "maxUsedSpace", "
 pub struct Base {
     table: Table,
     keep_gc: bool,
+    history_raised: bool,
 }
 
 /// Why a user's configuration cannot be the base.
@@ -38,7 +39,7 @@ impl Base {
     /// # Errors
     /// See [`BaseError`].
     pub fn parse(text: &str, gc: Option<&str>) -> Result<Self, BaseError> {
-        let table: Table =
+        let mut table: Table =
             text.parse().map_err(|e: toml::de::Error| BaseError::Toml(e.to_string().trim().replace('\n', " ")))?;
         if let Some(worker) = table.get("worker") {
             let worker = worker.as_table().ok_or(BaseError::NotATable("worker"))?;
@@ -46,11 +47,20 @@ impl Base {
                 return Err(BaseError::NotATable("worker.oci"));
             }
         }
+        let history_raised = raise_history(&mut table);
         match gc.map(str::trim) {
-            None | Some("") => Ok(Self { table, keep_gc: false }),
-            Some("keep") => Ok(Self { table, keep_gc: true }),
+            None | Some("") => Ok(Self { table, keep_gc: false, history_raised }),
+            Some("keep") => Ok(Self { table, keep_gc: true, history_raised }),
             Some(other) => Err(BaseError::Gc(other.to_owned())),
         }
+    }
+
+    /// What was changed in the user's configuration, if the user should hear of it.
+    pub fn warning(&self) -> Option<&'static str> {
+        self.history_raised.then_some(
+            "buildkitd.toml: history.maxEntries is raised to 1: without a history BuildKit does not tell of running \
+             builds, and they would be cut",
+        )
     }
 
     /// This configuration with the bundled mirror, if there is one, ahead of the user's own mirrors.
@@ -107,6 +117,19 @@ impl Base {
         let allowed = self.table.get("insecure-entitlements").and_then(Value::as_array);
         allowed.is_some_and(|allowed| allowed.iter().any(|right| right.as_str() == Some("network.host")))
     }
+}
+
+/// Raises `history.maxEntries` to 1, and returns whether it was less. BuildKit reads these names in any case.
+fn raise_history(table: &mut Table) -> bool {
+    let mut raised = false;
+    for (_, history) in table.iter_mut().filter(|(name, _)| name.eq_ignore_ascii_case("history")) {
+        for (name, entries) in history.as_table_mut().into_iter().flatten() {
+            if name.eq_ignore_ascii_case("maxEntries") && entries.as_integer().is_some_and(|entries| entries < 1) {
+                (*entries, raised) = (Value::Integer(1), true);
+            }
+        }
+    }
+    raised
 }
 
 /// The snapshotters that BuildKit picks by itself, except `native`. That one copies every layer,
@@ -202,6 +225,22 @@ debug = true
             parse("registry.'a:5000'.ca = ['/own', '/farm']\nregistry.b.ca = ['/farm']")
         );
         assert_eq!(Base::default().with_authority(&[], "/farm"), Base::default());
+    }
+
+    #[test]
+    fn no_configuration_switches_the_history_off() {
+        for (text, rendered, warns) in [
+            ("[history]\nmaxEntries = 0", "maxEntries = 1", true),
+            ("history.maxEntries = -1", "maxEntries = 1", true),
+            ("History = { maxentries = 0 }", "maxentries = 1", true),
+            ("[history]\nmaxEntries = 7\nmaxAge = 0", "maxAge = 0\nmaxEntries = 7", false),
+        ] {
+            for gc in [None, Some("keep")] {
+                let base = Base::parse(text, gc).unwrap();
+                assert!(buildkitd_toml(&base, volume(1)).contains(rendered), "{text}");
+                assert_eq!(base.warning().is_some(), warns, "{text}");
+            }
+        }
     }
 
     #[test]

@@ -31,6 +31,9 @@ pub(super) async fn common(
         }
         None => Base::default(),
     };
+    if let Some(warning) = base.warning() {
+        tracing::warn!("--buildkitd-config: {warning}");
+    }
     let user = User { uid, name: user_name(uid) };
     let programs = find_programs(args, layout, &user, progress).await?;
     let beside = programs.buildkitd.parent().map(Path::to_owned);

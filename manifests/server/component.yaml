@@ -223,13 +223,13 @@ values:
     min: 1
     max: 3600
     default: 30
-    description: Seconds that a daemon's volume may take to be made, attached or mounted before routes are told, from 1 to 3600
+    description: Seconds that a daemon's volume may take to be mounted before routes are told, from 1 to 3600; three times as long to be made, detached or attached
   daemon.unschedulableWaitSeconds:
     type: int
     min: 0
     max: 3600
     default: 8
-    description: Seconds that a daemon which no node could ever take waits before routes are told, unless an autoscaler makes a node
+    description: Seconds that a daemon which no node could ever take waits before routes are told, once an autoscaler has declined it; four times as long while none has spoken
   forks.idleSeconds:
     type: int
     min: 0

@@ -42,6 +42,8 @@ enum Kind {
     ScalingUp,
     AttachFailed,
     MountFailed,
+    NotScalingUp,
+    Attached,
 }
 
 impl EventHint {
@@ -57,6 +59,8 @@ impl EventHint {
             // The cluster autoscaler, and Karpenter.
             ("Pod", "TriggeredScaleUp" | "Nominated") => (Kind::ScalingUp, name.strip_suffix("-0")?),
             ("Pod", "FailedAttachVolume") => (Kind::AttachFailed, name.strip_suffix("-0")?),
+            ("Pod", "NotTriggerScaleUp") => (Kind::NotScalingUp, name.strip_suffix("-0")?),
+            ("Pod", "SuccessfulAttachVolume") => (Kind::Attached, name.strip_suffix("-0")?),
             ("Pod", "FailedMount") => (Kind::MountFailed, name.strip_suffix("-0")?),
             _ => return None,
         };
@@ -73,7 +77,7 @@ impl EventHint {
 
 /// The newest of each kind about one daemon.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct EventHints([Option<EventHint>; 5]);
+pub struct EventHints([Option<EventHint>; 7]);
 
 impl EventHints {
     /// Stores a sign, unless a newer one is known. Returns whether it was stored.
@@ -107,9 +111,15 @@ impl EventHints {
         self.current(Kind::ScalingUp, pod, now).is_some()
     }
 
-    /// Why the volume of a pod is not attached to its node.
+    /// Whether an autoscaler has looked at a pod, and can make no node for it.
+    pub fn not_scaling_up(&self, pod: &ObjectMeta, now: Timestamp) -> bool {
+        self.current(Kind::NotScalingUp, pod, now).is_some()
+    }
+
+    /// Why the volume of a pod is not attached to its node, unless it has been since.
     pub fn attach_failed(&self, pod: &ObjectMeta, now: Timestamp) -> Option<&EventHint> {
-        self.current(Kind::AttachFailed, pod, now)
+        let attached = self.current(Kind::Attached, pod, now);
+        self.current(Kind::AttachFailed, pod, now).filter(|failed| attached.is_none_or(|done| done.at < failed.at))
     }
 
     /// Why a volume of a pod is not mounted.

@@ -75,6 +75,11 @@ impl DaemonFault {
 const SHORT: Duration = Duration::from_secs(5);
 /// For a volume that is being made, unless `daemon.volumeWaitSeconds` says otherwise.
 pub const PROVISIONING: Duration = Duration::from_secs(30);
+/// A storage driver retries by itself, and a cloud takes a minute to move a disk. So what waits for a driver gets
+/// this many times the wait for a volume.
+const DRIVER_WAITS: u32 = 3;
+/// An autoscaler looks every 10 s. Until one has spoken, a pod gets this many times the wait for a node.
+const AUTOSCALER_WAITS: u32 = 4;
 /// Controllers repeat a lasting failure within this time: they check a claim every 15 s.
 const SAID_AGAIN: Duration = Duration::from_secs(30);
 /// A pod that failed is made anew by its controller.
@@ -149,10 +154,10 @@ fn unmounted(pod: &Pod, seen: Evidence<'_>, now: Timestamp) -> Option<DaemonFaul
     let stands = |c: &PodCondition| c.type_ == "PodReadyToStartContainers" && c.status == "True";
     let waits = status.phase.as_deref() == Some("Pending") && !status.conditions.iter().flatten().any(stands);
     pod.spec.as_ref()?.node_name.as_ref().filter(|_| waits)?;
-    let (about, hints) = (&pod.metadata, seen.hints);
+    let (about, hints, driver_wait) = (&pod.metadata, seen.hints, seen.volume_wait * DRIVER_WAITS);
     let (sign, reason, tolerate_for) = match (hints.attach_failed(about, now), hints.mount_failed(about, now)) {
-        (Some(sign), _) if sign.message.contains("Multi-Attach") => (sign, "WaitingForDetach", SHORT),
-        (Some(sign), _) => (sign, "VolumeNotAttached", seen.volume_wait),
+        (Some(sign), _) if sign.message.contains("Multi-Attach") => (sign, "WaitingForDetach", driver_wait),
+        (Some(sign), _) => (sign, "VolumeNotAttached", driver_wait),
         (None, Some(sign)) => (sign, "VolumeNotMounted", seen.volume_wait),
         (None, None) => return None,
     };
@@ -179,7 +184,8 @@ fn unscheduled(pod: &Pod, seen: Evidence<'_>, now: Timestamp) -> Option<DaemonFa
     let about_volumes = refused.as_deref().map(|m| m.contains("PersistentVolumeClaim") || m.contains("storageclass"));
     let claim = seen.claim.and_then(|claim| seen.hints.claim_failed(claim, now));
     if let Some(sign) = claim.filter(|_| about_volumes != Some(false)) {
-        return Some(told("VolumeNotBound", sign, SHORT));
+        let tolerate_for = if has_no_driver(sign) { SHORT } else { seen.volume_wait * DRIVER_WAITS };
+        return Some(told("VolumeNotBound", sign, tolerate_for));
     }
     let message = refused?;
     if about_volumes == Some(true) {
@@ -192,18 +198,27 @@ fn unscheduled(pod: &Pod, seen: Evidence<'_>, now: Timestamp) -> Option<DaemonFa
         return Some(DaemonFault {
             reason: "VolumeNotBound",
             message,
-            tolerate_for: Some(seen.volume_wait),
+            tolerate_for: Some(seen.volume_wait * DRIVER_WAITS),
             heard: None,
         });
     }
     // Resources that other pods use may become free at any time.
     let never = unplaced::is_hopeless(&message) && !seen.hints.scaling_up(&pod.metadata, now);
+    let waits = if seen.hints.not_scaling_up(&pod.metadata, now) { 1 } else { AUTOSCALER_WAITS };
     Some(DaemonFault {
         reason: "Unschedulable",
         message,
-        tolerate_for: never.then_some(seen.unschedulable),
+        tolerate_for: never.then_some(seen.unschedulable * waits),
         heard: None,
     })
+}
+
+/// Whether the claim's failure is that nobody would make its volume.
+fn has_no_driver(sign: &EventHint) -> bool {
+    let says = |words| sign.message.contains(words);
+    (sign.message.starts_with("storageclass") && says("not found"))
+        || says("no storage class is set")
+        || says("no volume plugin matched")
 }
 
 fn container_fault(container: &ContainerStatus) -> Option<DaemonFault> {
@@ -350,18 +365,23 @@ mod tests {
     }
 
     fn hints(slot: &str, message: &str, at: &str) -> EventHints {
+        also(EventHints::default(), slot, message, at)
+    }
+
+    fn also(mut hints: EventHints, slot: &str, message: &str, at: &str) -> EventHints {
         let (kind, name, reason) = match slot {
             "create" => ("StatefulSet", "buildkitd-p1", "FailedCreate"),
             "attach" => ("Pod", "buildkitd-p1-0", "FailedAttachVolume"),
             "mount" => ("Pod", "buildkitd-p1-0", "FailedMount"),
             "claim" => ("PersistentVolumeClaim", "cache-buildkitd-p1-0", "ProvisioningFailed"),
+            "attached" => ("Pod", "buildkitd-p1-0", "SuccessfulAttachVolume"),
+            "declined" => ("Pod", "buildkitd-p1-0", "NotTriggerScaleUp"),
             _ => ("Pod", "buildkitd-p1-0", "TriggeredScaleUp"),
         };
         let event = json!({"metadata": {"name": "e"}, "reason": reason, "message": message, "lastTimestamp": at,
             "involvedObject": {"kind": kind, "name": name}});
         let (key, sign) = EventHint::read(&serde_json::from_value(event).unwrap()).unwrap();
         assert_eq!(key, "p1");
-        let mut hints = EventHints::default();
         hints.note(sign);
         hints
     }
@@ -403,6 +423,8 @@ mod tests {
         let old = hints("create", "exceeded quota", "2025-12-31T23:00:00Z");
         let claim = hints("claim", "storageclass \"x\" not found", "2026-01-01T00:09:00Z");
         let autoscaler = hints("up", "pod triggered scale-up", "2026-01-01T00:09:00Z");
+        let declined = hints("declined", "pod didn't trigger scale-up", "2026-01-01T00:09:00Z");
+        let slow = hints("claim", "failed to provision volume: DeadlineExceeded", "2026-01-01T00:09:00Z");
         let secs = |n| Some(Some(Duration::from_secs(n)));
         for (name, pod, hints, reason, tolerate_for) in [
             ("no pod, no word", None, &none, "", None),
@@ -450,10 +472,12 @@ mod tests {
             ("was killed in its work", Some(waiting("CrashLoopBackOff", "", long)), &none, "CrashLooping", Some(None)),
             ("evicted", Some(pod(json!({"phase": "Failed", "message": "low on disk"}))), &none, "PodFailed", secs(8)),
             ("nodes are full", Some(unscheduled(full)), &none, "Unschedulable", Some(None)),
-            ("no node", Some(unscheduled(nodes)), &none, "Unschedulable", secs(8)),
+            ("no node", Some(unscheduled(nodes)), &none, "Unschedulable", secs(32)),
+            ("no node, says the autoscaler", Some(unscheduled(nodes)), &declined, "Unschedulable", secs(8)),
             ("a node is being made", Some(unscheduled(nodes)), &autoscaler, "Unschedulable", Some(None)),
-            ("no node, and an old word of a claim", Some(unscheduled(nodes)), &claim, "Unschedulable", secs(8)),
-            ("volume being made", Some(unscheduled(immediate)), &none, "VolumeNotBound", Some(Some(VOLUME_WAIT))),
+            ("no node, and an old word of a claim", Some(unscheduled(nodes)), &claim, "Unschedulable", secs(32)),
+            ("volume being made", Some(unscheduled(immediate)), &none, "VolumeNotBound", secs(123)),
+            ("the driver tries again", Some(unscheduled(immediate)), &slow, "VolumeNotBound", secs(123)),
             ("no such class", Some(unscheduled(immediate)), &claim, "VolumeNotBound", secs(5)),
             (
                 "no such class, not looked at yet",
@@ -533,10 +557,13 @@ mod tests {
         let (other, secret) = (hints("attach", full, "2026-01-01T00:09:00Z"), "secret \"certs\" not found");
         let before = hints("attach", held, "2025-12-31T23:59:00Z");
         let mount = hints("mount", secret, "2026-01-01T00:09:00Z");
+        let since = |at| also(multi.clone(), "attached", "AttachVolume.Attach succeeded", at);
         let sandbox = json!([{"type": "PodReadyToStartContainers", "status": "True"}]);
         for (name, conditions, hints, reason, tolerate_for) in [
-            ("held by another node", json!([]), &multi, "WaitingForDetach", Some(SHORT)),
-            ("no more volumes on this node", json!([]), &other, "VolumeNotAttached", Some(VOLUME_WAIT)),
+            ("held by another node", json!([]), &multi, "WaitingForDetach", Some(3 * VOLUME_WAIT)),
+            ("attached since", json!([]), &since("2026-01-01T00:09:00Z"), "", None),
+            ("attached before", json!([]), &since("2026-01-01T00:08:00Z"), "WaitingForDetach", Some(3 * VOLUME_WAIT)),
+            ("no more volumes on this node", json!([]), &other, "VolumeNotAttached", Some(3 * VOLUME_WAIT)),
             ("a Secret is missing", json!([]), &mount, "VolumeNotMounted", Some(VOLUME_WAIT)),
             ("said of an earlier pod", json!([]), &before, "", None),
             ("got them since, the image is pulled", sandbox, &multi, "", None),

@@ -247,7 +247,7 @@ pub(crate) async fn a_volume_that_another_node_holds_fails_the_route_until_it_is
 ) -> anyhow::Result<()> {
     let farm = farm(&cluster, "detach").await?;
     farm.play.switch_off();
-    let server = Server::start(&cluster, &farm.flags(&["--route-wait=1h"])).await?;
+    let server = Server::start(&cluster, &farm.flags(&["--route-wait=1h", "--volume-wait-seconds=1"])).await?;
     let request = body();
     let held = "Multi-Attach error for volume \"pvc-1\" Volume is already exclusively attached to one node";
     let controllers = volume_fails(&cluster, &farm, "FailedAttachVolume", held);

@@ -1,15 +1,19 @@
 //! The connection to the API server: kubeconfig, context, credentials, and one clear error for each
 //! way in which that can go wrong.
 
+mod fields;
+mod kubeconfig;
+mod proxy;
+mod token_file;
+mod transport;
+
 use std::error::Error as StdError;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bko_core::VERSION;
 use http::header::{HeaderValue, USER_AGENT};
-use kube::Config;
 use kube::client::AuthError;
-use kube::config::{KubeConfigOptions, Kubeconfig, KubeconfigError};
 use tokio::time::Instant;
 
 const CONNECT: Duration = Duration::from_secs(10);
@@ -67,6 +71,40 @@ pub enum ConnectError {
         context: String,
         /// The names that there are.
         known: Vec<String>,
+    },
+    /// A field of the kubeconfig cannot be used.
+    #[error("kubeconfig {file}, {what} \"{name}\": {field} {why}")]
+    Field {
+        /// Which file.
+        file: String,
+        /// `user` or `cluster`.
+        what: &'static str,
+        /// The name of that entry.
+        name: String,
+        /// The field.
+        field: String,
+        /// What is wrong with it.
+        why: String,
+    },
+    /// A variable names no proxy.
+    #[error("{variable} {why}")]
+    Variable {
+        /// Its name.
+        variable: &'static str,
+        /// What is wrong with it.
+        why: &'static str,
+    },
+    /// A proxy does not lead to the API server.
+    #[error("cannot reach the API server at {address} through the proxy {proxy} of {origin}: {why}")]
+    Proxy {
+        /// The API server.
+        address: String,
+        /// The proxy, without its credentials.
+        proxy: String,
+        /// The field or the variable that names it.
+        origin: &'static str,
+        /// The reason.
+        why: String,
     },
     /// The client cannot be set up with these credentials.
     #[error("cannot use the credentials for {address}: {why}")]
@@ -151,6 +189,14 @@ impl ConnectError {
                     format!("the {what}s that there are: {}; correct the context, or pass --context", known.join(", "))
                 }
             },
+            Self::Field { .. } => "correct that field, or fetch a new kubeconfig".into(),
+            Self::Variable { .. } => "correct it, or add the API server's host to NO_PROXY".into(),
+            Self::Proxy { origin: proxy::FIELD, .. } => {
+                "check that the proxy runs and lets you through, or remove proxy-url from the kubeconfig".into()
+            }
+            Self::Proxy { .. } => {
+                "check that the proxy runs and lets you through, or add the API server's host to NO_PROXY".into()
+            }
             Self::Plugin { plugin, .. } => {
                 format!(
                     "is \"{plugin}\" installed, on the PATH, and logged in? Or choose other credentials with --context"
@@ -171,6 +217,20 @@ impl ConnectError {
                 "the kubeconfig has no certificate-authority-data, or that of another cluster: fetch a new kubeconfig"
                     .into()
             }
+        }
+    }
+
+    /// Names the proxy wherever it may be the cause.
+    fn through(self, proxy: &proxy::Proxy) -> Self {
+        let origin = proxy.origin;
+        let behind = |address| format!("{address}, behind the proxy {proxy} of {origin},");
+        match self {
+            Self::Unreachable { address, why } | Self::NoApiServer { address, why } => {
+                Self::Proxy { address, proxy: proxy.to_string(), origin, why }
+            }
+            Self::NotTrusted { address, why } => Self::NotTrusted { address: behind(address), why },
+            Self::Deadline { address } => Self::Deadline { address: behind(address) },
+            other => other,
         }
     }
 }
@@ -195,7 +255,8 @@ pub struct ConnectOptions<'a> {
 /// A [`ConnectError`], which has a hint.
 pub async fn connect(options: &ConnectOptions<'_>) -> Result<kube::Client, ConnectError> {
     let ConnectOptions { user_agent, deadline, .. } = *options;
-    let mut config = configuration(options).await?;
+    let mut access = kubeconfig::access(options)?;
+    let (config, proxy) = (&mut access.config, access.proxy.clone());
     config.connect_timeout = Some(CONNECT);
     // We do our own retries: they are reported and end at the run's deadline.
     config.default_retry = false;
@@ -204,16 +265,19 @@ pub async fn connect(options: &ConnectOptions<'_>) -> Result<kube::Client, Conne
     }
     let address = config.cluster_url.to_string().trim_end_matches('/').to_owned();
     let plugin = config.auth_info.exec.as_ref().map(|exec| exec.command.clone().unwrap_or_default());
-    let client =
-        kube::Client::try_from(config).map_err(|error| no_credentials(address.clone(), plugin.clone(), &error))?;
+    let client = transport::client(access).map_err(|error| no_credentials(address.clone(), plugin.clone(), &error))?;
     let wait_until = super::request::now() + CONNECT * 2;
     let until = deadline.map_or(wait_until, |deadline| deadline.min(wait_until));
-    match tokio::time::timeout_at(until, client.apiserver_version()).await {
-        Ok(Ok(_)) => Ok(client),
-        Ok(Err(error)) => Err(probe_error(address, plugin, error)),
-        Err(_) if until < wait_until => Err(ConnectError::Deadline { address }),
-        Err(_) => Err(ConnectError::Unreachable { address, why: "no answer in time".into() }),
-    }
+    let error = match tokio::time::timeout_at(until, client.apiserver_version()).await {
+        Ok(Ok(_)) => return Ok(client),
+        Ok(Err(error)) => probe_error(address, plugin, error),
+        Err(_) if until < wait_until => ConnectError::Deadline { address },
+        Err(_) => ConnectError::Unreachable { address, why: "no answer in time".into() },
+    };
+    Err(match proxy {
+        Some(proxy) => error.through(&proxy),
+        None => error,
+    })
 }
 
 fn probe_error(address: String, plugin: Option<String>, error: kube::Error) -> ConnectError {
@@ -232,80 +296,6 @@ fn probe_error(address: String, plugin: Option<String>, error: kube::Error) -> C
     }
 }
 
-async fn configuration(options: &ConnectOptions<'_>) -> Result<Config, ConnectError> {
-    let (file, kubeconfig) = match options.kubeconfig {
-        Some(path) => (format!("\"{}\"", path.display()), Kubeconfig::read_from(path)),
-        None => match Kubeconfig::from_env() {
-            Ok(Some(kubeconfig)) => ("of $KUBECONFIG".to_owned(), Ok(kubeconfig)),
-            Ok(None) => ("\"~/.kube/config\"".to_owned(), Kubeconfig::read()),
-            Err(error) => ("of $KUBECONFIG".to_owned(), Err(error)),
-        },
-    };
-    let is_default = file.starts_with("\"~");
-    let kubeconfig = match kubeconfig {
-        Ok(kubeconfig) => kubeconfig,
-        Err(KubeconfigError::ReadConfig(..) | KubeconfigError::FindPath) if is_default && options.context.is_none() => {
-            return Config::incluster().map_err(|_| ConnectError::NoConfiguration);
-        }
-        Err(error) => return Err(file_error(file, error)),
-    };
-    let known: Vec<String> = kubeconfig.contexts.iter().map(|context| context.name.clone()).collect();
-    let Some(context) = options.context.map(str::to_owned).or_else(|| kubeconfig.current_context.clone()) else {
-        return Err(ConnectError::NoContext { file, known });
-    };
-    if !known.contains(&context) {
-        return Err(ConnectError::UnknownContext { file, context, known });
-    }
-    check_context(&file, &context, &kubeconfig)?;
-    let options = KubeConfigOptions { context: Some(context), ..KubeConfigOptions::default() };
-    Config::from_custom_kubeconfig(kubeconfig, &options).await.map_err(|error| file_error(file, error))
-}
-
-/// A user that does not exist would make us anonymous, and the error one about
-/// permissions.
-fn check_context(file: &str, name: &str, kubeconfig: &Kubeconfig) -> Result<(), ConnectError> {
-    let context = kubeconfig.contexts.iter().find(|context| context.name == name);
-    let Some(context) = context.and_then(|context| context.context.as_ref()) else { return Ok(()) };
-    let users: Vec<String> = kubeconfig.auth_infos.iter().map(|user| user.name.clone()).collect();
-    let clusters: Vec<String> = kubeconfig.clusters.iter().map(|cluster| cluster.name.clone()).collect();
-    let user = context.user.as_ref().filter(|user| !user.is_empty());
-    for (what, wanted, known) in [("cluster", Some(&context.cluster), clusters), ("user", user, users)] {
-        if let Some(wanted) = wanted.filter(|wanted| !known.contains(wanted)) {
-            let (file, name, context) = (file.to_owned(), wanted.clone(), name.to_owned());
-            return Err(ConnectError::Dangling { file, what, name, context, known });
-        }
-    }
-    Ok(())
-}
-
-fn file_error(file: String, error: KubeconfigError) -> ConnectError {
-    match error {
-        // Bytes that are no text are a malformed file, not an unreadable one.
-        KubeconfigError::ReadConfig(source, path) if source.kind() != std::io::ErrorKind::InvalidData => {
-            ConnectError::ReadFile { path, source }
-        }
-        // Further lines would show the file itself, which holds credentials.
-        KubeconfigError::Parse(error) => {
-            let why = first_line(&error.to_string()).trim_start_matches("error: ").to_owned();
-            ConnectError::Malformed { file, why: unquoted(&why) }
-        }
-        error => ConnectError::Malformed { file, why: first_line(&error.to_string()) },
-    }
-}
-
-/// Removes quoted input from a parse error: it may be a credential, or the whole of an unrelated
-/// file.
-fn unquoted(why: &str) -> String {
-    match (why.find('"'), why.rfind('"')) {
-        (Some(first), Some(last)) if why.contains("invalid ") => {
-            // A message that was cut short has no second quote.
-            let rest = if last > first { why.get(last + 1..).unwrap_or_default() } else { "" };
-            format!("{}{rest}", why.get(..first).unwrap_or_default().trim_end())
-        }
-        _ => why.to_owned(),
-    }
-}
-
 /// The standard output of a plugin may hold a token, and is left out.
 fn no_credentials(address: String, plugin: Option<String>, error: &kube::Error) -> ConnectError {
     let why = match of_credentials(error) {
@@ -314,6 +304,7 @@ fn no_credentials(address: String, plugin: Option<String>, error: &kube::Error) 
             let said = said.lines().rev().find(|line| !line.trim().is_empty()).unwrap_or("it says nothing");
             format!("{}: {}", out.status, first_line(said.trim()))
         }
+        Some(AuthError::AuthExec(why)) => first_line(why),
         Some(AuthError::AuthExecParse(_)) => "its output is no ExecCredential".to_owned(),
         _ => root_cause(error),
     };

@@ -15,6 +15,7 @@ pub mod internal;
 pub mod lease;
 pub mod listen;
 pub mod queue;
+pub mod reason;
 pub mod shutdown;
 pub mod source;
 pub mod tls;

@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use crate::runtime::election::Timing;
+use crate::runtime::reason::{self, Told};
 
 /// Which lease, and who asks for it.
 #[derive(Clone, Debug)]
@@ -81,14 +82,17 @@ async fn acquire(api: &Api<Lease>, config: &Config, timing: Timing) -> (Lease, I
     let mut changes = Box::pin(watch_object(api.clone(), &config.name).default_backoff());
     let mut observed: Option<Lease> = None;
     let mut expires = None;
+    let (mut of_claim, mut of_watch, mut of_holder) = (Told::default(), Told::default(), Told::default());
     loop {
         let next = tokio::select! {
             biased;
             next = changes.next() => next,
             () = sleep_until(expires.unwrap_or_else(Instant::now)), if expires.is_some() => {
-                tracing::info!("the lease has not been renewed, taking over");
+                if observed.as_ref().and_then(holder).is_some_and(|holder| of_holder.is_news(holder)) {
+                    tracing::info!("the lease has not been renewed, taking over");
+                }
                 let begun = Instant::now();
-                match take(api, config, timing, observed.as_ref()).await {
+                match take(api, config, timing, observed.as_ref(), &mut of_claim).await {
                     Some(held) => return (held, begun + timing.renew_deadline()),
                     None => { expires = Some(Instant::now() + PAUSE); continue }
                 }
@@ -98,7 +102,7 @@ async fn acquire(api: &Api<Lease>, config: &Config, timing: Timing) -> (Lease, I
             Some(Ok(lease)) => {
                 let free = lease.as_ref().is_none_or(|l| holder(l).is_none_or(|h| h == config.identity));
                 let begun = Instant::now();
-                if free && let Some(held) = take(api, config, timing, lease.as_ref()).await {
+                if free && let Some(held) = take(api, config, timing, lease.as_ref(), &mut of_claim).await {
                     return (held, begun + timing.renew_deadline());
                 }
                 let duration = lease.as_ref().and_then(|l| l.spec.as_ref()?.lease_duration_seconds);
@@ -107,9 +111,22 @@ async fn acquire(api: &Api<Lease>, config: &Config, timing: Timing) -> (Lease, I
                 expires = Some(Instant::now() + if free { PAUSE } else { duration });
                 observed = lease;
             }
-            Some(Err(error)) => tracing::debug!(%error, "watch of the lease failed, trying again"),
+            Some(Err(error)) => tell(config, &mut of_watch, "watch", &reason::of_watch(&error)),
             None => sleep(PAUSE).await,
         }
+    }
+}
+
+/// Warns once of each reason. Whoever cannot have the lease does no work, and nothing else says why.
+fn tell(config: &Config, told: &mut Told, verb: &str, error: &str) {
+    if told.is_news(error) {
+        let (namespace, name) = (config.namespace.as_str(), config.name.as_str());
+        tracing::warn!(
+            object.namespace = namespace,
+            object.name = name,
+            error,
+            "cannot {verb} the lease, trying again"
+        );
     }
 }
 
@@ -119,7 +136,13 @@ fn holder(lease: &Lease) -> Option<&str> {
 
 /// Writes this process into the lease; `None` when somebody else was faster or
 /// the API server did not answer.
-async fn take(api: &Api<Lease>, config: &Config, timing: Timing, lease: Option<&Lease>) -> Option<Lease> {
+async fn take(
+    api: &Api<Lease>,
+    config: &Config,
+    timing: Timing,
+    lease: Option<&Lease>,
+    told: &mut Told,
+) -> Option<Lease> {
     let now = MicroTime(config.clock.now());
     let result = match lease {
         None => {
@@ -135,7 +158,12 @@ async fn take(api: &Api<Lease>, config: &Config, timing: Timing, lease: Option<&
             api.replace(&config.name, &PostParams::default(), &lease).await
         }
     };
-    result.inspect_err(|error| tracing::debug!(%error, "did not get the lease")).ok()
+    match &result {
+        Err(kube::Error::Api(status)) if status.code == 409 => tracing::debug!("somebody else wrote the lease first"),
+        Err(error) => tell(config, told, "write", &reason::of_request(error)),
+        Ok(_) => *told = Told::default(),
+    }
+    result.ok()
 }
 
 fn claim(config: &Config, timing: Timing, old: Option<&LeaseSpec>, now: MicroTime) -> LeaseSpec {
@@ -160,6 +188,7 @@ async fn hold(
     mut deadline: Instant,
     shutdown: &CancellationToken,
 ) -> Lease {
+    let mut told = Told::default();
     let mut pause = timing.retry_period();
     loop {
         tokio::select! {
@@ -168,7 +197,7 @@ async fn hold(
             () = sleep(pause) => {}
         }
         let begun = Instant::now();
-        match timeout_at(deadline, take(api, config, timing, Some(&lease))).await {
+        match timeout_at(deadline, take(api, config, timing, Some(&lease), &mut told)).await {
             Ok(Some(renewed)) => {
                 (lease, deadline, pause) = (renewed, begun + timing.renew_deadline(), timing.retry_period());
                 continue;
@@ -180,7 +209,7 @@ async fn hold(
         match timeout_at(deadline, api.get_opt(&config.name)).await {
             Ok(Ok(Some(live))) if holder(&live) == Some(&config.identity) => lease = live,
             Ok(Ok(_)) | Err(_) => return lease,
-            Ok(Err(error)) => tracing::warn!(%error, "cannot renew the lease, trying again"),
+            Ok(Err(error)) => tell(config, &mut told, "renew", &reason::of_request(&error)),
         }
         pause = PAUSE.min(timing.retry_period());
         if Instant::now() + pause >= deadline {
@@ -198,7 +227,7 @@ async fn release(api: &Api<Lease>, config: &Config, mut lease: Lease) {
     let released = api.replace(&config.name, &params, &lease);
     match tokio::time::timeout(Duration::from_secs(2), released).await {
         Ok(Ok(_)) => tracing::info!("gave the lease back"),
-        Ok(Err(error)) => tracing::warn!(%error, "could not give the lease back"),
+        Ok(Err(error)) => tracing::warn!(error = reason::of_request(&error), "could not give the lease back"),
         Err(_) => tracing::warn!("could not give the lease back: no answer"),
     }
 }

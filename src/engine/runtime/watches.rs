@@ -257,7 +257,12 @@ impl Writer {
             }
             Err(error) => {
                 let (kind, namespace) = (&self.shared.source.resource.kind, self.namespace.as_deref());
-                tracing::warn!(object.kind = kind, object.namespace = namespace, %error, "watch failed, trying again");
+                tracing::warn!(
+                    object.kind = kind,
+                    object.namespace = namespace,
+                    error = super::reason::of_watch(&error),
+                    "watch failed, trying again"
+                );
                 return is_forbidden(&error).then_some(Signal::Forbidden);
             }
         }

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bko_core::certificate::{KeyState, LiveCertificate, LiveSecret};
+use bko_engine::runtime::reason;
 use bko_farm_core::recycle::Certificates;
 use bko_farm_core::settings::Settings;
 use jiff::Timestamp;
@@ -52,7 +53,7 @@ pub(super) async fn follow(client: Client, settings: Arc<Settings>, view: Arc<Ca
 
 async fn read(api: &Api<Secret>, secret: &str) -> Result<LiveCertificate, String> {
     let answer = timeout(EVERY, api.get(secret)).await.map_err(|_| "the API server does not answer")?;
-    let data = LiveSecret::from(answer.map_err(|error| error.to_string())?).data;
+    let data = LiveSecret::from(answer.map_err(|error| reason::of_request(&error))?).data;
     let live = LiveCertificate::read_leaf(&data).map_err(|why| why.to_string())?;
     if live.key == KeyState::Differs { Err("its key belongs to another certificate".to_owned()) } else { Ok(live) }
 }

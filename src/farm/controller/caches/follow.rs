@@ -52,7 +52,12 @@ impl Caches {
             match change {
                 Ok(map) => self.take_base(&name, map.and_then(|map| map.data).unwrap_or_default()),
                 Err(error) => {
-                    tracing::warn!(object.kind = "ConfigMap", object.name = name, %error, "watch failed, trying again");
+                    tracing::warn!(
+                        object.kind = "ConfigMap",
+                        object.name = name,
+                        error = bko_engine::runtime::reason::of_watch(&error),
+                        "watch failed, trying again"
+                    );
                     continue;
                 }
             }
@@ -228,7 +233,11 @@ pub(crate) async fn next<K>(
         };
         match event {
             Ok(event) => return Some(event),
-            Err(error) => tracing::warn!(object.kind = kind, %error, "watch failed, trying again"),
+            Err(error) => tracing::warn!(
+                object.kind = kind,
+                error = bko_engine::runtime::reason::of_watch(&error),
+                "watch failed, trying again"
+            ),
         }
     }
 }

@@ -67,7 +67,11 @@ impl Caches {
                 Err(
                     watcher::Error::WatchError(status) | watcher::Error::WatchStartFailed(kube::Error::Api(status)),
                 ) if status.code == 404 => events = watch(),
-                Err(error) => tracing::warn!(object.kind = "VolumeSnapshot", %error, "watch failed, trying again"),
+                Err(error) => tracing::warn!(
+                    object.kind = "VolumeSnapshot",
+                    error = bko_engine::runtime::reason::of_watch(&error),
+                    "watch failed, trying again"
+                ),
             }
         }
     }

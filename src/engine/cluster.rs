@@ -12,6 +12,7 @@ mod delete;
 mod diagnostics;
 mod error;
 mod event;
+pub mod exported;
 mod kinds;
 pub(crate) mod leader;
 mod list;

@@ -33,6 +33,11 @@ const FORMS: [&[&str]; 4] = [
     &["--format", "argocd", "--repo", "https://git.example.org/farm.git"],
 ];
 
+const MARKS: [(&str, &str); 2] = [
+    ("kustomize.toolkit.fluxcd.io/prune", "disabled"),
+    ("argocd.argoproj.io/sync-options", "Prune=false,Delete=false"),
+];
+
 fn bko(args: &[&str]) -> Output {
     Command::new(crate::executable()).args(args).output().unwrap()
 }
@@ -122,7 +127,16 @@ fn an_export_holds_the_objects_of_an_installation_in_their_order() {
             "README.md",
         ]
     );
-    let exported = objects(&files, |name| !name.contains("bootstrap"));
+    let mut exported = objects(&files, |name| !name.contains("bootstrap"));
+    exported.retain(|object| object["metadata"]["name"] != "bko-install-export");
+    for metadata in exported.iter_mut().filter_map(|object| object["metadata"].as_object_mut()) {
+        let Some(Value::Object(annotations)) = metadata.get_mut("annotations") else { continue };
+        let all = annotations.len();
+        annotations.retain(|name, _| MARKS.iter().all(|(mark, _)| name != mark));
+        if annotations.is_empty() && all > 0 {
+            metadata.shift_remove("annotations");
+        }
+    }
     let bundle = PLATFORM.bundle().unwrap();
     let request = Request { image: Some(IMAGE.into()), ..Request::named("dev", "unused:1") };
     let (profile, values) = profile::resolve(bundle, &request).unwrap();
@@ -239,10 +253,65 @@ fn objects_and_applications_of_argo_cd_are_in_waves() {
         assert_eq!(application["spec"]["syncPolicy"]["syncOptions"], serde_json::json!(["ServerSideApply=true"]));
     }
     assert_eq!(objects(&files, |name| name == "root.yaml")[0]["spec"]["source"]["path"], "farm/apps");
-    let kept = objects(&files, |name| name.starts_with("rc0/"));
-    assert!(kept.iter().all(|object| {
-        object["metadata"]["annotations"]["argocd.argoproj.io/sync-options"] == "Prune=false,Delete=false"
-    }));
+    // Where Argo CD tracks by this label, an application owns all that carries its name.
+    let instance = &objects(&files, |name| name == "rc0/namespaces.yaml")[0]["metadata"]["labels"];
+    for application in objects(&files, |name| name == "root.yaml" || name.starts_with("apps/")) {
+        assert_ne!(
+            application["metadata"]["name"].as_str().unwrap(),
+            instance["app.kubernetes.io/instance"].as_str().unwrap()
+        );
+    }
+}
+
+#[test]
+fn what_holds_data_is_marked_against_a_prune_in_every_form_and_family() {
+    let all = ["--profile=apps", "--set=delivery.enabled=true", "--set=mirror.enabled=true"];
+    for form in FORMS {
+        let files = exported(&[form, &all].concat());
+        let holds_data = |object: &&Value| {
+            ["Namespace", "CustomResourceDefinition", "PersistentVolumeClaim"]
+                .iter()
+                .any(|kind| object["kind"] == *kind)
+        };
+        let levels = objects(&files, |name| name != "kept.yaml");
+        let names: Vec<_> = levels.iter().filter(holds_data).map(|object| object["metadata"]["name"].clone()).collect();
+        for name in ["buildkit-builds", "buildkit-operator-mirror", "bko-apps", "registry"] {
+            assert!(names.contains(&name.into()), "{name}: {names:?}");
+        }
+        for object in &levels {
+            for (mark, value) in MARKS {
+                assert_eq!(object["metadata"]["annotations"][mark] == value, holds_data(&object), "{object}");
+            }
+        }
+        if form.contains(&"flux") {
+            let top = &objects(&files, |name| name == "kustomization.yaml")[0];
+            assert_eq!(top["resources"], serde_json::json!(["flux", "kept.yaml"]));
+            assert_eq!(objects(&files, |name| name == "kept.yaml").len(), names.len());
+        }
+    }
+}
+
+#[test]
+fn flux_does_not_wait_for_a_warm_pool() {
+    let files = exported(&[FORMS[2], &["--profile=dev", "--set=warmPool.replicas=1"]].concat());
+    let level = &objects(&files, |name| name == "flux/rc4.yaml")[0]["spec"];
+    let checked: Vec<_> = level["healthChecks"].as_array().unwrap().iter().map(|check| &check["name"]).collect();
+    assert_eq!(serde_json::json!([level["wait"], checked]), serde_json::json!([false, ["buildkit-operator-gateway"]]));
+}
+
+#[test]
+fn who_replaces_an_export_of_another_layout_is_told_what_to_do() {
+    for (form, file, advice) in [
+        (FORMS[2], "flux/kustomization.yaml", "suspend it before you commit"),
+        (FORMS[3], "root.yaml", "delete applications.argoproj.io buildkit-operator`"),
+    ] {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join(file);
+        std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+        std::fs::write(file, "# Written by `bko-install export`\nmetadata: {name: buildkit-operator}\n").unwrap();
+        let told = [(); 2].map(|()| text(&export(dir.path(), form).stderr).contains(advice));
+        assert_eq!(told, [true, false], "{form:?}");
+    }
 }
 
 /// Least privilege: by name, and what the step makes, nothing else.

@@ -197,6 +197,11 @@ fn gitops_tools_are_known_by_what_they_leave_on_an_object() {
     // A copy of somebody else's annotation does not speak of this object.
     assert_eq!(tracker(&id("other"), &argo), None);
     assert_eq!(tracker(&id("server"), &live(json!({}), Vec::new())), None);
+    let by_label = |manager: &str| {
+        let object = live(json!({"app.kubernetes.io/instance": "shop"}), vec![json!({"manager": manager})]);
+        tracker(&id("server"), &object)
+    };
+    assert_eq!([by_label("argocd-controller"), by_label("helm")], [Some("Argo CD application shop".to_owned()), None]);
 
     let mut helm = annotated("meta.helm.sh/release-name", "farm");
     helm["metadata"]["annotations"]["meta.helm.sh/release-namespace"] = "ops".into();

@@ -6,9 +6,11 @@
 
 mod argocd;
 mod flux;
+mod keep;
 mod kustomize;
 mod note;
 mod plain;
+mod recipe;
 
 use std::collections::BTreeMap;
 
@@ -21,6 +23,8 @@ use crate::object::{BOOTSTRAP, Object, Runlevel};
 use crate::{VERSION, emit};
 pub use argocd::Argo;
 pub use flux::{Flux, FluxSource, ParseFluxSource};
+pub use keep::lacking_marks;
+pub use recipe::Recipe;
 
 /// How every exported file begins, so that an export can be told from
 /// somebody's own files.
@@ -47,15 +51,25 @@ pub enum Format {
 
 /// The files of an export.
 pub fn files(rendered: &Rendered, format: &Format) -> Vec<File> {
-    let groups = groups(rendered);
+    let objects: Vec<Object> = rendered.objects.iter().map(keep::marked).collect();
+    let groups = groups(&objects);
     let mut files = match format {
         Format::Plain => plain::files(&groups),
         Format::Kustomize => kustomize::files(&groups),
-        Format::Flux(options) => flux::files(&groups, options),
+        Format::Flux(options) => flux::files(&groups, options, &rendered.policies),
         Format::Argo(options) => argocd::files(&groups, options, &rendered.operator_namespace),
     };
     files.push((NOTE.to_owned(), note::note(rendered, &groups, format)));
     files
+}
+
+/// What to do by hand when this export replaces one of another layout. `earlier` reads a file of that one.
+pub fn changeover(format: &Format, earlier: impl Fn(&str) -> Option<String>) -> Option<String> {
+    match format {
+        Format::Flux(_) => flux::is_open_to_scans(earlier).then(|| flux::CHANGEOVER.to_owned()),
+        Format::Argo(options) => argocd::has_other_root(earlier).then(|| argocd::changeover(options)),
+        Format::Plain | Format::Kustomize => None,
+    }
 }
 
 /// Whether a text is a file of an earlier export.
@@ -93,9 +107,9 @@ struct Group<'a> {
 }
 
 /// Components in the order of their first objects; those of one level are together.
-fn groups(rendered: &Rendered) -> Vec<Group<'_>> {
+fn groups(objects: &[Object]) -> Vec<Group<'_>> {
     let mut groups: Vec<Group<'_>> = Vec::new();
-    for object in &rendered.objects {
+    for object in objects {
         match groups.iter_mut().find(|group| group.component == object.component) {
             Some(group) => group.objects.push(object),
             None => {

@@ -17,7 +17,7 @@ use serde_json::{Map, Value, json};
 use super::diff_excerpt::{alone, excerpts};
 use super::difference::{MASK, is_secret};
 use super::fields;
-use crate::names::{INSTALLER_MANAGER, PREDECESSOR_MANAGER};
+use crate::names::{INSTALLATION, INSTALLER_MANAGER, PREDECESSOR_MANAGER};
 use crate::object::{Live, ObjectId};
 
 /// What becomes of a field that another manager owns.
@@ -135,6 +135,11 @@ pub fn tracker(id: &ObjectId, live: &Value) -> Option<String> {
         return Some(format!("Flux HelmRelease {namespace}/{name}"));
     }
     if let Some(name) = Live(live).label("argocd.argoproj.io/instance") {
+        return Some(format!("Argo CD application {name}"));
+    }
+    // The default before Argo CD 3.0: it writes the application's name over this label.
+    let instance = Live(live).label("app.kubernetes.io/instance").filter(|name| *name != INSTALLATION);
+    if let Some(name) = instance.filter(|_| entries(live).any(|entry| text(entry, "manager").starts_with("argocd-"))) {
         return Some(format!("Argo CD application {name}"));
     }
     // `app:group/kind:namespace/name`; controllers copy annotations to other objects, of which it does not speak.

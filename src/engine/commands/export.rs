@@ -5,10 +5,13 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, anyhow};
 use bko_core::manifest::Rendered;
-use bko_core::manifest::export::{self, Argo, Flux, FluxSource, Format};
+use bko_core::manifest::export::{self, Argo, Flux, FluxSource, Format, Recipe};
 use bko_core::names::dns_label;
 use bko_core::object::BOOTSTRAP;
+use bko_core::plan::Settings;
+use bko_core::profile::IMAGE;
 use clap::{Args, ValueEnum};
+use serde_json::Value;
 
 use crate::cli::bundle::{BundleArgs, Recorded};
 use crate::cli::exit::{Code, Failure};
@@ -107,6 +110,9 @@ pub fn run(args: ExportArgs, global: &Global) -> Result<(), Failure> {
     let files = export::files(&rendered, &args.format());
     let mut stale = Vec::new();
     earlier_files(&args.dir, &args.dir, &mut stale)?;
+    if let Some(advice) = export::changeover(&args.format(), |name| earlier_text(&args.dir.join(name))) {
+        report::message(global, &format!("warning: this replaces an export of another layout. {advice}"));
+    }
     write(&args.dir, &files, &stale)?;
     let told = Exported {
         dir: &args.dir,
@@ -141,7 +147,8 @@ fn has_password(url: &str) -> bool {
     url.rsplit_once('@').is_some_and(|(before, _)| before.rsplit("://").next().is_some_and(|user| user.contains(':')))
 }
 
-/// The bundle with the step that makes what no export holds, if there is anything to make.
+/// The bundle with the step that makes what no export holds, if there is anything to make,
+/// and with what it was made from.
 fn rendered(args: &BundleArgs, global: &Global) -> Result<Rendered, Failure> {
     let (mut profile, values) = args.resolve(global, Recorded::default(), &args.default_image()?)?;
     let (level, component) = BOOTSTRAP;
@@ -154,7 +161,19 @@ fn rendered(args: &BundleArgs, global: &Global) -> Result<Rendered, Failure> {
         rendered.objects.retain(|object| object.component != component);
         rendered.policies.remove(component);
     }
+    let settings = Settings {
+        profile: args.profile_name(&Recorded::default()).to_owned(),
+        overrides: values.overrides().clone(),
+        image: values.get(IMAGE).and_then(Value::as_str).unwrap_or_default().to_owned(),
+        executable: None,
+    };
+    Recipe::add_to(&mut rendered, settings);
     Ok(rendered)
+}
+
+#[expect(clippy::disallowed_methods, reason = "export looks at what it replaces")]
+fn earlier_text(path: &Path) -> Option<String> {
+    std::fs::read_to_string(path).ok()
 }
 
 /// The files of an earlier export, in all its folders.

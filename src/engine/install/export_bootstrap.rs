@@ -9,12 +9,13 @@ use serde_json::Value;
 
 use crate::cluster::{Cluster, RequestError};
 
-/// Kinds of that step, all of version v1.
-const KINDS: [(&str, &str); 4] = [
+/// Kinds of that step and of the export's recipe, all of version v1.
+const KINDS: [(&str, &str); 5] = [
     ("batch", "Job"),
     ("rbac.authorization.k8s.io", "RoleBinding"),
     ("rbac.authorization.k8s.io", "Role"),
     ("", "ServiceAccount"),
+    ("", "ConfigMap"),
 ];
 
 /// Finds them in the namespaces of an installation. Objects that may not be listed stay.

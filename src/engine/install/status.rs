@@ -102,7 +102,8 @@ pub async fn status(cluster: &Cluster, installed: &Installation, record: &Record
     // An object that this version adds was not lost: the installation needs an upgrade.
     let is_new = |id: &ObjectId| missing.iter().any(|c| c.id == *id) && record.inventory.iter().all(|e| e.id != *id);
     let pending = levels.iter_mut().flat_map(|level| &mut level.components).flat_map(|c| &mut c.pending);
-    for status in pending.filter(|status| is_new(&status.object)) {
+    // An export has no inventory to tell by.
+    for status in pending.filter(|status| !record.inventory.is_empty() && is_new(&status.object)) {
         status.why.push_str(" yet: `bko-install cluster init` adds it");
     }
     Ok(Status {

@@ -12,10 +12,13 @@ mod evidence;
 mod harness_checks;
 mod identities;
 mod installer;
+mod kubeconfigs;
 mod lifecycle;
 mod model_conformance;
 mod projects;
+mod proxies;
 mod queue;
+mod reasons;
 mod routes;
 mod safeguards;
 mod scale;
@@ -71,6 +74,13 @@ fn tests() -> Vec<Test<Cluster>> {
         test!(installer::an_export_applied_in_order_gives_what_init_gives),
         test!(installer::a_second_family_is_installed_runs_and_is_removed).serial(),
         test!(installer::kustomize_applies_what_init_would),
+        test!(installer::status_knows_an_export_and_init_keeps_its_values_or_refuses),
+        test!(installer::flux_loses_the_folder_of_an_export_and_no_cache)
+            .serial()
+            .only_in(Part::Flux)
+            .limit(Duration::from_secs(900)),
+        test!(kubeconfigs::every_row_ends_as_it_does_for_kubectl),
+        test!(reasons::a_lease_that_cannot_be_made_and_a_missing_secret_are_told_once),
         test!(installer::flux_and_argo_cd_take_what_is_exported).serial(),
         test!(installer::a_certificate_is_renewed_when_asked_for_and_only_that),
         test!(installer::an_authority_is_replaced_stage_by_stage).guard(),

@@ -16,7 +16,6 @@ pub(super) const FOLDER: &str = "apps";
 pub(super) const ROOT: &str = "root.yaml";
 
 const WAVE: &str = "argocd.argoproj.io/sync-wave";
-const SYNC: &str = "argocd.argoproj.io/sync-options";
 
 /// Where Argo CD finds the export.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -101,24 +100,38 @@ pub(super) fn files(groups: &[Group<'_>], options: &Argo, operator_namespace: &s
         let application = application(name, &level.to_string(), annotations, options, operator_namespace);
         files.push((format!("{FOLDER}/{level}.yaml"), document(&application)));
     }
-    let root = application(INSTALLATION.to_owned(), FOLDER, BTreeMap::new(), options, &options.namespace);
+    let root = application(root_name(), FOLDER, BTreeMap::new(), options, &options.namespace);
     files.push((ROOT.to_owned(), document(&root)));
     files
+}
+
+/// Not the installation's own name. Argo CD may track by the label `app.kubernetes.io/instance`, and
+/// an application of that name would then prune whatever is made in the cluster.
+fn root_name() -> String {
+    format!("{INSTALLATION}-root")
+}
+
+pub(super) fn has_other_root(earlier: impl Fn(&str) -> Option<String>) -> bool {
+    earlier(ROOT).is_some_and(|text| !text.contains(&root_name()))
+}
+
+pub(super) fn changeover(Argo { namespace, .. }: &Argo) -> String {
+    format!(
+        "If Argo CD has an application named `{INSTALLATION}`, it may prune the Secrets. Before you apply `{ROOT}`, \
+         delete that application alone: `kubectl -n {namespace} patch applications.argoproj.io {INSTALLATION} --type \
+         merge -p '{{\"metadata\":{{\"finalizers\":null}}}}' && kubectl -n {namespace} delete \
+         applications.argoproj.io {INSTALLATION}`. Everything else goes on running."
+    )
 }
 
 fn wave(level: Runlevel) -> String {
     (level as u8).to_string()
 }
 
-/// Annotates an object with its sync wave, for users of a single application. Namespaces and
-/// definitions hold data, so they stay when they leave the export.
+/// Annotates an object with its sync wave, for users of a single application.
 fn in_wave(object: &Object) -> Value {
     let mut body = Value::clone(&object.body);
-    let annotations = &mut body["metadata"]["annotations"];
-    annotations[WAVE] = wave(object.runlevel).into();
-    if matches!(object.id.kind.as_str(), "Namespace" | "CustomResourceDefinition") {
-        annotations[SYNC] = "Prune=false,Delete=false".into();
-    }
+    body["metadata"]["annotations"][WAVE] = wave(object.runlevel).into();
     body
 }
 

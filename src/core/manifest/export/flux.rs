@@ -4,14 +4,25 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use serde::Serialize;
+use serde_json::Value;
 
-use super::{File, Group, Manifest, Metadata, below, document, kustomize, levels};
+use super::{File, Group, Manifest, Metadata, below, document, documents, keep, kustomize, levels};
+use crate::bundle::policy::Policy;
 use crate::dns;
 use crate::names::INSTALLATION;
 use crate::object::{Object, Runlevel};
 
 /// Folder of Flux's own objects.
 pub(super) const FOLDER: &str = "flux";
+
+/// Copies of what holds data, for a `Kustomization` above the export.
+const KEPT: &str = "kept.yaml";
+
+pub(super) const CHANGEOVER: &str = "If a Kustomization above this folder has applied the levels itself, it deletes \
+    and Flux recreates their workloads once. To avoid that, suspend it before you commit, and resume it when every \
+    level is ready at that commit. Namespaces, definitions and claims stay either way.";
+
+type Policies = BTreeMap<String, Policy>;
 
 /// Where Flux finds the export.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -90,16 +101,38 @@ struct Health<'a> {
     namespace: Option<&'a str>,
 }
 
-pub(super) fn files(groups: &[Group<'_>], options: &Flux) -> Vec<File> {
+pub(super) fn files(groups: &[Group<'_>], options: &Flux, policies: &Policies) -> Vec<File> {
     let mut files = kustomize::folders(groups);
     let (mut before, mut names) = (None, Vec::new());
     for (level, components) in levels(groups) {
         names.push(format!("{level}.yaml"));
-        files.push((format!("{FOLDER}/{level}.yaml"), document(&of_level(level, before, components, options))));
+        files.push((
+            format!("{FOLDER}/{level}.yaml"),
+            document(&of_level(level, before, components, options, policies)),
+        ));
         before = Some(level);
     }
     files.push((format!("{FOLDER}/{}", kustomize::FILE), kustomize::kustomization(names)));
+    // Without this file, a Kustomization above the export finds every level and applies all at once.
+    files.push((kustomize::FILE.to_owned(), kustomize::kustomization(vec![FOLDER.to_owned(), KEPT.to_owned()])));
+    files.push((KEPT.to_owned(), kept(groups)));
     files
+}
+
+/// A Kustomization that has once applied the levels itself prunes what it no longer finds, perhaps
+/// before the level has marked it. So it goes on finding what holds data, but leaves it to the level.
+fn kept(groups: &[Group<'_>]) -> String {
+    let copy = |object: &&Object| {
+        let mut body = Value::clone(&object.body);
+        body["metadata"]["annotations"]["kustomize.toolkit.fluxcd.io/ssa"] = "IfNotPresent".into();
+        body
+    };
+    let objects = groups.iter().flat_map(|group| &group.objects);
+    documents(&objects.filter(|object| keep::holds_data(object)).map(copy).collect::<Vec<_>>())
+}
+
+pub(super) fn is_open_to_scans(earlier: impl Fn(&str) -> Option<String>) -> bool {
+    earlier(&format!("{FOLDER}/{}", kustomize::FILE)).is_some() && earlier(kustomize::FILE).is_none()
 }
 
 /// Name of a level's `Kustomization`.
@@ -112,6 +145,7 @@ fn of_level<'a>(
     before: Option<Runlevel>,
     components: &[Group<'a>],
     options: &'a Flux,
+    policies: &Policies,
 ) -> Kustomization<'a> {
     let objects = components.iter().flat_map(|group| group.objects.iter().copied());
     Kustomization {
@@ -127,10 +161,20 @@ fn of_level<'a>(
             timeout: "10m",
             // Pruning namespaces and definitions would delete all custom resources and their data.
             prune: level != Runlevel::Rc0,
-            wait: true,
-            health_checks: objects.filter(|object| is_checked(object)).map(health).collect(),
+            // With `wait`, Flux ignores the list and waits for every object.
+            wait: !objects.clone().any(|object| may_wait(object, policies)),
+            health_checks: objects
+                .filter(|object| is_checked(object) && !may_wait(object, policies))
+                .map(health)
+                .collect(),
         },
     }
+}
+
+/// Whether its component declares that the installation is ready without the object.
+fn may_wait(object: &Object, policies: &Policies) -> bool {
+    let mut declared = policies.get(&object.component).into_iter().flat_map(|policy| &policy.readiness);
+    declared.any(|declared| declared.is_of(&object.id.group, &object.id.kind) && declared.optional == Some(true))
 }
 
 /// Whether the object gets a health check.

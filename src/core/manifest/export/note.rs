@@ -59,9 +59,12 @@ fn of_flux(note: &mut String, options: &flux::Flux) {
         "\nCommit this folder as {folder} of the source, and apply `{}` once, or include it in what Flux already \
          follows:\n\n```sh\nkubectl apply -k {}\nkubectl -n {namespace} get kustomizations --watch\n```\n\n\
          Each level waits until the one before it is healthy. What is taken out of the export is deleted, but for \
-         level rc0: namespaces and the definition hold every project and every cache.\n",
+         level rc0 and claims: they hold every project and every cache. A Kustomization above this folder applies only \
+         `{}`, and makes what `kept.yaml` lists if that is missing.\n\n{}\n",
         flux::FOLDER,
         flux::FOLDER,
+        flux::FOLDER,
+        flux::CHANGEOVER,
     );
 }
 
@@ -72,9 +75,10 @@ fn of_argo(note: &mut String, options: &argocd::Argo) {
         "\nCommit this folder to {repository}, and apply its first application once:\n\n```sh\nkubectl apply -f {}\n```\n\n\
          Every object and every application has a sync wave, its level. Argo CD waits between applications only if it \
          is told how to judge one; without that it tries again until a level succeeds. To have it wait, add to the \
-         ConfigMap `{namespace}/argocd-cm`:\n\n```yaml\n{HEALTH}```\n\nNamespaces and the definition, which hold every \
-         project and every cache, are neither pruned nor deleted.\n",
+         ConfigMap `{namespace}/argocd-cm`:\n\n```yaml\n{HEALTH}```\n\nNamespaces, definitions, claims and \
+         the Secrets that are made in the cluster are neither pruned nor deleted.\n\n{}\n",
         argocd::ROOT,
+        argocd::changeover(options),
     );
 }
 

@@ -1,16 +1,22 @@
 //! Renders objects from the command line and the record of an earlier run.
 
+use anyhow::anyhow;
 use bko_core::manifest::Rendered;
+use bko_core::manifest::export::Recipe;
 use bko_core::plan::{Record, ReleaseValues, Settings};
-use bko_core::profile::{IMAGE, Values};
+use bko_core::profile::{IMAGE, MAKE_PULL_SECRET, REPOSITORY, Values};
 use serde_json::Value;
 
 use crate::cli::bundle::{BundleArgs, Recorded};
-use crate::cli::exit::Failure;
+use crate::cli::exit::{Code, Failure};
 use crate::cli::{Global, session};
+use crate::cluster::exported::{self, Exported};
 use crate::cluster::record::{self, RecordError};
-use crate::cluster::{Cluster, RequestError};
+use crate::cluster::{Cluster, Event, RequestError};
 use crate::install;
+
+/// Said of [`Exported::Unknown`].
+pub(super) const UNKNOWN_EXPORT: &str = "an export is installed that does not record its profile and values";
 
 /// What the command line asks for, rendered.
 pub(super) struct Wanted {
@@ -57,6 +63,11 @@ impl<'a> Source<'a> {
             Err(RecordError::Request { source: RequestError::Forbidden { .. }, .. }) => None,
             record => record.map_err(session::record)?,
         };
+        if record.is_none()
+            && let Some(exported) = self.exported().await?
+        {
+            return self.on_top_of_export(exported);
+        }
         if !adopt || record.is_some() {
             return self.on_top_of(record);
         }
@@ -74,6 +85,50 @@ impl<'a> Source<'a> {
     /// What the command line asks for, on top of this record.
     pub(super) fn on_top_of(&self, record: Option<Record>) -> Result<Wanted, Failure> {
         self.render(record, None, &self.args.default_image()?)
+    }
+
+    /// The export that is installed. It counts only where there is no record.
+    pub(super) async fn exported(&self) -> Result<Option<Exported>, Failure> {
+        exported::find(self.cluster, &self.namespace).await.map_err(session::record)
+    }
+
+    /// What the command line asks for, on top of what an export was made from.
+    fn on_top_of_export(&self, exported: Exported) -> Result<Wanted, Failure> {
+        let warn = |message: &str| self.cluster.report(Event::Warning { message: message.to_owned() });
+        let Exported::From(recipe) = exported else {
+            let BundleArgs { profile, files, set, bundle, .. } = self.args;
+            let names_profile = profile.is_some() || bundle.is_some();
+            // Where it is, and which image it shall have, say nothing of its values.
+            let aside = ["namespaces.", &format!("{IMAGE}="), REPOSITORY, MAKE_PULL_SECRET];
+            let is_aside = |set: &String| aside.iter().any(|name| set.starts_with(name));
+            if !names_profile && files.is_empty() && set.iter().all(is_aside) {
+                let hint = "pass the --profile, --values and --set that it was made with, or `--profile default` if it \
+                            had none";
+                return Err(Failure::new(Code::Refused, anyhow!(UNKNOWN_EXPORT)).hint(hint));
+            }
+            warn(&format!("{UNKNOWN_EXPORT}: values that are not given now return to those of the profile"));
+            return self.on_top_of(None);
+        };
+        warn("an export is installed: its profile and values apply, unless others are given");
+        let wanted = self.on_top_of(Some(recipe.into_record()))?;
+        Ok(Wanted { record: None, ..wanted })
+    }
+
+    /// What an export has installed, with its image.
+    pub(super) fn of_recipe(&self, recipe: Recipe) -> Result<Wanted, Failure> {
+        let Settings { profile, image, .. } = recipe.settings.clone();
+        self.render(Some(recipe.into_record()), None, &image).map_err(|failure| {
+            let context = format!("an export of profile \"{profile}\" is installed, which cannot be rendered here");
+            Failure { error: failure.error.map(|error| error.context(context)), ..failure }
+        })
+    }
+
+    /// What to say where there is no record.
+    pub(super) async fn absence(&self) -> Result<&'static str, Failure> {
+        Ok(match self.exported().await? {
+            Some(_) => "an export is installed, which `bko-install cluster init` has not taken over",
+            None => "nothing is installed in this cluster",
+        })
     }
 
     /// What is installed, with the image that was installed.

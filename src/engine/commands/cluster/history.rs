@@ -28,8 +28,10 @@ pub struct HistoryArgs {
 
 pub(super) async fn run(args: HistoryArgs, global: &Global) -> Result<(), Failure> {
     let cluster = session::open(global, 16, TIMEOUT, report::warnings(global)).await?;
-    let Some(record) = bundle::Source::new(&cluster, global, &args.place.bundle())?.record().await? else {
-        let error = anyhow::anyhow!("nothing is installed in this cluster");
+    let place = args.place.bundle();
+    let source = bundle::Source::new(&cluster, global, &place)?;
+    let Some(record) = source.record().await? else {
+        let error = anyhow::anyhow!(source.absence().await?);
         return Err(Failure::new(Code::NotReady, error).hint("install it with `bko-install cluster init`"));
     };
     match args.output.output {

@@ -76,8 +76,10 @@ async fn prepared(
     reporter: Reporter,
 ) -> Result<(Cluster, Installation), Failure> {
     let cluster = args.run.open(global, reporter).await?.with_optional_timeout(args.wait.optional_timeout);
-    let Some(wanted) = bundle::Source::new(&cluster, global, &args.place.bundle())?.installed().await? else {
-        let error = anyhow::anyhow!("nothing is installed in this cluster");
+    let place = args.place.bundle();
+    let source = bundle::Source::new(&cluster, global, &place)?;
+    let Some(wanted) = source.installed().await? else {
+        let error = anyhow::anyhow!(source.absence().await?);
         return Err(Failure::new(Code::Failed, error).hint("`bko-install cluster init` installs it"));
     };
     let options = options(args.allow, &ChoiceArgs::default(), &wanted.rendered)?;

@@ -3,12 +3,15 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use bko_core::plan::Progress;
+use bko_core::plan::{Action, Change, Progress};
 use clap::Args;
+use serde::Serialize;
+use serde_json::json;
 
 use super::{LimitArgs, WhereArgs, bundle};
 use crate::cli::exit::{Code, Failure};
 use crate::cli::{Global, Output, OutputArgs, report, session};
+use crate::cluster::exported::Exported;
 use crate::install::{self, ComponentStatus, Installation, Status};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -29,26 +32,65 @@ pub struct StatusArgs {
 
 pub(super) async fn run(args: StatusArgs, global: &Global) -> Result<(), Failure> {
     let cluster = session::open(global, args.limits.concurrency, TIMEOUT, report::warnings(global)).await?;
-    let Some(wanted) = bundle::Source::new(&cluster, global, &args.place.bundle())?.installed().await? else {
-        if args.output.output == Output::Json {
-            report::print_json(&serde_json::json!({ "installed": false }))?;
-        }
-        let error = anyhow::anyhow!("nothing is installed in this cluster");
-        return Err(Failure::new(Code::NotReady, error).hint("install it with `bko-install cluster init`"));
+    let place = args.place.bundle();
+    let source = bundle::Source::new(&cluster, global, &place)?;
+    let (wanted, exported) = match source.installed().await? {
+        Some(wanted) => (wanted, false),
+        None => match source.exported().await? {
+            Some(Exported::From(recipe)) => (source.of_recipe(recipe)?, true),
+            other => return unrecorded(args.output.output, other.is_some()),
+        },
     };
     let Some(record) = wanted.record else { return Err(Failure::silent(Code::NotReady)) };
     let installation = Installation::of(wanted.rendered, wanted.settings);
-    let status = install::status(&cluster, &installation, &record).await.map_err(session::failure)?;
+    let mut status = install::status(&cluster, &installation, &record).await.map_err(session::failure)?;
+    if exported {
+        status.drift.retain_mut(departs_from_export);
+    }
     match args.output.output {
-        Output::Json => report::print_json(&status)?,
-        Output::Text => report::print(&text(&status))?,
+        Output::Json => report::print_json(&Told { status: &status, exported })?,
+        Output::Text => report::print(&text(&status, exported))?,
     }
     if status.is_ready() { Ok(()) } else { Err(Failure::silent(Code::NotReady)) }
 }
 
-fn text(status: &Status) -> String {
+#[derive(Serialize)]
+struct Told<'a> {
+    #[serde(flatten)]
+    status: &'a Status,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    exported: bool,
+}
+
+/// The answer where nothing says what shall be there.
+fn unrecorded(output: Output, exported: bool) -> Result<(), Failure> {
+    let (told, error, hint) = if exported {
+        let hint = "export it again with this version, and apply that";
+        (json!({"installed": true, "exported": true}), bundle::UNKNOWN_EXPORT, hint)
+    } else {
+        (
+            json!({"installed": false}),
+            "nothing is installed in this cluster",
+            "install it with `bko-install cluster init`",
+        )
+    };
+    if output == Output::Json {
+        report::print_json(&told)?;
+    }
+    Err(Failure::new(Code::NotReady, anyhow::anyhow!(error)).hint(hint))
+}
+
+/// Leaves out the marks, labels and ownership that an export and whatever applies it add.
+fn departs_from_export(change: &mut Change) -> bool {
+    let Action::Configure { changes } = &mut change.action else { return true };
+    changes.retain(|field| !field.path.starts_with(".metadata."));
+    !changes.is_empty()
+}
+
+fn text(status: &Status, exported: bool) -> String {
     let mut out = format!("profile {}, version {}, image {}\n", status.profile, status.version, status.image);
     let state = match status.state {
+        Progress::Installed if exported => "installed from an export".to_owned(),
         Progress::Installed => "installed".to_owned(),
         Progress::Applying => "the last run was cut off, or is still at work".to_owned(),
         Progress::Uninstalling => "being uninstalled, or that was cut off".to_owned(),
@@ -121,7 +163,7 @@ mod tests {
             missing: vec![object("a"), object("b")],
             drift: Vec::new(),
         };
-        let text = text(&status);
+        let text = text(&status, false);
         assert!(text.contains("not ready (1 of 3 objects ready)\n"), "{text}");
         assert!(text.contains("missing: 2 objects do not exist\n  Secret farm/a\n  Secret farm/b\n"), "{text}");
         assert!(!text.contains("drift"), "{text}");

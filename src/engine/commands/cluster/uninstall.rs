@@ -80,6 +80,14 @@ async fn found(
     reporter: Reporter,
 ) -> Result<Option<(Cluster, String)>, Failure> {
     let cluster = args.run.open(global, reporter).await?;
-    let namespace = bundle::Source::new(&cluster, global, &args.place.bundle())?.locate().await?;
+    let place = args.place.bundle();
+    let source = bundle::Source::new(&cluster, global, &place)?;
+    let namespace = source.locate().await?;
+    if namespace.is_none() && source.exported().await?.is_some() {
+        report::message(
+            global,
+            "an export is left as it is: delete it where it was applied, or let `cluster init` take it over first",
+        );
+    }
     Ok(namespace.map(|namespace| (cluster, namespace)))
 }

@@ -8,6 +8,8 @@ use bko_core::manifest::Declarations;
 use bko_core::names::OPERATOR_NAMESPACE;
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::{Global, Output, OutputArgs, report, session};
+use bko_engine::cluster::exported;
+use bko_engine::install::InstallError;
 use bko_engine::install::secrets::{Ensured, How, ensure};
 use clap::Args;
 
@@ -42,6 +44,10 @@ pub(super) async fn run(args: IssueArgs, global: &Global) -> Result<(), Failure>
     known(&declared, &args.renew)?;
     let how = How { renew: args.renew.into_iter().collect(), leaves_only: false };
     let ensured = ensure(&cluster, &declared, &how).await.map_err(session::failure)?;
+    if args.declared.is_some() {
+        let marked = exported::mark_secrets(&cluster, &declared).await;
+        marked.map_err(|error| session::failure(InstallError::Apply(error)))?;
+    }
     match args.output.output {
         Output::Json => report::print_json(&ensured),
         Output::Text if global.quiet => Ok(()),

@@ -17,7 +17,7 @@ use kube::api::{ApiResource, DynamicObject, GroupVersionKind, PostParams};
 use super::*;
 
 impl Farm {
-    async fn export(&self, dir: &Path, args: &[&str]) -> anyhow::Result<()> {
+    pub(super) async fn export(&self, dir: &Path, args: &[&str]) -> anyhow::Result<()> {
         self.export_profile(dir, &[&["--profile=dev"], args].concat()).await
     }
 
@@ -67,7 +67,7 @@ impl Farm {
 
     /// What the Job of an export runs, as its service account, which holds
     /// nothing but the export's own Role.
-    async fn bootstrap(&self) -> anyhow::Result<Run> {
+    pub(super) async fn bootstrap(&self) -> anyhow::Result<Run> {
         let scratch = tempfile::tempdir()?;
         let kubeconfig = self.as_account("buildkit-operator-bootstrap", scratch.path()).await?;
         let declared = scratch.path().join("secrets.json");
@@ -148,7 +148,7 @@ impl Farm {
         Ok(serde_json::from_str(&self.anonymous(&live.to_string()))?)
     }
 
-    async fn rolled_out(&self, name: &str) -> anyhow::Result<()> {
+    pub(super) async fn rolled_out(&self, name: &str) -> anyhow::Result<()> {
         let deployments: Api<Deployment> = Api::namespaced(self.client(), &self.names.operator);
         let ready = |deployment: Option<&Deployment>| {
             deployment.is_some_and(|deployment| {
@@ -206,7 +206,11 @@ pub(crate) async fn an_export_applied_in_order_gives_what_init_gives(cluster: Ar
     for change in levels.flat_map(|level| level["changes"].as_array().into_iter().flatten()) {
         assert_ne!(change["action"], "create", "{change}");
         let fields = change["changes"].as_array().into_iter().flatten();
-        assert!(fields.clone().all(|field| field["path"] == ".metadata.managedFields"), "{change}");
+        // The marks against a prune go with the export.
+        let holds_data = ["Namespace", "CustomResourceDefinition"].iter().any(|kind| change["kind"] == *kind);
+        let is_mark = |path: &str| holds_data && path.starts_with(".metadata.annotations");
+        let mut paths = fields.filter_map(|field| field["path"].as_str());
+        assert!(paths.all(|path| path == ".metadata.managedFields" || is_mark(path)), "{change}");
     }
     farm.init(&[]).await?.expect(0);
     assert_eq!(farm.secrets().await?, secrets);
@@ -219,6 +223,7 @@ pub(crate) async fn an_export_applied_in_order_gives_what_init_gives(cluster: Ar
     for gone in [
         format!("delete  Job {operator}/buildkit-operator-bootstrap-"),
         format!("delete  ServiceAccount {operator}/buildkit-operator-bootstrap"),
+        format!("delete  ConfigMap {operator}/bko-install-export"),
         format!("delete  RoleBinding {builds}/buildkit-operator-bootstrap"),
         format!("delete  Namespace {operator}"),
         format!("delete  Namespace {builds}"),

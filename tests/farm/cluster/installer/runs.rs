@@ -48,10 +48,11 @@ pub(crate) async fn init_installs_on_an_empty_cluster_and_then_writes_nothing(
 pub(crate) async fn what_was_asked_for_once_is_carried_over_and_status_tells_it(
     cluster: Arc<Cluster>,
 ) -> anyhow::Result<()> {
-    for map in Api::<ConfigMap>::all(cluster.client()).list(&ListParams::default().labels("bko-install/record")).await?
-    {
-        let maps: Api<ConfigMap> = Api::namespaced(cluster.client(), &map.namespace().unwrap_or_default());
-        maps.delete(&map.name_any(), &Default::default()).await?;
+    for label in ["bko-install/record", "bko-install/export"] {
+        for map in Api::<ConfigMap>::all(cluster.client()).list(&ListParams::default().labels(label)).await? {
+            let maps: Api<ConfigMap> = Api::namespaced(cluster.client(), &map.namespace().unwrap_or_default());
+            maps.delete(&map.name_any(), &Default::default()).await?;
+        }
     }
     let farm = Farm::new(Arc::clone(&cluster), "carried");
     farm.run("status", &[]).await?.expect(4).says("nothing is installed");

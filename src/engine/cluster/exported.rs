@@ -1,0 +1,80 @@
+//! An export in the cluster: finds what it was made from, and marks the Secrets of its first step.
+
+use bko_core::manifest::Declarations;
+use bko_core::manifest::export::{Recipe, lacking_marks};
+use bko_core::names::{INSTALLER_MANAGER, OPERATOR_NAMESPACE};
+use bko_core::object::ObjectId;
+use bko_core::plan::is_applied;
+use kube::api::{Patch, PatchParams};
+use serde_json::{Map, Value, json};
+
+use super::record::RecordError;
+use super::request::Target;
+use super::{Cluster, RequestError};
+
+/// Owns the marks. Under our usual name, the next renewal of a certificate would take them away.
+const MARKER: &str = "bko-install-export";
+
+/// An installation that was applied from an export.
+#[derive(Debug)]
+pub(crate) enum Exported {
+    /// It says what it was made from.
+    From(Recipe),
+    /// It does not: an earlier version wrote it, or its ConfigMap is lost.
+    Unknown,
+}
+
+/// The export in this namespace, or, if that is the default, in any. What may not be read is not found.
+pub(crate) async fn find(cluster: &Cluster, namespace: &str) -> Result<Option<Exported>, RecordError> {
+    let map = |namespace| ObjectId::core("ConfigMap", namespace, Recipe::CONFIG_MAP);
+    let mut found = permitted(cluster.get(&map(Some(namespace))).await)?;
+    if found.is_none() && namespace == OPERATOR_NAMESPACE {
+        let mut all = permitted(cluster.labelled(&map(None), Recipe::LABEL).await)?;
+        if all.len() > 1 {
+            let namespaces = all.into_iter().filter_map(|map| map.metadata.namespace).collect();
+            return Err(RecordError::Several { namespaces });
+        }
+        found = all.pop().map(|map| json!(map));
+    }
+    if let Some(live) = found {
+        return Ok(Some(Recipe::of(&live).map_or(Exported::Unknown, Exported::From)));
+    }
+    let ours = format!("app.kubernetes.io/managed-by={INSTALLER_MANAGER}");
+    for (group, kind) in [("apps", "Deployment"), ("", "ServiceAccount")] {
+        let kind = ObjectId::new(group, "v1", kind, Some(namespace), "");
+        let objects = permitted(cluster.labelled(&kind, &ours).await)?;
+        // The first object that we have applied ourselves makes it an installation that lost its record.
+        if !objects.is_empty() {
+            return Ok((!objects.iter().any(|object| is_applied(&json!(object)))).then_some(Exported::Unknown));
+        }
+    }
+    Ok(None)
+}
+
+fn permitted<T: Default>(answer: Result<T, RequestError>) -> Result<T, RecordError> {
+    match answer {
+        Err(RequestError::Forbidden { .. }) => Ok(T::default()),
+        answer => answer.map_err(|source| RecordError::Request { what: "read", source }),
+    }
+}
+
+/// Keeps Argo CD from pruning these Secrets. Writes only those that lack a mark.
+///
+/// # Errors
+/// When the API server does not answer, or refuses.
+pub async fn mark_secrets(cluster: &Cluster, declared: &Declarations) -> Result<(), RequestError> {
+    for (namespace, name) in declared.places() {
+        let id = ObjectId::core("Secret", Some(&namespace), &name);
+        let marks = cluster.get(&id).await?.as_ref().map(lacking_marks).unwrap_or_default();
+        if marks.is_empty() {
+            continue;
+        }
+        let marks: Map<String, Value> = marks.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
+        let patch = Patch::Merge(json!({"metadata": {"annotations": marks}}));
+        let params = PatchParams { field_manager: Some(MARKER.into()), ..PatchParams::default() };
+        let resource = cluster.resource(&id).await?;
+        let target = Target { verb: "mark", object: &id, resource: &resource };
+        cluster.send(&target, target.collection().patch(&name, &params, &patch)).await?;
+    }
+    Ok(())
+}

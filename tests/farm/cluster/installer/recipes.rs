@@ -1,0 +1,60 @@
+//! An export says in the cluster what it was made from.
+
+use anyhow::{Result, ensure};
+
+use super::*;
+
+impl Farm {
+    /// A command that is told nothing but where the installation is.
+    async fn bare(&self, verb: &str, args: &[&str]) -> Result<Run> {
+        let mut command = bko_install();
+        command.args(["cluster", verb, "--image", IMAGE, "--kubeconfig"]).arg(self.cluster.kubeconfig());
+        command.arg(format!("--set=namespaces.operator={}", self.names.operator)).args(args).kill_on_drop(true);
+        Run::of(command.output()).await
+    }
+}
+
+pub(crate) async fn status_knows_an_export_and_init_keeps_its_values_or_refuses(cluster: Arc<Cluster>) -> Result<()> {
+    let (farm, scratch) = (Farm::new(cluster, "recipe"), tempfile::tempdir()?);
+    let operator = farm.names.operator.as_str();
+    farm.export(scratch.path(), &["--format=kustomize", "--set=server.replicas=3"]).await?;
+    let root = scratch.path().display().to_string();
+    // Other tests have applied the definition, too.
+    farm.apply(&["--force-conflicts", "-k", &root]).await?;
+    farm.bootstrap().await?.expect(0);
+    let secrets: Api<Secret> = Api::namespaced(farm.client(), operator);
+    let is_marked = async || {
+        let all = secrets.list(&ListParams::default()).await?.items;
+        let options = |secret: &Secret| secret.annotations().get("argocd.argoproj.io/sync-options").cloned();
+        anyhow::Ok(all.len() == 4 && all.iter().all(|s| options(s).as_deref() == Some("Prune=false,Delete=false")))
+    };
+    ensure!(is_marked().await?);
+    farm.rolled_out("buildkit-operator-buildd").await?;
+    farm.rolled_out("buildkit-operator-gateway").await?;
+
+    let status: Value = serde_json::from_str(&farm.found("status", &["--output=json"]).await?.expect(0).out)?;
+    let told = ["installed", "exported", "profile", "image", "missing", "drift"].map(|name| status[name].clone());
+    assert_eq!(json!(told), json!([true, true, "dev", IMAGE, [], []]));
+    let set = ["-n", operator, "set", "image", "deployment/buildkit-operator-gateway", "*=registry.example/other:1"];
+    farm.kubectl(&set).await?.expect(0);
+    let status = farm.found("status", &[]).await?.out;
+    ensure!(status.contains("installed from an export") && status.contains("drift: 1 object"), "{status}");
+    farm.found("history", &[]).await?.expect(4).says("an export is installed");
+
+    // As an export of the release 6ca6f3f is.
+    farm.kubectl(&["-n", operator, "delete", "configmap", "bko-install-export"]).await?.expect(0);
+    farm.found("status", &[]).await?.expect(4).says("an export is installed that does not record");
+    let before = farm.writes().await?.len();
+    farm.bare("init", &[]).await?.expect(5).says("pass the --profile, --values and --set that it was made with");
+    assert_eq!(texts(&farm.writes().await?[before..]), [""; 0]);
+
+    farm.apply(&["--force-conflicts", "-k", &root]).await?;
+    farm.run("plan", &[]).await?.expect(3).says("its profile and values apply");
+    farm.bare("init", &[]).await?.expect(0);
+    let record = farm.record().await?.context("no record")?;
+    assert_eq!((&record["profile"], &record["overrides"]["server.replicas"]), (&json!("dev"), &json!(3)));
+    let server = Api::<Deployment>::namespaced(farm.client(), operator).get("buildkit-operator-buildd").await?;
+    assert_eq!(server.spec.and_then(|spec| spec.replicas), Some(3));
+    ensure!(is_marked().await?);
+    Ok(())
+}

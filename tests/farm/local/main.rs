@@ -21,6 +21,7 @@ mod lifecycle;
 mod memory;
 mod mounts;
 mod neighbours;
+mod released;
 mod rows;
 mod silent;
 mod sockets;
@@ -62,6 +63,11 @@ impl bko_testkit::Tier for Machine {
         "mkfs.btrfs",
         "slirp4netns",
         "ip",
+        "python3",
+        "openssl",
+        "etcd",
+        "kube-apiserver",
+        "kubectl",
     ];
 
     async fn start(tools: Arc<Tools>) -> anyhow::Result<Self> {
@@ -162,6 +168,12 @@ fn tests() -> Vec<Test<Machine>> {
         test!(neighbours::a_process_that_only_looks_like_a_daemon_is_left_alone),
         test!(neighbours::daemons_get_named_variables_and_nothing_else).guard(),
         test!(neighbours::a_fork_sees_no_cache_mount_and_no_history_of_its_project).guard(),
+        test!(released::no_verb_flag_default_value_or_metric_is_lost),
+        test!(released::no_route_listener_or_field_of_one_host_is_lost),
+        test!(released::records_and_objects_open_and_no_field_of_a_cluster_is_lost),
+        test!(released::a_line_that_is_lost_is_named),
+        test!(released::the_state_folder_of_each_release_opens_whole),
+        test!(released::commands_understand_the_running_farm_of_each_release),
         test!(sockets::the_routing_api_is_a_socket_of_its_owner_and_nothing_listens_beside_it).guard(),
         test!(sockets::the_usual_ports_are_served_unless_builds_could_reach_them).guard(),
         test!(sockets::a_client_whose_farm_is_killed_is_told_and_ends),

@@ -165,6 +165,9 @@ lint:
 	cargo clippy --locked --test demo -- -D warnings
 	@tests/tools/install.sh lint
 	shellcheck .ci/run tests/tools/{notices,prebuilt,release,released}.sh tests/farm/node/builds/releases.sh
+	$(BKO_CACHE)/bin/ruff format --no-cache --check tests/released
+	$(BKO_CACHE)/bin/ruff check --no-cache tests/released
+	$(BKO_CACHE)/bin/mypy --strict --cache-dir $(TARGET_DIR)/mypy tests/released
 	PATH="$(BKO_CACHE)/bin:$$PATH" cargo deny --log-level error check licenses bans sources
 	RUSTDOCFLAGS='-D warnings' cargo doc --locked --no-deps
 
@@ -179,6 +182,8 @@ sbom:
 
 format:
 	cargo fmt --all
+	@tests/tools/install.sh lint
+	$(BKO_CACHE)/bin/ruff format --no-cache tests/released
 
 clean:
 	cargo clean

@@ -44,7 +44,7 @@ logged() { # COMMAND…: shows its output only when it fails
 # What is wanted of each package, so that machines without dpkg can be told too.
 packages() {
     [ "$mode" != ci ] || { echo rsync rsync; return; }
-    [ "$mode" != lint ] || { echo shellcheck shellcheck; return; }
+    [ "$mode" != lint ] || { printf '%s\n' 'shellcheck shellcheck' 'python3-venv python3'; return; }
     cat <<'LIST'
 runc runc
 busybox-static busybox
@@ -410,17 +410,17 @@ chdb() {
     ln -sfn "$folder" "$bin/chdb"
 }
 
-schemathesis() {
-    local version=4.32.5 folder
-    folder=${bin%/bin}/schemathesis-$version
-    if [ ! -x "$folder/bin/schemathesis" ]; then
+from_pypi() { # NAME VERSION
+    local name=$1 version=$2 folder
+    folder=${bin%/bin}/$name-$version
+    if [ ! -x "$folder/bin/$name" ]; then
         command -v python3 >/dev/null || fail "Python is not installed" "install Python 3.10 or newer"
-        say "installing schemathesis $version"
+        say "installing $name $version"
         rm -rf "$folder"
-        { python3 -m venv "$folder" && "$folder/bin/pip" install --quiet "schemathesis==$version"; } >&2 ||
-            { rm -rf "$folder" && fail "schemathesis $version could not be installed" "see above; Debian has venv in python3-venv"; }
+        { python3 -m venv "$folder" && "$folder/bin/pip" install --quiet "$name==$version"; } >&2 ||
+            { rm -rf "$folder" && fail "$name $version could not be installed" "see above; Debian has venv in python3-venv"; }
     fi
-    ln -sf "$folder/bin/schemathesis" "$bin/schemathesis"
+    ln -sf "$folder/bin/$name" "$bin/$name"
 }
 
 mkdir -p "$bin"
@@ -433,7 +433,7 @@ flock -n 9 || { say "another run is busy, waiting"; flock 9; }
 : >"$log"
 node=(kubernetes etcd coredns buildkit buildx rootlesskit)
 case $mode in
-lint) debian_packages; cargo_deny; exit ;;
+lint) debian_packages; cargo_deny; from_pypi ruff 0.17.8; from_pypi mypy 2.5.0; exit ;;
 sbom) cargo_cyclonedx; exit ;;
 ci) debian_packages; exit ;;
 host) debian_packages; programs buildkit buildx rootlesskit; exit ;;
@@ -450,7 +450,7 @@ all)
     logged "$here/migrators.sh" || fail "goose and golang-migrate could not be built" "see above"
     chdb
     definitions
-    schemathesis
+    from_pypi schemathesis 4.32.5
     lineage_schemas
     cargo_deny
     github_openapi

@@ -154,6 +154,9 @@ fn what_is_remembered_is_told_and_can_be_forgotten() {
     let (plain, forgotten) = (resolve(&dev()).unwrap(), with(&["server", "cache"], dev()).unwrap());
     assert_eq!(forgotten.tree(), plain.tree());
     assert!(with(&["server.replcas"], dev()).unwrap_err().starts_with("--unset server.replcas: unknown value"));
+    let larger =
+        resolve(&Request { set: vec!["apps.sizes.tiny.cpu=200m".into()], ..dev() }).unwrap().overrides().clone();
+    assert_eq!(overrides(&Request { recorded: larger, unset: vec!["apps.sizes.tiny".into()], ..dev() }), json!({}));
     let stale = BTreeMap::from([("server.replicas".to_owned(), json!("x"))]);
     assert_eq!(overrides(&Request { recorded: stale, unset: vec!["server.replicas".into()], ..dev() }), json!({}));
 }

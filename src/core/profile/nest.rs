@@ -49,6 +49,17 @@ pub(super) fn nest(root: &mut Value, path: &str, value: Value) -> Result<(), Str
     Ok(())
 }
 
+/// What a path leads to; null where it leads nowhere.
+///
+/// # Errors
+/// When the path is malformed.
+pub(super) fn nested<'a>(root: &'a Value, path: &str) -> Result<&'a Value, String> {
+    Ok(steps(path)?.iter().fold(root, |inner, step| match step {
+        Step::Key(key) => &inner[key],
+        Step::Index(index) => &inner[index],
+    }))
+}
+
 fn steps(path: &str) -> Result<Vec<Step>, String> {
     let (mut steps, mut rest) = (Vec::new(), path);
     while steps.len() < MAX_DEPTH {

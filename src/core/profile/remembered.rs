@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::nest::nest;
+use super::nest::{nest, nested};
 use super::set_syntax::unescape;
 use super::values::{Kept, Layers, Source};
 use crate::fault::Fault;
@@ -50,7 +50,7 @@ impl Layers<'_> {
                 map.shift_remove(&key);
                 map.extend(base.get(&key).map(|item| (key, item.clone())));
             }
-            (value, _) => nest(value, path, Value::Null)?,
+            (value, _) => nest(value, path, nested(&base, path)?.clone())?,
         }
         if value == base {
             self.reset(name);

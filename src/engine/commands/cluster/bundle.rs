@@ -18,6 +18,9 @@ use crate::install;
 /// Said of [`Exported::Unknown`].
 pub(super) const UNKNOWN_EXPORT: &str = "an export is installed that does not record its profile and values";
 
+/// The value that says where the record is.
+const OPERATOR: &str = "namespaces.operator";
+
 /// What the command line asks for, rendered.
 pub(super) struct Wanted {
     pub(super) rendered: Rendered,
@@ -41,7 +44,7 @@ pub(super) struct Source<'a> {
 impl<'a> Source<'a> {
     pub(super) fn new(cluster: &'a Cluster, global: &'a Global, args: &'a BundleArgs) -> Result<Self, Failure> {
         let (_, values) = args.resolve_quietly(global, Recorded::default(), "unused/image:v0")?;
-        let namespace = values.get("namespaces.operator").and_then(Value::as_str).unwrap_or_default().to_owned();
+        let namespace = values.get(OPERATOR).and_then(Value::as_str).unwrap_or_default().to_owned();
         Ok(Self { cluster, global, args, namespace })
     }
 
@@ -135,7 +138,20 @@ impl<'a> Source<'a> {
     pub(super) async fn installed(&self) -> Result<Option<Wanted>, Failure> {
         let Some(record) = self.record().await? else { return Ok(None) };
         let image = record.run.settings.image.clone();
-        self.render(Some(record), None, &image).map(Some)
+        let wanted = self.render(Some(record.clone()), None, &image).or_else(|_| {
+            // An earlier version may have taken a value that this one refuses. Only a new run needs it mended.
+            let mut usable = record.clone();
+            usable.run.settings.overrides.retain(|name, value| {
+                let is_accepted = self.args.accepts(self.global, name, value);
+                if !is_accepted {
+                    let message = format!("recorded value \"{name}\" is refused by this version and left out");
+                    self.cluster.report(Event::Warning { message });
+                }
+                is_accepted
+            });
+            self.render(Some(usable), None, &image)
+        })?;
+        Ok(Some(Wanted { record: Some(record), ..wanted }))
     }
 
     fn render(
@@ -156,6 +172,14 @@ impl<'a> Source<'a> {
             self.cluster.report(crate::cluster::Event::Warning { message: warning.to_string() });
         }
         let rendered = self.args.render(self.global, &profile, &values)?;
+        if let Some(Value::String(home)) = earlier.and_then(|settings| settings.overrides.get(OPERATOR))
+            && !values.overrides().contains_key(OPERATOR)
+            && *home != rendered.operator_namespace
+        {
+            let error =
+                anyhow!("the installation is in \"{home}\": without value \"{OPERATOR}\" this would be a second one");
+            return Err(Failure::new(Code::Refused, error).hint("keep that value; to move, uninstall first"));
+        }
         let settings = Settings {
             profile: name,
             overrides: values.overrides().clone(),

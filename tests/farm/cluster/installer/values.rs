@@ -150,3 +150,20 @@ pub(crate) async fn remembered_values_are_listed_and_forgotten(cluster: Arc<Clus
     assert!(!farm.run("plan", &[]).await?.expect(0).out.contains("remembered"));
     Ok(())
 }
+
+pub(crate) async fn a_recorded_value_that_is_refused_today_stops_only_a_new_run(
+    cluster: Arc<Cluster>,
+) -> anyhow::Result<()> {
+    let farm = Farm::new(cluster, "earlier");
+    farm.init(&[]).await?.expect(0);
+    let maps = Api::<ConfigMap>::namespaced(farm.client(), &farm.names.operator);
+    let mut map = maps.get("bko-install").await?;
+    let text = map.data.as_mut().and_then(|data| data.get_mut("record.json")).context("no record")?;
+    let mut record: Value = serde_json::from_str(text)?;
+    record["overrides"]["server.nodeSelector"] = json!({"pool": "edge nodes"});
+    *text = record.to_string();
+    maps.replace("bko-install", &PostParams::default(), &map).await?;
+    farm.found("status", &[]).await?.expect(0).says("recorded value \"server.nodeSelector\" is refused");
+    farm.run("plan", &[]).await?.expect(2).says("--unset");
+    Ok(())
+}

@@ -77,7 +77,7 @@ pub fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
     walk.text(text)?;
     walk.document(serde_yaml::Deserializer::from_str(text)).map_err(|error| tab(text, &error).unwrap_or(error))?;
     // Errors of a value know no line, so only a text that merges becomes one first.
-    if text.contains(MERGE)
+    if has_merge_key(text)
         && let Ok(mut value) = serde_yaml::from_str::<Value>(text)
         && merge(&mut value)
     {
@@ -87,6 +87,11 @@ pub fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
 }
 
 const MERGE: &str = "<<";
+
+/// In quotes it is a key like any other. The parser's values no longer tell how a key was written.
+fn has_merge_key(text: &str) -> bool {
+    text.match_indices(MERGE).any(|(at, _)| text[at + MERGE.len()..].trim_start_matches(' ').starts_with(':'))
+}
 
 /// Replaces merge keys by what they name, and tells whether there were any. A mapping's own keys win, then those of
 /// the earlier source. The parser's `apply_merge` misses a source that merges, too.
@@ -372,6 +377,7 @@ mod tests {
         let value: serde_json::Value = from_str(text).expect("read");
         assert_eq!(value["c"], serde_json::json!([{"x": 1, "y": 2, "z": 3}]));
         assert_eq!(value["d"]["<<"], "text");
+        assert_eq!(from_str::<serde_json::Value>("\"<<\": {a: 1}").expect("read")["<<"]["a"], 1);
     }
 
     #[test]

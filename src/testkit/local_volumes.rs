@@ -59,13 +59,15 @@ async fn provide(volumes: &Api<PersistentVolume>, claim: &PersistentVolumeClaim)
     let folder = Path::new(FOLDER).join(&name);
     std::fs::create_dir_all(&folder)?;
     let node = json!({"key": "kubernetes.io/hostname", "operator": "In", "values": [NAME]});
+    // An affinity cannot change, so this is how a test keeps a volume's pod off the node.
+    let unless = json!({"key": format!("bko.test/no-{name}"), "operator": "DoesNotExist"});
     let volume = serde_json::from_value(json!({"metadata": {"name": name}, "spec": {
         "storageClassName": CLASS,
         "accessModes": spec["accessModes"],
         "capacity": spec["resources"]["requests"],
         "claimRef": claim.object_ref(&()),
         "local": {"path": folder},
-        "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [node]}]}},
+        "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [node, unless]}]}},
     }}))?;
     volumes.create(&PostParams::default(), &volume).await?;
     Ok(())

@@ -13,7 +13,7 @@ use bko_farm_core::api::Phase;
 use bko_testkit::installation::{BUILDS, DOMAIN, Installation, Route};
 use bko_testkit::{Late, in_time, node, process};
 use jiff::{SignedDuration, Timestamp};
-use k8s_openapi::api::core::v1::{Node as NodeObject, PersistentVolume, PersistentVolumeClaim, Pod};
+use k8s_openapi::api::core::v1::{Node as NodeObject, PersistentVolumeClaim, Pod};
 use kube::api::{DeleteParams, Patch, PatchParams};
 use kube::{Api, ResourceExt};
 use rustls::pki_types::ServerName;
@@ -132,15 +132,14 @@ async fn until_built(farm: &Installation<'_>, route: &Route, client: Client, fai
     in_time("the client builds", attempts).await?
 }
 
-/// Ties a daemon's volume to a label that the node lacks, so that its next pod waits. Returns the label.
+/// Gives the node the label that a daemon's volume avoids, so that its next pod waits. Returns the label.
 async fn keep_off_the_node(farm: &Installation<'_>, route: &Route) -> anyhow::Result<String> {
     let claims = Api::<PersistentVolumeClaim>::namespaced(farm.node.client(), BUILDS);
     let claim = claims.get(&format!("cache-{}", pod_name(route))).await?;
     let volume = claim.spec.and_then(|spec| spec.volume_name).context("no volume")?;
-    let label = format!("example.test/{}", route.key);
-    let terms = json!([{"matchExpressions": [{"key": label, "operator": "Exists"}]}]);
-    let patch = Patch::Merge(json!({"spec": {"nodeAffinity": {"required": {"nodeSelectorTerms": terms}}}}));
-    Api::<PersistentVolume>::all(farm.node.client()).patch(&volume, &PatchParams::default(), &patch).await?;
+    let label = format!("bko.test/no-{volume}");
+    let patch = Patch::Merge(json!({"metadata": {"labels": {&label: ""}}}));
+    Api::<NodeObject>::all(farm.node.client()).patch(node::NAME, &PatchParams::default(), &patch).await?;
     Ok(label)
 }
 
@@ -155,8 +154,8 @@ async fn ready_after(farm: &Installation<'_>, repo: &str, client: Client, placed
             Placed::After(pause) => tokio::time::sleep(pause).await,
             Placed::WhenTheClientHasFailed => fails.notified().await,
         }
-        let labelled = Patch::Merge(json!({"metadata": {"labels": {label: ""}}}));
-        Api::<NodeObject>::all(farm.node.client()).patch(node::NAME, &PatchParams::default(), &labelled).await?;
+        let unlabelled = Patch::Merge(json!({"metadata": {"labels": {label: null}}}));
+        Api::<NodeObject>::all(farm.node.client()).patch(node::NAME, &PatchParams::default(), &unlabelled).await?;
         until(&pods(farm), &pod_name(&route), "is ready", is_ready).await?;
         Ok(Instant::now())
     };

@@ -23,7 +23,7 @@ pub struct ImageArgs {
     /// File to write; `-` is standard output, and the summary then goes to standard error
     #[arg(long, short, value_name = "FILE", required_unless_present = "push")]
     output: Option<PathBuf>,
-    /// Push the image with Docker's credentials instead; the tag is <version>-<12 hex of the image's digest> unless one is given
+    /// Push the image with Docker's credentials instead; without a tag, it gets one made of the version and its digest
     #[arg(long, value_name = "REPOSITORY[:TAG]", value_parser = push::destination, conflicts_with_all = ["output", "reference"])]
     push: Option<Reference>,
     #[command(flatten)]

@@ -3,6 +3,7 @@
 import json
 import re
 import shutil
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -66,6 +67,9 @@ def restore(objects: list[Json]) -> None:
         for old, new in uids.items():
             text = text.replace(old, new)
         wanted = json.loads(text)
+        # What `ps` prints of a project depends on how long ago it was used.
+        if "lastBuildTime" in wanted.get("status", {}):
+            wanted["status"]["lastBuildTime"] = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
         metadata = wanted.pop("metadata")
         uid, _ = metadata.pop("uid"), metadata.pop("resourceVersion")
         live = kubectl("create", "-f", "-", stdin=json.dumps({**wanted, "metadata": metadata}))

@@ -43,6 +43,18 @@ async fn bound(cluster: &Cluster, namespace: &str) -> anyhow::Result<()> {
     until_object(claims, CLAIM, "bound", is_bound).await.map(drop)
 }
 
+/// Touches the claim until it has its volume. Left alone, its controller may need two sweeps of 15 s, and a route gives
+/// up on an old failure after 30.
+async fn bound_without_a_sweep(cluster: &Cluster, namespace: &str) -> anyhow::Result<()> {
+    let claims = Api::<PersistentVolumeClaim>::namespaced(cluster.client(), namespace);
+    until_true("the claim is bound", async || {
+        let touch = json!({"metadata": {"annotations": {"touched": Timestamp::now().as_second().to_string()}}});
+        let claim = claims.patch(CLAIM, &PatchParams::default(), &Patch::Merge(touch)).await?;
+        Ok(claim.status.and_then(|status| status.phase).as_deref() == Some("Bound"))
+    })
+    .await
+}
+
 /// Whether the claim's controller has told of a failure in this second, or later.
 async fn failed_since(cluster: &Cluster, namespace: &str, since: Timestamp) -> anyhow::Result<bool> {
     let failures = ListParams::default().fields("reason=ProvisioningFailed");
@@ -65,23 +77,21 @@ pub(crate) async fn a_claim_that_failed_before_its_class_existed_is_waited_for(
 
     let classes = make_class(&cluster, "late-class", AT_ONCE).await?;
     let volume = async {
-        bound(&cluster, &farm.namespace).await?;
+        let waits = |p: &BuildProject| !p.status_or_default().inflight.is_empty();
+        server::until(&cluster, &farm.namespace, KEY, "waited for", waits).await?;
+        bound_without_a_sweep(&cluster, &farm.namespace).await?;
         farm.play.switch_on();
         anyhow::Ok(())
     };
-    let route = async {
+    // A failure is dated to the second. One that is as new as the route is believed.
+    let route = until_some("a route that is newer than the last failure", async || {
         let asked = Timestamp::now();
-        let mut answer = server.post("/route", &body).await?;
-        // The failure is told every 15 s, dated to the second. One that is as new as the route is believed.
-        if answer.0 == 503 && failed_since(&cluster, &farm.namespace, asked).await? {
-            tokio::time::sleep(Duration::from_secs(1)).await;
-            answer = server.post("/route", &body).await?;
-        }
-        anyhow::Ok(answer)
-    };
-    let (bound, route) = tokio::join!(volume, route);
-    let ((), (status, text)) = (bound?, route?);
-    ensure!(status == 200, "{status} {text}");
+        let (status, text) = server.post("/route", &body).await?;
+        let is_believed = status == 503 && failed_since(&cluster, &farm.namespace, asked).await?;
+        ensure!(status == 200 || is_believed, "{status} {text}");
+        Ok((status == 200).then_some(()))
+    });
+    tokio::try_join!(volume, route)?;
     let healthy = |p: &BuildProject| p.status_or_default().phase == Some(Phase::Warm);
     server::until(&cluster, &farm.namespace, KEY, "warm", healthy).await?;
     classes.delete("late-class", &DeleteParams::default()).await?;

@@ -48,6 +48,19 @@ fn export(dir: &Path, more: &[&str]) -> Output {
 }
 
 #[test]
+fn the_root_of_flux_goes_on_finding_the_authority_of_cert_manager() {
+    let dir = tempfile::tempdir().unwrap();
+    assert!(export(dir.path(), &[FORMS[2], &["--set", "certs.mode=cert-manager"]].concat()).status.success());
+    let kept = std::fs::read_to_string(dir.path().join("kept.yaml")).unwrap();
+    let objects = serde_yaml::Deserializer::from_str(&kept).map(|document| Value::deserialize(document).unwrap());
+    let certificates: Vec<_> = objects.filter(|object| object["kind"] == "Certificate").collect();
+    assert_eq!(Vec::from_iter(certificates.iter().map(|it| &it["metadata"]["name"])), ["buildkit-operator-ca"]);
+    for (name, value) in MARKS {
+        assert_eq!(certificates[0]["metadata"]["annotations"][name], value);
+    }
+}
+
+#[test]
 fn an_export_is_told_as_json_and_holds_no_password() {
     let dir = tempfile::tempdir().unwrap();
     let output = export(dir.path(), &["--output", "json"]);

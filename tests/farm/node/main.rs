@@ -80,7 +80,10 @@ fn one_after_the_other() -> Vec<Test<Node>> {
         test!(builds::a_release_of_helm_is_taken_over_under_a_build).guard(),
         test!(builds::a_release_of_helm_3_is_taken_over_under_a_build).guard().only_in(Part::Helm3),
         test!(lifetime::from_an_export_to_a_removal).guard().limit(LONG),
-        test!(pushed_image::one_command_installs_and_a_later_executable_needs_no_flag).guard().limit(LONG),
+        test!(pushed_image::one_command_installs_and_a_later_executable_needs_no_flag)
+            .guard()
+            .limit(LONG)
+            .also_in(Part::Soak),
         test!(refusals::a_missing_image_is_told_with_a_way_to_have_it),
         test!(refusals::a_container_that_cannot_start_is_told),
     ]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anyhow::{Context, ensure};
 use bko_testkit::installation::{BUILDS, FLAGS, Installation, OPERATOR};
 use bko_testkit::registries::{Kind, PASSWORD, Registry};
-use bko_testkit::{Node, executable};
+use bko_testkit::{Node, Part, executable};
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{ConfigMap, Pod, Secret};
 use kube::Api;
@@ -50,6 +50,18 @@ pub(crate) async fn one_command_installs_and_a_later_executable_needs_no_flag(no
     let farm = Installation::open(&node).await?;
     build(&farm, "first").await?;
     run(&first, &["plan"], 0).await?;
+    // The verdict on a login takes the kubelet's second attempt.
+    if Part::Soak.runs() {
+        let secrets = Api::<Secret>::namespaced(node.client(), OPERATOR);
+        let (file, stored) = (registry.docker_config().join("config.json"), secrets.get("bko-install-pull").await?);
+        let right = std::fs::read(&file)?;
+        let wrong = json!({"auths": {registry.host(): {"username": "somebody", "password": "else"}}});
+        std::fs::write(&file, wrong.to_string())?;
+        let said = run(&first, &["init", "--make-pull-secret"], 4).await?;
+        ensure!(said.contains("node \"node1\" cannot pull image"), "{said}");
+        ensure!(secrets.get("bko-install-pull").await?.data == stored.data, "the login that works is gone");
+        std::fs::write(&file, right)?;
+    }
 
     run(&second, &["init", "--timeout=5m"], 0).await?;
     let upgraded = image(&node).await?;

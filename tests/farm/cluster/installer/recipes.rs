@@ -49,6 +49,9 @@ pub(crate) async fn status_knows_an_export_and_init_keeps_its_values_or_refuses(
     assert_eq!(texts(&farm.writes().await?[before..]), [""; 0]);
 
     farm.apply(&["--force-conflicts", "-k", &root]).await?;
+    let mut imageless = bko_install();
+    imageless.args(["cluster", "init", "--kubeconfig"]).arg(farm.cluster.kubeconfig()).args(farm.sets());
+    Run::of(imageless.output()).await?.expect(1).says(&format!("image \"{IMAGE}\" is remembered from an export"));
     farm.run("plan", &[]).await?.expect(3).says("its profile and values apply");
     farm.bare("init", &[]).await?.expect(0);
     let record = farm.record().await?.context("no record")?;

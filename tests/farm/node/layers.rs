@@ -20,7 +20,7 @@ const CACHE: &str = "/home/user/.local/share/buildkit";
 
 /// Every way to make a folder, and a user with a group of its own.
 const STEPS: &str = "ARG ROUND
-WORKDIR /work/dir
+WORKDIR /srv/dir
 COPY Dockerfile /copied/below/
 RUN echo \"ra\"n $ROUND && mkdir -p /made/below /home/own && chown 1234:1234 /home/own
 USER 1234:5678
@@ -36,7 +36,7 @@ struct Built {
 
 pub(crate) async fn modes_and_owners_are_those_of_a_plain_buildkitd(farm: &Installation<'_>) -> anyhow::Result<()> {
     let ((route, _), plain) = tokio::try_join!(daemon(farm, "layers"), by_a_plain_daemon(farm))?;
-    for entry in ["drwxr-xr-x 0/0 work/dir/", "drwxr-xr-x 0/0 made/below/", "-rw-r--r-- 1234/5678 home/own/file"] {
+    for entry in ["drwxr-xr-x 0/0 srv/dir/", "drwxr-xr-x 0/0 made/below/", "-rw-r--r-- 1234/5678 home/own/file"] {
         ensure!(plain.iter().any(|found| found.ends_with(entry)), "{entry}: {plain:#?}");
     }
     let shell = async |script: &str| {

@@ -102,14 +102,14 @@ first_app() {
     earlier app create hello
     earlier app volumes create data --size 1Gi
     earlier app config set GREETING=bonjour
-    earlier app deploy
+    earlier app deploy --working-tree
 }
 
 # The later executable builds from the app's cache, and adds a release to those of the earlier.
 second_app() {
     cd hello
     echo 'Hello again.' >message.txt
-    current app deploy
+    current app deploy --working-tree
 }
 
 # The objects and files that the earlier release has stored, for tests/released.

@@ -43,6 +43,7 @@ mod plans;
 mod preflight;
 mod profiles;
 mod readiness;
+mod released;
 mod rendering;
 mod router;
 mod runtime;

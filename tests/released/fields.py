@@ -21,11 +21,13 @@ def leaves(value: Json, path: str = "", index: Callable[[int], str] = lambda _: 
 
 
 def documents(text: str) -> list[Json]:
-    """One document, or one a line."""
-    try:
-        return [json.loads(text)]
-    except json.JSONDecodeError:
-        return [json.loads(line) for line in text.splitlines()]
+    """One document, or several in a row."""
+    found, rest = [], text.strip()
+    while rest:
+        document, end = json.JSONDecoder().raw_decode(rest)
+        found.append(document)
+        rest = rest[end:].lstrip()
+    return found
 
 
 def fields(prefix: str, text: str) -> Iterator[str]:

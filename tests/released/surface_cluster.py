@@ -7,7 +7,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from fields import Json, contents, fields, schema
+from fields import Json, contents, documents, fields, schema
 from lab import Page, api_server, kubectl, run
 
 DEFINITION = re.compile(r'^kind: "?CustomResourceDefinition', re.M)
@@ -29,7 +29,8 @@ def lines(executable: Path, release: Path, _page: Page) -> Iterator[str]:
                 f"app {verb} --app hello --json" for verb in ("list", "info", "builds", "releases", "volumes list")
             ]
             exported = run(executable, "pkg", "export", "--env", "dev", "--dir", tree)
-            yield from contents("tree", kubectl("create", "--dry-run=client", "-f", "-", stdin=exported))
+            for it in documents(run("kubectl", "create", "--dry-run=client", "-o=json", "-f", "-", stdin=exported)):
+                yield from contents(f"tree {it['kind']} {it['metadata']['name']}", it)
         for command in commands:
             printed = run(executable, *command.split(), codes=CODES)
             if not printed:

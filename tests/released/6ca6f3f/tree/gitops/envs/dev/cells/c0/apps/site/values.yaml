@@ -1,0 +1,2 @@
+appVersion: 1.0.0
+digest: sha256:9defbdda8d5ae7f76f0a973e7ad5cf8ab12ec9183e43b9480d93d00a843ae588

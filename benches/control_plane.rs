@@ -1,7 +1,7 @@
 //! The control plane on a real API server without a node: `make bench`.
 //!
 //! Size of the executable, start and idle memory of each role, and the routing
-//! API on one warm project. Prints a table for `docs/performance.md`.
+//! API on one warm project. Prints a table for `docs/develop/benchmarks.md`.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]

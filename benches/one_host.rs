@@ -1,7 +1,7 @@
 //! `bko-install up` on this host with real daemons: `make bench`.
 //!
 //! A warm /route, a daemon from zero to serving, and what projects at zero cost.
-//! Prints a table for `docs/performance.md`.
+//! Prints a table for `docs/develop/benchmarks.md`.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]

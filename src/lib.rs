@@ -1,6 +1,6 @@
 //! `bko-install`: the engine and its families, as one executable.
 //!
-//! This is the only place that lists the families. `docs/architecture.md` has the map.
+//! This is the only place that lists the families. `docs/develop/architecture.md` has the map.
 
 use bko_engine::cli::platform::{Extension, Platform};
 

@@ -3,7 +3,7 @@
 //! Synthetic bundles are installed, installed again, changed and pruned, beside
 //! `kubectl apply --server-side` of the same objects, with foreign definitions
 //! in the cluster and latency on the way to it. `BKO_REPEAT=full` measures every
-//! combination, `BKO_CASE=1000,0,10` one. Prints a table for `docs/performance.md`.
+//! combination, `BKO_CASE=1000,0,10` one. Prints a table for `docs/develop/benchmarks.md`.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]

@@ -1,5 +1,5 @@
 //! Thousands of projects on a real API server with played pods. Each run measures one part on a
-//! fresh cluster, and prints rows for `docs/performance.md`.
+//! fresh cluster, and prints rows for `docs/develop/benchmarks.md`.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Builds on the farm with curl and docker buildx alone: asks for a daemon, builds,
 # and gives the daemon back however the build ends. Everything that it needs comes
-# from variables, those of docs/build.md: `bko-install credentials --format env`
+# from variables, those of docs/farm/ci.md: `bko-install credentials --format env`
 # prints them. What only `bko-install build` can do is refused.
 #
 #   BUILDKIT_OPERATOR_REPO=github.com/acme/shop ./build-curl.sh --push --tag registry.example.org/shop:1 .

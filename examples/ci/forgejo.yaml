@@ -6,7 +6,7 @@ on:
   push:
     branches: [main]
 # The job's identity. A token is shown before it: for a farm that takes identities
-# (docs/identity.md), leave the secret BUILDKIT_OPERATOR_TOKEN out, or delete it.
+# (docs/farm/identity.md), leave the secret BUILDKIT_OPERATOR_TOKEN out, or delete it.
 enable-openid-connect: true
 jobs:
   image:

@@ -9,7 +9,7 @@ permissions:
   contents: read
   packages: write
   # The job's identity. A token is shown before it: for a farm that takes identities
-  # (docs/identity.md), leave the secret BUILDKIT_OPERATOR_TOKEN out, or delete it.
+  # (docs/farm/identity.md), leave the secret BUILDKIT_OPERATOR_TOKEN out, or delete it.
   id-token: write
 jobs:
   image:

@@ -4,7 +4,7 @@
 build-image:
   image: docker:29-cli
   # The job's identity. A token is shown before it: for a farm that takes identities
-  # (docs/identity.md), leave the variable BUILDKIT_OPERATOR_TOKEN out, or delete it.
+  # (docs/farm/identity.md), leave the variable BUILDKIT_OPERATOR_TOKEN out, or delete it.
   id_tokens:
     BUILDKIT_OPERATOR_ID_TOKEN:
       aud: buildkit-operator

@@ -1,4 +1,4 @@
-# docs/apps.md deploys this folder step by step.
+# docs/apps/start.md deploys this folder step by step.
 name: hello
 processes:
   web:

@@ -1,4 +1,4 @@
-# A small data package. See docs/packages.md.
+# A small data package. See docs/delivery/packages.md.
 apiVersion: datakit.infoblox.dev/v1alpha1
 kind: Transform
 metadata:

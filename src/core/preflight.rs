@@ -90,7 +90,7 @@ impl Check {
 
     /// Where it is explained.
     pub fn documentation(self) -> String {
-        format!("docs/check.md#{}", self.name())
+        format!("docs/operate/check.md#{}", self.name())
     }
 
     /// It holds.
@@ -198,12 +198,12 @@ mod tests {
         assert_eq!(report.verdict(), CheckStatus::Fail);
         assert_eq!(
             report.to_string(),
-            "fail  storage-class: none\n      choose one (docs/check.md#storage-class)\n\
+            "fail  storage-class: none\n      choose one (docs/operate/check.md#storage-class)\n\
              ok    storage-class: \"fast\"\n\
-             warn  dns: nothing\n      at all\n      make a record (docs/check.md#dns)\n"
+             warn  dns: nothing\n      at all\n      make a record (docs/operate/check.md#dns)\n"
         );
         let json = serde_json::to_value(&report).unwrap();
-        assert_eq!(json["findings"][2]["documentation"], "docs/check.md#dns");
+        assert_eq!(json["findings"][2]["documentation"], "docs/operate/check.md#dns");
         assert_eq!(
             (&json["findings"][0]["check"], &json["findings"][0]["verdict"]),
             (&"storage-class".into(), &"fail".into())

@@ -1,7 +1,7 @@
 //! Applies ordered migrations to PostgreSQL and ClickHouse. IO: the database, and nothing else.
 //!
 //! [`connect`] gives an [`Engine`], and [`migrate`] carries out on it what `bko_sql_core` plans.
-//! `docs/adr/0020-migrations.md` tells why no statement runs twice.
+//! `docs/develop/adr/0020-migrations.md` tells why no statement runs twice.
 
 #![expect(clippy::disallowed_methods, reason = "measures how long statements take")]
 

@@ -1,4 +1,4 @@
-//! The rules of `docs/architecture.md` that the compiler does not hold by itself.
+//! The rules of `docs/develop/architecture.md` that the compiler does not hold by itself.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 
 use crate::named;
 
-const ROWS: &str = include_str!("../../docs/reference/compatibility-rows.md");
-const PAGE: &str = include_str!("../../docs/compatibility.md");
+const ROWS: &str = include_str!("compatibility.md");
+const PAGE: &str = include_str!("../../docs/farm/migrate-from.md");
 
 struct Row<'a> {
     state: &'a str,

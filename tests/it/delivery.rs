@@ -74,7 +74,7 @@ fn the_roles_are_those_that_the_server_asks_for_and_cell_rbac_prints() {
 #[test]
 fn the_server_reads_the_defaults_and_the_documented_values() {
     assert_eq!(configuration(&rendered("delivery", Vec::new())), Ok(Config::default()));
-    let page = std::fs::read_to_string("docs/delivery-install.md").unwrap();
+    let page = std::fs::read_to_string("docs/delivery/install.md").unwrap();
     let example = page.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap();
     let request = Request { files: vec![("values.yaml".into(), example.into())], ..Request::named("delivery", "i:1") };
     let bundle = PLATFORM.bundle().unwrap();

@@ -22,6 +22,10 @@ def read(path: Path) -> list[str]:
     return [line for line in path.read_text().splitlines() if line and not line.startswith("#")]
 
 
+def present_pages(pattern: str) -> str:
+    return "".join(path.read_text() for path in lab.HERE.parent.parent.glob(pattern))
+
+
 def check(name: str, executable: Path, folder: Path) -> None:
     section, excused, lost = SECTIONS[name], set(read(folder / "changed.txt")), []
     listings = sorted(folder.glob(f"*/{name}.txt"))
@@ -30,7 +34,7 @@ def check(name: str, executable: Path, folder: Path) -> None:
     now = None
     for listing in listings:
         if now is None or section is surface_cluster:
-            now = set(section.lines(executable, listing.parent, lambda page: (lab.HERE / "../.." / page).read_text()))
+            now = set(section.lines(executable, listing.parent, present_pages))
         missing = [line for line in read(listing) if line not in now and line not in excused]
         if section is surface_commands:
             missing = [line for line in missing if not surface_commands.is_accepted(executable, line)]
@@ -43,8 +47,9 @@ def check(name: str, executable: Path, folder: Path) -> None:
 def write(name: str, executable: Path, commit: str) -> None:
     release = lab.HERE / commit
 
-    def page(path: str) -> str:
-        return lab.run("git", "-C", lab.HERE, "-c", "safe.directory=*", "show", f"{commit}:{path}", codes=(0, 128))
+    def page(pattern: str) -> str:
+        search = ["grep", "-h", "", commit, "--", f":/{pattern}"]
+        return lab.run("git", "-C", lab.HERE, "-c", "safe.directory=*", *search, codes=(0, 1))
 
     lines = sorted(set(SECTIONS[name].lines(executable, release, page)))
     release.mkdir(exist_ok=True)

@@ -10,7 +10,7 @@ from fields import Json, contents, fields
 from lab import HERE, REPO, Page, Word, run
 
 OPTION = re.compile(r"^ {2}(?:(-\w), | {4})(--[\w-]+)|^ {2}(-\w)\b", re.M)
-PAGES = ["build", "identity", "local", "packages", "package-registries", "promotion", "signatures", "apps"]
+FAMILIES = ["farm", "delivery", "apps"]
 
 
 def lines(executable: Path, _release: Path, page: Page) -> Iterator[str]:
@@ -77,14 +77,14 @@ def entries(value: Json) -> list[str]:
 
 def variables(executable: Path, page: Page) -> Iterator[str]:
     """Some belong to no flag. They are those that the manual names and the executable holds."""
-    program, text = executable.read_bytes(), "".join(page(f"docs/{name}.md") for name in PAGES)
+    program, text = executable.read_bytes(), "".join(page(f"docs/{name}/*.md") for name in FAMILIES)
     names = set(re.findall(r"\b(?:BUILDKIT_OPERATOR|BKO|DK|SHPYRD|GITHUB|GITLAB|GITEA)_[A-Z_]*[A-Z]\b", text))
     return (f"variable {name}" for name in names if name.encode() in program)
 
 
 def metrics(page: Page) -> Iterator[str]:
     """A process shows no metric that has no series yet. Other tests hold these pages to the code."""
-    text = page("docs/reference/metrics.md") + page("docs/delivery-monitoring.md")
+    text = page("docs/reference/metrics.md") + page("docs/delivery/monitoring.md")
     for name, labels, kind in re.findall(r"^\| `(\w+)(?:\{(.*?)\})?` \| (counter|gauge|histogram|info)", text, re.M):
         yield f"metric {name} is {kind}"
         yield from (f"metric {name} has {label.strip()}" for label in labels.split(",") if label)

@@ -8,7 +8,7 @@ spec:
   connection:
     host: db.example.com
     database: shop
-    # The default sslmode, verify-full, needs PGSSLROOTCERT in the pod. See docs/stores.md.
+    # The default sslmode, verify-full, needs PGSSLROOTCERT in the pod. See docs/delivery/stores.md.
   secrets:
     username: ${USERNAME}
     password: ${PASSWORD}

@@ -1,4 +1,4 @@
-//! Cloud Native Buildpacks as two builds of generated Dockerfiles (docs/adr/0022-buildpacks.md). IO: the first build.
+//! Cloud Native Buildpacks as two builds of generated Dockerfiles (docs/develop/adr/0022-buildpacks.md). IO: the first build.
 //!
 //! The first runs the lifecycle's detector and builder, and exports what they wrote about their work. The second
 //! finds those steps in the cache, and copies the launch layers onto the run image. BuildKit pushes it, so no step

@@ -171,7 +171,7 @@ impl ApiArgs {
         if let Some(path) = value(self.id_token_file.as_ref()).map(PathBuf::from) {
             // The value is not shown: it may be the token itself.
             let error = anyhow!("BUILDKIT_OPERATOR_ID_TOKEN_FILE names no file");
-            let failure = Failure::new(Code::Usage, error).hint("docs/identity.md shows how to mount a token");
+            let failure = Failure::new(Code::Usage, error).hint("docs/farm/identity.md shows how to mount a token");
             return if path.is_file() { Ok(TokenSource::File(path)) } else { Err(failure) };
         }
         let permit = token("ACTIONS_ID_TOKEN_REQUEST_TOKEN", self.id_token_request_token.as_ref())?;
@@ -220,7 +220,7 @@ pub(super) fn hint(error: &ApiError, shown: Shown) -> Option<String> {
             401 => unauthorized(text, shown).into(),
             // Any other reason speaks for itself.
             403 if text.starts_with("Forbidden") => {
-                "this repository is not among those that the farm lets this caller build: docs/identity.md".into()
+                "this repository is not among those that the farm lets this caller build: docs/farm/identity.md".into()
             }
             404 => "is that the address of the routing API? `bko-install credentials` prints it".into(),
             _ => return None,
@@ -282,9 +282,9 @@ fn distrusted(why: &str) -> &'static str {
 fn unauthorized(text: &str, shown: Shown) -> &'static str {
     let says = |words: &str| text.contains(words);
     match shown {
-        _ if says("no rule of its provider") => "add a rule for it to `oidc.providers`: docs/identity.md",
+        _ if says("no rule of its provider") => "add a rule for it to `oidc.providers`: docs/farm/identity.md",
         _ if says("malformed token") || says("the token's claim") => {
-            "what BUILDKIT_OPERATOR_TOKEN or BUILDKIT_OPERATOR_ID_TOKEN holds is no identity as docs/identity.md wants it"
+            "what BUILDKIT_OPERATOR_TOKEN or BUILDKIT_OPERATOR_ID_TOKEN holds is no identity as docs/farm/identity.md wants it"
         }
         _ if says("expired") => {
             "an identity lives for minutes: let the job that builds ask for its own, and not hand it on"
@@ -294,7 +294,7 @@ fn unauthorized(text: &str, shown: Shown) -> &'static str {
              `buildkit-operator` unless the farm says otherwise"
         }
         _ if says("issuer is not configured") => {
-            "the farm does not know this CI system: add it to `oidc.providers` of the installation, docs/identity.md"
+            "the farm does not know this CI system: add it to `oidc.providers` of the installation, docs/farm/identity.md"
         }
         _ if says("signature") || says("key of the issuer") => {
             "forged, or the CI system's keys have just changed: try again in a minute"
@@ -303,14 +303,14 @@ fn unauthorized(text: &str, shown: Shown) -> &'static str {
         Shown::Nothing => {
             "set BUILDKIT_OPERATOR_TOKEN (`bko-install credentials`), or let the job have an identity (GitHub: \
              `permissions: id-token: write`; Forgejo: `enable-openid-connect: true`; GitLab: `id_tokens`). A pull \
-             request from a fork has neither: see docs/build.md"
+             request from a fork has neither: see docs/farm/ci.md"
         }
         Shown::Token => {
             "the token is wrong, or has been rotated: `bko-install credentials` prints the one that is valid. An \
              --admin-token that is wrong is not made good by another"
         }
         Shown::Identity | Shown::FreshIdentity => {
-            "the farm takes no identities of CI systems yet (`oidc.providers`, docs/identity.md): set \
+            "the farm takes no identities of CI systems yet (`oidc.providers`, docs/farm/identity.md): set \
              BUILDKIT_OPERATOR_TOKEN, `bko-install credentials` prints it"
         }
     }

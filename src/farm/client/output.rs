@@ -65,11 +65,11 @@ impl Trouble {
         match self {
             Self::Distrusted => {
                 "the daemon does not know the authority of that registry: give it to the farm with `up \
-                 --buildkitd-config FILE` on one host, with `registries.caBundle` in a cluster; docs/registries.md"
+                 --buildkitd-config FILE` on one host, with `registries.caBundle` in a cluster; docs/farm/mirrors.md"
             }
             Self::NoTls => {
                 "that registry has no TLS: tell the farm with `up --buildkitd-config FILE` on one host, with \
-                 `registries.http` in a cluster; docs/registries.md"
+                 `registries.http` in a cluster; docs/farm/mirrors.md"
             }
             Self::NoStage => {
                 "the Dockerfile has no such stage. If it was named with --target, that made a project of its own: \

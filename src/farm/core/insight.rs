@@ -1,4 +1,4 @@
-//! What the cache saved one build. `docs/insight.md` defines the formulas.
+//! What the cache saved one build. `docs/farm/insight.md` defines the formulas.
 //!
 //! In: the build's status [`Stream`], and the [`Timings`] of earlier builds. Out: an [`Insight`]. No IO.
 

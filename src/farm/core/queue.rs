@@ -4,7 +4,7 @@
 //!
 //! The queue is served in rounds, and a repository has one daemon in each. Whoever starts daemons
 //! owns the [`Queue`]. Tickets also stand in the projects' statuses, where every replica and the next
-//! leader read them (docs/adr/0013-cold-start-queue.md).
+//! leader read them (docs/develop/adr/0013-cold-start-queue.md).
 
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;

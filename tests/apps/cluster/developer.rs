@@ -28,7 +28,7 @@ struct Developer {
 }
 
 impl Developer {
-    /// Of a new project, with the two bindings of `docs/apps-install.md`.
+    /// Of a new project, with the two bindings of `docs/apps/install.md`.
     async fn of(cluster: &Cluster, name: &str) -> Result<Self> {
         let project = Project::create(cluster, name).await?;
         let (platform, group) = (project.platform, "rbac.authorization.k8s.io");

@@ -41,9 +41,9 @@ pub(crate) async fn story(world: &World, hello_has_pulled: &CancellationToken) -
     world.stage("a user of the farm pushes", registry::a_farm_user_pushes(world)).await
 }
 
-/// With the commands of `docs/apps-install.md`.
+/// With the commands of `docs/apps/install.md`.
 async fn make_a_developer(world: &World) -> Result<()> {
-    let page = std::fs::read_to_string("docs/apps-install.md")?;
+    let page = std::fs::read_to_string("docs/apps/install.md")?;
     let bindings: Vec<_> = page.lines().filter(|line| line.contains("create rolebinding")).collect();
     world.sh("", &bindings.join("\n").replace("app-hello", "app-other")).await?;
     let mut config: Value = bko_core::yaml::from_str(&std::fs::read_to_string(world.node.kubeconfig())?)?;

@@ -108,10 +108,10 @@ pub(crate) async fn nothing_crosses_projects(world: &World) -> Result<()> {
     mentions(&refusal, &["authorization failed"])
 }
 
-/// From outside of the cluster, with the commands of `docs/apps-registry.md`.
+/// From outside of the cluster, with the commands of `docs/apps/registry.md`.
 pub(crate) async fn a_farm_user_pushes(world: &World) -> Result<()> {
     let gateway = world.address(OPERATOR, "buildkit-operator-gateway").await?;
-    let page = std::fs::read_to_string("docs/apps-registry.md")?;
+    let page = std::fs::read_to_string("docs/apps/registry.md")?;
     let mut blocks = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
     let log_in = blocks.find(|block| block.contains("registry login team")).context("the page has no login")?;
     let script = format!(

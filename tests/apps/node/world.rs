@@ -20,7 +20,7 @@ pub(crate) const HOME: &str = "/run/bko/apps";
 
 pub(crate) struct World {
     pub(crate) node: Arc<Node>,
-    /// The `sh` blocks of `docs/apps.md` that have not run yet.
+    /// The `sh` blocks of `docs/apps/start.md` that have not run yet.
     unread: Mutex<BTreeSet<String>>,
     begun: Instant,
 }
@@ -76,7 +76,7 @@ impl World {
         write("values.yaml", values.to_string())?;
         write(".gitconfig", "[user]\nname = test\nemail = test@example.org\n[init]\ndefaultBranch = main\n")?;
         registry::leave_files_of_others()?;
-        let page = std::fs::read_to_string("docs/apps.md")?;
+        let page = std::fs::read_to_string("docs/apps/start.md")?;
         let blocks = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
         let world = Self { node, unread: Mutex::new(blocks.map(str::to_owned).collect()), begun: Instant::now() };
         let (program, examples) = (std::path::absolute(executable()?)?, std::path::absolute("examples")?);
@@ -103,14 +103,14 @@ impl World {
     /// Runs the guide's block with these words, in the folder where its reader is by then.
     pub(crate) async fn guide(&self, words: &str) -> Result<String> {
         let found = self.unread.lock().unwrap().extract_if(.., |block| block.contains(words)).collect::<Vec<_>>();
-        ensure!(found.len() == 1, "docs/apps.md has {} blocks with {words:?}", found.len());
+        ensure!(found.len() == 1, "docs/apps/start.md has {} blocks with {words:?}", found.len());
         let folder = if Path::new(HOME).join("hello").exists() { "hello" } else { "" };
         self.sh(folder, &found[0].replace("cluster init", "cluster init --values values.yaml")).await
     }
 
     pub(crate) fn the_whole_guide_ran(&self) -> Result<()> {
         let unread = self.unread.lock().unwrap();
-        ensure!(unread.is_empty(), "no test runs these blocks of docs/apps.md: {unread:#?}");
+        ensure!(unread.is_empty(), "no test runs these blocks of docs/apps/start.md: {unread:#?}");
         Ok(())
     }
 

@@ -157,7 +157,7 @@ impl Site {
 async fn the_guide_works(cluster: Arc<Cluster>) -> Result<()> {
     let site = Site::shared(&cluster, "mguide").await?;
     site.sql("set role mguide; create table orders as select 7 as id from generate_series(1, 2)").await?;
-    let page = std::fs::read_to_string("docs/migrations.md")?;
+    let page = std::fs::read_to_string("docs/delivery/migrations.md")?;
     assert_eq!(STALLING.iter().find(|state| !page.contains(&format!("`{state}`"))), None);
     let script: String = page.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next()).collect();
     let script = script.replace("dk-c0", site.name).replace("sales", site.name).replace("bko-install", "\"$BKO\"");

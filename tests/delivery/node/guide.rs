@@ -1,4 +1,4 @@
-//! The `sh` blocks of `docs/delivery-start.md` and `docs/delivery.md`, in order, on a cluster without an installation.
+//! The `sh` blocks of `docs/delivery/start.md` and `docs/delivery/running.md`, in order, on a cluster without an installation.
 
 use std::sync::Arc;
 
@@ -18,13 +18,13 @@ pub(crate) async fn its_commands_run(node: Arc<Node>) -> Result<()> {
     world.postgres.create("sales", "change-me").await?;
     run(world, READER).await?;
 
-    let printed = run(world, &blocks("docs/delivery-start.md")?).await?;
+    let printed = run(world, &blocks("docs/delivery/start.md")?).await?;
     ensure!(printed.contains("\nwriting to a store of type postgres\n"), "{printed}");
     let status = &world.get("PackageDeployment", "dk-c0", "order-totals").await?["status"];
     ensure!(status["lastRun"]["version"] == "0.1.0" && status["lastRun"]["status"] == "Succeeded", "{status}");
     ensure!(world.postgres.sql("sales", "SELECT count(currency) FROM results").await? == "0");
 
-    let printed = run(world, &blocks("docs/delivery.md")?).await?;
+    let printed = run(world, &blocks("docs/delivery/running.md")?).await?;
     // The garbage collector learns of a new kind within 30 s. If the kind goes before that, its Jobs stay.
     world.sh("kubectl delete packagedeployments --all -A --cascade=foreground; kubectl delete stores --all -A").await?;
     world.sh("bko-install cluster uninstall").await?;

@@ -54,7 +54,7 @@ async fn the_commands_of_the_guide_run() {
     let (registry, folder) = (Registry::shared(Kind::Distribution3), tempfile::tempdir().unwrap());
     let host = format!("{}/guide", registry.host());
     let digest = image(registry, &format!("{host}/data/images/sales/order-totals:0.1.0"), "guide").await;
-    let guide = std::fs::read_to_string(bko_testkit::repository().join("docs/packages.md")).unwrap();
+    let guide = std::fs::read_to_string(bko_testkit::repository().join("docs/delivery/packages.md")).unwrap();
     let script: String = guide.split("```sh\n").skip(1).map(|rest| rest.split("```").next().unwrap()).collect();
     let printed = shell(folder.path(), &script.replace("registry.example.com", &host));
     assert!(printed.contains(&format!("{host}/data/images/sales/order-totals@{digest}")), "{printed}");

@@ -239,7 +239,7 @@ fn mistakes_are_named_and_no_key_is_printed() {
 fn the_commands_of_the_guide_run() {
     let desk = Desk::new(Kind::Distribution2);
     let package = desk.push("guide", "1.0.0").reference;
-    let blocks = include_str!("../../../docs/signatures.md").split("```sh\n").skip(1);
+    let blocks = include_str!("../../../docs/delivery/signatures.md").split("```sh\n").skip(1);
     for line in blocks.flat_map(|block| block.split("```").next().unwrap().lines()) {
         let (name, words) = line.split_once(' ').unwrap();
         let command = if name == "bko-install" { bko() } else { program(name) };

@@ -1,4 +1,4 @@
-//! A second family, added by the recipe of `docs/architecture.md`: one kind, one
+//! A second family, added by the recipe of `docs/develop/architecture.md`: one kind, one
 //! component, one role, one verb. With `BKO_TOY` set, this test binary is an
 //! executable that has it beside the farm.
 

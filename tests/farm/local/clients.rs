@@ -84,11 +84,11 @@ pub(crate) async fn no_builder_is_left_that_wakes_a_daemon(machine: Arc<Machine>
     Ok(())
 }
 
-/// What `docs/registries.md` shows of `buildkitd.toml`.
+/// What `docs/farm/mirrors.md` shows of `buildkitd.toml`.
 fn example() -> anyhow::Result<String> {
-    let page = std::fs::read_to_string("docs/registries.md")?;
+    let page = std::fs::read_to_string("docs/farm/mirrors.md")?;
     let block = page.split("```toml\n").nth(1).and_then(|rest| rest.split("```").next());
-    block.map(str::to_owned).context("docs/registries.md has no example")
+    block.map(str::to_owned).context("docs/farm/mirrors.md has no example")
 }
 
 /// Another host, as far as this one can tell: a network namespace of its own.
@@ -150,7 +150,7 @@ pub(crate) async fn a_registry_without_tls_or_with_an_authority_of_its_own_is_to
             let output = push(&farm, address, builder)?;
             let said = String::from_utf8_lossy(&output.stderr).into_owned();
             ensure!(output.status.code() == Some(1) && said.contains(hint), "{builder}: {said}");
-            ensure!(said.contains("--buildkitd-config") && said.contains("docs/registries.md"), "{said}");
+            ensure!(said.contains("--buildkitd-config") && said.contains("docs/farm/mirrors.md"), "{said}");
         }
     }
     farm.stop().await?;

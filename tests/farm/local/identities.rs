@@ -90,7 +90,7 @@ pub(crate) async fn a_job_builds_with_its_identity_and_nothing_else(machine: Arc
         (json!({"aud": "another"}), "audience", "--oidc-audience"),
         (json!({"iss": "https://localhost:1"}), "issuer", "oidc.providers"),
         (json!({"exp": 1_000_000_000}), "expired", "lives for minutes"),
-        (json!({"repository": "evil/shop"}), "Forbidden", "docs/identity.md"),
+        (json!({"repository": "evil/shop"}), "Forbidden", "docs/farm/identity.md"),
         (json!({"ref": "refs/pull/7/merge", "event_name": "pull_request"}), "--allow-unisolated-forks", ""),
     ] {
         let refused = jobs.build(&claims, &context)?;

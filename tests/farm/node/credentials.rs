@@ -1,5 +1,5 @@
 //! A machine that knows nothing but what `bko-install credentials` printed: it
-//! builds with `bko-install build`, and with the `curl` recipe of docs/build.md.
+//! builds with `bko-install build`, and with the `curl` recipe of docs/farm/ci.md.
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ pub(crate) async fn a_ci_needs_nothing_but_the_credentials(farm: &Installation<'
     names(node).await?;
     let machine = Machine::new(node, farm.base())?;
     let with_client = shell_block("README.md", "## Use it from CI")?;
-    let with_curl = shell_block("docs/build.md", "## Without bko-install")?;
+    let with_curl = shell_block("docs/farm/ci.md", "## Without bko-install")?;
     let (hand_over, build) = with_client.split_once(". ./farm.env\n").context("the README sources no credentials")?;
 
     // Whoever administers the farm does this; the rest is the CI's.

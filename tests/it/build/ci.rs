@@ -414,10 +414,10 @@ async fn the_script_refuses_what_it_cannot_honour_before_anybody_is_called() {
     assert!(farm.memory.seen().calls.is_empty() && !farm.path("home/docker").exists());
 }
 
-/// A variable that docs/build.md gains must be in the script, too.
+/// A variable that docs/farm/ci.md gains must be in the script, too.
 #[test]
 fn every_documented_variable_is_in_the_script() {
-    let docs = std::fs::read_to_string("docs/build.md").unwrap();
+    let docs = std::fs::read_to_string("docs/farm/ci.md").unwrap();
     let script = std::fs::read_to_string(Path::new(FOLDER).join("build-curl.sh")).unwrap();
     let rows = docs.lines().filter(|line| line.starts_with("| `BUILDKIT_OPERATOR_"));
     let cells: Vec<_> = rows.map(|row| row.split('|').nth(1).unwrap()).collect();
@@ -434,9 +434,9 @@ fn every_documented_variable_is_in_the_script() {
     }
 }
 
-/// The `curl` recipe of docs/build.md, for a machine on which DNS knows no daemon.
+/// The `curl` recipe of docs/farm/ci.md, for a machine on which DNS knows no daemon.
 fn recipe(ci: &Ci) -> String {
-    let text = std::fs::read_to_string("docs/build.md").unwrap();
+    let text = std::fs::read_to_string("docs/farm/ci.md").unwrap();
     let (_, rest) = text.split_once("with `curl` and `docker buildx`:\n\n```sh\n").unwrap();
     let (snippet, _) = rest.split_once("```").unwrap();
     let daemon = ci.farm.gateway;

@@ -200,7 +200,7 @@ async fn a_pull_request_from_a_fork_is_told_that_it_has_no_secrets() {
     let printed = ends_with(2, command).await;
     has(
         &printed,
-        &["BUILDKIT_OPERATOR_KEY is not set", "A pull request from a fork is given no secrets: docs/build.md"],
+        &["BUILDKIT_OPERATOR_KEY is not set", "A pull request from a fork is given no secrets: docs/farm/ci.md"],
     );
     let mut command = farm.build(&[]);
     command.env_remove("BUILDKIT_OPERATOR_CLIENT_CERTS").env("BUILDKIT_OPERATOR_TOKEN", "");

@@ -107,7 +107,9 @@ fn secrets(note: &mut String, rendered: &Rendered) {
     }
     let yours = yours_to_make(rendered);
     if !yours.is_empty() {
-        note.push_str("\nThese Secrets are yours to make (docs/certificates.md says what they must cover):\n\n");
+        note.push_str(
+            "\nThese Secrets are yours to make (docs/operate/certificates.md says what they must cover):\n\n",
+        );
         for (path, keys) in &yours {
             let _ = writeln!(note, "- `{path}`: {keys}");
         }

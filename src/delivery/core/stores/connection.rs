@@ -1,4 +1,4 @@
-//! A store's settings as a DSN. `docs/stores.md` has the table. Pure.
+//! A store's settings as a DSN. `docs/delivery/stores.md` has the table. Pure.
 
 use std::fmt;
 use std::net::Ipv6Addr;

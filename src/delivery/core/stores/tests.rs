@@ -27,7 +27,7 @@ fn connect(spec: &str) -> Result<Connection, Problem> {
 
 #[test]
 fn the_table_of_the_guide_is_true() {
-    let page = include_str!("../../../../docs/stores.md");
+    let page = include_str!("../../../../docs/delivery/stores.md");
     let table = page.split("| Connector | Settings | DSN |").nth(1).unwrap().split("\n\n").next().unwrap();
     let rows: Vec<Vec<_>> = table.lines().skip(2).map(|row| row.split('`').collect()).collect();
     assert!(rows.len() > 8);

@@ -17,7 +17,7 @@ use crate::host::args::StateArgs;
 #[derive(Debug, Args)]
 #[command(
     after_long_help = "The output is the builder's, and so is the exit code; 130 after Ctrl-C, 143 after SIGTERM. \
-                       Without --token an identity is asked of the CI system: see docs/build.md."
+                       Without --token an identity is asked of the CI system: see docs/farm/ci.md."
 )]
 pub struct BuildArgs {
     /// Folder to build, or the URL of a repository or an archive [default: .]

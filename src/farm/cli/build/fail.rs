@@ -165,6 +165,6 @@ mod tests {
             hint(&BuildError::Refused { what: "x".into(), source }, Shown::Token, Some(&info()))
         };
         assert_eq!(hint("untrusted builds are not isolated from others on this host"), None);
-        assert!(hint("Forbidden").unwrap().contains("docs/identity.md"));
+        assert!(hint("Forbidden").unwrap().contains("docs/farm/identity.md"));
     }
 }

@@ -206,7 +206,7 @@ impl Trip<'_> {
 }
 
 /// The hint for a pull request from a fork, which gets no secrets.
-const FORK: &str = "A pull request from a fork is given no secrets: docs/build.md says how to build those";
+const FORK: &str = "A pull request from a fork is given no secrets: docs/farm/ci.md says how to build those";
 
 /// The builder's commands; a bake learns its targets here. Fails if the builder cannot do the job.
 async fn commands(

@@ -4,7 +4,7 @@ use bko_core::shell::quote_always;
 use jiff::Timestamp;
 use serde::Serialize;
 
-/// What a client needs. As JSON this is an interface: docs/build.md.
+/// What a client needs. As JSON this is an interface: docs/farm/ci.md.
 #[derive(Clone, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Credentials {

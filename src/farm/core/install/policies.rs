@@ -24,7 +24,7 @@ pub(super) fn findings(rendered: &Rendered) -> Vec<Finding> {
     let mut findings = vec![match OFF_AT_FIRST.iter().find(|(profile, _)| *profile == rendered.profile) {
         Some((profile, how)) => check::NETWORK_POLICIES.warn(
             format!("{unseen}, and on this cloud it may not: builds of forks then reach the cluster"),
-            format!("unless you have done so, {how}: docs/profiles.md#{profile}"),
+            format!("unless you have done so, {how}: docs/operate/profiles.md#{profile}"),
         ),
         None => check::NETWORK_POLICIES.ok(unseen),
     }];

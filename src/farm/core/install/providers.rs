@@ -18,6 +18,6 @@ pub(super) fn warnings(rendered: &Rendered) -> Vec<String> {
 }
 
 pub(super) fn findings(rendered: &Rendered) -> Vec<Finding> {
-    let warn = |warning| check::IDENTITY.warn(warning, "docs/identity.md describes the fields of a provider");
+    let warn = |warning| check::IDENTITY.warn(warning, "docs/farm/identity.md describes the fields of a provider");
     warnings(rendered).into_iter().map(warn).collect()
 }

@@ -92,7 +92,7 @@ async fn run_four_times(tenant: &Tenant) -> Result<Value> {
 }
 
 async fn hold_against_the_page(metrics: &str) -> Result<()> {
-    let page = std::fs::read_to_string("docs/delivery-monitoring.md")?;
+    let page = std::fs::read_to_string("docs/delivery/monitoring.md")?;
     let served = metrics.lines().filter_map(|line| line.strip_prefix("# TYPE "));
     let served: BTreeSet<_> = served.map(|line| line.replace(" counter", "_total counter")).collect();
     let rows = page.lines().filter_map(|line| line.strip_prefix("| `"));

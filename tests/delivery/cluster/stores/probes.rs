@@ -81,7 +81,7 @@ pub(super) async fn the_guide_works_and_postgres_is_probed(cluster: Arc<Cluster>
 }
 
 async fn follow_the_guide(delivery: &Delivery, cell: &str, port: &str) -> Result<()> {
-    let page = std::fs::read_to_string("docs/stores.md")?;
+    let page = std::fs::read_to_string("docs/delivery/stores.md")?;
     let page = page.replace("db.example.com", ADDRESS).replace("5432", port).replace("c0", cell);
     delivery.cell(cell).await?;
     delivery.apply(cell, block(&page, "yaml")).await?;

@@ -130,7 +130,8 @@ fn the_commands_of_the_guide_work() {
     let tree = Tree::empty("ada");
     tree.sh("git init -q; git commit -q --allow-empty -m begin");
     tree.serve("guide");
-    let guide = include_str!("../../../../docs/promotion.md").replace("registry.example.com/data", &registry());
+    let guide =
+        include_str!("../../../../docs/delivery/promotion.md").replace("registry.example.com/data", &registry());
     for block in guide.split("```sh\n").skip(1) {
         tree.sh(block.split("```").next().unwrap());
     }

@@ -71,7 +71,8 @@ pub(super) async fn run(cli: &Cli, args: DeployArgs) -> Outcome {
             sub_path.clone_from(&file.sub_path);
         }
         app.spec.image.clone_from(&args.image);
-        app.spec.source = args.image.is_none().then(|| Source { git: git.clone(), blob: blob.clone(), sub_path });
+        app.spec.source =
+            args.image.is_none().then(|| Source { git: git.clone(), blob: blob.clone(), sub_path, app_path: None });
         config.as_ref().map_or(Ok(()), |config| validate::spec(&app.spec, config)).map_err(|problem| {
             let place = file.as_ref().map_or(String::new(), |file| format!("{}: ", file.place));
             usage(format!("{place}{} ({})", problem.message, problem.reason))

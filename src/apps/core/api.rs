@@ -59,8 +59,12 @@ pub mod annotation {
     pub const RESIZED_AT: &str = "shpyrd.io/resized-at";
     /// On an App: `N`, `vN` or `previous`, and optionally `@` and any text that makes the request a new one.
     pub const ROLLBACK_TO: &str = "shpyrd.io/rollback-to";
+    /// On an App: `bN`, `vN`, or both with a comma. That build or release ends, if it is still under way.
+    pub const CANCEL: &str = "shpyrd.io/cancel";
     /// On an App, or on its config vars: the note of the next release.
     pub const RELEASE_NOTE: &str = "shpyrd.io/release-note";
+    /// On the same: what the request changes, for the list of releases.
+    pub const SUBJECT: &str = "shpyrd.io/subject";
     /// On the same: who asks. It is the caller's own word.
     pub const ACTOR: &str = "shpyrd.io/actor";
     /// On what the controller makes: a hash of what it wrote.

@@ -82,6 +82,9 @@ pub struct Source {
     /// The folder to build.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sub_path: Option<String>,
+    /// The app's own folder inside of that one, with its Procfile and Dockerfile. Default: the same folder.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub app_path: Option<String>,
 }
 
 /// A Git repository.
@@ -142,6 +145,9 @@ pub struct BuildSettings {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(pattern(DURATION))]
     pub timeout: Option<String>,
+    /// Whether the image runs as root. Default: only if it names root, or names no user and exposes a port below 1024.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub root: Option<bool>,
 }
 
 /// What turns a source into an image.

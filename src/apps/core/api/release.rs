@@ -53,6 +53,9 @@ pub struct ReleaseSpec {
     /// Why.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
+    /// What it changes: the subject of a commit, or the names of config vars.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
     /// What the App said when it was made.
     pub basis: Basis,
 }
@@ -120,6 +123,9 @@ pub struct ReleaseStatus {
     /// The last lines of the container that failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log_tail: Option<String>,
+    /// What to change or to type.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hint: Option<String>,
 }
 
 /// A release in one word.

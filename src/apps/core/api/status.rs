@@ -107,6 +107,9 @@ pub struct RolloutFailure {
     /// The last lines of the container that failed, without the values of config vars.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub log_tail: Option<String>,
+    /// What to change or to type.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hint: Option<String>,
 }
 
 /// What came of a request to roll back.
@@ -140,6 +143,9 @@ pub struct ProcessStatus {
     /// How many are ready.
     #[serde(default, skip_serializing_if = "is_default")]
     pub ready: i32,
+    /// How many of `targetRelease` are ready.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub updated: i32,
     /// How many cannot start.
     #[serde(default, skip_serializing_if = "is_default")]
     pub failing: i32,

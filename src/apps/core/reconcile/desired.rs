@@ -149,6 +149,7 @@ pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
         env_secret: project::env_secret(pass.name, number),
         actor: said(annotation::ACTOR),
         note: said(annotation::RELEASE_NOTE),
+        subject: said(annotation::SUBJECT),
         ..spec
     };
     let metadata = render::labelled(pass.metadata(project::release(pass.name, number)), label::RELEASE, number);

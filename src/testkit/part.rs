@@ -11,6 +11,8 @@ pub enum Part {
     Helm3,
     /// With the controllers of Flux.
     Flux,
+    /// With base images of Node, Python and nginx.
+    OrdinaryApps,
 }
 
 impl Part {
@@ -27,7 +29,8 @@ impl Part {
             "soak" => Some(Self::Soak),
             "helm3" => Some(Self::Helm3),
             "flux" => Some(Self::Flux),
-            other => panic!("BKO_PART is \"{other}\"; tests know release, soak, helm3 and flux"),
+            "ordinary-apps" => Some(Self::OrdinaryApps),
+            other => panic!("BKO_PART is \"{other}\"; tests know release, soak, helm3, flux and ordinary-apps"),
         }
     }
 }

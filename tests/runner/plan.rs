@@ -87,6 +87,7 @@ pub(crate) fn stages(part: Option<&str>) -> Result<Vec<Stage>> {
         "soak-cluster" => (vec![shared, serial], SOAK),
         "soak-delivery" => (vec![lane(["delivery_node"]), lane(["delivery"]), lane(["migrations", "packages"])], SOAK),
         "soak-apps" => (vec![lane(["apps_node"]), lane(["apps"])], SOAK),
+        "ordinary-apps" => (vec![lane(["apps_node"])], &[("BKO_PART", "ordinary-apps")]),
         "flux" => (vec![lane(["delivery_node"]), lane(["cluster"])], &[("BKO_PART", "flux")]),
         "helm3" => (vec![lane(["node"])], &[("BKO_PART", "helm3")]),
         // `$BKO_PREVIOUS` chooses its test.

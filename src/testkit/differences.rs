@@ -2,7 +2,7 @@
 
 use crate::replay::Difference;
 
-/// Every wanted difference; the rows are explained in `docs/farm/migrate-from.md`.
+/// Every wanted difference; the rows are explained in `tests/it/compatibility.md`.
 pub const DIFFERENCES: [Difference; 5] = [
     Difference {
         exchanges: &[

@@ -2,7 +2,7 @@
 //!
 //! Whoever has a server and can look into its projects implements [`Subject`];
 //! every wanted difference from the record is a [`Difference`] with its row of
-//! `docs/farm/migrate-from.md`. Whatever else differs is reported.
+//! `tests/it/compatibility.md`. Whatever else differs is reported.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -103,7 +103,7 @@ struct After {
 pub struct Difference {
     /// Names of the exchanges.
     pub exchanges: &'static [&'static str],
-    /// Row of `docs/farm/migrate-from.md`.
+    /// Row of `tests/it/compatibility.md`.
     pub row: &'static str,
     /// What we answer instead.
     pub ours: fn(&mut Response),

@@ -4,6 +4,9 @@
 //! `kubectl apply --server-side` of the same objects, with foreign definitions
 //! in the cluster and latency on the way to it. `BKO_REPEAT=full` measures every
 //! combination, `BKO_CASE=1000,0,10` one. Prints a table for `docs/develop/benchmarks.md`.
+//!
+//! A proxy adds the latency, half each way, because not every kernel has `netem`. Time is that of the whole process,
+//! memory is its peak, and requests are counted in the audit log. Each run waits until the control plane is idle.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]

@@ -1,5 +1,13 @@
 //! Thousands of projects on a real API server with played pods. Each run measures one part on a
 //! fresh cluster, and prints rows for `docs/develop/benchmarks.md`.
+//!
+//! `zero` routes one project, lets it go idle, stops the controller manager, and copies that project with its objects
+//! straight into etcd. That project has finished no build; one that has takes more memory. `cold` routes new projects
+//! at once, with the cap on cold starts lifted. `bare` only creates the same objects, until their pods are ready.
+//! `route` has 64 clients on one warm project, and on many.
+//!
+//! Each controller of the controller manager may send 500 requests a second. With `--default-limits` it may send 20,
+//! as in a cluster that nobody has tuned.
 
 #![expect(clippy::disallowed_methods, reason = "a benchmark measures time")]
 #![allow(clippy::unwrap_used, clippy::print_stdout, clippy::print_stderr, reason = "speaks to a person")]

@@ -3,6 +3,20 @@
 //!
 //! In: a rendered bundle and options. Out: the executed plan and a record. IO: the API server. A
 //! run that is cut off anywhere is completed by the next one.
+//!
+//! The plan sends every changed object to the API server as a dry run. An object whose namespace is still to be
+//! created is tried in `default`. An empty plan takes no lock and writes nothing.
+//!
+//! The cluster may change between the checks and the lock, so the run plans again under the lock. It repeats the dry
+//! run of each change to an existing object. It does not repeat the checks or the dry runs of new objects, since the
+//! API server enforces policies, permissions and quotas on every write anyway.
+//!
+//! Only transient errors are retried: 429, 5xx, timeouts, lost connections, webhooks that do not serve yet and quotas
+//! that are not computed yet. The first refused write stops the run, and the record says how far it got.
+//!
+//! An object is ready only when the UID and generation that its apply returned have been observed. A claim that
+//! waits for its first consumer is not waited for. A Deployment that could not create pods before the run is waited
+//! for until its controller fails again, because the run may have mended the cause.
 
 mod adopt;
 mod clock;

@@ -10,6 +10,14 @@
 //! and [`storage`] know how daemons are run and caches kept: other backends belong there; [`steps`]
 //! isolates build steps from the host. Pure: [`address`], [`layout`], [`record`], [`recovery`],
 //! [`configuration`], [`budget::plan`], [`cgroup::place`].
+//!
+//! A daemon is found again by its command line, which names its configuration in the state folder. The record keeps
+//! its process id and start time, so that a reused id is never taken for it. A shell enters the daemon's cgroup and
+//! then executes it: a process cannot be born in another cgroup without `unsafe`, and one that is moved later has
+//! children that are not. Whoever takes a cache first ends what is left in its cgroup and detaches what is mounted
+//! below it, because the kernel keeps the mounts of a killed daemon of root.
+//!
+//! Decisions are dated by the wall clock, since they outlive a process. A time that is yet to come counts as now.
 
 mod activity;
 pub mod address;

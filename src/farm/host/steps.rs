@@ -9,6 +9,11 @@
 //!
 //! In: the programs and the allowed exceptions. Out: command lines. IO: none in this file, except
 //! [`Steps::install`].
+//!
+//! The network inside is always `192.0.2.0/24`. The listener that the gateway dials is opened before the namespace
+//! is entered and handed over as `fd://`, so no step can take its address. A name server on a loopback or closed
+//! address is relayed under the same address. slirp4netns ends when nobody holds a pipe that the daemon was given,
+//! and the relay ends with its parent, so nothing is left even after SIGKILL.
 
 pub mod closed;
 pub mod launch;

@@ -3,6 +3,10 @@
 //!
 //! `BKO_SEED=<seed> cargo test --test delivery_simulation <test>` prints one history.
 //! `BKO_SEEDS=<count>` plays so many seeds of each story.
+//!
+//! The resolver stands for the registry. A history has one `PackageDeployment`, all rights, and no Deployment that
+//! follows a semantic package. `tests/delivery/cluster/model.rs` compares the model's writes with a real API server.
+//! The model adds no defaults, and its controllers of workloads are not compared with the real ones.
 
 #![expect(clippy::disallowed_methods, reason = "tests read clocks and the environment")]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout, reason = "tests")]

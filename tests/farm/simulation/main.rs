@@ -4,6 +4,20 @@
 //!
 //! `make simulation SEED=<seed>` plays one seed and prints what happened.
 //! `make simulation THEME=<name> SEEDS=<count>` plays some seeds of one kind of world.
+//!
+//! Time is tokio's paused clock on one thread, and every delay is drawn from the seed. So the control plane must be
+//! `biased` where it selects among futures, must share no watch channel, and must sort the keys of kube's stores
+//! where their order has an effect. Names of Events carry the true time, and are left out of the history.
+//!
+//! Of a hundred seeds, 80 are storms over one project, ten are storms over several, and ten are plots. Requests are
+//! lost, refused or delayed; watches lag, end and expire; servers crash and freeze; clocks jump; pods are killed; and
+//! a modelled storage driver is late or fails. One world in a hundred lasts for hours, so that a roll can be overdue.
+//! A run fails if it misses one of the counted states. `tests/farm/cluster/model_conformance.rs` compares the model
+//! with a real API server, except for claims and snapshots.
+//!
+//! Daemons have no companion and no gateway, which shows that the entries and the gate suffice. So no volume grows by
+//! its usage here. CRDs are always present. A freeze stops a server's network but not its timers. Broken variants
+//! leave the routing API, `clones.rs` and `queue.rs` unchanged, and break the controller's calls to them.
 
 #![expect(clippy::disallowed_methods, reason = "tests read clocks and the environment")]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stdout, reason = "tests")]

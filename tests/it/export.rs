@@ -61,6 +61,15 @@ fn the_root_of_flux_goes_on_finding_the_authority_of_cert_manager() {
 }
 
 #[test]
+fn an_export_warns_of_an_image_that_no_registry_has() {
+    let dir = tempfile::tempdir().unwrap();
+    let output = bko(&["export", "--dir", dir.path().to_str().unwrap()]);
+    let said = text(&output.stderr);
+    assert!(output.status.success() && said.contains("which no registry has: push it with"), "{said}");
+    assert!(!text(&export(dir.path(), &[]).stderr).contains("warning"));
+}
+
+#[test]
 fn an_export_is_told_as_json_and_holds_no_password() {
     let dir = tempfile::tempdir().unwrap();
     let output = export(dir.path(), &["--output", "json"]);

@@ -9,7 +9,7 @@ use bko_core::manifest::export::{self, Argo, Flux, FluxSource, Format, Recipe};
 use bko_core::names::dns_label;
 use bko_core::object::BOOTSTRAP;
 use bko_core::plan::Settings;
-use bko_core::profile::IMAGE;
+use bko_core::profile::{IMAGE, Source};
 use clap::{Args, ValueEnum};
 use serde_json::Value;
 
@@ -17,6 +17,7 @@ use crate::cli::bundle::{BundleArgs, Recorded};
 use crate::cli::exit::{Code, Failure};
 use crate::cli::report::{self, complain};
 use crate::cli::{Global, Output, OutputArgs};
+use crate::image;
 
 /// Write the manifests for GitOps; needs no cluster.
 #[derive(Debug, Args)]
@@ -151,6 +152,11 @@ fn has_password(url: &str) -> bool {
 /// and with what it was made from.
 fn rendered(args: &BundleArgs, global: &Global) -> Result<Rendered, Failure> {
     let (mut profile, values) = args.resolve(global, Recorded::default(), &args.default_image()?)?;
+    let image = values.get(IMAGE).and_then(Value::as_str).unwrap_or_default();
+    if values.image_source() == Some(&Source::Executable) && image.starts_with(image::DEFAULT_REPOSITORY) {
+        let advice = "push it with `bko-install image --push REPOSITORY`, and pass the result as --image";
+        report::message(global, &format!("warning: the export names {image}, which no registry has: {advice}"));
+    }
     let (level, component) = BOOTSTRAP;
     profile.runlevels.entry(level).or_default().push(component.to_owned());
     let mut rendered = args.render(global, &profile, &values)?;
@@ -164,7 +170,7 @@ fn rendered(args: &BundleArgs, global: &Global) -> Result<Rendered, Failure> {
     let settings = Settings {
         profile: args.profile_name(&Recorded::default()).to_owned(),
         overrides: values.overrides().clone(),
-        image: values.get(IMAGE).and_then(Value::as_str).unwrap_or_default().to_owned(),
+        image: image.to_owned(),
         executable: None,
     };
     Recipe::add_to(&mut rendered, settings);

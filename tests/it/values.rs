@@ -73,6 +73,7 @@ fn set_says_what_it_cannot_read_or_reads_unlike_helm() {
         ("gateway.domains[0=a.test", "want an index"),
         ("proxy.noProxy={a,b", "want a list that ends with }"),
         ("server.replicas[0]=1", "unknown value"),
+        ("gatway=1", "unknown value \"gatway\"; did you mean \"gateway\"?"),
         ("server.replcas=null", "did you mean \"server.replicas\""),
     ] {
         let said = resolve(&request(&[set])).unwrap_err();

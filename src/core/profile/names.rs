@@ -52,7 +52,9 @@ impl Layers<'_> {
     pub(super) fn unknown(&self, name: &str) -> String {
         let members: Vec<&str> = self.members(name).collect();
         if members.is_empty() {
-            let hint = did_you_mean(name, self.bundle.values.keys().map(String::as_str));
+            let values = self.bundle.values.keys().map(String::as_str);
+            let groups = values.clone().filter_map(|value| Some(value.rsplit_once('.')?.0));
+            let hint = did_you_mean(name, values.chain(groups));
             return format!("unknown value \"{name}\"{hint}");
         }
         format!("\"{name}\" is a group of values: want a mapping of {}", members.join(", "))

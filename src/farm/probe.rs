@@ -44,10 +44,7 @@ pub(crate) async fn next_steps(cluster: &Cluster, rendered: &Rendered, values: &
             lines.push(("connect", forward.clone()));
         } else if records.is_empty() {
             let names = domains.iter().map(|domain| format!("*.{domain}")).collect::<Vec<_>>().join(", ");
-            lines.push((
-                "dns",
-                format!("point {names} at the address of Service {namespace}/{service}, once it has one"),
-            ));
+            lines.push(("dns", dns::advice(&names, &format!("{namespace}/{service}"), port, &addresses)));
         }
         let needs_records = domains.iter().any(|domain| !is_own_machine(domain));
         lines.extend(records.iter().filter(|_| needs_records).map(|record| ("dns", record.clone())));

@@ -233,6 +233,11 @@ pub(super) fn hint(error: &ApiError, shown: Shown) -> Option<String> {
             (HttpError::UnknownProxy(_), _) | (_, HttpError::Through { .. }) => {
                 "is that the proxy to use? A host that is named in no_proxy is reached without one".into()
             }
+            (HttpError::Resolve { .. }, _) => {
+                "check BUILDKIT_OPERATOR_BUILDD_URL; if it is right, `bko-install cluster check` names the DNS record \
+                 to create"
+                    .into()
+            }
             (HttpError::Connect { address, source }, _) if address.starts_with('/') => match source.kind() {
                 std::io::ErrorKind::PermissionDenied => {
                     "only the user who runs `bko-install up` may open it: others on this host need its --api-listen, \
@@ -355,6 +360,12 @@ mod tests {
         assert!(hint("127.0.0.1:8080").contains("--api-listen 127.0.0.1:8080"));
         assert!(hint("api.buildkit.localhost:1234").contains("port forward"));
         assert!(hint("192.0.2.7:8080").starts_with("check BUILDKIT_OPERATOR_BUILDD_URL"));
+    }
+
+    #[test]
+    fn a_name_that_does_not_resolve_points_to_the_record() {
+        let error = HttpError::Resolve { host: "api.b.test".into(), source: std::io::ErrorKind::NotFound.into() };
+        assert!(hint(&ApiError::Http(error), Shown::Token).unwrap().contains("names the DNS record"));
     }
 
     #[test]

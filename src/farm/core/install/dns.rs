@@ -49,6 +49,15 @@ pub fn records(domain: &str, addresses: &Addresses) -> String {
     if addresses.hosts.is_empty() { ips.collect::<Vec<_>>() } else { hosts.collect() }.join("; ")
 }
 
+/// Where to point `names` while the gateway's Service has no address to make records of.
+pub fn advice(names: &str, service: &str, port: i64, addresses: &Addresses) -> String {
+    if addresses.unasked {
+        format!("point {names} at an address whose port {port} leads to Service {service}, which is no load balancer")
+    } else {
+        format!("point {names} at the address of Service {service}, once it has one")
+    }
+}
+
 /// What is found of one domain. `resolved` is where a random name below it
 /// leads, or why it leads nowhere; `expected` are the gateway's addresses,
 /// those of its host names included.
@@ -121,6 +130,13 @@ mod tests {
         assert_eq!(records("b.test", &host), "*.b.test. CNAME lb.example.");
         let external = Addresses::of(&json!({"spec": {"externalIPs": ["192.0.2.9"]}}));
         assert_eq!(records("b.test", &external), "*.b.test. A 192.0.2.9");
+    }
+
+    #[test]
+    fn nobody_is_told_to_wait_for_the_address_of_a_node_port() {
+        let of = |kind: &str| advice("*.b.test", "n/g", 1234, &Addresses::of(&json!({"spec": {"type": kind}})));
+        assert!(of("LoadBalancer").ends_with("once it has one"));
+        assert!(of("NodePort").contains("whose port 1234 leads to Service n/g"));
     }
 
     #[test]

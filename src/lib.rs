@@ -9,12 +9,15 @@ pub const FAMILIES: &[Extension] = &[bko_farm::FARM, bko_delivery::DELIVERY, bko
 
 /// This executable.
 pub static PLATFORM: Platform =
-    Platform::new("A self-hosted BuildKit build farm that installs itself", FAMILIES, ORDER);
+    Platform::new("One executable that installs a platform: builds, delivery and apps", FAMILIES, ORDER);
 
 /// Verbs in the order of `--help`.
 #[rustfmt::skip]
 const ORDER: &[&str] = &[
-    "up", "logs", "stop", "rm", "prune", "accept", "cluster", "export", "build", "bake", "credentials", "token",
-    "pkg", "cell", "store", "app",
-    "profile", "certs", "image", "images", "server", "companion", "ps", "key", "completions", "man",
+    "Installation commands:", "cluster", "export", "profile", "certs", "image", "images",
+    "Farm commands:", "build", "bake", "ps", "credentials", "token", "key", "s3-lifecycle",
+    "One-host farm commands:", "up", "logs", "stop", "rm", "prune", "accept",
+    "Delivery commands:", "pkg", "cell", "store", "migrate",
+    "App commands:", "app",
+    "Other commands:", "server", "companion", "completions", "man",
 ];

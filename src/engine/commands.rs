@@ -6,6 +6,7 @@ pub mod export;
 pub mod image;
 pub mod images;
 pub mod man;
+mod overview;
 pub mod profile;
 
 use std::ffi::OsString;
@@ -95,19 +96,21 @@ fn parser(platform: &Platform, roles: Option<Roles>, first: Option<&str>) -> Com
     let rank = |name: &str| platform.order.iter().position(|verb| *verb == name).unwrap_or(platform.order.len());
     // A family's flags bring their own `about`.
     let all = format!("{}. `--roles NAME --help` shows the options of a role.", about_server(platform));
-    root.subcommands(
-        roles.map(|roles| Command::new(SERVER).about(about_server(platform)).after_help(all).defer(roles.add)),
-    )
-    .mut_subcommands(|verb| {
-        let rank = rank(verb.get_name());
-        let is_cluster = verb.get_name() == "cluster";
-        let verb = if is_cluster { cluster::consents::add(verb, &platform.families()) } else { verb };
-        verb.display_order(rank)
-    })
-    .about(platform.about)
-    .disable_help_subcommand(true)
-    .subcommand_required(true)
-    .arg_required_else_help(true)
+    let root = root
+        .subcommands(
+            roles.map(|roles| Command::new(SERVER).about(about_server(platform)).after_help(all).defer(roles.add)),
+        )
+        .mut_subcommands(|verb| {
+            let rank = rank(verb.get_name());
+            let is_cluster = verb.get_name() == "cluster";
+            let verb = if is_cluster { cluster::consents::add(verb, &platform.families()) } else { verb };
+            verb.display_order(rank)
+        })
+        .about(platform.about)
+        .disable_help_subcommand(true)
+        .subcommand_required(true)
+        .arg_required_else_help(true);
+    overview::grouped(root, platform.order)
 }
 
 fn about_server(platform: &Platform) -> String {

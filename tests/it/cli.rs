@@ -126,6 +126,20 @@ fn help_of_every_command_is_what_the_reference_shows() {
 }
 
 #[test]
+fn help_lists_every_verb_once_under_its_family() {
+    let help = String::from_utf8(run(&["--help"]).stdout).unwrap();
+    let headings = |verb: &str| {
+        let groups = help.split("\n\n").filter(|group| group.contains(&format!("\n  {verb} ")));
+        Vec::from_iter(groups.filter_map(|group| group.lines().next()))
+    };
+    for verb in commands::command(&PLATFORM).get_subcommands().filter(|verb| !verb.is_hide_set()) {
+        assert_eq!(headings(verb.get_name()).len(), 1, "{}:\n{help}", verb.get_name());
+    }
+    let families = ["build", "migrate", "app"].map(headings).concat();
+    assert_eq!(families, ["Farm commands:", "Delivery commands:", "App commands:"]);
+}
+
+#[test]
 fn every_option_and_command_has_a_description() {
     fn walk(command: &clap::Command) {
         let path = command.get_bin_name().unwrap_or_default();

@@ -35,8 +35,8 @@ def verb(executable: Path, words: list[str]) -> Iterator[str]:
             names = [flag for flag in found.groups() if flag]
             if names[-1] not in ("--help", "--version") or not words:
                 yield from flag(name, names, entry)
-    listed = re.search(r"^Commands:\n((?: .*\n)+)", text, re.M)
-    for below in re.findall(r"^ {2}(\S+)", listed.group(1), re.M) if listed else []:
+    listed = "".join(re.findall(r"^(?:Commands|\S.* commands):\n((?: .*\n)+)", text, re.M))
+    for below in re.findall(r"^ {2}(\S+)", listed, re.M):
         if below != "help":
             yield from verb(executable, [*words, below])
 

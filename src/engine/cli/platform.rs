@@ -23,7 +23,7 @@ pub struct Platform {
     pub about: &'static str,
     /// Its families. `server` without `--roles` runs the first one that has roles.
     pub extensions: &'static [Extension],
-    /// Verbs in the order of `--help`. Others follow them.
+    /// Verbs in the order of `--help`. Others follow them. An entry that ends with a colon is a heading.
     pub order: &'static [&'static str],
     bundle: OnceLock<Result<Bundle, Faults>>,
 }

@@ -35,6 +35,7 @@ mod installing;
 mod key_command;
 mod keys;
 mod kube_errors;
+mod links;
 mod metrics;
 mod mirror;
 mod named;

@@ -18,7 +18,7 @@ STATIC := RUSTFLAGS="$$RUSTFLAGS -C target-feature=+crt-static" cargo
 SIMULATE := $(STATIC) test --release --locked --target $(HOST)
 TIMED = TIMEFORMAT='$(1): %0R s, CPU %0U + %0S s'; time
 
-PARTS := release simulation soak-node soak-host soak-cluster soak-delivery soak-apps fuzz flux helm3 kubernetes upgrade
+PARTS := release simulation soak-node soak-host soak-cluster soak-delivery soak-apps ordinary-apps fuzz flux helm3 kubernetes upgrade
 
 .PHONY: help tools build release check test test-full simulation demo demo-cluster bench bench-gateway fuzz lint audit sbom format clean
 
@@ -98,6 +98,10 @@ part-fuzz:
 	@$(MAKE) bench-gateway FLAGS=--quick
 PART_FUZZ_SECONDS = 120
 
+part-ordinary-apps: compiled
+	@$(call TIMED,base images) tests/tools/install.sh bases
+	@$(RUN_PART)
+
 part-flux: compiled
 	@$(call TIMED,Flux) tests/tools/install.sh flux
 	@$(RUN_PART)
@@ -164,7 +168,7 @@ lint:
 	cargo clippy --locked --all-targets -- -D warnings
 	cargo clippy --locked --test demo -- -D warnings
 	@tests/tools/install.sh lint
-	shellcheck .ci/run tests/tools/{notices,prebuilt,release,released}.sh tests/farm/node/builds/releases.sh
+	shellcheck .ci/run tests/tools/{bases,notices,prebuilt,release,released}.sh tests/farm/node/builds/releases.sh
 	$(BKO_CACHE)/bin/ruff format --no-cache --check tests/released
 	$(BKO_CACHE)/bin/ruff check --no-cache tests/released
 	$(BKO_CACHE)/bin/mypy --strict --cache-dir $(TARGET_DIR)/mypy tests/released

@@ -12,6 +12,7 @@
 #
 #   host        what a farm on one host needs: BuildKit, buildx, rootlesskit, and a few packages
 #   node        what a farm on a node needs
+#   bases       stand-ins for the base images of Node, Python and nginx
 #   flux        two controllers of Flux
 #   kubernetes  the newest Kubernetes and etcd, into a folder of that name beside bin
 #   lint, sbom, ci  the tools of `make lint`, `make sbom` and `.ci/run`
@@ -45,6 +46,11 @@ logged() { # COMMAND…: shows its output only when it fails
 packages() {
     [ "$mode" != ci ] || { echo rsync rsync; return; }
     [ "$mode" != lint ] || { printf '%s\n' 'shellcheck shellcheck' 'python3-venv python3'; return; }
+    [ "$mode" != bases ] || {
+        printf '%s\n' 'nodejs /usr/bin/node' 'python3 /usr/bin/python3' \
+            'nginx-light /usr/sbin/nginx' 'passwd /usr/sbin/useradd'
+        return
+    }
     cat <<'LIST'
 runc runc
 busybox-static busybox
@@ -423,9 +429,25 @@ from_pypi() { # NAME VERSION
     ln -sf "$folder/bin/$name" "$bin/$name"
 }
 
+made_as_root() { # MODE FILE...: runs this script in that mode, unless it has with the same files
+    local stamp
+    stamp=$bin/.$1-$(key "$0" "${@:2}")
+    [ ! -e "$stamp" ] || return 0
+    can_be_root || fail "making images with owners and file capabilities needs root" \
+        "run: sudo BKO_CACHE=${bin%/bin} $here/install.sh $mode"
+    as_root env BKO_CACHE="${bin%/bin}" bash "$here/install.sh" "$1"
+    touch "$stamp"
+}
+
 mkdir -p "$bin"
 if [ "${1:-}" = images ]; then # this script again, as root
     images
+    exit
+fi
+if [ "${1:-}" = base-images ]; then # the same
+    # shellcheck source=tests/tools/bases.sh
+    . "$here/bases.sh"
+    base_images
     exit
 fi
 exec 9>"$bin/.lock"
@@ -437,6 +459,7 @@ lint) debian_packages; cargo_deny; from_pypi ruff 0.17.8; from_pypi mypy 2.5.0; 
 sbom) cargo_cyclonedx; exit ;;
 ci) debian_packages; exit ;;
 host) debian_packages; programs buildkit buildx rootlesskit; exit ;;
+bases) debian_packages; made_as_root base-images "$here/bases.sh"; exit ;;
 flux) programs {source,kustomize}-controller; exit ;;
 kubernetes)
     mkdir -p "${bin%/bin}/kubernetes"
@@ -457,9 +480,4 @@ all)
     ;;
 *) fail "nothing is called \"$mode\"" "the head of $0 has the names" ;;
 esac
-stamp=$bin/.images-$(key "$0" "$here/pause.c" "$here"/{buildkit,rootlesskit}/go.mod)
-if [ ! -e "$stamp" ]; then
-    can_be_root || fail "making images with file capabilities needs root" "run: sudo BKO_CACHE=${bin%/bin} $here/install.sh"
-    as_root env BKO_CACHE="${bin%/bin}" bash "$here/install.sh" images
-    touch "$stamp"
-fi
+made_as_root images "$here/pause.c" "$here"/{buildkit,rootlesskit}/go.mod

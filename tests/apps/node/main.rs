@@ -5,9 +5,11 @@
 
 mod hello;
 mod load;
+mod ordinary;
 mod other;
 mod policies;
 mod registry;
+mod running;
 mod times;
 mod world;
 
@@ -23,7 +25,10 @@ use crate::world::World;
 
 fn main() -> ExitCode {
     let limit = Duration::from_secs(if Part::Soak.runs() { 2400 } else { 1200 });
-    bko_testkit::run(vec![test!(from_source_to_a_release_and_back).limit(limit).guard().also_in(Part::Soak)])
+    bko_testkit::run(vec![
+        test!(from_source_to_a_release_and_back).limit(limit).guard().also_in(Part::Soak),
+        test!(ordinary::apps_run_unchanged_or_say_why_not).limit(Duration::from_secs(2400)).only_in(Part::OrdinaryApps),
+    ])
 }
 
 /// One story, since each step needs what the one before it has left.

@@ -1,20 +1,19 @@
 //! The project `other`: builds that fail or are disturbed, and what it cannot have of `hello`.
 
-use std::process::Stdio;
 use std::sync::Arc;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use bko_testkit::held::Held;
-use bko_testkit::{ADDRESS, eventually, in_time};
+use bko_testkit::{ADDRESS, eventually};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader, Lines};
+use tokio::io::AsyncReadExt as _;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::process::{Child, ChildStdout};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use crate::registry;
+use crate::running::Running;
 use crate::world::{HOME, World, items, mentions, text, write};
 
 const APP: &str = "other";
@@ -52,31 +51,6 @@ async fn make_a_developer(world: &World) -> Result<()> {
     write("developer", config.to_string())
 }
 
-/// A command that runs, and the lines of both its outputs.
-struct Running {
-    child: Child,
-    lines: Lines<BufReader<ChildStdout>>,
-    printed: String,
-}
-
-impl Running {
-    fn start(world: &World, command: &str) -> Result<Self> {
-        let mut child = world.shell(APP, &format!("exec {command} 2>&1"))?.stdout(Stdio::piped()).spawn()?;
-        let lines = BufReader::new(child.stdout.take().context("no output")?).lines();
-        Ok(Self { child, lines, printed: String::new() })
-    }
-
-    async fn prints(&mut self, words: &str) -> Result<()> {
-        while let Some(line) = in_time(&format!("{words:?} after:\n{}", self.printed), self.lines.next_line()).await?? {
-            self.printed += &format!("{line}\n");
-            if line.contains(words) {
-                return Ok(());
-            }
-        }
-        bail!("want {words:?} in:\n{}", self.printed)
-    }
-}
-
 /// A way to the API server that passes the first two megabytes of each connection, and then tells.
 async fn narrow_way(stalled: Arc<Notify>) -> Result<String> {
     let listener = TcpListener::bind((ADDRESS, 0)).await?;
@@ -102,7 +76,7 @@ async fn a_cut_upload_leaves_nothing(world: &World) -> Result<()> {
     let kubeconfig = std::fs::read_to_string(world.node.kubeconfig())?;
     write("narrow", kubeconfig.replace(&format!("{ADDRESS}:6443"), &narrow_way(Arc::clone(&stalled)).await?))?;
     world.sh(APP, "head -c 6000000 /dev/urandom >large").await?;
-    let mut deploy = Running::start(world, &format!("{DEPLOY} --kubeconfig {HOME}/narrow"))?;
+    let mut deploy = Running::start(world, APP, &format!("{DEPLOY} --kubeconfig {HOME}/narrow"))?;
     tokio::select! {
         () = stalled.notified() => {}
         ended = deploy.prints("\0") => return ended.context("it has ended before its upload"),
@@ -152,14 +126,14 @@ async fn a_build_goes_on(world: &World) -> Result<()> {
     let step = format!("RUN echo \"be\"gun; {}; head -c 12000000 /dev/urandom >/large", held.step());
     write("other/Dockerfile", format!("{BASE}\n{step}\n{SERVES}\n"))?;
     let garbage = registry::leave_garbage(world).await?;
-    let mut deploy = Running::start(world, DEPLOY)?;
+    let mut deploy = Running::start(world, APP, DEPLOY)?;
     deploy.prints("begun").await?;
     let number = world.app(APP).await?["status"]["latestBuild"].take();
     kill_process(deploy.child.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)).context("no id")?, Signal::INT)?;
     deploy.prints(&format!("--build {number}")).await?;
-    ensure!(in_time("the deploy ends", deploy.child.wait()).await??.code() == Some(130), "{}", deploy.printed);
+    deploy.ends(130).await?;
 
-    let mut log = Running::start(world, &format!("bko-install app logs --build {number} --follow"))?;
+    let mut log = Running::start(world, APP, &format!("bko-install app logs --build {number} --follow"))?;
     log.prints("begun").await?;
     held.release().await;
     log.prints("push  |").await?;

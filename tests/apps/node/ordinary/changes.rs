@@ -1,0 +1,89 @@
+//! What becomes of an app that runs: a further process, a build that hangs, and its end.
+
+use anyhow::{Context as _, Result, ensure};
+use bko_testkit::eventually;
+use bko_testkit::installation::BUILDS;
+
+use super::project::{DOCKERFILE, Project};
+use crate::running::Running;
+use crate::world::{items, mentions, name, ready, text};
+
+/// No other process of the node has this argument.
+const FOR_EVER: &str = "86401";
+
+pub(super) async fn added_worker(project: &Project<'_>) -> Result<()> {
+    project.deploy_site("alone", &[]).await?;
+    let settings = "processes:\n  worker:\n    command: [sleep, '3600']\n";
+    mentions(&project.deploy_site("with a worker", &[("shpyrd.yaml", settings)]).await?, &["worker"])?;
+    for process in ["web", "worker"] {
+        let pods = project.world.pods(project.name, process).await?;
+        ensure!(pods.len() == 1 && ready(&pods[0])["status"] == "True", "{process}: {pods:?}");
+    }
+    Ok(())
+}
+
+async fn the_step_runs(want: bool) -> Result<()> {
+    let line = format!("sleep\0{FOR_EVER}\0");
+    eventually(if want { "the step runs" } else { "the step has ended" }, async || {
+        let mut processes = std::fs::read_dir("/proc")?.flatten();
+        let runs = processes.any(|it| std::fs::read(it.path().join("cmdline")).is_ok_and(|it| it == line.as_bytes()));
+        (runs == want).then_some(()).context("it is not so")
+    })
+    .await
+}
+
+/// Returns the deploy and the number of its build, once that hangs.
+async fn hang(project: &Project<'_>) -> Result<(Running, u64)> {
+    let dockerfile = format!("{DOCKERFILE}RUN echo \"wai\"ting; sleep {FOR_EVER}\n");
+    project.commit_site("never", &[("Dockerfile", &dockerfile)]).await?;
+    let mut deploy = project.start("deploy", "")?;
+    deploy.prints("waiting").await?;
+    the_step_runs(true).await?;
+    Ok((deploy, project.number("latestBuild").await?))
+}
+
+async fn is_superseded(project: &Project<'_>, number: u64) -> Result<()> {
+    let path = format!("builds/{}-b{number}", project.name);
+    eventually("the build has ended", async || {
+        let status = project.world.object(project.name, &path).await?["status"].take();
+        (status["phase"] == "Superseded").then_some(()).with_context(|| status.to_string())
+    })
+    .await?;
+    the_step_runs(false).await
+}
+
+pub(super) async fn hanging_build_replaced(project: &Project<'_>) -> Result<()> {
+    let (deploy, number) = hang(project).await?;
+    let printed = project.deploy_site("mended", &[]).await?;
+    ensure!(!printed.contains(FOR_EVER), "it has printed the log of the build before");
+    mentions(&deploy.ends(1).await?, &["Superseded"])?;
+    is_superseded(project, number).await
+}
+
+pub(super) async fn hanging_build_cancelled(project: &Project<'_>) -> Result<()> {
+    project.deploy_site("stays", &[]).await?;
+    let (deploy, number) = hang(project).await?;
+    mentions(&project.app(0, "cancel").await?, &[&number.to_string()])?;
+    mentions(&deploy.ends(1).await?, &["Cancelled"])?;
+    is_superseded(project, number).await?;
+    project.serves("/", &["stays"]).await?;
+    ensure!(project.number("latestBuild").await? == number, "it is built again");
+    Ok(())
+}
+
+pub(super) async fn destroyed_with_data(project: &Project<'_>) -> Result<()> {
+    project.deploy_site("last", &[]).await?;
+    let listed: serde_json::Value =
+        serde_json::from_str(&project.sh(&format!("kubectl -n {BUILDS} get buildprojects -o json")).await?)?;
+    let is_own =
+        |it: &&serde_json::Value| text(&it["spec"]["repo"]).starts_with(&format!("apps/app-{}/", project.name));
+    let key = name(items(&listed["items"]).iter().find(is_own).context("the app has no BuildProject")?);
+    let list = format!("kubectl -n {BUILDS} get buildprojects,statefulsets,pods,persistentvolumeclaims -o name");
+    mentions(&project.sh(&list).await?, &[&format!("pod/buildkitd-{key}-0"), &format!("/cache-buildkitd-{key}-0")])?;
+    project.destroy().await?;
+    eventually("the daemon and its claim are gone", async || {
+        let left = project.sh(&list).await?;
+        (!left.contains(key)).then_some(()).context(left)
+    })
+    .await
+}

@@ -1,0 +1,105 @@
+# shellcheck shell=bash
+# Read by install.sh: stand-ins for the images node:slim, python:slim and nginx:stable.
+# Their programs are this machine's. Their users, entrypoints and ports are those of the stock images.
+
+search_path='"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"'
+
+programs_into() { # ROOT PROGRAM...
+    local root=$1 program
+    shift
+    for program; do
+        install -D "$(realpath "$program")" "$root$program"
+        libraries_into "$root" "$program"
+    done
+}
+
+user_into() { # ROOT NAME ID HOME
+    echo "$2:x:$3:$3::$4:/bin/sh" >>"$1/etc/passwd"
+    echo "$2:x:$3:" >>"$1/etc/group"
+}
+
+# The shell is dash, and /bin is a link, as in debian:slim.
+debian_into() {
+    local root=$1 folder
+    mkdir -p "$root"/{etc,proc,dev,sys,home,run,var/log,usr/local/bin}
+    mkdir -m 700 "$root/root"
+    mkdir -m 1777 "$root/tmp"
+    for folder in bin sbin lib lib64; do
+        mkdir "$root/usr/$folder"
+        ln -s "usr/$folder" "$root/$folder"
+    done
+    programs_into "$root" /usr/bin/{dash,cat,chmod,chown,cp,env,id,ln,ls,mkdir,rm,sleep,touch} /usr/sbin/useradd
+    ln -s dash "$root/usr/bin/sh"
+    printf '%s: files\n' passwd group >"$root/etc/nsswitch.conf"
+    echo 'hosts: files dns' >>"$root/etc/nsswitch.conf"
+    echo 'USERGROUPS_ENAB yes' >"$root/etc/login.defs"
+    user_into "$root" root 0 /root
+    user_into "$root" nobody 65534 /nonexistent
+}
+
+node_base() {
+    local root=$1 module
+    programs_into "$root" /usr/bin/node
+    ln -s ../../bin/node "$root/usr/local/bin/node"
+    # Debian's build loads these at its start.
+    for module in /usr/share/nodejs/{acorn,acorn-walk,cjs-module-lexer,minimatch,undici}; do
+        [ ! -e "$module" ] || cp -rL --parents "$module" "$root"
+    done
+    user_into "$root" node 1000 /home/node
+    install -d -o 1000 -g 1000 "$root/home/node"
+    install /dev/stdin "$root/usr/local/bin/docker-entrypoint.sh" <<'SCRIPT'
+#!/bin/sh
+# What is no program is given to node.
+command -v -- "$1" >/dev/null || exec node "$@"
+exec "$@"
+SCRIPT
+    archive "$bin/node-base.tar" bko.test/node:slim "$root" \
+        "{\"Env\":[$search_path], \"Entrypoint\":[\"docker-entrypoint.sh\"], \"Cmd\":[\"node\"]}"
+}
+
+python_base() {
+    local root=$1 library
+    programs_into "$root" /usr/bin/python3
+    ln -s ../../bin/python3 "$root/usr/local/bin/python"
+    library=$(/usr/bin/python3 -c 'import os; print(os.path.dirname(os.__file__))')
+    tar --create --directory / --exclude={__pycache__,'config-*',distutils,ensurepip,lib2to3,pydoc_data,test} \
+        "${library#/}" | tar --extract --directory "$root"
+    archive "$bin/python-base.tar" bko.test/python:slim "$root" "{\"Env\":[$search_path], \"Cmd\":[\"python3\"]}"
+}
+
+# Its master process is root: it gives folders to the user of its workers, and becomes that user.
+nginx_base() {
+    local root=$1
+    programs_into "$root" /usr/sbin/nginx
+    user_into "$root" nginx 101 /nonexistent
+    mkdir -p "$root"/{etc/nginx,var/lib/nginx,var/log/nginx,usr/share/nginx/html}
+    ln -s /dev/stdout "$root/var/log/nginx/access.log"
+    ln -s /dev/stderr "$root/var/log/nginx/error.log"
+    cat >"$root/etc/nginx/nginx.conf" <<'CONF'
+user nginx;
+error_log /var/log/nginx/error.log notice;
+events {}
+http {
+    server {
+        listen 80;
+        root /usr/share/nginx/html;
+    }
+}
+CONF
+    printf '#!/bin/sh\nexec "$@"\n' | install /dev/stdin "$root/docker-entrypoint.sh"
+    archive "$bin/nginx-base.tar" bko.test/nginx:stable "$root" "{
+        \"Env\":[$search_path], \"Entrypoint\":[\"/docker-entrypoint.sh\"], \"Cmd\":[\"nginx\",\"-g\",\"daemon off;\"],
+        \"ExposedPorts\":{\"80/tcp\":{}}, \"StopSignal\":\"SIGQUIT\"}"
+}
+
+base_images() {
+    umask 022
+    scratch=$(mktemp -d)
+    trap 'rm -rf "$scratch"' EXIT
+    local image
+    for image in node python nginx; do
+        say "making the base image of $image"
+        debian_into "$scratch/$image"
+        "${image}_base" "$scratch/$image"
+    done
+}

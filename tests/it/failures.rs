@@ -13,7 +13,7 @@ fn every_named_test_runs() {
 
 #[test]
 fn every_test_that_holds_somebody_back_runs() {
-    let page = include_str!("../../docs/operate/security.md");
+    let page = include_str!("security.md");
     let names: Vec<&str> = named::names(page).collect();
     let faults: Vec<_> = names.iter().filter_map(|name| Some((name, named::fault(name)?))).collect();
     assert!(faults.is_empty(), "{faults:#?}");

@@ -33,7 +33,7 @@ help:
 	@echo 'make release    pack it with licences, man pages, completions and a checksum into $(TARGET_DIR)/dist'
 	@echo 'make tools      install what tests need: Debian packages, Kubernetes, BuildKit'
 	@echo 'make bench      measure control plane, one host, installer, delivery and apps, for docs/develop/benchmarks.md'
-	@echo 'make bench-gateway  measure the gateway beside HAProxy and nginx, and write the tables; FLAGS=--quick only prints'
+	@echo 'make bench-gateway  measure the gateway beside HAProxy and nginx, and print the tables; FLAGS=--quick is shorter'
 	@echo 'make fuzz       fuzz the gateway: three targets for FUZZ_SECONDS each, by default an hour'
 	@echo 'make lint       check format, lints, licences and documentation'
 	@echo 'make format     format the code'
@@ -155,7 +155,6 @@ bench: tools build
 	done
 
 # Needs root, for a network namespace. The driver is optimised: it must not be the limit.
-bench-gateway: FLAGS = --write docs/develop/benchmarks.md
 bench-gateway: tools build
 	$(STATIC) run --quiet --example bench-gateway --release --locked --target $(HOST) -- $(FLAGS) $(EXECUTABLE)
 

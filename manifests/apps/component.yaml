@@ -38,7 +38,17 @@ values:
       tiny: {cpu: 100m, memory: 64Mi}
       small: {cpu: 250m, memory: 256Mi}
       standard: {cpu: "1", memory: 512Mi}
-    description: Sizes that a process may name, each with cpu and memory
+      shared-xs: {cpu: 250m, memory: 32Mi, cpuRequest: 31m}
+      shared-s: {cpu: 500m, memory: 64Mi, cpuRequest: 62m}
+      shared-m: {cpu: 500m, memory: 256Mi, cpuRequest: 62m}
+      shared-l: {cpu: "1", memory: 512Mi, cpuRequest: 125m}
+      shared-xl: {cpu: "2", memory: 1Gi, cpuRequest: 250m}
+      dedicated-s: {cpu: "1", memory: 1Gi}
+      dedicated-m: {cpu: "2", memory: 4Gi}
+      dedicated-l: {cpu: "4", memory: 8Gi}
+      dedicated-xl: {cpu: "8", memory: 16Gi}
+      dedicated-2xl: {cpu: "16", memory: 32Gi}
+    description: Sizes that a process may name, each with cpu and memory; cpuRequest reserves less than its cpu
   apps.defaultSize:
     type: string
     format: label

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use serde::{Deserialize, Serialize};
 
-use crate::quantity::Amounts;
+use crate::quantity::{Amounts, millis};
 
 /// The namespace of controller and registry. Images carry it in their names, so it is no value.
 pub const NAMESPACE: &str = "bko-apps";
@@ -68,12 +68,47 @@ pub struct Config {
 
 /// CPU and memory of one instance.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Size {
     /// Such as `250m`.
     pub cpu: String,
     /// Such as `512Mi`.
     pub memory: String,
+    /// How much of `cpu` is reserved. Default: all of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu_request: Option<String>,
+}
+
+impl Size {
+    fn check(&self) -> Result<(), String> {
+        let most = Amounts::parse(&self.cpu, &self.memory)?.cpu;
+        match &self.cpu_request {
+            Some(text) if millis(text).is_none_or(|cpu| !(1..=most).contains(&cpu)) => {
+                Err(format!("cpuRequest: want 1m to {}, which is its cpu, found \"{text}\"", self.cpu))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+/// The sizes that the reference's files name. A shared one reserves an eighth of its CPU.
+pub(crate) fn reference_sizes() -> BTreeMap<String, Size> {
+    BTreeMap::from([
+        size("shared-xs", "250m", "32Mi", Some("31m")),
+        size("shared-s", "500m", "64Mi", Some("62m")),
+        size("shared-m", "500m", "256Mi", Some("62m")),
+        size("shared-l", "1", "512Mi", Some("125m")),
+        size("shared-xl", "2", "1Gi", Some("250m")),
+        size("dedicated-s", "1", "1Gi", None),
+        size("dedicated-m", "2", "4Gi", None),
+        size("dedicated-l", "4", "8Gi", None),
+        size("dedicated-xl", "8", "16Gi", None),
+        size("dedicated-2xl", "16", "32Gi", None),
+    ])
+}
+
+fn size(name: &str, cpu: &str, memory: &str, request: Option<&str>) -> (String, Size) {
+    (name.into(), Size { cpu: cpu.into(), memory: memory.into(), cpu_request: request.map(Into::into) })
 }
 
 /// How `web` is reached from outside.
@@ -108,8 +143,7 @@ pub enum RoutingMode {
 impl Default for Config {
     fn default() -> Self {
         let sizes = [("tiny", "100m", "64Mi"), ("small", "250m", "256Mi"), ("standard", "1", "512Mi")];
-        let size =
-            |(name, cpu, memory): (&str, &str, &str)| (name.into(), Size { cpu: cpu.into(), memory: memory.into() });
+        let sizes = sizes.map(|(name, cpu, memory)| size(name, cpu, memory, None));
         Self {
             image: String::new(),
             buildctl_image: String::new(),
@@ -123,7 +157,7 @@ impl Default for Config {
             max_builds: 8,
             git_poll_seconds: 300,
             keep: 50,
-            sizes: sizes.map(size).into(),
+            sizes: sizes.into_iter().chain(reference_sizes()).collect(),
             default_size: "standard".into(),
             globals: BTreeMap::new(),
             quota: BTreeMap::new(),
@@ -141,7 +175,7 @@ impl std::str::FromStr for Config {
     fn from_str(text: &str) -> Result<Self, String> {
         let config: Self = serde_json::from_str(text).map_err(|error| format!("config: {error}"))?;
         for (name, size) in &config.sizes {
-            Amounts::parse(&size.cpu, &size.memory).map_err(|fault| format!("sizes.{name}.{fault}"))?;
+            size.check().map_err(|fault| format!("sizes.{name}.{fault}"))?;
         }
         if !config.sizes.contains_key(&config.default_size) {
             return Err(format!("defaultSize: there is no size \"{}\"", config.default_size));
@@ -152,7 +186,7 @@ impl std::str::FromStr for Config {
         for name in config.globals.keys() {
             crate::validate::variable(name).map_err(|fault| format!("globals: {fault}"))?;
         }
-        if let Some((name, _)) = config.quota.iter().find(|(_, text)| crate::quantity::millis(text).is_none()) {
+        if let Some((name, _)) = config.quota.iter().find(|(_, text)| millis(text).is_none()) {
             return Err(format!("quota.{name}: want a quantity, such as 4 or 8Gi"));
         }
         if config.dns_peers.is_empty() {

@@ -9,6 +9,7 @@ use serde_json::json;
 
 use super::pass::{Pass, hash};
 use crate::api::{Basis, Process, ReleaseSpec, annotation};
+use crate::config::{Config, reference_sizes};
 use crate::validate::{self, Problem};
 
 const REQUEST: &str = "@";
@@ -24,8 +25,14 @@ pub(super) fn basis(pass: &Pass<'_>) -> String {
         rest.extend((process != Process::default()).then(|| json!([name, process])));
     }
     words.push(format!("{REQUEST}={}", hash(&json!(pass.annotation(annotation::RESIZED_AT)))));
-    let catalog = hash(&json!([pass.config.sizes, pass.config.default_size]));
-    format!("{} {catalog} {}", hash(&json!(rest)), words.join(" "))
+    format!("{} {} {}", hash(&json!(rest)), catalog(pass.config), words.join(" "))
+}
+
+/// The reference's sizes count only once they are changed. Stored hashes lack them, and an upgrade makes no release.
+fn catalog(config: &Config) -> String {
+    let (mut sizes, stock) = (config.sizes.clone(), reference_sizes());
+    sizes.retain(|name, size| stock.get(name) != Some(size));
+    hash(&json!([sizes, config.default_size]))
 }
 
 /// Whether the processes of two bases differ in nothing but sizes.
@@ -57,4 +64,22 @@ pub(super) fn resized(pass: &Pass<'_>, old: &ReleaseSpec) -> Result<BTreeMap<Str
         }
     }
     Ok(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_catalog_has_the_hash_that_stored_releases_have_until_a_size_changes() {
+        let sizes = json!({
+            "small": {"cpu": "250m", "memory": "256Mi"},
+            "standard": {"cpu": "1", "memory": "512Mi"},
+            "tiny": {"cpu": "100m", "memory": "64Mi"},
+        });
+        let (mut config, stored) = (Config::default(), hash(&json!([sizes, "standard"])));
+        assert_eq!(catalog(&config), stored);
+        config.sizes.get_mut("shared-m").unwrap().memory = "300Mi".into();
+        assert_ne!(catalog(&config), stored);
+    }
 }

@@ -67,7 +67,8 @@ fn resources(name: &str, process: &Process, config: &Config) -> Result<Resources
         Amounts::parse(&one("cpu", cpu), &one("memory", memory)).map_err(wrong)
     };
     let limits = read(&given.limits, size.cpu.clone(), size.memory.clone())?;
-    let requests = read(&given.requests, quantity::show("cpu", limits.cpu), quantity::show("memory", limits.memory))?;
+    let reserved = size.cpu_request.as_deref().and_then(quantity::millis).map_or(limits.cpu, |cpu| cpu.min(limits.cpu));
+    let requests = read(&given.requests, quantity::show("cpu", reserved), quantity::show("memory", limits.memory))?;
     if requests.cpu > limits.cpu || requests.memory > limits.memory {
         return Err(wrong("a request is above its limit: set both".into()));
     }
@@ -144,6 +145,19 @@ mod tests {
             Ok(all) => all.into_keys().collect::<Vec<_>>().join(" "),
             Err(problem) => problem.reason.into(),
         }
+    }
+
+    #[test]
+    fn a_shared_size_reserves_a_part_of_its_cpu() {
+        let amounts = |given: Value| {
+            let found = resources(WEB, &serde_json::from_value(given).unwrap(), &Config::default()).unwrap();
+            [&found.requests["cpu"], &found.limits["cpu"], &found.requests["memory"]].map(quantity::text)
+        };
+        assert_eq!(amounts(json!({"size": "shared-xl"})), ["250m", "2", "1Gi"]);
+        assert_eq!(amounts(json!({"size": "shared-l", "resources": {"limits": {"cpu": "50m"}}})), ["50m", "50m", "512Mi"]);
+        assert_eq!(amounts(json!({"size": "standard"})), ["1", "1", "512Mi"]);
+        let over = r#"{"sizes": {"standard": {"cpu": "1", "memory": "1Gi", "cpuRequest": "2"}}}"#;
+        assert!(over.parse::<Config>().unwrap_err().starts_with("sizes.standard.cpuRequest: want 1m to 1"));
     }
 
     #[test]

@@ -29,8 +29,8 @@ values:
   apps.builder:
     type: image
     optional: true
-    default: ""
-    description: Builder image of the strategy buildpacks, for apps that name none
+    default: docker.io/heroku/builder:24
+    description: Builder image of the strategy buildpacks, for apps that name none; empty means none
   apps.sizes:
     type: map
     format: sizes

@@ -153,7 +153,7 @@ impl Default for Config {
             external_registry: String::new(),
             http_registries: Vec::new(),
             ca_bundle: String::new(),
-            builder: String::new(),
+            builder: "docker.io/heroku/builder:24".into(),
             max_builds: 8,
             git_poll_seconds: 300,
             keep: 50,

@@ -91,6 +91,12 @@ values:
     format: label
     default: []
     description: Namespaces whose pods may connect to every app, such as that of the ingress controller
+  apps.routing.networks:
+    type: list
+    items: string
+    format: cidr
+    default: []
+    description: Address ranges that may connect to the web process of every app, such as those of a cloud's load balancer
   apps.generateKey:
     type: bool
     default: true

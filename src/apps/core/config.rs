@@ -125,6 +125,9 @@ pub struct Routing {
     pub gateway: String,
     /// Namespaces whose pods may connect to every app: those of the ingress controller or gateway.
     pub namespaces: Vec<String>,
+    /// Address ranges that may connect to `web`: those of a load balancer that is no pod.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub networks: Vec<String>,
 }
 
 /// What is written for `web`.

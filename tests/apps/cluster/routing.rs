@@ -39,7 +39,8 @@ async fn an_http_route_has_the_hosts_of_its_app(cluster: Arc<Cluster>) -> Result
 async fn routed(cluster: &Cluster, mode: RoutingMode, kind: &str, fields: &[(&str, Value)]) -> Result<()> {
     let platform = Platform::shared(cluster).await?;
     let (domain, ingress_class, gateway) = ("apps.example".into(), "front".into(), "edge/gate".into());
-    let routing = Routing { mode, domain, ingress_class, gateway, namespaces: vec!["edge".into()] };
+    let routing =
+        Routing { mode, domain, ingress_class, gateway, namespaces: vec!["edge".into()], networks: Vec::new() };
     Platform::write_config(&Config { routing, ..platform.config.clone() })?;
     platform.restart(&Platform::account()).await?;
     let outcome = Box::pin(claim_a_domain(cluster, kind, fields)).await;

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::process::PORT;
 use super::{labels, owned_by, selector};
-use crate::api::{App, label};
+use crate::api::{App, Exposure, label};
 use crate::config::{Config, NAMESPACE, Routing, RoutingMode};
 use crate::validate::WEB;
 use crate::{project, validate};
@@ -94,8 +94,19 @@ pub(crate) fn usual_resolvers() -> Vec<NetworkPolicyPeer> {
     vec![pods("kube-dns"), pods("node-local-dns"), block("169.254.20.10/32", &[]), block("169.254.169.254/32", &[])]
 }
 
-/// One for all pods, and one that also lets builds reach the farm and the registry.
-pub(crate) fn policies(app: &App, name: &str, config: &Config) -> [NetworkPolicy; 2] {
+/// Lets a load balancer that is no pod reach `web`.
+fn balancers(app: &App, config: &Config) -> Option<NetworkPolicySpec> {
+    let from: Vec<_> = config.routing.networks.iter().map(|cidr| block(cidr, &[])).collect();
+    (!from.is_empty() && app.spec.exposure != Some(Exposure::Internal)).then(|| NetworkPolicySpec {
+        pod_selector: Some(selector(&[(label::PROCESS, WEB)])),
+        policy_types: Some(vec!["Ingress".into()]),
+        ingress: Some(vec![NetworkPolicyIngressRule { from: Some(from), ports: None }]),
+        egress: None,
+    })
+}
+
+/// One for all pods, one that also lets builds reach the farm and the registry, and one for load balancers.
+pub(crate) fn policies(app: &App, name: &str, config: &Config) -> Vec<NetworkPolicy> {
     let to = |peers: Vec<NetworkPolicyPeer>| NetworkPolicyEgressRule { to: Some(peers), ports: None };
     let own = NetworkPolicyPeer { pod_selector: Some(LabelSelector::default()), ..NetworkPolicyPeer::default() };
     let allowed =
@@ -126,7 +137,10 @@ pub(crate) fn policies(app: &App, name: &str, config: &Config) -> [NetworkPolicy
         ingress: None,
     };
     [(name.to_owned(), all), (format!("{name}-build"), builds)]
+        .into_iter()
+        .chain(balancers(app, config).map(|spec| (format!("{name}-{WEB}"), spec)))
         .map(|(policy, spec)| NetworkPolicy { metadata: owned_by(app, name, policy), spec: Some(spec) })
+        .collect()
 }
 
 #[cfg(test)]
@@ -134,9 +148,24 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_networks_of_a_load_balancer_reach_web_of_an_app_that_is_not_internal() {
+        let config: Config = r#"{"routing": {"networks": ["192.0.2.0/24"]}}"#.parse().unwrap();
+        let mut app = App::new("shop", Default::default());
+        let want = json!({
+            "podSelector": {"matchLabels": {label::PROCESS: "web"}},
+            "policyTypes": ["Ingress"],
+            "ingress": [{"from": [{"ipBlock": {"cidr": "192.0.2.0/24"}}]}],
+        });
+        assert_eq!(json!(policies(&app, "shop", &config))[2]["spec"], want);
+        assert_eq!(policies(&app, "shop", &Config::default()).len(), 2);
+        app.spec.exposure = Some(Exposure::Internal);
+        assert_eq!(policies(&app, "shop", &config).len(), 2);
+    }
+
+    #[test]
     fn a_project_asks_the_resolvers_of_the_configuration_on_port_53_only() {
         let config: Config = r#"{"dnsPeers": [{"ipBlock": {"cidr": "172.20.0.10/32"}}]}"#.parse().unwrap();
-        let [all, _] = policies(&App::new("shop", Default::default()), "shop", &config);
+        let all = &policies(&App::new("shop", Default::default()), "shop", &config)[0];
         let want = json!({
             "to": [{"ipBlock": {"cidr": "172.20.0.10/32"}}],
             "ports": [{"port": 53, "protocol": "UDP"}, {"port": 53, "protocol": "TCP"}],

@@ -154,7 +154,10 @@ mod tests {
             [&found.requests["cpu"], &found.limits["cpu"], &found.requests["memory"]].map(quantity::text)
         };
         assert_eq!(amounts(json!({"size": "shared-xl"})), ["250m", "2", "1Gi"]);
-        assert_eq!(amounts(json!({"size": "shared-l", "resources": {"limits": {"cpu": "50m"}}})), ["50m", "50m", "512Mi"]);
+        assert_eq!(
+            amounts(json!({"size": "shared-l", "resources": {"limits": {"cpu": "50m"}}})),
+            ["50m", "50m", "512Mi"]
+        );
         assert_eq!(amounts(json!({"size": "standard"})), ["1", "1", "512Mi"]);
         let over = r#"{"sizes": {"standard": {"cpu": "1", "memory": "1Gi", "cpuRequest": "2"}}}"#;
         assert!(over.parse::<Config>().unwrap_err().starts_with("sizes.standard.cpuRequest: want 1m to 1"));

@@ -88,9 +88,8 @@ impl<'a> Commit<'a> {
     }
 
     pub(super) fn file(&self) -> Outcome<Option<File>> {
-        let show = |name| answer(self.folder, &["cat-file", "blob", &format!("{}:./{name}", self.hash)]).ok();
-        let found = file::NAMES.into_iter().find_map(|name| Some((name, show(name)?)));
-        found.map(|(name, text)| file::parse(name, &text)).transpose().map_err(usage)
+        let show = |name: &str| answer(self.folder, &["cat-file", "blob", &format!("{}:./{name}", self.hash)]).ok();
+        Ok(file::find(self.folder, |name| show(name).map(Ok))?.0)
     }
 
     pub(super) fn archive(&self) -> Outcome<Archive> {

@@ -1,38 +1,88 @@
-//! `shpyrd.yaml`: text → settings, and what they replace in an App. Only [`read`] does IO.
+//! `shpyrd.yaml`: which file holds the settings, and what they replace in an App. Only [`read`] and [`open`] do IO.
 
+mod keys;
+mod shpyrd;
+
+use std::io::{self, Read};
 use std::path::Path;
 
 use bko_apps_core::api::{App, AppSpec, Process};
-use bko_apps_core::validate;
 use bko_core::document;
 use bko_core::fault::Fault;
-use bko_core::value::{did_you_mean, strict};
-use kube::CustomResourceExt as _;
-use serde_json::{Value, json};
 
 use super::Outcome;
 use super::session::usage;
 
 /// The first that is there counts.
-pub(super) const NAMES: [&str; 2] = ["shpyrd.yaml", "app.yaml"];
-/// The fields of an App's spec that the file replaces.
-const COVERED: [&str; 8] = ["build", "processes", "env", "globals", "rollout", "domains", "allow", "exposure"];
+pub(super) const NAMES: [&str; 3] = ["shpyrd.yaml", SHARED_NAME, "shpyrd.yml"];
+/// Other platforms have a file of this name too.
+const SHARED_NAME: &str = "app.yaml";
+/// Bytes of a file that a person writes.
+const LONGEST: u64 = 1 << 20;
 
 #[derive(Debug)]
 pub(super) struct File {
     pub(super) place: String,
     pub(super) name: Option<String>,
     pub(super) sub_path: Option<String>,
+    /// `build.context`.
+    pub(super) context: Option<String>,
+    /// What the file has, and nothing obeys.
+    pub(super) warnings: Vec<Fault>,
     settings: AppSpec,
 }
 
+/// All of a small file in UTF-8 or UTF-16.
+pub(super) fn text(from: impl Read) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    if from.take(LONGEST + 1).read_to_end(&mut bytes)? as u64 > LONGEST {
+        return Err(io::Error::other("it has more than 1 MiB"));
+    }
+    bko_core::text::of_file(bytes)
+}
+
 /// The file of a folder, if it has one.
-#[expect(clippy::disallowed_methods, reason = "the shell reads the file")]
 pub(super) fn read(folder: &Path) -> Outcome<Option<File>> {
-    let Some(path) = NAMES.iter().map(|name| folder.join(name)).find(|path| path.exists()) else { return Ok(None) };
-    let place = path.strip_prefix(".").unwrap_or(&path).display().to_string();
-    let text = std::fs::read_to_string(&path).map_err(|error| usage(format!("cannot read {place}: {error}")))?;
-    parse(&place, &text).map(Some).map_err(usage)
+    Ok(find(folder, |name| on_disk(&folder.join(name)))?.0)
+}
+
+pub(super) fn on_disk(path: &Path) -> Option<io::Result<String>> {
+    path.exists().then(|| std::fs::File::open(path).and_then(text))
+}
+
+/// The file that somebody has named.
+pub(super) fn open(path: &Path) -> Outcome<File> {
+    let place = path.display().to_string();
+    keys::parse(&place, &readable(&place, std::fs::File::open(path).and_then(text))?).map_err(usage)
+}
+
+fn readable(place: &str, text: io::Result<String>) -> Outcome<String> {
+    text.map_err(|error| usage(format!("cannot read {place}: {error}")))
+}
+
+/// The file among those that `load` gives by name, and notes about those that are passed over.
+pub(super) fn find(
+    folder: &Path,
+    load: impl Fn(&str) -> Option<io::Result<String>>,
+) -> Outcome<(Option<File>, Vec<String>)> {
+    let (mut found, mut notes) = (None::<File>, Vec::new());
+    for (name, text) in NAMES.into_iter().filter_map(|name| Some((name, load(name)?))) {
+        let path = folder.join(name);
+        let place = path.strip_prefix(".").unwrap_or(&path).display().to_string();
+        if let Some(first) = &found {
+            let is_ours = name != SHARED_NAME || text.is_ok_and(|text| keys::foreign(&text).is_none());
+            notes.extend(is_ours.then(|| format!("warning: {place} is not read, since {} comes first", first.place)));
+            continue;
+        }
+        let text = readable(&place, text)?;
+        match (keys::parse(&place, &text), keys::foreign(&text)) {
+            (Err(_), Some(key)) if name == SHARED_NAME => {
+                notes.push(format!("{place} is not read: with the key \"{key}\", it is that of another platform"));
+            }
+            (file, _) => found = Some(file.map_err(usage)?),
+        }
+    }
+    Ok((found, notes))
 }
 
 /// What `init` writes.
@@ -45,95 +95,6 @@ pub(super) fn template(name: &str) -> String {
          # env:\n#   LOG_LEVEL: info\n",
         if document::parse_value(name).is_ok_and(|value| value == name) { name.into() } else { format!("\"{name}\"") }
     )
-}
-
-pub(super) fn parse(place: &str, text: &str) -> Result<File, Fault> {
-    let (mut map, document) = document::parse_mapping(place, text)?;
-    let fault = |path: &[&str], message: String| Fault::at(place, document.line(path), message);
-    let mut string = |key: &str| match map.shift_remove(key) {
-        None | Some(Value::Null) => Ok(None),
-        Some(Value::String(text)) => Ok(Some(text)),
-        Some(other) => Err(fault(&[key], format!("{key}: want a string, found {}", document::describe(&other)))),
-    };
-    let (name, sub_path) = (string("name")?, string("subPath")?);
-    name.as_deref().map_or(Ok(()), validate::name).map_err(|why| fault(&["name"], format!("name: {why}")))?;
-
-    let mut raw = Value::Object(map);
-    for parents in [&["env"][..], &["build", "env"]] {
-        let Some(env) = raw.pointer_mut(&format!("/{}", parents.join("/"))) else { continue };
-        for (name, value) in env.as_object().into_iter().flatten() {
-            let path = [parents, &[name]].concat();
-            if !is_as_written(value, text.lines().nth(document.line(&path).saturating_sub(1)).unwrap_or_default()) {
-                return Err(fault(&path, format!("{}: YAML reads this as {value}; put it in quotes", path.join("."))));
-            }
-        }
-        list_variables(env);
-    }
-    let mut path = Vec::new();
-    if let Err(why) = known(&mut raw, &schema(), &mut path) {
-        return Err(Fault::at(place, document.line(&path), format!("{}: {why}", path.join("."))));
-    }
-    let settings = serde_json::from_value(raw.clone()).map_err(|error| {
-        let said = strict::read::<AppSpec>(&raw).err().unwrap_or_else(|| error.to_string());
-        let path = said.split(": ").next().unwrap_or_default().split(['.', '[', ']']);
-        fault(&path.filter(|part| !part.is_empty()).collect::<Vec<_>>(), said.clone())
-    })?;
-    Ok(File { place: place.into(), name, sub_path, settings })
-}
-
-/// Whether a value stands in its line as a program would get it. `1.10`, `0x1F` and `True` do not.
-fn is_as_written(value: &Value, line: &str) -> bool {
-    !(value.is_number() || value.is_boolean())
-        || line.split([' ', '\t', ',', '}']).any(|word| word == format!("{value}"))
-}
-
-/// `{A: 1}` → `[{name: A, value: "1"}]`.
-fn list_variables(env: &mut Value) {
-    let Some(map) = env.as_object() else { return };
-    let variable = |(name, value): (&String, &Value)| match value {
-        Value::Bool(_) | Value::Number(_) => json!({"name": name, "value": value.to_string()}),
-        value => json!({"name": name, "value": value}),
-    };
-    *env = map.iter().map(variable).collect();
-}
-
-/// The keys of the file are those of the CRD, so the two cannot drift apart.
-fn schema() -> Value {
-    let crd = json!(App::crd());
-    let fields = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"];
-    let keys = COVERED.into_iter().chain(["name", "subPath"]);
-    json!({"properties": keys.map(|key| (key, fields[key].clone())).collect::<Value>()})
-}
-
-/// Stops at the first unknown key, which `path` then names. Keys without a value are dropped.
-fn known(raw: &mut Value, schema: &Value, path: &mut Vec<String>) -> Result<(), String> {
-    let fields = schema["properties"].as_object();
-    let children: Vec<(String, &mut Value)> = match raw {
-        Value::Object(map) => map.iter_mut().map(|(key, value)| (key.clone(), value)).collect(),
-        Value::Array(items) if fields.is_none() => {
-            items.iter_mut().enumerate().map(|(at, value)| (at.to_string(), value)).collect()
-        }
-        _ => Vec::new(),
-    };
-    for (key, value) in children {
-        path.push(key.clone());
-        let inner = match fields {
-            Some(fields) => fields
-                .get(&key)
-                .ok_or_else(|| format!("unknown key{}", did_you_mean(&key, fields.keys().map(String::as_str))))?,
-            None => schema.get("items").unwrap_or(&schema["additionalProperties"]),
-        };
-        // `worker:` alone names a process type.
-        if value.is_null() && fields.is_none() && inner["properties"].is_object() {
-            *value = json!({});
-        }
-        known(value, inner, path)?;
-        path.pop();
-    }
-    if let Value::Object(map) = raw {
-        map.retain(|_, value| !value.is_null());
-    }
-    Ok(())
 }
 
 impl File {
@@ -162,50 +123,4 @@ impl File {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn faults_have_a_line_and_a_suggestion() {
-        for (text, line, want) in [
-            ("name: a\nproceses: {}", 2, "proceses: unknown key; did you mean \"processes\"?"),
-            ("processes:\n  web:\n    replica: 2", 3, "processes.web.replica: unknown key; did you mean \"replicas\"?"),
-            ("env:\n- name: A\n- name: B\n  valeu: b", 4, "env.1.valeu: unknown key; did you mean \"value\"?"),
-            ("processes:\n  web:\n    port: x", 3, "processes.web.port: want a whole number, found \"x\""),
-            ("env:\n  A: 1.5\n  V: 1.10", 3, "env.V: YAML reads this as 1.1; put it in quotes"),
-            ("build: {env: {A: true, H: 0x1F}}", 1, "build.env.H: YAML reads this as 31; put it in quotes"),
-            ("name: a\nimage: b", 2, "image: unknown key"),
-        ] {
-            assert_eq!(parse("f", text).unwrap_err(), Fault::at("f", line, want));
-        }
-    }
-
-    #[test]
-    fn maps_defaults_and_empty_keys_are_read() {
-        let text = "env: {A: 1, B: }\nbuild: {env: {C: c}}\nglobals: {disabled: false}\nallow:\nprocesses: {worker: }";
-        let env = json!([{"name": "A", "value": "1"}, {"name": "B"}]);
-        let want = json!({"build": {"env": [{"name": "C", "value": "c"}]}, "processes": {"worker": {}}, "env": env});
-        assert_eq!(json!(parse("f", text).unwrap().settings), want);
-        for name in ["hello", "true"] {
-            assert_eq!(parse("f", &template(name)).unwrap().name.as_deref(), Some(name));
-        }
-    }
-
-    #[test]
-    fn the_file_replaces_settings_but_keeps_scale_and_size() {
-        let mut app: App = serde_json::from_value(json!({
-            "metadata": {},
-            "spec": {"id": "i", "domains": ["old.example.com"], "processes": {
-                "web": {"port": 1, "replicas": 3, "size": "small"},
-                "worker": {"replicas": 2},
-                "clock": {"command": ["tick"], "replicas": 1},
-                "wrker": {"replicas": 2},
-            }},
-            "status": {"processes": {"web": {}, "worker": {}, "clock": {}}},
-        }))
-        .unwrap();
-        parse("f", "processes: {web: {size: tiny}}").unwrap().apply(&mut app);
-        let processes = json!({"web": {"replicas": 3, "size": "tiny"}, "worker": {"replicas": 2}});
-        assert_eq!(json!(app.spec), json!({"id": "i", "processes": processes}));
-    }
-}
+mod tests;

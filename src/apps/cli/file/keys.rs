@@ -1,0 +1,159 @@
+//! The text of `shpyrd.yaml` → settings, or a fault with its line. Pure.
+
+use bko_apps_core::api::{App, AppSpec};
+use bko_apps_core::validate;
+use bko_core::document::{self, Document};
+use bko_core::fault::Fault;
+use bko_core::value::{did_you_mean, strict};
+use kube::CustomResourceExt as _;
+use serde_json::{Value, json};
+
+use super::{File, shpyrd};
+
+/// The fields of an App's spec that the file replaces.
+const COVERED: [&str; 8] = ["build", "processes", "env", "globals", "rollout", "domains", "allow", "exposure"];
+/// The other keys at the top.
+const OWN: [&str; 5] = ["name", "project", "app", "subPath", "catalog"];
+
+/// A file that is being read.
+pub(super) struct Reader<'a> {
+    place: &'a str,
+    text: &'a str,
+    document: Document,
+    warnings: Vec<Fault>,
+}
+
+impl Reader<'_> {
+    pub(super) fn fault(&self, path: &[&str], message: &str) -> Fault {
+        Fault::at(self.place, self.document.line(path), format!("{}: {message}", path.join(".")))
+    }
+
+    pub(super) fn warn(&mut self, path: &[&str], message: &str) {
+        self.warnings.push(self.fault(path, message));
+    }
+
+    /// Turns a number or a boolean into text, if it stands in its line as a program would get it. `1.10`, `0x1F` and
+    /// `True` do not.
+    pub(super) fn as_written(&self, path: &[&str], value: &mut Value) -> Result<(), Fault> {
+        if value.is_number() || value.is_boolean() {
+            let line = self.text.lines().nth(self.document.line(path).saturating_sub(1)).unwrap_or_default();
+            let text = value.to_string();
+            if !line.split([' ', '\t', ',', '}', '[', ']']).any(|word| word == text) {
+                return Err(self.fault(path, &format!("YAML reads this as {value}; put it in quotes")));
+            }
+            *value = text.into();
+        }
+        Ok(())
+    }
+
+    /// Takes a text out of the mapping that the last key of the path is in.
+    fn take(&self, parent: Option<&mut Value>, path: &[&str]) -> Result<Option<String>, Fault> {
+        match parent.and_then(|parent| parent.as_object_mut()?.shift_remove(*path.last()?)) {
+            None | Some(Value::Null) => Ok(None),
+            Some(Value::String(text)) => Ok(Some(text)),
+            Some(other) => Err(self.fault(path, &format!("want a string, found {}", document::describe(&other)))),
+        }
+    }
+
+    fn name(&self, raw: &mut Value) -> Result<Option<String>, Fault> {
+        let mut found = None;
+        for key in ["name", "project", "app"] {
+            let Some(name) = self.take(Some(raw), &[key])? else { continue };
+            validate::name(&name).map_err(|why| self.fault(&[key], &why))?;
+            if let Some(other) = found.replace(name.clone()).filter(|other| *other != name) {
+                return Err(self.fault(&[key], &format!("the app is also named \"{other}\"; keep one of the two")));
+            }
+        }
+        Ok(found)
+    }
+}
+
+pub(super) fn parse(place: &str, text: &str) -> Result<File, Fault> {
+    let (map, document) = document::parse_mapping(place, text)?;
+    let (mut raw, mut reader) = (Value::Object(map), Reader { place, text, document, warnings: Vec::new() });
+    for parents in [&["env"][..], &["build", "env"]] {
+        let Some(env) = raw.pointer_mut(&format!("/{}", parents.join("/"))) else { continue };
+        for (name, value) in env.as_object_mut().into_iter().flatten() {
+            reader.as_written(&[parents, &[name]].concat(), value)?;
+        }
+        list_variables(env);
+    }
+    let mut path = Vec::new();
+    if let Err(why) = known(&mut raw, &schema(), &mut path) {
+        return Err(reader.fault(&Vec::from_iter(path.iter().map(String::as_str)), &why));
+    }
+    let (name, sub_path) = (reader.name(&mut raw)?, reader.take(Some(&mut raw), &["subPath"])?);
+    let context = reader.take(raw.get_mut("build"), &["build", "context"])?;
+    if context.is_some() && sub_path.is_some() {
+        return Err(reader.fault(&["build", "context"], "subPath names the folder to build too; keep one of the two"));
+    }
+    shpyrd::translate(&mut reader, &mut raw)?;
+    let mut settings: AppSpec = serde_json::from_value(raw.clone()).map_err(|error| {
+        let said = strict::read::<AppSpec>(&raw).err().unwrap_or_else(|| error.to_string());
+        let path = said.split(": ").next().unwrap_or_default().split(['.', '[', ']']);
+        Fault::at(place, reader.document.line(&Vec::from_iter(path.filter(|part| !part.is_empty()))), &said)
+    })?;
+    shpyrd::rename_types(&mut reader, &mut settings)?;
+    Ok(File { place: place.into(), name, sub_path, context, warnings: reader.warnings, settings })
+}
+
+/// A key at the top that is neither ours nor a typo of ours, in a text that has no `processes`. The text need not be
+/// YAML: it may be a template.
+pub(super) fn foreign(text: &str) -> Option<&str> {
+    let keys = text.lines().filter_map(|line| Some(line.split_once(':')?.0));
+    let mut keys = keys.filter(|key| !key.is_empty() && key.bytes().all(|is| is.is_ascii_alphabetic() || is == b'_'));
+    let ours = COVERED.into_iter().chain(["name", "project", "subPath"]);
+    let is_ours = keys.clone().any(|key| key == "processes");
+    keys.find(|key| !is_ours && did_you_mean(key, ours.clone()).is_empty())
+}
+
+/// `{A: a}` → `[{name: A, value: a}]`.
+fn list_variables(env: &mut Value) {
+    let Some(map) = env.as_object() else { return };
+    *env = map.iter().map(|(name, value)| json!({"name": name, "value": value})).collect();
+}
+
+/// The keys of the CRD, so that the two cannot drift apart, and those that only the file has.
+fn schema() -> Value {
+    let crd = json!(App::crd());
+    let fields = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"];
+    let mut keys = COVERED.into_iter().chain(OWN).map(|key| (key, fields[key].clone())).collect::<Value>();
+    for key in shpyrd::OF_BUILD.into_iter().chain(["context"]) {
+        keys["build"]["properties"][key] = Value::Null;
+    }
+    for key in shpyrd::LIMITS {
+        keys["processes"]["additionalProperties"]["properties"][key] = Value::Null;
+    }
+    json!({"properties": keys})
+}
+
+/// Stops at the first unknown key, which `path` then names. Keys without a value are dropped.
+fn known(raw: &mut Value, schema: &Value, path: &mut Vec<String>) -> Result<(), String> {
+    let fields = schema["properties"].as_object();
+    let children: Vec<(String, &mut Value)> = match raw {
+        Value::Object(map) => map.iter_mut().map(|(key, value)| (key.clone(), value)).collect(),
+        Value::Array(items) if fields.is_none() => {
+            items.iter_mut().enumerate().map(|(at, value)| (at.to_string(), value)).collect()
+        }
+        _ => Vec::new(),
+    };
+    for (key, value) in children {
+        path.push(key.clone());
+        let inner = match fields {
+            Some(fields) => fields
+                .get(&key)
+                .ok_or_else(|| format!("unknown key{}", did_you_mean(&key, fields.keys().map(String::as_str))))?,
+            None => schema.get("items").unwrap_or(&schema["additionalProperties"]),
+        };
+        // `worker:` alone names a process type.
+        if value.is_null() && fields.is_none() && inner["properties"].is_object() {
+            *value = json!({});
+        }
+        known(value, inner, path)?;
+        path.pop();
+    }
+    if let Value::Object(map) = raw {
+        map.retain(|_, value| !value.is_null());
+    }
+    Ok(())
+}

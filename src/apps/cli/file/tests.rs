@@ -1,0 +1,152 @@
+use serde_json::{Value, json};
+
+use super::keys::parse;
+use super::*;
+
+#[test]
+fn faults_have_a_line_and_a_suggestion() {
+    for (text, line, want) in [
+        ("name: a\nproceses: {}", 2, "proceses: unknown key; did you mean \"processes\"?"),
+        ("processes:\n  web:\n    replica: 2", 3, "processes.web.replica: unknown key; did you mean \"replicas\"?"),
+        ("env:\n- name: A\n- name: B\n  valeu: b", 4, "env.1.valeu: unknown key; did you mean \"value\"?"),
+        ("processes:\n  web:\n    port: x", 3, "processes.web.port: want a whole number, found \"x\""),
+        ("env:\n  A: 1.5\n  V: 1.10", 3, "env.V: YAML reads this as 1.1; put it in quotes"),
+        ("build: {env: {A: true, H: 0x1F}}", 1, "build.env.H: YAML reads this as 31; put it in quotes"),
+        ("projet: a", 1, "projet: unknown key; did you mean \"project\"?"),
+        ("processes: {web: {memroy: 1Gi}}", 1, "processes.web.memroy: unknown key; did you mean \"memory\"?"),
+        ("name: a\nproject: b", 2, "project: the app is also named \"a\"; keep one of the two"),
+        ("processes:\n  a-b: {}\n  a_b: {}", 3, "processes.a_b: another type is called \"a-b\" too; rename one"),
+        (
+            "processes:\n  web:\n    command: [a, 1.10]",
+            3,
+            "processes.web.command.1: YAML reads this as 1.1; put it in quotes",
+        ),
+        (
+            "processes:\n  web:\n    command: a\n    args: [b]",
+            4,
+            "processes.web.args: put them into the line of command, or make that a list",
+        ),
+        (
+            "processes:\n  web:\n    cpu: 1\n    resources: {limits: {cpu: 2}}",
+            3,
+            "processes.web.cpu: resources.limits has it too; keep one of the two",
+        ),
+        (
+            "subPath: a\nbuild: {context: ..}",
+            2,
+            "build.context: subPath names the folder to build too; keep one of the two",
+        ),
+        ("name: a\nimage: b", 2, "image: unknown key"),
+    ] {
+        assert_eq!(parse("f", text).unwrap_err(), Fault::at("f", line, want));
+    }
+}
+
+#[test]
+fn maps_defaults_and_empty_keys_are_read() {
+    let text = "env: {A: 1, B: }\nbuild: {env: {C: c}}\nglobals: {disabled: false}\nallow:\nprocesses: {worker: }";
+    let env = json!([{"name": "A", "value": "1"}, {"name": "B"}]);
+    let want = json!({"build": {"env": [{"name": "C", "value": "c"}]}, "processes": {"worker": {}}, "env": env});
+    assert_eq!(json!(parse("f", text).unwrap().settings), want);
+    for name in ["hello", "true"] {
+        assert_eq!(parse("f", &template(name)).unwrap().name.as_deref(), Some(name));
+    }
+}
+
+#[test]
+fn the_file_replaces_settings_but_keeps_scale_and_size() {
+    let mut app: App = serde_json::from_value(json!({
+        "metadata": {},
+        "spec": {"id": "i", "domains": ["old.example.com"], "processes": {
+            "web": {"port": 1, "replicas": 3, "size": "small"},
+            "worker": {"replicas": 2},
+            "clock": {"command": ["tick"], "replicas": 1},
+            "wrker": {"replicas": 2},
+        }},
+        "status": {"processes": {"web": {}, "worker": {}, "clock": {}}},
+    }))
+    .unwrap();
+    parse("f", "processes: {web: {size: tiny}}").unwrap().apply(&mut app);
+    let processes = json!({"web": {"replicas": 3, "size": "tiny"}, "worker": {"replicas": 2}});
+    assert_eq!(json!(app.spec), json!({"id": "i", "processes": processes}));
+}
+
+/// Files in the shapes that users of shpyrd write.
+const EXAMPLES: [(&str, &str); 4] = [
+    ("service", include_str!("examples/service.yaml")),
+    ("static", include_str!("examples/static.yaml")),
+    ("catalog", include_str!("examples/catalog.yaml")),
+    ("workers", include_str!("examples/workers.yaml")),
+];
+
+/// The name, the settings, and the line and key of each warning.
+fn understood(file: &File) -> Value {
+    let warning = |one: &Fault| format!("{} {}", one.line.unwrap(), one.message.split(':').next().unwrap());
+    json!([file.name, file.settings, Vec::from_iter(file.warnings.iter().map(warning))])
+}
+
+#[test]
+fn the_keys_of_shpyrd_are_read_or_warned_of() {
+    let web = json!({"size": "shared-m", "healthCheck": {"path": "/up"}});
+    let env = json!([{"name": "RAILS_ENV", "value": "production"}, {"name": "WEB_CONCURRENCY", "value": "2"}]);
+    let large = json!({"port": 4000, "size": "shared-xl", "resources": {"limits": {"cpu": "0.5", "memory": "4Gi"}}});
+    let want = [
+        json!(["shop", {"processes": {"web": web}, "env": env, "globals": {"disabled": true}, "allow": ["billing"]},
+            ["14 allow.1"]]),
+        json!(["site", {"build": {"env": [{"name": "BP_WEB_SERVER_ROOT", "value": "dist"}]}},
+            ["3 build.stack", "4 build.buildpacks", "5 build.workspace", "6 build.builder"]]),
+        json!([null, {"build": {"strategy": "dockerfile"}, "processes": {"web": large}}, ["1 catalog"]]),
+        json!(["queue", {"build": {"root": true}, "processes": {
+            "mail-worker": {"command": ["send", "$QUEUE"]},
+            "release": {"command": ["sh", "-c", "echo $PORT $QUEUE"]},
+            "web": {"command": ["httpd", "-c", "-p", "$(PORT)", "--at=:$(PORT)", "$PORTS/a", "-n", "4"]},
+        }}, ["8 processes.mail_worker.command.1", "7 processes.mail_worker"]]),
+    ];
+    for ((name, text), want) in EXAMPLES.into_iter().zip(want) {
+        assert_eq!(understood(&parse(name, text).unwrap()), want);
+    }
+}
+
+#[test]
+fn a_string_as_command_is_a_line_of_a_procfile() {
+    let line = "serve --port $PORT && echo $(date) $$";
+    let file =
+        parse("f", &format!("processes:\n  web:\n    command: {line}\n    healthCheck: {{command: test -e up}}"));
+    let web = &file.unwrap().settings.processes["web"];
+    assert_eq!(web.command, ["/bin/sh", "-c", "serve --port $PORT && echo $$(date) $$$$"]);
+    assert_eq!(web.health_check.as_ref().unwrap().command, ["/bin/sh", "-c", "test -e up"]);
+}
+
+#[test]
+fn a_file_is_the_same_however_it_was_saved() {
+    for (name, plain) in EXAMPLES {
+        let windows = format!("\u{feff}{}", plain.replace('\n', "\r\n"));
+        let wide = |bytes: fn(u16) -> [u8; 2]| windows.encode_utf16().flat_map(bytes).collect::<Vec<_>>();
+        for bytes in [windows.clone().into_bytes(), wide(u16::to_le_bytes), wide(u16::to_be_bytes)] {
+            let file = parse(name, &text(&*bytes).unwrap()).unwrap();
+            assert_eq!(understood(&file), understood(&parse(name, plain).unwrap()));
+        }
+    }
+    assert_eq!(text(io::repeat(b'#')).unwrap_err().to_string(), "it has more than 1 MiB");
+}
+
+#[test]
+fn what_is_passed_over_is_told() {
+    let found = |files: &[(&str, &str)]| {
+        let load = |name: &str| files.iter().find(|file| file.0 == name).map(|file| Ok(file.1.to_owned()));
+        let found = find(Path::new("."), load).map_err(|failure| failure.error.unwrap().to_string());
+        found.map(|(file, notes)| (file.map(|file| file.place).unwrap_or_default(), notes.join("\n")))
+    };
+    for (text, key) in [("runtime: custom\nenv: flex", "runtime"), ("apiVersion: {{ .v }}\n---\nkind: a", "apiVersion")]
+    {
+        let note = format!("app.yaml is not read: with the key \"{key}\", it is that of another platform");
+        assert_eq!(found(&[("app.yaml", text), ("shpyrd.yml", "")]), Ok(("shpyrd.yml".into(), note)));
+        assert_eq!(found(&[("app.yaml", text), ("shpyrd.yaml", "")]), Ok(("shpyrd.yaml".into(), String::new())));
+        assert!(found(&[("shpyrd.yaml", text)]).is_err());
+    }
+    let note = "warning: shpyrd.yml is not read, since app.yaml comes first";
+    assert_eq!(found(&[("app.yaml", "name: a"), ("shpyrd.yml", "")]), Ok(("app.yaml".into(), note.into())));
+    for ours in ["proceses: {}", "image: a\nprocesses: {}"] {
+        assert!(found(&[("app.yaml", ours)]).unwrap_err().contains("unknown key"), "{ours}");
+    }
+}

@@ -1,22 +1,33 @@
 //! `app deploy`: a source or an image, and the file's settings, in one update of the App. Shell.
 
-use std::path::PathBuf;
+mod context;
+
+use std::path::{Path, PathBuf};
 
 use bko_apps_core::api::{App, Blob, Git, Source, annotation};
 use bko_apps_core::{project, validate};
+use bko_core::printable;
+use bko_engine::cli::exit::{Code, Failure};
+use bko_engine::cli::report::complain;
 use clap::Args;
+use kube::ResourceExt as _;
+use serde_json::json;
 
-use super::archive::{self, Commit};
+use super::archive::{self, Commit, Refusal, Tree};
 use super::file::File;
 use super::follow::{self, ChangeArgs, Goal};
-use super::session::{Cli, instant, usage};
+use super::session::{Cli, Session, instant, usage};
 use super::{Outcome, file, store};
+use context::Context;
 
 #[derive(Args)]
 pub(super) struct DeployArgs {
     /// The folder with the source and shpyrd.yaml. Its last commit is deployed
     #[arg(value_name = "DIR", default_value = ".")]
     folder: PathBuf,
+    /// Take the settings from this file, as it is on the disk, instead of shpyrd.yaml
+    #[arg(long, value_name = "FILE")]
+    file: Option<PathBuf>,
     /// Deploy the files as they are, without those that .gitignore names
     #[arg(long, conflicts_with_all = ["image", "git"])]
     working_tree: bool,
@@ -41,12 +52,16 @@ pub(super) async fn run(cli: &Cli, args: DeployArgs) -> Outcome {
     if !folder.is_dir() {
         return Err(usage(format!("{} is not a folder", folder.display())));
     }
-    let committed = !args.working_tree && args.image.is_none() && args.git.is_none();
-    let commit = committed.then(|| Commit::of(folder)).transpose()?;
-    if commit.as_ref().is_some_and(Commit::is_behind) {
+    let uploads = args.image.is_none() && args.git.is_none();
+    let commit = (uploads && !args.working_tree).then(|| Commit::of(folder)).transpose()?;
+    let committed = commit.as_ref().map(|commit| Tree::of(folder, Some(commit))).transpose()?;
+    let file = settings(cli, &args, committed.as_ref())?;
+    let context = file.as_ref().filter(|_| args.image.is_none()).map(|file| Context::of(folder, file));
+    let context = context.transpose()?.flatten();
+    let top = context.as_ref().map_or(folder, |context| &context.folder);
+    if commit.is_some() && Commit::is_behind(top) {
         cli.say("warning: uncommitted changes are not deployed; commit them, or pass --working-tree");
     }
-    let file = commit.as_ref().map_or_else(|| file::read(folder), Commit::file)?;
     let session = cli.open_or(file.as_ref().and_then(|file| file.name.clone())).await?;
     let mut app = session.app().await?;
     if let Some(File { place, name: Some(name), .. }) = &file
@@ -54,34 +69,82 @@ pub(super) async fn run(cli: &Cli, args: DeployArgs) -> Outcome {
     {
         cli.say(&format!("warning: {place} is that of \"{name}\", and replaces the settings of \"{}\"", session.name));
     }
-    let archive = match &commit {
-        Some(commit) => Some(commit.archive()?),
-        None => args.working_tree.then(|| archive::working_tree(folder)).transpose()?,
-    };
 
-    let r#ref = commit.map(|commit| commit.hash);
-    let blob = archive.as_ref().map(|archive| Blob { sha256: archive.sha256.clone(), url: None, r#ref });
-    let git = args.git.map(|url| Git { url, revision: args.revision, credentials_secret: args.git_secret });
     // For people who may not read the settings, the controller checks.
     let config = session.config().await.ok();
-    let edit = |app: &mut App| {
-        let mut sub_path = app.spec.source.take().and_then(|source| source.sub_path);
-        if let Some(file) = &file {
-            file.apply(app);
-            sub_path.clone_from(&file.sub_path);
-        }
+    let edit = |app: &mut App, blob: Option<Blob>| {
+        let source = source(&args, app.spec.source.take().unwrap_or_default(), file.as_ref(), context.as_ref());
+        file.iter().for_each(|file| file.apply(app));
         app.spec.image.clone_from(&args.image);
-        app.spec.source =
-            args.image.is_none().then(|| Source { git: git.clone(), blob: blob.clone(), sub_path, app_path: None });
+        app.spec.source = args.image.is_none().then_some(Source { blob, ..source });
+        if let Some(commit) = commit.as_ref().filter(|commit| !commit.subject.is_empty()) {
+            app.annotations_mut().insert(annotation::SUBJECT.into(), printable::line(&commit.subject, 200));
+        }
         config.as_ref().map_or(Ok(()), |config| validate::spec(&app.spec, config)).map_err(|problem| {
             let place = file.as_ref().map_or(String::new(), |file| format!("{}: ", file.place));
             usage(format!("{place}{} ({})", problem.message, problem.reason))
         })
     };
-    if let Some(archive) = &archive {
-        edit(&mut app)?;
-        store::upload(&session, &project::id(&app), archive).await?;
+    let mut blob = None;
+    if uploads {
+        edit(&mut app, None)?;
+        let tree = committed.filter(|_| context.is_none()).map_or_else(|| Tree::of(top, commit.as_ref()), Ok)?;
+        let sha256 = upload(&session, &app, tree, config.as_ref().map(|config| &*config.builder)).await?;
+        blob = Some(Blob { sha256, url: None, r#ref: commit.as_ref().map(|commit| commit.hash.clone()) });
     }
     let goal = Goal { stamp: Some((annotation::DEPLOYED_AT, String::new())), start: Some(start), ..Goal::default() };
-    follow::request(&session, &args.change, goal, &edit).await
+    follow::request(&session, &args.change, goal, &|app| edit(app, blob.clone())).await
+}
+
+/// Reads the file, and tells which it was.
+fn settings(cli: &Cli, args: &DeployArgs, committed: Option<&Tree>) -> Outcome<Option<File>> {
+    let (file, notes) = match (&args.file, committed) {
+        (Some(path), _) => (Some(file::open(path)?), Vec::new()),
+        (None, Some(tree)) => file::find(&args.folder, |name| tree.text(Path::new(name)))?,
+        (None, None) => file::find(&args.folder, |name| file::on_disk(&args.folder.join(name)))?,
+    };
+    notes.iter().for_each(|note| cli.say(note));
+    cli.say(&match &file {
+        Some(file) => format!("Using the settings of {}", file.place),
+        None if committed.is_some() => "No shpyrd.yaml is committed, so the app's settings stay as they are".into(),
+        None => "There is no shpyrd.yaml, so the app's settings stay as they are".into(),
+    });
+    file.iter().flat_map(|file| &file.warnings).for_each(|warning| cli.say(&format!("warning: {warning}")));
+    Ok(file)
+}
+
+/// All but the archive.
+fn source(args: &DeployArgs, old: Source, file: Option<&File>, context: Option<&Context>) -> Source {
+    let git = |url| Git { url, revision: args.revision.clone(), credentials_secret: args.git_secret.clone() };
+    let git = args.git.clone().map(git);
+    let (sub_path, app_path) = match (context, file) {
+        // A repository is fetched whole, while an archive begins at the context.
+        (Some(context), _) => (context.prefix.clone().filter(|_| git.is_some()), Some(context.app_path.clone())),
+        (None, Some(file)) => (file.sub_path.clone(), None),
+        (None, None) if git.is_none() && old.app_path.is_some() => (None, None),
+        (None, None) => (old.sub_path, old.app_path),
+    };
+    Source { git, blob: None, sub_path, app_path }
+}
+
+/// Returns the hash of the archive.
+async fn upload(session: &Session, app: &App, mut tree: Tree, builder: Option<&str>) -> Outcome<String> {
+    let (cli, all) = (&session.cli, tree.files());
+    if let Err(Refusal { reason, message }) = archive::select(&mut tree, &app.spec, builder) {
+        complain(&format!("error: {reason}: {message}"));
+        if cli.json {
+            // A reader that has gone must not turn the failure into a success.
+            drop(cli.show(&json!({"app": session.name, "ok": false, "reason": reason, "message": message}), ""));
+        }
+        return Err(Failure::silent(Code::Failed));
+    }
+    let count = |files: usize| format!("{files} file{}", if files == 1 { "" } else { "s" });
+    cli.say(&match tree.files() {
+        kept if kept == all => format!("Packing {}", count(kept)),
+        kept => format!("Packing {}; .dockerignore leaves out {}", count(kept), all - kept),
+    });
+    let archive = archive::pack(&tree, &|line| cli.say(line))?;
+    drop(tree);
+    store::upload(session, &project::id(app), &archive).await?;
+    Ok(archive.sha256)
 }

@@ -1,5 +1,6 @@
 //! The source store and the registry, through the API server's proxy. Shell.
 
+use std::io::Seek as _;
 use std::time::Duration;
 
 use bko_apps_core::config::{KEY_SECRET, NAMESPACE, REGISTRY, STORE_PROXY};
@@ -15,8 +16,8 @@ use kube::{Api, Client};
 use serde_json::{Value, json};
 
 use super::Outcome;
-use super::archive::Archive;
-use super::session::{Cli, PATIENCE, Session, ask, failed, not_installed, until, usage};
+use super::archive::{Archive, Progress, size};
+use super::session::{Cli, PATIENCE, POLL, Session, ask, failed, not_installed, until, usage};
 
 /// How long an upload or a collection may take.
 const LONGEST: Duration = Duration::from_secs(3600);
@@ -68,8 +69,18 @@ pub(super) async fn upload(session: &Session, id: &str, archive: &Archive) -> Ou
         session.cli.say("The source is uploaded already");
         return Ok(());
     }
-    session.cli.say(&format!("Uploading the source, {} KiB", archive.bytes.div_ceil(1024)));
-    accepted("upload the source", send(&session.client, Method::PUT, &path, &token, Some(archive)).await?).map(drop)
+    let say = |line: &str| session.cli.say(line);
+    say(&format!("Uploading the source, {}", size(archive.bytes)));
+    let mut progress = Progress::new(&say);
+    let mut sending = std::pin::pin!(send(&session.client, Method::PUT, &path, &token, Some(archive)));
+    loop {
+        if let Ok(answer) = tokio::time::timeout(POLL, &mut sending).await {
+            return accepted("upload the source", answer?).map(drop);
+        }
+        // The body is read through a copy of this descriptor, and the two share their position.
+        let sent = (&archive.file).stream_position()?;
+        progress.tell(|| format!("    uploaded {} of {}", size(sent), size(archive.bytes)));
+    }
 }
 
 async fn send(

@@ -1,0 +1,94 @@
+//! What a build needs of a source, and what would make it fail at once. Reads a few files.
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+
+use bko_apps_core::api::{AppSpec, BuildSettings, Strategy};
+
+use super::dockerignore::Rules;
+use super::tree::{Entry, Tree};
+
+/// What `railpack prepare` writes.
+const PLAN: &str = "railpack-plan.json";
+
+/// Why nothing is uploaded. The reason is the one that a Build would have.
+#[derive(Debug)]
+pub(in crate::cli) struct Refusal {
+    pub(in crate::cli) reason: String,
+    pub(in crate::cli) message: String,
+}
+
+fn refuse<T>(reason: &str, message: String) -> Result<T, Refusal> {
+    Err(Refusal { reason: reason.into(), message })
+}
+
+/// Takes out of the tree what Docker would not send. `builder` is that of the installation, if that is known.
+pub(in crate::cli) fn select(tree: &mut Tree, spec: &AppSpec, builder: Option<&str>) -> Result<(), Refusal> {
+    let source = spec.source.clone().unwrap_or_default();
+    let sub_path = PathBuf::from(source.sub_path.unwrap_or_default());
+    let app = source.app_path.map_or(sub_path.clone(), |path| sub_path.join(path));
+    let context = tree.resolve(&sub_path).map_or(sub_path.clone(), |(path, _)| path);
+    let dockerfile = dockerfile(tree, &app, &spec.build);
+    // That of the Dockerfile replaces that of the context.
+    let own = dockerfile.iter().filter_map(|file| tree.resolve(file));
+    let own = own.map(|(file, _)| PathBuf::from(format!("{}.dockerignore", file.display())));
+    let ignore_file = own.chain([sub_path.join(".dockerignore")]).find(|path| tree.is_file(path));
+    let rules = ignore_file.as_ref().and_then(|path| Rules::parse(&tree.text(path)?.ok()?));
+    let is_ignored = |path: &Path| match (&rules, path.strip_prefix(&context)) {
+        (Some(rules), Ok(inner)) if path != context => rules.ignore(&inner.to_string_lossy()),
+        _ => false,
+    };
+
+    let is_needed = |path: &Path| app.starts_with(path) || (path.starts_with(&context) && !is_ignored(path));
+    let absent = tree.entries.iter().filter(|(path, entry)| matches!(entry, Entry::Absent) && is_needed(path));
+    let absent = Vec::from_iter(absent.map(|(path, _)| path.clone()));
+    if !absent.is_empty() {
+        let mend = "run `git submodule update --init --recursive`, or name in .dockerignore what no build needs";
+        return refuse("InvalidSource", format!("submodules are not checked out: {}; {mend}", super::some(&absent)));
+    }
+    can_be_built(tree, &app, &spec.build, builder)?;
+    let Some(dockerfile) = dockerfile else { return Ok(()) };
+    let procfile = app.join("Procfile");
+
+    let always = [dockerfile, procfile, app].into_iter().chain(ignore_file).filter_map(|path| tree.resolve(&path));
+    let always = BTreeSet::from_iter(always.flat_map(|(path, links)| links.into_iter().chain([path])));
+    tree.entries.retain(|path, _| always.contains(path) || !is_ignored(path));
+    Ok(())
+}
+
+/// The Dockerfile, if one builds.
+fn dockerfile(tree: &Tree, app: &Path, settings: &BuildSettings) -> Option<PathBuf> {
+    let named = settings.dockerfile.as_deref();
+    let is_meant = match settings.strategy.unwrap_or_default() {
+        Strategy::Dockerfile => true,
+        Strategy::Auto => !named.is_some_and(|name| name.ends_with(PLAN)),
+        Strategy::Frontend | Strategy::Buildpacks => false,
+    };
+    Some(app.join(named.unwrap_or("Dockerfile"))).filter(|path| is_meant && tree.is_file(path))
+}
+
+fn can_be_built(tree: &Tree, app: &Path, settings: &BuildSettings, builder: Option<&str>) -> Result<(), Refusal> {
+    let nothing = |message: String| refuse("NothingToBuild", message);
+    if let Some((folder, _)) = tree.resolve(app).filter(|(folder, _)| !folder.as_os_str().is_empty())
+        && !matches!(tree.entries.get(&folder), Some(Entry::Folder))
+    {
+        return refuse("InvalidSource", format!("\"{}\" is no folder of the source; is it committed?", app.display()));
+    }
+    let (strategy, named) = (settings.strategy.unwrap_or_default(), settings.dockerfile.as_deref());
+    let name = named.unwrap_or("Dockerfile");
+    let has_builder = settings.builder.as_deref().or(builder).is_none_or(|builder| !builder.is_empty());
+    match strategy {
+        Strategy::Frontend => Ok(()),
+        Strategy::Auto | Strategy::Dockerfile if tree.is_file(&app.join(name)) => Ok(()),
+        Strategy::Auto | Strategy::Dockerfile if named.is_some() || strategy == Strategy::Dockerfile => {
+            nothing(format!("the source has no file \"{name}\"; commit it, or name another in build.dockerfile"))
+        }
+        _ if tree.files() == 0 => nothing("the source has no files".into()),
+        _ if has_builder => Ok(()),
+        _ => nothing(format!(
+            "{}the installation has no builder of buildpacks. Commit a Dockerfile, or add \
+             `build: {{builder: heroku/builder:24}}` to shpyrd.yaml; build.builder also takes a frontend by its digest",
+            if strategy == Strategy::Auto { "the source has no Dockerfile, and " } else { "" }
+        )),
+    }
+}

@@ -1,0 +1,64 @@
+//! `build.context`: the folder above an app that is built with it. Reads folders, and runs `git`.
+
+use std::path::{Path, PathBuf};
+
+use crate::cli::file::File;
+use crate::cli::session::usage;
+use crate::cli::{Outcome, archive};
+
+#[derive(Debug, PartialEq)]
+pub(super) struct Context {
+    pub(super) folder: PathBuf,
+    /// The way from there to the app.
+    pub(super) app_path: String,
+    /// The way from the top of the repository to there, if there is one.
+    pub(super) prefix: Option<String>,
+}
+
+impl Context {
+    /// None if the app's folder is all that is built.
+    pub(super) fn of(app: &Path, file: &File) -> Outcome<Option<Self>> {
+        let Some(named) = &file.context else { return Ok(None) };
+        let wrong = |why: &str| usage(format!("{}: build.context: \"{named}\" {why}", file.place));
+        let (app, folder) = (app.canonicalize()?, app.join(named).canonicalize());
+        let folder = folder.map_err(|_| wrong("is no folder"))?;
+        let way = app.strip_prefix(&folder).ok().filter(|_| Path::new(named).is_relative()).ok_or_else(|| {
+            wrong("is not above the app's folder").hint("write a path such as ../..; for a folder inside, use subPath")
+        })?;
+        // A file that came with a clone must not upload what lies around the clone.
+        let prefix = archive::prefix(&app).map(|whole| {
+            let above = Path::new(&whole).ancestors().nth(way.components().count());
+            above.map(|above| above.to_string_lossy().into_owned()).ok_or_else(|| {
+                wrong("is outside of the Git repository").hint("it is seen from the folder that is deployed")
+            })
+        });
+        let (prefix, app_path) = (prefix.transpose()?.filter(|way| !way.is_empty()), way.to_string_lossy());
+        Ok((!app_path.is_empty()).then(|| Self { app_path: app_path.into_owned(), prefix, folder: folder.clone() }))
+    }
+}
+
+#[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "tests write files")]
+mod tests {
+    use super::*;
+    use crate::cli::file;
+
+    #[test]
+    fn the_context_is_above_the_app_and_inside_its_repository() {
+        let root = tempfile::tempdir().unwrap();
+        let top = root.path().canonicalize().unwrap();
+        let app = top.join("apps/web");
+        std::fs::create_dir_all(app.join("src")).unwrap();
+        assert!(std::process::Command::new("git").args(["init", "--quiet"]).arg(&top).status().unwrap().success());
+        let of = |context: &str| {
+            std::fs::write(app.join("shpyrd.yaml"), format!("build:\n  context: {context}")).unwrap();
+            Context::of(&app, &file::read(&app).unwrap().unwrap()).map_err(|why| why.error.unwrap().to_string())
+        };
+        assert_eq!(of("../../"), Ok(Some(Context { folder: top.clone(), app_path: "apps/web".into(), prefix: None })));
+        let apps = Context { folder: top.join("apps"), app_path: "web".into(), prefix: Some("apps".into()) };
+        assert_eq!((of(".."), of(".")), (Ok(Some(apps)), Ok(None)));
+        for (context, want) in [("../../..", "outside"), ("src", "not above"), ("/", "not above"), ("x", "no folder")] {
+            assert!(of(context).unwrap_err().contains(want), "{context}");
+        }
+    }
+}

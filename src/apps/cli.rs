@@ -142,8 +142,7 @@ enum Verb {
         command: Vec<String>,
     },
     /// List, set and unset config vars
-    #[command(subcommand)]
-    Config(config::ConfigVerb),
+    Config(config::ConfigArgs),
     /// List, create, resize and delete volumes
     #[command(subcommand)]
     Volumes(volumes::VolumeVerb),

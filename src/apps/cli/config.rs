@@ -1,5 +1,7 @@
 //! `app config`. Values go in and never come out, not in errors either. Shell.
 
+mod dotenv;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
@@ -12,15 +14,24 @@ use kube::ResourceExt as _;
 use kube::api::PostParams;
 use serde_json::json;
 
-use super::Outcome;
 use super::follow::{self, ChangeArgs, Goal};
 use super::session::{ATTEMPTS, Cli, Session, ask, failed, refused, unless, usage};
+use super::{Outcome, file};
+
+/// How many variables the subject of a release names.
+const NAMED: usize = 5;
 
 /// Names, and their new values or none.
 type Changes = BTreeMap<String, Option<String>>;
 
+#[derive(Args)]
+pub(super) struct ConfigArgs {
+    #[command(subcommand)]
+    verb: Option<ConfigVerb>,
+}
+
 #[derive(Subcommand)]
-pub(super) enum ConfigVerb {
+enum ConfigVerb {
     /// List the names of config vars, and their version. Values are never shown
     List,
     /// Set config vars, in one release
@@ -28,7 +39,7 @@ pub(super) enum ConfigVerb {
         /// The variables
         #[arg(value_name = "NAME=VALUE", required_unless_present = "from_file")]
         pairs: Vec<String>,
-        /// A file with one NAME=VALUE a line, or - for standard input
+        /// A .env file, or - for standard input
         #[arg(long, value_name = "FILE")]
         from_file: Option<PathBuf>,
         #[command(flatten)]
@@ -45,7 +56,7 @@ pub(super) enum ConfigVerb {
 }
 
 #[derive(Args)]
-pub(super) struct WriteArgs {
+struct WriteArgs {
     /// Write only if the config vars still have the version that `config list` printed
     #[arg(long, value_name = "VERSION")]
     if_match: Option<String>,
@@ -53,11 +64,11 @@ pub(super) struct WriteArgs {
     change: ChangeArgs,
 }
 
-pub(super) async fn run(cli: &Cli, verb: ConfigVerb) -> Outcome {
-    let (changes, args) = match verb {
+pub(super) async fn run(cli: &Cli, args: ConfigArgs) -> Outcome {
+    let (changes, args) = match args.verb.unwrap_or(ConfigVerb::List) {
         ConfigVerb::List => return list(&cli.open().await?).await,
         ConfigVerb::Set { pairs, from_file, write } => {
-            let mut changes = from_file.as_deref().map(read).transpose()?.unwrap_or_default();
+            let mut changes = from_file.map(|path| read(cli, &path)).transpose()?.unwrap_or_default();
             for (pair, at) in pairs.iter().zip(1..) {
                 let (name, value) = assignment(pair).map_err(|why| usage(format!("variable {at}: {why}")))?;
                 changes.insert(name.into(), Some(value.into()));
@@ -72,7 +83,7 @@ pub(super) async fn run(cli: &Cli, verb: ConfigVerb) -> Outcome {
     let session = cli.open().await?;
     session.app().await?;
     let version = write(&session, &changes, args.if_match.as_deref(), args.change.message.clone()).await?;
-    cli.say(&format!("The config vars have version {version}"));
+    cli.say(&subject(&changes).unwrap_or_else(|| "warning: the file sets no variable".into()));
     follow::request(&session, &args.change, Goal { version: Some(version), ..Goal::default() }, &|_| Ok(())).await
 }
 
@@ -99,7 +110,11 @@ async fn list(session: &Session) -> Outcome {
 
 async fn write(session: &Session, changes: &Changes, if_match: Option<&str>, note: Option<String>) -> Outcome<String> {
     // The controller may make the release before the App is written.
-    let marks = [(annotation::ACTOR, super::change::actor(session).await), (annotation::RELEASE_NOTE, note)];
+    let marks = [
+        (annotation::ACTOR, super::change::actor(session).await),
+        (annotation::RELEASE_NOTE, note),
+        (annotation::SUBJECT, subject(changes)),
+    ];
     let (secrets, name, params) =
         (session.api::<Secret>(), project::config_secret(&session.name), PostParams::default());
     for _ in 0..ATTEMPTS {
@@ -134,29 +149,26 @@ async fn write(session: &Session, changes: &Changes, if_match: Option<&str>, not
     Err(failed(format!("cannot write Secret {name}: others keep changing it")).hint("try again"))
 }
 
-fn read(path: &Path) -> Outcome<Changes> {
-    let text = if path == Path::new("-") {
-        std::io::read_to_string(std::io::stdin())
-    } else {
-        std::fs::File::open(path).and_then(std::io::read_to_string)
-    };
-    let text = text.map_err(|error| usage(format!("cannot read {}: {error}", path.display())))?;
-    // A line that is wrong may be a part of a value, so nothing of it is repeated.
-    parse(&text).map_err(|line| {
-        usage(format!("{}:{line}: want NAME=VALUE, with a name that a variable may have", path.display()))
+/// What a change is called in the list of releases.
+fn subject(changes: &Changes) -> Option<String> {
+    let verb = if changes.values().next()?.is_some() { "Set" } else { "Unset" };
+    let names = Vec::from_iter(changes.keys().take(NAMED).map(String::as_str)).join(", ");
+    Some(match changes.len().saturating_sub(NAMED) {
+        0 => format!("{verb} {names}"),
+        more => format!("{verb} {names} and {more} more"),
     })
 }
 
-/// Lines of `[export ]NAME=VALUE`; quotes around a value are dropped. The error is a line number.
-fn parse(text: &str) -> Result<Changes, usize> {
-    let lines = text.lines().map(str::trim).zip(1..).filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
-    let variable = |(line, at): (&str, usize)| {
-        let (name, value) = line.strip_prefix("export ").unwrap_or(line).split_once('=').ok_or(at)?;
-        validate::variable(name).map_err(|_| at)?;
-        let quoted = ['"', '\''].into_iter().find_map(|quote| value.strip_prefix(quote)?.strip_suffix(quote));
-        Ok((name.to_owned(), Some(quoted.unwrap_or(value).to_owned())))
+fn read(cli: &Cli, path: &Path) -> Outcome<Changes> {
+    let (place, text) = if path == Path::new("-") {
+        ("standard input".to_owned(), file::text(std::io::stdin()))
+    } else {
+        (path.display().to_string(), std::fs::File::open(path).and_then(file::text))
     };
-    lines.map(variable).collect()
+    let text = text.map_err(|error| usage(format!("cannot read {place}: {error}")))?;
+    let (variables, warnings) = dotenv::parse(&place, &text).map_err(usage)?;
+    warnings.iter().for_each(|warning| cli.say(&format!("warning: {warning}")));
+    Ok(variables.into_iter().map(|(name, value)| (name, Some(value))).collect())
 }
 
 #[cfg(test)]
@@ -173,11 +185,12 @@ mod tests {
     }
 
     #[test]
-    fn a_file_has_comments_quotes_and_faults_by_line() {
-        assert_eq!(
-            json!(parse("# c\n\nexport A=\"a b\"\nB=x=y\nC=").unwrap()),
-            json!({"A": "a b", "B": "x=y", "C": ""})
-        );
-        assert_eq!(parse("A=a\nse/cret=="), Err(2));
+    fn the_subject_has_names_and_no_values() {
+        let of = |names: &str, value: Option<&str>| {
+            subject(&names.chars().map(|name| (name.into(), value.map(Into::into))).collect())
+        };
+        assert_eq!(of("BA", Some("canary")).unwrap(), "Set A, B");
+        assert_eq!(of("ABCDEFG", None).unwrap(), "Unset A, B, C, D, E and 2 more");
+        assert_eq!(of("", None), None);
     }
 }

@@ -1,0 +1,204 @@
+//! The text of a `.env` file → variables. No message repeats a part of a value. Pure.
+//!
+//! The library gets one assignment at a time, since it tells no line of those that it has read. It never sees the
+//! environment of this process.
+
+use std::collections::BTreeMap;
+
+use bko_apps_core::validate;
+use bko_core::fault::Fault;
+use dotenv::{EnvLoader, EnvSequence, Error, ParseErrorKind};
+
+/// Linux starts no program with a longer variable.
+const LONGEST: usize = 128 << 10;
+
+type Variables = BTreeMap<String, String>;
+/// Nothing, for a comment or an empty line.
+type Parsed = Result<Option<(String, String)>, Option<ParseErrorKind>>;
+
+/// The variables, and warnings.
+pub(super) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), Fault> {
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    let (mut variables, mut warnings) = (Variables::new(), Vec::new());
+    let mut lines = text.lines().zip(1..);
+    while let Some((line, number)) = lines.next() {
+        let fault = |message: &str| Fault::at(place, number, message);
+        // Files that were joined have a byte order mark each.
+        let mut entry = line.trim_start_matches(bko_core::text::MARK).to_owned();
+        let mut parsed = assignment(&entry);
+        while let Err(Some(ParseErrorKind::UnterminatedQuote(quote))) = parsed {
+            let (more, _) = lines.next().ok_or_else(|| fault(&format!("the quote {quote} is never closed")))?;
+            entry.extend(["\n", more]);
+            if more.contains(quote) && entry.len() <= 2 * LONGEST {
+                parsed = assignment(&entry);
+            }
+        }
+        if let (Err(Some(ParseErrorKind::TrailingCharacters)), Some(whole)) = (&parsed, between_quotes(&entry)) {
+            warnings.push(fault("the value has quotes inside of its quotes; all between the outer two is taken"));
+            parsed = Ok(Some(whole));
+        }
+        let Some((name, mut value)) = parsed.map_err(|kind| fault(mend(kind.as_ref())))? else { continue };
+        match validate::variable(&name) {
+            Ok(()) => {}
+            Err(why) if !why.starts_with('"') => warnings.push(fault(&format!("{name} is left out: {why}"))),
+            Err(_) => return Err(fault(NO_NAME)),
+        }
+        if !written(&entry).trim_start().starts_with('\'') && !entry.contains("\\$") {
+            let is_whole;
+            (value, is_whole) = substitute(&value, &variables);
+            let stays = format!("{name} has a $ that stays as it is; only ${{NAME}} of a line above is replaced");
+            warnings.extend((!is_whole).then(|| fault(&stays)));
+        }
+        if name.len() + value.len() + 2 > LONGEST {
+            return Err(fault("the variable has more than 128 KiB, and no program would start with it"));
+        }
+        if variables.insert(name.clone(), value).is_some() {
+            warnings.push(fault(&format!("{name} is there twice; this line counts")));
+        }
+    }
+    variables.retain(|name, _| validate::variable(name).is_ok());
+    Ok((variables, warnings))
+}
+
+const NO_NAME: &str = "want a name of letters, digits and _, and no digit first, since shells drop other variables; \
+                       for a setting such as server.port, write SERVER_PORT";
+
+fn mend(kind: Option<&ParseErrorKind>) -> &'static str {
+    match kind {
+        Some(ParseErrorKind::TrailingCharacters) => {
+            "text follows the quote that ends this value; close the value, or write \\ before a quote inside of it"
+        }
+        Some(ParseErrorKind::InvalidValueCharacter(_)) => "the value has a null byte, which no variable can hold",
+        _ => "want NAME=VALUE; put a value of several lines in quotes",
+    }
+}
+
+/// The value as the file has it.
+fn written(entry: &str) -> &str {
+    entry.split_once('=').unwrap_or_default().1
+}
+
+fn load(entry: &str) -> Parsed {
+    match EnvLoader::with_reader(entry.as_bytes()).sequence(EnvSequence::InputOnly).load() {
+        Ok(variables) => Ok(variables.into_iter().next()),
+        Err(Error::Parse(error, _)) => Err(Some(error.kind().clone())),
+        Err(_) => Err(None),
+    }
+}
+
+/// Outside of double quotes the library would take a backslash from a password, and all of `A=#fff` for a comment.
+fn assignment(entry: &str) -> Parsed {
+    let Some((name, value)) = entry.split_once('=') else { return load(entry) };
+    let literal = value.replace('\\', r"\\");
+    match value.trim_start().chars().next() {
+        Some('"') => load(entry),
+        // A shell ends the quotes for an apostrophe, and begins them again. Others write a backslash before it.
+        Some('\'') => match load(&format!("{name}={}", literal.replace(r"'\\''", r"\'").replace(r#"'"'"'"#, r"\'"))) {
+            Err(Some(ParseErrorKind::TrailingCharacters)) => load(entry),
+            parsed => parsed,
+        },
+        _ => {
+            load(&format!("{name}={}{}", if value.starts_with('#') { "\\" } else { "" }, literal.replace('\'', r"\'")))
+        }
+    }
+}
+
+/// Reads a line such as `A="{"k": 1}"`.
+fn between_quotes(entry: &str) -> Option<(String, String)> {
+    let (name, value) = entry.split_once('=').filter(|_| !entry.contains('\n'))?;
+    let value = ['"', '\''].into_iter().find_map(|quote| value.trim().strip_prefix(quote)?.strip_suffix(quote))?;
+    Some((load(&format!("{name}=")).ok()??.0, value.into()))
+}
+
+/// Replaces each `${NAME}` that is known, and tells whether nothing is left that looks like a reference. The library
+/// would also replace `$NAME`, and with nothing if it is unknown: that cuts passwords and their hashes.
+fn substitute(value: &str, known: &Variables) -> (String, bool) {
+    let mut parts = value.split('$');
+    let (mut text, mut is_whole) = (parts.next().unwrap_or_default().to_owned(), true);
+    for part in parts {
+        let reference = part.strip_prefix('{').and_then(|rest| rest.split_once('}'));
+        match reference.and_then(|(name, rest)| Some([known.get(name)?.as_str(), rest])) {
+            Some(replaced) if text.len() <= LONGEST => text.extend(replaced),
+            _ => {
+                let word = part.split(|c: char| !c.is_ascii_alphanumeric() && c != '_').next().unwrap_or_default();
+                is_whole &= reference.is_none() && !known.contains_key(word);
+                text.extend(["$", part]);
+            }
+        }
+    }
+    (text, is_whole)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn values_are_read_as_they_are_meant() {
+        for (text, want) in [
+            ("A=one # the first", "one"),
+            ("A=\"two\" # the \"second\"", "two"),
+            ("A=it's # mine", "it's"),
+            ("A=x#y", "x#y"),
+            ("A=#fff", "#fff"),
+            ("A= # none", ""),
+            ("# A=\"old\n\n  A=x=y  \n", "x=y"),
+            ("A = one", "one"),
+            ("A= \"two\"", "two"),
+            ("export  A=two", "two"),
+            ("\u{feff}A=one\r\n", "one"),
+            ("A=\"host=db\r\nuser=shop\"\r\n", "host=db\nuser=shop"),
+            (
+                "A='-----BEGIN KEY-----\n# a\n\nYQ==\n-----END KEY-----\n'",
+                "-----BEGIN KEY-----\n# a\n\nYQ==\n-----END KEY-----\n",
+            ),
+            (r#"A="one\ntwo""#, "one\ntwo"),
+            (r"A='one\ntwo'", r"one\ntwo"),
+            (r#"A="{\"k\": \"v\"}""#, r#"{"k": "v"}"#),
+            (r#"A={"k": "a\"b # c"}"#, r#"{"k": "a\"b # c"}"#),
+            (r"A='it'\''s'", "it's"),
+            (r#"A='it'"'"'s'"#, "it's"),
+            (r"A='it\'s'", "it's"),
+            (r"A=\\host\share", r"\\host\share"),
+            (r"A='\\host\share\'", r"\\host\share\"),
+            ("A=$2a$12$abc$$(id)$HOME", "$2a$12$abc$$(id)$HOME"),
+            ("A='${PATH}'", "${PATH}"),
+            (r#"A="\${PATH}""#, "${PATH}"),
+        ] {
+            assert_eq!(parse("f", text), Ok(([("A".into(), want.into())].into(), vec![])), "{text}");
+        }
+    }
+
+    #[test]
+    fn what_is_not_stored_as_one_may_expect_is_told() {
+        let text = "A=x\nA=shop\nPORT=3000\nB=\"${A}:${PORT}/x\"\nC=${PATH}\nD=$A/x\nE=\"{\"k\": 1}\"";
+        let (variables, warnings) = parse("f", text).unwrap();
+        let want = json!({"A": "shop", "B": "shop:3000/x", "C": "${PATH}", "D": "$A/x", "E": "{\"k\": 1}"});
+        assert_eq!(json!(variables), want);
+        let want =
+            ["f:2: A is there twice", "f:3: PORT is left out", "f:5: C has a $", "f:6: D has a $", "f:7: the value"];
+        assert_eq!(warnings.len(), want.len(), "{warnings:?}");
+        for (warning, want) in warnings.iter().zip(want) {
+            assert!(warning.to_string().starts_with(want), "{warning}");
+        }
+    }
+
+    #[test]
+    fn a_fault_has_its_line_and_nothing_of_a_value() {
+        let doubling = format!("A=canary\n{}", "A=${A}${A}\n".repeat(40));
+        for (text, want) in [
+            ("A=a\nB=\"canary\nC=c", "f:2: the quote \" is never closed"),
+            ("A=\"canary\nB=\"canary\"", "f:1: text follows the quote"),
+            ("A=-----BEGIN KEY-----\ncanary\n", "f:2: want NAME=VALUE"),
+            ("A=a\nse/canary==", "f:2: want a name"),
+            ("spring.profiles.active=canary", "f:1: want a name"),
+            ("A=canary\0", "f:1: the value has a null byte"),
+            (&doubling, "f:16: the variable has more than 128 KiB"),
+        ] {
+            let said = parse("f", text).unwrap_err().to_string();
+            assert!(said.starts_with(want) && !said.contains("canary"), "{said}");
+        }
+    }
+}

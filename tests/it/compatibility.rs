@@ -7,8 +7,10 @@ use std::collections::BTreeMap;
 
 use crate::named;
 
-const ROWS: &str = include_str!("compatibility.md");
-const PAGE: &str = include_str!("../../docs/farm/migrate-from.md");
+/// The tables of all rows, and those that tell the differences at length.
+pub(crate) fn tables() -> (&'static str, &'static str) {
+    include_str!("compatibility.md").split_once("\n## The differences in detail\n").unwrap()
+}
 
 struct Row<'a> {
     state: &'a str,
@@ -18,7 +20,7 @@ struct Row<'a> {
 /// The rows by name; a name that comes twice is a fault.
 fn rows() -> BTreeMap<&'static str, Row<'static>> {
     let mut rows = BTreeMap::new();
-    for line in ROWS.lines().filter(|line| line.starts_with("| REF-") || line.starts_with("| BF-")) {
+    for line in tables().0.lines().filter(|line| line.starts_with("| REF-") || line.starts_with("| BF-")) {
         let cells: Vec<&str> = line.trim_matches('|').split(" | ").map(|cell| cell.trim_matches([' ', '|'])).collect();
         let [name, reference, here, state, tests] = cells[..] else { panic!("five cells: {line}") };
         assert!(!reference.is_empty() && !here.is_empty(), "{line}");
@@ -60,7 +62,7 @@ fn a_row_says_what_it_is_and_names_tests_that_run() {
 #[test]
 fn what_the_page_tells_at_length_is_a_row_that_differs() {
     let rows = rows();
-    for line in PAGE.lines().filter(|line| line.starts_with("| BF-") || line.starts_with("| REF-")) {
+    for line in tables().1.lines().filter(|line| line.starts_with("| BF-") || line.starts_with("| REF-")) {
         let name = line.trim_matches('|').split('|').next().unwrap().trim();
         assert_eq!(rows.get(name).map(|row| row.state), Some("differs"), "{name}");
     }

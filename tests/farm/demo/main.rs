@@ -48,7 +48,7 @@ async fn tell(node: Arc<Node>) -> anyhow::Result<()> {
     ] {
         println!("{what:<44}{:>8.2}", took.as_secs_f64());
     }
-    println!("\nNext: README.md says how to install it into a cluster of yours.");
+    println!("\nNext: docs/farm/start.md says how to install it into a cluster of yours.");
     Ok(())
 }
 

@@ -14,6 +14,7 @@ mod cold_cache;
 mod disk;
 mod faults;
 mod fetch;
+mod guide;
 mod identities;
 mod insight;
 mod killed;
@@ -112,6 +113,7 @@ fn tests() -> Vec<Test<Machine>> {
         test!(cold_cache::a_cold_daemon_builds_from_what_another_exported).guard(),
         test!(cold_cache::every_target_of_a_bake_comes_back_from_the_bucket),
         test!(cold_cache::lifecycle_rules_are_signed_and_written_once),
+        test!(guide::the_first_steps_end_in_a_cached_build),
         test!(lifecycle::two_first_routes_start_one_daemon),
         test!(lifecycle::daemons_start_one_after_the_other_with_one_slot),
         test!(lifecycle::an_idle_daemon_goes_to_zero_and_a_dial_wakes_it).guard(),

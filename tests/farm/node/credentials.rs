@@ -15,9 +15,9 @@ pub(crate) async fn a_ci_needs_nothing_but_the_credentials(farm: &Installation<'
     let node = farm.node;
     names(node).await?;
     let machine = Machine::new(node, farm.base())?;
-    let with_client = shell_block("README.md", "## Use it from CI")?;
+    let with_client = shell_block("docs/farm/start.md", "## Use it from CI")?;
     let with_curl = shell_block("docs/farm/ci.md", "## Without bko-install")?;
-    let (hand_over, build) = with_client.split_once(". ./farm.env\n").context("the README sources no credentials")?;
+    let (hand_over, build) = with_client.split_once(". ./farm.env\n").context("the page sources no credentials")?;
 
     // Whoever administers the farm does this; the rest is the CI's.
     let mut command = bko(node, &[])?;

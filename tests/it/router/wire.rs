@@ -94,14 +94,14 @@ fn every_recorded_group_is_replayed_or_named_with_its_reason() {
     assert!(recorded.keys().map(String::as_str).eq(known.iter().copied()), "{recorded:?}");
     let left_out: usize = S3_GROUPS.iter().map(|group| recorded[*group]).sum();
     let all: usize = recorded.values().sum();
-    let page = include_str!("../../../docs/farm/migrate-from.md");
+    let (_, page) = crate::compatibility::tables();
     assert!(page.contains(&format!("{left_out} of the {all} exchanges")), "{left_out} of {all}");
     assert!(S3_GROUPS.iter().all(|group| page.contains(&format!("`{group}`"))), "{S3_GROUPS:?}");
 }
 
 #[test]
 fn every_difference_is_a_row_of_the_compatibility_page() {
-    let page = include_str!("../../../docs/farm/migrate-from.md");
+    let (_, page) = crate::compatibility::tables();
     for difference in &DIFFERENCES {
         assert!(page.contains(&format!("| {} |", difference.row)), "{}", difference.row);
     }

@@ -39,6 +39,8 @@ pub struct Family {
     pub kubernetes: Option<(u32, &'static str)>,
     /// Work that an uninstall or a rollback must not cut.
     pub work: Option<Work>,
+    /// What a user does to let that work end, such as `wait until they have ended`.
+    pub how_work_ends: &'static str,
     /// Volumes that an uninstall keeps.
     pub data: Option<Data>,
     /// The Helm chart that `--adopt` takes over.
@@ -111,6 +113,7 @@ impl Family {
             check: |_, _| Vec::new(),
             kubernetes: None,
             work: None,
+            how_work_ends: "wait until they have ended",
             data: None,
             predecessor: None,
             controller: None,

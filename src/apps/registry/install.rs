@@ -47,6 +47,7 @@ pub const FAMILY: Family = Family {
     check: |rendered, observed| address_of(rendered).map(|at| address::judge(at, observed)).into_iter().collect(),
     kubernetes: Some((30, "a preStop hook that sleeps")),
     work: Some(Work { plural: "apps", is_running }),
+    how_work_ends: "remove each with `bko-install app destroy -a NAME`",
     // It sets no finalizer, and no object can have the empty one.
     controller: Some(Controller { manager: MANAGER, finalizer: "" }),
     ..Family::new("apps", GROUP, &FOLDERS)
@@ -111,8 +112,31 @@ fn sizes(sizes: &Map<String, Value>) -> Result<(), String> {
     strict::read::<BTreeMap<String, Size>>(&sizes.clone().into()).map(drop)
 }
 
-/// Nothing runs that is not a Release, or a Build on its way to one.
+/// An App speaks for its Builds and Releases, which have a number, so that each app counts once.
 fn is_running(object: &Value) -> bool {
-    let phase = object["status"]["phase"].as_str();
-    matches!(phase, Some("Live" | "RollingOut" | "Phase" | "Fetching" | "Building" | "Pushing"))
+    let status = &object["status"];
+    let is_on_its_way = matches!(status["phase"].as_str(), Some("Building" | "Releasing" | "Deploying"));
+    let has_instances = !status["liveRelease"].is_null() || !status["targetRelease"].is_null();
+    object["spec"]["number"].is_null() && (is_on_its_way || has_instances)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn an_app_counts_once_while_anything_of_it_runs() {
+        for (spec, status, want) in [
+            (json!({}), json!({"phase": "Failed", "liveRelease": 1}), true),
+            (json!({}), json!({"phase": "Failed", "targetRelease": 1}), true),
+            (json!({}), json!({"phase": "Building"}), true),
+            (json!({}), json!({"phase": "Failed", "latestRelease": 1}), false),
+            (json!({"number": 1}), json!({"phase": "Building"}), false),
+            (json!({"number": 1}), json!({"phase": "Live"}), false),
+        ] {
+            assert_eq!(is_running(&json!({"spec": spec, "status": status})), want, "{spec} {status}");
+        }
+    }
 }

@@ -98,8 +98,9 @@ pub fn failure(error: InstallError) -> Failure {
         InstallError::Wait(error) => wait(error),
         error @ InstallError::NeedsConsent(_) => Failure::new(Code::Refused, error)
             .hint("look at `bko-install cluster plan`, and run again with --confirm-prune if that is meant"),
-        error @ InstallError::InUse { work, .. } => Failure::new(Code::Refused, error)
-            .hint(format!("wait until they have ended, or cut them with --cut-{work}")),
+        error @ InstallError::InUse { work, advice, .. } => {
+            Failure::new(Code::Refused, error).hint(format!("{advice}, or cut them with --cut-{work}"))
+        }
         error @ InstallError::HoldsData { data, .. } => Failure::new(Code::Refused, error)
             .hint(format!("delete them with --delete-{data}; `bko-install cluster uninstall` keeps them")),
         error @ InstallError::Undeleted(_) => Failure::new(Code::Failed, error)

@@ -90,6 +90,8 @@ pub enum InstallError {
         work: &'static str,
         /// The custom resources that have some.
         objects: Vec<String>,
+        /// What lets it end.
+        advice: &'static str,
     },
     /// A predecessor's release.
     #[error(transparent)]

@@ -95,7 +95,7 @@ impl<'a> Look<'a> {
                     let error = |(id, owner)| RequestError::Tracked { object: Box::new(id), owner };
                     return Err(InstallError::Observe(all.into_iter().map(error).collect()));
                 }
-                Step::InUse(work, objects) => return Err(InstallError::InUse { work, objects }),
+                Step::InUse(work, objects) => return Err(work::refusal(self.cluster.families(), work, objects)),
                 Step::Remove { stages, kept } => {
                     let last = stages.last().and_then(|stage| stage.deletions.first()).cloned();
                     return Ok(Removal { steps: stages, kept, record: self.record, last });

@@ -29,10 +29,16 @@ pub(super) async fn refuse_if_running(
         let objects =
             running(cluster, installed, family, work).await.map_err(|error| InstallError::Observe(vec![error]))?;
         if !objects.is_empty() {
-            return Err(InstallError::InUse { work: work.plural, objects });
+            return Err(refusal(families, work.plural, objects));
         }
     }
     Ok(())
+}
+
+/// The error for these objects with work of this name.
+pub(super) fn refusal(families: &[Family], work: &'static str, objects: Vec<String>) -> InstallError {
+    let family = families.iter().find(|family| family.work.is_some_and(|own| own.plural == work));
+    InstallError::InUse { work, objects, advice: family.map_or("end them", |family| family.how_work_ends) }
 }
 
 async fn running(

@@ -37,6 +37,7 @@ pub const FAMILY: Family = Family {
     check: preflight::check,
     kubernetes: None,
     work: Some(Work { plural: "builds", is_running: has_builds }),
+    how_work_ends: "wait until they have ended",
     data: Some(Data {
         singular: "cache",
         plural: "caches",

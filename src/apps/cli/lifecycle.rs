@@ -15,7 +15,7 @@ use kube::api::{
 use kube::{Api, ResourceExt as _};
 use serde_json::json;
 
-use super::session::{Cli, Session, ask, failed, ready, refused, unless, until, usage, uuid};
+use super::session::{Cli, PATIENCE, POLL, Session, ask, failed, instant, ready, refused, unless, until, usage, uuid};
 use super::{Outcome, file};
 
 /// What `--delete-data` must not take from others.
@@ -77,14 +77,26 @@ async fn namespace(session: &Session) -> Outcome<Option<Namespace>> {
     }
 }
 
+/// Waits while the namespace of an earlier app of this name is being deleted.
+async fn outlast_deletion(session: &Session) -> Outcome {
+    let (start, space, mut is_said) = (instant(), &session.namespace, false);
+    while namespace(session).await?.is_some_and(|found| found.metadata.deletion_timestamp.is_some()) {
+        if start.elapsed() > 5 * PATIENCE {
+            let hint = format!("see what holds it with `kubectl describe namespace {space}`");
+            return Err(failed(format!("namespace {space} is still being deleted")).hint(hint));
+        }
+        if !std::mem::replace(&mut is_said, true) {
+            session.cli.say(&format!("Waiting for namespace {space}, which is being deleted"));
+        }
+        tokio::time::sleep(2 * POLL).await;
+    }
+    Ok(())
+}
+
 pub(super) async fn create(cli: &Cli, name: Option<String>, no_wait: bool) -> Outcome {
     let session = &Cli { app: name.or(cli.app.clone()), ..cli.clone() }.open().await?;
     let (name, config) = (&session.name, session.config().await?);
-    if namespace(session).await?.is_some_and(|found| found.metadata.deletion_timestamp.is_some()) {
-        return Err(
-            failed(format!("namespace {} is being deleted", session.namespace)).hint("try again when it is gone")
-        );
-    }
+    outlast_deletion(session).await?;
     let params = PatchParams::apply(INSTALLER_MANAGER).force();
     for object in project::objects(name, &config) {
         let text = |pointer| object.pointer(pointer).and_then(|value| value.as_str()).unwrap_or_default();
@@ -106,8 +118,12 @@ pub(super) async fn create(cli: &Cli, name: Option<String>, no_wait: bool) -> Ou
         .await?;
     }
     let text = if created { format!("Created app {name}") } else { format!("App {name} exists already") };
-    let json = json!({"app": name, "namespace": session.namespace, "created": created});
-    cli.show(&json, &format!("{text} in namespace {}.", session.namespace))
+    let mut text = format!("{text} in namespace {}.", session.namespace);
+    let repository = project::repository(&config, &project::id(&session.app().await?));
+    if !config.external_registry.is_empty() {
+        text += &format!("\nIts images go to {repository}. Create that repository, unless the first push does.");
+    }
+    cli.show(&json!({"app": name, "namespace": session.namespace, "created": created, "repository": repository}), &text)
 }
 
 pub(super) async fn destroy(session: &Session, args: DestroyArgs) -> Outcome {

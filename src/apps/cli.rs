@@ -2,6 +2,7 @@
 
 mod archive;
 mod change;
+mod colour;
 mod config;
 mod deploy;
 mod file;

@@ -1,21 +1,19 @@
 //! `app logs`, and the logs of pods that run once. Shell.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::pin::pin;
+mod merged;
 
 use bko_apps_core::api::{Build, label};
 use bko_apps_core::{job, project};
+use bko_engine::cli::screen::TerminalArgs;
 use clap::Args;
-use futures::stream::FuturesUnordered;
-use futures::{AsyncBufReadExt as _, AsyncReadExt as _, StreamExt as _};
+use futures::{AsyncBufReadExt as _, AsyncReadExt as _};
 use k8s_openapi::api::core::v1::{ContainerState, Pod};
-use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::api::LogParams;
 use serde_json::json;
 
 use super::Outcome;
-use super::session::{PATIENCE, POLL, Session, ask, failed, instant, now};
+use super::session::{PATIENCE, POLL, Session, ask, failed, instant};
 
 /// A longer line is printed in pieces.
 const LONGEST_LINE: u64 = 1 << 20;
@@ -31,61 +29,23 @@ pub(super) struct LogsArgs {
     #[arg(long, value_name = "N")]
     build: Option<u32>,
     /// Go on printing, also from new instances
-    #[arg(long, short)]
+    #[arg(long, short, visible_short_alias = 't')]
     follow: bool,
     /// Begin with the last N lines of each instance
     #[arg(long, value_name = "N")]
     tail: Option<u32>,
+    /// Begin with the last N lines of all instances together
+    #[arg(long, short, value_name = "N", conflicts_with = "tail")]
+    num: Option<u32>,
+    #[command(flatten)]
+    terminal: TerminalArgs,
 }
 
 pub(super) async fn run(session: &Session, args: LogsArgs) -> Outcome {
     session.app().await?;
-    let tail = args.tail.map(i64::from);
-    if let Some(number) = args.build {
-        return build(session, number, args.follow, tail).await;
-    }
-    let mut pods = instances(session, args.process.as_deref()).await?;
-    if pods.is_empty() {
-        session.cli.say("No instance runs.");
-    }
-    let show = |name: &str, line: &str| {
-        session.cli.show(&json!({"instance": name, "line": line}), &format!("{name} | {line}"))
-    };
-    if !args.follow {
-        for (name, pod) in &pods {
-            let params = LogParams { container: container(pod), tail_lines: tail, ..LogParams::default() };
-            if let Some(why) = read(session, &pod.name_any(), &params, &mut 0, &|line| show(name, line)).await? {
-                session.cli.say(&format!("warning: {name}: {why}"));
-            }
-        }
-        return Ok(());
-    }
-    let (mut names, mut streams) = (BTreeMap::<String, String>::new(), FuturesUnordered::new());
-    let mut tail = tail;
-    loop {
-        names.retain(|known, _| pods.iter().any(|(_, pod)| pod.name_any() == *known));
-        for (_, pod) in &pods {
-            if !names.contains_key(&pod.name_any()) {
-                // An instance keeps its name while it lives.
-                let taken: BTreeSet<_> = names.values().cloned().collect();
-                let free =
-                    (1..=taken.len() + 1).map(|at| format!("{}.{at}", process(pod))).find(|name| !taken.contains(name));
-                let (name, pod) = (free.unwrap_or_default(), pod.clone());
-                names.insert(pod.name_any(), name.clone());
-                streams.push(async move { while_it_lives(session, &pod, tail, &|line| show(&name, line)).await });
-            }
-        }
-        tail = None;
-        let mut next = pin!(async {
-            tokio::time::sleep(4 * POLL).await;
-            instances(session, args.process.as_deref()).await
-        });
-        pods = loop {
-            tokio::select! {
-                Some(ended) = streams.next() => ended?,
-                listed = &mut next => break listed.unwrap_or(pods),
-            }
-        };
+    match args.build {
+        Some(number) => build(session, number, args.follow, args.tail.or(args.num).map(i64::from)).await,
+        None => merged::print(session, &args).await,
     }
 }
 
@@ -119,8 +79,14 @@ pub(super) fn process(pod: &Pod) -> &str {
     pod.labels().get(label::PROCESS).map_or("", String::as_str)
 }
 
-fn container(pod: &Pod) -> Option<String> {
+pub(super) fn container(pod: &Pod) -> Option<String> {
     Some(pod.spec.as_ref()?.containers.first()?.name.clone())
+}
+
+/// Whether it serves, and is not on its way out.
+pub(super) fn is_ready(pod: &Pod) -> bool {
+    let mut conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    pod.metadata.deletion_timestamp.is_none() && conditions.any(|one| one.type_ == "Ready" && one.status == "True")
 }
 
 /// The pods of process types, with names such as `web.1`, the oldest first.
@@ -168,7 +134,7 @@ pub(super) fn state<'a>(pod: &'a Pod, container: &str) -> Option<&'a ContainerSt
     pod.status.as_ref()?.container_statuses.as_ref()?.iter().find(|one| one.name == container)?.state.as_ref()
 }
 
-fn has_ended(pod: &Pod) -> bool {
+pub(super) fn has_ended(pod: &Pod) -> bool {
     matches!(pod.status.as_ref().and_then(|status| status.phase.as_deref()), Some("Succeeded" | "Failed"))
 }
 
@@ -209,24 +175,5 @@ pub(super) async fn to_end(
             Err(_) => {}
         }
         tokio::time::sleep(POLL).await;
-    }
-}
-
-/// Prints the log of an instance, across restarts, until its pod ends or is gone.
-async fn while_it_lives(session: &Session, pod: &Pod, tail: Option<i64>, print: Print<'_>) -> Outcome {
-    let mut params = LogParams { container: container(pod), follow: true, tail_lines: tail, ..LogParams::default() };
-    let name = pod.name_any();
-    loop {
-        let mut seen = 0;
-        if read(session, &name, &params, &mut seen, print).await?.is_none() || seen > 0 {
-            // The API takes whole seconds; the next one repeats no line.
-            let next = Timestamp::from_second(now().as_second() + 1).ok();
-            (params.tail_lines, params.since_time) = (None, next);
-        }
-        tokio::time::sleep(4 * POLL).await;
-        let read_some = params.since_time.is_some();
-        if session.get::<Pod>(&name).await.is_ok_and(|pod| pod.is_none_or(|pod| read_some && has_ended(&pod))) {
-            return Ok(());
-        }
     }
 }

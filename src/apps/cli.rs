@@ -11,8 +11,11 @@ mod inspect;
 mod lifecycle;
 mod logs;
 mod one_off;
+mod remote;
 mod session;
+mod shell;
 mod store;
+mod terminal;
 mod volumes;
 
 use std::process::ExitCode;
@@ -136,12 +139,10 @@ enum Verb {
     },
     /// List instances
     Ps,
-    /// Run a command once in the live release, and exit with its code. It gets no standard input
-    Run {
-        /// The command and its arguments
-        #[arg(value_name = "COMMAND", required = true, trailing_var_arg = true)]
-        command: Vec<String>,
-    },
+    /// Run a command once in a new instance of the live release, and exit with its code
+    Run(one_off::RunArgs),
+    /// Open a shell, or run a command, in an instance that runs
+    Shell(shell::ShellArgs),
     /// List, set and unset config vars
     Config(config::ConfigArgs),
     /// List, create, resize and delete volumes
@@ -196,7 +197,8 @@ impl Verb {
             Self::Scale { counts, change } => change::scale(&cli.open().await?, &counts, &change).await,
             Self::Resize { sizes, change } => change::resize(&cli.open().await?, &sizes, &change).await,
             Self::Ps => inspect::ps(&cli.open().await?).await,
-            Self::Run { command } => return one_off::run(&cli.open().await?, command).await,
+            Self::Run(args) => return one_off::run(&cli.open().await?, args).await,
+            Self::Shell(args) => return shell::run(&cli.open().await?, args).await,
             Self::Config(verb) => config::run(cli, verb).await,
             Self::Volumes(verb) => volumes::run(&cli.open().await?, verb).await,
             Self::Open => inspect::open(&cli.open().await?).await,

@@ -15,13 +15,14 @@ use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::{Global, connect, report};
 use bko_engine::cluster::client::plain;
 use k8s_openapi::NamespaceResourceScope;
+use k8s_openapi::api::authorization::v1::SelfSubjectAccessReview;
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
-use kube::api::ListParams;
+use kube::api::{ListParams, PostParams};
 use kube::{Api, Client, Resource};
 use serde::de::DeserializeOwned;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{Outcome, file};
 
@@ -104,10 +105,35 @@ impl Session {
     }
 
     pub(super) async fn app(&self) -> Outcome<App> {
-        self.get(&self.name).await?.ok_or_else(|| {
-            failed(format!("there is no app \"{}\"", self.name))
-                .hint(format!("make it with `bko-install app create {}`", self.name))
-        })
+        let (apps, name) = (self.api::<App>(), &self.name);
+        if let Some(app) = ask(format!("read App {}/{name}", self.namespace), unless(404, apps.get(name))).await? {
+            return Ok(app);
+        }
+        // Only a kind that does not exist has no list.
+        if let Ok(None) = ask("list apps", unless(404, apps.list(&ListParams::default().limit(1)))).await {
+            return Err(not_installed());
+        }
+        Err(failed(format!("there is no app \"{name}\"")).hint(format!("make it with `bko-install app create {name}`")))
+    }
+
+    /// Fails if the caller may not use `exec`, `attach` or `portforward` of the project's pods.
+    pub(super) async fn may_stream(&self, subresource: &str) -> Outcome {
+        let reviews = Api::<SelfSubjectAccessReview>::all(self.client.clone());
+        // A WebSocket begins with a GET, and newer API servers want `create` as well.
+        for verb in ["get", "create"] {
+            let what =
+                json!({"namespace": self.namespace, "verb": verb, "resource": "pods", "subresource": subresource});
+            let review = serde_json::from_value(json!({"metadata": {}, "spec": {"resourceAttributes": what}}))?;
+            let answer = ask("ask for rights", reviews.create(&PostParams::default(), &review)).await;
+            if answer.ok().and_then(|review| review.status).is_some_and(|status| !status.allowed) {
+                let hint = format!(
+                    "the Role bko-developer may, once an administrator has run `bko-install app create {}` again",
+                    self.name
+                );
+                return Err(failed(format!("you may not {verb} pods/{subresource} in {}", self.namespace)).hint(hint));
+            }
+        }
+        Ok(())
     }
 
     pub(super) async fn release(&self, number: Option<u32>) -> Outcome<Option<Release>> {

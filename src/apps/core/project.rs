@@ -267,5 +267,8 @@ pub const DEVELOPER: &[Rule] = &[
     ("", "secrets", &["get", "create", "update"]),
     ("", "pods", &["get", "list", "watch", "create", "delete"]),
     ("", "pods/log", &["get"]),
+    ("", "pods/attach", &["get", "create"]),
+    ("", "pods/exec", &["get", "create"]),
+    ("", "pods/portforward", &["get", "create"]),
     ("", "events", WATCH),
 ];

@@ -1,0 +1,181 @@
+//! A command in a container that runs, joined to the user's input and output. Shell.
+
+use std::future::pending;
+use std::io::{self, IsTerminal as _, Write};
+use std::pin::pin;
+use std::time::Duration;
+
+use bko_engine::cli::exit::Failure;
+use bko_engine::cli::{report, screen};
+use futures::SinkExt as _;
+use futures::channel::mpsc::Sender;
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
+use kube::api::{AttachParams, TerminalSize};
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, BufReader};
+use tokio::signal::unix::{SignalKind, signal};
+
+use super::session::{Session, ask, failed};
+use super::terminal::{Input, Raw, pass_input};
+use super::{Outcome, colour};
+
+/// The shell that an image has, if it has one.
+pub(super) const SHELL: &str = "/bin/sh";
+const BUFFER: usize = 64 << 10;
+
+/// The same command, in a terminal that has the user's size from its start. The size itself arrives a moment later.
+pub(super) fn sized(command: Vec<String>) -> Vec<String> {
+    let screen::Size { columns, rows } = screen::size();
+    let script = format!("stty rows {rows} cols {columns} 2>/dev/null; exec \"$@\"");
+    [SHELL.into(), "-c".into(), script, "sh".into()].into_iter().chain(command).collect()
+}
+
+/// How a command ended.
+#[derive(Debug, PartialEq)]
+pub(super) enum End {
+    Code(i32),
+    /// With the code that a shell has for it, and why.
+    NotStarted(i32, String),
+}
+
+impl End {
+    /// From the words of a container runtime.
+    pub(super) fn not_started(message: &str) -> Self {
+        let named = message.split_once("exec: \"").and_then(|(_, rest)| rest.split_once("\": "));
+        match named {
+            Some((program, why)) if why.contains("not found") || why.contains("no such file") => {
+                Self::NotStarted(127, format!("\"{program}\" was not found in the image"))
+            }
+            Some((program, why)) => {
+                Self::NotStarted(126, format!("cannot run \"{program}\": {}", why.trim_end_matches(": unknown")))
+            }
+            None => Self::NotStarted(128, format!("the command could not start: {message}")),
+        }
+    }
+
+    fn of(status: Status) -> Self {
+        let mut causes = status.details.into_iter().flat_map(|details| details.causes.unwrap_or_default());
+        let code = causes.find(|cause| cause.reason.as_deref() == Some("ExitCode"));
+        match code.and_then(|cause| cause.message?.parse().ok()) {
+            Some(code) => Self::Code(code),
+            None if status.status.as_deref() == Some("Success") => Self::Code(0),
+            None => Self::not_started(&status.message.unwrap_or_default()),
+        }
+    }
+
+    /// The exit code. A command that did not start cannot say why, so this does.
+    pub(super) fn tell(self) -> i32 {
+        match self {
+            Self::Code(code) => code,
+            Self::NotStarted(code, why) => {
+                report::complain(&format!("error: {why}"));
+                code
+            }
+        }
+    }
+}
+
+pub(super) async fn exec(
+    session: &Session,
+    (pod, container): (&str, Option<String>),
+    command: Vec<String>,
+    input: Input,
+) -> Outcome<End> {
+    let (tty, size) = (input == Input::Terminal, Some(BUFFER));
+    let params = AttachParams {
+        container,
+        stdin: input != Input::None,
+        stdout: true,
+        stderr: !tty,
+        tty,
+        max_stdin_buf_size: size,
+        max_stdout_buf_size: size,
+        max_stderr_buf_size: size,
+    };
+    let mut process = ask(format!("enter pod {pod}"), session.api::<Pod>().exec(pod, command, &params)).await?;
+    let lost = || failed(format!("the connection to pod {pod} broke off before the command ended"));
+    let status = process.take_status().ok_or_else(lost)?;
+    let _raw = tty.then(Raw::enter).transpose()?;
+    let (out, err) = (process.stdout(), process.stderr());
+    let mut output = pin!(async {
+        let is_result = !session.cli.json;
+        let is_terminal = if is_result { io::stdout().is_terminal() } else { io::stderr().is_terminal() };
+        let to: Box<dyn Write> = if is_result { Box::new(report::stdout()) } else { Box::new(io::stderr()) };
+        tokio::try_join!(copy(out, to, is_terminal && !tty), copy(err, io::stderr(), io::stderr().is_terminal()))
+    });
+    let mut status = pin!(status);
+    let status = tokio::select! {
+        copied = &mut output => copied.map(|_| status)?.await,
+        status = &mut status => {
+            // After a broken connection the output never ends.
+            tokio::time::timeout(Duration::from_secs(1), output).await.ok().transpose()?;
+            status
+        }
+        failure = feed(process.stdin()) => return Err(failure),
+        () = resize(process.terminal_size()) => None,
+    };
+    status.map(End::of).ok_or_else(lost)
+}
+
+/// Passes standard input on. It returns only if that cannot be read.
+pub(super) async fn feed(to: Option<impl AsyncWrite + Unpin>) -> Failure {
+    if let Some(to) = to
+        && let Err(error) = pass_input(to).await
+    {
+        return failed(format!("cannot read standard input: {error}"));
+    }
+    pending().await
+}
+
+/// Tells the size of the window, and each new one. It never returns.
+async fn resize(sizes: Option<Sender<TerminalSize>>) {
+    if let (Some(mut sizes), Ok(mut changes)) = (sizes, signal(SignalKind::window_change())) {
+        loop {
+            let screen::Size { columns, rows } = screen::size();
+            if sizes.send(TerminalSize { width: columns, height: rows }).await.is_err() {
+                break;
+            }
+            changes.recv().await;
+        }
+    }
+    pending().await
+}
+
+/// Copies bytes as they are, or else lines without control sequences.
+async fn copy(from: Option<impl AsyncRead + Unpin>, mut to: impl Write, as_text: bool) -> io::Result<()> {
+    let Some(mut from) = from.map(|from| BufReader::with_capacity(BUFFER, from)) else { return Ok(()) };
+    let mut bytes = Vec::with_capacity(BUFFER);
+    loop {
+        bytes.clear();
+        let mut piece = (&mut from).take(BUFFER as u64);
+        match if as_text { piece.read_until(b'\n', &mut bytes).await? } else { piece.read_buf(&mut bytes).await? } {
+            0 => return Ok(()),
+            _ if as_text => writeln!(to, "{}", colour::plain(String::from_utf8_lossy(&bytes).trim_end()))?,
+            _ => to.write_all(&bytes)?,
+        }
+        to.flush()?;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_status_has_the_exit_code_or_what_could_not_start() {
+        let end = |status| End::of(serde_json::from_value(status).unwrap());
+        assert_eq!(end(json!({"status": "Success"})), End::Code(0));
+        let details = json!({"causes": [{"reason": "ExitCode", "message": "7"}]});
+        assert_eq!(end(json!({"status": "Failure", "details": details})), End::Code(7));
+        for (said, code, why) in [
+            ("exec: \"rake\": executable file not found in $PATH: unknown", 127, "\"rake\" was not found in the image"),
+            ("exec: \"./a\": stat ./a: no such file or directory", 127, "\"./a\" was not found in the image"),
+            ("exec: \"/etc\": permission denied: unknown", 126, "cannot run \"/etc\": permission denied"),
+        ] {
+            let message = format!("OCI runtime exec failed: unable to start container process: {said}");
+            assert_eq!(end(json!({"status": "Failure", "message": message})), End::NotStarted(code, why.into()));
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! The user's standard input, and the terminal that it may be. Shell.
+
+use std::io::{self, IsTerminal as _, Read as _};
+
+use rustix::fs::{FileType, fstat};
+use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetpgrp, tcsetattr};
+use tokio::io::{AsyncWrite, AsyncWriteExt as _};
+
+/// What a command in the cluster gets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Input {
+    None,
+    /// The bytes of a pipe or a file, or lines as they are typed.
+    Stream,
+    /// Each key, and a terminal of its own.
+    Terminal,
+}
+
+impl Input {
+    /// What there is to pass on.
+    pub(super) fn detect(may_be_terminal: bool) -> Self {
+        let stdin = io::stdin();
+        if !stdin.is_terminal() {
+            // Such as /dev/null.
+            let is_device = |stat: rustix::fs::Stat| FileType::from_raw_mode(stat.st_mode) == FileType::CharacterDevice;
+            return if fstat(&stdin).map_or(true, is_device) { Self::None } else { Self::Stream };
+        }
+        // The system stops a program in the background that reads its terminal.
+        if tcgetpgrp(&stdin).is_ok_and(|group| group != rustix::process::getpgrp()) {
+            return Self::None;
+        }
+        if may_be_terminal && io::stdout().is_terminal() { Self::Terminal } else { Self::Stream }
+    }
+}
+
+/// While this lives, the terminal passes each key on and shows none.
+pub(super) struct Raw(Termios);
+
+impl Raw {
+    pub(super) fn enter() -> io::Result<Self> {
+        let before = tcgetattr(io::stdin())?;
+        let mut raw = before.clone();
+        raw.make_raw();
+        tcsetattr(io::stdin(), OptionalActions::Now, &raw)?;
+        Ok(Self(before))
+    }
+}
+
+impl Drop for Raw {
+    fn drop(&mut self) {
+        // It fails only if the terminal has gone.
+        let _ = tcsetattr(io::stdin(), OptionalActions::Now, &self.0);
+    }
+}
+
+/// Copies standard input to its end, or until nobody takes it, and closes `to`.
+///
+/// # Errors
+/// Standard input cannot be read. `to` then stays open, so that a part is not taken for the whole.
+pub(super) async fn pass_input(mut to: impl AsyncWrite + Unpin) -> io::Result<()> {
+    let (sender, mut chunks) = tokio::sync::mpsc::channel(4);
+    // The runtime would wait for a read of its own, and so the command would end only with the next key.
+    std::thread::spawn(move || {
+        let mut buffer = vec![0; 32 << 10];
+        loop {
+            let chunk = match io::stdin().read(&mut buffer) {
+                Ok(0) => return,
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                // Another program has left it without blocking.
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    std::thread::sleep(std::time::Duration::from_millis(10));
+                    continue;
+                }
+                read => read.map(|count| buffer[..count].to_vec()),
+            };
+            if sender.blocking_send(chunk).is_err() {
+                return;
+            }
+        }
+    });
+    while let Some(chunk) = chunks.recv().await {
+        if to.write_all(&chunk?).await.is_err() {
+            break;
+        }
+    }
+    drop(to.shutdown().await);
+    Ok(())
+}

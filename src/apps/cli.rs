@@ -1,6 +1,8 @@
 //! The verbs and roles of apps.
 
 mod archive;
+mod cancel;
+mod cause;
 mod change;
 mod colour;
 mod config;
@@ -11,6 +13,8 @@ mod inspect;
 mod lifecycle;
 mod logs;
 mod one_off;
+mod open;
+mod releases;
 mod remote;
 mod session;
 mod shell;
@@ -103,8 +107,18 @@ enum Verb {
     },
     /// Print the logs of instances, or of a build
     Logs(logs::LogsArgs),
-    /// List releases
-    Releases,
+    /// List releases, or show what one changed and why it failed
+    Releases {
+        /// The release to show, such as 3 or v3
+        #[arg(value_name = "N", value_parser = change::release_number)]
+        number: Option<u32>,
+    },
+    /// End the build or the release that is under way
+    Cancel {
+        /// Return once the request is written
+        #[arg(long)]
+        no_wait: bool,
+    },
     /// Release again exactly what an earlier release ran
     Rollback {
         /// The release, such as 3 or v3 [default: the one that was live before]
@@ -121,6 +135,8 @@ enum Verb {
         #[command(flatten)]
         change: ChangeArgs,
     },
+    /// Restart all instances, as `redeploy` does
+    Restart(ChangeArgs),
     /// Set the number of instances of process types
     Scale {
         /// Such as web=3
@@ -148,8 +164,8 @@ enum Verb {
     /// List, create, resize and delete volumes
     #[command(subcommand)]
     Volumes(volumes::VolumeVerb),
-    /// Print the app's URL, and open it in a browser
-    Open,
+    /// Open the app in a browser, through a port of this machine if no route leads to it
+    Open(open::OpenArgs),
     /// Delete an app. Its volumes and config vars are kept
     Destroy(lifecycle::DestroyArgs),
     /// Use and clean the bundled registry
@@ -181,7 +197,7 @@ impl Run for AppArgs {
 }
 
 impl Verb {
-    /// The exit code. Only `run` has one of its own.
+    /// The exit code. Only `run` and `shell` have one of their own.
     async fn run(self, cli: &Cli) -> Outcome<u8> {
         match self {
             Self::Init { name } => lifecycle::init(cli, name),
@@ -191,9 +207,11 @@ impl Verb {
             Self::Deploy(args) => deploy::run(cli, args).await,
             Self::Builds { number } => inspect::builds(&cli.open().await?, number).await,
             Self::Logs(args) => logs::run(&cli.open().await?, args).await,
-            Self::Releases => inspect::releases(&cli.open().await?).await,
+            Self::Releases { number } => releases::run(&cli.open().await?, number).await,
+            Self::Cancel { no_wait } => cancel::run(&cli.open().await?, no_wait).await,
             Self::Rollback { number, change } => change::rollback(&cli.open().await?, number, &change).await,
             Self::Redeploy { rebuild, change } => change::redeploy(&cli.open().await?, rebuild, &change).await,
+            Self::Restart(change) => change::redeploy(&cli.open().await?, false, &change).await,
             Self::Scale { counts, change } => change::scale(&cli.open().await?, &counts, &change).await,
             Self::Resize { sizes, change } => change::resize(&cli.open().await?, &sizes, &change).await,
             Self::Ps => inspect::ps(&cli.open().await?).await,
@@ -201,7 +219,7 @@ impl Verb {
             Self::Shell(args) => return shell::run(&cli.open().await?, args).await,
             Self::Config(verb) => config::run(cli, verb).await,
             Self::Volumes(verb) => volumes::run(&cli.open().await?, verb).await,
-            Self::Open => inspect::open(&cli.open().await?).await,
+            Self::Open(args) => open::run(&cli.open().await?, args).await,
             Self::Destroy(args) => lifecycle::destroy(&cli.open().await?, args).await,
             Self::Registry(verb) => store::run(cli, verb).await,
         }

@@ -1,4 +1,4 @@
-//! `app rollback`, `redeploy`, `scale` and `resize`. Each is one request, in one update of the App. Shell.
+//! `app rollback`, `redeploy`, `restart`, `scale` and `resize`. Each is one request, in one update of the App. Shell.
 
 use std::collections::BTreeSet;
 
@@ -40,8 +40,13 @@ pub(super) async fn rollback(session: &Session, number: Option<u32>, change: &Ch
 }
 
 pub(super) async fn redeploy(session: &Session, rebuild: bool, change: &ChangeArgs) -> Outcome {
-    let key = if rebuild { annotation::REBUILD_AT } else { annotation::RESTARTED_AT };
-    request(session, change, Goal { stamp: Some((key, String::new())), ..Goal::default() }, &deployed).await
+    let (key, subject) =
+        if rebuild { (annotation::REBUILD_AT, "rebuild") } else { (annotation::RESTARTED_AT, "restart") };
+    let edit = |app: &mut App| {
+        app.annotations_mut().insert(annotation::SUBJECT.into(), subject.into());
+        deployed(app)
+    };
+    request(session, change, Goal { stamp: Some((key, String::new())), ..Goal::default() }, &edit).await
 }
 
 pub(super) async fn scale(session: &Session, counts: &[(String, i32)], change: &ChangeArgs) -> Outcome {
@@ -74,6 +79,8 @@ pub(super) async fn resize(session: &Session, sizes: &[(String, String)], change
             let process = app.spec.processes.entry(name.clone()).or_default();
             (process.size, process.resources) = (Some(size.clone()), None);
         }
+        let subject = Vec::from_iter(sizes.iter().map(|(name, size)| format!("{name}={size}"))).join(" ");
+        app.annotations_mut().insert(annotation::SUBJECT.into(), subject);
         check(app, Some(&config))
     };
     let types = Vec::from_iter(sizes.iter().map(|(name, _)| name.as_str())).join(",");

@@ -1,26 +1,27 @@
 //! Writes one request into the App, and follows it to what runs. Shell.
 
-use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+mod output;
+pub(super) mod progress;
+
+use std::collections::BTreeMap;
+use std::time::Instant;
 
 use bko_apps_core::api::{App, AppPhase, AppStatus, annotation, label};
-use bko_apps_core::job;
+use bko_apps_core::{job, validate};
 use bko_engine::cli::exit::{Code, Failure};
 use bko_engine::cli::report::complain;
 use bko_engine::os::Stops;
 use clap::Args;
-use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
-use serde_json::{Value, json};
-use tokio::task::JoinHandle;
+use serde_json::json;
 
+use self::output::Output;
+use self::progress::Progress;
+use super::cause::Cause;
 use super::change::{actor, write};
+use super::releases::Types;
 use super::session::{PATIENCE, POLL, Session, failed, instant, ready, unanswered, uuid};
-use super::{Outcome, inspect, logs};
-
-/// Lines of a log that a failure repeats.
-const TAIL: usize = 15;
+use super::{Outcome, inspect};
 
 #[derive(Args)]
 pub(super) struct ChangeArgs {
@@ -68,7 +69,12 @@ pub(super) async fn request(
     // A rollback that still waits would be answered after this, and undo it.
     marks.extend(goal.is_deploy().then_some((annotation::ROLLBACK_TO, None)));
     let mut stops = Stops::listen()?;
-    let app = write(session, &marks, edit).await?;
+    let edit = |app: &mut App| {
+        // It speaks of one request.
+        app.annotations_mut().remove(annotation::SUBJECT);
+        edit(app)
+    };
+    let app = write(session, &marks, &edit).await?;
     if change.no_wait {
         let json = json!({"app": session.name, "request": token, "version": goal.version});
         return session.cli.show(&json, &format!("Requested. See `bko-install app info -a {}`.", session.name));
@@ -76,24 +82,19 @@ pub(super) async fn request(
     let before = app.status.unwrap_or_default();
     let mut follower = Follower {
         session,
+        progress: Progress::new(&before, goal.is_deploy(), goal.counts.keys().cloned().collect()),
         goal,
         token,
         start,
         before,
-        build: None,
-        said: BTreeMap::new(),
-        log: None,
-        tail: Arc::default(),
+        output: Output::default(),
+        types: None,
     };
     tokio::select! {
         result = follower.run() => return result,
         _ = stops.next() => {}
     }
-    let name = &session.name;
-    let hint = match follower.build {
-        Some(number) => format!("follow the build with `bko-install app logs --build {number} --follow -a {name}`"),
-        None => format!("see how far it is with `bko-install app info -a {name}`"),
-    };
+    let hint = follower.progress.advice(&session.name);
     Err(Failure { code: Code::Interrupted, ..failed("interrupted; the request goes on in the cluster") }.hint(hint))
 }
 
@@ -107,12 +108,10 @@ struct Follower<'a> {
     start: Instant,
     /// The status when the request was written.
     before: AppStatus,
-    build: Option<u32>,
-    /// The last line about each topic.
-    said: BTreeMap<String, String>,
-    /// The pod whose log is being printed.
-    log: Option<JoinHandle<()>>,
-    tail: Arc<Mutex<VecDeque<String>>>,
+    progress: Progress,
+    output: Output,
+    /// The last release whose process types were told.
+    types: Option<(u32, Types)>,
 }
 
 impl Follower<'_> {
@@ -157,7 +156,7 @@ impl Follower<'_> {
             {
                 return self.end(&status, Some(("RollbackRefused", why))).await;
             }
-            self.progress(&status).await;
+            self.tell(&status).await;
             let problem = match (status.phase.unwrap_or_default(), reason) {
                 (_, "NoAccess" | "WriteRefused" | "QuotaExceeded") => Some((reason.to_owned(), message.to_owned())),
                 (_, "NoSource") => None,
@@ -217,99 +216,53 @@ impl Follower<'_> {
 
     /// Prints a line, unless it was the last one of its topic.
     fn say(&mut self, topic: &str, line: String) {
-        if self.said.get(topic) != Some(&line) {
-            self.session.cli.say(&line);
-            self.said.insert(topic.into(), line);
-        }
+        self.progress.once(topic, line).inspect(|line| self.session.cli.say(line));
     }
 
-    async fn progress(&mut self, status: &AppStatus) {
-        let phase = status.phase.unwrap_or_default();
-        // Also when it began and ended between two looks.
-        if let Some(number) = status.latest_build
-            && (phase == AppPhase::Building || status.latest_build > self.before.latest_build)
+    /// Prints what is new, in the order in which it happens, also if it began and ended between two looks.
+    async fn tell(&mut self, status: &AppStatus) {
+        let (session, phase) = (self.session, status.phase.unwrap_or_default());
+        let say = |lines: Vec<String>| lines.iter().for_each(|line| session.cli.say(line));
+        say(self.progress.building(status));
+        if let Some(number) = self.progress.build {
+            self.output.follow(session, format!("{}={number}", label::BUILD), job::CONTAINER).await;
+        }
+        if phase != AppPhase::Building && self.progress.once("phase", format!("{phase:?}")).is_some() {
+            self.output.drain().await;
+        }
+        let new = status.latest_release.filter(|_| status.latest_release > self.before.latest_release);
+        if let Some(number) = new.filter(|new| self.types.as_ref().is_none_or(|(told, _)| told != new))
+            && let Ok((Some(release), live)) =
+                tokio::try_join!(session.release(new), session.release(self.before.live_release))
         {
-            self.build = Some(number);
-            self.attach(format!("{}={number}", label::BUILD), job::CONTAINER).await;
+            let types = Types::between(live.as_ref(), &release);
+            say(types.news(number));
+            self.types = Some((number, types));
         }
-        if phase != AppPhase::Building && self.said.get("phase").is_none_or(|was| *was != format!("{phase:?}")) {
-            self.drain().await;
-        }
-        self.said.insert("phase".into(), format!("{phase:?}"));
-        if !matches!(phase, AppPhase::Running | AppPhase::Failed) {
-            let (reason, message) = ready(&status.conditions);
-            self.say("step", format!("==> {reason}: {message}"));
-        }
-        if let Some(number) = status.latest_release
-            && (phase == AppPhase::Releasing || status.latest_release > self.before.latest_release)
+        say(self.progress.releasing(status));
+        if let Some(number) = new.or(status.latest_release.filter(|_| phase == AppPhase::Releasing))
+            && status.started_release == Some(number)
         {
-            self.attach(format!("{}=release,{}={number}", label::PROCESS, label::RELEASE), "release").await;
+            let labels = format!("{}={},{}={number}", label::PROCESS, validate::RELEASE, label::RELEASE);
+            self.output.follow(session, labels, validate::RELEASE).await;
         }
-        if phase == AppPhase::Deploying || !self.goal.counts.is_empty() {
-            for (name, is) in &status.processes {
-                let why = is.reason.as_ref().map_or(String::new(), |why| format!(", {} failing: {why}", is.failing));
-                self.say(&format!("process {name}"), format!("    {name}: {}/{} ready{why}", is.ready, is.desired));
-            }
-        }
-    }
-
-    /// Begins to print the log of the pod with these labels, if there is one and it is new.
-    async fn attach(&mut self, labels: String, container: &'static str) {
-        if self.said.contains_key(&labels) {
-            return;
-        }
-        let pods = self.session.list::<Pod>(&labels).await.unwrap_or_default();
-        let Some(pod) = pods.into_iter().max_by_key(|pod| pod.creation_timestamp()) else { return };
-        self.drain().await;
-        self.said.insert(labels, String::new());
-        self.tail = Arc::default();
-        let (session, tail) = (self.session.clone(), self.tail.clone());
-        self.log = Some(tokio::spawn(async move {
-            let print = |line: &str| {
-                session.cli.say(&format!("    {line}"));
-                if let Ok(mut tail) = tail.lock() {
-                    tail.push_back(line.into());
-                    if tail.len() > TAIL {
-                        tail.pop_front();
-                    }
-                }
-                Ok(())
-            };
-            // The status tells how it ended, with or without its log.
-            drop(logs::to_end(&session, &pod.name_any(), container, None, &print).await);
-        }));
-    }
-
-    /// Lets a log come to its end, so that its lines come before the next step's.
-    async fn drain(&mut self) {
-        if let Some(log) = &mut self.log
-            && tokio::time::timeout(Duration::from_secs(2), log).await.is_ok()
-        {
-            self.log = None;
-        }
+        say(self.progress.rolling(status));
     }
 
     async fn end(&mut self, status: &AppStatus, failure: Option<(&str, &str)>) -> Outcome {
-        self.drain().await;
-        self.log.take().inspect(|log| log.abort());
+        let printed = self.output.end().await;
         let (session, seconds) = (self.session, self.start.elapsed().as_secs_f64());
         let live = session.release(status.live_release).await.ok().flatten();
         let (mut json, text) = inspect::summary(session, status, live.as_ref());
         (json["request"], json["seconds"]) = (json!(self.token), json!((seconds * 1000.0).round() / 1000.0));
         (json["ok"], json["version"]) = (json!(failure.is_none()), json!(self.goal.version));
+        let types = self.types.take().map(|(_, types)| types).unwrap_or_default();
+        (json["added"], json["removed"]) = (json!(types.added), json!(types.removed));
         let Some((reason, message)) = failure else {
             return session.cli.show(&json, &format!("{text}\nTime       {seconds:.1} s"));
         };
-        let tail = match reason {
-            "ReleaseCommandFailed" => {
-                let release = session.release(status.latest_release).await.ok().flatten();
-                release.and_then(|release| release.status?.log_tail).or_else(|| self.printed())
-            }
-            _ if status.latest_release == self.before.latest_release && self.build.is_some() => self.printed(),
-            _ => None,
-        };
-        complain(&format!("error: {reason}: {message}"));
-        tail.iter().flat_map(|tail| tail.lines()).for_each(|line| complain(&format!("  | {line}")));
+        let cause = Cause::of(session, status, reason, message).await;
+        complain(&cause.error());
         complain(&match (status.live_release, status.target_release) {
             (Some(live), Some(target)) if live != target => {
                 format!("v{live} is still the live release, but the processes are at v{target}.")
@@ -318,14 +271,17 @@ impl Follower<'_> {
             (None, _) => "No release is live.".into(),
         });
         if session.cli.json {
-            (json["reason"], json["message"], json["logTail"]) = (reason.into(), message.into(), Value::from(tail));
+            let is_build = status.latest_release == self.before.latest_release && self.progress.build.is_some();
+            let tail = match reason {
+                _ if is_build => printed.or(cause.tail),
+                "ReleaseCommandFailed" => cause.tail.or(printed),
+                _ => cause.tail,
+            };
+            (json["reason"], json["message"]) = (reason.into(), message.into());
+            (json["logTail"], json["hint"]) = (json!(tail), json!(cause.hint));
             // A reader that has gone must not turn the failure into a success.
             drop(session.cli.show(&json, ""));
         }
-        Err(Failure::silent(Code::Failed))
-    }
-
-    fn printed(&self) -> Option<String> {
-        Some(self.tail.lock().ok()?.make_contiguous().join("\n")).filter(|tail| !tail.is_empty())
+        Err(Failure { hint: cause.hint, ..Failure::silent(Code::Failed) })
     }
 }

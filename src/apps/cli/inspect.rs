@@ -1,22 +1,21 @@
-//! The verbs that only read: `app list`, `info`, `builds`, `releases`, `ps` and `open`. Shell.
+//! The verbs that only read: `app list`, `info`, `builds` and `ps`. Shell.
 
-use std::io::IsTerminal as _;
-use std::process::{Command, Stdio};
-
-use bko_apps_core::api::{App, AppStatus, Build, Release, label};
-use bko_apps_core::project;
+use bko_apps_core::api::{App, AppPhase, AppStatus, Build, Release, ReleaseSpec, label};
+use bko_apps_core::{project, validate};
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
 use serde_json::{Value, json};
 
-use super::session::{Cli, Session, age, ask, cell, failed, not_installed, ready, table, unless};
+use super::cause::Cause;
+use super::follow::progress;
+use super::session::{Cli, Session, age, ask, cell, not_installed, ready, table, unless};
 use super::{Outcome, logs};
 
-fn version(number: Option<u32>) -> String {
+pub(super) fn version(number: Option<u32>) -> String {
     cell(number.map(|number| format!("v{number}")))
 }
 
-fn short(revision: Option<&str>) -> String {
+pub(super) fn short(revision: Option<&str>) -> String {
     cell(revision.map(|revision| revision.chars().take(12).collect::<String>()))
 }
 
@@ -27,9 +26,19 @@ fn instances(status: &AppStatus) -> String {
 }
 
 /// Labelled lines, without those that have no text.
-fn fields<const N: usize>(lines: [(&str, Option<String>); N]) -> String {
+pub(super) fn fields<const N: usize>(lines: [(&str, Option<String>); N]) -> String {
     let lines = lines.into_iter().filter_map(|(label, text)| Some(format!("{label:10} {}", text?)));
     lines.collect::<Vec<_>>().join("\n")
+}
+
+/// A release's image in a few characters. The repository of a build is the platform's business.
+pub(super) fn image_name(release: &ReleaseSpec) -> String {
+    let reference = &release.image.reference;
+    let Some((name, digest)) = reference.split_once("@sha256:") else { return reference.clone() };
+    match release.build {
+        Some(number) => format!("build {number} (sha256:{})", short(Some(digest))),
+        None => format!("{name} (sha256:{})", short(Some(digest))),
+    }
 }
 
 /// What runs, for programs and for people.
@@ -39,7 +48,10 @@ pub(super) fn summary(session: &Session, status: &AppStatus, live: Option<&Relea
     let digest = image.as_ref().and_then(|image| image.split_once('@')).map(|(_, digest)| digest);
     let revision = live.and_then(|live| live.spec.revision.clone());
     let counts = status.processes.iter().map(|(name, is)| {
-        (name, json!({"desired": is.desired, "ready": is.ready, "failing": is.failing, "reason": is.reason}))
+        let json = json!({
+            "desired": is.desired, "ready": is.ready, "updated": is.updated, "failing": is.failing, "reason": is.reason,
+        });
+        (name, json)
     });
     let json = json!({
         "app": session.name, "namespace": session.namespace, "phase": phase, "reason": reason, "message": message,
@@ -50,10 +62,10 @@ pub(super) fn summary(session: &Session, status: &AppStatus, live: Option<&Relea
     let text = fields([
         ("App", Some(session.name.clone())),
         ("Phase", Some(format!("{phase:?}"))),
-        ("Reason", (!matches!(reason, "" | "Running")).then(|| format!("{reason}: {message}"))),
+        ("Now", progress::now(status)),
         ("Release", Some(version(status.live_release))),
         ("Revision", revision),
-        ("Image", image),
+        ("Image", live.map(|live| image_name(&live.spec))),
         ("Processes", (!status.processes.is_empty()).then(|| format!("{} ready", instances(status)))),
         ("URL", status.url.clone()),
     ]);
@@ -62,7 +74,13 @@ pub(super) fn summary(session: &Session, status: &AppStatus, live: Option<&Relea
 
 pub(super) async fn info(session: &Session) -> Outcome {
     let status = session.app().await?.status.unwrap_or_default();
-    let (json, text) = summary(session, &status, session.release(status.live_release).await?.as_ref());
+    let (mut json, mut text) = summary(session, &status, session.release(status.live_release).await?.as_ref());
+    if status.phase == Some(AppPhase::Failed) {
+        let (reason, message) = ready(&status.conditions);
+        let cause = Cause::of(session, &status, reason, message).await;
+        (json["logTail"], json["hint"]) = (json!(cause.tail), json!(cause.hint));
+        text = format!("{text}\n{}", cause.fields());
+    }
     session.cli.show(&json, &text)
 }
 
@@ -82,7 +100,7 @@ pub(super) async fn list(cli: &Cli) -> Outcome {
 }
 
 /// A spec and a status as one object.
-fn flat(spec: Value, status: Value, phase: Value, created: Value) -> Value {
+pub(super) fn flat(spec: Value, status: Value, phase: Value, created: Value) -> Value {
     let parts = [spec, status, json!({"phase": phase, "createdAt": created})];
     let fields = parts.iter().filter_map(Value::as_object).flatten();
     let fields = fields.filter(|(key, _)| !matches!(key.as_str(), "basis" | "envHash" | "observedGeneration"));
@@ -133,35 +151,13 @@ pub(super) async fn builds(session: &Session, number: Option<u32>) -> Outcome {
     session.cli.show(&build_json(&build), &parts.join("\n\n"))
 }
 
-pub(super) async fn releases(session: &Session) -> Outcome {
-    session.app().await?;
-    let mut releases = session.list::<Release>("").await?;
-    releases.sort_by_key(|release| std::cmp::Reverse(release.spec.number));
-    let json = |one: &Release| {
-        flat(json!(one.spec), json!(one.status), json!(one.phase()), json!(one.metadata.creation_timestamp))
-    };
-    let rows = releases.iter().map(|release| {
-        let spec = &release.spec;
-        let to = spec.rollback_to.map_or(String::new(), |to| format!(" to v{to}"));
-        [
-            version(Some(spec.number)),
-            format!("{:?}", release.phase()),
-            format!("{:?}{to}", spec.reason).to_lowercase(),
-            cell(spec.build),
-            short(spec.revision.as_deref()),
-            cell(spec.actor.as_ref()),
-            age(release.metadata.creation_timestamp.as_ref()),
-            spec.note.clone().unwrap_or_default(),
-        ]
-    });
-    let head = ["RELEASE", "PHASE", "REASON", "BUILD", "REVISION", "ACTOR", "AGE", "NOTE"];
-    session.cli.show(&releases.iter().map(json).collect(), &table(head, rows))
-}
-
 pub(super) async fn ps(session: &Session) -> Outcome {
     session.app().await?;
     let (mut json, mut rows) = (Vec::new(), Vec::new());
     for (name, pod) in logs::instances(session, None).await? {
+        if logs::process(&pod) == validate::RELEASE && logs::has_ended(&pod) {
+            continue;
+        }
         let status = pod.status.clone().unwrap_or_default();
         let first = status.container_statuses.into_iter().flatten().next().unwrap_or_default();
         let leaving = pod.metadata.deletion_timestamp.as_ref().map(|_| "Terminating".to_owned());
@@ -177,28 +173,16 @@ pub(super) async fn ps(session: &Session) -> Outcome {
     session.cli.show(&json.into(), &table(["INSTANCE", "RELEASE", "STATE", "READY", "RESTARTS", "AGE", "POD"], rows))
 }
 
-pub(super) async fn open(session: &Session) -> Outcome {
-    let status = session.app().await?.status.unwrap_or_default();
-    if !status.processes.contains_key("web") {
-        return Err(failed("the app runs no process `web`").hint("see `bko-install app info`"));
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_image_has_a_short_name() {
+        let mut release = ReleaseSpec::default();
+        release.image.reference = format!("example.org/shop@sha256:{}", "ab".repeat(32));
+        assert_eq!(image_name(&release), "example.org/shop (sha256:abababababab)");
+        release.build = Some(3);
+        assert_eq!(image_name(&release), "build 3 (sha256:abababababab)");
     }
-    // The URL comes from the cluster, and a program of this machine gets it.
-    let routed = |url: &String| {
-        let host =
-            url.strip_prefix("https://").or(url.strip_prefix("http://")).and_then(|rest| rest.split([':', '/']).next());
-        host.is_some_and(|host| !host.ends_with(".svc") && !host.ends_with(".svc.cluster.local"))
-    };
-    let Some(url) = status.url.filter(routed) else {
-        let service = project::workload(&session.name, "web");
-        let line = format!("kubectl -n {} port-forward service/{service} 8080:80", session.namespace);
-        session.cli.say("No route leads to the app from outside. This serves it at http://localhost:8080:");
-        return session.cli.show(&json!({"url": null, "portForward": line}), &line);
-    };
-    session.cli.show(&json!({"url": url}), &url)?;
-    if std::io::stdout().is_terminal() && !session.cli.json {
-        let mut opener = Command::new(if cfg!(target_os = "macos") { "open" } else { "xdg-open" });
-        // Without a browser, the printed URL is the answer.
-        drop(opener.arg(&url).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).spawn());
-    }
-    Ok(())
 }

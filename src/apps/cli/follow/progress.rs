@@ -1,0 +1,193 @@
+//! The statuses of an App, one after the other → the lines that tell how far a request is. Pure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bko_apps_core::api::{AppPhase, AppStatus};
+
+use crate::cli::session::ready;
+
+pub(super) struct Progress {
+    is_deploy: bool,
+    /// The process types whose number of instances the request sets.
+    scaled: BTreeSet<String>,
+    /// The latest build and the live release when the request was written.
+    before: (Option<u32>, Option<u32>),
+    /// The build that the request has started, or waits for.
+    pub(super) build: Option<u32>,
+    /// As last seen.
+    phase: AppPhase,
+    is_queued: bool,
+    /// The last line about each topic.
+    said: BTreeMap<String, String>,
+    /// The most instances that were ready, by release and process type.
+    most: BTreeMap<(u32, String), i32>,
+}
+
+impl Progress {
+    pub(super) fn new(before: &AppStatus, is_deploy: bool, scaled: BTreeSet<String>) -> Self {
+        Self {
+            is_deploy,
+            scaled,
+            before: (before.latest_build, before.live_release),
+            build: None,
+            phase: AppPhase::Pending,
+            is_queued: false,
+            said: BTreeMap::new(),
+            most: BTreeMap::new(),
+        }
+    }
+
+    /// The line, unless it was the last one of its topic.
+    pub(super) fn once(&mut self, topic: &str, line: String) -> Option<String> {
+        (self.said.insert(topic.into(), line.clone()).as_ref() != Some(&line)).then_some(line)
+    }
+
+    fn step(&mut self, status: &AppStatus, phases: &[AppPhase]) -> Vec<String> {
+        let now = now(status).filter(|_| phases.contains(&status.phase.unwrap_or_default()));
+        Vec::from_iter(now.and_then(|now| self.once("step", format!("==> {now}"))))
+    }
+
+    /// What comes before there is a release. It is the first to see each status.
+    pub(super) fn building(&mut self, status: &AppStatus) -> Vec<String> {
+        (self.phase, self.is_queued) = (status.phase.unwrap_or_default(), ready(&status.conditions).0 == "Queued");
+        let is_awaited = !self.is_deploy && self.phase == AppPhase::Building;
+        // While a new build is queued, `latestBuild` may still be the one before it.
+        if !self.is_queued && (status.latest_build > self.before.0 || is_awaited) {
+            self.build = status.latest_build;
+        }
+        self.step(status, &[AppPhase::Pending, AppPhase::Building])
+    }
+
+    pub(super) fn releasing(&mut self, status: &AppStatus) -> Vec<String> {
+        self.step(status, &[AppPhase::Releasing])
+    }
+
+    /// The counts only rise, and are of new instances alone: the old ones serve meanwhile.
+    pub(super) fn rolling(&mut self, status: &AppStatus) -> Vec<String> {
+        let mut lines = Vec::new();
+        let Some(target) = status.target_release else { return lines };
+        let is_new = Some(target) == status.latest_release && Some(target) != self.before.1;
+        if ready(&status.conditions).0 == "Returning" {
+            lines.extend(self.once("step", format!("==> Going back to v{target}")));
+        } else if self.phase == AppPhase::Deploying {
+            lines.extend(is_new.then(|| self.once("step", format!("==> Starting v{target}"))).flatten());
+            let why = obstacle(ready(&status.conditions).1).map(|why| format!("    {why}"));
+            lines.extend(why.and_then(|why| self.once("obstacle", why)));
+        }
+        for (name, is) in &status.processes {
+            let (count, of) = match self.scaled.contains(name) {
+                true => (is.ready, "instances"),
+                false if is_new && self.phase != AppPhase::Failed => (is.updated, "new instances"),
+                false => continue,
+            };
+            let most = self.most.entry((target, name.clone())).or_default();
+            if count.min(is.desired) > *most {
+                *most = count.min(is.desired);
+                lines.push(format!("    {name}: {most} of {} {of} ready", is.desired));
+            }
+        }
+        lines
+    }
+
+    /// What to type after Ctrl-C.
+    pub(super) fn advice(&self, app: &str) -> String {
+        let (info, cancel) = (format!("`bko-install app info -a {app}`"), format!("`bko-install app cancel -a {app}`"));
+        match self.build.filter(|_| self.phase == AppPhase::Building && !self.is_queued) {
+            Some(number) => format!(
+                "follow the build with `bko-install app logs --build {number} --follow -a {app}`, or end it with {cancel}"
+            ),
+            None if self.scaled.is_empty() => format!("see how far it is with {info}, or end it with {cancel}"),
+            None => format!("see how far it is with {info}"),
+        }
+    }
+}
+
+/// What goes on, in a sentence.
+pub(in crate::cli) fn now(status: &AppStatus) -> Option<String> {
+    let (reason, message) = ready(&status.conditions);
+    let mut letters = message.chars();
+    match status.phase.unwrap_or_default() {
+        AppPhase::Running | AppPhase::Failed => None,
+        AppPhase::Deploying => {
+            let step = match reason {
+                "Returning" => format!("Going back to v{}", status.target_release?),
+                _ => format!("Starting v{}", status.latest_release?),
+            };
+            Some(obstacle(message).map(|why| format!("{step}: {why}")).unwrap_or(step))
+        }
+        AppPhase::Building | AppPhase::Releasing if !message.starts_with('v') => {
+            Some(letters.next()?.to_uppercase().chain(letters).collect())
+        }
+        AppPhase::Building | AppPhase::Releasing => Some(message.into()),
+        _ => (!reason.is_empty()).then(|| format!("{reason}: {message}")),
+    }
+}
+
+/// What a rollout waits for, unless that is only the bookkeeping of Kubernetes.
+fn obstacle(message: &str) -> Option<&str> {
+    const ROUTINE: [&str; 4] = ["is not observed yet", "pods are updated", "pods are old", "pods are available"];
+    let (_, why) = message.split_once(": ")?;
+    (!ROUTINE.iter().any(|words| why.ends_with(words))).then_some(why)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn status(phase: &str, reason: &str, message: &str, mut rest: Value) -> AppStatus {
+        rest["phase"] = json!(phase);
+        rest["conditions"] = json!([{
+            "type": "Ready", "status": "False", "reason": reason, "message": message,
+            "lastTransitionTime": "2026-01-01T00:00:00Z",
+        }]);
+        serde_json::from_value(rest).unwrap()
+    }
+
+    fn second_deploy() -> Progress {
+        let before = AppStatus { latest_build: Some(1), live_release: Some(1), ..AppStatus::default() };
+        Progress::new(&before, true, BTreeSet::new())
+    }
+
+    #[test]
+    fn only_the_build_of_the_request_is_followed_and_only_while_it_runs() {
+        let mut progress = second_deploy();
+        for earlier in [1, 2] {
+            progress.building(&status("Building", "Queued", "build 3 waits", json!({"latestBuild": earlier})));
+            assert_eq!(progress.build, None);
+        }
+        let lines = progress.building(&status("Building", "Building", "build 3 runs", json!({"latestBuild": 3})));
+        assert_eq!((lines, progress.build), (vec!["==> Build 3 runs".into()], Some(3)));
+        assert!(["--build 3", "app cancel"].iter().all(|words| progress.advice("shop").contains(words)));
+        progress.building(&status("Deploying", "Deploying", "v2 is made", json!({"latestBuild": 3})));
+        assert!(progress.advice("shop").contains("app info") && !progress.advice("shop").contains("--build"));
+    }
+
+    #[test]
+    fn counts_only_rise_and_bookkeeping_is_not_told() {
+        let (mut progress, mut lines) = (second_deploy(), Vec::new());
+        for (reason, message, target, updated) in [
+            ("Deploying", "v2 is made", 1, 2),
+            ("Deploying", "v2 rolls out: web: the change is not observed yet", 2, 0),
+            ("Deploying", "v2 rolls out: web: 1 of 3 pods are old", 2, 1),
+            ("Deploying", "v2 rolls out: web: nothing listens on 8080", 2, 0),
+            ("Deploying", "v2 rolls out: web: 1 of 2 pods are available", 2, 1),
+            ("Deploying", "v2 rolls out: web: nothing listens on 8080", 2, 2),
+            ("Returning", "v2 failed, v1 returns: web: 1 of 3 pods are old", 1, 1),
+        ] {
+            let web = json!({"desired": 2, "ready": 2, "updated": updated});
+            let rest = json!({"latestRelease": 2, "targetRelease": target, "processes": {"web": web}});
+            let status = status("Deploying", reason, message, rest);
+            lines.extend([progress.building(&status), progress.releasing(&status), progress.rolling(&status)].concat());
+        }
+        let want = [
+            "==> Starting v2",
+            "    web: 1 of 2 new instances ready",
+            "    web: nothing listens on 8080",
+            "    web: 2 of 2 new instances ready",
+            "==> Going back to v1",
+        ];
+        assert_eq!(lines, want);
+    }
+}

@@ -22,14 +22,14 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
     ]
 }
 
-struct Developer {
-    project: Project,
+pub(crate) struct Developer {
+    pub(crate) project: Project,
     kubeconfig: PathBuf,
 }
 
 impl Developer {
     /// Of a new project, with the two bindings of `docs/apps/install.md`.
-    async fn of(cluster: &Cluster, name: &str) -> Result<Self> {
+    pub(crate) async fn of(cluster: &Cluster, name: &str) -> Result<Self> {
         let project = Project::create(cluster, name).await?;
         let (platform, group) = (project.platform, "rbac.authorization.k8s.io");
         let manifest = std::fs::read_to_string("manifests/apps-registry/rbac.yaml")?;
@@ -55,13 +55,17 @@ impl Developer {
     }
 
     /// Runs `bko-install app WORDS`, and returns its output.
-    async fn app(&self, words: &str) -> Result<String> {
+    pub(crate) async fn app(&self, words: &str) -> Result<String> {
+        process::output(self.command(words)?).await
+    }
+
+    pub(crate) fn command(&self, words: &str) -> Result<Command> {
         let mut command = Command::new(executable()?);
         command.env("KUBECONFIG", &self.kubeconfig).arg("app").args(words.split(' '));
         if !words.contains("--app") {
             command.args(["--app", &self.project.name]);
         }
-        process::output(command).await
+        Ok(command)
     }
 }
 

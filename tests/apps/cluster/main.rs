@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]
 
 mod builds;
+mod commands;
 mod crashes;
 mod developer;
 mod fixture;
@@ -24,6 +25,7 @@ fn main() -> ExitCode {
         releases::tests(),
         refusals::tests(),
         developer::tests(),
+        commands::tests(),
         processes::tests(),
         kinds::tests(),
         routing::tests(),

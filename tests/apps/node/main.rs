@@ -10,6 +10,7 @@ mod other;
 mod policies;
 mod registry;
 mod running;
+mod terminal;
 mod times;
 mod world;
 
@@ -52,6 +53,7 @@ async fn story(world: &World) -> Result<()> {
     let (hello, other) = tokio::join!(hello::changes_under_load(world, pulling), other::story(world, &pulled));
     hello.and(other)?;
     world.stage("network policies", policies::keep_projects_apart(world, enforcer)).await?;
+    world.stage("run, shell and open", terminal::story(world)).await?;
     let (hello, check) = tokio::join!(
         world.stage("destroy and create", hello::data_outlives_the_app(world)),
         world.stage("cluster check", registry::the_node_pulls(world)),

@@ -54,6 +54,18 @@ values:
     format: label
     default: standard
     description: Size of a process that names none
+  apps.defaultCpuPercent:
+    type: int
+    min: 1
+    max: 100
+    default: 10
+    description: How much of that size's CPU such a process reserves, in percent
+  apps.watchSeconds:
+    type: int
+    min: 0
+    max: 300
+    default: 7
+    description: Seconds for which a new instance must stay ready before an old one goes, for apps without rollout.watch
   apps.globals:
     type: map
     items: string

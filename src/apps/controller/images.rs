@@ -1,4 +1,4 @@
-//! What a registry says of an image. IO: reads its manifests and its configuration.
+//! What a registry says of an image. IO: reads its manifests, its configuration, and layers for a named user.
 
 use std::time::Duration;
 
@@ -6,10 +6,14 @@ use bko_apps_core::api::Image;
 use bko_apps_core::image;
 use bko_apps_core::reconcile::Unavailable;
 use bko_registry::{Class, Client, Credentials, Error, Reference};
-use serde_json::Value;
+use serde_json::{Value, json};
+
+use crate::layers;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const LARGEST_CONFIG: u64 = 4 << 20;
+/// What a status and each process of a release get of it.
+const LARGEST_SETTINGS: usize = 16 << 10;
 /// An index names any number of platforms, and they go into a status.
 const MOST_ARCHITECTURES: usize = 32;
 
@@ -50,7 +54,17 @@ async fn read(client: &Client, reference: &Reference, nodes: &[String]) -> Resul
     if architectures.is_empty() {
         architectures.push(architecture(&config).ok_or_else(|| unusable("is no image for Linux"))?);
     }
-    Ok(image::describe(repository.at(&named.descriptor.digest).to_string(), &config, architectures))
+    let mut image = image::describe(repository.at(&named.descriptor.digest).to_string(), &config, architectures);
+    if json!(image.config).to_string().len() > LARGEST_SETTINGS {
+        return Err(unusable("has an ENTRYPOINT, CMD and HEALTHCHECK of more than 16 KiB: move them into a script"));
+    }
+    while let Some((_, file)) = image::user::unknown(&image) {
+        let text = layers::file(client, repository, &manifest.layers, file).await?;
+        if !image::user::resolve(&mut image, &config, &text) {
+            break;
+        }
+    }
+    Ok(image)
 }
 
 /// That of a platform or a configuration, if it is for Linux.
@@ -59,7 +73,7 @@ fn architecture(platform: &Value) -> Option<String> {
     platform["architecture"].as_str().filter(is_name).filter(|_| platform["os"] == "linux").map(str::to_owned)
 }
 
-fn classify(error: Error) -> Unavailable {
+pub(crate) fn classify(error: Error) -> Unavailable {
     if error.class() == Class::Passing && !matches!(error.status(), Some(401 | 403)) {
         Unavailable::Away(error.to_string())
     } else {

@@ -8,6 +8,7 @@
 //! | `caches`, `projects`, `context` | what is watched and remembered, and what queues an App |
 //! | `pass`, `requests` | observe, plan, write |
 //! | `images`, `git`, `refs` | the answers of registries and Git servers |
+//! | `layers`, `root` | files in an image; whether a project may have root |
 //! | `metrics` | counters |
 
 mod args;
@@ -16,11 +17,13 @@ mod context;
 mod files;
 mod git;
 mod images;
+mod layers;
 mod metrics;
 mod pass;
 mod projects;
 mod refs;
 mod requests;
+mod root;
 mod server;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

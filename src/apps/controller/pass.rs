@@ -195,6 +195,7 @@ impl Pass<'_> {
                 let poll = Duration::from_secs(self.loaded.settings.config.git_poll_seconds);
                 answers.head = Some(context.projects.head(self.key, &question, poll, ask).await);
             }
+            Question::Root => answers.root = Some(crate::root::offer(client, &self.key.namespace).await?),
             Question::Turn => answers.turn = Some(context.admitted().contains(&self.key.namespace)),
             Question::Hosts(hosts) => answers.taken_hosts = Some(context.caches.taken(&self.app.metadata, hosts)),
         }

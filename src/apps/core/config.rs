@@ -54,6 +54,10 @@ pub struct Config {
     pub sizes: BTreeMap<String, Size>,
     /// The size of a process that names none.
     pub default_size: String,
+    /// How much of its CPU a process reserves that names no size, in percent.
+    pub default_cpu_percent: u32,
+    /// The default of `rollout.watch`.
+    pub watch_seconds: i32,
     /// Variables of every app.
     pub globals: BTreeMap<String, String>,
     /// The ResourceQuota that `app create` gives a project; empty for none.
@@ -162,6 +166,8 @@ impl Default for Config {
             keep: 50,
             sizes: sizes.into_iter().chain(reference_sizes()).collect(),
             default_size: "standard".into(),
+            default_cpu_percent: 10,
+            watch_seconds: 7,
             globals: BTreeMap::new(),
             quota: BTreeMap::new(),
             network_policy: true,
@@ -185,6 +191,12 @@ impl std::str::FromStr for Config {
         }
         if !(1..=86_400).contains(&config.git_poll_seconds) {
             return Err("gitPollSeconds: want 1 to 86400".into());
+        }
+        if !(1..=100).contains(&config.default_cpu_percent) {
+            return Err("defaultCpuPercent: want 1 to 100".into());
+        }
+        if !(0..=300).contains(&config.watch_seconds) {
+            return Err("watchSeconds: want 0 to 300".into());
         }
         for name in config.globals.keys() {
             crate::validate::variable(name).map_err(|fault| format!("globals: {fault}"))?;

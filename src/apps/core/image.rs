@@ -1,26 +1,44 @@
 //! An image's process types, and whether it can run. Pure.
 
+mod settings;
+pub mod user;
+
 use std::collections::BTreeMap;
 
 use bko_core::printable;
 use serde_json::Value;
 
 use crate::api::Image;
+use crate::command;
 use crate::validate::{self, Problem};
 
 /// The label in which an image names its process types: a JSON object of shell commands.
 pub const PROCESSES: &str = "io.shpyrd.processes";
 const BUILDPACKS: &str = "io.buildpacks.build.metadata";
+/// The key in that label with the default type.
+const DEFAULT: &str = "buildpack-default-process-type";
 /// An App has no more either.
 const MOST_PROCESSES: usize = 32;
 
-/// Reads an image's configuration. Its process types are those of its labels.
+/// Reads an image's configuration. Its process types are those of its labels. Names in its `USER` are left to
+/// [`user::resolve`].
 pub fn describe(reference: String, config: &Value, architectures: Vec<String>) -> Image {
     let label = |name: &str| serde_json::from_str::<Value>(config["config"]["Labels"][name].as_str()?).ok();
-    let mut processes = BTreeMap::new();
-    for process in label(BUILDPACKS).unwrap_or_default()["processes"].as_array().into_iter().flatten() {
-        processes.extend(process["type"].as_str().map(|name| (name.to_owned(), vec![format!("/cnb/process/{name}")])));
+    let (mut processes, mut read) = (BTreeMap::new(), settings::read(&config["config"]));
+    let packs = label(BUILDPACKS);
+    for process in packs.iter().filter_map(|packs| packs["processes"].as_array()).flatten().take(MOST_PROCESSES) {
+        let Some(own) = process["type"].as_str().filter(|name| name.len() <= 64) else { continue };
+        let (name, command) = (own.to_lowercase().replace(['_', '.'], "-"), vec![format!("/cnb/process/{own}")]);
+        if !process["buildpackID"].as_str().is_some_and(|id| id.ends_with("/procfile")) {
+            read.offered.push(name.clone());
+            let is_marked = process["default"] == true || packs.as_ref().is_some_and(|packs| packs[DEFAULT] == own);
+            if is_marked || (read.default_process.is_none() && read.entrypoint == command) {
+                read.default_process = Some(own.to_owned());
+            }
+        }
+        processes.insert(name, command);
     }
+    read.buildpacks = !processes.is_empty() || (packs.is_some() && read.entrypoint == [command::LAUNCHER]);
     if processes.is_empty() {
         for (name, command) in label(PROCESSES).unwrap_or_default().as_object().into_iter().flatten() {
             processes.extend(command.as_str().map(|command| (name.clone(), shell(command))));
@@ -28,7 +46,8 @@ pub fn describe(reference: String, config: &Value, architectures: Vec<String>) -
     }
     let usable = processes.into_iter().filter(|(name, _)| validate::process_type(name).is_ok());
     let user = printable::line(config["config"]["User"].as_str().unwrap_or_default(), 64);
-    Image { reference, user, architectures, processes: usable.take(MOST_PROCESSES).collect() }
+    (read.uid, read.gid) = user::numbers(&user);
+    Image { reference, user, architectures, processes: usable.take(MOST_PROCESSES).collect(), config: Some(read) }
 }
 
 /// Gives an image that names no process types those of a Procfile.
@@ -36,6 +55,9 @@ pub fn with_procfile(mut image: Image, procfile: &BTreeMap<String, String>) -> I
     if image.processes.is_empty() {
         let usable = procfile.iter().filter(|(name, _)| validate::process_type(name).is_ok());
         image.processes = usable.map(|(name, line)| (name.clone(), shell(line))).collect();
+    }
+    if let Some(config) = &mut image.config {
+        config.offered.retain(|name| !procfile.contains_key(name));
     }
     image
 }
@@ -45,17 +67,16 @@ fn shell(line: &str) -> Vec<String> {
     vec!["/bin/sh".into(), "-c".into(), line.replace("$$", "$$$$").replace("$(", "$$(")]
 }
 
-/// Checks that an image can run on nodes of these architectures, in a namespace that is `restricted`.
+/// Checks that an image can run on nodes of these architectures. Whether it may have root is decided for each release.
 ///
 /// # Errors
-/// `RootImage` or `WrongArchitecture`, with the fix.
+/// `UnknownUser` or `WrongArchitecture`, with the fix.
 pub fn check(image: &Image, nodes: &[String]) -> Result<(), Problem> {
-    if !bko_workload::pod::is_non_root(&image.user) {
-        let what = match image.user.split(':').next().unwrap_or_default() {
-            "" | "0" | "root" => "runs as root".to_owned(),
-            name => format!("names its user \"{name}\", and Kubernetes believes only a number"),
-        };
-        return Err(Problem::new("RootImage", format!("the image {what}: end its Dockerfile with `USER 1000`")));
+    if let Some((name, file)) = user::unknown(image) {
+        let message = format!(
+            "the image's USER names \"{name}\", which is not in its {file}: add it in the Dockerfile, or name a number"
+        );
+        return Err(Problem::new("UnknownUser", message));
     }
     if !nodes.is_empty() && !nodes.iter().any(|node| image.architectures.contains(node)) {
         let (has, want) = (image.architectures.join(", "), nodes.join(", "));
@@ -85,12 +106,13 @@ mod tests {
     }
 
     #[test]
-    fn root_and_foreign_images_cannot_run() {
+    fn foreign_images_and_unknown_users_cannot_run() {
         let reason = |user: &str, node: &str| {
-            check(&Image { user: user.into(), ..image(json!(null)) }, &[node.into()]).err().map(|found| found.reason)
+            let image = describe("i".into(), &json!({"config": {"User": user}}), vec!["amd64".into()]);
+            check(&image, &[node.into()]).err().map(|found| found.reason)
         };
-        assert_eq!(reason("1000:0", "amd64"), None);
-        assert_eq!([reason("", "amd64"), reason("app", "amd64")], [Some("RootImage"); 2]);
+        assert_eq!(["1000:0", "", "root:root"].map(|user| reason(user, "amd64")), [None; 3]);
+        assert_eq!([reason("1000:staff", "amd64"), reason("app", "amd64")], [Some("UnknownUser"); 2]);
         assert_eq!(reason("1000", "arm64"), Some("WrongArchitecture"));
     }
 }

@@ -8,6 +8,7 @@
 //! | [`project`] | names, credentials and rights of a project |
 //! | [`job`] | what the controller and a build's Job tell each other |
 //! | [`image`], [`validate`] | an image's process types; what is wrong with a spec |
+//! | `command`, [`root`] | how a line is started; as whom an image runs |
 //! | [`render`] | a Release or a Build → Kubernetes objects |
 //! | [`queue`] | which builds may run |
 //! | [`reconcile`] | what was observed → the next writes |
@@ -17,6 +18,7 @@ extern crate self as kube;
 use kube_core as core;
 
 pub mod api;
+mod command;
 pub mod config;
 pub mod image;
 pub mod job;
@@ -25,4 +27,5 @@ pub mod quantity;
 pub mod queue;
 pub mod reconcile;
 pub mod render;
+pub mod root;
 pub mod validate;

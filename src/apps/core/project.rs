@@ -6,6 +6,7 @@ use sha2::{Digest as _, Sha256};
 
 use crate::api::{App, GROUP, MANAGER, label};
 use crate::config::{Config, NAMESPACE, REGISTRY};
+use crate::root;
 
 /// The longest name of an app, so that the names of its CronJobs fit.
 pub const LONGEST_NAME: usize = 30;
@@ -182,6 +183,7 @@ pub const CLUSTER: &[Rule] = &[
     ("", "resourcequotas", WATCH),
     ("", "limitranges", WATCH),
     ("", "nodes", WATCH),
+    ("", "namespaces", &["get"]),
     ("policy", "poddisruptionbudgets", WATCH),
     ("autoscaling", "horizontalpodautoscalers", WATCH),
     ("networking.k8s.io", "networkpolicies", WATCH),
@@ -226,8 +228,8 @@ pub fn objects(app: &str, config: &Config) -> Vec<Value> {
     let metadata = |name: &str| json!({"name": name, "namespace": namespace, "labels": {label::APP: app}});
     let labels = json!({
         label::APP: app,
-        "pod-security.kubernetes.io/enforce": "restricted",
-        "pod-security.kubernetes.io/warn": "restricted",
+        root::ENFORCE: "restricted",
+        root::WARN: "restricted",
     });
     let mut objects = vec![
         json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace, "labels": labels}}),

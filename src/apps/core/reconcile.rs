@@ -6,6 +6,7 @@
 mod builds;
 mod desired;
 mod environment;
+mod identity;
 mod images;
 mod pass;
 mod quota;
@@ -117,6 +118,8 @@ pub enum Question {
     Turn,
     /// Which of these hosts belong to other projects.
     Hosts(Vec<String>),
+    /// What the cluster offers to an image of the project that needs root.
+    Root,
 }
 
 /// The answers.
@@ -134,6 +137,8 @@ pub struct Answers {
     pub turn: Option<bool>,
     /// To [`Question::Hosts`]: the hosts that are taken.
     pub taken_hosts: Option<Vec<String>>,
+    /// To [`Question::Root`].
+    pub root: Option<crate::root::Offer>,
 }
 
 /// Why a registry or a Git server gave no answer. The text holds nothing secret.

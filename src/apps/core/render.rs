@@ -3,6 +3,7 @@
 //! The pods of a process are a function of its Release alone, so that returning to a release finds the same template.
 
 mod build;
+mod identity;
 mod network;
 mod process;
 
@@ -15,7 +16,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use kube_core::Resource;
 pub(crate) use network::{policies, route, service, usual_resolvers};
 pub use process::one_off;
-pub(crate) use process::{autoscaler, budget, cron_job, deployment, release_job};
+pub(crate) use process::{Pace, autoscaler, budget, cron_job, deployment, release_job};
 
 use crate::api::{MANAGER, Resources, label};
 use crate::quantity;

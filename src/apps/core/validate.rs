@@ -1,10 +1,14 @@
 //! What is wrong with an App's spec, and its process types with every default resolved. Pure.
 
+mod defaults;
 mod processes;
+mod types;
 
 use bko_core::{dns, printable};
 pub(crate) use processes::sized;
-pub use processes::{RELEASE, WEB, resolve};
+pub use processes::{RELEASE, WEB};
+pub use types::resolve;
+pub(crate) use types::{Past, is_run_by_hand};
 
 use crate::api::{Access, AppSpec, Source, Strategy};
 use crate::config::{Config, RoutingMode};
@@ -30,6 +34,9 @@ impl Problem {
 fn invalid<T>(message: impl Into<String>) -> Result<T, Problem> {
     Err(Problem::new("InvalidSpec", message))
 }
+
+/// The default of `rollout.deadline`.
+pub(crate) const DEADLINE_SECONDS: i32 = 600;
 
 /// Variables that the platform sets for each process.
 const RESERVED: [&str; 6] = ["PORT", "REVISION", "SHPYRD_PROJECT", "SHPYRD_PROCESS", "SHPYRD_RELEASE", "SHPYRD_ISSUER"];
@@ -101,6 +108,10 @@ pub fn spec(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
     spec.source.iter().try_for_each(source)?;
     build(spec)?;
     reach(spec, config)?;
+    let deadline = quantity::seconds(spec.rollout.deadline.as_ref(), DEADLINE_SECONDS);
+    if quantity::seconds(spec.rollout.watch.as_ref(), 0) >= deadline.max(1) {
+        return invalid(format!("rollout.watch: want less than rollout.deadline, which is {deadline}s"));
+    }
     spec.processes.iter().try_for_each(|(name, process)| processes::check(name, process, config))
 }
 
@@ -188,6 +199,7 @@ mod tests {
         for (raw, want) in [
             (json!({"env": [{"name": "1A"}]}), "InvalidVariable: env: \"1A\""),
             (json!({"env": [{"name": "PORT"}]}), "InvalidVariable: env: PORT is set"),
+            (json!({"rollout": {"watch": "10m"}}), "InvalidSpec: rollout.watch: want less"),
             (json!({"access": "authenticated"}), "Unsupported: access"),
             (json!({"source": {"subPath": "a/../.."}}), "InvalidSpec: source.subPath"),
             (json!({"processes": {"web": {"size": "smal"}}}), "UnknownSize: processes.web.size: there is no size"),

@@ -69,6 +69,7 @@ impl Platform {
             http_registries: vec![public.host()],
             max_builds: 1,
             git_poll_seconds: 1,
+            watch_seconds: 0,
             ..Config::default()
         };
         let platform = Self { client: cluster.client(), config, public, own, child: Mutex::default() };

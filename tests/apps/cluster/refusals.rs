@@ -48,7 +48,7 @@ async fn a_bad_image_makes_no_release(cluster: Arc<Cluster>) -> Result<()> {
     let project = Project::create(&cluster, "image").await?;
     let registry = &project.platform.public;
     let repository = format!("{}/image", registry.prefix());
-    push(registry, &repository, "root", "amd64", "").await?;
+    push(registry, &repository, "root", "amd64", "root").await?;
     push(registry, &repository, "arm", "arm64", "1000").await?;
     for (image, reason, parts) in [
         (format!("{repository}:root"), "RootImage", &["USER"][..]),

@@ -21,6 +21,12 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
 async fn a_quota_in_mid_rollout_returns_every_process(cluster: Arc<Cluster>) -> Result<()> {
     let processes = json!({"web": {"replicas": 2}, "worker": {"command": ["/work"]}});
     let project = Project::running(&cluster, "quota", processes).await?;
+    // Where not all fit twice, they start one by one.
+    let surge = "/spec/strategy/rollingUpdate/maxSurge";
+    project.until("Deployment", "quota-web", surge, json!("100%")).await?;
+    project.put("ResourceQuota", "late", json!({"spec": {"hard": {"count/pods": "5"}}})).await?;
+    project.until("ResourceQuota", "late", "/status/used/count~1pods", json!("3")).await?;
+    project.until("Deployment", "quota-web", surge, json!(1)).await?;
     project.kubelet.switch_off();
     project.deploy(json!({"image": project.image("2").await?})).await?;
     for process in ["web", "worker"] {

@@ -194,6 +194,7 @@ impl World {
             }
             Question::Head { .. } => unreachable!("no story has a Git source"),
             Question::Hosts(_) => answers.taken_hosts = Some(Vec::new()),
+            Question::Root => answers.root = Some(Default::default()),
             Question::Turn => {
                 let builds: Vec<&Build> = self.projects.iter().flat_map(|project| project.store.all("Build")).collect();
                 let admitted = (self.code.admitted)(builds, self.settings.config.max_builds);

@@ -199,6 +199,10 @@ pub struct Rollout {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(pattern(DURATION))]
     pub deadline: Option<String>,
+    /// How long a new instance must stay ready before an old one goes. Default: the installation's, which is `7s`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(pattern(DURATION))]
+    pub watch: Option<String>,
 }
 
 /// What a failed rollout does.

@@ -7,7 +7,7 @@ use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{BuildSettings, Source, Strategy, is_default};
+use super::{BuildSettings, ImageConfig, Source, Strategy, is_default};
 
 /// One source, built once. The controller makes it, and it cannot change.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -162,4 +162,7 @@ pub struct Image {
     /// Process types and their commands. An empty command is the image's own.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub processes: BTreeMap<String, Vec<String>>,
+    /// What else it says about running it. Without this, its commands run as they stand.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub config: Option<ImageConfig>,
 }

@@ -18,11 +18,11 @@ pub struct Process {
     /// Its arguments.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub args: Vec<String>,
-    /// The port that it listens on, given as `PORT`. Default for `web`: 8080.
+    /// The port that it listens on, given as `PORT`. Default for `web`: the image's, or 8080.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 65535))]
     pub port: Option<i32>,
-    /// Its instances. Default: 1.
+    /// Its instances. Default: 1, and 0 for a type such as `console`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0, max = 1000))]
     pub replicas: Option<i32>,
@@ -35,7 +35,7 @@ pub struct Process {
     /// Replaces `size`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
-    /// Default: TCP, for a process with a port.
+    /// Default: for `web` the image's `HEALTHCHECK`; else TCP, for a process with a port.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub health_check: Option<HealthCheck>,
     /// Volumes that it mounts.
@@ -101,7 +101,7 @@ pub struct HealthCheck {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(pattern(DURATION))]
     pub timeout: Option<String>,
-    /// How long it may take to start. Default: `30s`.
+    /// How long it may take to start. Default: `rollout.deadline`, or what the image's `HEALTHCHECK` allows.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(pattern(DURATION))]
     pub grace_period: Option<String>,

@@ -7,7 +7,7 @@ use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Image, Process, is_default};
+use super::{Image, Process, Rollout, RunAs, is_default};
 
 /// What runs. The controller makes it, and it cannot change.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -35,7 +35,7 @@ pub struct ReleaseSpec {
     /// The revision of its source.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<String>,
-    /// All process types, with commands, ports and resources resolved. No replicas.
+    /// All process types, with commands, ports and resources resolved. `replicas` is only a default.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub processes: BTreeMap<String, Process>,
     /// The Secret with its environment.
@@ -56,6 +56,15 @@ pub struct ReleaseSpec {
     /// What it changes: the subject of a commit, or the names of config vars.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
+    /// As whom it runs. Default: the image's numeric user.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub run_as: Option<RunAs>,
+    /// The App's limits of a rollout, with `deadline` and `watch` resolved. Without it, instances start one by one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<Rollout>,
+    /// Whether the image decides what the App leaves open, such as the port. A live release without it hands that on.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub image_defaults: bool,
     /// What the App said when it was made.
     pub basis: Basis,
 }

@@ -12,10 +12,14 @@ use serde_json::json;
 use super::environment::{self, Environment, Variables};
 use super::images::{self, Answer, Origin};
 use super::pass::{Pass, State, Step, hash};
-use super::{Write, quota, rollback, sizes, volumes};
-use crate::api::{AppPhase, Basis, Image, Process, Reason, Release, ReleaseSpec, annotation, label};
-use crate::validate::{self, Problem};
-use crate::{project, render};
+use super::{Write, identity, quota, rollback, sizes, volumes};
+use crate::api::{AppPhase, Basis, Image, Process, Reason, Release, ReleaseSpec, Rollout, RunAs, annotation, label};
+use crate::quantity::seconds;
+use crate::validate::{self, Past, Problem};
+use crate::{project, render, root};
+
+/// Between two looks at a namespace, which nothing watches, while an image waits for consent.
+const CONSENT_SECONDS: u64 = 60;
 
 /// Returns what keeps the App from being the latest release, if anything does.
 pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
@@ -36,14 +40,29 @@ pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
             basis.image = image;
             Some(*origin)
         }
-        Answer::Failed(image, state) => {
-            let made = in_spite_of_failure(pass, Basis { image, ..basis });
-            return Ok(Some(made.map_or_else(State::from, |spec| spec.map_or(state, |spec| create(pass, spec)))));
-        }
+        Answer::Failed(image, state) => return without_image(pass, Basis { image, ..basis }, state).map(Some),
     };
-    Ok(match next(pass, basis, origin, &wanted) {
-        Ok(spec) => spec.map(|spec| create(pass, spec)),
-        Err(problem) => Some(problem.into()),
+    let spec = match next(pass, basis.clone(), origin, &wanted) {
+        Ok(Some(spec)) => spec,
+        other => return Ok(other.err().map(State::from)),
+    };
+    Ok(Some(match identity::decide(pass, spec)? {
+        Ok(spec) => create(pass, spec),
+        Err(problem) => {
+            // The request stays open, so that consent alone lets it go on.
+            pass.again(CONSENT_SECONDS);
+            let image = pass.releases.last().map(|old| old.spec.basis.image.clone()).unwrap_or_default();
+            without_image(pass, Basis { image, ..basis }, problem.into())?
+        }
+    }))
+}
+
+/// `state` tells why the image that is asked for cannot run.
+fn without_image(pass: &mut Pass<'_>, basis: Basis, state: State) -> Step<State> {
+    Ok(match in_spite_of_failure(pass, basis) {
+        Ok(Some(spec)) => identity::decide(pass, spec)?.map_or_else(State::from, |spec| create(pass, spec)),
+        Ok(None) => state,
+        Err(problem) => problem.into(),
     })
 }
 
@@ -88,14 +107,17 @@ fn next(
 ) -> Result<Option<ReleaseSpec>, Problem> {
     let old = pass.releases.last().map(|release| release.spec.clone()).unwrap_or_default();
     let is_deploy = basis.image != old.basis.image;
-    let resolve = |image| validate::resolve(&settings(pass, image), image, pass.config);
+    let past = past(pass);
+    let resolve = |image| past.resolve(&settings(pass, image, past), image, pass.config);
     // An image that the App asks for is always held against its processes, so that `scale` with a typo is told.
     let resolved = origin.as_ref().map(|origin| resolve(&origin.image)).transpose()?;
     let is_resize = basis.image == images::rolled_back(pass) || sizes::are_requested(&basis, &old.basis);
-    let mut new = ReleaseSpec { basis, rollback_to: None, ..old.clone() };
+    let mut new = ReleaseSpec { basis, rollback_to: None, image_defaults: past.image_defaults, ..old.clone() };
     match origin {
         Some(Origin { image, build, revision, pull_secret }) if is_deploy || image != old.image => {
-            new = ReleaseSpec { image, build, revision, pull_secret, processes: resolved.unwrap_or_default(), ..new };
+            let run_as = root::is_needed(&image, build.is_some(), pass.app.spec.build.root).then(RunAs::default);
+            let processes = resolved.unwrap_or_default();
+            new = ReleaseSpec { image, build, revision, pull_secret, processes, run_as, ..new };
         }
         _ if new.basis.processes == old.basis.processes => {}
         _ if is_resize && sizes::differ_alone(&new.basis, &old.basis) => new.processes = sizes::resized(pass, &old)?,
@@ -125,14 +147,36 @@ fn next(
     Ok(Some(new))
 }
 
+/// An app that runs keeps its defaults. One whose releases have all failed has nothing to keep.
+fn past(pass: &Pass<'_>) -> Past {
+    let coming = pass.releases.last().copied().filter(|release| release.phase().is_under_way());
+    let running = pass.release(pass.status.live_release).or(coming).map(|release| &release.spec);
+    let has_own_web = |spec: &ReleaseSpec| {
+        let is_own = |web: &Process| spec.image.config.is_some() || web.command.is_empty();
+        spec.processes.get(validate::WEB).is_some_and(is_own) && !spec.image.processes.contains_key(validate::WEB)
+    };
+    Past {
+        image_defaults: running.is_none_or(|spec| spec.image_defaults),
+        has_own_web: running.is_some_and(has_own_web),
+    }
+}
+
+/// The App's limits, as a release keeps them. The default watch leaves a short deadline time for the start.
+fn rollout(pass: &Pass<'_>) -> Rollout {
+    let given = &pass.app.spec.rollout;
+    let deadline = seconds(given.deadline.as_ref(), validate::DEADLINE_SECONDS).min(999_999);
+    let watch = seconds(given.watch.as_ref(), pass.config.watch_seconds.min(deadline / 2)).min(deadline);
+    Rollout { deadline: Some(format!("{deadline}s")), watch: Some(format!("{watch}s")), ..Rollout::default() }
+}
+
 /// The App's settings, without what `scale` and `resize` have left of a type that ran once and is gone.
-fn settings(pass: &Pass<'_>, image: &Image) -> BTreeMap<String, Process> {
+fn settings(pass: &Pass<'_>, image: &Image, past: Past) -> BTreeMap<String, Process> {
     let mut settings = pass.app.spec.processes.clone();
     settings.retain(|name, process| {
         let is_bare = Process { replicas: None, size: None, ..process.clone() } == Process::default();
         let has_run = pass.releases.iter().any(|release| release.spec.processes.contains_key(name));
         image.processes.contains_key(name)
-            || (name == validate::WEB && image.processes.is_empty())
+            || (name == validate::WEB && (image.processes.is_empty() || past.implied_web(image).is_some()))
             || !(is_bare && has_run)
     });
     settings
@@ -149,6 +193,7 @@ pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
         env_secret: project::env_secret(pass.name, number),
         actor: said(annotation::ACTOR),
         note: said(annotation::RELEASE_NOTE),
+        rollout: Some(rollout(pass)),
         subject: said(annotation::SUBJECT),
         ..spec
     };

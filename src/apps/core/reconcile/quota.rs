@@ -52,6 +52,14 @@ pub(super) fn check_release(pass: &Pass<'_>, processes: &BTreeMap<String, Proces
     Ok(())
 }
 
+/// Whether all instances of these processes fit beside those that they replace. What is used just now does not count,
+/// so that the answer holds for the whole rollout.
+pub(super) fn fits_twice(pass: &Pass<'_>, processes: &BTreeMap<String, Process>) -> bool {
+    let live = pass.release(pass.status.live_release).map_or(processes, |live| &live.spec.processes);
+    let need = |resource| lasting(pass, processes, resource) + lasting(pass, live, resource);
+    limits(pass).into_iter().all(|(_, resource, hard, _)| need(resource) <= hard)
+}
+
 fn one(process: &Process, resource: &str) -> i128 {
     process.resources.as_ref().and_then(|all| all.amount(resource)).unwrap_or(0)
 }

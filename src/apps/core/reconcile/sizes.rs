@@ -60,7 +60,7 @@ pub(super) fn resized(pass: &Pass<'_>, old: &ReleaseSpec) -> Result<BTreeMap<Str
         if has_changed(name) || (has_changed(REQUEST) && named.split(',').any(|one| one == name)) {
             let given = pass.app.spec.processes.get(name).cloned().unwrap_or_default();
             let asked = Process { size: given.size, resources: given.resources, ..process.clone() };
-            *process = validate::sized(name, asked, pass.config)?;
+            *process = validate::sized(name, asked, pass.config, old.image_defaults)?;
         }
     }
     Ok(all)

@@ -6,6 +6,7 @@ use super::pass::{POLL, Pass, Step, ask, hash};
 use super::{Question, Write, quota, volumes};
 use crate::api::{Autoscale, Exposure, Process, annotation, label};
 use crate::config::RoutingMode;
+use crate::render::Pace;
 use crate::validate::{self, Problem, RELEASE, WEB};
 use crate::{project, render};
 
@@ -15,7 +16,10 @@ fn autoscale<'a>(pass: &Pass<'a>, name: &str, process: &Process) -> Option<&'a A
 
 /// How many instances the App asks for; with autoscaling, at least.
 pub(super) fn replicas(pass: &Pass<'_>, name: &str, process: &Process) -> i32 {
-    let fixed = pass.app.spec.processes.get(name).and_then(|settings| settings.replicas).unwrap_or(1);
+    let settings = pass.app.spec.processes.get(name);
+    // A type that buildpacks only offer runs once the App names it.
+    let default = process.replicas.filter(|_| settings.is_none() || validate::is_run_by_hand(name));
+    let fixed = settings.and_then(|settings| settings.replicas).or(default).unwrap_or(1);
     let wanted = autoscale(pass, name, process).map_or(fixed, |scale| scale.min);
     if volumes::is_single(pass, process) { wanted.min(1) } else { wanted }
 }
@@ -57,7 +61,12 @@ pub(super) fn objects(pass: &mut Pass<'_>) -> Step<(Vec<Value>, Option<Problem>)
             _ => wanted,
         };
         objects.extend(process.port.map(|port| json!(render::service(metadata.clone(), pass.name, name, port))));
-        objects.push(json!(render::deployment(fenced, release, name, count, volumes::is_single(pass, process))));
+        let pace = match release.spec.rollout {
+            _ if volumes::is_single(pass, process) => Pace::Recreate,
+            Some(_) if quota::fits_twice(pass, &release.spec.processes) => Pace::Together,
+            _ => Pace::OneByOne,
+        };
+        objects.push(json!(render::deployment(fenced, release, name, count, pace)));
         objects.extend((count >= 2).then(|| json!(render::budget(metadata.clone(), pass.name, name))));
         objects.extend(scale.map(|scale| json!(render::autoscaler(metadata, scale))));
     }

@@ -16,15 +16,17 @@ use k8s_openapi::api::policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec}
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
-use super::{labelled, labels, owned_by, requirements, selector};
+use super::{identity, labelled, labels, owned_by, requirements, selector};
 use crate::api::{Autoscale, MANAGER, Process, Release, label};
-use crate::project;
 use crate::quantity::seconds;
 use crate::validate::{RELEASE, WEB};
+use crate::{command, project};
 
 /// From SIGTERM to SIGKILL.
 const GRACE_SECONDS: i64 = 30;
-/// Without a health check, an instance counts as well once it has run so long.
+/// The least time for a start, unless `gracePeriod` is set.
+const START_SECONDS: i32 = 30;
+/// Without a health check and a watch, an instance counts as well once it has run so long.
 const UNCHECKED_SECONDS: i32 = 5;
 /// The name of a process's port. Services use it, so that a new port loses no request during its rollout.
 pub(super) const PORT: &str = "http";
@@ -59,13 +61,14 @@ fn pod(release: &Release, name: &str, process: &Process) -> (ObjectMeta, PodSpec
     if let [only] = spec.image.architectures.as_slice() {
         pod.node_selector = Some(labels(&[("kubernetes.io/arch", only)]));
     }
-    mount(&mut pod, process, &spec.image.user);
+    mount(&mut pod, process, identity::volume_group(spec));
+    identity::apply(&mut pod, spec);
     let pairs =
         [(label::APP, &*spec.app), (label::PROCESS, name), (label::RELEASE, &number), (label::MANAGED_BY, MANAGER)];
     (ObjectMeta { labels: Some(labels(&pairs)), ..ObjectMeta::default() }, pod)
 }
 
-fn mount(pod: &mut PodSpec, process: &Process, user: &str) {
+fn mount(pod: &mut PodSpec, process: &Process, group: Option<i64>) {
     for mount in &process.volumes {
         let name = project::claim(&mount.name);
         let at = VolumeMount { name: name.clone(), mount_path: mount.path.clone(), ..VolumeMount::default() };
@@ -79,13 +82,13 @@ fn mount(pod: &mut PodSpec, process: &Process, user: &str) {
         }
         // A new disk belongs to root.
         let context = pod.security_context.get_or_insert_default();
-        context.fs_group = user.split(':').next().and_then(|uid| uid.parse().ok());
+        context.fs_group = group;
         context.fs_group_change_policy = Some("OnRootMismatch".into());
     }
 }
 
-/// Returns whether the container has a check.
-fn probe(container: &mut Container, process: &Process) -> bool {
+/// Returns whether the container has a check. `start` is the default of the seconds that it may take to start.
+fn probe(container: &mut Container, process: &Process, start: i32) -> bool {
     let (health, port) = (process.health_check.clone().unwrap_or_default(), IntOrString::String(PORT.into()));
     let mut probe = Probe { timeout_seconds: Some(seconds(health.timeout.as_ref(), 5).max(1)), ..Probe::default() };
     if health.path.is_some() {
@@ -97,7 +100,7 @@ fn probe(container: &mut Container, process: &Process) -> bool {
     } else {
         return false;
     }
-    let (interval, grace) = (seconds(health.interval.as_ref(), 10), seconds(health.grace_period.as_ref(), 30));
+    let (interval, grace) = (seconds(health.interval.as_ref(), 10), seconds(health.grace_period.as_ref(), start));
     let every = |period: i32, failures: i32| {
         Some(Probe { period_seconds: Some(period.max(1)), failure_threshold: Some(failures.max(1)), ..probe.clone() })
     };
@@ -107,13 +110,18 @@ fn probe(container: &mut Container, process: &Process) -> bool {
     true
 }
 
-pub(crate) fn deployment(
-    metadata: ObjectMeta,
-    release: &Release,
-    name: &str,
-    replicas: i32,
-    recreate: bool,
-) -> Deployment {
+/// How the instances of a process are replaced.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Pace {
+    /// The old ones end first.
+    Recreate,
+    OneByOne,
+    /// All new ones start at once, and each that is ready replaces an old one.
+    Together,
+}
+
+pub(crate) fn deployment(metadata: ObjectMeta, release: &Release, name: &str, replicas: i32, pace: Pace) -> Deployment {
+    let (limits, recreate) = (release.spec.rollout.clone().unwrap_or_default(), pace == Pace::Recreate);
     let process = release.spec.processes.get(name).cloned().unwrap_or_default();
     let (template, pod) = pod(release, name, &process);
     let selector = labels(&[(label::APP, &release.spec.app), (label::PROCESS, name)]);
@@ -129,8 +137,15 @@ pub(crate) fn deployment(
             container.lifecycle = (delay > 0).then(|| Lifecycle { pre_stop: Some(sleep), ..Lifecycle::default() });
             let port = |container_port| ContainerPort { name: Some(PORT.into()), container_port, ..Default::default() };
             container.ports = process.port.map(|number| vec![port(number)]);
-            spec.min_ready_seconds = (!probe(container, &process)).then_some(UNCHECKED_SECONDS);
+            let is_checked = probe(container, &process, seconds(limits.deadline.as_ref(), 0).max(START_SECONDS));
+            let watch = seconds(limits.watch.as_ref(), if is_checked { 0 } else { UNCHECKED_SECONDS });
+            spec.min_ready_seconds = (watch > 0).then_some(watch);
         }
+    }
+    if let Some(rolling) = spec.strategy.as_mut().and_then(|strategy| strategy.rolling_update.as_mut())
+        && pace == Pace::Together
+    {
+        rolling.max_surge = Some(IntOrString::String("100%".into()));
     }
     // The App has the deadline, and the Releases are the history.
     (spec.progress_deadline_seconds, spec.revision_history_limit) = (Some(i32::MAX), Some(2));
@@ -169,12 +184,17 @@ pub(crate) fn release_job(release: &Release) -> Job {
 }
 
 /// A pod that runs a command with a release's image and environment, for an hour at most. It has the size of `web`,
-/// or of the first process type, and no volume.
+/// or of the first process type, and no volume. One word with spaces is a line for a shell.
 pub fn one_off(release: &Release, command: Vec<String>) -> Pod {
     let processes = &release.spec.processes;
     let resources = processes.get(WEB).or(processes.values().next()).and_then(|process| process.resources.clone());
-    // The kubelet would replace `$(NAME)` and halve `$$`.
-    let command = command.iter().map(|word| word.replace('$', "$$")).collect();
+    let mut command = command::literal(&command);
+    if matches!(command.as_slice(), [line] if line.contains(char::is_whitespace)) {
+        command.splice(..0, [command::SHELL.into(), "-c".into()]);
+    }
+    if let Some(config) = release.spec.image.config.as_ref().filter(|_| release.spec.image_defaults) {
+        command = command::entered(config, command);
+    }
     let (template, spec) = pod(release, "run", &Process { command, resources, ..Process::default() });
     let metadata = ObjectMeta {
         name: None,
@@ -213,3 +233,6 @@ pub(crate) fn autoscaler(metadata: ObjectMeta, scale: &Autoscale) -> HorizontalP
     };
     HorizontalPodAutoscaler { metadata, spec, status: None }
 }
+
+#[cfg(test)]
+mod tests;

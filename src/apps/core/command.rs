@@ -1,0 +1,197 @@
+//! How a line is started, so that it goes through the image's `ENTRYPOINT` and gets SIGTERM.
+//!
+//! Commands are written for the kubelet, which replaces `$(NAME)` and halves `$$`.
+
+use crate::api::ImageConfig;
+
+pub(crate) const SHELL: &str = "/bin/sh";
+/// Gives a command the environment that buildpacks have prepared.
+pub(crate) const LAUNCHER: &str = "/cnb/lifecycle/launcher";
+
+/// Runs the line in `$1`. A shell hands no signal on, so this one sends SIGTERM to its whole group. The inner shell
+/// puts its own end off until its commands have ended, since the container's end would kill them.
+const SUPERVISOR: &str = "trap 'trap \"\" TERM; kill -TERM 0; wait $!; exit $?' TERM; \
+                          (trap 'wait; exit 143' TERM; eval \"set --; $1\") & wait $!";
+
+/// What only a shell can run.
+const BUILT_IN: &str = "! . : { [ [[ alias case cd command echo eval exec exit export false for if printf pwd read set \
+                        source test time trap true ulimit umask unset until wait while";
+
+/// Words that the kubelet hands on as they are.
+pub(crate) fn literal(words: &[String]) -> Vec<String> {
+    words.iter().map(|word| word.replace('$', "$$")).collect()
+}
+
+/// The line of `/bin/sh -c LINE`.
+pub(crate) fn line(command: &[String]) -> Option<&str> {
+    match command {
+        [shell, flag, line] if shell == SHELL && flag == "-c" => Some(line),
+        _ => None,
+    }
+}
+
+/// The same for an image's own command, if its `CMD` or `ENTRYPOINT` has the shell form.
+pub(crate) fn own_line(config: &ImageConfig) -> Option<String> {
+    line(&config.entrypoint).or(line(&config.cmd)).map(|line| line.replace("$$", "$$$$").replace("$(", "$$("))
+}
+
+/// A shell that becomes the line's one command, or that supervises its several.
+pub(crate) fn in_shell(line: &str) -> Vec<String> {
+    let (rest, shell) = (without_exec(line), |script: String| vec![SHELL.into(), "-c".into(), script]);
+    if is_program(rest) && !rest.contains([';', '&', '|', '(', ')', '`', '\n']) {
+        return shell(format!("exec {rest}"));
+    }
+    [shell(SUPERVISOR.into()), vec!["sh".into(), line.into()]].concat()
+}
+
+/// The words of a line that needs no shell, so that it runs in an image without one.
+pub(crate) fn without_shell(line: &str, has_port: bool) -> Option<Vec<String>> {
+    let mut rest = Some(without_exec(line)).filter(|rest| is_program(rest))?;
+    let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
+    while let Some(next) = rest.chars().next() {
+        let mut length = next.len_utf8();
+        match (quote, next) {
+            (None | Some('"'), '$') if has_port => {
+                length = port(rest)?;
+                word.get_or_insert_default().push_str("$(PORT)");
+            }
+            (_, '$' | '`' | '\\' | '\n') => return None,
+            (None, ' ' | '\t') => words.extend(word.take()),
+            (None, '"' | '\'') => (quote, word) = (Some(next), Some(word.unwrap_or_default())),
+            (Some(open), _) if open == next => quote = None,
+            (None, _) if !next.is_alphanumeric() && !"-_./:=,@%+".contains(next) => return None,
+            _ => word.get_or_insert_default().push(next),
+        }
+        rest = &rest[length..];
+    }
+    words.extend(word);
+    quote.is_none().then_some(words)
+}
+
+fn without_exec(line: &str) -> &str {
+    line.trim().strip_prefix("exec ").map_or(line.trim(), str::trim_start)
+}
+
+fn is_program(line: &str) -> bool {
+    let is_built_in = |first| BUILT_IN.split(' ').any(|word| word == first);
+    let first = line.split_whitespace().next();
+    first.is_some_and(|first| !first.contains(['=', '<', '>']) && !first.starts_with(['#', '-']) && !is_built_in(first))
+}
+
+/// The length of `$PORT`, `${PORT}` or `${PORT:-5000}` at the start of a text.
+fn port(text: &str) -> Option<usize> {
+    if let Some(rest) = text.strip_prefix("$PORT") {
+        return (!rest.starts_with(|next: char| next.is_ascii_alphanumeric() || next == '_')).then_some("$PORT".len());
+    }
+    let (inside, _) = text.strip_prefix("${PORT")?.split_once('}')?;
+    let default = inside.strip_prefix(":-").or(inside.strip_prefix('-'));
+    let is_plain = inside.is_empty() || default.is_some_and(|number| number.parse::<u16>().is_ok());
+    is_plain.then_some("${PORT}".len() + inside.len())
+}
+
+/// Lets the kubelet replace `$PORT` in a list of words. A script after `-c` is left to its shell.
+pub(crate) fn with_port(words: &[String]) -> Vec<String> {
+    let replaced = |(at, word): (usize, &String)| {
+        if at > 0 && words[at - 1].starts_with('-') && words[at - 1].ends_with('c') && word.contains(' ') {
+            return word.clone();
+        }
+        let (mut done, mut rest) = (String::new(), word.as_str());
+        while let Some(start) = rest.find('$') {
+            let (before, from) = rest.split_at(start);
+            let kept = if from.starts_with("$$") { "$$" } else { "$" };
+            let (text, length) = port(from).map_or((kept, kept.len()), |length| ("$(PORT)", length));
+            done.extend([before, text]);
+            rest = &from[length..];
+        }
+        done + rest
+    };
+    words.iter().enumerate().map(replaced).collect()
+}
+
+/// A command behind the image's `ENTRYPOINT`, as `docker run` starts it. An entrypoint in shell form would ignore it,
+/// and a command that begins with the entrypoint has it already.
+pub(crate) fn entered(config: &ImageConfig, command: Vec<String>) -> Vec<String> {
+    let mut entrypoint =
+        if config.buildpacks { vec![LAUNCHER.into(), "--".into()] } else { literal(&config.entrypoint) };
+    let is_shell_form = entrypoint.len() == 3 && entrypoint[1] == "-c" && entrypoint[0].ends_with("sh");
+    let repeated = line(&command).map(|line| without_exec(line).split(' ').map(str::to_owned).collect::<Vec<_>>());
+    if is_shell_form || repeated.as_ref().unwrap_or(&command).starts_with(&entrypoint) {
+        return command;
+    }
+    // A shell such as `bash -l -c` takes one script, and then its arguments.
+    if entrypoint[0].ends_with("sh") && entrypoint.last().is_some_and(|last| ["-c", "-lc"].contains(&last.as_str())) {
+        entrypoint.extend(["exec \"$@\"".into(), "sh".into()]);
+    }
+    [entrypoint, command].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{BufRead as _, BufReader};
+    use std::os::unix::process::CommandExt as _;
+    use std::process::{Command, Stdio};
+
+    use super::*;
+
+    fn words(text: &str) -> Vec<String> {
+        text.split_terminator('|').map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn a_simple_line_needs_no_shell() {
+        for (line, want) in [
+            ("exec  node server.js ", "node|server.js"),
+            ("gunicorn 'app:make()' -b \"[::]:$PORT\" ''", "gunicorn|app:make()|-b|[::]:$(PORT)||"),
+            ("rails s -p ${PORT:-3000} --pid=${PORT}.pid", "rails|s|-p|$(PORT)|--pid=$(PORT).pid"),
+        ] {
+            assert_eq!(without_shell(line, true), Some(words(want)), "{line}");
+        }
+        for line in ["a $PORTS", "a '$PORT'", "a *.jar", "a ~/b", "a 'b", "A=b c", "cd x", "a > b", "a # b", "a; b", ""]
+        {
+            assert_eq!(without_shell(line, true), None, "{line}");
+        }
+        assert_eq!(without_shell("a $PORT", false), None);
+        assert_eq!(in_shell("java $OPTS -jar *.jar"), words("/bin/sh|-c|exec java $OPTS -jar *.jar"));
+    }
+
+    #[test]
+    fn the_port_is_replaced_in_a_list() {
+        let given = words("httpd|-p|$PORT|:${PORT}|$$PORT|$PORTS|$(PORT)|$|-c|echo '$PORT'");
+        assert_eq!(with_port(&given), words("httpd|-p|$(PORT)|:$(PORT)|$$PORT|$PORTS|$(PORT)|$|-c|echo '$PORT'"));
+    }
+
+    #[test]
+    fn a_command_goes_through_the_entrypoint_once() {
+        for (entrypoint, command, want) in [
+            ("", "a|b", "a|b"),
+            ("/entry|$x", "a", "/entry|$$x|a"),
+            ("python", "python|app.py", "python|app.py"),
+            ("python", "/bin/sh|-c|exec python $A", "/bin/sh|-c|exec python $A"),
+            ("/bin/sh|-c|serve", "a", "a"),
+            ("bash|-l|-c", "a|b", "bash|-l|-c|exec \"$@\"|sh|a|b"),
+        ] {
+            let config = ImageConfig { entrypoint: words(entrypoint), ..ImageConfig::default() };
+            assert_eq!(entered(&config, words(command)), words(want));
+        }
+    }
+
+    #[test]
+    fn sigterm_reaches_the_commands_of_a_compound_line_and_they_end_first() {
+        assert!(!SUPERVISOR.contains("$$") && !SUPERVISOR.contains("$("), "the kubelet would change it");
+        let start = |line: &str| {
+            let command = in_shell(line);
+            Command::new(&command[0]).args(&command[1..]).process_group(0).stdout(Stdio::piped()).spawn().unwrap()
+        };
+        assert_eq!(start("true && exit $((7 + $#))").wait().unwrap().code(), Some(7));
+        let folder = std::env::temp_dir().join(format!("bko-drained-{}", std::process::id()));
+        let server =
+            format!("trap 'sleep 0.2; mkdir {}; exit' TERM; echo up; while :; do sleep 0.1; done", folder.display());
+        let mut child = start(&format!("cd / && sh -c \"{server}\"; echo next"));
+        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines().map(Result::unwrap);
+        assert_eq!(lines.next().unwrap(), "up");
+        Command::new(SHELL).args(["-c", &format!("kill -TERM {}", child.id())]).status().unwrap();
+        assert_eq!(child.wait().unwrap().code(), Some(143));
+        std::fs::remove_dir(folder).expect("the server has drained before the end");
+        assert_eq!(lines.next(), None);
+    }
+}

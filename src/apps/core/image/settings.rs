@@ -1,0 +1,78 @@
+//! `EXPOSE`, `ENTRYPOINT`, `CMD` and `HEALTHCHECK` in an image's configuration.
+
+use serde_json::Value;
+
+use crate::api::{HealthCheck, ImageConfig};
+use crate::command::{self, SHELL};
+
+/// An image can expose a range of thousands, and they go into a status.
+const MOST_PORTS: usize = 64;
+
+pub(super) fn read(config: &Value) -> ImageConfig {
+    let port = |text: &str| text.parse::<u16>().ok().filter(|port| *port > 0).map(i32::from);
+    let names = config["ExposedPorts"].as_object().into_iter().flat_map(|ports| ports.keys());
+    let mut exposed: Vec<_> = names.filter_map(|name| port(name.strip_suffix("/tcp").unwrap_or(name))).collect();
+    exposed.sort_unstable();
+    exposed.truncate(MOST_PORTS);
+    ImageConfig {
+        port: variable(config, "PORT").and_then(port),
+        exposed,
+        entrypoint: words(&config["Entrypoint"]),
+        cmd: words(&config["Cmd"]),
+        health_check: health_check(&config["Healthcheck"]),
+        ..ImageConfig::default()
+    }
+}
+
+pub(super) fn variable<'a>(config: &'a Value, name: &str) -> Option<&'a str> {
+    config["Env"].as_array()?.iter().rev().find_map(|pair| pair.as_str()?.strip_prefix(name)?.strip_prefix('='))
+}
+
+fn words(list: &Value) -> Vec<String> {
+    list.as_array().into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
+}
+
+/// Times are in nanoseconds, and 0 means Docker's default. A start may take as long as Docker needs to say `unhealthy`.
+fn health_check(check: &Value) -> Option<HealthCheck> {
+    let command = match words(&check["Test"]).split_first()? {
+        (_, []) => return None,
+        (kind, words) if kind == "CMD" => words.to_vec(),
+        (kind, words) if kind == "CMD-SHELL" => vec![SHELL.into(), "-c".into(), words.join(" ")],
+        _ => return None,
+    };
+    let given = |name: &str| check[name].as_u64().filter(|number| *number > 0);
+    let seconds = |name, default| given(name).map_or(default, |nanos| nanos.div_ceil(1_000_000_000).min(3600));
+    let (interval, retries) = (seconds("Interval", 30), given("Retries").unwrap_or(3).min(100));
+    let text = |seconds: u64| Some(format!("{seconds}s"));
+    Some(HealthCheck {
+        command: command::literal(&command),
+        // An instance that is not ready gets no request until its next check.
+        interval: text(interval.min(30)),
+        timeout: text(seconds("Timeout", 30)),
+        grace_period: text((seconds("StartPeriod", 0) + retries * interval).max(30)),
+        ..HealthCheck::default()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_tcp_ports_count() {
+        let found =
+            read(&json!({"ExposedPorts": {"53/udp": {}, "3000/tcp": {}, "80": {}, "0/tcp": {}}, "Env": ["PORTS=1"]}));
+        assert_eq!((found.exposed, found.port), (vec![80, 3000], None));
+    }
+
+    #[test]
+    fn a_healthcheck_has_the_times_of_docker() {
+        let check = json!({"Test": ["CMD-SHELL", "get :$PORT"], "Interval": 20_000_000_000u64, "StartPeriod": 5_000_000_000u64});
+        let want = json!({"command": ["/bin/sh", "-c", "get :$$PORT"], "interval": "20s", "timeout": "30s", "gracePeriod": "65s"});
+        assert_eq!(json!(health_check(&check)), want);
+        assert_eq!(health_check(&json!({"Test": ["CMD", "/ok", "-q"]})).unwrap().command, ["/ok", "-q"]);
+        assert_eq!([health_check(&json!({"Test": ["NONE"]})), health_check(&json!(null))], [None, None]);
+    }
+}

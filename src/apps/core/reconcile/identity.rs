@@ -1,0 +1,26 @@
+//! As whom a new release runs.
+
+use super::pass::{Pass, Step, ask};
+use super::{Question, environment};
+use crate::api::ReleaseSpec;
+use crate::root;
+use crate::validate::Problem;
+
+const HOME: &str = "HOME";
+
+/// Completes a release whose `run_as` tells only whether it needs root. Consent is looked at for each release.
+pub(super) fn decide(pass: &Pass<'_>, mut spec: ReleaseSpec) -> Step<Result<ReleaseSpec, Problem>> {
+    if spec.run_as.as_ref().is_some_and(|user| user.uid == 0) {
+        let Some(offer) = pass.observed.answers.root else { return ask(Question::Root) };
+        return Ok(root::grant(pass.name, &spec.image, offer).map(|root| ReleaseSpec { run_as: Some(root), ..spec }));
+    }
+    spec.run_as = root::unprivileged(&spec.image);
+    // A pod's own variable would win over the app's.
+    let has_home = environment::config_vars(pass).contains_key(HOME)
+        || environment::globals(pass).contains_key(HOME)
+        || pass.app.spec.env.iter().any(|variable| variable.name == HOME);
+    if let Some(user) = spec.run_as.as_mut().filter(|_| has_home) {
+        (user.home, user.empty_home) = (None, false);
+    }
+    Ok(Ok(spec))
+}

@@ -1,0 +1,49 @@
+//! As whom a pod runs, and what it may do.
+
+use k8s_openapi::api::core::v1::{EmptyDirVolumeSource, EnvVar, PodSpec, Sysctl, Volume, VolumeMount};
+
+use crate::api::{ReleaseSpec, RunAs};
+
+/// What a stock server does as root: it prepares folders, becomes another user, and signals that user's processes.
+const CAPABILITIES: [&str; 7] = ["CHOWN", "DAC_OVERRIDE", "FOWNER", "KILL", "NET_BIND_SERVICE", "SETGID", "SETUID"];
+
+pub(super) fn apply(pod: &mut PodSpec, release: &ReleaseSpec) {
+    if release.rollout.is_some() {
+        let sysctl = Sysctl { name: "net.ipv4.ip_unprivileged_port_start".into(), value: "0".into() };
+        pod.security_context.get_or_insert_default().sysctls = Some(vec![sysctl]);
+    }
+    let Some(user) = &release.run_as else { return };
+    let context = pod.security_context.get_or_insert_default();
+    (context.run_as_user, context.run_as_group) = (Some(user.uid.into()), user.gid.map(i64::from));
+    context.run_as_non_root = Some(user.uid != 0);
+    pod.host_users = user.user_namespace.then_some(false);
+    for container in pod.containers.iter_mut().filter(|_| user.allowed) {
+        let capabilities = container.security_context.get_or_insert_default().capabilities.get_or_insert_default();
+        capabilities.add = Some(CAPABILITIES.map(str::to_owned).into());
+    }
+    home(pod, user);
+}
+
+fn home(pod: &mut PodSpec, user: &RunAs) {
+    let (Some(path), Some(container)) = (&user.home, pod.containers.first_mut()) else { return };
+    let variable = EnvVar { name: "HOME".into(), value: Some(path.replace('$', "$$")), value_from: None };
+    container.env.get_or_insert_default().push(variable);
+    let mounts = &mut container.volume_mounts;
+    if user.empty_home && mounts.iter().flatten().all(|mount| mount.mount_path != *path) {
+        let (name, empty_dir) = (String::from("home"), Some(EmptyDirVolumeSource::default()));
+        mounts.get_or_insert_default().push(VolumeMount {
+            name: name.clone(),
+            mount_path: path.clone(),
+            ..Default::default()
+        });
+        pod.volumes.get_or_insert_default().push(Volume { name, empty_dir, ..Volume::default() });
+    }
+}
+
+/// The group that gets a volume. Root needs none.
+pub(super) fn volume_group(release: &ReleaseSpec) -> Option<i64> {
+    match &release.run_as {
+        Some(user) => [user.gid.unwrap_or(0), user.uid].into_iter().find(|id| *id != 0).map(i64::from),
+        None => release.image.user.split(':').next()?.parse().ok(),
+    }
+}

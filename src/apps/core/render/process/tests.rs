@@ -1,0 +1,89 @@
+use serde_json::{Value, json};
+
+use super::*;
+
+/// A release with only the fields that all stored ones have, and these.
+fn release(more: Value) -> Release {
+    let mut spec = json!({
+        "app": "shop", "number": 1, "envSecret": "e", "envHash": "h", "reason": "deploy",
+        "basis": {"image": "", "processes": "", "env": "", "config": ""},
+        "image": {"reference": format!("r.example/i@sha256:{}", "0".repeat(64)), "user": "7:8"},
+        "processes": {"web": {"port": 80, "volumes": [{"name": "data", "path": "/data"}]}, "worker": {}},
+    });
+    spec.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+    Release::new("shop-v1", serde_json::from_value(spec).unwrap())
+}
+
+fn rendered(more: Value, name: &str, pace: Pace) -> Value {
+    json!(deployment(ObjectMeta::default(), &release(more), name, 2, pace).spec)
+}
+
+fn web_pod(user: Value) -> Value {
+    rendered(json!({"runAs": user}), WEB, Pace::OneByOne)["template"]["spec"].take()
+}
+
+#[test]
+fn a_stored_release_keeps_its_pods() {
+    let spec = rendered(json!({}), WEB, Pace::OneByOne);
+    let pod = &spec["template"]["spec"];
+    let context = json!({
+        "fsGroup": 7, "fsGroupChangePolicy": "OnRootMismatch", "runAsNonRoot": true,
+        "seccompProfile": {"type": "RuntimeDefault"},
+    });
+    assert_eq!((&pod["securityContext"], &pod["hostUsers"]), (&context, &Value::Null));
+    assert_eq!(pod["containers"][0]["startupProbe"]["failureThreshold"], 30);
+    assert_eq!(json!([spec["minReadySeconds"], spec["strategy"]["rollingUpdate"]["maxSurge"]]), json!([null, 1]));
+    assert_eq!(rendered(json!({}), "worker", Pace::OneByOne)["minReadySeconds"], 5);
+}
+
+#[test]
+fn new_instances_start_together_may_be_slow_and_are_watched() {
+    let spec = rendered(json!({"rollout": {"deadline": "600s", "watch": "7s"}}), WEB, Pace::Together);
+    assert_eq!(spec["strategy"]["rollingUpdate"], json!({"maxSurge": "100%", "maxUnavailable": 0}));
+    assert_eq!(spec["minReadySeconds"], 7);
+    let pod = &spec["template"]["spec"];
+    assert_eq!(pod["containers"][0]["startupProbe"]["failureThreshold"], 600);
+    assert_eq!(
+        pod["securityContext"]["sysctls"],
+        json!([{"name": "net.ipv4.ip_unprivileged_port_start", "value": "0"}])
+    );
+    assert!(rendered(json!({"rollout": {"watch": "0s"}}), "worker", Pace::Together)["minReadySeconds"].is_null());
+}
+
+#[test]
+fn a_user_has_a_group_a_home_and_the_volumes() {
+    let pod = web_pod(json!({"uid": 1001, "gid": 50, "home": "/run/home", "emptyHome": true}));
+    let (context, container) = (&pod["securityContext"], &pod["containers"][0]);
+    let ids = ["runAsUser", "runAsGroup", "fsGroup", "runAsNonRoot"].map(|name| &context[name]);
+    assert_eq!(json!(ids), json!([1001, 50, 50, true]));
+    assert!(container["env"].as_array().unwrap().contains(&json!({"name": "HOME", "value": "/run/home"})));
+    assert_eq!(container["volumeMounts"][1], json!({"name": "home", "mountPath": "/run/home"}));
+    assert_eq!(pod["volumes"][1], json!({"name": "home", "emptyDir": {}}));
+}
+
+#[test]
+fn root_gets_capabilities_only_by_consent() {
+    let rights = |user| {
+        let pod = web_pod(user);
+        let own = &pod["containers"][0]["securityContext"];
+        assert_eq!(json!([own["allowPrivilegeEscalation"], own["capabilities"]["drop"]]), json!([false, ["ALL"]]));
+        json!([pod["securityContext"]["runAsUser"], pod["hostUsers"], own["capabilities"]["add"]])
+    };
+    assert_eq!(rights(json!({"uid": 0, "userNamespace": true})), json!([0, false, null]));
+    let few = ["CHOWN", "DAC_OVERRIDE", "FOWNER", "KILL", "NET_BIND_SERVICE", "SETGID", "SETUID"];
+    assert_eq!(rights(json!({"uid": 0, "allowed": true})), json!([0, null, few]));
+}
+
+#[test]
+fn a_one_off_command_goes_through_the_entrypoint_and_a_line_to_a_shell() {
+    let command = |config: Value, words: &[&str]| {
+        let mut release = release(json!({"imageDefaults": true}));
+        release.spec.image.config = serde_json::from_value(config).unwrap();
+        let pod = one_off(&release, words.iter().map(|word| (*word).into()).collect());
+        pod.spec.unwrap().containers.remove(0).command.unwrap()
+    };
+    assert_eq!(command(json!({"entrypoint": ["/entry"]}), &["echo", "$A b"]), ["/entry", "echo", "$$A b"]);
+    assert_eq!(command(Value::Null, &["a && b"]), ["/bin/sh", "-c", "a && b"]);
+    let packed = json!({"entrypoint": ["/cnb/process/web"], "buildpacks": true});
+    assert_eq!(command(packed, &["rake"]), ["/cnb/lifecycle/launcher", "--", "rake"]);
+}

@@ -1,0 +1,252 @@
+//! The process types of a release: which there are, and each with its defaults resolved.
+
+use std::collections::BTreeMap;
+
+use bko_core::value::did_you_mean;
+
+use super::{Problem, RELEASE, WEB, defaults, sized};
+use crate::api::{Image, Process};
+use crate::command;
+use crate::config::Config;
+
+const WEB_PORT: i32 = 8080;
+
+type Settings = BTreeMap<String, Process>;
+
+/// Whether a Procfile has this type for people to run, and not as a service.
+pub(crate) fn is_run_by_hand(name: &str) -> bool {
+    ["bash", "console", "dbconsole", "migrate", "rake", "repl", "shell", "test"].contains(&name)
+}
+
+fn has_own(process: &Process) -> bool {
+    !process.command.is_empty() || !process.args.is_empty()
+}
+
+/// What earlier releases mean for the next.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Past {
+    /// Whether the image decides what the App leaves open. If not, the app runs on port 8080 with a whole default size,
+    /// and its lines skip the entrypoint.
+    pub(crate) image_defaults: bool,
+    /// Whether the live release has a `web` that is its image's own command.
+    pub(crate) has_own_web: bool,
+}
+
+/// The process types of an app's first release: those of the image, and those of the App that have a command.
+/// Where the image names none that lasts, its own command is `web`.
+///
+/// # Errors
+/// `UnknownProcess`, `TwoWebPorts`, or a size that is wrong.
+pub fn resolve(settings: &Settings, image: &Image, config: &Config) -> Result<Settings, Problem> {
+    Past { image_defaults: true, has_own_web: false }.resolve(settings, image, config)
+}
+
+impl Past {
+    /// The command of a `web` that the image has, though it names none, and whatever else the App has.
+    pub(crate) fn implied_web(self, image: &Image) -> Option<Vec<String>> {
+        let config = image.config.as_ref().filter(|_| !image.processes.contains_key(WEB))?;
+        match &config.default_process {
+            Some(name) if self.image_defaults => Some(vec![format!("/cnb/process/{name}")]),
+            _ => (self.has_own_web && defaults::service(config).is_some()).then(Vec::new),
+        }
+    }
+
+    fn web(self, settings: &Settings, image: &Image) -> Option<Vec<String>> {
+        let is_service =
+            |name: &String| name != RELEASE && !(self.image_defaults && image.config.is_some() && is_run_by_hand(name));
+        let mut others = settings.iter().filter(|(name, one)| *name != RELEASE && has_own(one));
+        // An App that runs the default type under its own name does not want it twice.
+        let is_named = |command: &Vec<String>| {
+            !settings.contains_key(WEB) && settings.keys().any(|name| image.processes.get(name) == Some(command))
+        };
+        if let Some(command) = self.implied_web(image).filter(|command| !is_named(command)) {
+            return Some(command);
+        }
+        if image.processes.keys().any(is_service) {
+            return None;
+        }
+        let wanted = match image.config.as_ref().filter(|_| self.image_defaults).and_then(defaults::service) {
+            Some(own) => others.all(|(_, one)| defaults::text(&one.command) != own),
+            None => others.next().is_none() || (self.has_own_web && image.config.is_none()),
+        };
+        (wanted || settings.contains_key(WEB)).then(Vec::new)
+    }
+
+    fn commands(self, settings: &Settings, image: &Image) -> Result<BTreeMap<String, Vec<String>>, Problem> {
+        let mut commands = image.processes.clone();
+        commands.extend(self.web(settings, image).map(|command| (WEB.to_owned(), command)));
+        for (name, process) in settings {
+            if has_own(process) {
+                commands.insert(name.clone(), process.command.clone());
+            } else if !commands.contains_key(name) {
+                let known = commands.keys().map(String::as_str);
+                let (all, near) = (known.clone().collect::<Vec<_>>().join(", "), did_you_mean(name, known));
+                let message = format!(
+                    "processes.{name}: the image has only {all}; add it to the Procfile or give it a command{near}"
+                );
+                return Err(Problem::new("UnknownProcess", message));
+            }
+        }
+        Ok(commands)
+    }
+
+    /// As [`resolve`], for any release.
+    pub(crate) fn resolve(self, settings: &Settings, image: &Image, config: &Config) -> Result<Settings, Problem> {
+        let (commands, mut all) = (self.commands(settings, image)?, BTreeMap::new());
+        let said = image.config.as_ref().filter(|_| self.image_defaults);
+        let taken: Vec<i32> = settings.values().filter_map(|process| process.port).collect();
+        let web_port = said.and_then(|said| defaults::port(said, &taken)).unwrap_or(WEB_PORT);
+        let is_offered =
+            |name: &String| name != WEB && name != RELEASE && said.is_some_and(|said| said.offered.contains(name));
+        let has_other = commands.keys().any(|name| name != RELEASE && !is_offered(name));
+        for (name, command) in commands {
+            let given = settings.get(&name).cloned().unwrap_or_default();
+            let rests =
+                said.is_some() && !has_own(&given) && (is_run_by_hand(&name) || (is_offered(&name) && has_other));
+            let port = given.port.or((name == WEB).then_some(web_port));
+            let process = Process { command, port, replicas: rests.then_some(0), autoscale: None, ..given };
+            let process = sized(&name, self.completed(&name, process, image), config, self.image_defaults)?;
+            all.insert(name, process);
+        }
+        let web = all.get(WEB).and_then(|web| web.port);
+        match all.iter().find(|(name, process)| *name != WEB && process.port.is_some() && process.port == web) {
+            Some((name, _)) => Err(Problem::new(
+                "TwoWebPorts",
+                format!(
+                    "processes.{name}.port: {} is the port of web, and only web gets requests; choose another",
+                    web.unwrap_or(WEB_PORT)
+                ),
+            )),
+            None => Ok(all),
+        }
+    }
+
+    fn completed(self, name: &str, mut process: Process, image: &Image) -> Process {
+        let Some(config) = &image.config else { return process };
+        let has_port = process.port.is_some();
+        let started = defaults::started(config, &process.command, has_port, self.image_defaults);
+        match started.filter(|_| process.args.is_empty()) {
+            Some(command) => process.command = command,
+            None if has_port => {
+                (process.command, process.args) =
+                    (command::with_port(&process.command), command::with_port(&process.args));
+            }
+            None => {}
+        }
+        if let Some(check) = process.health_check.as_mut().filter(|_| has_port) {
+            check.command = command::with_port(&check.command);
+        }
+        if name == WEB && self.image_defaults {
+            process.health_check = defaults::health_check(config, process.health_check);
+        }
+        process
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::image::{describe, with_procfile};
+
+    const NEW: Past = Past { image_defaults: true, has_own_web: false };
+    const EARLIER: Past = Past { image_defaults: false, has_own_web: false };
+
+    fn image(config: Value, procfile: Value) -> Image {
+        let image = describe("i".into(), &json!({"config": config}), Vec::new());
+        with_procfile(image, &serde_json::from_value(procfile).unwrap())
+    }
+
+    fn resolved(past: Past, settings: Value, image: &Image) -> Result<Settings, Problem> {
+        past.resolve(&serde_json::from_value(settings).unwrap(), image, &Config::default())
+    }
+
+    /// Those without instances are in brackets.
+    fn types(past: Past, settings: Value, image: &Image) -> String {
+        let show =
+            |(name, process): (String, Process)| if process.replicas == Some(0) { format!("({name})") } else { name };
+        match resolved(past, settings, image) {
+            Ok(all) => all.into_iter().map(show).collect::<Vec<_>>().join(" "),
+            Err(problem) => problem.reason.into(),
+        }
+    }
+
+    #[test]
+    fn the_command_of_the_image_is_web_unless_something_else_runs() {
+        let types = |settings, of_image: &[&str]| {
+            let processes = of_image.iter().map(|name| ((*name).to_owned(), vec!["run".into()])).collect();
+            types(EARLIER, settings, &Image { processes, ..Image::default() })
+        };
+        assert_eq!(types(json!({}), &[]), "web");
+        assert_eq!(types(json!({}), &["release"]), "release web");
+        assert_eq!(types(json!({}), &["worker"]), "worker");
+        assert_eq!(types(json!({"worker": {"command": ["x"]}}), &[]), "worker");
+        assert_eq!(types(json!({"worker": {"command": ["x"]}, "web": {}}), &[]), "web worker");
+        assert_eq!(types(json!({"wroker": {"replicas": 2}}), &["worker"]), "UnknownProcess");
+        assert_eq!(types(json!({"admin": {"port": 8080}}), &["web", "admin"]), "TwoWebPorts");
+    }
+
+    #[test]
+    fn web_stays_when_a_worker_is_added() {
+        let (worker, server) = (|| json!({"worker": {"command": ["work"]}}), || json!({"Cmd": ["node", "server.js"]}));
+        assert_eq!(types(NEW, worker(), &image(server(), json!({}))), "web worker");
+        assert_eq!(types(NEW, worker(), &image(json!({"Cmd": ["python3"]}), json!({}))), "worker");
+        assert_eq!(types(NEW, worker(), &image(json!({"Cmd": ["work"]}), json!({}))), "worker");
+        assert_eq!(types(EARLIER, worker(), &image(server(), json!({}))), "worker");
+        let (live, procfile) = (Past { has_own_web: true, ..EARLIER }, image(server(), json!({"worker": "work"})));
+        assert_eq!(types(live, worker(), &image(server(), json!({}))), "web worker");
+        assert_eq!(types(live, worker(), &Image::default()), "web worker");
+        assert_eq!([types(live, json!({}), &procfile), types(NEW, json!({}), &procfile)], ["web worker", "worker"]);
+    }
+
+    #[test]
+    fn consoles_and_the_other_types_of_buildpacks_have_no_instances() {
+        let rails = image(json!({}), json!({"web": "rails s", "console": "rails c", "worker": "sidekiq"}));
+        assert_eq!(types(NEW, json!({"console": {"size": "tiny"}}), &rails), "(console) web worker");
+        let packed = |processes: Value| {
+            let label = json!({"processes": processes}).to_string();
+            image(json!({"Labels": {"io.buildpacks.build.metadata": label}}), json!({}))
+        };
+        let java = packed(json!([
+            {"type": "task"}, {"type": "web", "default": true}, {"type": "mail_worker", "buildpackID": "heroku/procfile"},
+        ]));
+        assert_eq!(types(NEW, json!({}), &java), "mail-worker (task) web");
+        assert_eq!(types(EARLIER, json!({}), &java), "mail-worker task web");
+        let go = packed(json!([{"type": "my_shop", "default": true}]));
+        assert_eq!(types(NEW, json!({}), &go), "(my-shop) web");
+        assert_eq!(resolved(NEW, json!({}), &go).unwrap()[WEB].command, ["/cnb/process/my_shop"]);
+        let label = r#"{"processes": [{"type": "a"}, {"type": "b"}], "buildpack-default-process-type": "b"}"#;
+        let marked = image(json!({"Labels": {"io.buildpacks.build.metadata": label}}), json!({}));
+        assert_eq!(resolved(NEW, json!({}), &marked).unwrap()[WEB].command, ["/cnb/process/b"]);
+        assert_eq!(types(NEW, json!({"my-shop": {"replicas": 2}}), &go), "my-shop");
+    }
+
+    #[test]
+    fn the_image_decides_what_a_new_app_leaves_open_and_an_earlier_app_keeps_its_settings() {
+        let config = json!({"ExposedPorts": {"3000/tcp": {}}, "Entrypoint": ["/entry"], "Healthcheck": {"Test": ["CMD", "/ok"]}});
+        let image = image(config, json!({"web": "serve -p $PORT", "worker": "work"}));
+        let web = |past, settings: Value| {
+            let all = json!(resolved(past, json!({"web": settings}), &image).unwrap());
+            assert!(all["worker"]["healthCheck"].is_null());
+            let web = &all["web"];
+            json!([web["port"], web["command"], web["healthCheck"]["command"], web["resources"]["requests"]["cpu"]])
+        };
+        assert_eq!(web(NEW, json!({})), json!([3000, ["/entry", "serve", "-p", "$(PORT)"], ["/ok"], "100m"]));
+        assert_eq!(web(EARLIER, json!({})), json!([8080, ["/bin/sh", "-c", "exec serve -p $PORT"], null, "1"]));
+        let own = json!({"port": 80, "command": ["httpd", "$PORT"], "healthCheck": {"path": "/"}, "size": "small"});
+        assert_eq!(web(NEW, own), json!([80, ["httpd", "$(PORT)"], null, "250m"]));
+    }
+
+    #[test]
+    fn a_cmd_in_shell_form_gets_sigterm() {
+        let command = |config| resolved(NEW, json!({}), &image(config, json!({}))).unwrap()[WEB].command.clone();
+        let line = json!(["/bin/sh", "-c", "node server.js"]);
+        assert_eq!(
+            command(json!({"Cmd": line, "Entrypoint": ["/entry"]})),
+            ["/entry", "/bin/sh", "-c", "exec node server.js"]
+        );
+        assert_eq!(command(json!({"Cmd": ["ignored"], "Entrypoint": line})), ["/bin/sh", "-c", "exec node server.js"]);
+        assert!(command(json!({"Cmd": ["node", "server.js"]})).is_empty());
+    }
+}

@@ -6,6 +6,7 @@ mod cause;
 mod change;
 mod colour;
 mod config;
+mod consent;
 mod deploy;
 mod file;
 mod follow;
@@ -168,6 +169,12 @@ enum Verb {
     Open(open::OpenArgs),
     /// Delete an app. Its volumes and config vars are kept
     Destroy(lifecycle::DestroyArgs),
+    /// Let an app's images run as root. It needs an administrator
+    AllowRoot {
+        /// Take that back
+        #[arg(long)]
+        revoke: bool,
+    },
     /// Use and clean the bundled registry
     #[command(subcommand)]
     Registry(store::RegistryVerb),
@@ -221,6 +228,7 @@ impl Verb {
             Self::Volumes(verb) => volumes::run(&cli.open().await?, verb).await,
             Self::Open(args) => open::run(&cli.open().await?, args).await,
             Self::Destroy(args) => lifecycle::destroy(&cli.open().await?, args).await,
+            Self::AllowRoot { revoke } => consent::allow_root(&cli.open().await?, revoke).await,
             Self::Registry(verb) => store::run(cli, verb).await,
         }
         .map(|()| 0)

@@ -95,7 +95,8 @@ async fn a_developer_runs_the_verbs_of_one_project(cluster: Arc<Cluster>) -> Res
         developer.app(words).await?;
     }
 
-    for words in ["info --app other", "list", "create", "destroy --confirm verbs", "registry login team"] {
+    for words in ["info --app other", "list", "create", "destroy --confirm verbs", "registry login team", "allow-root"]
+    {
         let said = developer.app(words).await.map_err(|error| format!("{error:#}"));
         ensure!(said.as_ref().is_err_and(|why| why.contains("forbidden")), "{words}: {said:?}");
     }

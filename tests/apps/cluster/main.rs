@@ -8,6 +8,7 @@ mod commands;
 mod crashes;
 mod developer;
 mod fixture;
+mod images;
 mod kinds;
 mod processes;
 mod project;
@@ -27,6 +28,7 @@ fn main() -> ExitCode {
         developer::tests(),
         commands::tests(),
         processes::tests(),
+        images::tests(),
         kinds::tests(),
         routing::tests(),
         crashes::tests(),

@@ -3,6 +3,8 @@
 //! Attaching to a container misses what it has printed so far. So without a terminal only the input is attached, and
 //! the output is the log. With one, the container only waits, and the command is started in it.
 
+use std::cell::Cell;
+use std::future::pending;
 use std::io::IsTerminal as _;
 
 use bko_apps_core::render;
@@ -135,16 +137,21 @@ async fn attach(session: &Session, name: &str) -> Failure {
     let failure = match ask(format!("attach to pod {name}"), session.api::<Pod>().attach(name, &params)).await {
         Err(failure) => failure,
         Ok(mut process) => {
-            let status = process.take_status();
-            let broken = async {
-                match status?.await {
-                    Some(status) => status.message.filter(|_| status.status.as_deref() != Some("Success")),
-                    None => Some("the connection broke off".into()),
-                }
+            let (status, is_partial) = (process.take_status(), Cell::default());
+            let end = tokio::select! {
+                failure = remote::feed(process.stdin(), &is_partial) => return failure,
+                end = async { status?.await } => end,
             };
-            tokio::select! {
-                failure = remote::feed(process.stdin()) => return failure,
-                Some(why) = broken => failed(format!("cannot pass standard input to pod {name}: {why}")),
+            match end {
+                Some(status) if status.status.as_deref() != Some("Success") => {
+                    failed(format!("cannot attach to pod {name}: {}", status.message.unwrap_or_default()))
+                }
+                // The runtime closes the command's input when the connection ends.
+                None if is_partial.get() => {
+                    complain(&format!("warning: pod {name} has not got all of standard input"));
+                    failed(format!("the connection to pod {name} broke off"))
+                }
+                _ => return pending().await,
             }
         }
     };
@@ -153,7 +160,7 @@ async fn attach(session: &Session, name: &str) -> Failure {
     while start.elapsed() < PATIENCE / 2 {
         let pod = session.get::<Pod>(name).await.ok().flatten();
         if pod.is_some_and(|pod| logs::state(&pod, CONTAINER).is_some_and(|state| state.terminated.is_some())) {
-            return std::future::pending().await;
+            return pending().await;
         }
         tokio::time::sleep(POLL).await;
     }

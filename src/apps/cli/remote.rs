@@ -1,5 +1,6 @@
 //! A command in a container that runs, joined to the user's input and output. Shell.
 
+use std::cell::Cell;
 use std::future::pending;
 use std::io::{self, IsTerminal as _, Write};
 use std::pin::pin;
@@ -103,7 +104,7 @@ pub(super) async fn exec(
         let to: Box<dyn Write> = if is_result { Box::new(report::stdout()) } else { Box::new(io::stderr()) };
         tokio::try_join!(copy(out, to, is_terminal && !tty), copy(err, io::stderr(), io::stderr().is_terminal()))
     });
-    let mut status = pin!(status);
+    let (mut status, is_partial) = (pin!(status), Cell::default());
     let status = tokio::select! {
         copied = &mut output => copied.map(|_| status)?.await,
         status = &mut status => {
@@ -111,16 +112,16 @@ pub(super) async fn exec(
             tokio::time::timeout(Duration::from_secs(1), output).await.ok().transpose()?;
             status
         }
-        failure = feed(process.stdin()) => return Err(failure),
+        failure = feed(process.stdin(), &is_partial) => return Err(failure),
         () = resize(process.terminal_size()) => None,
     };
     status.map(End::of).ok_or_else(lost)
 }
 
 /// Passes standard input on. It returns only if that cannot be read.
-pub(super) async fn feed(to: Option<impl AsyncWrite + Unpin>) -> Failure {
+pub(super) async fn feed(to: Option<impl AsyncWrite + Unpin>, is_partial: &Cell<bool>) -> Failure {
     if let Some(to) = to
-        && let Err(error) = pass_input(to).await
+        && let Err(error) = pass_input(to, is_partial).await
     {
         return failed(format!("cannot read standard input: {error}"));
     }

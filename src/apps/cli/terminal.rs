@@ -1,5 +1,6 @@
 //! The user's standard input, and the terminal that it may be. Shell.
 
+use std::cell::Cell;
 use std::io::{self, IsTerminal as _, Read as _};
 
 use rustix::fs::{FileType, fstat};
@@ -53,11 +54,12 @@ impl Drop for Raw {
     }
 }
 
-/// Copies standard input to its end, or until nobody takes it, and closes `to`.
+/// Copies standard input to its end, or until nobody takes it, and closes `to`. `is_partial` holds from
+/// the first byte to the last.
 ///
 /// # Errors
 /// Standard input cannot be read. `to` then stays open, so that a part is not taken for the whole.
-pub(super) async fn pass_input(mut to: impl AsyncWrite + Unpin) -> io::Result<()> {
+pub(super) async fn pass_input(mut to: impl AsyncWrite + Unpin, is_partial: &Cell<bool>) -> io::Result<()> {
     let (sender, mut chunks) = tokio::sync::mpsc::channel(4);
     // The runtime would wait for a read of its own, and so the command would end only with the next key.
     std::thread::spawn(move || {
@@ -79,10 +81,12 @@ pub(super) async fn pass_input(mut to: impl AsyncWrite + Unpin) -> io::Result<()
         }
     });
     while let Some(chunk) = chunks.recv().await {
+        is_partial.set(true);
         if to.write_all(&chunk?).await.is_err() {
-            break;
+            return Ok(());
         }
     }
+    is_partial.set(false);
     drop(to.shutdown().await);
     Ok(())
 }

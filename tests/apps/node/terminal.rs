@@ -17,7 +17,7 @@ echo "code $?"
 [ "$(stty -g)" = "$before" ] && echo restored
 END
 : >../screen
-shows() { until grep -q "$1" ../screen; do sleep 0.1; done; }
+shows() { until grep -q -e "$1" -e 'code ' ../screen; do sleep 0.1; done; }
 { shows 'name? '; printf 'you\r'; shows 'hello you'; stty -F "$(cat ../tty)" rows 20
   shows resized; printf '\003'; shows 'code '; } | script --quiet --flush --command 'bash ../inner' ../screen
 "#;

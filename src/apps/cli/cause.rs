@@ -30,7 +30,7 @@ impl Cause {
             return Self::of_build(app, number, failure);
         }
         let hint = format!("see what it printed with `bko-install app logs -n 20 -a {app}`");
-        Self { hint: (reason == "CrashLoop").then_some(hint), ..cause }
+        Self { hint: (reason == "CrashLoop" && !message.contains("hint: ")).then_some(hint), ..cause }
     }
 
     fn of_build(app: &str, number: u32, failure: BuildFailure) -> Self {

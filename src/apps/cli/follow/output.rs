@@ -72,20 +72,14 @@ struct Log {
 }
 
 impl Log {
-    /// What is shown of a line. The request itself ends with the failure, or with the image.
+    /// What is shown of a line. The request itself ends with the failure.
     fn take(&mut self, line: String) -> Option<String> {
         self.tail.push_back(line.clone());
         self.tail.drain(..self.tail.len().saturating_sub(TAIL));
-        let Some((phase, text)) = line.split_once(" | ").filter(|_| self.is_build) else { return Some(line) };
+        let Some((_, text)) = line.split_once(" | ").filter(|_| self.is_build) else { return Some(line) };
         // What a step prints begins with its number.
         self.in_verdict = is_verdict(text) || (self.in_verdict && !text.starts_with('#'));
-        if self.in_verdict || text.starts_with("error: failed to solve") {
-            return None;
-        }
-        match text.strip_prefix("pushed ").and_then(|rest| rest.split_once("; ")) {
-            Some((_, rest)) => Some(format!("{phase} | pushed the image; {rest}")),
-            None => Some(line),
-        }
+        (!self.in_verdict).then_some(line)
     }
 }
 
@@ -107,12 +101,11 @@ mod tests {
     }
 
     #[test]
-    fn a_build_leaves_its_failure_and_its_image_to_the_end() {
+    fn a_build_leaves_its_failure_to_the_end() {
         let lines = [
             "build | #5 TypeError: no such module",
             "build | Dockerfile:5",
             "build | WARNING: slow",
-            "build | error: failed to solve: process did not complete successfully",
             "build | BuildFailed in [3/3] RUN make (line 5): the command ended with exit code: 3",
             "build | TypeError: no such module",
             "build | exiting",
@@ -120,7 +113,5 @@ mod tests {
         assert_eq!(shown(true, &lines), lines[..3]);
         assert_eq!(shown(false, &lines), lines);
         assert_eq!(shown(true, &["fetch | NothingToBuild: the source has no Dockerfile"]), [""; 0]);
-        let pushed = "push  | pushed registry/apps/0/1:b1@sha256:2; 3 of 5 steps came from the cache";
-        assert_eq!(shown(true, &[pushed]), ["push  | pushed the image; 3 of 5 steps came from the cache"]);
     }
 }

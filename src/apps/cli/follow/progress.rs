@@ -71,7 +71,8 @@ impl Progress {
             lines.extend(self.once("step", format!("==> Going back to v{target}")));
         } else if self.phase == AppPhase::Deploying {
             lines.extend(is_new.then(|| self.once("step", format!("==> Starting v{target}"))).flatten());
-            let why = obstacle(ready(&status.conditions).1).map(|why| format!("    {why}"));
+            // What is in the way comes after a colon. The counts tell the rest.
+            let why = ready(&status.conditions).1.split_once(": ").map(|(_, why)| format!("    {why}"));
             lines.extend(why.and_then(|why| self.once("obstacle", why)));
         }
         for (name, is) in &status.processes {
@@ -108,26 +109,11 @@ pub(in crate::cli) fn now(status: &AppStatus) -> Option<String> {
     let mut letters = message.chars();
     match status.phase.unwrap_or_default() {
         AppPhase::Running | AppPhase::Failed => None,
-        AppPhase::Deploying => {
-            let step = match reason {
-                "Returning" => format!("Going back to v{}", status.target_release?),
-                _ => format!("Starting v{}", status.latest_release?),
-            };
-            Some(obstacle(message).map(|why| format!("{step}: {why}")).unwrap_or(step))
-        }
-        AppPhase::Building | AppPhase::Releasing if !message.starts_with('v') => {
-            Some(letters.next()?.to_uppercase().chain(letters).collect())
-        }
-        AppPhase::Building | AppPhase::Releasing => Some(message.into()),
-        _ => (!reason.is_empty()).then(|| format!("{reason}: {message}")),
+        AppPhase::Pending | AppPhase::Sleeping => (!reason.is_empty()).then(|| format!("{reason}: {message}")),
+        // Such as "v2 waits".
+        _ if message.starts_with('v') => Some(message.into()),
+        _ => Some(letters.next()?.to_uppercase().chain(letters).collect()),
     }
-}
-
-/// What a rollout waits for, unless that is only the bookkeeping of Kubernetes.
-fn obstacle(message: &str) -> Option<&str> {
-    const ROUTINE: [&str; 4] = ["is not observed yet", "pods are updated", "pods are old", "pods are available"];
-    let (_, why) = message.split_once(": ")?;
-    (!ROUTINE.iter().any(|words| why.ends_with(words))).then_some(why)
 }
 
 #[cfg(test)]
@@ -160,21 +146,21 @@ mod tests {
         let lines = progress.building(&status("Building", "Building", "build 3 runs", json!({"latestBuild": 3})));
         assert_eq!((lines, progress.build), (vec!["==> Build 3 runs".into()], Some(3)));
         assert!(["--build 3", "app cancel"].iter().all(|words| progress.advice("shop").contains(words)));
-        progress.building(&status("Deploying", "Deploying", "v2 is made", json!({"latestBuild": 3})));
+        progress.building(&status("Deploying", "Deploying", "v2 is about to start", json!({"latestBuild": 3})));
         assert!(progress.advice("shop").contains("app info") && !progress.advice("shop").contains("--build"));
     }
 
     #[test]
-    fn counts_only_rise_and_bookkeeping_is_not_told() {
+    fn counts_only_rise_and_an_obstacle_is_told_once() {
         let (mut progress, mut lines) = (second_deploy(), Vec::new());
         for (reason, message, target, updated) in [
-            ("Deploying", "v2 is made", 1, 2),
-            ("Deploying", "v2 rolls out: web: the change is not observed yet", 2, 0),
-            ("Deploying", "v2 rolls out: web: 1 of 3 pods are old", 2, 1),
+            ("Deploying", "v2 is about to start", 1, 2),
+            ("Deploying", "v2 rolls out, and web starts", 2, 0),
+            ("Deploying", "v2 rolls out, and web starts", 2, 1),
             ("Deploying", "v2 rolls out: web: nothing listens on 8080", 2, 0),
-            ("Deploying", "v2 rolls out: web: 1 of 2 pods are available", 2, 1),
+            ("Deploying", "v2 rolls out, and web starts", 2, 1),
             ("Deploying", "v2 rolls out: web: nothing listens on 8080", 2, 2),
-            ("Returning", "v2 failed, v1 returns: web: 1 of 3 pods are old", 1, 1),
+            ("Returning", "v2 has failed, v1 returns", 1, 1),
         ] {
             let web = json!({"desired": 2, "ready": 2, "updated": updated});
             let rest = json!({"latestRelease": 2, "targetRelease": target, "processes": {"web": web}});

@@ -9,6 +9,7 @@
 //! | [`job`] | what the controller and a build's Job tell each other |
 //! | [`image`], [`validate`] | an image's process types; what is wrong with a spec |
 //! | `command`, [`root`] | how a line is started; as whom an image runs |
+//! | [`procfile`] | a Procfile's bytes → process types |
 //! | [`render`] | a Release or a Build → Kubernetes objects |
 //! | [`queue`] | which builds may run |
 //! | [`reconcile`] | what was observed → the next writes |
@@ -22,6 +23,7 @@ mod command;
 pub mod config;
 pub mod image;
 pub mod job;
+pub mod procfile;
 pub mod project;
 pub mod quantity;
 pub mod queue;

@@ -19,7 +19,7 @@ pub(super) struct Metadata {
     processes: Vec<Process>,
     #[serde(skip_serializing)]
     labels: Vec<Label>,
-    #[serde(skip_serializing, rename = "buildpack-default-process-type")]
+    #[serde(skip_serializing_if = "Option::is_none", rename = "buildpack-default-process-type")]
     default: Option<String>,
 }
 
@@ -74,7 +74,7 @@ impl Facts {
         for process in &metadata.processes {
             facts.processes.push(name("process type", &process.r#type)?);
         }
-        let defaults = [Some("web".to_owned()), metadata.default.clone()];
+        let defaults = [metadata.default.clone(), Some("web".to_owned())];
         facts.default = defaults.into_iter().flatten().find(|name| facts.processes.contains(name));
         facts.labels = metadata.labels.iter().map(|label| (label.key.clone(), label.value.clone())).collect();
         Ok(Self { metadata, ..facts })

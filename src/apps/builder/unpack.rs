@@ -1,5 +1,8 @@
 //! Unpacks a tar archive, compressed with gzip, that somebody else made. IO: writes below one folder.
 //!
+//! A link may lead anywhere. Nothing is written through one, `Tree` follows none out of the source, and `buildctl`
+//! sends each as a link.
+//!
 //! Files get the time of unpacking, never that of the archive. A daemon keeps the last context, and takes a file of
 //! the same size and time for unchanged; so do compilers with a cache mount, for a file that is not newer. An archive
 //! with fixed times, or an older commit, would be built from stale files. The cache of steps ignores times.
@@ -66,8 +69,6 @@ pub(crate) fn unpack(archive: impl Read, root: &Path, most: Size) -> Result<Size
         io::copy(&mut entry, &mut io::sink()).map_err(Error::Read)?;
         allowed.set(LONGEST_HEADER);
     }
-    // Only now: a later link can change where an earlier one leads.
-    check_links(root)?;
     Ok(writer.size)
 }
 
@@ -146,23 +147,6 @@ impl Writer<'_> {
 fn plain(name: &Path) -> Option<PathBuf> {
     let parts = name.components().filter(|part| *part != Component::CurDir);
     parts.map(|part| matches!(part, Component::Normal(_)).then_some(part)).collect()
-}
-
-fn check_links(root: &Path) -> Result<(), Error> {
-    let mut folders = vec![PathBuf::new()];
-    while let Some(folder) = folders.pop() {
-        let failed = |error| Error::Write { path: folder.clone(), error };
-        for entry in root.join(&folder).read_dir().map_err(failed)? {
-            let entry = entry.map_err(failed)?;
-            let (path, kind) = (folder.join(entry.file_name()), entry.file_type().map_err(failed)?);
-            if kind.is_dir() {
-                folders.push(path);
-            } else if kind.is_symlink() && resolve(root, &path).is_none() {
-                return Err(Error::Refuse { path, why: "is a link that leads out of it, or in a circle" });
-            }
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

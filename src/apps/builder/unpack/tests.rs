@@ -60,17 +60,34 @@ fn modes_and_links_are_kept_but_neither_setuid_nor_times() {
 }
 
 #[test]
+fn links_stay_links_wherever_they_lead() {
+    let links = [("up", "../token"), ("absolute", "/var/www/storage"), ("a", "b"), ("b", "a")];
+    let (work, size) = unpacked(&tar(&links.map(|(name, target)| (Symlink, name, target))));
+    size.unwrap();
+    for (name, target) in links {
+        assert_eq!(work.path().join("source").join(name).read_link().unwrap(), Path::new(target));
+    }
+}
+
+#[test]
+fn a_gzip_of_several_members_is_read_to_its_end() {
+    let member = |part: &[u8]| {
+        let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        gzip.write_all(part).unwrap();
+        gzip.finish().unwrap()
+    };
+    let archive: Vec<u8> = tar(&[(Regular, "a", "1"), (Regular, "b", "2")]).chunks(1024).flat_map(member).collect();
+    let work = tempfile::tempdir().unwrap();
+    assert_eq!(unpack(&archive[..], work.path(), LARGEST).unwrap().entries, 2);
+}
+
+#[test]
 fn attacks_are_refused() {
     let (half, name) = ("x".repeat(501), "x".repeat(2 << 20));
     let attacks: &[(&[Entry<'_>], &str)] = &[
         (&[(Regular, "../token", "x")], "has \"..\""),
         (&[(Regular, "a/../../token", "x")], "has \"..\""),
         (&[(Regular, "/token", "x")], "is absolute"),
-        (&[(Symlink, "a", "../token")], "leads out"),
-        (&[(Symlink, "a", "/etc/passwd")], "leads out"),
-        (&[(Symlink, "a", "b/../token"), (Symlink, "b", ".")], "leads out"),
-        (&[(Symlink, "d/up", ".."), (Symlink, "a", "d/up/..")], "leads out"),
-        (&[(Symlink, "a", "b"), (Symlink, "b", "a")], "in a circle"),
         (&[(Symlink, "a", ".."), (Regular, "a/token", "x")], "below a link"),
         (&[(Symlink, "a", "../token"), (Regular, "a", "x")], "twice"),
         (&[(Symlink, "a", ".."), (Directory, "a/", "")], "twice"),

@@ -3,14 +3,17 @@
 
 use std::path::Path;
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use bko_apps_core::api::{BuildFailure, Git};
+use bko_apps_core::job;
 use url::Url;
 
-use crate::farm::{Farm, option};
+use crate::farm::{Farm, option, read};
 use crate::report::failure;
 use crate::tree::invalid;
 
-/// Exports the commit into `root`.
+/// Exports the commit with its submodules into `root`.
 pub(crate) async fn fetch(farm: &mut Farm<'_>, git: &Git, root: &Path) -> Result<(), BuildFailure> {
     let revision = farm.order.revision.as_deref().or(git.revision.as_deref()).filter(|revision| *revision != "HEAD");
     let address = address(&git.url, revision)?;
@@ -18,16 +21,36 @@ pub(crate) async fn fetch(farm: &mut Farm<'_>, git: &Git, root: &Path) -> Result
     let dockerfile = farm.write("git/Dockerfile", "FROM source\n")?;
     let mut words = vec![option("--output=type=local,dest", root), dockerfile.with_file_name("").into()];
     if git.credentials_secret.is_some() {
-        let token = farm.secret(&farm.args.git_dir.join("token"))?;
-        words.push(option("--secret=id=GIT_AUTH_TOKEN,src", farm.write("git-token", token.trim())?));
+        let login = login(farm)?;
+        words.push(option("--secret=id=GIT_AUTH_HEADER,src", farm.write("git-login", &format!("basic {login}"))?));
     }
     words.extend(["--".into(), option("--opt=context:source", &address)]);
     let Err(failed) = farm.build(&words).await?.result() else { return Ok(()) };
     if failed.reason != "BuildFailed" {
         return Err(failed);
     }
-    let hint = "check source.git: its url, its revision, and the token of its credentialsSecret";
+    let hint = hint(&address, &failed.cause);
     Err(failure("SourceUnavailable", format!("cannot fetch {address}; {hint}: {}", failed.cause)))
+}
+
+/// The user and the token, in base64.
+fn login(farm: &mut Farm<'_>) -> Result<String, BuildFailure> {
+    let (token, file) = (farm.secret(&farm.args.git_dir.join("token"))?, farm.args.git_dir.join("username"));
+    let named = if file.exists() { read(&file)? } else { String::new() };
+    let user = Some(named.trim()).filter(|user| !user.is_empty()).unwrap_or(job::GIT_USER);
+    let login = BASE64_STANDARD.encode(format!("{user}:{}", token.trim()));
+    farm.log.hide(&login);
+    Ok(login)
+}
+
+fn hint(address: &str, cause: &str) -> &'static str {
+    if cause.contains("failed to update submodules") {
+        "a submodule must be public, or on github.com with its repository; otherwise deploy from a clone"
+    } else if address.contains("/_git/") {
+        "Azure DevOps knows no repository by a name with .git added, and BuildKit needs that; deploy from a clone"
+    } else {
+        "check source.git: its url, its revision, and the token and the username of its credentialsSecret"
+    }
 }
 
 /// BuildKit takes an HTTP address for a repository only if it ends in `.git`.
@@ -62,5 +85,11 @@ mod tests {
             assert!(!address(url, None).unwrap_err().cause.contains("hunter2"), "{url}");
         }
         assert!(address("https://h/a", Some("main:folder")).is_err());
+    }
+
+    #[test]
+    fn azure_devops_is_named() {
+        let address = address("https://dev.azure.com/org/project/_git/shop", None).unwrap();
+        assert!(hint(&address, "repository not found").starts_with("Azure DevOps"));
     }
 }

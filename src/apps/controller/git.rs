@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use bko_apps_core::api::Git;
+use bko_apps_core::job;
 use bko_apps_core::reconcile::Unavailable::{self, Away, Missing};
 use bko_core::printable;
 use reqwest::redirect::{Attempt, Policy};
@@ -28,7 +29,12 @@ pub(crate) fn client(authorities: &[u8]) -> anyhow::Result<Client> {
     Ok(builder.redirect(Policy::custom(redirect)).timeout(TIMEOUT).build()?)
 }
 
-pub(crate) async fn head(client: &Client, git: &Git, token: Option<&str>) -> Result<String, Unavailable> {
+pub(crate) async fn head(
+    client: &Client,
+    git: &Git,
+    username: Option<&str>,
+    token: Option<&str>,
+) -> Result<String, Unavailable> {
     let revision = git.revision.as_deref().filter(|text| !text.is_empty()).unwrap_or("HEAD");
     if refs::is_commit(revision.as_bytes()) {
         return Ok(revision.to_ascii_lowercase());
@@ -40,7 +46,8 @@ pub(crate) async fn head(client: &Client, git: &Git, token: Option<&str>) -> Res
     let away = |error: reqwest::Error| Away(format!("cannot reach {server}: {}", cause(error)));
     let mut request = client.get(url);
     if let Some(token) = token {
-        request = request.basic_auth("x-access-token", Some(token.trim()));
+        let username = username.map(str::trim).filter(|name| !name.is_empty());
+        request = request.basic_auth(username.unwrap_or(job::GIT_USER), Some(token.trim()));
     }
     let mut answer = request.send().await.map_err(away)?;
     judge(&server, answer.status())?;
@@ -64,7 +71,9 @@ fn judge(server: &str, status: StatusCode) -> Result<(), Unavailable> {
         200 => return Ok(()),
         408 | 429 | 500.. => return Err(Away(format!("{server} answered {status}"))),
         300..=399 => "name the URL that it redirects to",
-        401 | 403 => "check the URL, and the token of source.git.credentialsSecret",
+        401 | 403 => {
+            "check the URL, and the token of source.git.credentialsSecret; Bitbucket also wants a username there"
+        }
         _ => "check the URL; a private repository needs source.git.credentialsSecret",
     };
     Err(Missing(format!("{server} answered {status}: {fix}")))

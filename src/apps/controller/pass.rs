@@ -190,8 +190,8 @@ impl Pass<'_> {
                 let image = image.await;
                 answers.images.insert(reference, image);
             }
-            Question::Head { ref git, ref token, .. } => {
-                let ask = git::head(&self.loaded.git, git, token.as_deref());
+            Question::Head { ref git, ref token, ref username, .. } => {
+                let ask = git::head(&self.loaded.git, git, username.as_deref(), token.as_deref());
                 let poll = Duration::from_secs(self.loaded.settings.config.git_poll_seconds);
                 answers.head = Some(context.projects.head(self.key, &question, poll, ask).await);
             }

@@ -20,12 +20,17 @@ pub const TOKEN: &str = "/run/bko/identity/token";
 pub const CREDENTIALS: &str = "/run/bko/push";
 /// One file for each config var of `build.secrets`, if there is any.
 pub const SECRETS: &str = "/run/bko/secrets";
-/// The file `token`, if a Git source has credentials.
+/// The file `token` and perhaps `username`, if a Git source has credentials.
 pub const GIT: &str = "/run/bko/git";
+/// Whose password that token is, if the Secret names nobody.
+pub const GIT_USER: &str = "x-access-token";
 /// The file `.dockerconfigjson`, if the App names a pull secret.
 pub const PULL: &str = "/run/bko/pull";
 /// The kubelet keeps so many bytes of a termination message in a pod with two containers.
 pub const LONGEST_REPORT: usize = 4096;
+
+/// The names under which Dockerfiles and buildpacks look for the commit.
+const COMMIT: [&str; 3] = ["REVISION", "SOURCE_VERSION", "SOURCE_COMMIT"];
 
 /// What to build.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
@@ -33,7 +38,7 @@ pub const LONGEST_REPORT: usize = 4096;
 pub struct Order {
     /// The source. An archive's `url` is always set.
     pub source: Source,
-    /// The commit of a Git source.
+    /// The commit of a Git source, or the `ref` of an archive.
     pub revision: Option<String>,
     /// How. `arch` has one item.
     pub settings: BuildSettings,
@@ -45,6 +50,18 @@ pub struct Order {
     pub farm_url: String,
     /// The repository that the farm gives this Job's identity.
     pub repo: String,
+}
+
+impl Order {
+    /// The build arguments, or the environment of buildpacks: `build.env`, and the commit under the names that it
+    /// leaves free. BuildKit's cache sees an argument only from the `ARG` that declares it.
+    pub fn variables(&self) -> impl Iterator<Item = (&str, &str)> {
+        let (env, secrets) = (&self.settings.env, &self.settings.secrets);
+        let is_free = move |name: &&str| env.iter().map(|it| &it.name).chain(secrets).all(|taken| taken != name);
+        let revision = self.revision.as_deref().filter(|revision| !revision.is_empty());
+        let commit = COMMIT.into_iter().filter(is_free).filter_map(move |name| Some((name, revision?)));
+        env.iter().map(|it| (it.name.as_str(), it.value.as_str())).chain(commit)
+    }
 }
 
 /// What came of it: the container's termination message, as JSON. It has a digest or a failure.

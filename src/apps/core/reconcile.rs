@@ -111,6 +111,8 @@ pub enum Question {
         git: Git,
         /// The token that opens it.
         token: Option<String>,
+        /// Whose token it is, if the Secret says so.
+        username: Option<String>,
         /// Changes with each request of a person.
         basis: String,
     },

@@ -111,7 +111,8 @@ fn head(pass: &mut Pass<'_>, git: &Git, request: &str) -> Step<Result<String, Un
         (Ok(_), Some(answer)) => answer.clone(),
         (Ok(token), None) => {
             let token = token.map(|token| token.trim().to_owned());
-            return ask(Question::Head { git: git.clone(), token, basis: request.to_owned() });
+            let username = git.credentials_secret.as_ref().and_then(|name| pass.secret_text(name, "username"));
+            return ask(Question::Head { git: git.clone(), token, username, basis: request.to_owned() });
         }
     };
     let poll = pass.config.git_poll_seconds;

@@ -77,7 +77,8 @@ fn volumes(build: &Build) -> Vec<(&'static str, Volume)> {
         (!keys.is_empty()).then(|| (job::SECRETS, secret("secrets", &project::config_secret(&spec.app), &keys))),
     );
     let git = spec.source.git.as_ref().and_then(|git| git.credentials_secret.as_ref());
-    all.extend(git.map(|name| (job::GIT, secret("git", name, &["token"]))));
+    // All its keys, since the pod would not start with a named one that is missing.
+    all.extend(git.map(|name| (job::GIT, secret("git", name, &[]))));
     all.extend(spec.pull_secret.as_ref().map(|name| (job::PULL, secret("pull", name, &[".dockerconfigjson"]))));
     all
 }

@@ -2,10 +2,12 @@
 //! IO: files in the work folder, a child, signals.
 #![expect(clippy::disallowed_methods, reason = "reads mounted credentials, and times its pauses")]
 
+use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::time::Duration;
 
 use bko_apps_core::api::{BuildFailure, BuildPhase};
 use bko_apps_core::job::Order;
@@ -17,14 +19,12 @@ use tokio::time::Instant;
 
 use crate::BuildArgs;
 use crate::log::Log;
-use crate::progress::Progress;
+use crate::progress::{NOT_LISTENING, Progress, STARTING};
 use crate::report::{broken, failure, json};
 use crate::verdict;
 
 /// The Job's deadline ends the wait, not this.
 const ROUTE_WAIT: &str = "24h";
-/// What the client says of a daemon that it cannot dial.
-const NOT_LISTENING: &str = "\" does not answer: ";
 
 /// `NAME=VALUE` as one word, so that no value is taken for a flag.
 pub(crate) fn option(name: &str, value: impl AsRef<OsStr>) -> OsString {
@@ -51,12 +51,24 @@ pub(crate) struct Outage {
     began: Option<Instant>,
 }
 
+impl Outage {
+    /// Counts a failure. None when patience is over.
+    fn pause(&mut self, patience: Duration) -> Option<Duration> {
+        self.failures += 1;
+        verdict::pause(self.failures, self.began.get_or_insert_with(Instant::now).elapsed(), patience)
+    }
+}
+
 /// The way to the farm.
 #[derive(Debug)]
 pub(crate) struct Farm<'a> {
     pub(crate) args: &'a BuildArgs,
     pub(crate) order: &'a Order,
     pub(crate) log: &'a mut Log,
+    /// Whether the steps are the platform's own, and not shown.
+    pub(crate) quiet: bool,
+    /// What was said while waiting for a daemon.
+    notices: BTreeSet<String>,
     stops: Stops,
 }
 
@@ -64,7 +76,7 @@ impl<'a> Farm<'a> {
     /// Furnishes the work folder.
     pub(crate) fn open(args: &'a BuildArgs, order: &'a Order, log: &'a mut Log) -> Result<Self, BuildFailure> {
         let stops = Stops::listen().map_err(|error| broken("listen for signals", &error))?;
-        let farm = Self { args, order, log, stops };
+        let farm = Self { args, order, log, quiet: false, notices: BTreeSet::new(), stops };
         let pull = args.pull_dir.join(".dockerconfigjson");
         let pull = if pull.exists() { read(&pull)? } else { "{}".into() };
         let config = docker_config(&pull, &read(&args.credentials_dir.join(".dockerconfigjson"))?)?;
@@ -101,13 +113,17 @@ impl<'a> Farm<'a> {
         }
     }
 
-    /// Pauses before another try. Returns the failure when patience is over.
+    /// Says why, and pauses before another try. Returns the failure when patience is over.
     pub(crate) async fn wait_out(&mut self, outage: &mut Outage, failure: BuildFailure) -> Result<(), BuildFailure> {
-        outage.failures += 1;
-        let since = outage.began.get_or_insert_with(Instant::now).elapsed();
-        let pause = verdict::pause(outage.failures, since, self.args.patience).ok_or(failure)?;
-        self.log.say(&format!("trying again in {:.0}s", pause.as_secs_f32()));
+        let Some(pause) = outage.pause(self.args.patience) else { return Err(failure) };
+        self.log.say(&format!("{}; trying again in {:.0}s", failure.cause, pause.as_secs_f32()));
         self.unless_stopped(tokio::time::sleep(pause)).await
+    }
+
+    fn notice(&mut self, line: &str) {
+        if self.notices.insert(line.to_owned()) {
+            self.log.say(line);
+        }
     }
 
     /// Runs `bko-install build` with these further words, and shows its progress.
@@ -116,9 +132,10 @@ impl<'a> Farm<'a> {
         loop {
             let ended = self.attempt(words).await?;
             match ended.result() {
-                // This node learns later than the farm that a daemon's Service has a pod.
                 Err(failure) if ended.progress.vertexes.is_empty() && failure.cause.contains(NOT_LISTENING) => {
-                    self.wait_out(&mut outage, failure).await?;
+                    let pause = outage.pause(self.args.patience).ok_or(failure)?;
+                    self.notice(STARTING);
+                    self.unless_stopped(tokio::time::sleep(pause)).await?;
                 }
                 _ => return Ok(ended),
             }
@@ -140,7 +157,11 @@ impl<'a> Farm<'a> {
                     if progress.vertexes.last().is_some_and(|vertex| vertex.name == "exporting to image") {
                         self.log.phase = BuildPhase::Pushing;
                     }
-                    shown.iter().for_each(|line| self.log.say(line));
+                    if progress.vertexes.is_empty() {
+                        shown.iter().for_each(|line| self.notice(line));
+                    } else if !self.quiet {
+                        shown.iter().for_each(|line| self.log.say(line));
+                    }
                 }
             }
         }

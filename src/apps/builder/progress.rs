@@ -13,6 +13,10 @@ const LONGEST_LINE: usize = 8192;
 /// So many of a step's last lines explain its failure.
 const TAIL: usize = 5;
 const EXPORT: &str = "exporting to ";
+/// What the client says of a daemon that it cannot dial.
+pub(crate) const NOT_LISTENING: &str = "\" does not answer: ";
+/// What that means before a build has begun: this node learns later than the farm that a daemon's Service has a pod.
+pub(crate) const STARTING: &str = "the daemon is starting";
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -98,8 +102,7 @@ impl Progress {
     /// Reads one line, and returns what to show.
     pub(crate) fn read(&mut self, line: &str) -> Vec<String> {
         let Some(status) = line.starts_with('{').then(|| serde_json::from_str::<Status>(line).ok()).flatten() else {
-            self.text(line);
-            return vec![line.to_owned()];
+            return self.text(line).map(str::to_owned).into_iter().collect();
         };
         if !self.error.is_empty() {
             // The client has lost its daemon and begins again.
@@ -114,16 +117,27 @@ impl Progress {
         lines
     }
 
-    fn text(&mut self, line: &str) {
+    /// An error is kept and not shown: it may pass, and if it does not, the report tells it.
+    fn text<'a>(&mut self, line: &'a str) -> Option<&'a str> {
         if let Some(error) = line.strip_prefix("error: ") {
             (self.error, self.in_error) = (error.to_owned(), true);
-        } else if line.starts_with("hint: ") || line.starts_with("warning: ") {
+            return None;
+        }
+        if line.starts_with("hint: ") || line.starts_with("warning: ") || line.ends_with("a daemon once more") {
             self.in_error = false;
-        } else if self.in_error && !line.trim().is_empty() && self.error.len() < LONGEST_LINE {
+        }
+        if self.in_error && !line.trim().is_empty() && self.error.len() < LONGEST_LINE {
             self.error = format!("{}; {}", self.error, line.trim());
         } else if let Some((number, _)) = line.split_once(" | >>>") {
             self.line = self.line.or(number.trim().parse().ok());
         }
+        let has_begun = !self.vertexes.is_empty();
+        // Until then a hint names flags of the client, which nobody here can set.
+        let is_noise = line.starts_with("connecting to ") || (line.starts_with("hint: ") && !has_begun);
+        if self.in_error || is_noise || line.trim().is_empty() {
+            return None;
+        }
+        Some(if !has_begun && line.contains(NOT_LISTENING) { STARTING } else { line })
     }
 
     fn begin(&mut self, update: &Update, lines: &mut Vec<String>) {
@@ -212,6 +226,7 @@ pub(crate) mod tests {
             "{shown}"
         );
         assert!(shown.contains("#6 no such module\n#6 FAILED\nDockerfile:5\n"), "{shown}");
+        assert!(!shown.contains("error: ") && progress.error.starts_with("failed to solve"), "{shown}");
         assert_eq!(progress.steps().iter().map(|step| step.millis).collect::<Vec<_>>(), [79, 552, 419]);
         assert!(!progress.exports());
     }

@@ -65,7 +65,7 @@ fn push(error: &str) -> BuildFailure {
     } else if has(&REFUSED) {
         failure("PushRefused", format!("the registry's credentials or certificate do not fit: {error}"))
     } else {
-        failure("RegistryUnavailable", format!("the registry does not take the image; deploy again later: {error}"))
+        failure("RegistryUnavailable", format!("the registry does not take the image: {error}"))
     }
 }
 

@@ -11,13 +11,13 @@ use std::path::Path;
 
 use bko_apps_core::api::BuildFailure;
 use bko_apps_core::job::Report;
-use bko_apps_core::validate;
+use bko_apps_core::{procfile, validate};
 use sha2::{Digest as _, Sha256};
 
 use crate::farm::{Farm, option};
-use crate::report::{failure, json};
+use crate::report::{failure, json, refused};
 use crate::tree::Tree;
-use crate::{procfile, run};
+use crate::{push, run};
 use facts::Facts;
 
 /// Lifecycles know it from 0.17 on.
@@ -37,6 +37,8 @@ pub(crate) async fn prepare(
     }
     farm.log.say(&format!("with the buildpacks of {builder}"));
     platform(farm)?;
+    // Buildpacks look for it at the top.
+    tree.lift("Procfile")?;
     let (stage, out) = (build_stage(builder, &farm.order.settings.secrets), farm.path("facts"));
     let file = farm.write("first/Dockerfile", &format!("{stage}FROM scratch\nCOPY --from=build /tmp/facts/ /\n"))?;
     let words = |farm: &Farm<'_>, file: &Path, own: Vec<OsString>, contexts: &[&str]| {
@@ -48,17 +50,19 @@ pub(crate) async fn prepare(
         words
     };
     let ended = farm.build(&words(farm, &file, vec![option("--output=type=local,dest", &out)], &["platform"])).await?;
-    run::count(report, ended.progress.steps());
+    push::count(report, ended.progress.steps());
     ended.result().map_err(explain)?;
 
     let facts = Facts::read(&out)?;
     let mut labels: Vec<_> =
         facts.labels.iter().map(|(key, value)| option("--label", format!("{key}={value}"))).collect();
+    labels.push(option("--label=io.buildpacks.build.metadata", json(&facts.metadata)));
     if facts.processes.is_empty() {
+        report.procfile = run::procfile(farm, tree)?;
         launch_procfile(report)?;
     } else {
-        report.procfile.clear();
-        labels.push(option("--label=io.buildpacks.build.metadata", json(&facts.metadata)));
+        // Its commands are not used. Its names say which of the buildpacks' process types are meant to run.
+        report.procfile = run::unused_procfile(farm, tree);
     }
     farm.write("plan/finish.sh", include_str!("buildpacks/finish.sh"))?;
     for (name, text) in &facts.kept {
@@ -73,8 +77,11 @@ fn platform(farm: &Farm<'_>) -> Result<(), BuildFailure> {
     for variable in &farm.order.settings.env {
         validate::variable(&variable.name)
             .map_err(|fault| failure("InvalidVariable", format!("build.env: {fault}")))?;
-        farm.write(&format!("platform/env/{}", variable.name), &variable.value)?;
     }
+    for (name, value) in farm.order.variables() {
+        farm.write(&format!("platform/env/{name}"), value)?;
+    }
+    farm.write("platform/target.sh", include_str!("buildpacks/target.sh"))?;
     // Buildpacks look for newer runtimes, so every Build runs them. Its tag is its own.
     farm.write("platform/nonce", &farm.order.image)?;
     farm.write("platform/build.sh", include_str!("buildpacks/build.sh")).map(drop)
@@ -94,12 +101,13 @@ fn build_stage(builder: &str, secrets: &[String]) -> String {
     format!(
         "FROM {builder} AS build
 USER 0:0
-RUN mkdir -p /layers /workspace /platform/env && touch /layers/analyzed.toml && chown -R {user} /layers /workspace
+RUN mkdir -p /layers /workspace /platform/env && chown -R {user} /layers /workspace
 COPY --chown={user} . /workspace
 COPY --from=platform / /platform/
 USER {user}
 ENV CNB_PLATFORM_API={PLATFORM_API} CNB_APP_DIR=/workspace CNB_LAYERS_DIR=/layers CNB_PLATFORM_DIR=/platform
-RUN {secrets}/cnb/lifecycle/detector
+ARG TARGETARCH
+RUN {secrets}sh /platform/target.sh && /cnb/lifecycle/detector
 RUN {secrets}{cache} sh /platform/build.sh
 "
     )
@@ -137,18 +145,15 @@ fn launch_procfile(report: &mut Report) -> Result<(), BuildFailure> {
     for command in report.procfile.values_mut() {
         *command = format!("exec {LAUNCHER} -- /bin/sh -c {}", bko_core::shell::quote(command));
     }
-    procfile::fits(&report.procfile)
+    procfile::fits(&report.procfile).map_err(refused)
 }
 
 /// Nobody has seen the lines of a generated Dockerfile.
 pub(crate) fn explain(failed: BuildFailure) -> BuildFailure {
     let detecting = failed.step.as_ref().is_some_and(|step| step.ends_with("/cnb/lifecycle/detector"));
     if detecting && failed.cause.lines().next().is_some_and(|line| line.ends_with("exit code: 20")) {
-        let choices = "commit a Dockerfile, name another builder in build.builder, or deploy an image";
-        return failure(
-            "NothingToBuild",
-            format!("no buildpack of the builder detects the source. The choices: {choices}"),
-        );
+        let cause = "none of the buildpacks detects the source; commit a Dockerfile, or set another build.builder";
+        return failure("NothingToBuild", cause);
     }
     BuildFailure { line: None, ..failed }
 }

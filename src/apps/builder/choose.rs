@@ -31,10 +31,11 @@ impl Choice {
 pub(crate) fn choose(order: &Order, tree: &Tree) -> Result<Choice, BuildFailure> {
     let settings = &order.settings;
     let named = settings.dockerfile.as_deref();
+    let has = |name| tree.file(&tree.own(name)).map(|file| file.is_some());
     let file = |default| {
-        let name = named.unwrap_or(default);
+        let name = tree.own(named.unwrap_or(default));
         let cause = format!("the source has no file \"{name}\"; commit it, or name another in build.dockerfile");
-        tree.file(name)?.ok_or_else(|| failure("NothingToBuild", cause))
+        tree.file(&name)?.ok_or_else(|| failure("NothingToBuild", cause))
     };
     let frontend = |file| Ok(Choice::Frontend { image: pinned(settings.builder.as_deref())?, file });
     let builder = settings.builder.as_ref().or(order.default_builder.as_ref()).filter(|builder| !builder.is_empty());
@@ -44,17 +45,14 @@ pub(crate) fn choose(order: &Order, tree: &Tree) -> Result<Choice, BuildFailure>
     };
     match settings.strategy.unwrap_or_default() {
         Strategy::Dockerfile => file("Dockerfile").map(Choice::Dockerfile),
-        Strategy::Frontend => frontend(file(if tree.file(PLAN)?.is_some() { PLAN } else { "Dockerfile" })?),
+        Strategy::Frontend => frontend(file(if has(PLAN)? { PLAN } else { "Dockerfile" })?),
         Strategy::Buildpacks => buildpacks("buildpacks need a builder; name its image in build.builder"),
         Strategy::Auto if named.is_some_and(|name| name.ends_with(PLAN)) => frontend(file(PLAN)?),
-        Strategy::Auto if named.is_some() || tree.file("Dockerfile")?.is_some() => {
-            file("Dockerfile").map(Choice::Dockerfile)
-        }
-        Strategy::Auto if settings.builder.is_some() && tree.file(PLAN)?.is_some() => frontend(file(PLAN)?),
+        Strategy::Auto if named.is_some() || has("Dockerfile")? => file("Dockerfile").map(Choice::Dockerfile),
+        Strategy::Auto if settings.builder.is_some() && has(PLAN)? => frontend(file(PLAN)?),
         Strategy::Auto => buildpacks(
-            "the source has no Dockerfile, and nothing else says how to build it. The choices: commit a Dockerfile, \
-             or name it in build.dockerfile; commit railpack-plan.json and name its frontend by digest in \
-             build.builder; name a builder of buildpacks in build.builder; or deploy an image",
+            "the source has no Dockerfile; commit one, or set build.builder to a frontend or to a builder of \
+             buildpacks, such as heroku/builder:24",
         ),
     }
 }

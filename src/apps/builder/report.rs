@@ -2,6 +2,7 @@
 
 use bko_apps_core::api::BuildFailure;
 use bko_apps_core::job::{LONGEST_REPORT, Report};
+use bko_apps_core::validate::Problem;
 use bko_core::printable::clip;
 
 const LONGEST_NAME: usize = 80;
@@ -11,6 +12,10 @@ const LONGEST_CAUSE: usize = 800;
 /// A failure outside of any step.
 pub(crate) fn failure(reason: &str, cause: impl Into<String>) -> BuildFailure {
     BuildFailure { reason: reason.into(), cause: cause.into(), step: None, line: None }
+}
+
+pub(crate) fn refused(problem: Problem) -> BuildFailure {
+    failure(problem.reason, problem.message)
 }
 
 /// A failure of the Job's own files.
@@ -44,6 +49,7 @@ pub(crate) fn json(value: &impl serde::Serialize) -> String {
 #[cfg(test)]
 mod tests {
     use bko_apps_core::api::{Step, Strategy};
+    use bko_apps_core::procfile;
 
     use super::*;
 
@@ -67,7 +73,8 @@ mod tests {
     fn the_longest_failure_and_the_longest_procfile_fit() {
         let long = "🦀".repeat(5000);
         let failure = BuildFailure { step: Some(long.clone()), line: Some(u32::MAX), ..failure("BuildFailed", long) };
-        let procfile = crate::procfile::parse(&format!("web: {}", "x".repeat(crate::procfile::LONGEST - 10))).unwrap();
+        let text = format!("web: {}", "x".repeat(procfile::LONGEST - 10));
+        let procfile = procfile::parse(text.as_bytes()).unwrap().processes;
         let report = Report { procfile, strategy: Some(Strategy::Dockerfile), ..Report::default() };
         assert!(fitted(Report { failure: Some(failure), ..report.clone() }).failure.is_some());
         let report = Report { digest: Some(format!("sha256:{}", "0".repeat(64))), ..report };

@@ -1,23 +1,25 @@
 //! A build from its order to its report: fetch, choose, build, push. IO: all of the Job's.
 #![expect(clippy::disallowed_methods, reason = "writes the report")]
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::io::BufReader;
 use std::path::Path;
 
 use anyhow::Context as _;
-use bko_apps_core::api::{Blob, BuildFailure, BuildPhase, Step};
+use bko_apps_core::api::{Blob, BuildFailure, BuildPhase};
 use bko_apps_core::job::{Order, Report};
-use bko_apps_core::validate;
+use bko_apps_core::{image, procfile, validate};
 use bko_engine::cli::exit::{Code, Failure};
 
 use crate::choose::{Choice, choose};
 use crate::download::{Download, Missed};
 use crate::farm::{Farm, Outage, option, read};
 use crate::log::Log;
+use crate::push::push;
 use crate::report::{self, broken, failure};
 use crate::tree::{self, Tree};
-use crate::{BuildArgs, buildpacks, git, procfile, unpack, verdict};
+use crate::{BuildArgs, buildpacks, git, lfs, unpack, user};
 
 /// Builds, and writes the report whatever came of it.
 pub(crate) async fn run(args: &BuildArgs) -> Result<(), Failure> {
@@ -26,7 +28,8 @@ pub(crate) async fn run(args: &BuildArgs) -> Result<(), Failure> {
     if let Some(BuildFailure { reason, cause, step, line }) = &report.failure {
         let step = step.as_ref().map(|step| format!(" in {step}")).unwrap_or_default();
         let line = line.map(|line| format!(" (line {line})")).unwrap_or_default();
-        log.say(&format!("{reason}{step}{line}: {cause}"));
+        // The rest is the step's output, which the log has already.
+        log.say(&format!("{reason}{step}{line}: {}", cause.lines().next().unwrap_or_default()));
     }
     let failed = report.failure.is_some();
     std::fs::write(&args.report_file, report::message(report, |text| log.clean(text)))
@@ -38,31 +41,49 @@ async fn build(args: &BuildArgs, log: &mut Log, report: &mut Report) -> Result<(
     let order: Order = serde_json::from_str(&args.order)
         .map_err(|error| failure("JobFailed", format!("cannot read what to build: {error}")))?;
     let mut farm = Farm::open(args, &order, log)?;
-    let mut words = secrets(&mut farm)?;
+    let secrets = secrets(&mut farm)?;
     let tree = fetch(&mut farm).await?;
-    report.procfile = procfile::parse(&tree.text("Procfile")?.unwrap_or_default())?;
     let choice = choose(&order, &tree)?;
     report.strategy = Some(choice.strategy());
     farm.log.phase = BuildPhase::Building;
-    let settings = &order.settings;
     let own = |file| {
-        let variables = settings.env.iter().map(|it| option("--build-arg", format!("{}={}", it.name, it.value)));
-        let stage = settings.target.iter().map(|target| option("--stage", target));
-        variables.chain(stage).chain([option("--file", file), tree.context().into()])
+        let variables = order.variables().map(|(name, value)| option("--build-arg", format!("{name}={value}")));
+        let stage = order.settings.target.iter().map(|target| option("--stage", target));
+        secrets.iter().cloned().chain(variables).chain(stage).chain([option("--file", file), tree.context().into()])
     };
-    match choice {
-        Choice::Dockerfile(file) => words.extend(own(file)),
+    let words: Vec<_> = match &choice {
+        Choice::Dockerfile(file) => {
+            let declares = read(file)?.contains(image::PROCESSES);
+            report.procfile = if declares { unused_procfile(&farm, &tree) } else { procfile(&farm, &tree)? };
+            own(file).collect()
+        }
         Choice::Frontend { image, file } => {
+            report.procfile = procfile(&farm, &tree)?;
             farm.log.say(&format!("with the frontend {image}"));
             // The frontend for Dockerfiles hands the whole build over, without parsing the file.
-            words.extend(own(file).chain([option("--build-arg=BUILDKIT_SYNTAX", image)]));
+            own(file).chain([option("--build-arg=BUILDKIT_SYNTAX", image)]).collect()
         }
-        Choice::Buildpacks { builder } => {
-            let words = buildpacks::prepare(&mut farm, &builder, &tree, &words, report).await?;
-            return push(&mut farm, &words, report).await.map_err(buildpacks::explain);
-        }
-    }
-    push(&mut farm, &words, report).await
+        Choice::Buildpacks { builder } => buildpacks::prepare(&mut farm, builder, &tree, &secrets, report).await?,
+    };
+    let pushed = push(&mut farm, &order.image, &words, report).await;
+    let digest = if matches!(choice, Choice::Buildpacks { .. }) { pushed.map_err(buildpacks::explain) } else { pushed };
+    report.digest = Some(user::give(&mut farm, digest?).await?);
+    let (cached, total) = (report.cached_steps, report.total_steps);
+    farm.log.say(&format!("pushed the image; {cached} of {total} steps came from the cache"));
+    Ok(())
+}
+
+/// The process types of the app's Procfile, if it has one.
+pub(crate) fn procfile(farm: &Farm<'_>, tree: &Tree) -> Result<BTreeMap<String, String>, BuildFailure> {
+    let bytes = tree.bytes(&tree.own("Procfile"))?.unwrap_or_default();
+    let procfile = procfile::parse(&bytes).map_err(report::refused)?;
+    procfile.warnings.iter().for_each(|warning| farm.log.say(&format!("warning: {warning}")));
+    Ok(procfile.processes)
+}
+
+/// The same where the image declares its own, so that a mistake is only a warning.
+pub(crate) fn unused_procfile(farm: &Farm<'_>, tree: &Tree) -> BTreeMap<String, String> {
+    procfile(farm, tree).inspect_err(|fault| farm.log.say(&format!("warning: {}", fault.cause))).unwrap_or_default()
 }
 
 /// The flags that offer the config vars of `build.secrets` as secrets.
@@ -89,7 +110,12 @@ async fn fetch(farm: &mut Farm<'_>) -> Result<Tree, BuildFailure> {
         (None, Some(git)) => git::fetch(farm, git, &root).await?,
         _ => return Err(tree::invalid("want one of source.git and source.blob".into())),
     }
-    Tree::open(&root, source.sub_path.as_deref().unwrap_or_default())
+    let tree = Tree::open(&root, source.sub_path.as_deref().unwrap_or_default())?;
+    // Of an archive, the client has said so.
+    if source.git.is_some() {
+        lfs::warning(&tree.context()).inspect(|warning| farm.log.say(warning));
+    }
+    tree.with_app(source.app_path.as_deref().unwrap_or_default())
 }
 
 async fn archive(farm: &mut Farm<'_>, blob: &Blob, root: &Path) -> Result<(), BuildFailure> {
@@ -101,10 +127,7 @@ async fn archive(farm: &mut Farm<'_>, blob: &Blob, root: &Path) -> Result<(), Bu
     while let Err(missed) = farm.unless_stopped(download.to(&path, &blob.sha256)).await? {
         match missed {
             Missed::ForGood(failure) => return Err(failure),
-            Missed::ForNow(failure) => {
-                farm.log.say(&failure.cause);
-                farm.wait_out(&mut outage, failure).await?;
-            }
+            Missed::ForNow(failure) => farm.wait_out(&mut outage, failure).await?,
         }
     }
     let unread = |error| broken("read the archive", &error);
@@ -114,42 +137,4 @@ async fn archive(farm: &mut Farm<'_>, blob: &Blob, root: &Path) -> Result<(), Bu
     let size = unpacked.map_err(|error| tree::invalid(error.to_string()))?;
     farm.log.say(&format!("unpacked {} entries, {} bytes", size.entries, size.bytes));
     std::fs::remove_file(path).map_err(unread)
-}
-
-/// Builds and pushes. A push that may pass is repeated; its steps then come from the cache and are not counted.
-async fn push(farm: &mut Farm<'_>, words: &[OsString], report: &mut Report) -> Result<(), BuildFailure> {
-    let digest = farm.path("digest");
-    let own = ["--push".into(), option("--tag", &farm.order.image), option("--digest-file", &digest)];
-    let words = [&own, words].concat();
-    let (mut outage, mut reasons) = (Outage::default(), Vec::new());
-    loop {
-        let ended = farm.build(&words).await?;
-        if outage.failures == 0 {
-            count(report, ended.progress.steps());
-        }
-        let Err(failure) = ended.result() else { break };
-        if reasons.last() != Some(&failure.reason) {
-            reasons.clear();
-        }
-        reasons.push(failure.reason.clone());
-        if !verdict::may_pass(&failure, reasons.len()) {
-            return Err(failure);
-        }
-        farm.wait_out(&mut outage, failure).await?;
-    }
-    let digest = read(&digest)?.trim().to_owned();
-    let (cached, total) = (report.cached_steps, report.total_steps);
-    farm.log.say(&format!("pushed {}@{digest}; {cached} of {total} steps came from the cache", farm.order.image));
-    report.digest = Some(digest);
-    Ok(())
-}
-
-/// Adds the steps that an earlier build has not had.
-pub(crate) fn count(report: &mut Report, mut steps: Vec<Step>) {
-    steps.retain(|step| report.steps.iter().all(|earlier| earlier.name != step.name));
-    for step in steps {
-        report.total_steps += 1;
-        report.cached_steps += u32::from(step.cached);
-        report.steps.push(step);
-    }
 }

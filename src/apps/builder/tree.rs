@@ -1,7 +1,7 @@
 //! Paths in a source, which never lead out of it. IO: reads links and files.
 
 use std::ffi::OsString;
-use std::io::{self, Read as _};
+use std::io::{self, Read as _, Write as _};
 use std::path::{Component, Path, PathBuf};
 
 use bko_apps_core::api::BuildFailure;
@@ -18,6 +18,8 @@ pub(crate) struct Tree {
     root: PathBuf,
     /// Relative to the root, without links.
     folder: PathBuf,
+    /// The app's own folder, as it is named from that one.
+    app: String,
 }
 
 impl Tree {
@@ -26,7 +28,40 @@ impl Tree {
         if !root.join(&folder).is_dir() {
             return Err(invalid(format!("subPath \"{sub_path}\" is no folder of the source; is it committed?")));
         }
-        Ok(Self { root: root.to_owned(), folder })
+        Ok(Self { root: root.to_owned(), folder, app: String::new() })
+    }
+
+    /// The same source, of which the app has only this folder.
+    pub(crate) fn with_app(self, app_path: &str) -> Result<Self, BuildFailure> {
+        let context = self.context();
+        let app = resolve(&context, Path::new(app_path)).ok_or_else(|| leaves(&format!("appPath \"{app_path}\"")))?;
+        if !context.join(&app).is_dir() {
+            return Err(invalid(format!("appPath \"{app_path}\" is no folder of the source; is it committed?")));
+        }
+        Ok(Self { app: app.to_string_lossy().into_owned(), ..self })
+    }
+
+    /// The name of a file in the app's own folder.
+    pub(crate) fn own(&self, name: &str) -> String {
+        if self.app.is_empty() { name.to_owned() } else { format!("{}/{name}", self.app) }
+    }
+
+    /// Puts the app's own file of this name, or none, in the place of the folder's.
+    pub(crate) fn lift(&self, name: &str) -> Result<(), BuildFailure> {
+        if self.app.is_empty() {
+            return Ok(());
+        }
+        let (bytes, path) = (self.bytes(&self.own(name))?, self.context().join(name));
+        let replace = || {
+            // What is there may be a link, and nothing is written through one.
+            if path.symlink_metadata().is_ok() {
+                std::fs::remove_file(&path)?;
+            }
+            let Some(bytes) = &bytes else { return Ok(()) };
+            std::fs::File::create_new(&path)?.write_all(bytes)?;
+            set_mode(&path, 0o644)
+        };
+        replace().map_err(|error: io::Error| invalid(format!("cannot replace \"{name}\" with the app's own: {error}")))
     }
 
     /// The folder to build.
@@ -40,15 +75,21 @@ impl Tree {
         Ok(Some(self.root.join(path)).filter(|path| path.is_file()))
     }
 
-    /// The text of such a file.
-    pub(crate) fn text(&self, name: &str) -> Result<Option<String>, BuildFailure> {
+    /// The content of such a file.
+    pub(crate) fn bytes(&self, name: &str) -> Result<Option<Vec<u8>>, BuildFailure> {
         let Some(path) = self.file(name)? else { return Ok(None) };
-        let mut text = String::new();
-        match std::fs::File::open(path).and_then(|file| file.take(LONGEST_TEXT).read_to_string(&mut text)) {
-            Ok(size) if (size as u64) < LONGEST_TEXT => Ok(Some(text)),
+        let mut bytes = Vec::new();
+        match std::fs::File::open(path).and_then(|file| file.take(LONGEST_TEXT).read_to_end(&mut bytes)) {
+            Ok(size) if (size as u64) < LONGEST_TEXT => Ok(Some(bytes)),
             Ok(_) => Err(invalid(format!("\"{name}\" has 1 MiB or more"))),
             Err(error) => Err(invalid(format!("cannot read \"{name}\": {error}"))),
         }
+    }
+
+    /// The same as text.
+    pub(crate) fn text(&self, name: &str) -> Result<Option<String>, BuildFailure> {
+        let text = self.bytes(name)?.map(String::from_utf8).transpose();
+        text.map_err(|error| invalid(format!("cannot read \"{name}\": {error}")))
     }
 }
 
@@ -153,6 +194,22 @@ mod tests {
         }
         for sub_path in ["..", "/", "app/up/..", "shared", "missing"] {
             assert!(Tree::open(&root, sub_path).is_err(), "{sub_path}");
+            assert!(Tree::open(&root, "").unwrap().with_app(sub_path).is_err(), "{sub_path}");
         }
+    }
+
+    #[test]
+    fn the_app_s_file_replaces_a_link_and_not_its_target() {
+        let work = tempfile::tempdir().unwrap();
+        let root = work.path().join("source");
+        std::fs::create_dir_all(root.join("apps/web")).unwrap();
+        std::fs::write(root.join("apps/web/Procfile"), "own").unwrap();
+        symlink("../outside", root.join("Procfile")).unwrap();
+        let lifted = |app| {
+            let tree = Tree::open(&root, "").unwrap().with_app(app).unwrap();
+            tree.lift("Procfile").and_then(|()| tree.text("Procfile")).unwrap()
+        };
+        assert_eq!(["apps/web/", ".", "apps"].map(lifted), [Some("own".into()), Some("own".into()), None]);
+        assert!(!work.path().join("outside").exists());
     }
 }

@@ -8,6 +8,7 @@ mod buildpacks;
 #[path = "../../it/build/daemon.rs"]
 mod daemon;
 mod servers;
+mod user;
 mod world;
 
 use std::process::{Command, Stdio};
@@ -31,13 +32,24 @@ fn the_executable_installs_itself() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_archive_is_built_cold_and_warm_and_no_change_is_missed() {
     let world = World::start().await;
-    let dockerfile = format!("{SHELL}COPY version /\nARG WORDS\nRUN echo \"$WORDS\" > /words\n");
+    let dockerfile = format!("{SHELL}COPY version /\nARG WORDS\nRUN echo \"$WORDS\" > /words\nUSER 7\n");
     let build = async |version| {
-        let files = [("Dockerfile", dockerfile.as_str()), ("Procfile", "web: a && b $PORT\n"), ("version", version)];
-        world.build(world.archive(&files), json!({"env": [{"name": "WORDS", "value": "a,b=\"c\" --d"}]})).await
+        let procfile = "web: a && b $PORT\nmail_worker: c\n";
+        let files = [("Dockerfile", dockerfile.as_str()), ("Procfile", procfile), ("version", version)];
+        let mut source = world.archive(&files);
+        // A commit that the Dockerfile does not ask for repeats no step.
+        source["blob"]["ref"] = world.servers.state().routed.to_string().into();
+        world.build(source, json!({"env": [{"name": "WORDS", "value": "a,b=\"c\" --d"}]})).await
     };
     world.servers.state().busy = 1;
+    // More than the client tries by itself.
+    world.servers.state().starting = 4;
     let cold = build("1").await.succeeded();
+    assert_eq!(cold.log.matches("the daemon is starting").count(), 1, "{}", cold.log);
+    for noise in ["error", "refused", "hint", "/apps/p"] {
+        assert!(!cold.log.contains(noise), "{noise}:\n{}", cold.log);
+    }
+    assert!(cold.log.contains("warning: line 2 of the Procfile") && cold.report.procfile["mail-worker"] == "c");
     assert_eq!((cold.report.strategy, cold.report.total_steps), (Some(Strategy::Dockerfile), 4));
     assert_eq!(cold.report.procfile["web"], "a && b $PORT");
     assert_eq!(job::phase(&cold.log), Some(BuildPhase::Pushing));
@@ -65,26 +77,58 @@ async fn a_failing_step_is_told_with_its_line_and_without_the_secret_that_it_pri
     assert_eq!((failure.line, failure.cause.as_str()), (Some(5), "the command ended with exit code: 3\n16\n***"));
     assert!(failure.step.unwrap().starts_with("[stage-0 3/4] RUN --mount"), "{}", built.log);
     assert_eq!(job::phase(&built.log), Some(BuildPhase::Building));
+    assert_eq!([" 16\n", "exit code: 3"].map(|said| built.log.matches(said).count()), [1, 1], "{}", built.log);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_wrong_with_a_source_wakes_no_daemon() {
     let world = World::start().await;
     let source = world.archive(&[("Procfile", "web: a")]);
-    assert!(world.build(source.clone(), json!({})).await.failed("NothingToBuild").cause.contains("The choices"));
+    assert!(world.build(source.clone(), json!({})).await.failed("NothingToBuild").cause.contains("build.builder"));
     world.build(source.clone(), json!({"secrets": ["UNSET"]})).await.failed("SecretMissing");
     let mut other = source.clone();
     other["blob"]["sha256"] = "0".repeat(64).into();
     assert!(world.build(other, json!({})).await.failed("InvalidSource").cause.contains("SHA-256"));
+    let unusable = world.archive(&[("Dockerfile", "FROM scratch"), ("Procfile", "web")]);
+    world.build(unusable, json!({})).await.failed("InvalidProcfile");
     world.servers.state().archive.clear();
     world.build(source, json!({})).await.failed("SourceUnavailable");
     assert_eq!(world.servers.state().routed, 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_app_of_a_monorepo_gets_the_shared_files_its_commit_and_links_that_nobody_followed() {
+    let world = World::start().await;
+    let steps = "COPY . /src\nARG REVISION SOURCE_VERSION SOURCE_COMMIT\n\
+                 RUN echo $REVISION $SOURCE_VERSION $SOURCE_COMMIT > /commit\nUSER 7\n";
+    let token = format!("-> {}", world.path("push/token").display());
+    let mut source = world.archive(&[
+        ("apps/web/Dockerfile", &format!("{SHELL}{steps}")),
+        ("apps/web/Dockerfile.dockerignore", "lib/ignored"),
+        ("apps/web/Procfile", "web: own"),
+        ("Dockerfile", "not this one"),
+        ("Procfile", "worker: other"),
+        ("lib/ignored", ""),
+        ("lib/shared", ""),
+        ("lib/token", &token),
+        ("lib/up", "-> ../../../push"),
+        (".dockerignore", &token),
+    ]);
+    (source["appPath"], source["blob"]["ref"]) = ("apps/web".into(), "0a1b".into());
+    let built = world.build(source, json!({"env": [{"name": "SOURCE_COMMIT", "value": "mine"}]})).await.succeeded();
+    assert_eq!(json!(built.report.procfile), json!({"web": "own"}));
+    let seen = world.run_in(&built, "cat /commit; cd /src/lib; echo *; readlink up; [ -L token -a ! -e token ]").await;
+    assert_eq!(seen, "0a1b 0a1b mine\nshared token up\n../../../push\n");
+
+    // The daemon asks for what a link leads to, and gets nothing from outside.
+    let source = world.archive(&[("Dockerfile", "FROM scratch\nCOPY up/token /\n"), ("up", "-> ../../push")]);
+    assert!(world.build(source, json!({})).await.failed("BuildFailed").cause.contains("not found"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_commit_is_fetched_with_a_token_and_its_links_reach_no_credential() {
     let world = World::start().await;
-    world.write("repository/app/Dockerfile", "FROM scratch\nCOPY Procfile /\n");
+    world.write("repository/app/Dockerfile", "FROM scratch\nCOPY Procfile /\nUSER 7\n");
     world.write("repository/app/Procfile", "worker: first\n");
     world.write("repository/evil/Dockerfile", "FROM scratch\n");
     std::os::unix::fs::symlink(world.path("push/token"), world.path("repository/evil/Procfile")).unwrap();
@@ -93,6 +137,13 @@ async fn a_commit_is_fetched_with_a_token_and_its_links_reach_no_credential() {
         git.env("GIT_CONFIG_GLOBAL", "/dev/null").args(["-c", "user.name=a", "-c", "user.email=a@example.org"]);
         finish(git.current_dir(world.path("repository")).args(words.split(' '))).unwrap()
     };
+    world.write("repository/Dockerfile", "FROM scratch\nCOPY theme/style.css /\nUSER 7\n");
+    world.write("repository/model.bin", "version https://git-lfs.github.com/spec/v1\noid sha256:0\nsize 5\n");
+    world.write("repository/.gitmodules", "[submodule \"theme\"]\npath = theme\nurl = ../theme.git\n");
+    world.write("repository/theme/style.css", "body {}");
+    for words in ["-C theme init", "-C theme add .", "-C theme commit -m style"] {
+        git(words);
+    }
     let commit = ["init", "add .", "commit -m first", "rev-parse HEAD"].map(git)[3].trim().to_owned();
     world.write("repository/app/Procfile", "worker: later\n");
     git("commit -am later");
@@ -106,6 +157,14 @@ async fn a_commit_is_fetched_with_a_token_and_its_links_reach_no_credential() {
     let built = world.build(source("app"), json!({})).await.succeeded();
     assert_eq!((built.report.procfile["worker"].as_str(), built.report.total_steps), ("first", 1));
     assert!(world.build(source("evil"), json!({})).await.failed("InvalidSource").cause.contains("leads out"));
+
+    world.servers.state().git_user = Some("x-token-auth");
+    world.write("git/username", "x-token-auth\n");
+    let mut whole = source("");
+    // The daemon knows the commit, but must ask what a branch is.
+    whole["git"]["revision"] = git("branch --show-current").trim().into();
+    let built = world.build(whole, json!({})).await.succeeded();
+    assert!(built.log.contains("warning: \"model.bin\" is a Git LFS pointer"), "{}", built.log);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -136,7 +195,7 @@ async fn a_real_frontend_builds_an_image() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_push_outlasts_a_collection_and_an_expired_token_but_not_a_full_registry() {
     let world = World::start().await;
-    let source = world.archive(&[("Dockerfile", "FROM scratch\nCOPY a /pushed-again\n"), ("a", "a")]);
+    let source = world.archive(&[("Dockerfile", "FROM scratch\nCOPY a /pushed-again\nUSER 7\n"), ("a", "a")]);
     // One answer for each build that is routed.
     world.servers.state().outages = [405, 401].into();
     let built = world.build(source.clone(), json!({})).await.succeeded();

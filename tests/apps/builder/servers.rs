@@ -4,7 +4,7 @@
 use std::collections::VecDeque;
 use std::io::Write as _;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -21,7 +21,7 @@ use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use serde_json::json;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 use crate::daemon::daemon;
 
@@ -34,6 +34,10 @@ pub(crate) const PASSWORD: &str = "canary-push-password";
 pub(crate) struct Scene {
     /// So many calls of `/route` get a 429.
     pub(crate) busy: u32,
+    /// So many routes lead to a port where nobody listens yet.
+    pub(crate) starting: u32,
+    /// The user that the Git server wants, if not the usual one.
+    pub(crate) git_user: Option<&'static str>,
     pub(crate) routed: u32,
     pub(crate) completed: u32,
     /// Empty for none.
@@ -46,6 +50,8 @@ pub(crate) struct Scene {
 pub(crate) struct Servers {
     pub(crate) tls: SocketAddr,
     pub(crate) plain: SocketAddr,
+    /// Bound, and not listening.
+    deaf: TcpSocket,
     repository: PathBuf,
     scene: Mutex<Scene>,
 }
@@ -57,13 +63,16 @@ impl Servers {
         let bind = async || TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (secure, open) = (bind().await, bind().await);
         let (tls, plain) = (secure.local_addr().unwrap(), open.local_addr().unwrap());
-        let servers = Arc::new(Self { tls, plain, repository, scene: Mutex::default() });
+        let deaf = TcpSocket::new_v4().unwrap();
+        deaf.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let servers = Arc::new(Self { tls, plain, deaf, repository, scene: Mutex::default() });
         let router = Router::new()
             .route("/route", post(route))
             .route("/complete", post(async |State(servers): Shared| servers.state().completed += 1))
             .route("/sources/shop", get(source))
-            .route("/token", post(token))
+            .route("/token", any(token))
             .route("/shop.git/{*rest}", any(git))
+            .route("/theme.git/{*rest}", any(submodule))
             .fallback(registry)
             .layer(DefaultBodyLimit::disable())
             .with_state(servers.clone());
@@ -93,7 +102,9 @@ async fn route(State(servers): Shared, headers: HeaderMap) -> Response {
     scene.routed += 1;
     scene.outage = scene.outages.pop_front();
     let (cert, key) = daemon().authority.issue(&["client"], ClientAuth);
-    let endpoint = format!("tcp://{}", daemon().address);
+    let address = if scene.starting > 0 { servers.deaf.local_addr().unwrap() } else { daemon().address };
+    scene.starting = scene.starting.saturating_sub(1);
+    let endpoint = format!("tcp://{address}");
     Json(json!({"key": "p1", "buildId": "b1", "endpoint": endpoint, "clientCert": cert, "clientKey": key}))
         .into_response()
 }
@@ -103,23 +114,36 @@ async fn source(State(servers): Shared, headers: HeaderMap) -> Result<Vec<u8>, S
     Some(servers.state().archive.clone()).filter(|archive| !archive.is_empty()).ok_or(StatusCode::NOT_FOUND)
 }
 
-async fn token(form: String) -> Result<Json<serde_json::Value>, StatusCode> {
-    form.contains(PASSWORD).then(|| Json(json!({"access_token": "granted"}))).ok_or(StatusCode::FORBIDDEN)
+async fn token(headers: HeaderMap, form: String) -> Result<Json<serde_json::Value>, StatusCode> {
+    let basic = format!("Basic {}", BASE64_STANDARD.encode(format!("push-shop:{PASSWORD}")));
+    (form.contains(PASSWORD) || has(&headers, "authorization", &basic))
+        .then(|| Json(json!({"access_token": "granted"})))
+        .ok_or(StatusCode::FORBIDDEN)
 }
 
 async fn git(State(servers): Shared, method: Method, headers: HeaderMap, body: Bytes) -> Response {
-    let login = BASE64_STANDARD.encode(format!("x-access-token:{GIT_TOKEN}"));
+    let user = servers.state().git_user.unwrap_or("x-access-token");
+    let login = BASE64_STANDARD.encode(format!("{user}:{GIT_TOKEN}"));
     if !has(&headers, "authorization", &format!("basic {login}")) {
         return (StatusCode::UNAUTHORIZED, [("www-authenticate", "Basic")]).into_response();
     }
-    let (flag, kind, head) = match method {
+    upload_pack(&servers.repository, &method, &body)
+}
+
+/// The folder `theme` of the repository is one of its own, and public.
+async fn submodule(State(servers): Shared, method: Method, body: Bytes) -> Response {
+    upload_pack(&servers.repository.join("theme"), &method, &body)
+}
+
+fn upload_pack(repository: &Path, method: &Method, body: &[u8]) -> Response {
+    let (flag, kind, head) = match *method {
         Method::GET => ("--advertise-refs", "advertisement", "001e# service=git-upload-pack\n0000"),
         _ => ("--no-strict", "result", ""),
     };
     let mut git = Command::new("git");
-    git.args(["upload-pack", "--stateless-rpc", flag]).arg(&servers.repository);
+    git.args(["upload-pack", "--stateless-rpc", flag]).arg(repository);
     let mut child = git.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    child.stdin.take().unwrap().write_all(&body).unwrap();
+    child.stdin.take().unwrap().write_all(body).unwrap();
     let answer = [head.as_bytes(), &child.wait_with_output().unwrap().stdout].concat();
     ([("content-type", format!("application/x-git-upload-pack-{kind}"))], answer).into_response()
 }

@@ -9,7 +9,7 @@ use base64::prelude::BASE64_STANDARD;
 use bko_apps_core::api::BuildFailure;
 use bko_apps_core::job::{self, Report};
 use bko_testkit::registries::{Kind, Registry};
-use bko_testkit::service::program;
+use bko_testkit::service::{finish, program};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use tokio::process::Command;
@@ -76,13 +76,20 @@ impl World {
         std::fs::write(self.path(name), text).unwrap();
     }
 
-    /// Puts busybox and these files into the store, all with the same time, and returns the source.
+    /// Puts busybox and these files into the store, all with the same time, and returns the source. A text that
+    /// begins with `-> ` is the target of a link.
     pub(crate) fn archive(&self, files: &[(&str, &str)]) -> Value {
         let mut tar = tar::Builder::new(flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::none()));
         tar.append_path_with_name(busybox(), "busybox").unwrap();
         for (name, text) in files {
             let mut header = tar::Header::new_gnu();
             header.set_mode(0o644);
+            if let Some(target) = text.strip_prefix("-> ") {
+                header.set_entry_type(tar::EntryType::Symlink);
+                header.set_size(0);
+                tar.append_link(&mut header, name, target).unwrap();
+                continue;
+            }
             header.set_size(text.len() as u64);
             tar.append_data(&mut header, name, text.as_bytes()).unwrap();
         }
@@ -99,7 +106,7 @@ impl World {
     pub(crate) fn order(&self, source: Value, settings: Value) -> Value {
         let routed = self.servers.state().routed;
         json!({
-            "revision": source["git"]["revision"],
+            "revision": source["git"].get("revision").or(source["blob"].get("ref")),
             "source": source,
             "settings": settings,
             "image": format!("{}/{}:b{routed}", self.servers.plain, self.repository()),
@@ -172,13 +179,24 @@ impl World {
         format!("{}/{}@{}", registry(), self.repository(), built.report.digest.as_ref().unwrap())
     }
 
+    /// The manifest of the image that the registry has, or with `--config` its configuration.
+    pub(crate) fn inspect(&self, built: &Built, flag: &str) -> Value {
+        let image = format!("docker://{}", self.image(built));
+        serde_json::from_str(
+            &finish(program("skopeo").args(["inspect", "--raw", flag, "--tls-verify=false", &image])).unwrap(),
+        )
+        .unwrap()
+    }
+
     /// What a command prints in the image that the registry has, as that image's user.
     pub(crate) async fn run_in(&self, built: &Built, command: &str) -> String {
+        self.file_after(built, &format!("COPY --chmod=666 Dockerfile /said\nRUN ({command}) > /said"), "/said").await
+    }
+
+    /// A file of that image after these steps.
+    pub(crate) async fn file_after(&self, built: &Built, steps: &str, path: &str) -> String {
         let image = self.image(built);
-        let dockerfile = format!(
-            "FROM {image} AS image\nCOPY --chmod=666 Dockerfile /said\nRUN ({command}) > /said\n\
-             FROM scratch\nCOPY --from=image /said /\n"
-        );
+        let dockerfile = format!("FROM {image} AS image\n{steps}\nFROM scratch\nCOPY --from=image {path} /said\n");
         self.buildctl(&dockerfile, "type=local,dest=../out").await;
         std::fs::read_to_string(self.path("out/said")).unwrap()
     }

@@ -1,0 +1,47 @@
+//! The build that pushes its image. IO: that build, repeated while the registry is away.
+
+use std::ffi::OsString;
+
+use bko_apps_core::api::{BuildFailure, Step};
+use bko_apps_core::job::Report;
+
+use crate::farm::{Farm, Outage, option, read};
+use crate::verdict;
+
+/// Builds and pushes, and returns the digest. The steps of a repeated push come from the cache and are not counted.
+pub(crate) async fn push(
+    farm: &mut Farm<'_>,
+    name: &str,
+    words: &[OsString],
+    report: &mut Report,
+) -> Result<String, BuildFailure> {
+    let digest = farm.path("digest");
+    let own = ["--push".into(), option("--tag", name), option("--digest-file", &digest)];
+    let words = [&own, words].concat();
+    let (mut outage, mut reasons) = (Outage::default(), Vec::new());
+    loop {
+        let ended = farm.build(&words).await?;
+        if outage.failures == 0 {
+            count(report, ended.progress.steps());
+        }
+        let Err(failure) = ended.result() else { return Ok(read(&digest)?.trim().to_owned()) };
+        if reasons.last() != Some(&failure.reason) {
+            reasons.clear();
+        }
+        reasons.push(failure.reason.clone());
+        if !verdict::may_pass(&failure, reasons.len()) {
+            return Err(failure);
+        }
+        farm.wait_out(&mut outage, failure).await?;
+    }
+}
+
+/// Adds the steps that an earlier build has not had.
+pub(crate) fn count(report: &mut Report, mut steps: Vec<Step>) {
+    steps.retain(|step| report.steps.iter().all(|earlier| earlier.name != step.name));
+    for step in steps {
+        report.total_steps += 1;
+        report.cached_steps += u32::from(step.cached);
+        report.steps.push(step);
+    }
+}

@@ -95,6 +95,9 @@ spec:
                           - "name"
                         type: "object"
                       type: "array"
+                    root:
+                      description: "Whether the image runs as root. Default: only if it names root, or names no user and exposes a port below 1024."
+                      type: "boolean"
                     secrets:
                       description: "Config vars that the build may mount as secrets."
                       items:
@@ -205,7 +208,7 @@ spec:
                           type: "string"
                         type: "array"
                       healthCheck:
-                        description: "Default: TCP, for a process with a port."
+                        description: "Default: for `web` the image's `HEALTHCHECK`; else TCP, for a process with a port."
                         properties:
                           command:
                             description: "A command that exits with 0."
@@ -216,7 +219,7 @@ spec:
                             description: "Whether there is no check."
                             type: "boolean"
                           gracePeriod:
-                            description: "How long it may take to start. Default: `30s`."
+                            description: "How long it may take to start. Default: `rollout.deadline`, or what the image's `HEALTHCHECK` allows."
                             pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
                             type: "string"
                           interval:
@@ -239,13 +242,13 @@ spec:
                             type: "string"
                         type: "object"
                       port:
-                        description: "The port that it listens on, given as `PORT`. Default for `web`: 8080."
+                        description: "The port that it listens on, given as `PORT`. Default for `web`: the image's, or 8080."
                         format: "int32"
                         maximum: 65535
                         minimum: 1
                         type: "integer"
                       replicas:
-                        description: "Its instances. Default: 1."
+                        description: "Its instances. Default: 1, and 0 for a type such as `console`."
                         format: "int32"
                         maximum: 1000
                         minimum: 0
@@ -354,10 +357,17 @@ spec:
                         - "rollback"
                         - "hold"
                       type: "string"
+                    watch:
+                      description: "How long a new instance must stay ready before an old one goes. Default: the installation's, which is `7s`."
+                      pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                      type: "string"
                   type: "object"
                 source:
                   description: "What is built."
                   properties:
+                    appPath:
+                      description: "The app's own folder inside of that one, with its Procfile and Dockerfile. Default: the same folder."
+                      type: "string"
                     blob:
                       description: "An archive, as `app deploy` uploads it."
                       properties:
@@ -447,6 +457,9 @@ spec:
                       description: "When."
                       format: "date-time"
                       type: "string"
+                    hint:
+                      description: "What to change or to type."
+                      type: "string"
                     logTail:
                       description: "The last lines of the container that failed, without the values of config vars."
                       type: "string"
@@ -483,6 +496,88 @@ spec:
                           items:
                             type: "string"
                           type: "array"
+                        config:
+                          description: "What else it says about running it. Without this, its commands run as they stand."
+                          properties:
+                            buildpacks:
+                              description: "Whether buildpacks made it."
+                              type: "boolean"
+                            cmd:
+                              description: "Its `CMD`."
+                              items:
+                                type: "string"
+                              type: "array"
+                            defaultProcess:
+                              description: "The one that they mark as the default."
+                              type: "string"
+                            entrypoint:
+                              description: "Its `ENTRYPOINT`."
+                              items:
+                                type: "string"
+                              type: "array"
+                            exposed:
+                              description: "The TCP ports of `EXPOSE`, the lowest first."
+                              items:
+                                format: "int32"
+                                type: "integer"
+                              type: "array"
+                            gid:
+                              description: "That of its group."
+                              format: "int64"
+                              minimum: 0
+                              type: "integer"
+                            healthCheck:
+                              description: "Its `HEALTHCHECK`."
+                              properties:
+                                command:
+                                  description: "A command that exits with 0."
+                                  items:
+                                    type: "string"
+                                  type: "array"
+                                disabled:
+                                  description: "Whether there is no check."
+                                  type: "boolean"
+                                gracePeriod:
+                                  description: "How long it may take to start. Default: `rollout.deadline`, or what the image's `HEALTHCHECK` allows."
+                                  pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                  type: "string"
+                                interval:
+                                  description: "Default: `10s`."
+                                  pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                  type: "string"
+                                path:
+                                  description: "An HTTP path on its port."
+                                  type: "string"
+                                shutdownDelay:
+                                  description: "How long it serves on before SIGTERM. Default: `5s`."
+                                  pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                  type: "string"
+                                tcp:
+                                  description: "Whether its port is dialled."
+                                  type: "boolean"
+                                timeout:
+                                  description: "Default: `5s`."
+                                  pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                                  type: "string"
+                              type: "object"
+                            home:
+                              description: "The home of a named user, unless the image sets `HOME`."
+                              type: "string"
+                            offered:
+                              description: "The process types that buildpacks offer, and that no Procfile names."
+                              items:
+                                type: "string"
+                              type: "array"
+                            port:
+                              description: "Its `ENV PORT`."
+                              format: "int32"
+                              type: "integer"
+                            uid:
+                              description: "The number of its `USER`, if it has one that is known."
+                              format: "int64"
+                              minimum: 0
+                              type: "integer"
+                          type: "object"
                         processes:
                           additionalProperties:
                             items:
@@ -555,6 +650,10 @@ spec:
                       reason:
                         description: "Why."
                         type: "string"
+                      updated:
+                        description: "How many of `targetRelease` are ready."
+                        format: "int32"
+                        type: "integer"
                     type: "object"
                   description: "By process type."
                   type: "object"
@@ -819,6 +918,9 @@ spec:
                           - "name"
                         type: "object"
                       type: "array"
+                    root:
+                      description: "Whether the image runs as root. Default: only if it names root, or names no user and exposes a port below 1024."
+                      type: "boolean"
                     secrets:
                       description: "Config vars that the build may mount as secrets."
                       items:
@@ -843,6 +945,9 @@ spec:
                 source:
                   description: "What is built."
                   properties:
+                    appPath:
+                      description: "The app's own folder inside of that one, with its Procfile and Dockerfile. Default: the same folder."
+                      type: "string"
                     blob:
                       description: "An archive, as `app deploy` uploads it."
                       properties:
@@ -961,6 +1066,88 @@ spec:
                       items:
                         type: "string"
                       type: "array"
+                    config:
+                      description: "What else it says about running it. Without this, its commands run as they stand."
+                      properties:
+                        buildpacks:
+                          description: "Whether buildpacks made it."
+                          type: "boolean"
+                        cmd:
+                          description: "Its `CMD`."
+                          items:
+                            type: "string"
+                          type: "array"
+                        defaultProcess:
+                          description: "The one that they mark as the default."
+                          type: "string"
+                        entrypoint:
+                          description: "Its `ENTRYPOINT`."
+                          items:
+                            type: "string"
+                          type: "array"
+                        exposed:
+                          description: "The TCP ports of `EXPOSE`, the lowest first."
+                          items:
+                            format: "int32"
+                            type: "integer"
+                          type: "array"
+                        gid:
+                          description: "That of its group."
+                          format: "int64"
+                          minimum: 0
+                          type: "integer"
+                        healthCheck:
+                          description: "Its `HEALTHCHECK`."
+                          properties:
+                            command:
+                              description: "A command that exits with 0."
+                              items:
+                                type: "string"
+                              type: "array"
+                            disabled:
+                              description: "Whether there is no check."
+                              type: "boolean"
+                            gracePeriod:
+                              description: "How long it may take to start. Default: `rollout.deadline`, or what the image's `HEALTHCHECK` allows."
+                              pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                              type: "string"
+                            interval:
+                              description: "Default: `10s`."
+                              pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                              type: "string"
+                            path:
+                              description: "An HTTP path on its port."
+                              type: "string"
+                            shutdownDelay:
+                              description: "How long it serves on before SIGTERM. Default: `5s`."
+                              pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                              type: "string"
+                            tcp:
+                              description: "Whether its port is dialled."
+                              type: "boolean"
+                            timeout:
+                              description: "Default: `5s`."
+                              pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                              type: "string"
+                          type: "object"
+                        home:
+                          description: "The home of a named user, unless the image sets `HOME`."
+                          type: "string"
+                        offered:
+                          description: "The process types that buildpacks offer, and that no Procfile names."
+                          items:
+                            type: "string"
+                          type: "array"
+                        port:
+                          description: "Its `ENV PORT`."
+                          format: "int32"
+                          type: "integer"
+                        uid:
+                          description: "The number of its `USER`, if it has one that is known."
+                          format: "int64"
+                          minimum: 0
+                          type: "integer"
+                      type: "object"
                     processes:
                       additionalProperties:
                         items:
@@ -1129,6 +1316,88 @@ spec:
                       items:
                         type: "string"
                       type: "array"
+                    config:
+                      description: "What else it says about running it. Without this, its commands run as they stand."
+                      properties:
+                        buildpacks:
+                          description: "Whether buildpacks made it."
+                          type: "boolean"
+                        cmd:
+                          description: "Its `CMD`."
+                          items:
+                            type: "string"
+                          type: "array"
+                        defaultProcess:
+                          description: "The one that they mark as the default."
+                          type: "string"
+                        entrypoint:
+                          description: "Its `ENTRYPOINT`."
+                          items:
+                            type: "string"
+                          type: "array"
+                        exposed:
+                          description: "The TCP ports of `EXPOSE`, the lowest first."
+                          items:
+                            format: "int32"
+                            type: "integer"
+                          type: "array"
+                        gid:
+                          description: "That of its group."
+                          format: "int64"
+                          minimum: 0
+                          type: "integer"
+                        healthCheck:
+                          description: "Its `HEALTHCHECK`."
+                          properties:
+                            command:
+                              description: "A command that exits with 0."
+                              items:
+                                type: "string"
+                              type: "array"
+                            disabled:
+                              description: "Whether there is no check."
+                              type: "boolean"
+                            gracePeriod:
+                              description: "How long it may take to start. Default: `rollout.deadline`, or what the image's `HEALTHCHECK` allows."
+                              pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                              type: "string"
+                            interval:
+                              description: "Default: `10s`."
+                              pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                              type: "string"
+                            path:
+                              description: "An HTTP path on its port."
+                              type: "string"
+                            shutdownDelay:
+                              description: "How long it serves on before SIGTERM. Default: `5s`."
+                              pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                              type: "string"
+                            tcp:
+                              description: "Whether its port is dialled."
+                              type: "boolean"
+                            timeout:
+                              description: "Default: `5s`."
+                              pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                              type: "string"
+                          type: "object"
+                        home:
+                          description: "The home of a named user, unless the image sets `HOME`."
+                          type: "string"
+                        offered:
+                          description: "The process types that buildpacks offer, and that no Procfile names."
+                          items:
+                            type: "string"
+                          type: "array"
+                        port:
+                          description: "Its `ENV PORT`."
+                          format: "int32"
+                          type: "integer"
+                        uid:
+                          description: "The number of its `USER`, if it has one that is known."
+                          format: "int64"
+                          minimum: 0
+                          type: "integer"
+                      type: "object"
                     processes:
                       additionalProperties:
                         items:
@@ -1145,6 +1414,9 @@ spec:
                   required:
                     - "reference"
                   type: "object"
+                imageDefaults:
+                  description: "Whether the image decides what the App leaves open, such as the port. A live release without it hands that on."
+                  type: "boolean"
                 note:
                   description: "Why."
                   type: "string"
@@ -1192,7 +1464,7 @@ spec:
                           type: "string"
                         type: "array"
                       healthCheck:
-                        description: "Default: TCP, for a process with a port."
+                        description: "Default: for `web` the image's `HEALTHCHECK`; else TCP, for a process with a port."
                         properties:
                           command:
                             description: "A command that exits with 0."
@@ -1203,7 +1475,7 @@ spec:
                             description: "Whether there is no check."
                             type: "boolean"
                           gracePeriod:
-                            description: "How long it may take to start. Default: `30s`."
+                            description: "How long it may take to start. Default: `rollout.deadline`, or what the image's `HEALTHCHECK` allows."
                             pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
                             type: "string"
                           interval:
@@ -1226,13 +1498,13 @@ spec:
                             type: "string"
                         type: "object"
                       port:
-                        description: "The port that it listens on, given as `PORT`. Default for `web`: 8080."
+                        description: "The port that it listens on, given as `PORT`. Default for `web`: the image's, or 8080."
                         format: "int32"
                         maximum: 65535
                         minimum: 1
                         type: "integer"
                       replicas:
-                        description: "Its instances. Default: 1."
+                        description: "Its instances. Default: 1, and 0 for a type such as `console`."
                         format: "int32"
                         maximum: 1000
                         minimum: 0
@@ -1284,7 +1556,7 @@ spec:
                           type: "object"
                         type: "array"
                     type: "object"
-                  description: "All process types, with commands, ports and resources resolved. No replicas."
+                  description: "All process types, with commands, ports and resources resolved. `replicas` is only a default."
                   type: "object"
                 pullSecret:
                   description: "The Secret for an image of another registry."
@@ -1308,6 +1580,55 @@ spec:
                   format: "int64"
                   minimum: 0
                   type: "integer"
+                rollout:
+                  description: "The App's limits of a rollout, with `deadline` and `watch` resolved. Without it, instances start one by one."
+                  properties:
+                    deadline:
+                      description: "Default: `10m`."
+                      pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                      type: "string"
+                    onFailure:
+                      description: "What a failed rollout does."
+                      enum:
+                        - "rollback"
+                        - "hold"
+                      type: "string"
+                    watch:
+                      description: "How long a new instance must stay ready before an old one goes. Default: the installation's, which is `7s`."
+                      pattern: "^([0-9]{1,6}(ms|s|m|h)){1,4}$"
+                      type: "string"
+                  type: "object"
+                runAs:
+                  description: "As whom it runs. Default: the image's numeric user."
+                  properties:
+                    allowed:
+                      description: "Whether an administrator has allowed root, which may then own files and become another user."
+                      type: "boolean"
+                    emptyHome:
+                      description: "Whether an empty folder is mounted there."
+                      type: "boolean"
+                    gid:
+                      description: "The group. Default: the user's in the image."
+                      format: "int64"
+                      minimum: 0
+                      type: "integer"
+                    home:
+                      description: "Given as `HOME`."
+                      type: "string"
+                    uid:
+                      description: "The user. 0 is root."
+                      format: "int64"
+                      minimum: 0
+                      type: "integer"
+                    userNamespace:
+                      description: "Whether root is that of a user namespace, and not the node's."
+                      type: "boolean"
+                  required:
+                    - "uid"
+                  type: "object"
+                subject:
+                  description: "What it changes: the subject of a commit, or the names of config vars."
+                  type: "string"
               required:
                 - "app"
                 - "basis"
@@ -1356,6 +1677,9 @@ spec:
                       - "type"
                     type: "object"
                   type: "array"
+                hint:
+                  description: "What to change or to type."
+                  type: "string"
                 liveAt:
                   description: "When it became live."
                   format: "date-time"

@@ -75,6 +75,7 @@ async fn a_cut_upload_leaves_nothing(world: &World) -> Result<()> {
     let stalled = Arc::new(Notify::new());
     let kubeconfig = std::fs::read_to_string(world.node.kubeconfig())?;
     write("narrow", kubeconfig.replace(&format!("{ADDRESS}:6443"), &narrow_way(Arc::clone(&stalled)).await?))?;
+    write("other/Dockerfile", BASE)?;
     world.sh(APP, "head -c 6000000 /dev/urandom >large").await?;
     let mut deploy = Running::start(world, APP, &format!("{DEPLOY} --kubeconfig {HOME}/narrow"))?;
     tokio::select! {
@@ -93,12 +94,13 @@ async fn a_cut_upload_leaves_nothing(world: &World) -> Result<()> {
     eventually("the part is gone", async || stored(false).await).await?;
     let (app, builds) = (world.app(APP).await?, world.object(APP, "builds").await?);
     ensure!(app["spec"]["source"].is_null() && items(&builds["items"]).is_empty(), "{app}");
-    world.sh(APP, "rm large").await.map(drop)
+    world.sh(APP, "rm large Dockerfile").await.map(drop)
 }
 
 async fn nothing_to_detect(world: &World) -> Result<()> {
-    mentions(&world.exits(1, APP, DEPLOY).await?, &["Dockerfile", "frontend", "buildpacks"])?;
-    world.has_failed(APP, "NothingToBuild").await
+    mentions(&world.exits(1, APP, DEPLOY).await?, &["NothingToBuild", "Dockerfile", "build.builder"])?;
+    ensure!(world.app(APP).await?["spec"]["source"].is_null(), "it was uploaded");
+    Ok(())
 }
 
 async fn a_failed_step_is_named(world: &World) -> Result<()> {
@@ -111,8 +113,8 @@ async fn a_failed_step_is_named(world: &World) -> Result<()> {
 }
 
 async fn a_root_image_is_refused(world: &World) -> Result<()> {
-    write("other/Dockerfile", format!("{BASE}\nCMD [\"sleep\", \"1000\"]\n"))?;
-    mentions(&world.exits(1, APP, DEPLOY).await?, &["root", "USER"])?;
+    write("other/Dockerfile", format!("{BASE}\nUSER root\nCMD [\"sleep\", \"1000\"]\n"))?;
+    mentions(&world.exits(1, APP, DEPLOY).await?, &["its USER is root", "app allow-root --app other"])?;
     ensure!(items(&world.object(APP, "releases").await?["items"]).is_empty(), "it was released");
     world.has_failed(APP, "RootImage").await
 }

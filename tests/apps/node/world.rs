@@ -64,6 +64,8 @@ impl World {
         let values = json!({
             "registries": {"mirrors": {"docker.io": [hub]}, "http": [hub]},
             "apps": {
+                // The node's registry does not have the default one.
+                "builder": "",
                 "registry": {"image": registry.reference()},
                 "nodes": {"containerdPath": registry::CONTAINERD, "crioPath": registry::CRIO},
             },

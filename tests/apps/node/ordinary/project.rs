@@ -82,10 +82,13 @@ impl Project<'_> {
 
     /// The app's Service answers with these words.
     pub(super) async fn serves(&self, path: &str, words: &[&str]) -> Result<()> {
-        let address = self.world.address(&format!("app-{}", self.name), &format!("{}-web", self.name)).await?;
-        let ask = format!("curl --fail --silent --show-error --max-time 10 http://{address}{path}");
         // kube-proxy learns of a change a moment after everybody else.
-        eventually("the page", async || mentions(&self.sh(&ask).await?, words)).await
+        eventually("the page", async || {
+            let address = self.world.address(&format!("app-{}", self.name), &format!("{}-web", self.name)).await?;
+            let ask = format!("curl --fail --silent --show-error --max-time 10 http://{address}{path}");
+            mentions(&self.sh(&ask).await?, words)
+        })
+        .await
     }
 
     /// A number of the App's status, such as `liveRelease`.

@@ -126,5 +126,6 @@ pub(super) async fn nginx_on_port_80(project: &Project<'_>) -> Result<()> {
     let start = refusal.find("bko-install app allow-root").context("the refusal names no command")?;
     let command = refusal[start..].split(['`', '\n']).next().unwrap_or_default();
     Running::start(project.world, project.name, command)?.ends(0).await?;
-    project.deploy_and_see(&["static"]).await.map(drop)
+    // The deploy that was refused goes on.
+    project.serves("/", &["static"]).await
 }

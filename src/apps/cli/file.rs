@@ -34,11 +34,15 @@ pub(super) struct File {
 
 /// All of a small file in UTF-8 or UTF-16.
 pub(super) fn text(from: impl Read) -> io::Result<String> {
+    bytes(from).and_then(bko_core::text::of_file)
+}
+
+pub(super) fn bytes(from: impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     if from.take(LONGEST + 1).read_to_end(&mut bytes)? as u64 > LONGEST {
         return Err(io::Error::other("it has more than 1 MiB"));
     }
-    bko_core::text::of_file(bytes)
+    Ok(bytes)
 }
 
 /// The file of a folder, if it has one.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use bko_apps_core::api::{AppSpec, BuildSettings, Strategy};
+use bko_apps_core::{image, procfile};
 
 use super::dockerignore::Rules;
 use super::tree::{Entry, Tree};
@@ -28,7 +29,8 @@ pub(in crate::cli) fn select(tree: &mut Tree, spec: &AppSpec, builder: Option<&s
     let sub_path = PathBuf::from(source.sub_path.unwrap_or_default());
     let app = source.app_path.map_or(sub_path.clone(), |path| sub_path.join(path));
     let context = tree.resolve(&sub_path).map_or(sub_path.clone(), |(path, _)| path);
-    let dockerfile = dockerfile(tree, &app, &spec.build);
+    let wanted = spec.build.dockerfile.as_ref().map_or_else(|| app.join("Dockerfile"), |name| sub_path.join(name));
+    let dockerfile = Some(wanted.clone()).filter(|path| takes_dockerfile(&spec.build) && tree.is_file(path));
     // That of the Dockerfile replaces that of the context.
     let own = dockerfile.iter().filter_map(|file| tree.resolve(file));
     let own = own.map(|(file, _)| PathBuf::from(format!("{}.dockerignore", file.display())));
@@ -46,9 +48,10 @@ pub(in crate::cli) fn select(tree: &mut Tree, spec: &AppSpec, builder: Option<&s
         let mend = "run `git submodule update --init --recursive`, or name in .dockerignore what no build needs";
         return refuse("InvalidSource", format!("submodules are not checked out: {}; {mend}", super::some(&absent)));
     }
-    can_be_built(tree, &app, &spec.build, builder)?;
+    can_be_built(tree, &app, &wanted, &spec.build, builder)?;
     let Some(dockerfile) = dockerfile else { return Ok(()) };
     let procfile = app.join("Procfile");
+    check_procfile(tree, &procfile, &dockerfile)?;
 
     let always = [dockerfile, procfile, app].into_iter().chain(ignore_file).filter_map(|path| tree.resolve(&path));
     let always = BTreeSet::from_iter(always.flat_map(|(path, links)| links.into_iter().chain([path])));
@@ -56,18 +59,25 @@ pub(in crate::cli) fn select(tree: &mut Tree, spec: &AppSpec, builder: Option<&s
     Ok(())
 }
 
-/// The Dockerfile, if one builds.
-fn dockerfile(tree: &Tree, app: &Path, settings: &BuildSettings) -> Option<PathBuf> {
-    let named = settings.dockerfile.as_deref();
-    let is_meant = match settings.strategy.unwrap_or_default() {
+fn takes_dockerfile(settings: &BuildSettings) -> bool {
+    match settings.strategy.unwrap_or_default() {
         Strategy::Dockerfile => true,
-        Strategy::Auto => !named.is_some_and(|name| name.ends_with(PLAN)),
+        Strategy::Auto => !settings.dockerfile.as_ref().is_some_and(|name| name.ends_with(PLAN)),
         Strategy::Frontend | Strategy::Buildpacks => false,
-    };
-    Some(app.join(named.unwrap_or("Dockerfile"))).filter(|path| is_meant && tree.is_file(path))
+    }
 }
 
-fn can_be_built(tree: &Tree, app: &Path, settings: &BuildSettings, builder: Option<&str>) -> Result<(), Refusal> {
+/// Its warnings come in the log of the build.
+fn check_procfile(tree: &Tree, path: &Path, dockerfile: &Path) -> Result<(), Refusal> {
+    let Some(Err(problem)) = tree.bytes(path).and_then(Result::ok).map(|bytes| procfile::parse(&bytes)) else {
+        return Ok(());
+    };
+    // An image that names its process types has no use for a Procfile.
+    let is_unused = tree.text(dockerfile).and_then(Result::ok).is_some_and(|text| text.contains(image::PROCESSES));
+    if is_unused { Ok(()) } else { refuse(problem.reason, problem.message) }
+}
+
+fn can_be_built(tree: &Tree, app: &Path, file: &Path, settings: &BuildSettings, builder: Option<&str>) -> Result<(), Refusal> {
     let nothing = |message: String| refuse("NothingToBuild", message);
     if let Some((folder, _)) = tree.resolve(app).filter(|(folder, _)| !folder.as_os_str().is_empty())
         && !matches!(tree.entries.get(&folder), Some(Entry::Folder))
@@ -75,11 +85,11 @@ fn can_be_built(tree: &Tree, app: &Path, settings: &BuildSettings, builder: Opti
         return refuse("InvalidSource", format!("\"{}\" is no folder of the source; is it committed?", app.display()));
     }
     let (strategy, named) = (settings.strategy.unwrap_or_default(), settings.dockerfile.as_deref());
-    let name = named.unwrap_or("Dockerfile");
+    let name = file.display();
     let has_builder = settings.builder.as_deref().or(builder).is_none_or(|builder| !builder.is_empty());
     match strategy {
         Strategy::Frontend => Ok(()),
-        Strategy::Auto | Strategy::Dockerfile if tree.is_file(&app.join(name)) => Ok(()),
+        Strategy::Auto | Strategy::Dockerfile if tree.is_file(file) => Ok(()),
         Strategy::Auto | Strategy::Dockerfile if named.is_some() || strategy == Strategy::Dockerfile => {
             nothing(format!("the source has no file \"{name}\"; commit it, or name another in build.dockerfile"))
         }

@@ -149,7 +149,7 @@ fn dockerignore_leaves_out_all_but_what_the_build_itself_reads() {
     let files = |build| selected(on_disk(&root), json!({"source": {"appPath": "web"}, "build": build}), Some("b"));
     assert_eq!(files(json!({})), ".dockerignore docker/real lib/a web/Dockerfile web/Procfile");
     let own = ".dockerignore large web/Dockerfile web/Procfile web/other web/other.dockerignore";
-    assert_eq!(files(json!({"dockerfile": "other"})), own);
+    assert_eq!(files(json!({"dockerfile": "web/other"})), own);
     assert_eq!(files(json!({"strategy": "buildpacks"})).split(' ').count(), 8);
 
     let root = folder(&[("a", ""), ("web/.dockerignore", "a"), ("web/a", ""), ("web/Dockerfile", "")]);
@@ -173,4 +173,15 @@ fn what_cannot_be_built_is_told_before_the_upload() {
         assert!(said.starts_with(want), "{said}");
     }
     assert_eq!(selected(on_disk(&folder(&[])), json!({}), Some("b")), "NothingToBuild: the source has no files");
+}
+
+#[test]
+fn a_procfile_is_checked_where_it_counts() {
+    let said = |dockerfile, build| {
+        let root = folder(&[("Procfile", "web: a\njust words"), ("Dockerfile", dockerfile)]);
+        selected(on_disk(&root), json!({"build": build}), None)
+    };
+    assert!(said("", json!({})).starts_with("InvalidProcfile: line 2 of the Procfile: want TYPE: COMMAND"));
+    assert_eq!(said("LABEL io.shpyrd.processes={}", json!({})), "Dockerfile Procfile");
+    assert_eq!(said("", json!({"strategy": "buildpacks"})), "Dockerfile Procfile");
 }

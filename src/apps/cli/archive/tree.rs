@@ -54,12 +54,16 @@ impl Tree {
         reader(file.metadata()?.len(), &mut file)
     }
 
-    /// The text of the file that a path leads to, if there is one.
     pub(in crate::cli) fn text(&self, path: &Path) -> Option<io::Result<String>> {
+        Some(self.bytes(path)?.and_then(bko_core::text::of_file))
+    }
+
+    /// The content of the small file that a path leads to, if there is one.
+    pub(super) fn bytes(&self, path: &Path) -> Option<io::Result<Vec<u8>>> {
         let Some((path, _)) = self.resolve(path) else {
             return Some(Err(io::Error::other("it leads out of the source, or in a circle")));
         };
-        self.is_file(&path).then(|| self.read(&path, &mut |_, content| file::text(content)))
+        self.is_file(&path).then(|| self.read(&path, &mut |_, content| file::bytes(content)))
     }
 
     pub(super) fn is_file(&self, path: &Path) -> bool {

@@ -1,6 +1,7 @@
 //! Keys and forms that people write, and that an App does not have → those of an App, or a warning. Pure.
 
 use bko_apps_core::api::AppSpec;
+use bko_apps_core::procfile;
 use bko_core::fault::Fault;
 use serde_json::{Value, json};
 
@@ -140,10 +141,10 @@ fn without_shell(reader: &mut Reader<'_>, path: &[&str], word: &mut String) {
     }
 }
 
-/// Process types become names of objects, which have no `_` and no capitals.
+/// A process type gets the name that it would get in a Procfile.
 pub(super) fn rename_types(reader: &mut Reader<'_>, settings: &mut AppSpec) -> Result<(), Fault> {
     for name in Vec::from_iter(settings.processes.keys().cloned()) {
-        let plain = name.to_ascii_lowercase().replace('_', "-");
+        let plain = procfile::process_type(&name).map_err(|why| reader.fault(&["processes", &name], &why))?;
         if plain != name {
             let process = settings.processes.remove(&name).unwrap_or_default();
             if settings.processes.insert(plain.clone(), process).is_some() {

@@ -1,7 +1,7 @@
 //! Keys and forms that people write, and that an App does not have → those of an App, or a warning. Pure.
 
 use bko_apps_core::api::AppSpec;
-use bko_apps_core::procfile;
+use bko_apps_core::{procfile, validate};
 use bko_core::fault::Fault;
 use serde_json::{Value, json};
 
@@ -124,19 +124,11 @@ fn commands(reader: &mut Reader<'_>, name: &str, process: &mut Value) -> Result<
     Ok(())
 }
 
-/// Kubernetes replaces only `$(NAME)`.
-fn without_shell(reader: &mut Reader<'_>, path: &[&str], word: &mut String) {
-    let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
-    let port = |(at, part): (usize, &str)| {
-        let rest = part.strip_prefix("{PORT}").or(part.strip_prefix("PORT").filter(|rest| !rest.starts_with(is_name)));
-        rest.filter(|_| at > 0).map_or(part.to_owned(), |rest| format!("(PORT){rest}"))
-    };
-    if !word.contains("$$") {
-        *word = Vec::from_iter(word.split('$').enumerate().map(port)).join("$");
-    }
+/// Kubernetes replaces only `$(NAME)`, and the controller `$PORT`.
+fn without_shell(reader: &mut Reader<'_>, path: &[&str], word: &str) {
     let name = word.rsplit('=').next().and_then(|value| value.strip_prefix('$')).unwrap_or_default();
     let name = name.trim_matches(['{', '}']);
-    if !name.is_empty() && name.chars().all(is_name) {
+    if validate::variable(name).is_ok() {
         reader.warn(path, &format!("no shell reads a list, so ${name} stays as it is; write $({name})"));
     }
 }

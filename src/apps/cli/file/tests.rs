@@ -97,10 +97,10 @@ fn the_keys_of_shpyrd_are_read_or_warned_of() {
             ["3 build.stack", "4 build.buildpacks", "5 build.workspace", "6 build.builder"]]),
         json!([null, {"build": {"strategy": "dockerfile"}, "processes": {"web": large}}, ["1 catalog"]]),
         json!(["queue", {"build": {"root": true}, "processes": {
-            "mail-worker": {"command": ["send", "$QUEUE"]},
-            "release": {"command": ["sh", "-c", "echo $PORT $QUEUE"]},
-            "web": {"command": ["httpd", "-c", "-p", "$(PORT)", "--at=:$(PORT)", "$PORTS/a", "-n", "4"]},
-        }}, ["8 processes.mail_worker.command.1", "7 processes.mail_worker"]]),
+            "mail-worker": {"command": ["send", "-c", "$QUEUE"]},
+            "release": {"command": ["sh", "-c", "$MIGRATE"]},
+            "web": {"command": ["httpd", "-p", "$PORT", "-n", "4"]},
+        }}, ["8 processes.mail_worker.command.2", "7 processes.mail_worker"]]),
     ];
     for ((name, text), want) in EXAMPLES.into_iter().zip(want) {
         assert_eq!(understood(&parse(name, text).unwrap()), want);

@@ -2,7 +2,7 @@ project: queue
 build: {root: true, context: ../..}
 processes:
   web:
-    command: [httpd, -c, -p, $PORT, "--at=:${PORT}", $PORTS/a, -n, 4]
-  release: {command: [sh, -c, echo $PORT $QUEUE]}
+    command: [httpd, -p, $PORT, -n, 4]
+  release: {command: [sh, -c, $MIGRATE]}
   mail_worker:
-    command: [send, $QUEUE]
+    command: [send, -c, $QUEUE]

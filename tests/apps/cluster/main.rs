@@ -7,6 +7,7 @@ mod builds;
 mod commands;
 mod crashes;
 mod developer;
+mod files;
 mod fixture;
 mod images;
 mod kinds;
@@ -27,6 +28,7 @@ fn main() -> ExitCode {
         refusals::tests(),
         developer::tests(),
         commands::tests(),
+        files::tests(),
         processes::tests(),
         images::tests(),
         kinds::tests(),

@@ -77,7 +77,13 @@ fn check_procfile(tree: &Tree, path: &Path, dockerfile: &Path) -> Result<(), Ref
     if is_unused { Ok(()) } else { refuse(problem.reason, problem.message) }
 }
 
-fn can_be_built(tree: &Tree, app: &Path, file: &Path, settings: &BuildSettings, builder: Option<&str>) -> Result<(), Refusal> {
+fn can_be_built(
+    tree: &Tree,
+    app: &Path,
+    file: &Path,
+    settings: &BuildSettings,
+    builder: Option<&str>,
+) -> Result<(), Refusal> {
     let nothing = |message: String| refuse("NothingToBuild", message);
     if let Some((folder, _)) = tree.resolve(app).filter(|(folder, _)| !folder.as_os_str().is_empty())
         && !matches!(tree.entries.get(&folder), Some(Entry::Folder))

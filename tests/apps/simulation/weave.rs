@@ -9,12 +9,25 @@ use std::path::Path;
 use std::{env, fs, io};
 
 /// Beside `queue`, the modules whose private items `reconcile` uses.
-const MODULES: [&str; 4] = ["queue", "image", "render", "validate"];
+const MODULES: [&str; 7] = ["queue", "command", "config", "image", "render", "root", "validate"];
+/// Those of them whose types go into `plan`, and so must be the library's.
+const SHARED: [&str; 2] = ["config", "root"];
 /// The copy takes and returns the library's types.
 const RECONCILE: &str = "pub use bko_apps_core::reconcile::*;
     pub fn plan(observed: &Observed, settings: &Settings, now: jiff::Timestamp) -> Result<Plan, Box<Question>> {
         pass::plan(observed, settings, now)
     }";
+
+/// A module without its own types and their `impl` blocks. An item ends with a brace in the first column.
+fn with_shared_types(name: &str, text: &str) -> String {
+    let is_type = |line: &str| ["pub struct ", "pub enum ", "impl "].iter().any(|start| line.starts_with(start));
+    let mut kept = format!("pub use bko_apps_core::{name}::*;\n");
+    for item in text.split_inclusive("\n}\n") {
+        let parts = item.split_inclusive("\n\n").take_while(|part| !part.lines().any(is_type));
+        kept.extend(parts.flat_map(str::lines).filter(|line| !line.starts_with("//!")).flat_map(|line| [line, "\n"]));
+    }
+    kept
+}
 
 fn main() -> io::Result<()> {
     let variants = variants::parse(include_str!("variants.diff"));
@@ -22,6 +35,7 @@ fn main() -> io::Result<()> {
     let mut copy = |folder: &str, name: &str| {
         let text = variants::module(&format!("{folder}/{name}"), &variants, &mut unwoven);
         let text = text.replace("crate::", "crate::copy::").replace("IN_FORCE", "crate::is_in_force");
+        let text = if SHARED.contains(&name) { with_shared_types(name, &text) } else { text };
         format!("pub mod {name} {{\n{text}\n}}\n")
     };
     let names = include_str!("../../../src/apps/core/reconcile.rs").lines();

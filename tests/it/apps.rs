@@ -10,6 +10,8 @@ use bko_core::manifest::{self, Rendered};
 use bko_core::preflight::CheckStatus;
 use bko_core::preflight::requirements::{Listed, Observed};
 use bko_core::profile::{self, Request};
+use bko_farm_core::defaults::ProjectDefaults;
+use bko_farm_core::key::Project;
 use bko_install::PLATFORM;
 use serde_json::{Value, json};
 
@@ -61,6 +63,16 @@ fn the_controller_has_the_rights_that_it_asks_for_and_nobody_reads_all_secrets_o
             assert!(!["secrets", "pods", "*"].contains(&kind), "{}: {resource}", role.id);
         }
     }
+}
+
+#[test]
+fn only_the_daemons_of_apps_reserve_less() {
+    let rendered = apps(&[]);
+    let map = body(&rendered, "ConfigMap buildkit-operator/buildkit-operator-project-defaults");
+    let rules = ProjectDefaults::read(map["data"]["rules.yaml"].as_str().unwrap()).unwrap();
+    let requests = |repo| json!(rules.seed(&Project::new(repo, "", "", "amd64", false).unwrap()).resources.requests);
+    assert_eq!(requests("apps/app-shop/build-1"), json!({"cpu": "50m", "memory": "128Mi"}));
+    assert_eq!(requests("github.com/acme/shop"), Value::Null);
 }
 
 #[test]

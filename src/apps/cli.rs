@@ -1,6 +1,7 @@
 //! The verbs and roles of apps.
 
 mod archive;
+mod cache;
 mod cancel;
 mod cause;
 mod change;

@@ -103,7 +103,8 @@ pub(super) async fn create(cli: &Cli, name: Option<String>, no_wait: bool) -> Ou
         let (api, name) = (dynamic(session, text("/apiVersion"), text("/kind")), text("/metadata/name"));
         ask(format!("apply {} {name}", text("/kind")), api.patch(name, &params, &Patch::Apply(&object))).await?;
     }
-    let mut app = App::new(name, AppSpec { id: Some(uuid()?), ..AppSpec::default() });
+    let mut app =
+        App::new(name, AppSpec { id: super::cache::kept_id(session).await?.or(Some(uuid()?)), ..AppSpec::default() });
     app.labels_mut().insert(label::APP.into(), name.clone());
     let apps = session.api::<App>();
     let created = ask("create the App", unless(409, apps.create(&PostParams::default(), &app))).await?.is_some();
@@ -141,7 +142,7 @@ pub(super) async fn destroy(session: &Session, args: DestroyArgs) -> Outcome {
     }
     confirm(name, &args)?;
     let params = DeleteParams::background();
-    ask("delete the App", unless(404, session.api::<App>().delete(name, &params))).await?;
+    super::cache::delete_app(session, args.delete_data).await?;
     let text = if args.delete_data {
         ask(format!("delete namespace {space}"), Api::<Namespace>::all(session.client.clone()).delete(space, &params))
             .await?;

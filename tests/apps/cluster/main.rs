@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]
 
 mod builds;
+mod caches;
 mod commands;
 mod crashes;
 mod developer;
@@ -24,6 +25,7 @@ fn main() -> ExitCode {
     let groups = [
         rollouts::tests(),
         builds::tests(),
+        caches::tests(),
         releases::tests(),
         refusals::tests(),
         developer::tests(),

@@ -181,9 +181,16 @@ impl Pass<'_> {
                     Some(list(client, self.path("v1", &format!("pods?labelSelector={}", label::APP))).await?);
             }
             Question::Log { pod, lines } => {
-                let path = self.path("v1", &format!("pods/{pod}/log?tailLines={lines}&limitBytes={LONGEST_LOG}"));
-                let log = requests::bytes(client, &path).await.unwrap_or_default();
-                answers.logs.insert(pod, String::from_utf8_lossy(&log).into_owned());
+                let log = self.log(&pod, lines, false).await;
+                answers.logs.insert(pod, log);
+            }
+            Question::PreviousLog { pod, lines } => {
+                let log = self.log(&pod, lines, true).await;
+                answers.previous_logs.insert(pod, log);
+            }
+            Question::Events => {
+                let events = list(client, self.path("v1", "events?fieldSelector=involvedObject.kind%3DPod")).await;
+                answers.events = Some(events.unwrap_or_default());
             }
             Question::Image { reference, credentials } => {
                 let image = images::inspect(&self.loaded.registries, &reference, &credentials, &observed.architectures);
@@ -200,6 +207,12 @@ impl Pass<'_> {
             Question::Hosts(hosts) => answers.taken_hosts = Some(context.caches.taken(&self.app.metadata, hosts)),
         }
         Ok(())
+    }
+
+    async fn log(&self, pod: &str, lines: i64, previous: bool) -> String {
+        let path = format!("pods/{pod}/log?tailLines={lines}&limitBytes={LONGEST_LOG}&previous={previous}");
+        let log = requests::bytes(&self.context.process.client, &self.path("v1", &path)).await;
+        String::from_utf8_lossy(&log.unwrap_or_default()).into_owned()
     }
 
     async fn write(&mut self, plan: &Plan) -> Result<(), Stop> {

@@ -184,6 +184,7 @@ pub const CLUSTER: &[Rule] = &[
     ("", "limitranges", WATCH),
     ("", "nodes", WATCH),
     ("", "namespaces", &["get"]),
+    ("", "events", &["list"]),
     ("policy", "poddisruptionbudgets", WATCH),
     ("autoscaling", "horizontalpodautoscalers", WATCH),
     ("networking.k8s.io", "networkpolicies", WATCH),

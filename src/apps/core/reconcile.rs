@@ -4,6 +4,7 @@
 //! compare-and-swap first; the next pass makes workloads and Releases follow. So a pass can be cut anywhere.
 
 mod builds;
+mod cancel;
 mod desired;
 mod environment;
 mod identity;
@@ -25,7 +26,7 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::{LimitRange, PersistentVolumeClaim, Pod, ResourceQuota, Secret};
+use k8s_openapi::api::core::v1::{Event, LimitRange, PersistentVolumeClaim, Pod, ResourceQuota, Secret};
 use serde_json::Value;
 
 use crate::api::{App, Build, Git, Image, Release, Volume};
@@ -98,6 +99,15 @@ pub enum Question {
         /// How many.
         lines: i64,
     },
+    /// The same of the container that ran before the pod's present one.
+    PreviousLog {
+        /// The pod.
+        pod: String,
+        /// How many lines.
+        lines: i64,
+    },
+    /// The Events of the namespace's pods. There are none if they cannot be read.
+    Events,
     /// An image. The answer is made by [`crate::image::describe`].
     Image {
         /// Its reference, with a tag or a digest.
@@ -131,6 +141,10 @@ pub struct Answers {
     pub pods: Option<Vec<Pod>>,
     /// To [`Question::Log`], by pod.
     pub logs: BTreeMap<String, String>,
+    /// To [`Question::PreviousLog`], by pod.
+    pub previous_logs: BTreeMap<String, String>,
+    /// To [`Question::Events`].
+    pub events: Option<Vec<Event>>,
     /// To [`Question::Image`], by reference.
     pub images: BTreeMap<String, Result<Image, Unavailable>>,
     /// To [`Question::Head`].

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
-use bko_testkit::{Cluster, Test, test};
+use bko_testkit::{Cluster, Test, eventually, test};
 use serde_json::json;
 
 use crate::project::{Project, container_status, text, two_processes};
@@ -12,6 +12,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(a_quota_in_mid_rollout_returns_every_process),
         test!(a_worker_that_crashes_returns_web_too),
+        test!(a_failing_health_check_is_told_while_waiting_and_in_the_failure),
         test!(a_failed_release_command_leaves_the_old_values),
         test!(a_release_command_that_is_stopped_has_not_succeeded),
         test!(a_newer_release_cancels_one_that_rolls),
@@ -59,6 +60,34 @@ async fn a_worker_that_crashes_returns_web_too(cluster: Arc<Cluster>) -> Result<
     ensure!(project.fails("CrashLoop", &["worker"]).await?["liveRelease"] == 1);
     project.runs_only(1, 2).await?;
     project.release_is(2, "RolledBack").await.map(drop)
+}
+
+async fn a_failing_health_check_is_told_while_waiting_and_in_the_failure(cluster: Arc<Cluster>) -> Result<()> {
+    let project = Project::create(&cluster, "probe").await?;
+    project.kubelet.switch_off();
+    project.configure("PASSWORD", "hunter2").await?;
+    let processes = json!({"web": {"healthCheck": {"command": ["/check"]}}});
+    project.deploy(json!({"image": project.image("1").await?, "processes": processes})).await?;
+    let pod = project.pod("web", 1).await?;
+    let running = json!({"running": {"startedAt": "2020-01-01T00:00:00Z"}});
+    let status = container_status(&pod["spec"]["containers"][0], &running, 0);
+    project.set_status(&pod, json!({"phase": "Running", "containerStatuses": [status]})).await?;
+    let about = json!({"kind": "Pod", "namespace": project.namespace, "name": pod["metadata"]["name"]});
+    let message = "Startup probe failed: \u{1b}[31mno login\u{1b}[0m with hunter2\n";
+    project.put("Event", "probe", json!({"involvedObject": about, "reason": "Unhealthy", "message": message})).await?;
+
+    let seen = "web: its health check's command fails: no login with ***";
+    let is_told = async || {
+        let status = project.reaches("Deploying").await?;
+        ensure!(status["message"] == format!("v1 rolls out: {seen}"), "{status}");
+        Ok(())
+    };
+    eventually("the check's output is told", is_told).await?;
+    project.request(json!({}), json!({"rollout": {"deadline": "1s"}})).await?;
+    let hint = project.fails("DeadlineExceeded", &[seen]).await?["failure"]["hint"].take();
+    ensure!(text(&hint).contains("processes.web.healthCheck.command"), "{hint}");
+    ensure!(project.release_is(1, "RolledBack").await?["status"]["hint"] == hint);
+    Ok(())
 }
 
 async fn a_failed_release_command_leaves_the_old_values(cluster: Arc<Cluster>) -> Result<()> {

@@ -13,6 +13,9 @@ use crate::world::{World, time};
 /// No timer is kept better, in seconds. Passes are what takes the time here.
 const LATE: std::ops::Range<i64> = 10..40;
 
+/// What every container prints before it crashes.
+pub(crate) const LAST_WORDS: &str = "fatal: no database\n";
+
 /// The part of a controller that serves one project.
 #[derive(Default)]
 pub(crate) struct Worker {
@@ -152,7 +155,7 @@ impl World {
                 self.plan(worker.project, &mut pass);
                 if !pass.asked.is_empty() {
                     worker.asked.clone_from(&pass.asked);
-                    worker.asked.retain(|question| matches!(question, Question::Log { .. }));
+                    worker.asked.retain(|question| matches!(question, Question::Log { .. } | Question::Events));
                     worker.asked.push(Question::Pods);
                 }
                 return pass;
@@ -189,6 +192,8 @@ impl World {
         match question {
             Question::Pods => answers.pods = Some(self.projects[at].pods.iter().map(Pod::object).collect()),
             Question::Log { pod, .. } => drop(answers.logs.insert(pod.clone(), "build | a line\n".into())),
+            Question::PreviousLog { pod, .. } => drop(answers.previous_logs.insert(pod.clone(), LAST_WORDS.into())),
+            Question::Events => answers.events = Some(Vec::new()),
             Question::Image { reference, .. } => {
                 answers.images.insert(reference.clone(), self.registry.inspect(reference));
             }

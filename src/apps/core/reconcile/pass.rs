@@ -5,7 +5,7 @@ use std::time::Duration;
 use bko_workload::job;
 use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::{Pod, Secret};
+use k8s_openapi::api::core::v1::{Event, Pod, Secret};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
@@ -112,6 +112,7 @@ fn run(pass: &mut Pass<'_>) -> Step {
     workloads::prune(pass, &objects);
     releases::prune(pass)?;
     volumes::keep(pass);
+    builds::count_new(pass);
     let trouble = secret.or(limit).map(State::from);
     status::finish(pass, wish.or(trouble).unwrap_or(course));
     Ok(())
@@ -204,6 +205,18 @@ impl<'a> Pass<'a> {
 
     pub(super) fn pods(&self) -> Step<&'a [Pod]> {
         self.observed.answers.pods.as_deref().map_or_else(|| ask(Question::Pods), Ok)
+    }
+
+    pub(super) fn events(&self) -> Step<&'a [Event]> {
+        self.observed.answers.events.as_deref().map_or_else(|| ask(Question::Events), Ok)
+    }
+
+    pub(super) fn previous_log(&self, pod: &Pod, lines: i64) -> Step<&'a str> {
+        let pod = pod.metadata.name.clone().unwrap_or_default();
+        match self.observed.answers.previous_logs.get(&pod) {
+            Some(log) => Ok(log),
+            None => ask(Question::PreviousLog { pod, lines }),
+        }
     }
 
     pub(super) fn log(&self, pod: &Pod, lines: i64) -> Step<&'a str> {

@@ -5,6 +5,7 @@ use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::json;
 
+use super::cancel::CANCELLED;
 use super::environment::Environment;
 use super::pass::{POLL, Pass, Step, Stop, owns};
 use super::{Write, rollout, status};
@@ -40,6 +41,7 @@ fn phase(pass: &Pass<'_>, release: &Release) -> (ReleasePhase, Option<String>) {
         _ if now == ReleasePhase::Live && number < status.live_release => (ReleasePhase::Superseded, None),
         _ if !now.is_under_way() => (now, None),
         _ if number == status.live_release => (ReleasePhase::Live, None),
+        Some(failure) if failure.reason == CANCELLED => (ReleasePhase::Superseded, Some(failure.message.clone())),
         Some(failure) if failure.returned => (ReleasePhase::RolledBack, Some(failure.message.clone())),
         Some(failure) => (ReleasePhase::Failed, Some(failure.message.clone())),
         None if number < status.latest_release => {
@@ -68,6 +70,7 @@ pub(super) fn tell(pass: &mut Pass<'_>) -> bool {
             status::ready(&status.conditions, is_live, reason, cause.as_deref().unwrap_or_default(), pass.now);
         status.live_at = status.live_at.or(is_live.then_some(Time(pass.now)));
         status.log_tail = failure.and_then(|failure| failure.log_tail.clone());
+        status.hint = failure.and_then(|failure| failure.hint.clone());
         (status.phase, status.cause, status.observed_generation) = (Some(phase), cause, release.metadata.generation);
         pass.write(Write::Status(json!(Release { status: Some(status), ..release.clone() })));
     }
@@ -119,7 +122,8 @@ pub(super) fn prune(pass: &mut Pass<'_>) -> Step {
         let job = pass.job_of(&release.metadata);
         let unended = job.filter(|job| job::end(job).is_none());
         if let Some(job) = unended.filter(|_| !release.phase().is_under_way()) {
-            give_up(pass, job)?;
+            let mut conditions = release.status.iter().flat_map(|status| &status.conditions);
+            if conditions.any(|ready| ready.reason == CANCELLED) { stop(pass, job) } else { give_up(pass, job)? }
         }
         if release.phase().is_under_way() || unended.is_some() {
             continue;
@@ -146,4 +150,17 @@ fn give_up(pass: &mut Pass<'_>, job: &Job) -> Step {
     }
     pass.again(5 * POLL);
     Ok(())
+}
+
+/// Ends the release command of a cancelled release. One that runs is given a deadline and is not deleted: its Job then
+/// holds back the next release command until this one's pod has ended.
+fn stop(pass: &mut Pass<'_>, job: &Job) {
+    let Some(spec) = &job.spec else { return };
+    if spec.suspend == Some(true) {
+        pass.delete("batch/v1", "Job", &job.metadata);
+    } else if spec.active_deadline_seconds != Some(1) {
+        let mut stopped = json!(job);
+        stopped["spec"]["activeDeadlineSeconds"] = json!(1);
+        pass.write(Write::Update(stopped));
+    }
 }

@@ -1,26 +1,31 @@
 //! The latest release on its way: release command, rollout, and then live or back.
 
+mod failure;
 mod health;
+mod hints;
+mod instance;
+mod probe;
+mod room;
 
-use bko_core::printable;
 use bko_workload::job;
+use failure::fail;
+pub(super) use failure::record;
 pub(super) use health::PATIENCE;
-use health::{Failing, Health};
-use jiff::Timestamp;
+use health::{Finding, Health, LATE};
 use k8s_openapi::api::batch::v1::Job;
+use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+pub(super) use room::verdict;
 use serde_json::{Value, json};
 
+use super::cancel::{self, CANCELLED};
 use super::environment::Environment;
 use super::pass::{POLL, Pass, State, Step, Stop, label};
 use super::{Write, releases};
-use crate::api::{App, AppPhase, AppStatus, OnFailure, Release, RolloutFailure, label};
+use crate::api::{AppPhase, AppStatus, Release, RolloutFailure, label};
 use crate::quantity::seconds;
 use crate::render;
 use crate::validate::{Problem, RELEASE};
-
-const TAIL_LINES: i64 = 20;
-const TAIL_BYTES: usize = 2000;
 
 /// Makes a release the one that the workloads are made of.
 pub(super) fn aim(status: &mut AppStatus, release: Option<u32>) {
@@ -42,7 +47,14 @@ pub(super) fn advance(pass: &mut Pass<'_>, workloads: &[Value], is_told: bool) -
     let coming =
         pass.release(latest).filter(|release| release.phase().is_under_way() && latest != live && failure.is_none());
     match coming {
-        _ if !is_told => Ok(between(pass, failure.is_some())),
+        _ if !is_told => Ok(between(pass, failure.as_ref())),
+        Some(release) if cancel::names_release(pass, release.spec.number) => {
+            let back = |live| {
+                format!("the next release would bring its change again: `bko-install app rollback {live}` drops it")
+            };
+            let problem = Problem::new(CANCELLED, "it was cancelled");
+            fail(pass, release, Finding { problem, hint: live.map(back), pod: None })
+        }
         Some(release) if pass.status.target_release == latest => roll(pass, release, health),
         Some(release) => prepare(pass, release),
         // The latest release was deleted on its way.
@@ -55,17 +67,26 @@ pub(super) fn advance(pass: &mut Pass<'_>, workloads: &[Value], is_told: bool) -
     }
 }
 
+/// The state of a release that exists, and has not changed anything yet.
+pub(super) fn preparing(number: u32) -> State {
+    State::new(AppPhase::Deploying, "Deploying", format!("v{number} is about to start"))
+}
+
+fn ending(failure: &RolloutFailure) -> &'static str {
+    if failure.reason == CANCELLED { "was cancelled" } else { "has failed" }
+}
+
 /// The state for the moment in which the Releases catch up with a decision.
-fn between(pass: &Pass<'_>, has_failed: bool) -> State {
+fn between(pass: &Pass<'_>, failure: Option<&RolloutFailure>) -> State {
     let (status, number) = (&pass.status, pass.status.latest_release.unwrap_or(0));
-    let what = match Some(number) {
-        _ if has_failed => "has failed",
-        latest if latest == status.live_release => "is live",
-        latest if latest == status.target_release => "rolls out",
-        latest if latest == status.started_release => {
+    let what = match (failure, Some(number)) {
+        (Some(failure), _) => ending(failure),
+        (_, latest) if latest == status.live_release => "is live",
+        (_, latest) if latest == status.target_release => "rolls out",
+        (_, latest) if latest == status.started_release => {
             return State::new(AppPhase::Releasing, "Releasing", format!("the release command of v{number} runs"));
         }
-        _ => "is made",
+        _ => return preparing(number),
     };
     State::new(AppPhase::Deploying, "Deploying", format!("v{number} {what}"))
 }
@@ -76,7 +97,7 @@ fn prepare(pass: &mut Pass<'_>, release: &Release) -> Step<State> {
         if Environment::find(pass, &release.spec.env_hash).is_none() {
             return fail(pass, release, releases::lost_secret(release).into());
         }
-        return Ok(State::new(AppPhase::Deploying, "Deploying", format!("v{number} is made")));
+        return Ok(preparing(number));
     }
     if release.spec.processes.contains_key(RELEASE)
         && let Some(message) = release_command(pass, release)?
@@ -106,8 +127,9 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
         }
         // Migrations are neither cut short nor run side by side.
         let mut others = pass.observed.jobs.iter().filter(|job| label(&job.metadata, label::PROCESS) == Some(RELEASE));
-        if others.any(|job| job::end(job).is_none()) {
-            return Ok(Some(format!("v{number} waits for the release command of an earlier release")));
+        if let Some(other) = others.find(|job| job::end(job).is_none()) {
+            let earlier = label(&other.metadata, label::RELEASE).unwrap_or_default();
+            return Ok(Some(format!("v{number} waits for the release command of v{earlier} to end")));
         }
         pass.write(Write::Create(json!(render::release_job(release))));
         return Ok(Some(format!("the release command of v{number} runs")));
@@ -133,15 +155,32 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
     if let Some(failure) = end.and_then(|end| end.failure) {
         let exit = job::last_exit(&pods, RELEASE).filter(|_| !failure.starts_with("DeadlineExceeded"));
         let how = exit.map_or(format!("failed: {failure}"), |exit| format!("ended with exit code {}", exit.exit_code));
-        return fail(pass, release, Failing { problem: failed(how), pod: pods.first().copied() });
+        let pod = pods.first().copied();
+        let quote = |text: &str| failure::clean(pass, release, text).unwrap_or_default();
+        let finding = match pod.and_then(|pod| instance::cut_short(pod, RELEASE, &quote)) {
+            Some(cut) => Finding { problem: failed(format!("failed: {}", cut.problem.message)), ..cut },
+            None => Finding { problem: failed(how), hint: None, pod },
+        };
+        return fail(pass, release, finding);
     }
     let waited = pass.age(job.status.as_ref().and_then(|status| status.start_time.as_ref()));
-    let stuck = pods.iter().find_map(|pod| health::failing(pass, pod, RELEASE, deadline(pass)));
-    let podless = || failed("has no pod: see the Events of its Job, and the project's quota".into()).into();
-    match stuck.or_else(|| (pods.is_empty() && waited > 3 * PATIENCE).then(podless)) {
-        Some(failing) if pods.iter().all(|pod| bko_workload::pod::phase(pod) == "Pending") => {
-            fail(pass, release, failing)
-        }
+    if pods.is_empty() && waited > 3 * PATIENCE {
+        return fail(
+            pass,
+            release,
+            failed("has no pod: see the Events of its Job, and the project's quota".into()).into(),
+        );
+    }
+    unstarted(pass, release, &pods)
+}
+
+/// What a release command does that has not ended. It fails if its pod cannot start.
+fn unstarted<'a>(pass: &mut Pass<'a>, release: &Release, pods: &[&'a Pod]) -> Step<Option<String>> {
+    let number = release.spec.number;
+    let is_pending = pods.iter().all(|pod| bko_workload::pod::phase(pod) == "Pending");
+    match pods.first().filter(|_| is_pending).map(|pod| instance::judge(pass, pod, RELEASE)).transpose()? {
+        Some(Health::Failing(finding)) => fail(pass, release, finding),
+        Some(Health::Waiting(why)) if why.is_trouble() => Ok(Some(format!("v{number} waits: {}", why.problem.message))),
         _ => Ok(Some(format!("the release command of v{number} runs"))),
     }
 }
@@ -154,45 +193,15 @@ fn roll(pass: &mut Pass<'_>, release: &Release, health: Health<'_>) -> Step<Stat
             Err(Stop::Commit)
         }
         Health::Failing(failing) => fail(pass, release, failing),
-        Health::Waiting(why) if pass.age(pass.status.rolling_since.as_ref()) >= limit => fail(
-            pass,
-            release,
-            Problem::new("DeadlineExceeded", format!("it did not roll out within {limit} s: {why}")).into(),
-        ),
+        Health::Waiting(why) if pass.age(pass.status.rolling_since.as_ref()) >= limit => {
+            let problem = Problem::new(LATE, format!("it did not roll out within {limit} s: {}", why.problem.message));
+            fail(pass, release, Finding { problem, ..why })
+        }
         Health::Waiting(why) => {
             pass.again(POLL);
-            Ok(State::new(AppPhase::Deploying, "Deploying", format!("v{number} rolls out: {why}")))
+            Ok(State::new(AppPhase::Deploying, "Deploying", why.after(&format!("v{number} rolls out"))))
         }
     }
-}
-
-/// Records the failure, with the end of the log that tells more.
-fn fail<T>(pass: &mut Pass<'_>, release: &Release, Failing { problem, pod }: Failing<'_>) -> Step<T> {
-    let log = pod.map(|pod| pass.log(pod, TAIL_LINES)).transpose()?;
-    let log_tail = log.zip(Environment::find(pass, &release.spec.env_hash)).map(|(log, environment)| {
-        let log = printable::printable(&environment.hide(log));
-        log[log.ceil_char_boundary(log.len().saturating_sub(TAIL_BYTES))..].to_owned()
-    });
-    let failure = RolloutFailure {
-        release: release.spec.number,
-        reason: problem.reason.into(),
-        message: problem.message,
-        log_tail: log_tail.filter(|tail| !tail.trim().is_empty()),
-        ..RolloutFailure::default()
-    };
-    record(pass.app, &mut pass.status, failure, pass.now);
-    Err(Stop::Commit)
-}
-
-/// Every process returns to the live release, unless the App holds a failed rollout.
-pub(super) fn record(app: &App, status: &mut AppStatus, failure: RolloutFailure, now: Timestamp) {
-    let has_rolled = status.rolling_since.take().is_some();
-    let is_held = has_rolled && app.spec.rollout.on_failure == Some(OnFailure::Hold);
-    if !is_held {
-        aim(status, status.live_release);
-    }
-    let message = printable::line(&failure.message, 800);
-    status.failure = Some(RolloutFailure { message, at: Some(Time(now)), returned: has_rolled && !is_held, ..failure });
 }
 
 fn at_rest(pass: &mut Pass<'_>, health: Health<'_>, failure: Option<RolloutFailure>) -> State {
@@ -202,13 +211,20 @@ fn at_rest(pass: &mut Pass<'_>, health: Health<'_>, failure: Option<RolloutFailu
     }
     match (failure, health) {
         (Some(failure), Health::Waiting(why)) if failure.returned && pass.age(failure.at.as_ref()) < deadline(pass) => {
-            State::new(AppPhase::Deploying, "Returning", format!("v{} failed, v{live} returns: {why}", failure.release))
+            let why = if why.is_trouble() { format!(": {}", why.problem.message) } else { String::new() };
+            let message = format!("v{} {}, v{live} returns{why}", failure.release, ending(&failure));
+            State::new(AppPhase::Deploying, "Returning", message)
         }
         (Some(failure), _) => {
             State::new(AppPhase::Failed, &failure.reason, format!("v{}: {}", failure.release, failure.message))
         }
-        (None, Health::Failing(failing)) => failing.problem.into(),
-        (None, Health::Waiting(why)) => State::new(AppPhase::Deploying, "Deploying", format!("v{live}: {why}")),
+        (None, Health::Failing(Finding { problem, hint, .. })) => {
+            let hint = hint.map(|hint| format!("; hint: {hint}")).unwrap_or_default();
+            State::new(AppPhase::Failed, problem.reason, format!("{}{hint}", problem.message))
+        }
+        (None, Health::Waiting(why)) => {
+            State::new(AppPhase::Deploying, "Deploying", why.after(&format!("v{live} is live")))
+        }
         (None, Health::Complete) => State::new(AppPhase::Running, "Running", format!("v{live} runs")),
     }
 }

@@ -1,13 +1,12 @@
 //! Whether all processes of the target release run, and if not, whether waiting is of use.
 
-use bko_core::readiness::Why;
 use bko_workload::deployment::{self, Rollout};
 use bko_workload::pod;
 use k8s_openapi::api::apps::v1::Deployment;
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
-use super::deadline;
+use super::{hints, instance};
 use crate::api::{ProcessStatus, label};
 use crate::reconcile::pass::{Pass, Step, label};
 use crate::reconcile::workloads;
@@ -15,28 +14,63 @@ use crate::validate::Problem;
 
 /// Seconds for which a quota or a volume may fail. Old pods take time to leave.
 pub(in crate::reconcile) const PATIENCE: i64 = 20;
-/// Seconds for which a pull may fail. A registry restarts, and a busy kubelet first pulls without the Secret. It tries
-/// again after 10 to 20 s, and the pod shows the old error until that pull has ended.
-const PULL_PATIENCE: i64 = 60;
-/// A container that has ended so often is in a crash loop.
-const RESTARTS: i32 = 2;
+/// The reason of all that is still waited for when the time is over.
+pub(super) const LATE: &str = "DeadlineExceeded";
 
 pub(super) enum Health<'a> {
     Complete,
-    Waiting(String),
-    Failing(Failing<'a>),
+    Waiting(Finding<'a>),
+    Failing(Finding<'a>),
 }
 
-pub(super) struct Failing<'a> {
+impl Health<'_> {
+    /// Of several, the highest explains best why a release is not live.
+    fn rank(&self) -> u8 {
+        match self {
+            Self::Complete => 0,
+            Self::Waiting(finding) => 1 + u8::from(finding.is_trouble()),
+            Self::Failing(_) => 3,
+        }
+    }
+}
+
+/// What is waited for, or what is wrong.
+pub(super) struct Finding<'a> {
     pub(super) problem: Problem,
+    /// What to change or to type. Without it, the log or the reason decides.
+    pub(super) hint: Option<String>,
     /// The pod whose log tells more.
     pub(super) pod: Option<&'a Pod>,
 }
 
-impl From<Problem> for Failing<'_> {
-    fn from(problem: Problem) -> Self {
-        Self { problem, pod: None }
+impl Finding<'_> {
+    /// A step of every rollout.
+    pub(super) fn progress(message: String) -> Self {
+        Problem::new(LATE, message).into()
     }
+
+    /// As the end of a sentence. Only trouble follows a colon, by which the command line knows what to show.
+    pub(super) fn after(&self, start: &str) -> String {
+        format!("{start}{} {}", if self.is_trouble() { ":" } else { ", and" }, self.problem.message)
+    }
+
+    pub(super) fn is_trouble(&self) -> bool {
+        self.hint.is_some() || self.pod.is_some()
+    }
+}
+
+impl From<Problem> for Finding<'_> {
+    fn from(problem: Problem) -> Self {
+        Self { problem, hint: None, pod: None }
+    }
+}
+
+pub(super) fn starts<'a>(name: &str) -> Health<'a> {
+    Health::Waiting(Finding::progress(format!("{name} starts")))
+}
+
+fn count(value: &Value) -> i32 {
+    value.as_i64().and_then(|count| count.try_into().ok()).unwrap_or(0)
 }
 
 /// Judges the wanted workloads, and notes each process in the App's status.
@@ -45,19 +79,37 @@ pub(super) fn judge<'a>(pass: &mut Pass<'a>, workloads: &[Value]) -> Step<Health
     pass.status.processes.clear();
     for wanted in workloads.iter().filter(|wanted| wanted["kind"] == "Deployment" || wanted["kind"] == "CronJob") {
         let name = wanted["metadata"]["labels"][label::PROCESS].as_str().unwrap_or_default();
-        let desired = wanted["spec"]["replicas"].as_i64().and_then(|count| count.try_into().ok()).unwrap_or(0);
-        let mut status = ProcessStatus { desired, ..ProcessStatus::default() };
-        let found = match workloads::live(pass, wanted).filter(|live| workloads::is_current(live, wanted)) {
-            None => Health::Waiting(format!("{name}: the change is not observed yet")),
+        let (desired, live) = (count(&wanted["spec"]["replicas"]), workloads::live(pass, wanted));
+        // Instances of every release count, since all of them serve.
+        let ready = live.map_or(0, |live| count(&live["status"]["readyReplicas"])).min(desired);
+        let mut status = ProcessStatus { desired, ready, ..ProcessStatus::default() };
+        let found = match live.filter(|live| workloads::is_current(live, wanted)) {
+            None if live.is_none() || desired == 0 => starts(name),
+            None => instances(pass, name, &mut status).map(|_| starts(name))?,
             Some(live) if live["kind"] == "CronJob" => Health::Complete,
             Some(live) => process(pass, name, live, &mut status)?,
         };
         pass.status.processes.insert(name.to_owned(), status);
-        if matches!((&health, &found), (Health::Complete, _) | (Health::Waiting(_), Health::Failing(_))) {
+        if found.rank() > health.rank() {
             health = found;
         }
     }
     Ok(health)
+}
+
+/// The pods of a process that are of the target release and stay. Notes how many are ready.
+fn instances<'a>(pass: &Pass<'a>, name: &str, status: &mut ProcessStatus) -> Step<Vec<&'a Pod>> {
+    let number = pass.status.target_release.unwrap_or(0).to_string();
+    let is_own = |pod: &&Pod| {
+        label(&pod.metadata, label::PROCESS) == Some(name)
+            && label(&pod.metadata, label::RELEASE) == Some(&number)
+            && pod.metadata.deletion_timestamp.is_none()
+    };
+    let pods: Vec<&Pod> = pass.pods()?.iter().filter(is_own).collect();
+    let ready = pods.iter().filter(|pod| instance::is_ready(pod)).count();
+    status.updated = i32::try_from(ready).unwrap_or(i32::MAX).min(status.desired);
+    status.ready = status.ready.max(status.updated);
+    Ok(pods)
 }
 
 fn process<'a>(pass: &Pass<'a>, name: &str, live: &Value, status: &mut ProcessStatus) -> Step<Health<'a>> {
@@ -65,91 +117,49 @@ fn process<'a>(pass: &Pass<'a>, name: &str, live: &Value, status: &mut ProcessSt
     let brief =
         json!({"metadata": {"generation": live["metadata"]["generation"]}, "spec": spec, "status": live["status"]});
     let live: Deployment = serde_json::from_value(brief).unwrap_or_default();
-    let counts = live.status.clone().unwrap_or_default();
-    status.ready = counts.ready_replicas.unwrap_or(0).min(counts.updated_replicas.unwrap_or(0));
-    let rollout = deployment::rollout(&live);
-    if !matches!(rollout, Rollout::Progressing(_) | Rollout::Failed(_)) && pass.status.rolling_since.is_none() {
+    let (is_rolled, is_rolling) =
+        (deployment::rollout(&live) == Rollout::Complete, pass.status.rolling_since.is_some());
+    if is_rolled && !is_rolling {
+        status.updated = status.ready;
         return Ok(Health::Complete);
     }
 
-    let number = pass.status.target_release.unwrap_or(0).to_string();
-    let is_own = |pod: &&Pod| {
-        label(&pod.metadata, label::PROCESS) == Some(name) && label(&pod.metadata, label::RELEASE) == Some(&number)
-    };
-    let pods: Vec<&Pod> = pass.pods()?.iter().filter(is_own).collect();
-    let (Rollout::Progressing(why) | Rollout::Failed(why)) = rollout else {
-        return Ok(steady(pass, &pods, name));
-    };
-    let mut all: Vec<Failing<'a>> = pods.iter().filter_map(|pod| failing(pass, pod, name, deadline(pass))).collect();
-    status.failing = all.len().try_into().unwrap_or(i32::MAX);
+    // Also when the Deployment is complete: it counts an instance that its kubelet saw running between two crashes.
+    let mut pods = instances(pass, name, status)?;
+    // An evicted pod stays beside its successor. It explains only a rollout that does not get on.
+    pods.retain(|pod| (is_rolling && !is_rolled) || !matches!(pod::phase(pod), "Failed" | "Succeeded"));
+    let mut all: Vec<_> = pods.into_iter().map(|pod| instance::judge(pass, pod, name)).collect::<Step<_>>()?;
+    status.failing = all.iter().filter(|one| matches!(one, Health::Failing(_))).count().try_into().unwrap_or(i32::MAX);
+    if !is_rolled {
+        all.extend(refusal(pass, name, &live));
+        let up = if is_rolling { "is watched for a moment" } else { "is up" };
+        all.push(match status.updated {
+            updated if updated < status.desired => starts(name),
+            0 => Health::Waiting(Finding::progress(format!("{name} stops"))),
+            _ => Health::Waiting(Finding::progress(format!("{name} {up}"))),
+        });
+    }
+    let health = all.into_iter().rev().max_by_key(Health::rank).unwrap_or(Health::Complete);
+    if let Health::Failing(failing) = &health {
+        status.reason = Some(failing.problem.reason.to_owned());
+    }
+    Ok(health)
+}
+
+/// Why the API server takes no pod of a Deployment.
+fn refusal<'a>(pass: &Pass<'_>, name: &str, live: &Deployment) -> Option<Health<'a>> {
+    let mut conditions = live.status.as_ref()?.conditions.iter().flatten();
+    let refusal = conditions.find(|one| one.type_ == "ReplicaFailure" && one.status == "True")?;
+    let said = refusal.message.as_deref().unwrap_or_default();
+    let reason = if said.contains("quota") { "QuotaExceeded" } else { "Misconfigured" };
+    // Each refusal names another pod.
+    let why = said.split_once("is forbidden: ").map_or(said, |(_, why)| why);
+    let problem = Problem::new(reason, format!("{name}: {why}"));
+    let finding = Finding { problem, hint: hints::of_reason(reason), pod: None };
     // A Deployment still shows the refusals of its last change when a rollout or a return begins.
     let returning_since = pass.status.failure.as_ref().filter(|one| one.returned).and_then(|one| one.at.as_ref());
     let began = pass.status.rolling_since.as_ref().or(returning_since);
-    let is_patient = |since| pass.age(since) < PATIENCE || (began.is_some() && pass.age(began) < PATIENCE);
-    let mut refusals =
-        counts.conditions.iter().flatten().filter(|one| one.type_ == "ReplicaFailure" && one.status == "True");
-    if let Some(refusal) = refusals.find(|one| !is_patient(one.last_transition_time.as_ref())) {
-        let said = refusal.message.as_deref().unwrap_or_default();
-        let reason = if said.contains("quota") { "QuotaExceeded" } else { "Misconfigured" };
-        // Each refusal names another pod.
-        all.push(
-            Problem::new(reason, format!("{name}: {}", said.split_once("is forbidden: ").map_or(said, |(_, why)| why)))
-                .into(),
-        );
-    }
-    status.reason = all.first().map(|failing| failing.problem.reason.to_owned());
-    let unplaced = pod::trouble(pods).filter(|trouble| trouble.why == Why::Unschedulable);
-    let why = unplaced.map_or(why, |trouble| trouble.describe());
-    Ok(all.into_iter().next().map_or(Health::Waiting(format!("{name}: {why}")), Health::Failing))
-}
-
-/// A Deployment counts an instance as available whose kubelet only ever saw it running, between its crashes.
-fn steady<'a>(pass: &Pass<'_>, pods: &[&'a Pod], name: &str) -> Health<'a> {
-    let mut health = Health::Complete;
-    for pod in pods.iter().filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
-        let Some(container) = container(pod).filter(|container| container.restart_count > 0) else { continue };
-        let since = container.state.as_ref().and_then(|state| state.running.as_ref()?.started_at.as_ref());
-        if container.restart_count >= RESTARTS {
-            return Health::Failing(crash_loop(pod, name));
-        } else if pass.age(since) < PATIENCE {
-            health = Health::Waiting(format!("{name}: an instance has ended once, and is watched"));
-        }
-    }
-    health
-}
-
-fn container(pod: &Pod) -> Option<&ContainerStatus> {
-    pod.status.as_ref()?.container_statuses.as_ref()?.first()
-}
-
-fn crash_loop<'a>(pod: &'a Pod, name: &str) -> Failing<'a> {
-    let exit = container(pod).and_then(|container| container.last_state.as_ref()?.terminated.as_ref());
-    let how =
-        exit.map(|exit| format!(", last with code {} ({})", exit.exit_code, exit.reason.as_deref().unwrap_or("Error")));
-    let problem = Problem::new("CrashLoop", format!("{name} ends again and again{}", how.unwrap_or_default()));
-    Failing { problem, pod: Some(pod) }
-}
-
-/// Why a pod will not become ready by itself, if it will not.
-pub(super) fn failing<'a>(pass: &Pass<'_>, pod: &'a Pod, name: &str, deadline: i64) -> Option<Failing<'a>> {
-    let (trouble, age) = (pod::trouble([pod])?, pass.age(pod.metadata.creation_timestamp.as_ref()));
-    let is_looping =
-        matches!(trouble.why, Why::Crash(_)) || container(pod).is_some_and(|one| one.restart_count >= RESTARTS);
-    let (reason, why) = match &trouble.why {
-        _ if is_looping => return Some(crash_loop(pod, name)),
-        _ if age < PATIENCE => return None,
-        Why::Image(_) | Why::ImagePending(_) if age < PULL_PATIENCE => return None,
-        Why::Image(_) | Why::ImagePending(_) => ("ImagePull", trouble.detail),
-        Why::Config => ("Misconfigured", trouble.detail),
-        Why::Unschedulable
-            if ["volume node affinity", "PersistentVolume's node affinity", "volume zone"]
-                .iter()
-                .any(|words| trouble.detail.contains(words)) =>
-        {
-            ("VolumeZone", format!("no node with room is in the zone of its volume: {}", trouble.detail))
-        }
-        _ if age >= deadline && pod::phase(pod) == "Pending" => ("DeadlineExceeded", trouble.detail),
-        _ => return None,
-    };
-    Some(Problem::new(reason, format!("{name}: {why}")).into())
+    let is_patient =
+        pass.age(refusal.last_transition_time.as_ref()) < PATIENCE || (began.is_some() && pass.age(began) < PATIENCE);
+    Some(if is_patient { Health::Waiting(finding) } else { Health::Failing(finding) })
 }

@@ -1,0 +1,19 @@
+//! The annotation that ends a build or a release. It may stay for ever, since no number is used twice.
+
+use super::pass::Pass;
+use crate::api::annotation;
+
+/// The reason of what a person has ended.
+pub(super) const CANCELLED: &str = "Cancelled";
+
+fn names(pass: &Pass<'_>, name: &str) -> bool {
+    pass.annotation(annotation::CANCEL).split(',').any(|named| named.trim() == name)
+}
+
+pub(super) fn names_build(pass: &Pass<'_>, number: u32) -> bool {
+    names(pass, &format!("b{number}"))
+}
+
+pub(super) fn names_release(pass: &Pass<'_>, number: u32) -> bool {
+    names(pass, &format!("v{number}"))
+}

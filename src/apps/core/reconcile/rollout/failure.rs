@@ -1,0 +1,87 @@
+//! The record of a release that has failed or was cancelled: its cause, its last lines and a hint.
+
+use bko_core::printable;
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::health::Finding;
+use super::{aim, hints, instance};
+use crate::api::{App, AppStatus, OnFailure, Release, RolloutFailure};
+use crate::reconcile::cancel::CANCELLED;
+use crate::reconcile::environment::Environment;
+use crate::reconcile::pass::{Pass, Step, Stop};
+
+const TAIL_LINES: i64 = 20;
+const TAIL_BYTES: usize = 2000;
+/// How a kubelet answers, as if it were the log, for a container that it has removed.
+const NO_LOG: &str = "unable to retrieve container logs";
+
+/// A program's words without colours and config vars. There are none if it is not known what to hide.
+pub(super) fn clean(pass: &Pass<'_>, release: &Release, text: &str) -> Option<String> {
+    let environment = Environment::find(pass, &release.spec.env_hash)?;
+    Some(plain(text, &|text| environment.hide(text)))
+}
+
+/// A value is hidden twice, since it may hold an escape sequence, or have one put into its middle.
+fn plain(text: &str, hide: &dyn Fn(&str) -> String) -> String {
+    // Line by line, so that a sequence without an end takes no more than its line.
+    let hidden = hide(text).replace("\r\n", "\n").replace('\r', "\n");
+    let lines: Vec<_> = hidden.split('\n').map(|line| anstream::adapter::strip_str(line).to_string()).collect();
+    printable::printable(&hide(&lines.join("\n")))
+}
+
+/// The log of the run that ended last, if one has. A container that was started again has not come to its fault yet.
+fn last_words<'a>(pass: &Pass<'a>, pod: &Pod) -> Step<&'a str> {
+    let state = instance::status(pod).and_then(|status| status.state.as_ref());
+    let is_log = |log: &&str| !log.trim().is_empty() && !log.starts_with(NO_LOG);
+    if instance::last_exit(pod).is_some() && state.is_none_or(|state| state.terminated.is_none()) {
+        let log = pass.previous_log(pod, TAIL_LINES)?;
+        if is_log(&log) {
+            return Ok(log);
+        }
+    }
+    Ok(Some(pass.log(pod, TAIL_LINES)?).filter(is_log).unwrap_or_default())
+}
+
+/// Records the failure, with the end of the log that tells more.
+pub(super) fn fail<T>(pass: &mut Pass<'_>, release: &Release, Finding { problem, hint, pod }: Finding<'_>) -> Step<T> {
+    let log = pod.map(|pod| last_words(pass, pod)).transpose()?;
+    let log = log.and_then(|log| clean(pass, release, log)).unwrap_or_default();
+    let tail = &log[log.ceil_char_boundary(log.len().saturating_sub(TAIL_BYTES))..];
+    let ended = pod.filter(|pod| instance::last_exit(pod).is_some());
+    let failure = RolloutFailure {
+        release: release.spec.number,
+        reason: problem.reason.into(),
+        message: problem.message,
+        log_tail: Some(tail.to_owned()).filter(|tail| !tail.trim().is_empty()),
+        hint: hint.or_else(|| ended.map(|pod| hints::of_exit(pod, &log))),
+        ..RolloutFailure::default()
+    };
+    record(pass.app, &mut pass.status, failure, pass.now);
+    Err(Stop::Commit)
+}
+
+/// Every process returns to the live release, unless the App holds a failed rollout.
+pub(in crate::reconcile) fn record(app: &App, status: &mut AppStatus, failure: RolloutFailure, now: Timestamp) {
+    let has_rolled = status.rolling_since.take().is_some();
+    let is_held = has_rolled && app.spec.rollout.on_failure == Some(OnFailure::Hold) && failure.reason != CANCELLED;
+    if !is_held {
+        aim(status, status.live_release);
+    }
+    let message = printable::line(&failure.message, 800);
+    let hint = failure.hint.or_else(|| hints::of_reason(&failure.reason)).map(|hint| printable::line(&hint, 800));
+    let (at, returned) = (Some(Time(now)), has_rolled && !is_held);
+    status.failure = Some(RolloutFailure { message, hint, at, returned, ..failure });
+}
+
+#[cfg(test)]
+mod tests {
+    use super::plain;
+
+    #[test]
+    fn colours_go_as_whole_sequences_and_uncover_no_value() {
+        let log = "\u{1b}[1;31mfatal\u{1b}[0m: hun\u{1b}[4mter2\r\n\u{1b}]0;no end\n\tat main\n10%\r20%\n";
+        assert_eq!(plain(log, &|text| text.replace("hunter2", "***")), "fatal: ***\n\n\tat main\n10%\n20%\n");
+    }
+}

@@ -1,0 +1,102 @@
+//! What to change or to type after a failure.
+
+use k8s_openapi::api::core::v1::Pod;
+
+use super::instance;
+use crate::api::label;
+use crate::reconcile::pass::label;
+
+const EXECUTABLE: &str = "make the file executable with `chmod +x`, commit that, and deploy again";
+/// A database or an SSH server that says no. Root would not help.
+const DENIED_ELSEWHERE: [&str; 3] = ["permission denied for ", "permission denied to ", "permission denied ("];
+
+/// For a failure of which no more is known than its reason.
+pub(super) fn of_reason(reason: &str) -> Option<String> {
+    let hint = match reason {
+        "QuotaExceeded" => "make room with `bko-install app scale` or `bko-install app resize`, or ask for more quota",
+        "ImagePull" => "`bko-install cluster check` shows whether each node can pull; then `bko-install app redeploy`",
+        "Misconfigured" | "WriteRefused" => "mend what it names, or show it to the cluster's administrator",
+        "DeadlineExceeded" => "if it only needs more time, raise rollout.deadline in shpyrd.yaml",
+        "ReleaseCommandFailed" => "`bko-install app redeploy` runs the release command again",
+        _ => return None,
+    };
+    Some(hint.into())
+}
+
+pub(super) fn memory(name: &str) -> String {
+    format!("give it more with `bko-install app resize {name}=SIZE`, or with processes.{name}.size in shpyrd.yaml")
+}
+
+pub(super) fn room(name: &str) -> String {
+    format!(
+        "choose a smaller size with `bko-install app resize {name}=SIZE`, run fewer instances, or add a node; \
+         a rollout needs room for new instances beside the old ones"
+    )
+}
+
+pub(super) fn unhealthy(name: &str) -> String {
+    format!("find what makes it hang, or loosen processes.{name}.healthCheck in shpyrd.yaml")
+}
+
+/// For a process that ends with 0.
+pub(super) fn done(name: &str) -> String {
+    format!(
+        "keep its command in the foreground; if it is a task for `bko-install app run`, remove it from the Procfile \
+         or set processes.{name}.replicas to 0 in shpyrd.yaml"
+    )
+}
+
+fn not_found(name: &str) -> String {
+    format!("install the program in the image, or mend its name in the Procfile, CMD or processes.{name}.command")
+}
+
+/// What the runtime means, and a hint, if it is about the command.
+pub(super) fn of_start_error(said: &str, name: &str) -> Option<(String, String)> {
+    // The first is runc's way to name it, and the second is crun's.
+    let named = |before: &str, after: char| said.split_once(before)?.1.split_once(after);
+    let (program, why) = named("exec: \"", '"').or_else(|| named("executable file `", '`'))?;
+    if why.contains("permission denied") || why.contains("is a directory") {
+        return Some((format!("\"{program}\" is not executable"), EXECUTABLE.into()));
+    }
+    let hint = match program.rsplit('/').next() {
+        Some("sh" | "bash") => format!(
+            "a command line needs a shell: build on an image that has one, or give processes.{name}.command in \
+             shpyrd.yaml as a list of words"
+        ),
+        _ => not_found(name),
+    };
+    let is_missing = why.contains("not found") || why.contains("no such file");
+    is_missing.then(|| (format!("the image has no \"{program}\""), hint))
+}
+
+/// For a program that has ended by itself, from its exit code and its last lines.
+pub(super) fn of_exit(pod: &Pod, tail: &str) -> String {
+    let name = label(&pod.metadata, label::PROCESS).unwrap_or_default();
+    let (code, tail) = (instance::last_exit(pod).map(|exit| exit.exit_code), tail.to_lowercase());
+    let context = pod.spec.as_ref().and_then(|spec| spec.security_context.as_ref());
+    let is_unprivileged = context.is_some_and(|context| context.run_as_non_root == Some(true));
+    let is_denied = |line: &str| {
+        ["permission denied", "eacces", "operation not permitted"].iter().any(|words| line.contains(words))
+            && !DENIED_ELSEWHERE.iter().any(|words| line.contains(words))
+    };
+    let lacks_interpreter = |line: &str| line.starts_with("exec ") && line.ends_with("no such file or directory");
+    if tail.contains("exec format error") {
+        "the program is for another architecture, or is a script without a `#!` line: mend that in the image".into()
+    } else if tail.lines().any(lacks_interpreter) {
+        "the image lacks the program's interpreter or C library, or the script has Windows line ends".into()
+    } else if code == Some(127) {
+        not_found(name)
+    } else if code == Some(126) {
+        EXECUTABLE.into()
+    } else if is_unprivileged && tail.lines().any(is_denied) {
+        "it does not run as root: give its user those files in the Dockerfile, or, if the image needs root, set \
+         `build.root: true` in shpyrd.yaml"
+            .into()
+    } else if tail.contains("heap out of memory") || tail.contains("outofmemoryerror") {
+        memory(name)
+    } else if tail.trim().is_empty() {
+        "it printed nothing: check its command, and let it log to standard output".into()
+    } else {
+        "mend what its last lines say and deploy again, or set what it lacks with `bko-install app config set`".into()
+    }
+}

@@ -1,0 +1,210 @@
+//! Pods and Events as a kubelet writes them, and what is said of them.
+
+use serde_json::{Value, json};
+
+use super::*;
+
+const NOW: i64 = 1000;
+const REFUSED: &str = "Startup probe failed: dial tcp 10.0.0.7:8080: connect: connection refused";
+
+fn ago(seconds: i64) -> String {
+    Timestamp::from_second(NOW - seconds).unwrap().to_string()
+}
+
+fn tcp() -> Value {
+    json!({"tcpSocket": {"port": "http"}})
+}
+
+fn running(since: i64) -> Value {
+    json!({"running": {"startedAt": ago(since)}})
+}
+
+fn ended(code: i32, from: i64, to: i64) -> Value {
+    json!({"terminated": {"exitCode": code, "reason": "Error", "startedAt": ago(from), "finishedAt": ago(to)}})
+}
+
+fn waiting(reason: &str) -> Value {
+    json!({"waiting": {"reason": reason}})
+}
+
+/// A pod of 100 s that has never been ready, and has 30 s to start.
+fn pod(mut probe: Value, state: &Value, last: &Value, restarts: i32) -> Value {
+    (probe["periodSeconds"], probe["failureThreshold"], probe["timeoutSeconds"]) = (json!(1), json!(30), json!(5));
+    let resources = json!({"requests": {"cpu": "1"}, "limits": {"memory": "64Mi"}});
+    let container =
+        json!({"name": "web", "startupProbe": probe, "ports": [{"containerPort": 8080}], "resources": resources});
+    let status = json!({"name": "web", "ready": false, "restartCount": restarts, "state": state, "lastState": last});
+    json!({
+        "metadata": {"creationTimestamp": ago(100), "labels": {label::PROCESS: "web"}},
+        "spec": {"containers": [container], "securityContext": {"runAsNonRoot": true}},
+        "status": {
+            "phase": "Running", "containerStatuses": [status],
+            "conditions": [{"type": "Ready", "status": "False", "lastTransitionTime": ago(100)}],
+        },
+    })
+}
+
+/// `waits` or the reason of the failure, the message, and the hint.
+fn told(pod: &Value, events: &[(&str, &str)], has_grace: bool) -> (String, String) {
+    let pod: Pod = serde_json::from_value(pod.clone()).unwrap();
+    let event = |(reason, message): &(&str, &str)| {
+        let event = json!({"metadata": {}, "involvedObject": {}, "reason": reason, "message": message, "lastTimestamp": ago(3)});
+        serde_json::from_value(event).unwrap()
+    };
+    let events: Vec<Event> = events.iter().map(event).collect();
+    let (now, quote) = (Timestamp::from_second(NOW).unwrap(), |text: &str| text.replace("hunter2", "***"));
+    let events = events.iter().collect();
+    let (word, finding) =
+        match (Instance { pod: &pod, name: "web", events, now, deadline: 600, has_grace, quote: &quote }).health() {
+            Health::Complete => return ("well".into(), String::new()),
+            Health::Waiting(finding) => ("waits", finding),
+            Health::Failing(finding) => (finding.problem.reason, finding),
+        };
+    (format!("{word}: {}", finding.problem.message), finding.hint.unwrap_or_default())
+}
+
+#[track_caller]
+fn says((said, hint): (String, String), want: &str, part: &str) {
+    assert_eq!(said, want);
+    assert!(hint.contains(part), "{hint}");
+}
+
+#[test]
+fn a_health_check_tells_what_it_saw() {
+    let (get, exec) = (json!({"httpGet": {"path": "/up", "port": "http"}}), json!({"exec": {"command": ["check"]}}));
+    let url = "Startup probe failed: Get \"http://10.0.0.7:8080/up\"";
+    for (probe, event, want, hint) in [
+        (&tcp(), REFUSED, "nothing listens on port 8080", "not on 127.0.0.1"),
+        (
+            &get,
+            &format!("{url}: dial tcp 10.0.0.7:8080: connect: connection refused"),
+            "nothing listens on port 8080",
+            "processes.web.port",
+        ),
+        (
+            &get,
+            "Startup probe failed: HTTP probe failed with statuscode: 404",
+            "GET /up answered 404",
+            "healthCheck.path",
+        ),
+        (
+            &get,
+            &format!("{url}: context deadline exceeded"),
+            "GET /up gave no answer within 5 s",
+            "healthCheck.timeout",
+        ),
+        (&get, &format!("{url}: EOF"), "GET /up failed: EOF", "plain HTTP"),
+        (
+            &exec,
+            "Startup probe failed: hunter2:\nconnection refused\n",
+            "its health check's command fails: ***: connection refused",
+            "HEALTHCHECK",
+        ),
+        (&exec, "Startup probe failed: ", "its health check's command fails, and prints nothing", "gracePeriod"),
+    ] {
+        let pod = pod(probe.clone(), &running(9), &json!({}), 0);
+        says(told(&pod, &[("Unhealthy", REFUSED), ("Unhealthy", event)], false), &format!("waits: web: {want}"), hint);
+    }
+    says(told(&pod(tcp(), &running(2), &json!({}), 0), &[("Unhealthy", REFUSED)], false), "waits: web starts", "");
+}
+
+#[test]
+fn a_container_that_a_probe_has_ended_has_not_crashed() {
+    let want = "web did not pass its health check within 30 s: nothing listens on port 8080";
+    let (events, once) = ([("Unhealthy", REFUSED)], pod(tcp(), &running(1), &ended(0, 40, 2), 1));
+    says(told(&once, &events, true), &format!("DeadlineExceeded: {want}"), "gracePeriod");
+    says(told(&once, &events, false), &format!("waits: {want}"), "rollout.deadline");
+    let twice = pod(tcp(), &running(1), &ended(137, 40, 2), 2);
+    says(told(&twice, &events, false), &format!("DeadlineExceeded: {want}"), "gracePeriod");
+
+    // It has run as long, but was ready meanwhile.
+    let mut served = twice;
+    served["status"]["conditions"][0]["lastTransitionTime"] = json!(ago(2));
+    says(told(&served, &events, true), "CrashLoop: web ends again and again, last with code 137", "");
+    let events = [
+        ("Unhealthy", "Liveness probe failed: dial tcp 10.0.0.7:8080: i/o timeout"),
+        ("Killing", "Container web failed liveness probe, will be restarted"),
+    ];
+    let want = "Unhealthy: web was well, and was then stopped by its health check: port 8080 gave no answer within 5 s";
+    says(told(&served, &events, false), want, "healthCheck");
+}
+
+#[test]
+fn an_end_is_told_by_its_kind() {
+    let looping =
+        |last: &Value| told(&pod(tcp(), &waiting("CrashLoopBackOff"), last, 1), &[("Unhealthy", REFUSED)], true);
+    says(looping(&ended(1, 4, 2)), "CrashLoop: web ends again and again, last with code 1", "");
+    says(looping(&ended(0, 4, 2)), "CrashLoop: web ends by itself with code 0, but must keep running", "replicas to 0");
+    let oom = json!({"terminated": {"exitCode": 137, "reason": "OOMKilled"}});
+    says(looping(&oom), "CrashLoop: web ran out of memory at its limit of 64Mi (OOMKilled)", "app resize web=");
+    for (said, want, hint) in [
+        ("\"/bin/sh\": stat /bin/sh: no such file or directory", "the image has no \"/bin/sh\"", "needs a shell"),
+        ("\"node\": executable file not found in $PATH", "the image has no \"node\"", "install"),
+        ("\"./run\": permission denied", "\"./run\" is not executable", "chmod"),
+    ] {
+        let message = format!("OCI runtime create failed: unable to start container process: exec: {said}: unknown");
+        let state = json!({"terminated": {"exitCode": 128, "reason": "StartError", "message": message}});
+        says(
+            told(&pod(tcp(), &state, &json!({}), 0), &[], false),
+            &format!("Misconfigured: web cannot start: {want}"),
+            hint,
+        );
+    }
+}
+
+#[test]
+fn a_ready_instance_that_has_ended_is_watched() {
+    let ready = |state: &Value, restarts| {
+        let mut pod = pod(tcp(), state, &ended(1, 34, 30), restarts);
+        pod["status"]["conditions"][0]["status"] = json!("True");
+        told(&pod, &[], false).0
+    };
+    assert_eq!(ready(&running(3), 1), "waits: web has ended once, with code 1");
+    assert_eq!(ready(&ended(1, 4, 0), 0), "waits: web has ended once, with code 1");
+    assert_eq!(ready(&running(25), 1), "well");
+    assert_eq!(ready(&running(25), 2), "CrashLoop: web ends again and again, last with code 1");
+}
+
+#[test]
+fn one_failed_pull_fails_nothing_however_old_the_pod_is() {
+    let mut pod = pod(tcp(), &waiting("ImagePullBackOff"), &json!({}), 0);
+    let (pulling, failed) = (("Pulling", "Pulling image"), ("Failed", "Failed to pull image \"x\": denied"));
+    let fails = |pod: &Value, events: &[_]| told(pod, events, false).0.starts_with("ImagePull");
+    assert!(!fails(&pod, &[pulling, failed, ("Failed", "Error: ErrImagePull")]));
+    assert!(!fails(&pod, &[pulling, failed, failed, ("Pulled", "Successfully pulled")]));
+    assert!(fails(&pod, &[pulling, failed, failed]) && fails(&pod, &[]));
+    pod["status"]["startTime"] = json!(ago(10));
+    assert!(!fails(&pod, &[]));
+}
+
+#[test]
+fn a_full_cluster_is_told_without_the_noise_of_the_scheduler() {
+    let unplaced = |fault: &str| {
+        let message = format!("0/1 nodes are available: 1 {fault}. no new claims to deallocate, preemption: 0/1 nodes");
+        let mut pod = pod(tcp(), &json!({}), &json!({}), 0);
+        let condition =
+            json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": message});
+        pod["status"] = json!({"phase": "Pending", "conditions": [condition]});
+        told(&pod, &[], false)
+    };
+    let want = "waits: web: no node has 1 CPU free for it; `app resize` makes it smaller";
+    says(unplaced("Insufficient cpu"), want, "app resize web=");
+    says(unplaced("Too many pods"), "waits: web: no node takes it: 0/1 nodes are available: 1 Too many pods", "node");
+}
+
+#[test]
+fn the_hint_for_a_crash_follows_from_its_code_and_its_last_lines() {
+    for (code, tail, part) in [
+        (1, "mkdir() \"/var/lib/nginx/body\" failed (13: Permission denied)", "`build.root: true`"),
+        (1, "ERROR: permission denied for table users", "its last lines"),
+        (126, "sh: 1: ./run: Permission denied", "chmod"),
+        (127, "sh: 1: gunicorn: not found", "install the program"),
+        (255, "exec /run.sh: no such file or directory", "interpreter"),
+        (134, "FATAL ERROR: JavaScript heap out of memory", "app resize web="),
+        (1, "", "printed nothing"),
+    ] {
+        let pod = serde_json::from_value(pod(tcp(), &ended(code, 4, 2), &json!({}), 1)).unwrap();
+        let hint = hints::of_exit(&pod, tail);
+        assert!(hint.contains(part), "{tail}: {hint}");
+    }
+}

@@ -178,9 +178,12 @@ impl World {
         let project = &mut self.projects[at];
         let pod = &project.pods[index];
         if pod.is_build() {
-            let runs =
-                project.pods.iter().filter(|pod| pod.is_build() && pod.env.is_some() && !pod.has_exited()).count();
-            return self.ensure(at, runs == 1, || "two builds of a project run".into());
+            // The pod of a build that was ended needs a moment to go.
+            let is_wanted =
+                |name| project.store.get("Build", name).is_some_and(|it| !it.typed::<Build>().phase().has_ended());
+            let started = project.pods.iter().filter(|pod| pod.is_build() && pod.env.is_some() && !pod.has_exited());
+            let runs = started.filter(|pod| is_wanted(pod.owner.name())).count();
+            return self.ensure(at, runs <= 1, || "two builds of a project run".into());
         }
         let (name, process, number) = (pod.name.clone(), pod.label(label::PROCESS), release_of(&pod.owner.value));
         let runs_again = process == "release" && !project.ledger.started.insert(number);

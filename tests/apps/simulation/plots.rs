@@ -1,8 +1,11 @@
 //! Histories that aim one fault each. The broken variants name them.
 
+mod cancelling;
+
 use bko_apps_core::api::{AppPhase, Build, BuildPhase, label};
 
 use crate::Story;
+use crate::controller::LAST_WORDS;
 use crate::kubelet::State;
 use crate::registry::Flavour::{self, *};
 use crate::storm::FAULTS;
@@ -18,6 +21,10 @@ pub(crate) const PLOTS: &[(&str, Story)] = &[
     ("root_image", |world| fails(world, Root, "RootImage")),
     ("unbuildable", unbuildable),
     ("cancelled", cancelled),
+    ("cancelled_build", cancelling::build),
+    ("cancelled_rollout", cancelling::rollout),
+    ("cancelled_command", cancelling::command),
+    ("hanging_build", cancelling::hanging_build),
     ("quota", quota),
     ("stuck_cache", stuck_cache),
     ("failed_command", failed_command),
@@ -89,6 +96,9 @@ fn fails(world: &mut World, flavour: Flavour, reason: &str) {
     running(world, Plain);
     settle(world, &Image(flavour));
     world.expect(0, reason, 1);
+    let Some(failure) = world.projects[0].status().failure else { return };
+    let has_words = reason != "CrashLoop" || failure.log_tail.as_deref() == Some(LAST_WORDS);
+    world.ensure(0, has_words && failure.hint.is_some(), || format!("its cause is not told: {failure:?}"));
 }
 
 /// The release fails, but not before the kubelet's second attempt can have ended.
@@ -264,7 +274,7 @@ fn many_failures(world: &mut World) {
     world.expect(0, "ReleaseCommandFailed", 1);
 }
 
-/// One project deploys three times, and two others once, while its first build runs.
+/// One project deploys three times, and two others once, while its last build runs.
 fn queue(world: &mut World) {
     let running = |world: &World| {
         let builds = world.projects.iter().flat_map(|project| project.store.all::<Build>("Build"));
@@ -273,8 +283,8 @@ fn queue(world: &mut World) {
     world.settings.config.max_builds = 2;
     for (at, name) in ["shop", "blog", "wiki"].into_iter().enumerate() {
         world.create(name, 1);
-        for _ in 0..if at == 0 { 3 } else { 1 } {
-            world.ask(at, &Source(if at == 0 && running(world) == 0 { Hangs } else { Plain }));
+        for &flavour in if at == 0 { &[Hangs, Hangs, Plain][..] } else { &[Plain] } {
+            world.ask(at, &Source(flavour));
             world.wait(4);
         }
     }

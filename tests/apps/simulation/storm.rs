@@ -31,6 +31,7 @@ pub(crate) const STATES: &[&str] = &[
     "a rollback is refused",
     "an image is collected",
     "App: BuildFailed",
+    "App: Cancelled",
     "App: CrashLoop",
     "App: DeadlineExceeded",
     "App: ImagePull",
@@ -88,7 +89,7 @@ fn request(world: &mut World, at: usize) -> Request {
     let latest = world.projects[at].status().latest_release.unwrap_or(1);
     let (value, rng) = (world.fresh().to_string(), &mut world.rng);
     let flavour = Flavour::ALL[if rng.bool() { rng.usize(..2) } else { rng.usize(2..Flavour::ALL.len()) }];
-    match rng.u8(..16) {
+    match rng.u8(..17) {
         0..4 => Request::Source(flavour),
         4..7 => Request::Image(flavour),
         7..9 => Request::Config("A", value),
@@ -97,6 +98,7 @@ fn request(world: &mut World, at: usize) -> Request {
         11 => Request::Scale(rng.u8(1..4)),
         12 => Request::Rollback(None),
         13..15 => Request::Rollback(Some(latest.saturating_sub(rng.u32(..4)).max(1))),
+        15 => Request::Cancel,
         _ => Request::Restart,
     }
 }

@@ -23,6 +23,10 @@ pub(crate) enum Request {
     /// `None` is the previous live release.
     Rollback(Option<u32>),
     Restart,
+    /// The latest build and the latest release.
+    Cancel,
+    /// Sets `rollout.onFailure` to `hold`.
+    Hold,
 }
 
 impl World {
@@ -52,7 +56,7 @@ impl World {
         }
         let (name, token) = (self.projects[at].name, self.fresh());
         let mut app = Value::clone(&self.projects[at].store.get("App", name).unwrap().value);
-        let spec = &mut app["spec"];
+        let (spec, status) = (&mut app["spec"], self.projects[at].status());
         let annotated = match *request {
             Request::Source(flavour) => {
                 (spec["source"], spec["image"]) = (json!({"blob": {"sha256": flavour.hash(token)}}), Value::Null);
@@ -79,6 +83,14 @@ impl World {
                 Some((annotation::ROLLBACK_TO, format!("{to}@{token}")))
             }
             Request::Restart => Some((annotation::RESTARTED_AT, token.to_string())),
+            Request::Cancel => {
+                let [build, release] = [status.latest_build, status.latest_release].map(Option::unwrap_or_default);
+                Some((annotation::CANCEL, format!("b{build},v{release}")))
+            }
+            Request::Hold => {
+                spec["rollout"]["onFailure"] = json!("hold");
+                None
+            }
         };
         for (name, value) in annotated.into_iter().chain([(annotation::REQUEST, token.to_string())]) {
             app["metadata"]["annotations"][name] = json!(value);

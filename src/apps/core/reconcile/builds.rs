@@ -1,14 +1,16 @@
 //! Each Build from the queue to its end.
 
 use bko_core::printable;
+use bko_core::readiness::Why;
 use bko_workload::job;
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::json;
 
+use super::cancel::{self, CANCELLED};
 use super::pass::{POLL, Pass, Step, Stop, ask};
 use super::releases::JOBS;
-use super::rollout::PATIENCE;
+use super::rollout::{self, PATIENCE};
 use super::{Question, Unavailable, Write, environment, images, quota, status, support};
 use crate::api::{API_VERSION, Build, BuildFailure, BuildPhase, BuildStatus};
 use crate::job::{CONTAINER, Report};
@@ -17,6 +19,8 @@ use crate::{image, project, render};
 
 /// How long after its timeout a build ends whatever its Job does, in seconds.
 const OVERTIME: i64 = 120;
+/// Seconds in which a new build may wait only because the queue does not show it yet.
+const UNSEEN: i64 = 2;
 
 /// Records a build that the status does not know yet, so that its number is never used again.
 pub(super) fn count(pass: &mut Pass<'_>) -> Step {
@@ -28,17 +32,31 @@ pub(super) fn count(pass: &mut Pass<'_>) -> Step {
     Err(Stop::Commit)
 }
 
+/// Counts the build that this pass makes, so that no status says `Building` and names the build before it.
+pub(super) fn count_new(pass: &mut Pass<'_>) {
+    let is_made = |write: &Write| matches!(write, Write::Create(object) if object["kind"] == "Build");
+    if pass.plan.writes.iter().any(is_made) {
+        pass.status.latest_build = Some(pass.status.latest_build.unwrap_or(0) + 1);
+    }
+}
+
 pub(super) fn follow(pass: &mut Pass<'_>) -> Step {
-    let is_busy = pass.builds.iter().any(|build| build.phase() != BuildPhase::Queued && !build.phase().has_ended());
+    let runs = |build: &&Build| build.phase() != BuildPhase::Queued && !build.phase().has_ended();
+    let busy = pass.builds.iter().copied().find(runs).map(|build| build.spec.number);
     for (at, build) in pass.builds.clone().into_iter().enumerate() {
         let (newer, mut status) = (pass.builds.len() - 1 - at, build.status.clone().unwrap_or_default());
+        let is_cancelled = cancel::names_build(pass, build.spec.number);
         let (phase, message) = match build.phase() {
             phase if phase.has_ended() => {
                 prune(pass, build, newer);
                 continue;
             }
+            _ if is_cancelled => (BuildPhase::Superseded, "it was cancelled".into()),
             BuildPhase::Queued if newer > 0 => (BuildPhase::Superseded, "a newer build came while it waited".into()),
-            BuildPhase::Queued if is_busy || !has_turn(pass)? => (BuildPhase::Queued, "it waits for its turn".into()),
+            _ if is_overtaken(pass, build) => (BuildPhase::Superseded, "a newer deploy has ended it".into()),
+            BuildPhase::Queued if busy.is_some() || !has_turn(pass)? => {
+                (BuildPhase::Queued, in_its_way(pass, build, busy))
+            }
             BuildPhase::Queued => match startable(pass, build) {
                 Ok(()) => (BuildPhase::Fetching, String::new()),
                 Err(problem) => fail(&mut status, problem),
@@ -48,7 +66,8 @@ pub(super) fn follow(pass: &mut Pass<'_>) -> Step {
         let has_started = !matches!(phase, BuildPhase::Queued | BuildPhase::Superseded);
         status.started_at = status.started_at.or(has_started.then_some(Time(pass.now)));
         status.ended_at = phase.has_ended().then_some(Time(pass.now));
-        let reason = status.failure.as_ref().map_or_else(|| format!("{phase:?}"), |failure| failure.reason.clone());
+        let word = if is_cancelled { CANCELLED.into() } else { format!("{phase:?}") };
+        let reason = status.failure.as_ref().map_or(word, |failure| failure.reason.clone());
         status.conditions =
             status::ready(&status.conditions, phase == BuildPhase::Succeeded, &reason, &message, pass.now);
         (status.phase, status.observed_generation) = (Some(phase), build.metadata.generation);
@@ -57,6 +76,21 @@ pub(super) fn follow(pass: &mut Pass<'_>) -> Step {
         }
     }
     Ok(())
+}
+
+/// Whether a person has asked for something else since. A new commit lets the build end that runs, or a busy branch
+/// would never be released.
+fn is_overtaken(pass: &Pass<'_>, build: &Build) -> bool {
+    let has_image = pass.app.spec.source.is_none() && pass.app.spec.image.is_some();
+    has_image || pass.builds.iter().any(|other| other.spec.number > build.spec.number && !other.spec.automatic)
+}
+
+fn in_its_way(pass: &Pass<'_>, build: &Build, busy: Option<u32>) -> String {
+    match busy {
+        Some(number) => format!("it waits for build {number} to end"),
+        None if pass.age(build.metadata.creation_timestamp.as_ref()) < UNSEEN => String::new(),
+        None => format!("it waits for builds of other apps, of which {} may run at once", pass.config.max_builds),
+    }
 }
 
 fn has_turn(pass: &mut Pass<'_>) -> Step<bool> {
@@ -119,7 +153,10 @@ fn running(pass: &mut Pass<'_>, build: &Build, status: &mut BuildStatus) -> Step
     };
     let pods = job::pods(job, pass.pods()?);
     if let Some(trouble) = job::obstacle(&pods) {
-        let message = format!("its pod cannot start: {}", trouble.describe());
+        let message = match trouble.why {
+            Why::Unschedulable => format!("no node takes its pod: {}", rollout::verdict(&trouble.detail)),
+            _ => format!("its pod cannot start: {}", trouble.describe()),
+        };
         if trouble.is_fatal() && pass.age(job.metadata.creation_timestamp.as_ref()) > 3 * PATIENCE {
             return Ok(fail(status, Problem::new("BuildFailed", message)));
         }

@@ -147,21 +147,14 @@ fn built(pass: &mut Pass<'_>, source: &Source, request: String, released: &str) 
                 ..BuildSpec::default()
             },
         );
-        return Ok(Answer::Waiting(State::new(
-            AppPhase::Building,
-            "Queued",
-            format!("build {number} waits for its turn"),
-        )));
+        return Ok(under_way(number, BuildPhase::Queued, ""));
     }
     let Some(build) = latest else { return Ok(Answer::Released) };
     let (number, status) = (build.spec.number, build.status.clone().unwrap_or_default());
     let basis = format!("{request}/{number}");
     Ok(match (build.phase(), status.image) {
-        (BuildPhase::Queued, _) => {
-            Answer::Waiting(State::new(AppPhase::Building, "Queued", format!("build {number} waits for its turn")))
-        }
         (phase, _) if !phase.has_ended() => {
-            Answer::Waiting(State::new(AppPhase::Building, "Building", format!("build {number} runs")))
+            under_way(number, phase, status.conditions.first().map_or("", |ready| &ready.message))
         }
         (BuildPhase::Succeeded, Some(image)) => Answer::Ready(
             basis,
@@ -174,6 +167,15 @@ fn built(pass: &mut Pass<'_>, source: &Source, request: String, released: &str) 
             Answer::Failed(basis, State::new(AppPhase::Failed, reason, format!("build {number}: {why}")))
         }
     })
+}
+
+/// `obstacle` is what the Build says is in its way.
+fn under_way(number: u32, phase: BuildPhase, obstacle: &str) -> Answer {
+    let (reason, usual) =
+        if phase == BuildPhase::Queued { ("Queued", "is about to start") } else { ("Building", "runs") };
+    let message =
+        if obstacle.is_empty() { format!("build {number} {usual}") } else { format!("build {number}: {obstacle}") };
+    Answer::Waiting(State::new(AppPhase::Building, reason, message))
 }
 
 fn create(pass: &mut Pass<'_>, spec: BuildSpec) -> u32 {

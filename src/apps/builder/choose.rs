@@ -33,7 +33,7 @@ pub(crate) fn choose(order: &Order, tree: &Tree) -> Result<Choice, BuildFailure>
     let named = settings.dockerfile.as_deref();
     let has = |name| tree.file(&tree.own(name)).map(|file| file.is_some());
     let file = |default| {
-        let name = tree.own(named.unwrap_or(default));
+        let name = named.map_or_else(|| tree.own(default), str::to_owned);
         let cause = format!("the source has no file \"{name}\"; commit it, or name another in build.dockerfile");
         tree.file(&name)?.ok_or_else(|| failure("NothingToBuild", cause))
     };
@@ -79,6 +79,19 @@ mod tests {
         let order = Order { settings, default_builder: default_builder.map(Into::into), ..Order::default() };
         let choice = choose(&order, &Tree::open(root.path(), "").unwrap());
         choice.map(|choice| choice.strategy()).map_err(|failure| failure.reason)
+    }
+
+    #[test]
+    fn the_default_dockerfile_is_the_app_s_and_a_named_one_is_seen_from_the_context() {
+        let root = tempfile::tempdir().unwrap();
+        std::fs::create_dir(root.path().join("web")).unwrap();
+        let [top, own] = ["Dockerfile", "web/Dockerfile"].map(|name| root.path().join(name));
+        let tree = Tree::open(root.path(), "").unwrap().with_app("web").unwrap();
+        for (settings, want) in [(json!({}), own), (json!({"dockerfile": "Dockerfile"}), top)] {
+            std::fs::File::create(&want).unwrap();
+            let order = Order { settings: serde_json::from_value(settings).unwrap(), ..Order::default() };
+            assert_eq!(choose(&order, &tree), Ok(Choice::Dockerfile(want)));
+        }
     }
 
     #[test]

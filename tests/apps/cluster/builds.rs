@@ -113,8 +113,9 @@ async fn a_git_source_is_built_at_its_head_and_followed_until_a_rollback(cluster
     let (first, served) = (commit(), git.clone());
     git("tag --annotate -m one v1");
     let advertise = async move |headers: HeaderMap| {
-        let login = format!("Basic {}", BASE64_STANDARD.encode("x-access-token:canary-git"));
-        if headers.get("authorization").is_none_or(|given| given != &login) {
+        let logins = ["x-access-token:canary-git", "x-token-auth:canary-other"];
+        let logins = logins.map(|login| format!("Basic {}", BASE64_STANDARD.encode(login)));
+        if headers.get("authorization").is_none_or(|given| logins.iter().all(|login| given != login)) {
             return (StatusCode::UNAUTHORIZED, "canary-body".to_owned());
         }
         let references = served("upload-pack --stateless-rpc --advertise-refs .");
@@ -130,9 +131,12 @@ async fn a_git_source_is_built_at_its_head_and_followed_until_a_rollback(cluster
     let status = project.fails("SourceUnavailable", &["401"]).await?;
     ensure!(!status.to_string().contains("canary"), "{status}");
     project.put("Secret", "login", json!({"stringData": {"token": "canary-git"}})).await?;
+    project
+        .put("Secret", "named", json!({"stringData": {"token": "canary-other", "username": "x-token-auth"}}))
+        .await?;
     let _turn = TURN.lock().await;
-    for (number, revision, commit) in [(1, "main", commit()), (2, "v1", first)] {
-        project.deploy(json!({"source": {"git": {"revision": revision, "credentialsSecret": "login"}}})).await?;
+    for (number, revision, secret, commit) in [(1, "main", "named", commit()), (2, "v1", "login", first)] {
+        project.deploy(json!({"source": {"git": {"revision": revision, "credentialsSecret": secret}}})).await?;
         succeed(&project, number, "1000").await?;
         ensure!(project.live(number).await?["spec"]["revision"] == commit, "{revision}");
     }

@@ -40,7 +40,9 @@ pub(super) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), 
         let Some((name, mut value)) = parsed.map_err(|kind| fault(mend(kind.as_ref())))? else { continue };
         match validate::variable(&name) {
             Ok(()) => {}
-            Err(why) if !why.starts_with('"') => warnings.push(fault(&format!("{name} is left out: {why}"))),
+            Err(why) if !why.starts_with('"') => {
+                warnings.push(fault(&format!("{name} is left out; the platform sets it")))
+            }
             Err(_) => return Err(fault(NO_NAME)),
         }
         if !written(&entry).trim_start().starts_with('\'') && !entry.contains("\\$") {
@@ -98,7 +100,10 @@ fn assignment(entry: &str) -> Parsed {
             parsed => parsed,
         },
         _ => {
-            load(&format!("{name}={}{}", if value.starts_with('#') { "\\" } else { "" }, literal.replace('\'', r"\'")))
+            // In JSON, `\"` ends no string, so a `#` after it begins no comment.
+            let kept = |part: &str| part.replace('\\', r"\\").replace(r#"\""#, r#"\\""#).replace('\'', r"\'");
+            let value = Vec::from_iter(value.split(r"\\").map(kept)).join(r"\\\\");
+            load(&format!("{name}={}{value}", if value.starts_with('#') { "\\" } else { "" }))
         }
     }
 }
@@ -158,6 +163,7 @@ mod tests {
             (r"A='one\ntwo'", r"one\ntwo"),
             (r#"A="{\"k\": \"v\"}""#, r#"{"k": "v"}"#),
             (r#"A={"k": "a\"b # c"}"#, r#"{"k": "a\"b # c"}"#),
+            (r#"A=["a\\"] # c"#, r#"["a\\"]"#),
             (r"A='it'\''s'", "it's"),
             (r#"A='it'"'"'s'"#, "it's"),
             (r"A='it\'s'", "it's"),

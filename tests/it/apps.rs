@@ -157,6 +157,20 @@ fn network_policies_follow_those_of_the_farm() {
 }
 
 #[test]
+fn the_commands_of_6ca6f3f_find_no_field_that_they_would_refuse() {
+    let rendered = apps(&[]);
+    let text = body(&rendered, "ConfigMap bko-apps/bko-apps")["data"]["config.json"].as_str().unwrap();
+    let config: Value = serde_json::from_str(text).unwrap();
+    let keys = |map: &Value| BTreeSet::from_iter(map.as_object().unwrap().keys().cloned());
+    let words = |text: &str| BTreeSet::from_iter(text.split(' ').map(str::to_owned));
+    let top = "image buildctlImage farmUrl farmDaemons farmNamespaces externalRegistry httpRegistries caBundle builder \
+               maxBuilds gitPollSeconds keep sizes defaultSize globals quota networkPolicy routing";
+    assert_eq!(keys(&config), words(top));
+    assert_eq!(keys(&config["routing"]), words("mode domain ingressClass gateway namespaces"));
+    assert_eq!(config["sizes"]["shared-m"], json!({"cpu": "500m", "memory": "256Mi"}));
+}
+
+#[test]
 fn the_controller_reads_the_defaults_and_the_documented_values() {
     let config = configuration(&apps(&[])).unwrap();
     assert!(config.buildctl_image.contains("moby/buildkit") && !config.image.is_empty());

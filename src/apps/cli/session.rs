@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use bko_apps_core::api::{App, READY, Release};
-use bko_apps_core::config::{CONFIG_MAP, Config, NAMESPACE};
+use bko_apps_core::config::{CONFIG_KEY, CONFIG_MAP, Config, NAMESPACE};
 use bko_apps_core::{project, validate};
 use bko_core::printable::{self, printable};
 use bko_engine::cli::exit::{Code, Failure};
@@ -147,7 +147,9 @@ impl Session {
     pub(super) async fn config(&self) -> Outcome<Config> {
         let maps = Api::<ConfigMap>::namespaced(self.client.clone(), NAMESPACE);
         let map = ask(format!("read ConfigMap {NAMESPACE}/{CONFIG_MAP}"), maps.get_opt(CONFIG_MAP)).await?;
-        let text = map.and_then(|map| map.data?.remove("config.json")).ok_or_else(not_installed)?;
+        let text = map
+            .and_then(|map| [CONFIG_KEY, "config.json"].iter().find_map(|key| map.data.as_ref()?.get(*key).cloned()));
+        let text = text.ok_or_else(not_installed)?;
         text.parse().map_err(|fault| failed(format!("ConfigMap {NAMESPACE}/{CONFIG_MAP}: {fault}")))
     }
 }

@@ -9,8 +9,10 @@ use crate::quantity::{Amounts, millis};
 
 /// The namespace of controller and registry. Images carry it in their names, so it is no value.
 pub const NAMESPACE: &str = "bko-apps";
-/// The ConfigMap there whose key `config.json` holds the [`Config`].
+/// The ConfigMap there that holds the [`Config`].
 pub const CONFIG_MAP: &str = "bko-apps";
+/// Its key. `config.json` beside it has only the fields of the release 6ca6f3f.
+pub const CONFIG_KEY: &str = "settings.json";
 /// The Secret there whose key `key` derives all credentials and hashes.
 pub const KEY_SECRET: &str = "bko-apps-key";
 /// The bundled registry, as images name it.
@@ -22,9 +24,9 @@ pub const STORE_PROXY: &str = "/api/v1/namespaces/bko-apps/services/https:regist
 /// The audience of the token with which a build calls the farm.
 pub const AUDIENCE: &str = "bko-route";
 
-/// The settings.
+/// The settings. Unknown fields are passed over, since the installation may be of a later version.
 #[derive(Clone, Debug, PartialEq, Deserialize, Serialize)]
-#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+#[serde(rename_all = "camelCase", default)]
 pub struct Config {
     /// Our own image.
     pub image: String,
@@ -117,7 +119,7 @@ fn size(name: &str, cpu: &str, memory: &str, request: Option<&str>) -> (String, 
 
 /// How `web` is reached from outside.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
-#[serde(rename_all = "camelCase", default, deny_unknown_fields)]
+#[serde(rename_all = "camelCase", default)]
 pub struct Routing {
     /// What is written.
     pub mode: RoutingMode,

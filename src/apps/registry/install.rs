@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use bko_apps_core::api::{GROUP, MANAGER};
-use bko_apps_core::config::{CONFIG_MAP, Config, NAMESPACE, REGISTRY, Size};
+use bko_apps_core::config::{CONFIG_KEY, CONFIG_MAP, Config, NAMESPACE, REGISTRY, Size};
 use bko_core::bundle::embedded::Folder;
 use bko_core::family::{Controller, Family, Work};
 use bko_core::fault::{Fault, Faults};
@@ -61,7 +61,7 @@ const SERVICE: &str = "registry";
 /// # Errors
 /// What the controller would refuse.
 pub fn configuration(rendered: &Rendered) -> Result<Config, Faults> {
-    let text = body(rendered, "ConfigMap", CONFIG_MAP).and_then(|map| map["data"]["config.json"].as_str());
+    let text = body(rendered, "ConfigMap", CONFIG_MAP).and_then(|map| map["data"][CONFIG_KEY].as_str());
     text.unwrap_or("{}").parse().map_err(|fault| Faults(vec![Fault::of("values", format!("apps.{fault}"))]))
 }
 

@@ -4,7 +4,7 @@ use std::io::{IsTerminal as _, Write as _};
 use std::path::Path;
 
 use bko_apps_core::api::{App, AppSpec, label};
-use bko_apps_core::{project, validate};
+use bko_apps_core::{project, root, validate};
 use bko_core::names::INSTALLER_MANAGER;
 use bko_engine::cli::report::complain;
 use clap::Args;
@@ -98,7 +98,12 @@ pub(super) async fn create(cli: &Cli, name: Option<String>, no_wait: bool) -> Ou
     let (name, config) = (&session.name, session.config().await?);
     outlast_deletion(session).await?;
     let params = PatchParams::apply(INSTALLER_MANAGER).force();
-    for object in project::objects(name, &config) {
+    let labels = namespace(session).await?.and_then(|found| found.metadata.labels).unwrap_or_default();
+    for mut object in project::objects(name, &config) {
+        // Running this again mends a project, and does not take back `app allow-root`.
+        if object["kind"] == "Namespace" && labels.get(root::ENFORCE).is_some_and(|level| level == "baseline") {
+            [root::ENFORCE, root::WARN].iter().for_each(|key| object["metadata"]["labels"][key] = json!("baseline"));
+        }
         let text = |pointer| object.pointer(pointer).and_then(|value| value.as_str()).unwrap_or_default();
         let (api, name) = (dynamic(session, text("/apiVersion"), text("/kind")), text("/metadata/name"));
         ask(format!("apply {} {name}", text("/kind")), api.patch(name, &params, &Patch::Apply(&object))).await?;

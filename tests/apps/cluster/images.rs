@@ -4,6 +4,7 @@ use std::process::Command;
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
+use bko_apps_core::config::{CONFIG_MAP, NAMESPACE};
 use bko_registry::{Blob, Descriptor, IMAGE_MANIFEST, Manifest};
 use bko_testkit::executable::executable;
 use bko_testkit::{Cluster, Test, process, test};
@@ -88,6 +89,14 @@ async fn root_waits_for_consent_and_ends_with_it(cluster: Arc<Cluster>) -> Resul
 
     allow(&[]).await?;
     project.live(3).await?;
+    let metadata = json!({"name": CONFIG_MAP, "namespace": NAMESPACE});
+    let data = json!({"config.json": json!(project.platform.config).to_string()});
+    project.platform.put(&json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data})).await?;
+    let mut again = Command::new(executable()?);
+    again.env("KUBECONFIG", cluster.kubeconfig()).args(["app", "create", "consent"]);
+    process::output(again).await?;
+    let namespace = project.platform.get(&format!("{}/{}", path("Namespace", ""), project.namespace)).await?;
+    ensure!(namespace["metadata"]["labels"]["pod-security.kubernetes.io/enforce"] == "baseline", "{namespace}");
     let pod = project.pod("web", 3).await?["spec"].take();
     ensure!(pod["securityContext"]["runAsUser"] == 0 && pod["hostUsers"].is_null(), "{pod}");
     ensure!(pod["containers"][0]["securityContext"]["capabilities"]["add"][0] == "CHOWN", "{pod}");

@@ -139,7 +139,11 @@ fn quota(world: &mut World) {
 fn stuck_cache(world: &mut World) {
     running(world, Plain);
     world.faults.is_cache_stuck = true;
+    // For a while there is no pod of v2 either that would tell better.
+    world.fill_quota(0, true);
     world.ask(0, &config("MODE", "crash"));
+    world.wait(20);
+    world.fill_quota(0, false);
     reach(world, "a crash", |world| world.projects[0].pods.iter().any(|pod| pod.state == State::Crashing));
     world.rest();
     world.expect(0, "CrashLoop", 1);

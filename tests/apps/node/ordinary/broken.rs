@@ -103,11 +103,19 @@ pub(super) async fn only_loopback(project: &Project<'_>) -> Result<()> {
 
 pub(super) async fn health_check_404(project: &Project<'_>) -> Result<()> {
     let settings = format!("{SHORT_DEADLINE}processes:\n  web:\n    healthCheck: {{path: /up}}\n");
-    release_fails(project, "health_check_404", &[("shpyrd.yaml", &settings)], "GET /up answered 404").await
+    // Whether its first line is among the last depends on how often it was asked.
+    let files = [("shpyrd.yaml", &*settings), ("server.py", &SERVER.replace("print(", "# print("))];
+    release_fails(project, "health_check_404", &files, "GET /up answered 404").await
 }
 
 pub(super) async fn failing_healthcheck(project: &Project<'_>) -> Result<()> {
     let dockerfile = format!("{DOCKERFILE}HEALTHCHECK --interval=5s CMD cat /app/ready || exit 1\n");
-    let files = [("Dockerfile", &*dockerfile), ("shpyrd.yaml", SHORT_DEADLINE)];
-    release_fails(project, "failing_healthcheck", &files, "/app/ready: No such file or directory").await
+    // Its start period and retries are its limit, so it needs no short deadline.
+    release_fails(
+        project,
+        "failing_healthcheck",
+        &[("Dockerfile", &dockerfile)],
+        "/app/ready: No such file or directory",
+    )
+    .await
 }

@@ -8,9 +8,6 @@ use super::project::{DOCKERFILE, Project};
 use crate::running::Running;
 use crate::world::{items, mentions, name, ready, text};
 
-/// No other process of the node has this argument.
-const FOR_EVER: &str = "86401";
-
 pub(super) async fn added_worker(project: &Project<'_>) -> Result<()> {
     project.deploy_site("alone", &[]).await?;
     let settings = "processes:\n  worker:\n    command: [sleep, '3600']\n";
@@ -22,8 +19,16 @@ pub(super) async fn added_worker(project: &Project<'_>) -> Result<()> {
     Ok(())
 }
 
-async fn the_step_runs(want: bool) -> Result<()> {
-    let line = format!("sleep\0{FOR_EVER}\0");
+/// A deploy whose build hangs in a step.
+struct Hanging {
+    deploy: Running,
+    number: u64,
+    step: String,
+}
+
+/// It looks for the step's shell. A rootless BuildKit ends only that, and not its children.
+async fn runs(step: &str, want: bool) -> Result<()> {
+    let line = format!("/bin/sh\0-c\0{step}\0");
     eventually(if want { "the step runs" } else { "the step has ended" }, async || {
         let mut processes = std::fs::read_dir("/proc")?.flatten();
         let runs = processes.any(|it| std::fs::read(it.path().join("cmdline")).is_ok_and(|it| it == line.as_bytes()));
@@ -32,40 +37,41 @@ async fn the_step_runs(want: bool) -> Result<()> {
     .await
 }
 
-/// Returns the deploy and the number of its build, once that hangs.
-async fn hang(project: &Project<'_>) -> Result<(Running, u64)> {
-    let dockerfile = format!("{DOCKERFILE}RUN echo \"wai\"ting; sleep {FOR_EVER}\n");
-    project.commit_site("never", &[("Dockerfile", &dockerfile)]).await?;
-    let mut deploy = project.start("deploy", "")?;
-    deploy.prints("waiting").await?;
-    the_step_runs(true).await?;
-    Ok((deploy, project.number("latestBuild").await?))
-}
+impl Hanging {
+    async fn start(project: &Project<'_>, what: &str) -> Result<Self> {
+        let step = format!("echo \"fet\"ching {what}; sleep 86400; echo done");
+        project.commit_site("never", &[("Dockerfile", &format!("{DOCKERFILE}RUN {step}\n"))]).await?;
+        let mut deploy = project.start("deploy", "")?;
+        deploy.prints(&format!("fetching {what}")).await?;
+        runs(&step, true).await?;
+        Ok(Self { deploy, number: project.number("latestBuild").await?, step })
+    }
 
-async fn is_superseded(project: &Project<'_>, number: u64) -> Result<()> {
-    let path = format!("builds/{}-b{number}", project.name);
-    eventually("the build has ended", async || {
-        let status = project.world.object(project.name, &path).await?["status"].take();
-        (status["phase"] == "Superseded").then_some(()).with_context(|| status.to_string())
-    })
-    .await?;
-    the_step_runs(false).await
+    async fn ends(self, project: &Project<'_>, reason: &str) -> Result<()> {
+        mentions(&self.deploy.ends(1).await?, &[&format!("error: {reason}")])?;
+        let path = format!("builds/{}-b{}", project.name, self.number);
+        eventually("the build has ended", async || {
+            let status = project.world.object(project.name, &path).await?["status"].take();
+            (status["phase"] == "Superseded").then_some(()).with_context(|| status.to_string())
+        })
+        .await?;
+        runs(&self.step, false).await
+    }
 }
 
 pub(super) async fn hanging_build_replaced(project: &Project<'_>) -> Result<()> {
-    let (deploy, number) = hang(project).await?;
+    let hanging = Hanging::start(project, "packages").await?;
     let printed = project.deploy_site("mended", &[]).await?;
-    ensure!(!printed.contains(FOR_EVER), "it has printed the log of the build before");
-    mentions(&deploy.ends(1).await?, &["Superseded"])?;
-    is_superseded(project, number).await
+    ensure!(!printed.contains("fetching packages"), "it has printed the log of the build before");
+    hanging.ends(project, "Superseded").await
 }
 
 pub(super) async fn hanging_build_cancelled(project: &Project<'_>) -> Result<()> {
     project.deploy_site("stays", &[]).await?;
-    let (deploy, number) = hang(project).await?;
-    mentions(&project.app(0, "cancel").await?, &[&number.to_string()])?;
-    mentions(&deploy.ends(1).await?, &["Cancelled"])?;
-    is_superseded(project, number).await?;
+    let hanging = Hanging::start(project, "fonts").await?;
+    let number = hanging.number;
+    mentions(&project.app(0, "cancel").await?, &[&format!("build {number}")])?;
+    hanging.ends(project, "Cancelled").await?;
     project.serves("/", &["stays"]).await?;
     ensure!(project.number("latestBuild").await? == number, "it is built again");
     Ok(())

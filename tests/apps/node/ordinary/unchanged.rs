@@ -85,7 +85,8 @@ pub(super) async fn python_with_named_user(project: &Project<'_>) -> Result<()> 
 
 pub(super) async fn slow_start(project: &Project<'_>) -> Result<()> {
     // Longer than the 30 s of `gracePeriod`, and the failed checks after it.
-    project.deploy_site("slow", &[("server.py", &format!("import time\ntime.sleep(70)\n{SERVER}"))]).await?;
+    let server = format!("import time\ntime.sleep(70)\n{SERVER}");
+    project.deploy_site("slow", &[("server.py", &server)]).await?;
     let pod = project.world.pods(project.name, "web").await?.pop().context("there is no instance")?;
     ensure!(pod["status"]["containerStatuses"][0]["restartCount"] == 0, "it was restarted: {}", pod["status"]);
     Ok(())

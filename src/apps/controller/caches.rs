@@ -70,7 +70,8 @@ pub(crate) fn ours() -> String {
 /// Keeps only what tells that an object has changed. The annotations of a Secret may hold its content.
 pub(crate) fn trigger(source: Source) -> Cache<Metadata> {
     let trim = |metadata: &mut ObjectMeta| {
-        *metadata = ObjectMeta { namespace: metadata.namespace.take(), ..ObjectMeta::default() };
+        let (namespace, resource_version) = (metadata.namespace.take(), metadata.resource_version.take());
+        *metadata = ObjectMeta { namespace, resource_version, ..ObjectMeta::default() };
     };
     Cache::new(Source { metadata_only: true, trim, ..source })
 }
@@ -138,6 +139,17 @@ impl Caches {
             }
         }
         objects
+    }
+
+    /// Whether the cache of an object's kind still has the state that a write has replaced. `None` without a cache.
+    pub(crate) fn lags(&self, sent: &Value) -> Option<bool> {
+        let (.., cache) = self.owned.iter().find(|(_, kind, _)| sent["kind"] == *kind)?;
+        let metadata = &sent["metadata"];
+        let cached = cache.get(metadata["namespace"].as_str()?, metadata["name"].as_str()?);
+        Some(
+            *cached.as_deref().map_or(&Value::Null, |it| &it["metadata"]["resourceVersion"])
+                == metadata["resourceVersion"],
+        )
     }
 
     /// Those of the nodes, the most frequent first.

@@ -10,12 +10,14 @@ use bko_engine::runtime::admin::Readiness;
 use bko_engine::runtime::queue::{Key, Queue};
 use bko_engine::runtime::watches::{Cache, Metadata};
 use kube::Client;
+use kube::core::ObjectMeta;
 
 use crate::caches::{Caches, Outline, Ticket, app_of, architecture};
 use crate::files::Files;
 use crate::lock;
 use crate::metrics::Metrics;
 use crate::projects::Projects;
+use crate::readings::Readings;
 
 /// What outlives a term as leader.
 pub(crate) struct Process {
@@ -31,6 +33,7 @@ pub(crate) struct Context {
     pub(crate) process: Arc<Process>,
     pub(crate) caches: Caches,
     pub(crate) projects: Projects,
+    pub(crate) readings: Readings,
     pub(crate) queue: Queue,
     pub(crate) architectures: Mutex<Vec<String>>,
 }
@@ -42,6 +45,7 @@ impl Context {
             process,
             caches,
             projects: Projects::default(),
+            readings: Readings::default(),
             queue: Queue::default(),
             architectures: Mutex::default(),
         }
@@ -53,9 +57,9 @@ impl Context {
         self.on(&caches.apps, Self::app_changed);
         self.on(&caches.builds, Self::build_changed);
         self.on(&caches.nodes, Self::node_changed);
-        self.within(&caches.builds, |ticket| ticket.0.metadata.namespace.as_deref());
-        self.within(&caches.releases, |object| object.metadata.namespace.as_deref());
-        self.within(&caches.jobs, |object| object.metadata.namespace.as_deref());
+        self.listed(&caches.builds, "Build", |ticket| &ticket.0.metadata);
+        self.listed(&caches.releases, "Release", |object| &object.metadata);
+        self.listed(&caches.jobs, "Job", |object| &object.metadata);
         self.within(&caches.volumes, |object| object.metadata.namespace.as_deref());
         self.within(&caches.claims, |object| object.metadata.namespace.as_deref());
         self.within(&caches.quotas, |object| object.metadata.namespace.as_deref());
@@ -89,13 +93,32 @@ impl Context {
         });
     }
 
+    /// The same for a kind that passes read themselves.
+    fn listed<K: Send + Sync + 'static>(
+        self: &Arc<Self>,
+        cache: &Cache<K>,
+        kind: &'static str,
+        metadata: fn(&K) -> &ObjectMeta,
+    ) {
+        self.on(cache, move |context, old, new| {
+            let namespace = new.or(old).and_then(|object| metadata(object).namespace.as_deref());
+            if let Some(key) = namespace.and_then(|namespace| context.project(namespace)) {
+                context.readings.note(&key, kind, new.map(metadata));
+                context.queue.add(key);
+            }
+        });
+    }
+
     /// The App of a namespace, if it exists.
     fn project(&self, namespace: &str) -> Option<Key> {
         app_of(namespace).filter(|key| self.caches.apps.get(&key.namespace, &key.name).is_some())
     }
 
     fn app_changed(&self, old: Option<&Outline>, new: Option<&Outline>) {
-        new.or(old).iter().for_each(|app| self.queue.add(Key::of(&app.metadata)));
+        if let Some(key) = new.or(old).map(|app| Key::of(&app.metadata)) {
+            self.readings.note(&key, "App", new.map(|app| &app.metadata));
+            self.queue.add(key);
+        }
         let [before, after] = [old, new].map(|app| app.map_or(&[][..], |app| &app.spec.domains));
         if before != after {
             let others = self.caches.apps.all().into_iter().filter(|app| !app.spec.domains.is_empty());

@@ -7,9 +7,11 @@ use bko_apps_core::api::{API_VERSION, App, Volume, label};
 use bko_apps_core::project;
 use bko_apps_core::reconcile::{self, Observed, Plan, Question, Write};
 use bko_engine::runtime::queue::{Key, Next};
+use serde_json::Value;
 
 use crate::context::Context;
 use crate::files::Loaded;
+use crate::readings::Reading;
 use crate::requests::{self, Error, Parts, collection, list};
 use crate::{caches, git, images, lock};
 
@@ -17,6 +19,10 @@ use crate::{caches, git, images, lock};
 const WHILE_DENIED: Duration = Duration::from_secs(3);
 /// A plan that asks more questions is wrong.
 const QUESTIONS: usize = 256;
+/// Plans of one pass. After them other projects have their turn.
+const PLANS: usize = 16;
+/// How often, and at which interval, a cache is asked whether it shows a write.
+const CACHE_POLLS: (usize, Duration) = (200, Duration::from_millis(5));
 const LONGEST_LOG: usize = 256 << 10;
 
 /// Why a pass ended early.
@@ -44,13 +50,20 @@ struct Pass<'a> {
     loaded: Arc<Loaded>,
     /// As it was read, or last written.
     app: App,
+    /// Absent until it is read, and after a write that it cannot take in.
+    reading: Option<Reading>,
 }
 
 pub(crate) async fn run(context: Arc<Context>, key: Key) -> Next {
     let path = format!("{}/{}", collection(API_VERSION, &key.namespace, "apps"), key.name);
-    let next = match requests::get::<App>(&context.process.client, &path).await {
+    let reading = context.readings.take(&key);
+    let app = match &reading {
+        Some(reading) => Ok(reading.observed.app.clone()),
+        None => requests::get::<App>(&context.process.client, &path).await,
+    };
+    let next = match app {
         Ok(app) if app.metadata.deletion_timestamp.is_none() => {
-            Pass { context: &context, key: &key, loaded: context.process.files.loaded(), app }.run().await
+            Pass { context: &context, key: &key, loaded: context.process.files.loaded(), app, reading }.run().await
         }
         Err(error) if error.code() != Some(404) => failed(&context, &key, &error.to_string()),
         _ => {
@@ -115,21 +128,32 @@ impl Pass<'_> {
     }
 
     async fn reconcile(&mut self) -> Result<Next, Stop> {
-        let plan = self.plan().await?;
-        if plan.writes.is_empty() {
-            self.context.projects.settle(self.key);
-            return Ok(plan.again.map_or(Next::Done, Next::After));
+        let mut is_busy = self.reading.is_some();
+        if !is_busy {
+            self.reading = Some(Reading::new(self.read().await?));
         }
-        self.write(&plan).await?;
+        for _ in 0..PLANS {
+            let Some(mut reading) = self.reading.take() else { break };
+            let plan = self.plan(&mut reading.observed).await?;
+            if plan.writes.is_empty() {
+                self.context.projects.settle(self.key);
+                if is_busy || plan.again.is_some_and(|pause| pause <= Duration::from_secs(1)) {
+                    self.context.readings.keep(self.key, reading);
+                }
+                return Ok(plan.again.map_or(Next::Done, Next::After));
+            }
+            (self.reading, is_busy) = (Some(reading), true);
+            self.write(&plan).await?;
+        }
         Ok(Next::After(Duration::ZERO))
     }
 
-    async fn plan(&self) -> Result<Plan, Stop> {
-        let mut observed = self.observe().await?;
+    async fn plan(&self, observed: &mut Observed) -> Result<Plan, Stop> {
+        self.look_into_caches(observed);
         for _ in 0..QUESTIONS {
-            match reconcile::plan(&observed, &self.loaded.settings, self.context.process.clock.now()) {
+            match reconcile::plan(observed, &self.loaded.settings, self.context.process.clock.now()) {
                 Ok(plan) => return Ok(plan),
-                Err(question) => self.answer(*question, &mut observed).await?,
+                Err(question) => self.answer(*question, observed).await?,
             }
         }
         Err(Stop::Failed(format!("the plan has asked {QUESTIONS} questions")))
@@ -139,9 +163,8 @@ impl Pass<'_> {
         collection(api_version, &self.key.namespace, rest)
     }
 
-    async fn observe(&self) -> Result<Observed, Error> {
-        let Context { process, caches, projects, queue, architectures } = self.context;
-        let (client, namespace, app) = (&process.client, &self.key.namespace, self.app.clone());
+    async fn read(&self) -> Result<Observed, Error> {
+        let (projects, client, app) = (&self.context.projects, &self.context.process.client, self.app.clone());
         if !caches::is_project(self.key) {
             return Ok(Observed { app, ..Observed::default() });
         }
@@ -156,21 +179,20 @@ impl Pass<'_> {
             list(client, self.path("batch/v1", &format!("jobs?labelSelector={}", caches::ours()))),
         );
         let secrets = secrets?;
-        projects.grant(self.key, client, queue);
-        Ok(Observed {
-            app,
-            builds: builds?,
-            releases: releases?,
-            jobs: jobs?,
-            secrets,
-            objects: caches.objects(namespace),
-            volumes: caches.volumes.list(namespace),
-            claims: caches.claims.list(namespace),
-            quotas: caches.quotas.list(namespace),
-            limit_ranges: caches.limit_ranges.list(namespace),
-            architectures: lock(architectures).clone(),
-            answers: Default::default(),
-        })
+        projects.grant(self.key, self.context, &secrets);
+        Ok(Observed { app, builds: builds?, releases: releases?, jobs: jobs?, secrets, ..Observed::default() })
+    }
+
+    /// Renews all that is not of a reading.
+    fn look_into_caches(&self, observed: &mut Observed) {
+        let (caches, namespace) = (&self.context.caches, &self.key.namespace);
+        observed.objects = caches.objects(namespace);
+        observed.volumes = caches.volumes.list(namespace);
+        observed.claims = caches.claims.list(namespace);
+        observed.quotas = caches.quotas.list(namespace);
+        observed.limit_ranges = caches.limit_ranges.list(namespace);
+        observed.architectures.clone_from(&lock(&self.context.architectures));
+        observed.answers = Default::default();
     }
 
     async fn answer(&self, question: Question, observed: &mut Observed) -> Result<(), Error> {
@@ -226,6 +248,7 @@ impl Pass<'_> {
                     if let Some(Ok(app)) = (kind == "App").then(|| serde_json::from_slice(&answer)) {
                         self.app = app;
                     }
+                    self.take_in(write, &answer).await;
                 }
                 Err(error) if matches!(write, Write::Event(_)) => tracing::debug!(%error, "an Event is lost"),
                 Err(error) => {
@@ -237,6 +260,24 @@ impl Pass<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Sees to it that the next plan knows of a write.
+    async fn take_in(&mut self, write: &Write, answer: &[u8]) {
+        let (caches, sent) = (&self.context.caches, Parts::from(write).object);
+        for _ in 0..CACHE_POLLS.0 {
+            if caches.lags(sent) != Some(true) {
+                break;
+            }
+            tokio::time::sleep(CACHE_POLLS.1).await;
+        }
+        let written: Value = serde_json::from_slice(answer).unwrap_or_default();
+        self.reading.take_if(|reading| match (write, caches.lags(sent)) {
+            (Write::Event(_), _) => false,
+            (_, Some(lags)) => lags,
+            (Write::Delete(_), None) => true,
+            (_, None) => !reading.absorb(&written),
+        });
     }
 
     /// Tells it on the Volume. The next pass goes on without the claim.

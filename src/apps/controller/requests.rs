@@ -82,7 +82,7 @@ pub(crate) struct Parts<'a> {
     pub(crate) verb: &'static str,
     pub(crate) kind: &'a str,
     pub(crate) name: &'a str,
-    object: &'a Value,
+    pub(crate) object: &'a Value,
 }
 
 impl<'a> From<&'a Write> for Parts<'a> {

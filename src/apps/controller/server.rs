@@ -115,6 +115,7 @@ async fn reread(context: &Context) {
             }
             Err(error) => tracing::warn!(error = format!("{error:#}"), "keeping what a file said before"),
         }
+        context.readings.expire();
         tokio::time::sleep(REREAD).await;
     }
 }

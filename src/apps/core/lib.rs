@@ -31,3 +31,4 @@ pub mod reconcile;
 pub mod render;
 pub mod root;
 pub mod validate;
+mod written;

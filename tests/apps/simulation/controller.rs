@@ -41,6 +41,8 @@ struct Pass {
     lists: Vec<&'static str>,
     writes: Option<VecDeque<Write>>,
     again: Option<i64>,
+    /// Whether it has written, and `observed` has taken all of that in.
+    has_absorbed: Option<bool>,
     asked: Vec<Question>,
 }
 
@@ -214,6 +216,12 @@ impl World {
     fn write(&mut self, worker: &mut Worker, mut pass: Pass) -> Option<Pass> {
         let (at, writes) = (worker.project, pass.writes.as_mut()?);
         let Some(write) = writes.front() else {
+            // A real one goes on for a limited number of plans.
+            if pass.has_absorbed == Some(true) && self.rng.u8(..8) > 0 {
+                self.reach("a pass plans again without reading");
+                let observed = Observed { objects: Vec::new(), answers: Default::default(), ..pass.observed };
+                return Some(Pass { observed, ..Pass::default() });
+            }
             worker.due = if worker.is_dirty {
                 Some(self.soon())
             } else {
@@ -240,6 +248,8 @@ impl World {
         }
         let write = writes.pop_front()?;
         self.check_write(at, &write);
+        let (verb, sent) = parts(&write);
+        let (kind, name) = (text(sent, "/kind").to_owned(), text(sent, "/metadata/name").to_owned());
         let result = self.projects[at].store.write(write, time(self.now));
         self.writes += 1;
         let late = if worker.is_deposed { " (deposed)" } else { "" };
@@ -258,6 +268,11 @@ impl World {
         }
         if result.is_err() || is_lost {
             writes.clear();
+            pass.has_absorbed = Some(false);
+        } else if verb != "event" && KINDS.iter().all(|(_, cached, _)| *cached != kind) {
+            let answer = self.projects[at].store.get(&kind, &name).filter(|_| verb != "delete");
+            let is_taken = answer.is_some_and(|object| pass.observed.absorb(&object.value));
+            pass.has_absorbed = Some(is_taken && pass.has_absorbed != Some(false));
         }
         worker.is_dirty = true;
         Some(pass)

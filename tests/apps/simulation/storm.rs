@@ -16,6 +16,7 @@ pub(crate) const STATES: &[&str] = &[
     "a controller pauses between two writes",
     "a deposed controller writes",
     "a name is taken",
+    "a pass plans again without reading",
     "a pass reads a stale cache",
     "a person deletes a Deployment",
     "a person deletes a Job",

@@ -28,7 +28,8 @@ pub fn describe(reference: String, config: &Value, architectures: Vec<String>) -
     let packs = label(BUILDPACKS);
     for process in packs.iter().filter_map(|packs| packs["processes"].as_array()).flatten().take(MOST_PROCESSES) {
         let Some(own) = process["type"].as_str().filter(|name| name.len() <= 64) else { continue };
-        let (name, command) = (own.to_lowercase().replace(['_', '.'], "-"), vec![format!("/cnb/process/{own}")]);
+        let Ok(name) = crate::procfile::process_type(&own.replace('.', "-")) else { continue };
+        let command = vec![format!("/cnb/process/{own}")];
         if !process["buildpackID"].as_str().is_some_and(|id| id.ends_with("/procfile")) {
             read.offered.push(name.clone());
             let is_marked = process["default"] == true || packs.as_ref().is_some_and(|packs| packs[DEFAULT] == own);
@@ -95,6 +96,14 @@ mod tests {
     fn image(labels: Value) -> Image {
         let image = describe("i".into(), &json!({"config": {"User": "1000", "Labels": labels}}), vec!["amd64".into()]);
         with_procfile(image, &[("web".into(), "echo \"$(date)\" $$ $PORT && x".into())].into())
+    }
+
+    #[test]
+    fn a_long_type_of_buildpacks_gets_the_name_that_a_procfile_would() {
+        let own = "Celery_Worker_For_Slow_Mail";
+        let packs = json!({BUILDPACKS: json!({"processes": [{"type": own}]}).to_string()});
+        let name = crate::procfile::process_type(own).unwrap();
+        assert_eq!(json!(image(packs).processes), json!({name: [format!("/cnb/process/{own}")]}));
     }
 
     #[test]

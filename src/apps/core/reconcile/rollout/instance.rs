@@ -122,7 +122,7 @@ impl<'a> Instance<'a, '_> {
             let problem = Problem::new(LATE, format!("{name}: {seen}"));
             return Health::Waiting(Finding { problem, hint: Some(hint), pod: Some(self.pod) });
         }
-        match trouble {
+        match trouble.filter(|_| state.is_none_or(|state| state.running.is_none())) {
             Some(trouble) if ends == 0 || trouble.why != Why::Unready => self.pending(&trouble),
             _ if ends > 0 => Health::Waiting(self.end(false)),
             _ => starts(name),

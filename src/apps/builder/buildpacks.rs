@@ -75,7 +75,7 @@ pub(crate) async fn prepare(
 /// Writes what the build sees in `/platform`.
 fn platform(farm: &Farm<'_>) -> Result<(), BuildFailure> {
     for variable in &farm.order.settings.env {
-        validate::variable(&variable.name)
+        validate::build_variable(&variable.name)
             .map_err(|fault| failure("InvalidVariable", format!("build.env: {fault}")))?;
     }
     for (name, value) in farm.order.variables() {

@@ -90,7 +90,8 @@ pub(crate) fn unused_procfile(farm: &Farm<'_>, tree: &Tree) -> BTreeMap<String, 
 fn secrets(farm: &mut Farm<'_>) -> Result<Vec<OsString>, BuildFailure> {
     let mut words = Vec::new();
     for name in farm.order.settings.secrets.iter().collect::<std::collections::BTreeSet<_>>() {
-        validate::variable(name).map_err(|fault| failure("InvalidVariable", format!("build.secrets: {fault}")))?;
+        validate::build_variable(name)
+            .map_err(|fault| failure("InvalidVariable", format!("build.secrets: {fault}")))?;
         let path = farm.args.secrets_dir.join(name);
         if !path.exists() {
             let cause = format!("build.secrets names \"{name}\", which is no config var; set it with `app config set`");

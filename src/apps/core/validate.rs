@@ -46,16 +46,25 @@ const RESERVED: [&str; 6] = ["PORT", "REVISION", "SHPYRD_PROJECT", "SHPYRD_PROCE
 /// # Errors
 /// It is none, or reserved. What follows a `=` is not repeated: it may be a value.
 pub fn variable(name: &str) -> Result<(), String> {
-    let is_word = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
-    if !is_word || name.len() > 253 || name.bytes().next().is_none_or(|byte| byte.is_ascii_digit()) {
+    let is_word = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"_.".contains(&byte));
+    if !is_word || name.len() > 253 || name.bytes().next().is_none_or(|byte| byte.is_ascii_digit() || byte == b'.') {
         let shown = printable::line(name.split_inclusive('=').next().unwrap_or_default(), 40);
-        return Err(format!("\"{shown}\" is no name of a variable: use letters, digits and _, and no digit first"));
+        return Err(format!("\"{shown}\" is no name of a variable: use letters, digits, _ and ., and no digit first"));
     }
     if RESERVED.contains(&name) {
         let instead = if name == "PORT" { "; set processes.TYPE.port instead" } else { "" };
         return Err(format!("{name} is set by the platform{instead}"));
     }
     Ok(())
+}
+
+/// The same for a variable of a build, whose steps run in shells.
+///
+/// # Errors
+/// It is none, reserved, or has a dot.
+pub fn build_variable(name: &str) -> Result<(), String> {
+    variable(name)?;
+    if name.contains('.') { Err(format!("{name} has a dot, so no shell would pass it on: use _")) } else { Ok(()) }
 }
 
 /// Checks the name of an app.
@@ -102,9 +111,9 @@ pub fn spec(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
     }
     let wrong = |field: &str, fault| Problem::new("InvalidVariable", format!("{field}: {fault}"));
     spec.env.iter().try_for_each(|one| variable(&one.name)).map_err(|fault| wrong("env", fault))?;
-    spec.build.secrets.iter().try_for_each(|one| variable(one)).map_err(|fault| wrong("build.secrets", fault))?;
+    spec.build.secrets.iter().try_for_each(|one| build_variable(one)).map_err(|fault| wrong("build.secrets", fault))?;
     let mut arguments = spec.build.env.iter().filter(|one| !RESERVED.contains(&one.name.as_str()));
-    arguments.try_for_each(|one| variable(&one.name)).map_err(|fault| wrong("build.env", fault))?;
+    arguments.try_for_each(|one| build_variable(&one.name)).map_err(|fault| wrong("build.env", fault))?;
     spec.source.iter().try_for_each(source)?;
     build(spec)?;
     reach(spec, config)?;

@@ -39,6 +39,9 @@ pub(super) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), 
         }
         let Some((name, mut value)) = parsed.map_err(|kind| fault(mend(kind.as_ref())))? else { continue };
         match validate::variable(&name) {
+            Ok(()) if name.contains('.') => {
+                warnings.push(fault(&format!("{name} has a dot; it is set, but a shell may not pass it on")))
+            }
             Ok(()) => {}
             Err(why) if !why.starts_with('"') => {
                 warnings.push(fault(&format!("{name} is left out; the platform sets it")))
@@ -62,8 +65,7 @@ pub(super) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), 
     Ok((variables, warnings))
 }
 
-const NO_NAME: &str = "want a name of letters, digits and _, and no digit first, since shells drop other variables; \
-                       for a setting such as server.port, write SERVER_PORT";
+const NO_NAME: &str = "want a name of letters, digits and _, and no digit first";
 
 fn mend(kind: Option<&ParseErrorKind>) -> &'static str {
     match kind {
@@ -192,6 +194,13 @@ mod tests {
     }
 
     #[test]
+    fn a_name_may_have_dots() {
+        let (variables, warnings) = parse("f", "spring.profiles.active=prod").unwrap();
+        assert_eq!(json!(variables), json!({"spring.profiles.active": "prod"}));
+        assert!(warnings[0].to_string().contains("a shell may not pass it on"), "{warnings:?}");
+    }
+
+    #[test]
     fn a_fault_has_its_line_and_nothing_of_a_value() {
         let doubling = format!("A=canary\n{}", "A=${A}${A}\n".repeat(40));
         for (text, want) in [
@@ -199,7 +208,7 @@ mod tests {
             ("A=\"canary\nB=\"canary\"", "f:1: text follows the quote"),
             ("A=-----BEGIN KEY-----\ncanary\n", "f:2: want NAME=VALUE"),
             ("A=a\nse/canary==", "f:2: want a name"),
-            ("spring.profiles.active=canary", "f:1: want a name"),
+            ("my-name=canary", "f:1: want a name"),
             ("A=canary\0", "f:1: the value has a null byte"),
             (&doubling, "f:16: the variable has more than 128 KiB"),
         ] {

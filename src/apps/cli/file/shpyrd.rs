@@ -128,7 +128,7 @@ fn commands(reader: &mut Reader<'_>, name: &str, process: &mut Value) -> Result<
 fn without_shell(reader: &mut Reader<'_>, path: &[&str], word: &str) {
     let name = word.rsplit('=').next().and_then(|value| value.strip_prefix('$')).unwrap_or_default();
     let name = name.trim_matches(['{', '}']);
-    if validate::variable(name).is_ok() {
+    if validate::build_variable(name).is_ok() {
         reader.warn(path, &format!("no shell reads a list, so ${name} stays as it is; write $({name})"));
     }
 }

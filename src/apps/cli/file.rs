@@ -50,6 +50,12 @@ pub(super) fn read(folder: &Path) -> Outcome<Option<File>> {
     Ok(find(folder, |name| on_disk(&folder.join(name)))?.0)
 }
 
+/// Whether the file exists, and is not the `app.yaml` of another platform.
+pub(super) fn is_ours(path: &Path) -> bool {
+    on_disk(path)
+        .is_some_and(|text| !path.ends_with(SHARED_NAME) || text.is_ok_and(|text| keys::foreign(&text).is_none()))
+}
+
 pub(super) fn on_disk(path: &Path) -> Option<io::Result<String>> {
     path.exists().then(|| std::fs::File::open(path).and_then(text))
 }

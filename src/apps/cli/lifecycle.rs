@@ -42,7 +42,7 @@ pub(super) struct DestroyArgs {
 }
 
 pub(super) fn init(cli: &Cli, name: Option<String>) -> Outcome {
-    if let Some(found) = file::NAMES.iter().find(|name| Path::new(name).exists()) {
+    if let Some(found) = file::NAMES.iter().find(|name| file::is_ours(Path::new(name))) {
         return Err(refused(format!("{found} exists already")).hint("edit it, or delete it first"));
     }
     let folder = std::env::current_dir()?.file_name().unwrap_or_default().to_string_lossy().to_lowercase();

@@ -150,3 +150,15 @@ fn what_is_passed_over_is_told() {
         assert!(found(&[("app.yaml", ours)]).unwrap_err().contains("unknown key"), "{ours}");
     }
 }
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "it looks at files")]
+fn the_app_yaml_of_another_platform_is_not_ours() {
+    let folder = tempfile::tempdir().unwrap();
+    let is_ours = |name: &str, text: &str| {
+        std::fs::write(folder.path().join(name), text).unwrap();
+        super::is_ours(&folder.path().join(name))
+    };
+    assert!(!is_ours("app.yaml", "runtime: python312\n"));
+    assert!(is_ours("app.yaml", "name: shop\n") && is_ours("shpyrd.yaml", "runtime: python312\n"));
+}

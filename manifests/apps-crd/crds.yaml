@@ -1168,6 +1168,9 @@ spec:
                   description: "The generation that this status describes."
                   format: "int64"
                   type: "integer"
+                order:
+                  description: "What that pod is to build, as JSON, until the build ends."
+                  type: "string"
                 phase:
                   description: "A build in one word."
                   enum:
@@ -1178,6 +1181,13 @@ spec:
                     - "Succeeded"
                     - "Failed"
                     - "Superseded"
+                  type: "string"
+                standby:
+                  description: "Whether its pod stood by before it began."
+                  type: "boolean"
+                standbyUntil:
+                  description: "Until when a pod may stand by for the next build."
+                  format: "date-time"
                   type: "string"
                 startedAt:
                   description: "When it left the queue."

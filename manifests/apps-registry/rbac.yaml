@@ -12,6 +12,8 @@ metadata:
   name: bko-apps-registry
 rules:
   - {apiGroups: [shpyrd.io], resources: [apps, builds, releases], verbs: [list]}
+  # A pod that stands by waits for the order in its Build.
+  - {apiGroups: [shpyrd.io], resources: [builds], verbs: [watch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -14,6 +14,12 @@ values:
     max: 256
     default: 8
     description: Builds of apps that run at once in the cluster
+  apps.builds.standbySeconds:
+    type: int
+    min: 0
+    max: 86400
+    default: 900
+    description: Seconds after a build of an app for which a pod stands by for its next one; 0 means none
   apps.builds.gitPollSeconds:
     type: int
     min: 10

@@ -35,7 +35,11 @@ impl Run for InstallArgs {
 pub struct BuildArgs {
     /// What to build, as JSON
     #[arg(long, env = job::ORDER, value_name = "JSON", hide_env_values = true)]
+    #[arg(required = false, required_unless_present = "standby", default_value = "", hide_default_value = true)]
     pub(crate) order: String,
+    /// Wait for the order at this path of the source store
+    #[arg(long, hide = true)]
+    standby: Option<String>,
     /// Folder to work in
     #[arg(long, hide = true, default_value = job::WORK)]
     pub(crate) work_dir: PathBuf,
@@ -66,7 +70,13 @@ pub struct BuildArgs {
 }
 
 impl Run for BuildArgs {
-    fn run(self, _: &Global) -> ExitCode {
-        finish(block_on(crate::run::run(&self)))
+    fn run(mut self, _: &Global) -> ExitCode {
+        finish(block_on(async {
+            if let Some(path) = &self.standby {
+                let Some(order) = crate::standby::order(&self, path).await else { return Ok(()) };
+                self.order = order;
+            }
+            crate::run::run(&self).await
+        }))
     }
 }

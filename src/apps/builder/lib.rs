@@ -9,6 +9,7 @@
 //! | `download`, `unpack`, `git`, `lfs`, `tree` | the source, and paths that stay inside it |
 //! | `choose`, `buildpacks` | the strategy; Dockerfiles that run buildpacks |
 //! | `push`, `user` | the build that pushes; a user for an image that names none |
+//! | `standby` | the wait for an order, in a pod that was started ahead of its build |
 //! | `farm`, `progress`, `verdict` | one build as a child; its output; why it failed |
 //! | `log`, `report` | what people read; what the controller reads |
 
@@ -24,6 +25,7 @@ mod progress;
 mod push;
 mod report;
 mod run;
+mod standby;
 mod tree;
 mod unpack;
 mod user;

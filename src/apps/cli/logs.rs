@@ -54,8 +54,7 @@ async fn build(session: &Session, number: u32, follow: bool, tail: Option<i64>) 
     let pod = loop {
         let build = session.get::<Build>(&project::build(&session.name, number)).await?;
         let phase = build.ok_or_else(|| no_build(number))?.phase();
-        let pods = session.list::<Pod>(&format!("{}={number}", label::BUILD)).await?;
-        match pods.into_iter().max_by_key(|pod| pod.creation_timestamp()) {
+        match newest(session, &format!("{}={number}", label::BUILD)).await? {
             Some(pod) => break pod.name_any(),
             None if follow && !phase.has_ended() => tokio::time::sleep(2 * POLL).await,
             None => {
@@ -69,6 +68,16 @@ async fn build(session: &Session, number: u32, follow: bool, tail: Option<i64>) 
     }
     let params = LogParams { container: Some(job::CONTAINER.into()), tail_lines: tail, ..LogParams::default() };
     read(session, &pod, &params, &mut 0, &print).await?.map_or(Ok(()), |why| Err(failed(why)))
+}
+
+/// The newest pod with these labels. One that stands by counts only once its build has taken it.
+pub(super) async fn newest(session: &Session, labels: &str) -> Outcome<Option<Pod>> {
+    let pods = session.list::<Pod>(labels).await?;
+    let Some(pod) = pods.into_iter().max_by_key(|pod| pod.creation_timestamp()) else { return Ok(None) };
+    let number = pod.labels().get(label::BUILD).and_then(|number| number.parse().ok());
+    let Some(number) = number.filter(|_| pod.labels().contains_key(label::STANDBY)) else { return Ok(Some(pod)) };
+    let build = session.get::<Build>(&project::build(&session.name, number)).await?;
+    Ok(build.and_then(|build| build.status).is_some_and(|status| status.standby).then_some(pod))
 }
 
 pub(super) fn no_build(number: u32) -> bko_engine::cli::exit::Failure {

@@ -226,6 +226,11 @@ impl Pass<'_> {
             }
             Question::Root => answers.root = Some(crate::root::offer(client, &self.key.namespace).await?),
             Question::Turn => answers.turn = Some(context.admitted().contains(&self.key.namespace)),
+            Question::Standby(until) => {
+                let (tickets, cap) = (context.caches.builds.all(), self.loaded.settings.config.max_builds);
+                let builds = tickets.iter().map(|ticket| &ticket.0);
+                answers.standby = Some(bko_apps_core::queue::may_stand_by(builds, &self.key.namespace, until, cap));
+            }
             Question::Hosts(hosts) => answers.taken_hosts = Some(context.caches.taken(&self.app.metadata, hosts)),
         }
         Ok(())

@@ -41,6 +41,8 @@ pub mod label {
     pub const RELEASE: &str = "shpyrd.io/release";
     /// The number of a build.
     pub const BUILD: &str = "shpyrd.io/build";
+    /// On the Job and the pod of a build: they were made ahead of it. The Build's status says whether it uses them.
+    pub const STANDBY: &str = "shpyrd.io/standby";
     /// On a claim: the name of its Volume.
     pub const VOLUME: &str = "shpyrd.io/volume";
     /// Is [`super::MANAGER`] on everything that the controller makes.

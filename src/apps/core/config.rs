@@ -48,6 +48,8 @@ pub struct Config {
     pub builder: String,
     /// Builds at once in the cluster.
     pub max_builds: usize,
+    /// How long a pod stands by for an app's next build; 0 for not at all.
+    pub standby_seconds: u32,
     /// Between two looks at the Git repository of an app.
     pub git_poll_seconds: u64,
     /// Releases and builds that an app keeps, beside the live one.
@@ -164,6 +166,7 @@ impl Default for Config {
             ca_bundle: String::new(),
             builder: "docker.io/heroku/builder:24".into(),
             max_builds: 8,
+            standby_seconds: 900,
             git_poll_seconds: 300,
             keep: 50,
             sizes: sizes.into_iter().chain(reference_sizes()).collect(),

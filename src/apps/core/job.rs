@@ -3,6 +3,7 @@
 //! The Job runs `bko-install app-agent build` in an image that has `buildctl`. It runs no code of the project.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +29,8 @@ pub const GIT_USER: &str = "x-access-token";
 pub const PULL: &str = "/run/bko/pull";
 /// The kubelet keeps so many bytes of a termination message in a pod with two containers.
 pub const LONGEST_REPORT: usize = 4096;
+/// How long the source store holds the call of a pod that stands by for its [`Order`].
+pub const LONGEST_POLL: Duration = Duration::from_secs(25);
 
 /// The names under which Dockerfiles and buildpacks look for the commit.
 const COMMIT: [&str; 3] = ["REVISION", "SOURCE_VERSION", "SOURCE_COMMIT"];

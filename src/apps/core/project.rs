@@ -61,6 +61,11 @@ pub fn build_account(id: &str) -> String {
     format!("build-{id}")
 }
 
+/// The repository that the farm gives that account.
+pub fn farm_repo(app: &str, id: &str) -> String {
+    format!("apps/{}/{}", namespace(app), build_account(id))
+}
+
 /// The claim of a Volume.
 pub fn claim(volume: &str) -> String {
     format!("vol-{volume}")
@@ -89,6 +94,11 @@ pub fn repository(config: &Config, id: &str) -> String {
 /// The path of an archive in the source store.
 pub fn source_path(id: &str, sha256: &str) -> String {
     format!("/sources/{id}/{sha256}")
+}
+
+/// The path of a build's order in the source store.
+pub fn order_path(app: &str, number: u32) -> String {
+    format!("/orders/{app}/{number}")
 }
 
 /// Who presents a password to the registry's server.

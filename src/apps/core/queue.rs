@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use jiff::Timestamp;
+
 use crate::api::{Build, BuildPhase};
 
 /// The namespaces whose waiting build may start now, so that at most `cap` run.
@@ -25,8 +27,23 @@ pub fn admitted<'a>(builds: impl IntoIterator<Item = &'a Build>, cap: usize) -> 
     line.into_iter().take(cap.saturating_sub(running.len())).map(|(namespace, _)| namespace.to_owned()).collect()
 }
 
+/// Whether a project whose standby is due until then may have it, so that only the `cap` latest do.
+pub fn may_stand_by<'a>(
+    builds: impl IntoIterator<Item = &'a Build>,
+    namespace: &str,
+    until: Timestamp,
+    cap: usize,
+) -> bool {
+    let due = |build: &'a Build| {
+        Some((build.status.as_ref()?.standby_until.as_ref()?.0, build.metadata.namespace.as_deref()?))
+    };
+    let later = builds.into_iter().filter_map(due).filter(|other| other.1 != namespace && *other > (until, namespace));
+    later.map(|(_, namespace)| namespace).collect::<BTreeSet<_>>().len() < cap
+}
+
 #[cfg(test)]
 mod tests {
+    use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
     use serde_json::json;
 
     use super::*;
@@ -52,5 +69,19 @@ mod tests {
         ];
         let first = |cap| admitted(&builds, cap).into_iter().collect::<Vec<_>>().join(" ");
         assert_eq!([first(1), first(2), first(3), first(9)], ["", "next", "late next", "late next polled"]);
+    }
+
+    #[test]
+    fn only_the_projects_that_built_last_have_a_standby() {
+        let at = |second| Timestamp::from_second(second).unwrap();
+        let ended = |(namespace, second)| {
+            let mut build = build(namespace, 1, "Succeeded", false);
+            build.status.get_or_insert_default().standby_until = Some(Time(at(second)));
+            build
+        };
+        let latest = [("old", 1), ("a", 5), ("b", 5), ("busy", 9)];
+        let builds: Vec<_> = latest.into_iter().chain([("busy", 7), ("busy", 8)]).map(ended).collect();
+        let may = |cap| latest.map(|(namespace, second)| may_stand_by(&builds, namespace, at(second), cap));
+        assert_eq!([may(2), may(3)], [[false, false, true, true], [false, true, true, true]]);
     }
 }

@@ -15,6 +15,7 @@ mod releases;
 mod rollback;
 mod rollout;
 mod sizes;
+mod standby;
 mod status;
 mod support;
 mod volumes;
@@ -128,6 +129,8 @@ pub enum Question {
     },
     /// Whether the project's waiting build may start: [`crate::queue::admitted`] over all projects.
     Turn,
+    /// Whether it may have a standby that is due until then: [`crate::queue::may_stand_by`] over all projects.
+    Standby(Timestamp),
     /// Which of these hosts belong to other projects.
     Hosts(Vec<String>),
     /// What the cluster offers to an image of the project that needs root.
@@ -151,6 +154,8 @@ pub struct Answers {
     pub head: Option<Result<String, Unavailable>>,
     /// To [`Question::Turn`].
     pub turn: Option<bool>,
+    /// To [`Question::Standby`].
+    pub standby: Option<bool>,
     /// To [`Question::Hosts`]: the hosts that are taken.
     pub taken_hosts: Option<Vec<String>>,
     /// To [`Question::Root`].

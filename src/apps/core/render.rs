@@ -6,6 +6,7 @@ mod build;
 mod identity;
 mod network;
 mod process;
+mod standby;
 
 use std::collections::BTreeMap;
 
@@ -17,6 +18,7 @@ use kube_core::Resource;
 pub(crate) use network::{policies, route, service, usual_resolvers};
 pub use process::one_off;
 pub(crate) use process::{Pace, autoscaler, budget, cron_job, deployment, release_job};
+pub(crate) use standby::{standby_job, standby_order};
 
 use crate::api::{MANAGER, Resources, label};
 use crate::quantity;

@@ -5,7 +5,7 @@
 //!
 //! | | |
 //! |---|---|
-//! | [`RegistryArgs`] | `app-agent registry`: supervises Distribution, issues its tokens, stores sources, collects |
+//! | [`RegistryArgs`] | `app-agent registry`: supervises Distribution, issues its tokens, stores sources, hands out orders, collects |
 //! | [`NodeArgs`] | `app-agent node`: tells containerd and CRI-O where the registry is |
 //! | [`streamed`] | an archive as the body of an upload |
 //! | [`install`] | the family's manifests and checks |
@@ -15,6 +15,7 @@ mod distribution;
 mod error;
 pub mod install;
 mod node;
+mod orders;
 mod server;
 mod sources;
 mod token;

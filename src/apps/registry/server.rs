@@ -25,8 +25,8 @@ use futures::future::OptionFuture;
 
 use crate::collect::{self, Collector};
 use crate::distribution::{Distribution, Settings};
-use crate::sources;
 use crate::token::Issuer;
+use crate::{orders, sources};
 
 /// Fewer bytes could be guessed from a password.
 const SHORTEST_KEY: usize = 16;
@@ -116,6 +116,7 @@ impl RegistryArgs {
 
         let (collections, requests) = collect::routes(key.clone());
         let mut routes = sources::routes(&self.data, key.clone())?.merge(collections);
+        routes = routes.merge(orders::routes(key.clone(), global.clone(), shutdown.closing.clone()));
         let mut distribution = None;
         if let Some(settings) = self.settings(&key, tls)? {
             let issuer = Issuer::new(key)?;

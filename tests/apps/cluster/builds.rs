@@ -31,16 +31,16 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
     ]
 }
 
-fn archive(digit: &str) -> Value {
+pub(crate) fn archive(digit: &str) -> Value {
     json!({"source": {"blob": {"sha256": digit.repeat(64)}}})
 }
 
-async fn build_is(project: &Project, number: u32, phase: &str) -> Result<Value> {
+pub(crate) async fn build_is(project: &Project, number: u32, phase: &str) -> Result<Value> {
     project.until("Build", &names::build(&project.name, number), "/status/phase", json!(phase)).await
 }
 
 /// Pushes an image, reports it, and returns its reference. The Job has not ended yet.
-async fn succeed(project: &Project, number: u32, user: &str) -> Result<String> {
+pub(crate) async fn succeed(project: &Project, number: u32, user: &str) -> Result<String> {
     let id = names::id(&serde_json::from_value(project.get("App", &project.name).await?)?);
     let repository = names::repository(&project.platform.config, &id);
     let digest = push(&project.platform.own, &repository, &format!("b{number}"), "amd64", user).await?.digest;

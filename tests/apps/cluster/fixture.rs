@@ -69,6 +69,8 @@ impl Platform {
             external_registry: own.prefix(),
             http_registries: vec![public.host()],
             max_builds: 1,
+            // The tests would take such a pod for that of a build.
+            standby_seconds: 0,
             git_poll_seconds: 1,
             watch_seconds: 0,
             ..Config::default()

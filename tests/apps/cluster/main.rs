@@ -18,6 +18,7 @@ mod refusals;
 mod releases;
 mod rollouts;
 mod routing;
+mod standby;
 
 use std::process::ExitCode;
 
@@ -35,6 +36,7 @@ fn main() -> ExitCode {
         images::tests(),
         kinds::tests(),
         routing::tests(),
+        standby::tests(),
         crashes::tests(),
     ];
     let mut arguments = libtest_mimic::Arguments::from_args();

@@ -57,6 +57,7 @@ pub(crate) async fn start() -> (Cluster, String) {
     let routes = Router::new()
         .route("/version", get(|| async { Json(version) }))
         .route("/apis/shpyrd.io/v1alpha1/{plural}", get(list))
+        .route("/apis/shpyrd.io/v1alpha1/namespaces/{namespace}/builds", get(one_build))
         .with_state(cluster.clone());
     let kubeconfig = json!({
         "apiVersion": "v1", "kind": "Config", "current-context": "test",
@@ -85,4 +86,19 @@ async fn list(
         objects.releases.extend(objects.late.take());
     }
     Ok(Json(json!({"metadata": {"continue": next}, "items": Vec::from_iter(all.get(at))})))
+}
+
+async fn one_build(
+    State(cluster): State<Cluster>,
+    Path(namespace): Path<String>,
+    Query(query): Query<HashMap<String, String>>,
+) -> Result<Json<Value>, StatusCode> {
+    let objects = cluster.lock().unwrap();
+    let name = query["fieldSelector"].strip_prefix("metadata.name=");
+    let is_it = |build: &&Build| {
+        build.metadata.namespace.as_ref() == Some(&namespace) && build.metadata.name.as_deref() == name
+    };
+    let items: Vec<_> = objects.builds.iter().filter(is_it).collect();
+    let list = json!({"metadata": {"resourceVersion": "1"}, "items": items});
+    (objects.pages_left != Some(0)).then_some(Json(list)).ok_or(StatusCode::FORBIDDEN)
 }

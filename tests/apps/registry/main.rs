@@ -7,6 +7,7 @@ mod access;
 mod cluster;
 mod collection;
 mod node;
+mod orders;
 mod released;
 mod sources;
 mod supervision;

@@ -181,7 +181,7 @@ impl World {
             // The pod of a build that was ended needs a moment to go.
             let is_wanted =
                 |name| project.store.get("Build", name).is_some_and(|it| !it.typed::<Build>().phase().has_ended());
-            let started = project.pods.iter().filter(|pod| pod.is_build() && pod.env.is_some() && !pod.has_exited());
+            let started = project.pods.iter().filter(|pod| pod.order.is_some() && !pod.has_exited());
             let runs = started.filter(|pod| is_wanted(pod.owner.name())).count();
             return self.ensure(at, runs <= 1, || "two builds of a project run".into());
         }

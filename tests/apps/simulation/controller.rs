@@ -200,6 +200,11 @@ impl World {
                 answers.images.insert(reference.clone(), self.registry.inspect(reference));
             }
             Question::Head { .. } => unreachable!("no story has a Git source"),
+            Question::Standby(until) => {
+                let builds = self.projects.iter().flat_map(|project| project.store.all::<Build>("Build"));
+                let (namespace, cap) = (observed.app.metadata.namespace.as_ref(), self.settings.config.max_builds);
+                answers.standby = Some(bko_apps_core::queue::may_stand_by(builds, namespace.unwrap(), *until, cap));
+            }
             Question::Hosts(_) => answers.taken_hosts = Some(Vec::new()),
             Question::Root => answers.root = Some(Default::default()),
             Question::Turn => {

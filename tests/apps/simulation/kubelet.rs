@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use bko_apps_core::api::{BuildFailure, label};
+use bko_apps_core::api::{Build, BuildFailure, label};
 use bko_apps_core::job::{ORDER, Order, Report};
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::{Value, json};
@@ -35,6 +35,8 @@ pub(crate) struct Pod {
     pub(crate) state: State,
     /// What it read from its Secrets, once it has started.
     pub(crate) env: Option<Env>,
+    /// What it builds, once it knows.
+    pub(crate) order: Option<Order>,
     /// When its state changes next.
     pub(crate) due: Option<i64>,
     pub(crate) created: i64,
@@ -109,7 +111,16 @@ impl World {
     pub(crate) fn add_pod(&mut self, at: usize, owner: Rc<Object>) {
         let name = format!("{}-{}", owner.name(), self.fresh());
         let (due, state) = (Some(self.now + self.rng.i64(1..4)), State::Waiting("ContainerCreating"));
-        self.projects[at].pods.push(Pod { name, owner, state, env: None, due, created: self.now, restarts: 0 });
+        self.projects[at].pods.push(Pod {
+            name,
+            owner,
+            state,
+            env: None,
+            order: None,
+            due,
+            created: self.now,
+            restarts: 0,
+        });
     }
 
     pub(crate) fn run_kubelet(&mut self, at: usize) {
@@ -144,10 +155,32 @@ impl World {
                 None => return (State::Waiting("CreateContainerConfigError"), Some(20)),
             }
         }
-        let takes = if pod.is_build() { 10..40 } else { 1..8 };
+        let is_build = pod.is_build();
         self.projects[at].pods[index].env = Some(env);
+        if is_build {
+            return self.begin_build(at, index);
+        }
         self.check_start(at, index);
-        (State::Unready, Some(self.rng.i64(takes)))
+        (State::Unready, Some(self.rng.i64(1..8)))
+    }
+
+    /// A standby asks for the order of its Build, and now and then gives up.
+    fn begin_build(&mut self, at: usize, index: usize) -> (State, Option<i64>) {
+        let (project, pod) = (&self.projects[at], &self.projects[at].pods[index]);
+        let given = items(&pod.container()["env"]).iter().find(|variable| variable["name"] == ORDER);
+        let order = given.map(|order| text(order, "/value").to_owned());
+        let asked = || project.store.get("Build", pod.owner.name())?.typed::<Build>().status.clone()?.order;
+        let (is_standby, order) = (order.is_none(), order.or_else(asked));
+        if is_standby && self.rng.u8(..if order.is_some() { 5 } else { 50 }) == 0 {
+            return (State::Exited(0, String::new()), None);
+        }
+        let Some(order) = order else { return (State::Ready, Some(10)) };
+        if is_standby {
+            self.reach("a build takes a standby");
+        }
+        self.projects[at].pods[index].order = Some(serde_json::from_str(&order).unwrap());
+        self.check_start(at, index);
+        (State::Unready, Some(self.rng.i64(10..40)))
     }
 
     fn go_on(&mut self, at: usize, index: usize) -> (State, Option<i64>) {
@@ -156,8 +189,8 @@ impl World {
             return (pod.state.clone(), None);
         }
         if pod.is_build() {
-            let order = items(&pod.container()["env"]).iter().find(|variable| variable["name"] == ORDER).unwrap();
-            return (self.build(&serde_json::from_str(text(order, "/value")).unwrap()), None);
+            let Some(order) = pod.order.clone() else { return self.begin_build(at, index) };
+            return (self.build(&order), None);
         }
         let flavour = Flavour::of(text(pod.container(), "/image"));
         let mode = pod.env.as_ref().and_then(|env| env.get("MODE")).map(String::as_str);

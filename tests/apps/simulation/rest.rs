@@ -61,6 +61,9 @@ impl World {
         if let Some(job) = project.store.list("Job").find(|job| job.value["status"]["conditions"].is_null()) {
             return Some(format!("a Job never ends: {}", job.name()));
         }
+        if project.store.list("Job").any(|job| job.value["metadata"]["ownerReferences"][0]["kind"] == "App") {
+            return Some("a standby stays".into());
+        }
         if status.observed_request.as_ref() != request || status.observed_generation != metadata.generation {
             return Some("a request is never answered".into());
         }

@@ -9,6 +9,7 @@ use crate::world::{Faults, World};
 /// What the stories of a default run must reach between them.
 pub(crate) const STATES: &[&str] = &[
     "a build is pruned",
+    "a build takes a standby",
     "a build waits for another project's",
     "a compare-and-swap fails",
     "a controller crashes before a write",
@@ -58,6 +59,7 @@ pub(crate) const FAULTS: Faults = Faults { crash: 4, lost: 4, pause: 4, stale: 3
 pub(crate) fn tell(world: &mut World) {
     let names = &["shop", "blog", "wiki"][..world.rng.usize(2..=3)];
     world.faults = FAULTS;
+    world.settings.config.standby_seconds = if names.len() == 2 { 240 } else { 0 };
     for (at, name) in names.iter().enumerate() {
         // The others are there to compete for builds.
         world.create(name, if at == 0 { 2 } else { 1 });

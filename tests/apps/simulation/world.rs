@@ -102,6 +102,7 @@ impl World {
             buildctl_image: "example.com/buildctl:1".into(),
             farm_url: "http://farm.example.com".into(),
             max_builds: 1,
+            standby_seconds: 0,
             keep: 3,
             ..Config::default()
         };

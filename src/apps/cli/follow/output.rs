@@ -5,7 +5,6 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bko_apps_core::job;
-use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 use tokio::task::JoinHandle;
 
@@ -29,8 +28,7 @@ impl Output {
         if self.followed.contains(&labels) {
             return;
         }
-        let pods = session.list::<Pod>(&labels).await.unwrap_or_default();
-        let Some(pod) = pods.into_iter().max_by_key(|pod| pod.creation_timestamp()) else { return };
+        let Ok(Some(pod)) = logs::newest(session, &labels).await else { return };
         self.drain().await;
         self.followed.insert(labels);
         self.log = Arc::new(Mutex::new(Log { is_build: container == job::CONTAINER, ..Log::default() }));

@@ -81,6 +81,15 @@ pub struct BuildStatus {
     /// Why it failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<BuildFailure>,
+    /// Whether its pod stood by before it began.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub standby: bool,
+    /// What that pod is to build, as JSON, until the build ends.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub order: Option<String>,
+    /// Until when a pod may stand by for the next build.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub standby_until: Option<Time>,
 }
 
 /// A build in one word.

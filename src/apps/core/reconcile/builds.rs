@@ -11,7 +11,7 @@ use super::cancel::{self, CANCELLED};
 use super::pass::{POLL, Pass, Step, Stop, ask};
 use super::releases::JOBS;
 use super::rollout::{self, PATIENCE};
-use super::{Question, Unavailable, Write, environment, images, quota, status, support};
+use super::{Question, Unavailable, Write, environment, images, quota, standby, status, support};
 use crate::api::{API_VERSION, Build, BuildFailure, BuildPhase, BuildStatus};
 use crate::job::{CONTAINER, Report};
 use crate::validate::Problem;
@@ -66,6 +66,8 @@ pub(super) fn follow(pass: &mut Pass<'_>) -> Step {
         let has_started = !matches!(phase, BuildPhase::Queued | BuildPhase::Superseded);
         status.started_at = status.started_at.or(has_started.then_some(Time(pass.now)));
         status.ended_at = phase.has_ended().then_some(Time(pass.now));
+        status.order = status.order.filter(|_| !phase.has_ended());
+        status.standby_until = standby::earned(pass, build, phase);
         let word = if is_cancelled { CANCELLED.into() } else { format!("{phase:?}") };
         let reason = status.failure.as_ref().map_or(word, |failure| failure.reason.clone());
         status.conditions =
@@ -127,6 +129,9 @@ fn fail(status: &mut BuildStatus, problem: Problem) -> (BuildPhase, String) {
 
 fn running(pass: &mut Pass<'_>, build: &Build, status: &mut BuildStatus) -> Step<(BuildPhase, String)> {
     pass.again(POLL);
+    if standby::employ(pass, build, status)? {
+        return Ok((build.phase(), String::new()));
+    }
     let timeout = render::build_timeout(build);
     let is_overdue = pass.age(status.started_at.as_ref()) > i64::from(timeout) + OVERTIME;
     let late = |why: &str| {

@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
 use super::{
-    Observed, Plan, Question, Settings, Write, builds, desired, releases, rollout, status, support, volumes, workloads,
+    Observed, Plan, Question, Settings, Write, builds, desired, releases, rollout, standby, status, support, volumes,
+    workloads,
 };
 use crate::api::{App, AppPhase, AppStatus, Build, Release};
 use crate::config::Config;
@@ -114,8 +115,10 @@ fn run(pass: &mut Pass<'_>) -> Step {
     volumes::keep(pass);
     builds::count_new(pass);
     let trouble = secret.or(limit).map(State::from);
-    status::finish(pass, wish.or(trouble).unwrap_or(course));
-    Ok(())
+    let state = wish.or(trouble).unwrap_or(course);
+    let phase = state.phase;
+    status::finish(pass, state);
+    standby::keep(pass, phase)
 }
 
 pub(super) fn owns(owner: &ObjectMeta, object: &ObjectMeta) -> bool {
@@ -157,13 +160,20 @@ impl<'a> Pass<'a> {
         self.plan.again = Some(self.plan.again.map_or(pause, |earlier| earlier.min(pause)));
     }
 
+    /// Asks for the next pass soon, while the work that began then is young.
+    pub(super) fn look_briskly(&mut self, begun: Option<&Time>) {
+        if self.age(begun) < BRISK.1 {
+            self.after(BRISK.0);
+        }
+    }
+
     /// Whether a Job's container has ended with code 0. The Job tells that seconds later, when its pod is torn down.
     /// A failure is left to the Job, which knows whether it was the deadline or an eviction.
     pub(super) fn has_succeeded(&mut self, job: &Job, container: &str) -> Step<bool> {
         let pods = job::pods(job, self.pods()?);
         let is_placed = pods.iter().any(|pod| pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some()));
-        if is_placed && self.age(job.metadata.creation_timestamp.as_ref()) < BRISK.1 {
-            self.after(BRISK.0);
+        if is_placed {
+            self.look_briskly(job.metadata.creation_timestamp.as_ref());
         }
         // A command that is told to stop may end with code 0 too.
         let mut conditions = job.status.iter().flat_map(|status| status.conditions.iter().flatten());

@@ -30,7 +30,7 @@ pub(crate) fn build_timeout(build: &Build) -> i32 {
     seconds(build.spec.settings.timeout.as_ref(), 1800).max(1)
 }
 
-fn order(build: &Build, id: &str, config: &Config) -> Order {
+pub(super) fn order(build: &Build, id: &str, config: &Config) -> Order {
     let mut source = build.spec.source.clone();
     if let Some(blob) = &mut source.blob {
         blob.url.get_or_insert_with(|| format!("{STORE}{}", project::source_path(id, &blob.sha256)));
@@ -42,7 +42,7 @@ fn order(build: &Build, id: &str, config: &Config) -> Order {
         default_builder: Some(config.builder.clone()).filter(|builder| !builder.is_empty()),
         image: format!("{}:b{}", project::repository(config, id), build.spec.number),
         farm_url: config.farm_url.clone(),
-        repo: format!("apps/{}/{}", project::namespace(&build.spec.app), project::build_account(id)),
+        repo: project::farm_repo(&build.spec.app, id),
     }
 }
 

@@ -46,6 +46,11 @@ impl Log {
         let _ = std::io::stdout().lock().write_all(self.lines(text).as_bytes());
     }
 
+    /// Prints the last line, which is for the controller.
+    pub(crate) fn report(message: &str) {
+        let _ = std::io::stdout().lock().write_all(format!("{}{message}\n", job::REPORT).as_bytes());
+    }
+
     fn lines(&self, text: &str) -> String {
         self.clean(text).lines().flat_map(|line| [job::prefix(self.phase), line, "\n"]).collect()
     }

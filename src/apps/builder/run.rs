@@ -32,9 +32,14 @@ pub(crate) async fn run(args: &BuildArgs) -> Result<(), Failure> {
         log.say(&format!("{reason}{step}{line}: {}", cause.lines().next().unwrap_or_default()));
     }
     let failed = report.failure.is_some();
-    std::fs::write(&args.report_file, report::message(report, |text| log.clean(text)))
+    let message = report::message(report, |text| log.clean(text));
+    std::fs::write(&args.report_file, &message)
         .with_context(|| format!("cannot write the report to \"{}\"", args.report_file.display()))?;
-    if failed { Err(Failure::silent(Code::Failed)) } else { Ok(()) }
+    if failed {
+        return Err(Failure::silent(Code::Failed));
+    }
+    Log::report(&message);
+    Ok(())
 }
 
 async fn build(args: &BuildArgs, log: &mut Log, report: &mut Report) -> Result<(), BuildFailure> {

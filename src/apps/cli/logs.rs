@@ -50,7 +50,8 @@ pub(super) async fn run(session: &Session, args: LogsArgs) -> Outcome {
 }
 
 async fn build(session: &Session, number: u32, follow: bool, tail: Option<i64>) -> Outcome {
-    let print = |line: &str| session.cli.show(&json!({"build": number, "line": line}), line);
+    let show = |line: &str| session.cli.show(&json!({"build": number, "line": line}), line);
+    let print = |line: &str| if line.starts_with(job::REPORT) { Ok(()) } else { show(line) };
     let pod = loop {
         let build = session.get::<Build>(&project::build(&session.name, number)).await?;
         let phase = build.ok_or_else(|| no_build(number))?.phase();
@@ -63,11 +64,19 @@ async fn build(session: &Session, number: u32, follow: bool, tail: Option<i64>) 
             }
         }
     };
+    let last = LogParams { container: Some(job::CONTAINER.into()), tail_lines: Some(1), ..LogParams::default() };
+    // The report is not shown, so it does not count.
+    let has_report = tail.is_some()
+        && ask("read the log", session.api::<Pod>().logs(&pod, &last))
+            .await
+            .is_ok_and(|log| log.starts_with(job::REPORT));
+    let tail = tail.map(|lines| lines + i64::from(has_report));
     if follow {
         return to_end(session, &pod, job::CONTAINER, tail, &print).await.map(drop);
     }
-    let params = LogParams { container: Some(job::CONTAINER.into()), tail_lines: tail, ..LogParams::default() };
-    read(session, &pod, &params, &mut 0, &print).await?.map_or(Ok(()), |why| Err(failed(why)))
+    read(session, &pod, &LogParams { tail_lines: tail, ..last }, &mut 0, &print)
+        .await?
+        .map_or(Ok(()), |why| Err(failed(why)))
 }
 
 /// The newest pod with these labels. One that stands by counts only once its build has taken it.

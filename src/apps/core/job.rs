@@ -100,3 +100,12 @@ pub fn phase(log: &str) -> Option<BuildPhase> {
     let line = log.lines().next_back()?;
     PREFIXES.iter().find(|(_, prefix)| line.starts_with(prefix.trim_end())).map(|(phase, _)| *phase)
 }
+
+/// What the last line of a build that has succeeded begins with. Its [`Report`] follows, about a second before the
+/// kubelet tells of it. No step can print such a line, since all others begin with a [`prefix`].
+pub const REPORT: &str = "report | ";
+
+/// The report with which a log ends, if it does.
+pub fn printed_report(log: &str) -> Option<Report> {
+    serde_json::from_str(log.lines().next_back()?.strip_prefix(REPORT)?).ok()
+}

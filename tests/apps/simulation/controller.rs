@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use bko_apps_core::api::{Build, label};
+use bko_apps_core::job;
 use bko_apps_core::reconcile::{KINDS, Observed, Question, Write};
 use serde_json::Value;
 
@@ -193,7 +194,12 @@ impl World {
         let answers = &mut observed.answers;
         match question {
             Question::Pods => answers.pods = Some(self.projects[at].pods.iter().map(Pod::object).collect()),
-            Question::Log { pod, .. } => drop(answers.logs.insert(pod.clone(), "build | a line\n".into())),
+            Question::Log { pod, .. } => {
+                let found = self.projects[at].pods.iter().find(|it| it.name == *pod);
+                let printed = found.and_then(|pod| pod.printed.as_deref());
+                let line = printed.map_or("build | a line".into(), |report| format!("{}{report}", job::REPORT));
+                answers.logs.insert(pod.clone(), line + "\n");
+            }
             Question::PreviousLog { pod, .. } => drop(answers.previous_logs.insert(pod.clone(), LAST_WORDS.into())),
             Question::Events => answers.events = Some(Vec::new()),
             Question::Image { reference, .. } => {

@@ -37,6 +37,8 @@ pub(crate) struct Pod {
     pub(crate) env: Option<Env>,
     /// What it builds, once it knows.
     pub(crate) order: Option<Order>,
+    /// The report of a build that has succeeded. Its log has it before the kubelet does.
+    pub(crate) printed: Option<String>,
     /// When its state changes next.
     pub(crate) due: Option<i64>,
     pub(crate) created: i64,
@@ -117,6 +119,7 @@ impl World {
             state,
             env: None,
             order: None,
+            printed: None,
             due,
             created: self.now,
             restarts: 0,
@@ -190,7 +193,18 @@ impl World {
         }
         if pod.is_build() {
             let Some(order) = pod.order.clone() else { return self.begin_build(at, index) };
-            return (self.build(&order), None);
+            if let Some(report) = &pod.printed {
+                let build = self.projects[at].store.get("Build", pod.owner.name());
+                let state = State::Exited(0, report.clone());
+                if build.is_some_and(|build| build.value["status"]["phase"] == "Succeeded") {
+                    self.reach("a build succeeds before its container ends");
+                }
+                return (state, None);
+            }
+            let state = self.build(&order);
+            let State::Exited(0, report) = state else { return (state, None) };
+            self.projects[at].pods[index].printed = Some(report);
+            return (State::Unready, Some(self.rng.i64(1..8)));
         }
         let flavour = Flavour::of(text(pod.container(), "/image"));
         let mode = pod.env.as_ref().and_then(|env| env.get("MODE")).map(String::as_str);

@@ -9,6 +9,7 @@ use crate::world::{Faults, World};
 /// What the stories of a default run must reach between them.
 pub(crate) const STATES: &[&str] = &[
     "a build is pruned",
+    "a build succeeds before its container ends",
     "a build takes a standby",
     "a build waits for another project's",
     "a compare-and-swap fails",

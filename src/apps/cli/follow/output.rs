@@ -72,6 +72,9 @@ struct Log {
 impl Log {
     /// What is shown of a line. The request itself ends with the failure.
     fn take(&mut self, line: String) -> Option<String> {
+        if self.is_build && line.starts_with(job::REPORT) {
+            return None;
+        }
         self.tail.push_back(line.clone());
         self.tail.drain(..self.tail.len().saturating_sub(TAIL));
         let Some((_, text)) = line.split_once(" | ").filter(|_| self.is_build) else { return Some(line) };
@@ -110,6 +113,7 @@ mod tests {
         ];
         assert_eq!(shown(true, &lines), lines[..3]);
         assert_eq!(shown(false, &lines), lines);
+        assert_eq!(shown(true, &["push  | pushed", "report | {}"]), ["push  | pushed"]);
         assert_eq!(shown(true, &["fetch | NothingToBuild: the source has no Dockerfile"]), [""; 0]);
     }
 }

@@ -142,12 +142,12 @@ fn running(pass: &mut Pass<'_>, build: &Build, status: &mut BuildStatus) -> Step
         if end.failure.is_some_and(|failure| failure.starts_with("DeadlineExceeded")) {
             return Ok(fail(status, late("")));
         }
-        return ended(pass, job, status, is_overdue);
+        return ended(pass, job, None, status, is_overdue);
     }
     if let Some(job) = job
         && pass.has_succeeded(job, CONTAINER)?
     {
-        return ended(pass, job, status, is_overdue);
+        return ended(pass, job, None, status, is_overdue);
     }
     if is_overdue {
         return Ok(fail(status, late("")));
@@ -172,13 +172,22 @@ fn running(pass: &mut Pass<'_>, build: &Build, status: &mut BuildStatus) -> Step
         .find(|pod| bko_workload::pod::phase(pod) == "Running")
         .map(|pod| pass.log(pod, 1))
         .transpose()?;
+    if let Some(report) = log.and_then(crate::job::printed_report) {
+        return ended(pass, job, Some(report), status, is_overdue);
+    }
     Ok((log.and_then(crate::job::phase).unwrap_or(build.phase()), String::new()))
 }
 
-fn ended(pass: &Pass<'_>, job: &Job, status: &mut BuildStatus, is_overdue: bool) -> Step<(BuildPhase, String)> {
+fn ended(
+    pass: &Pass<'_>,
+    job: &Job,
+    printed: Option<Report>,
+    status: &mut BuildStatus,
+    is_overdue: bool,
+) -> Step<(BuildPhase, String)> {
     let pods = job::pods(job, pass.pods()?);
     let exit = job::last_exit(&pods, CONTAINER);
-    let report: Report = exit.and_then(|exit| serde_json::from_str(exit.message.as_deref()?).ok()).unwrap_or_default();
+    let report = printed.or_else(|| serde_json::from_str(exit?.message.as_deref()?).ok()).unwrap_or_default();
     (status.strategy, status.steps) = (report.strategy, report.steps);
     (status.total_steps, status.cached_steps) = (report.total_steps, report.cached_steps);
     if let Some(failure) = report.failure {

@@ -71,8 +71,15 @@ impl Reader<'_> {
 pub(super) fn parse(place: &str, text: &str) -> Result<File, Fault> {
     let (map, document) = document::parse_mapping(place, text)?;
     let (mut raw, mut reader) = (Value::Object(map), Reader { place, text, document, warnings: Vec::new() });
+    if let Some((name, _)) = raw["processes"].as_object().into_iter().flatten().find(|(_, process)| process.is_string())
+    {
+        return Err(reader.fault(&["processes", name], "want a mapping; put the line under its key `command`"));
+    }
     for parents in [&["env"][..], &["build", "env"]] {
         let Some(env) = raw.pointer_mut(&format!("/{}", parents.join("/"))) else { continue };
+        if env.as_array().is_some_and(|entries| entries.iter().any(Value::is_string)) {
+            return Err(reader.fault(parents, "want lines such as `NAME: value`, and no list of NAME=value"));
+        }
         for (name, value) in env.as_object_mut().into_iter().flatten() {
             reader.as_written(&[parents, &[name]].concat(), value)?;
         }

@@ -12,6 +12,8 @@ fn faults_have_a_line_and_a_suggestion() {
         ("processes:\n  web:\n    port: x", 3, "processes.web.port: want a whole number, found \"x\""),
         ("env:\n  A: 1.5\n  V: 1.10", 3, "env.V: YAML reads this as 1.1; put it in quotes"),
         ("build: {env: {A: true, H: 0x1F}}", 1, "build.env.H: YAML reads this as 31; put it in quotes"),
+        ("env: [A=1]", 1, "env: want lines such as `NAME: value`, and no list of NAME=value"),
+        ("processes:\n  web: node a.js", 2, "processes.web: want a mapping; put the line under its key `command`"),
         ("projet: a", 1, "projet: unknown key; did you mean \"project\"?"),
         ("processes: {web: {memroy: 1Gi}}", 1, "processes.web.memroy: unknown key; did you mean \"memory\"?"),
         ("name: a\nproject: b", 2, "project: the app is also named \"a\"; keep one of the two"),

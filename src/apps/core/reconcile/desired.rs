@@ -13,7 +13,7 @@ use super::environment::{self, Environment, Variables};
 use super::images::{self, Answer, Origin};
 use super::pass::{Pass, State, Step, hash};
 use super::{Write, identity, quota, rollback, sizes, volumes};
-use crate::api::{AppPhase, Basis, Image, Process, Reason, Release, ReleaseSpec, Rollout, RunAs, annotation, label};
+use crate::api::{Basis, Image, Process, Reason, Release, ReleaseSpec, Rollout, RunAs, annotation, label};
 use crate::quantity::seconds;
 use crate::validate::{self, Past, Problem};
 use crate::{project, render, root};
@@ -199,7 +199,7 @@ pub(super) fn create(pass: &mut Pass<'_>, spec: ReleaseSpec) -> State {
     };
     let metadata = render::labelled(pass.metadata(project::release(pass.name, number)), label::RELEASE, number);
     pass.write(Write::Create(json!(Release { metadata, spec, status: None })));
-    State::new(AppPhase::Deploying, "Deploying", format!("v{number} is made"))
+    super::rollout::preparing(number)
 }
 
 /// The object whose annotations tell who asked for a release. They stay there, but speak of one request.

@@ -67,8 +67,8 @@ pub(crate) fn ours() -> String {
     format!("{}={MANAGER}", label::MANAGED_BY)
 }
 
-/// Keeps only what tells that an object has changed. The annotations of a Secret may hold its content.
-pub(crate) fn trigger(source: Source) -> Cache<Metadata> {
+/// Keeps only what tells that an object has changed.
+fn trigger(source: Source) -> Cache<Metadata> {
     let trim = |metadata: &mut ObjectMeta| {
         let (namespace, resource_version) = (metadata.namespace.take(), metadata.resource_version.take());
         *metadata = ObjectMeta { namespace, resource_version, ..ObjectMeta::default() };

@@ -5,7 +5,7 @@
 //! | | |
 //! |---|---|
 //! | `args`, `files`, `server` | flags, what is read from files, listener and election |
-//! | `caches`, `projects`, `readings`, `context` | what is watched and remembered, and what queues an App |
+//! | `caches`, `projects`, `secrets`, `readings`, `context` | what is watched and remembered, and what queues an App |
 //! | `pass`, `requests` | observe, plan, write |
 //! | `images`, `git`, `refs` | the answers of registries and Git servers |
 //! | `layers`, `root` | files in an image; whether a project may have root |
@@ -25,6 +25,7 @@ mod readings;
 mod refs;
 mod requests;
 mod root;
+mod secrets;
 mod server;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};

@@ -12,7 +12,7 @@ use serde_json::Value;
 use crate::context::Context;
 use crate::files::Loaded;
 use crate::readings::Reading;
-use crate::requests::{self, Error, Parts, collection, list};
+use crate::requests::{self, Error, List, Parts, collection, list};
 use crate::{caches, git, images, lock};
 
 /// Between two tries in a project without access. Its Role cannot be watched.
@@ -173,13 +173,13 @@ impl Pass<'_> {
         }
         // Not `try_join`: a request that is dropped closes its connection.
         let (secrets, builds, releases, jobs) = futures::join!(
-            list(client, self.path("v1", "secrets")),
+            async { requests::get::<List<_>>(client, &self.path("v1", "secrets")).await },
             list(client, self.path(API_VERSION, "builds")),
             list(client, self.path(API_VERSION, "releases")),
             list(client, self.path("batch/v1", &format!("jobs?labelSelector={}", caches::ours()))),
         );
-        let secrets = secrets?;
-        projects.grant(self.key, self.context, &secrets);
+        let List { metadata, items: secrets } = secrets?;
+        projects.grant(self.key, self.context, metadata.resource_version.unwrap_or_default());
         Ok(Observed { app, builds: builds?, releases: releases?, jobs: jobs?, secrets, ..Observed::default() })
     }
 

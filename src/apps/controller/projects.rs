@@ -1,23 +1,19 @@
 //! What is remembered of a project between passes. All of it may be lost. IO: one watch of its Secrets.
 #![expect(clippy::disallowed_methods, reason = "shell: what is remembered ages by the monotonic clock")]
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use bko_apps_core::api::App;
 use bko_apps_core::reconcile::{Question, Unavailable};
 use bko_engine::runtime::queue::Key;
-use bko_engine::runtime::watches::{Signal, Source};
-use futures::StreamExt as _;
-use k8s_openapi::api::core::v1::Secret;
-use kube::Client;
 use kube::core::ObjectMeta;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::context::Context;
-use crate::{caches, lock};
+use crate::{lock, secrets};
 
 const HEAD_FAILED: Duration = Duration::from_secs(30);
 const FIRST_REST: Duration = Duration::from_secs(1);
@@ -77,8 +73,8 @@ impl Projects {
         })
     }
 
-    /// Watches the project's Secrets, if that is not done yet. A pass has just read those of `read`.
-    pub(crate) fn grant(&self, key: &Key, context: &Context, read: &[Secret]) {
+    /// Watches the project's Secrets, if that is not done yet. A pass has just listed them at `version`.
+    pub(crate) fn grant(&self, key: &Key, context: &Context, version: String) {
         self.with(key, |memory| {
             memory.is_denied = false;
             if memory.watch.as_ref().is_none_or(AbortOnDropHandle::is_finished) {
@@ -87,8 +83,7 @@ impl Projects {
                     readings.note(&own, "Secret", new);
                     queue.add(own.clone());
                 };
-                let read = read.iter().map(|secret| secret.metadata.resource_version.clone()).collect();
-                let watch = watch_secrets(key.namespace.clone(), context.process.client.clone(), read, changed);
+                let watch = secrets::watch(context.process.client.clone(), key.namespace.clone(), version, changed);
                 memory.watch = Some(AbortOnDropHandle::new(tokio::spawn(watch)));
             }
         });
@@ -142,26 +137,5 @@ impl Projects {
     /// A pass had nothing to write.
     pub(crate) fn settle(&self, key: &Key) {
         self.with(key, |memory| (memory.rest, memory.obstacle) = (None, None));
-    }
-}
-
-/// Tells of each change since the versions that were `read`, and of a 403. The App's pass finds out what that means.
-async fn watch_secrets(
-    namespace: String,
-    client: Client,
-    read: BTreeSet<Option<String>>,
-    changed: impl Fn(Option<&ObjectMeta>) + Clone + Send + Sync + 'static,
-) {
-    let secrets = caches::trigger(Source::of::<Secret>());
-    let mut signals = secrets.watch(&client, Some(&namespace));
-    while let Some(signal) = signals.next().await {
-        if signal == Signal::Filled {
-            let changed = changed.clone();
-            secrets.on_change(move |_, new| changed(new.map(|secret| &secret.metadata)));
-        }
-        let listed: BTreeSet<_> = secrets.all().iter().map(|it| it.metadata.resource_version.clone()).collect();
-        if signal == Signal::Forbidden || listed != read {
-            changed(None);
-        }
     }
 }

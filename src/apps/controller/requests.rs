@@ -69,11 +69,13 @@ pub(crate) async fn get<T: DeserializeOwned>(client: &Client, path: &str) -> Res
     serde_json::from_slice(&bytes(client, path).await?).map_err(|error| Error::Unanswered(unreadable(error)))
 }
 
+#[derive(Deserialize)]
+pub(crate) struct List<T> {
+    pub(crate) metadata: kube::core::ListMeta,
+    pub(crate) items: Vec<T>,
+}
+
 pub(crate) async fn list<T: DeserializeOwned>(client: &Client, path: String) -> Result<Vec<T>, Error> {
-    #[derive(Deserialize)]
-    struct List<T> {
-        items: Vec<T>,
-    }
     Ok(get::<List<T>>(client, &path).await?.items)
 }
 

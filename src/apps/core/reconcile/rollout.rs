@@ -32,6 +32,8 @@ pub(super) fn aim(status: &mut AppStatus, release: Option<u32>) {
     if status.target_release != release {
         status.target_release = release;
         status.epoch += 1;
+        // They were counted for the release before.
+        status.processes.values_mut().for_each(|process| process.updated = 0);
     }
 }
 

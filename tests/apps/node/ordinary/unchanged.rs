@@ -86,7 +86,9 @@ pub(super) async fn python_with_named_user(project: &Project<'_>) -> Result<()> 
 pub(super) async fn slow_start(project: &Project<'_>) -> Result<()> {
     // Longer than the 30 s of `gracePeriod`, and the failed checks after it.
     let server = format!("import time\ntime.sleep(70)\n{SERVER}");
-    project.deploy_site("slow", &[("server.py", &server)]).await?;
+    let printed = project.deploy_site("slow", &[("server.py", &server)]).await?;
+    let (waiting, _) = printed.split_once("1 of 1 new instances ready").context("it has counted no instance")?;
+    mentions(waiting, &["nothing listens on port 8080"])?;
     let pod = project.world.pods(project.name, "web").await?.pop().context("there is no instance")?;
     ensure!(pod["status"]["containerStatuses"][0]["restartCount"] == 0, "it was restarted: {}", pod["status"]);
     Ok(())

@@ -52,12 +52,13 @@ pub(super) fn rollout(world: &mut World) {
     world.ask(0, &Image(NeverReady));
     let mut counts = Vec::new();
     reach(world, "a new instance", |world| {
-        counts.extend(world.projects[0].status().processes.get("web").map(|web| (web.ready, web.updated)));
+        let status = world.projects[0].status();
+        counts.extend(status.processes.get("web").map(|web| (status.target_release, web.ready, web.updated)));
         let is_worker = |pod: &crate::kubelet::Pod| pod.env.is_some() && pod.owner.name() == "shop-worker";
         world.projects[0].pods.iter().any(is_worker)
     });
     counts.dedup();
-    world.ensure(0, counts == [(1, 1), (1, 0)], || format!("the counts jump: {counts:?}"));
+    world.ensure(0, counts == [(Some(1), 1, 1), (Some(2), 1, 0)], || format!("the counts jump: {counts:?}"));
     world.ask(0, &Cancel);
     is_cancelled(world);
 }

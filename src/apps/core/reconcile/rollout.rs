@@ -179,7 +179,9 @@ fn release_command(pass: &mut Pass<'_>, release: &Release) -> Step<Option<String
 /// What a release command does that has not ended. It fails if its pod cannot start.
 fn unstarted<'a>(pass: &mut Pass<'a>, release: &Release, pods: &[&'a Pod]) -> Step<Option<String>> {
     let number = release.spec.number;
-    let is_pending = pods.iter().all(|pod| bko_workload::pod::phase(pod) == "Pending");
+    // The phase of a pod may follow the end of its container.
+    let is_pending =
+        pods.iter().all(|pod| bko_workload::pod::phase(pod) == "Pending" && instance::last_exit(pod).is_none());
     match pods.first().filter(|_| is_pending).map(|pod| instance::judge(pass, pod, RELEASE)).transpose()? {
         Some(Health::Failing(finding)) => fail(pass, release, finding),
         Some(Health::Waiting(why)) if why.is_trouble() => Ok(Some(format!("v{number} waits: {}", why.problem.message))),

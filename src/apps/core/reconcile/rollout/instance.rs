@@ -211,10 +211,12 @@ impl<'a> Instance<'a, '_> {
         let accepted = self.pod.status.as_ref().and_then(|status| status.start_time.as_ref());
         let on_node = accepted.map_or(age, |time| self.age(Some(time)));
         let (finding, is_final) = match &trouble.why {
-            Why::Image(_) | Why::ImagePending(_) => (
-                self.obstacle("ImagePull", format!("{name}: its node cannot pull the image: {detail}")),
-                on_node >= PULL_PATIENCE && !self.may_yet_pull(),
-            ),
+            Why::Image(_) | Why::ImagePending(_) => {
+                let is_final = on_node >= PULL_PATIENCE && !self.may_yet_pull();
+                // The cause comes last, after the image's name in quotes, several times over.
+                let cause = detail.rsplit_once("\": ").filter(|_| !is_final).map_or(&**detail, |(_, cause)| cause);
+                (self.obstacle("ImagePull", format!("{name}: its node cannot pull the image: {cause}")), is_final)
+            }
             Why::Config => {
                 let message = format!("{name} cannot start: {}", (self.quote)(detail));
                 (self.obstacle("Misconfigured", message), on_node >= PATIENCE)

@@ -166,6 +166,15 @@ fn a_ready_instance_that_has_ended_is_watched() {
 }
 
 #[test]
+fn a_pull_that_is_tried_again_is_told_by_its_cause() {
+    let said = "failed to pull and unpack image \"r/x\": failed to resolve reference \"r/x\": pull access denied";
+    let pod = pod(tcp(), &json!({"waiting": {"reason": "ErrImagePull", "message": said}}), &json!({}), 0);
+    let want = "waits: web: its node cannot pull the image: pull access denied";
+    assert_eq!(told(&pod, &[("Pulling", "Pulling image")], false).0, want);
+    assert!(told(&pod, &[], false).0.ends_with(said));
+}
+
+#[test]
 fn one_failed_pull_fails_nothing_however_old_the_pod_is() {
     let mut pod = pod(tcp(), &waiting("ImagePullBackOff"), &json!({}), 0);
     let (pulling, failed) = (("Pulling", "Pulling image"), ("Failed", "Failed to pull image \"x\": denied"));

@@ -155,9 +155,6 @@ pub(super) async fn ps(session: &Session) -> Outcome {
     session.app().await?;
     let (mut json, mut rows) = (Vec::new(), Vec::new());
     for (name, pod) in logs::instances(session, None).await? {
-        if logs::process(&pod) == validate::RELEASE && logs::has_ended(&pod) {
-            continue;
-        }
         let status = pod.status.clone().unwrap_or_default();
         let first = status.container_statuses.into_iter().flatten().next().unwrap_or_default();
         let leaving = pod.metadata.deletion_timestamp.as_ref().map(|_| "Terminating".to_owned());
@@ -167,6 +164,10 @@ pub(super) async fn ps(session: &Session) -> Outcome {
             "instance": name, "process": logs::process(&pod), "release": release, "state": state,
             "ready": first.ready, "restarts": first.restart_count, "pod": pod.name_any(),
         }));
+        // Programs get it, but for people a release command that has ended is no instance.
+        if logs::process(&pod) == validate::RELEASE && logs::has_ended(&pod) {
+            continue;
+        }
         let (ready, age) = (if first.ready { "yes" } else { "no" }, age(pod.metadata.creation_timestamp.as_ref()));
         rows.push([name, version(release), state, ready.into(), first.restart_count.to_string(), age, pod.name_any()]);
     }

@@ -90,6 +90,14 @@ pub(crate) fn architecture(node: &Metadata) -> Option<&String> {
     node.metadata.labels.as_ref()?.get(ARCHITECTURE)
 }
 
+/// Whether the metadata of a cached object, or null, is from before a write. A deletion names a UID and no version.
+fn is_replaced(cached: &Value, sent: &Value) -> bool {
+    if sent["resourceVersion"].is_null() && !sent["uid"].is_null() {
+        return cached["uid"] == sent["uid"] && cached["deletionTimestamp"].is_null();
+    }
+    cached["resourceVersion"] == sent["resourceVersion"]
+}
+
 impl Caches {
     pub(crate) fn new(config: &Config) -> Self {
         let owned = |(api_version, kind, plural): (&'static str, &'static str, &str)| {
@@ -146,10 +154,7 @@ impl Caches {
         let (.., cache) = self.owned.iter().find(|(_, kind, _)| sent["kind"] == *kind)?;
         let metadata = &sent["metadata"];
         let cached = cache.get(metadata["namespace"].as_str()?, metadata["name"].as_str()?);
-        Some(
-            *cached.as_deref().map_or(&Value::Null, |it| &it["metadata"]["resourceVersion"])
-                == metadata["resourceVersion"],
-        )
+        Some(is_replaced(cached.as_deref().map_or(&Value::Null, |it| &it["metadata"]), metadata))
     }
 
     /// Those of the nodes, the most frequent first.
@@ -187,5 +192,26 @@ impl Caches {
             let list = |field: &str| route["spec"][field].as_array().into_iter().flatten();
             list("hostnames").chain(list("rules").map(|rule| &rule["host"])).any(|has| has == host)
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_cache_lags_until_it_shows_the_creation_the_update_or_the_deletion() {
+        let at = |version: &str| json!({"uid": "a", "resourceVersion": version});
+        let leaving = json!({"uid": "a", "resourceVersion": "2", "deletionTimestamp": "2026-01-01T00:00:00Z"});
+        for (sent, before, after) in [
+            (json!({}), json!(null), at("1")),
+            (at("1"), at("1"), at("2")),
+            (json!({"uid": "a"}), at("1"), json!(null)),
+            (json!({"uid": "a"}), at("1"), leaving),
+        ] {
+            assert_eq!([&before, &after].map(|cached| is_replaced(cached, &sent)), [true, false], "{sent}");
+        }
     }
 }

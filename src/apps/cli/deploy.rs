@@ -88,6 +88,7 @@ pub(super) async fn run(cli: &Cli, args: DeployArgs) -> Outcome {
     let mut blob = None;
     if uploads {
         edit(&mut app, None)?;
+        context.iter().for_each(|context| cli.say(&format!("The source is all of {}", context.folder.display())));
         let tree = committed.filter(|_| context.is_none()).map_or_else(|| Tree::of(top, commit.as_ref()), Ok)?;
         let sha256 = upload(&session, &app, tree, config.as_ref().map(|config| &*config.builder)).await?;
         blob = Some(Blob { sha256, url: None, r#ref: commit.as_ref().map(|commit| commit.hash.clone()) });

@@ -26,15 +26,21 @@ impl Context {
             wrong("is not above the app's folder").hint("write a path such as ../..; for a folder inside, use subPath")
         })?;
         // A file that came with a clone must not upload what lies around the clone.
-        let prefix = archive::prefix(&app).map(|whole| {
-            let above = Path::new(&whole).ancestors().nth(way.components().count());
-            above.map(|above| above.to_string_lossy().into_owned()).ok_or_else(|| {
-                wrong("is outside of the Git repository").hint("it is seen from the folder that is deployed")
-            })
-        });
-        let (prefix, app_path) = (prefix.transpose()?.filter(|way| !way.is_empty()), way.to_string_lossy());
+        if let Some(why) = too_wide(&app, &folder, std::env::home_dir().as_deref()).filter(|_| folder != app) {
+            return Err(wrong(why).hint("it is seen from the folder that is deployed"));
+        }
+        let (prefix, app_path) = (archive::prefix(&folder).filter(|way| !way.is_empty()), way.to_string_lossy());
         Ok((!app_path.is_empty()).then(|| Self { app_path: app_path.into_owned(), prefix, folder: folder.clone() }))
     }
+}
+
+/// Git is not asked, since it may be missing or may distrust the repository.
+fn too_wide(app: &Path, context: &Path, home: Option<&Path>) -> Option<&'static str> {
+    if let Some(top) = app.ancestors().find(|above| above.join(".git").exists()) {
+        return (!context.starts_with(top)).then_some("is outside of the Git repository");
+    }
+    let home = home.and_then(|home| home.canonicalize().ok()).unwrap_or_else(|| "/".into());
+    home.starts_with(context).then_some("would upload your home folder")
 }
 
 #[cfg(test)]
@@ -60,5 +66,17 @@ mod tests {
         for (context, want) in [("../../..", "outside"), ("src", "not above"), ("/", "not above"), ("x", "no folder")] {
             assert!(of(context).unwrap_err().contains(want), "{context}");
         }
+    }
+
+    #[test]
+    fn without_an_answer_of_git_the_context_has_limits_too() {
+        let root = tempfile::tempdir().unwrap();
+        let home = root.path().canonicalize().unwrap();
+        let (app, shop) = (home.join("src/shop/web"), home.join("src/shop"));
+        std::fs::create_dir_all(&app).unwrap();
+        let is_refused = |context: &Path| too_wide(&app, context, Some(&home)).is_some();
+        assert_eq!([&shop, &home.join("src"), &home, Path::new("/")].map(is_refused), [false, false, true, true]);
+        std::fs::create_dir(shop.join(".git")).unwrap();
+        assert_eq!([&*shop, &home.join("src")].map(is_refused), [false, true]);
     }
 }

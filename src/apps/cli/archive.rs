@@ -19,7 +19,7 @@ use super::Outcome;
 use super::session::failed;
 pub(super) use git::{Commit, prefix};
 pub(super) use progress::{Progress, size};
-pub(super) use select::{Refusal, select};
+pub(super) use select::{Refusal, select, without_absent_submodules};
 use tree::Entry;
 pub(super) use tree::Tree;
 

@@ -131,7 +131,15 @@ fn source(args: &DeployArgs, old: Source, file: Option<&File>, context: Option<&
 /// Returns the hash of the archive.
 async fn upload(session: &Session, app: &App, mut tree: Tree, builder: Option<&str>) -> Outcome<String> {
     let (cli, all) = (&session.cli, tree.files());
-    if let Err(Refusal { reason, message }) = archive::select(&mut tree, &app.spec, builder) {
+    let mut selected = archive::select(&mut tree, &app.spec, builder);
+    if selected.is_err()
+        && is_of_an_earlier_version(session, app).await
+        && let Some(warning) = archive::without_absent_submodules(&mut tree)
+    {
+        cli.say(&warning);
+        selected = archive::select(&mut tree, &app.spec, builder);
+    }
+    if let Err(Refusal { reason, message }) = selected {
         complain(&format!("error: {reason}: {message}"));
         if cli.json {
             // A reader that has gone must not turn the failure into a success.
@@ -148,4 +156,10 @@ async fn upload(session: &Session, app: &App, mut tree: Tree, builder: Option<&s
     drop(tree);
     store::upload(session, &project::id(app), &archive).await?;
     Ok(archive.sha256)
+}
+
+/// Such an app may always have been built without its submodules.
+async fn is_of_an_earlier_version(session: &Session, app: &App) -> bool {
+    let live = session.release(app.status.as_ref().and_then(|status| status.live_release)).await;
+    live.ok().flatten().is_some_and(|live| !live.spec.image_defaults)
 }

@@ -45,8 +45,7 @@ pub(in crate::cli) fn select(tree: &mut Tree, spec: &AppSpec, builder: Option<&s
     let absent = tree.entries.iter().filter(|(path, entry)| matches!(entry, Entry::Absent) && is_needed(path));
     let absent = Vec::from_iter(absent.map(|(path, _)| path.clone()));
     if !absent.is_empty() {
-        let mend = "run `git submodule update --init --recursive`, or name in .dockerignore what no build needs";
-        return refuse("InvalidSource", format!("submodules are not checked out: {}; {mend}", super::some(&absent)));
+        return refuse("InvalidSource", not_checked_out(&absent));
     }
     can_be_built(tree, &app, &wanted, &spec.build, builder)?;
     let Some(dockerfile) = dockerfile else { return Ok(()) };
@@ -57,6 +56,19 @@ pub(in crate::cli) fn select(tree: &mut Tree, spec: &AppSpec, builder: Option<&s
     let always = BTreeSet::from_iter(always.flat_map(|(path, links)| links.into_iter().chain([path])));
     tree.entries.retain(|path, _| always.contains(path) || !is_ignored(path));
     Ok(())
+}
+
+fn not_checked_out(submodules: &[PathBuf]) -> String {
+    let mend = "run `git submodule update --init --recursive`, or name in .dockerignore what no build needs";
+    format!("submodules are not checked out: {}; {mend}", super::some(submodules))
+}
+
+/// Makes an empty folder of each submodule that is not checked out. Returns a warning if there was one.
+pub(in crate::cli) fn without_absent_submodules(tree: &mut Tree) -> Option<String> {
+    let absent = tree.entries.iter().filter(|(_, entry)| matches!(entry, Entry::Absent));
+    let absent = Vec::from_iter(absent.map(|(path, _)| path.clone()));
+    tree.entries.extend(absent.iter().map(|path| (path.clone(), Entry::Folder)));
+    (!absent.is_empty()).then(|| format!("warning: {}", not_checked_out(&absent)))
 }
 
 fn takes_dockerfile(settings: &BuildSettings) -> bool {

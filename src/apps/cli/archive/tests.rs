@@ -130,6 +130,9 @@ fn submodules_are_packed_at_their_commit_or_named() {
 
     run(root.path(), &["submodule", "deinit", "--force", "--all"]);
     assert!(selected(on_disk(&root), json!({}), None).contains("not checked out: web/theme;"));
+    let mut tree = committed(root.path());
+    assert!(without_absent_submodules(&mut tree).unwrap().contains("not checked out: web/theme;"));
+    assert_eq!(selected(tree, json!({}), None), ".gitmodules Dockerfile");
     std::fs::write(root.path().join(".dockerignore"), "web/theme\n.git*").unwrap();
     assert_eq!(selected(on_disk(&root), json!({}), None), ".dockerignore Dockerfile");
 }

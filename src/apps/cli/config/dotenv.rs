@@ -48,7 +48,11 @@ pub(super) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), 
             }
             Err(_) => return Err(fault(NO_NAME)),
         }
-        if !written(&entry).trim_start().starts_with('\'') && !entry.contains("\\$") {
+        let is_literal = written(&entry).trim_start().starts_with('\'');
+        if !is_literal && entry.contains("\\$") {
+            let both = format!("{name} has a \\$, so no ${{NAME}} in it is replaced; write the value out");
+            warnings.extend(entry.replace("\\\\", "").replace("\\$", "").contains("${").then(|| fault(&both)));
+        } else if !is_literal {
             let is_whole;
             (value, is_whole) = substitute(&value, &variables);
             let stays = format!("{name} has a $ that stays as it is; only ${{NAME}} of a line above is replaced");
@@ -198,6 +202,15 @@ mod tests {
         let (variables, warnings) = parse("f", "spring.profiles.active=prod").unwrap();
         assert_eq!(json!(variables), json!({"spring.profiles.active": "prod"}));
         assert!(warnings[0].to_string().contains("a shell may not pass it on"), "{warnings:?}");
+    }
+
+    #[test]
+    fn a_reference_beside_an_escaped_dollar_is_told() {
+        for line in [r#"B="${A} costs \$5""#, r#"B="C:\\${A}""#] {
+            let (variables, warnings) = parse("f", &format!("A=tea\n{line}")).unwrap();
+            assert!(variables["B"].contains("${A}"), "{line}");
+            assert!(matches!(&warnings[..], [one] if one.to_string().starts_with(r"f:2: B has a \$")), "{warnings:?}");
+        }
     }
 
     #[test]

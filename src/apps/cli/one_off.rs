@@ -20,7 +20,7 @@ use serde_json::json;
 
 use super::remote::{self, End, SHELL};
 use super::session::{PATIENCE, POLL, Session, ask, failed, instant, unless};
-use super::terminal::Input;
+use super::terminal::{self, Input};
 use super::{Outcome, colour, logs};
 
 const CONTAINER: &str = "run";
@@ -134,7 +134,9 @@ async fn attend(
 async fn attach(session: &Session, name: &str) -> Failure {
     let params = AttachParams::default().container(CONTAINER).stdin(true).stdout(false).stderr(false);
     let params = params.max_stdin_buf_size(64 << 10);
-    let failure = match ask(format!("attach to pod {name}"), session.api::<Pod>().attach(name, &params)).await {
+    let attached = ask(format!("attach to pod {name}"), session.api::<Pod>().attach(name, &params)).await;
+    let is_unread = attached.is_err();
+    let failure = match attached {
         Err(failure) => failure,
         Ok(mut process) => {
             let (status, is_partial) = (process.take_status(), Cell::default());
@@ -163,6 +165,11 @@ async fn attach(session: &Session, name: &str) -> Failure {
             return pending().await;
         }
         tokio::time::sleep(POLL).await;
+    }
+    // A script hands on its own input, which is mostly empty. A proxy without WebSockets must not end its command.
+    if is_unread {
+        failure.error.iter().for_each(|why| complain(&format!("warning: the command gets no input: {why}")));
+        terminal::first_byte().await;
     }
     failure.hint("if the command needs no input, pass --no-input")
 }

@@ -5,7 +5,7 @@ use std::io::{self, IsTerminal as _, Read as _};
 
 use rustix::fs::{FileType, fstat};
 use rustix::termios::{OptionalActions, Termios, tcgetattr, tcgetpgrp, tcsetattr};
-use tokio::io::{AsyncWrite, AsyncWriteExt as _};
+use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 /// What a command in the cluster gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,4 +89,17 @@ pub(super) async fn pass_input(mut to: impl AsyncWrite + Unpin, is_partial: &Cel
     is_partial.set(false);
     drop(to.shutdown().await);
     Ok(())
+}
+
+/// Returns when standard input has a byte, and never if it is empty.
+pub(super) async fn first_byte() {
+    let (to, mut from) = tokio::io::duplex(1);
+    let passing = async {
+        drop(pass_input(to, &Cell::default()).await);
+        std::future::pending().await
+    };
+    tokio::select! {
+        Ok(_) = from.read_u8() => {}
+        () = passing => {}
+    }
 }

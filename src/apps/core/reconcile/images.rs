@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::pass::{Pass, State, Step, Stop, ask, hash};
 use super::{Question, Unavailable, Write, support};
-use crate::api::{AppPhase, Build, BuildPhase, BuildSpec, Git, Image, Pinned, Source, annotation, label};
+use crate::api::{App, AppPhase, Build, BuildPhase, BuildSpec, Git, Image, Pinned, Source, annotation, label};
 use crate::config::REGISTRY;
 use crate::project::{self, User};
 use crate::validate::Problem;
@@ -75,6 +75,9 @@ fn pinned(pass: &mut Pass<'_>, reference: &str, request: String, released: &str)
     if released == request {
         return Ok(Answer::Released);
     }
+    if let Some(problem) = earlier_refusal(pass.app) {
+        return Ok(Answer::Failed(request, problem.into()));
+    }
     // A node that has another project's image would run it without asking the registry.
     let path = reference.strip_prefix(REGISTRY).and_then(|rest| rest.strip_prefix('/')?.split([':', '@']).next());
     let answer = if path.is_some_and(|path| !User::Pull(pass.id.clone()).may("pull", path)) {
@@ -100,6 +103,17 @@ fn pinned(pass: &mut Pass<'_>, reference: &str, request: String, released: &str)
     };
     pass.again(RECHECK);
     Ok(Answer::Failed(request, problem.into()))
+}
+
+/// The release 6ca6f3f refused an image without a numeric user. That stands until the next request, so that an upgrade
+/// does not replace what runs.
+fn earlier_refusal(app: &App) -> Option<Problem> {
+    let status = app.status.as_ref().filter(|status| status.live_release.is_some())?;
+    let request = app.metadata.annotations.as_ref().and_then(|all| all.get(annotation::REQUEST));
+    let is_answer =
+        status.observed_generation == app.metadata.generation && status.observed_request.as_ref() == request;
+    let ready = status.conditions.first().filter(|ready| is_answer && ready.reason == "RootImage")?;
+    ready.message.ends_with("`USER 1000`").then(|| Problem::new("RootImage", ready.message.clone()))
 }
 
 fn head(pass: &mut Pass<'_>, git: &Git, request: &str) -> Step<Result<String, Unavailable>> {
@@ -193,4 +207,27 @@ fn create(pass: &mut Pass<'_>, spec: BuildSpec) -> u32 {
     };
     pass.write(Write::Create(json!(Build { metadata, spec, status: None })));
     number
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_image_that_an_earlier_version_refused_waits_for_a_request() {
+        let stands = |generation: i64, request: &str, message: &str| {
+            let ready = json!({
+                "type": "Ready", "status": "False", "reason": "RootImage", "message": message,
+                "lastTransitionTime": "2026-01-01T00:00:00Z",
+            });
+            let app = json!({
+                "metadata": {"generation": generation, "annotations": {annotation::REQUEST: request}}, "spec": {},
+                "status": {"liveRelease": 1, "observedGeneration": 2, "observedRequest": "a", "conditions": [ready]},
+            });
+            earlier_refusal(&serde_json::from_value(app).unwrap()).is_some()
+        };
+        let stored = "the image runs as root: end its Dockerfile with `USER 1000`";
+        assert!(stands(2, "a", stored));
+        assert!(!stands(3, "a", stored) && !stands(2, "b", stored) && !stands(2, "a", "the image needs root"));
+    }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::io::BufReader;
+use std::io::{BufReader, Read as _};
 use std::path::Path;
 
 use anyhow::Context as _;
@@ -58,7 +58,7 @@ async fn build(args: &BuildArgs, log: &mut Log, report: &mut Report) -> Result<(
     };
     let words: Vec<_> = match &choice {
         Choice::Dockerfile(file) => {
-            let declares = read(file)?.contains(image::PROCESSES);
+            let declares = start_of(file)?.contains(image::PROCESSES);
             report.procfile = if declares { unused_procfile(&farm, &tree) } else { procfile(&farm, &tree)? };
             own(file).collect()
         }
@@ -76,6 +76,14 @@ async fn build(args: &BuildArgs, log: &mut Log, report: &mut Report) -> Result<(
     let (cached, total) = (report.cached_steps, report.total_steps);
     farm.log.say(&format!("pushed the image; {cached} of {total} steps came from the cache"));
     Ok(())
+}
+
+/// A file of the source may be larger than the Job's memory.
+fn start_of(path: &Path) -> Result<String, BuildFailure> {
+    let mut bytes = Vec::new();
+    let read = std::fs::File::open(path).and_then(|file| file.take(1 << 20).read_to_end(&mut bytes));
+    read.map_err(|error| broken("read the Dockerfile", &error))?;
+    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 /// The process types of the app's Procfile, if it has one.

@@ -22,6 +22,16 @@ pub(crate) fn literal(words: &[String]) -> Vec<String> {
     words.iter().map(|word| word.replace('$', "$$")).collect()
 }
 
+/// A shell's line that the kubelet hands on as it is.
+fn escaped(line: &str) -> String {
+    line.replace("$$", "$$$$").replace("$(", "$$(")
+}
+
+/// The command that has a shell read a line.
+pub fn shell(line: &str) -> Vec<String> {
+    vec![SHELL.into(), "-c".into(), escaped(line)]
+}
+
 /// The line of `/bin/sh -c LINE`.
 pub(crate) fn line(command: &[String]) -> Option<&str> {
     match command {
@@ -32,7 +42,7 @@ pub(crate) fn line(command: &[String]) -> Option<&str> {
 
 /// The same for an image's own command, if its `CMD` or `ENTRYPOINT` has the shell form.
 pub(crate) fn own_line(config: &ImageConfig) -> Option<String> {
-    line(&config.entrypoint).or(line(&config.cmd)).map(|line| line.replace("$$", "$$$$").replace("$(", "$$("))
+    line(&config.entrypoint).or(line(&config.cmd)).map(escaped)
 }
 
 /// A shell that becomes the line's one command, or that supervises its several.

@@ -9,7 +9,7 @@ use bko_core::printable;
 use serde_json::Value;
 
 use crate::api::Image;
-use crate::command;
+use crate::command::{self, shell};
 use crate::validate::{self, Problem};
 
 /// The label in which an image names its process types: a JSON object of shell commands.
@@ -61,11 +61,6 @@ pub fn with_procfile(mut image: Image, procfile: &BTreeMap<String, String>) -> I
         config.offered.retain(|name| !procfile.contains_key(name));
     }
     image
-}
-
-/// The kubelet would replace `$(NAME)` and halve `$$` before the shell sees them.
-fn shell(line: &str) -> Vec<String> {
-    vec!["/bin/sh".into(), "-c".into(), line.replace("$$", "$$$$").replace("$(", "$$(")]
 }
 
 /// Checks that an image can run on nodes of these architectures. Whether it may have root is decided for each release.

@@ -19,7 +19,7 @@ extern crate self as kube;
 use kube_core as core;
 
 pub mod api;
-mod command;
+pub mod command;
 pub mod config;
 pub mod image;
 pub mod job;

@@ -1,7 +1,7 @@
 //! Keys and forms that people write, and that an App does not have → those of an App, or a warning. Pure.
 
 use bko_apps_core::api::AppSpec;
-use bko_apps_core::{procfile, validate};
+use bko_apps_core::{command, procfile, validate};
 use bko_core::fault::Fault;
 use serde_json::{Value, json};
 
@@ -115,7 +115,7 @@ fn commands(reader: &mut Reader<'_>, name: &str, process: &mut Value) -> Result<
             Some(Value::String(line)) if line.trim().is_empty() => return Err(reader.fault(&path, "is empty")),
             Some(value) if keys != ["args"] => {
                 if let Some(line) = value.as_str() {
-                    *value = json!(["/bin/sh", "-c", line.trim().replace("$$", "$$$$").replace("$(", "$$(")]);
+                    *value = json!(command::shell(line.trim()));
                 }
             }
             _ => {}

@@ -6,6 +6,7 @@ use bko_apps_core::api::{AppPhase, Build, BuildPhase, label};
 
 use crate::Story;
 use crate::controller::LAST_WORDS;
+use crate::controller::Worker;
 use crate::kubelet::State;
 use crate::registry::Flavour::{self, *};
 use crate::storm::FAULTS;
@@ -188,8 +189,8 @@ fn unrecorded_job(world: &mut World) {
     let away = std::mem::take(&mut world.workers);
     world.wait(60);
     world.delete(0, "Job", |job| job.name() == "shop-v2-release");
-    world.workers = away;
-    world.workers.iter_mut().for_each(|worker| worker.wake(0));
+    // It starts anew: a pass that went on would record the Job that it has made.
+    world.workers = away.iter().map(|worker| Worker::new(worker.controller, worker.project)).collect();
     world.rest();
     world.expect(0, "Running", 2);
 }

@@ -55,13 +55,17 @@ pub(super) async fn run(cli: &Cli, args: DeployArgs) -> Outcome {
     let uploads = args.image.is_none() && args.git.is_none();
     let commit = (uploads && !args.working_tree).then(|| Commit::of(folder)).transpose()?;
     let committed = commit.as_ref().map(|commit| Tree::of(folder, Some(commit))).transpose()?;
-    let file = settings(cli, &args, committed.as_ref())?;
+    let warn_if_behind = |top: &Path| {
+        if commit.is_some() && Commit::is_behind(top) {
+            cli.say("warning: uncommitted changes are not deployed; commit them, or pass --working-tree");
+        }
+    };
+    // Who has just mended the file on disk must learn why its fault stays.
+    let file = settings(cli, &args, committed.as_ref()).inspect_err(|_| warn_if_behind(folder))?;
     let context = file.as_ref().filter(|_| args.image.is_none()).map(|file| Context::of(folder, file));
     let context = context.transpose()?.flatten();
     let top = context.as_ref().map_or(folder, |context| &context.folder);
-    if commit.is_some() && Commit::is_behind(top) {
-        cli.say("warning: uncommitted changes are not deployed; commit them, or pass --working-tree");
-    }
+    warn_if_behind(top);
     let session = cli.open_or(file.as_ref().and_then(|file| file.name.clone())).await?;
     let mut app = session.app().await?;
     if let Some(File { place, name: Some(name), .. }) = &file

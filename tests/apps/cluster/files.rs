@@ -56,5 +56,14 @@ async fn settings_and_config_vars_come_from_files_as_people_write_them(cluster: 
     std::fs::write(folder.join("Dockerfile"), "FROM scratch\n")?;
     write("Procfile", "web: serve\njust words\n")?;
     let refusal = says("deploy --working-tree").await.map_or_else(|error| format!("{error:#}"), |_| String::new());
-    has(&refusal, &["InvalidProcfile: line 2"])
+    has(&refusal, &["InvalidProcfile: line 2"])?;
+
+    write("shpyrd.yaml", "proceses: {}\n")?;
+    let mut commit = std::process::Command::new("sh");
+    commit.args(["-ec", "git init -q; git add .; git -c user.name=a -c user.email=a@b.test commit -qm a"]);
+    commit.current_dir(&folder);
+    process::output(commit).await?;
+    write("shpyrd.yaml", "processes: {}\n")?;
+    let refusal = says("deploy").await.map_or_else(|error| format!("{error:#}"), |_| String::new());
+    has(&refusal, &["uncommitted changes are not deployed", "proceses: unknown key"])
 }

@@ -12,6 +12,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(a_quota_in_mid_rollout_returns_every_process),
         test!(a_worker_that_crashes_returns_web_too),
+        test!(old_restarts_do_not_fail_an_app_that_is_scaled),
         test!(a_failing_health_check_is_told_while_waiting_and_in_the_failure),
         test!(a_failed_release_command_leaves_the_old_values),
         test!(a_release_command_that_is_stopped_has_not_succeeded),
@@ -60,6 +61,22 @@ async fn a_worker_that_crashes_returns_web_too(cluster: Arc<Cluster>) -> Result<
     ensure!(project.fails("CrashLoop", &["worker"]).await?["liveRelease"] == 1);
     project.runs_only(1, 2).await?;
     project.release_is(2, "RolledBack").await.map(drop)
+}
+
+async fn old_restarts_do_not_fail_an_app_that_is_scaled(cluster: Arc<Cluster>) -> Result<()> {
+    let project = Project::running(&cluster, "scaled", json!({})).await?;
+    project.kubelet.switch_off();
+    let (pod, long_ago) = (project.pod("web", 1).await?, "2020-01-01T00:00:00Z");
+    let mut status = container_status(&pod["spec"]["containers"][0], &json!({"running": {"startedAt": long_ago}}), 2);
+    (status["ready"], status["lastState"]) = (json!(true), json!({"terminated": {"exitCode": 3}}));
+    project.set_status(&pod, json!({"containerStatuses": [status]})).await?;
+    project.patch("App", "scaled", json!({"spec": {"processes": {"web": {"replicas": 2}}}})).await?;
+    project.until("Deployment", "scaled-web", "/status/replicas", json!(2)).await?;
+    project.patch("App", "scaled", json!({"metadata": {"annotations": {"shpyrd.io/request": "again"}}})).await?;
+    let status = project.until("App", "scaled", "/status/observedRequest", json!("again")).await?["status"].take();
+    let web = &status["processes"]["web"];
+    ensure!(status["phase"] != "Failed" && web["desired"] == 2 && web["failing"].is_null(), "{status}");
+    Ok(())
 }
 
 async fn a_failing_health_check_is_told_while_waiting_and_in_the_failure(cluster: Arc<Cluster>) -> Result<()> {

@@ -128,6 +128,8 @@ fn process<'a>(pass: &Pass<'a>, name: &str, live: &Value, status: &mut ProcessSt
     let mut pods = instances(pass, name, status)?;
     // An evicted pod stays beside its successor. It explains only a rollout that does not get on.
     pods.retain(|pod| (is_rolling && !is_rolled) || !matches!(pod::phase(pod), "Failed" | "Succeeded"));
+    // While instances are only added, those that serve are not judged by their past.
+    pods.retain(|pod| is_rolling || !instance::is_ready(pod));
     let mut all: Vec<_> = pods.into_iter().map(|pod| instance::judge(pass, pod, name)).collect::<Step<_>>()?;
     status.failing = all.iter().filter(|one| matches!(one, Health::Failing(_))).count().try_into().unwrap_or(i32::MAX);
     if !is_rolled {

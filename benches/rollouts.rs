@@ -64,6 +64,8 @@ struct Deploy {
     parts: [f64; 5],
     /// What BuildKit says that its steps took.
     steps: f64,
+    /// Whether the pod of its build stood by.
+    standby: bool,
 }
 
 impl Deploy {
@@ -179,7 +181,11 @@ async fn deploy(world: &World, app: &str, round: u8) -> Result<Deploy> {
     let status = world.object(app, &format!("builds/{app}-b{number}")).await?["status"].take();
     ensure!(status["cachedSteps"].as_u64() > Some(0), "the build was not warm: {status}");
     let millis: f64 = items(&status["steps"]).iter().filter_map(|step| step["millis"].as_f64()).sum();
-    Ok(Deploy { parts: std::array::from_fn(|at| ends[at + 1] - ends[at]), steps: millis / 1000.0 })
+    Ok(Deploy {
+        parts: std::array::from_fn(|at| ends[at + 1] - ends[at]),
+        steps: millis / 1000.0,
+        standby: status["standby"] == true,
+    })
 }
 
 /// How many of [`Deploy::parts`] an App shows to be over.
@@ -251,13 +257,16 @@ fn print(rounds: &[Round]) {
     }
     row(apps[0], "`app config set`, with the default `rollout.watch`", &|round| round.watched);
 
-    println!("\n| warm deploy, s | pack and upload | build | of it steps | before the rollout | rollout | exit |");
-    println!("|---|---|---|---|---|---|---|");
+    let heads = "pack and upload | build | of it steps | before the rollout | rollout | exit";
+    println!("\n| warm deploy, s | {heads} | rounds with a standby |\n|---|---|---|---|---|---|---|---|");
     for (app, pick) in apps {
         let [upload, build, before, rollout, exit] =
             std::array::from_fn(|at| spread(rounds, |round| pick(round).deploy.parts[at])[1]);
         let steps = spread(rounds, |round| pick(round).deploy.steps)[1];
-        println!("| {app} | {upload:.2} | {build:.2} | {steps:.2} | {before:.2} | {rollout:.2} | {exit:.2} |");
+        let ready = rounds.iter().filter(|round| pick(round).deploy.standby).count();
+        println!(
+            "| {app} | {upload:.2} | {build:.2} | {steps:.2} | {before:.2} | {rollout:.2} | {exit:.2} | {ready} |"
+        );
     }
 }
 

@@ -137,7 +137,7 @@ enum Verb {
         #[command(flatten)]
         change: ChangeArgs,
     },
-    /// Restart all instances, as `redeploy` does
+    /// Restart all instances of the live release
     Restart(ChangeArgs),
     /// Set the number of instances of process types
     Scale {
@@ -219,7 +219,7 @@ impl Verb {
             Self::Cancel { no_wait } => cancel::run(&cli.open().await?, no_wait).await,
             Self::Rollback { number, change } => change::rollback(&cli.open().await?, number, &change).await,
             Self::Redeploy { rebuild, change } => change::redeploy(&cli.open().await?, rebuild, &change).await,
-            Self::Restart(change) => change::redeploy(&cli.open().await?, false, &change).await,
+            Self::Restart(change) => change::restart(&cli.open().await?, &change).await,
             Self::Scale { counts, change } => change::scale(&cli.open().await?, &counts, &change).await,
             Self::Resize { sizes, change } => change::resize(&cli.open().await?, &sizes, &change).await,
             Self::Ps => inspect::ps(&cli.open().await?).await,

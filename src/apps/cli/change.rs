@@ -12,7 +12,7 @@ use kube::{Api, ResourceExt as _};
 
 use super::Outcome;
 use super::follow::{ChangeArgs, Goal, request};
-use super::session::{ATTEMPTS, Session, ask, failed, unless, usage};
+use super::session::{ATTEMPTS, Session, ask, failed, refused, unless, usage};
 
 pub(super) fn release_number(text: &str) -> Result<u32, &'static str> {
     text.strip_prefix('v').unwrap_or(text).parse().map_err(|_| "want a release, such as 3 or v3")
@@ -47,6 +47,22 @@ pub(super) async fn redeploy(session: &Session, rebuild: bool, change: &ChangeAr
         deployed(app)
     };
     request(session, change, Goal { stamp: Some((key, String::new())), ..Goal::default() }, &edit).await
+}
+
+/// A new release has the content of the latest one, which is not what runs if that has failed.
+pub(super) async fn restart(session: &Session, change: &ChangeArgs) -> Outcome {
+    let status = session.app().await?.status.unwrap_or_default();
+    if let (Some(live), Some(latest)) = (status.live_release, session.release(status.latest_release).await?)
+        && latest.spec.number != live
+        && !latest.phase().is_under_way()
+    {
+        let number = latest.spec.number;
+        return Err(refused(format!("v{live} runs, but a restart would try v{number} again, which did not go live"))
+            .hint(format!(
+                "`bko-install app rollback {live}` restarts what runs; `bko-install app redeploy` tries v{number} again"
+            )));
+    }
+    redeploy(session, false, change).await
 }
 
 pub(super) async fn scale(session: &Session, counts: &[(String, i32)], change: &ChangeArgs) -> Outcome {

@@ -54,6 +54,7 @@ async fn the_command_line_tells_what_changes_and_why_it_fails(cluster: Arc<Clust
     has_once(&printed, &["CrashLoop", "code 3", "Release v4 still runs"])?;
     has_once(&says("info").await?, &["CrashLoop", "code 3"])?;
     has_once(&says("releases 5").await?, &["CrashLoop", "code 3", "Subject    restart"])?;
+    has_once(&fails("restart").await, &["would try v5 again", "app rollback 4"])?;
 
     project.kubelet.switch_off();
     let cancel = async {

@@ -57,7 +57,10 @@ fn choose<'a>(pass: &Pass<'a>, request: &str) -> Result<(&'a Release, Environmen
             let was_live = |release: &&Release| release.status.as_ref().is_some_and(|status| status.live_at.is_some());
             let earlier =
                 pass.releases.iter().copied().filter(|release| Some(release.spec.number) < pass.status.live_release);
-            earlier.rev().find(was_live).ok_or("no earlier release was live")?
+            earlier
+                .rev()
+                .find(was_live)
+                .ok_or("no earlier release was live; name one by its number, even the live one")?
         }
         text => {
             let number: u32 =

@@ -69,7 +69,9 @@ impl Cursor {
 
 pub(super) async fn print(session: &Session, args: &LogsArgs) -> Outcome {
     let pods = instances(session, args.process.as_deref()).await?;
-    if pods.is_empty() {
+    if let Some(process) = args.process.as_ref().filter(|_| pods.is_empty()) {
+        session.cli.say(&format!("No instance of \"{process}\" runs. `bko-install app ps` lists those that do."));
+    } else if pods.is_empty() {
         session.cli.say("No instance runs. If a release has failed, `bko-install app info` shows its last lines.");
     }
     let has_colour = std::io::stdout().is_terminal() && args.terminal.colour(&session.cli.global);

@@ -51,7 +51,10 @@ fn a_member_depends_only_on_those_below_it() {
         ("src/apps/registry", "bko-apps-core bko-core bko-engine"),
         ("src/apps/builder", "bko-apps-core bko-core bko-engine bko-registry"),
         ("src/apps/controller", "bko-apps-core bko-core bko-engine bko-registry"),
-        ("src/apps", "bko-apps-builder bko-apps-controller bko-apps-core bko-apps-registry bko-core bko-engine"),
+        (
+            "src/apps",
+            "bko-apps-builder bko-apps-controller bko-apps-core bko-apps-registry bko-core bko-engine bko-workload",
+        ),
     ] {
         let ours: Vec<String> = dependencies(member).into_iter().filter(|name| name.starts_with("bko-")).collect();
         assert_eq!(ours.join(" "), below, "{member}");

@@ -16,7 +16,7 @@ fn body<'a>(rendered: &'a Rendered, kind: &str, name: &str) -> &'a Value {
 fn one_value_names_the_resolvers_of_daemons_forks_and_apps() {
     let resolvers = |set: &[&str]| {
         let rendered = embedded("apps", set).unwrap();
-        let config = body(&rendered, "ConfigMap", "bko-apps")["data"]["config.json"].as_str().unwrap();
+        let config = body(&rendered, "ConfigMap", "bko-apps")["data"]["settings.json"].as_str().unwrap();
         let peers = serde_json::from_str::<Value>(config).unwrap()["dnsPeers"].take();
         for name in ["buildkit-operator-daemon-egress", "buildkit-operator-fork-egress"] {
             let ports = json!([{"port": 53, "protocol": "UDP"}, {"port": 53, "protocol": "TCP"}]);

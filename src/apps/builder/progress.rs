@@ -196,7 +196,14 @@ impl Progress {
 
     pub(crate) fn steps(&self) -> Vec<Step> {
         let step = |vertex: &Vertex| Step { name: vertex.name.clone(), millis: vertex.millis(), cached: vertex.cached };
-        self.vertexes.iter().filter(|vertex| vertex.is_step()).map(step).collect()
+        let mut steps: Vec<Step> = Vec::new();
+        for new in self.vertexes.iter().filter(|vertex| vertex.is_step()).map(step) {
+            // BuildKit may tell of a cached step once more, under the digest that it had in an earlier build.
+            if !(new.cached && steps.iter().any(|old| old.name == new.name)) {
+                steps.push(new);
+            }
+        }
+        steps
     }
 }
 
@@ -229,6 +236,16 @@ pub(crate) mod tests {
         assert!(!shown.contains("error: ") && progress.error.starts_with("failed to solve"), "{shown}");
         assert_eq!(progress.steps().iter().map(|step| step.millis).collect::<Vec<_>>(), [79, 552, 419]);
         assert!(!progress.exports());
+    }
+
+    #[test]
+    fn a_cached_step_under_two_digests_counts_once() {
+        let (at, mut progress) = ("2026-01-01T00:00:00Z", Progress::default());
+        for digest in ["a", "b"] {
+            let vertex = serde_json::json!({"digest": digest, "name": "[1/1] RUN x", "started": at, "completed": at, "cached": true});
+            progress.read(&serde_json::json!({"vertexes": [vertex]}).to_string());
+        }
+        assert_eq!(progress.steps().len(), 1);
     }
 
     #[test]

@@ -62,7 +62,7 @@ async fn an_archive_is_built_cold_and_warm_and_no_change_is_missed() {
     assert_eq!(world.run_in(&warm, "cat /version").await, "2");
 
     let back = build("1").await.succeeded();
-    assert_eq!((back.report.cached_steps, &back.report.digest), (4, &cold.report.digest));
+    assert_eq!((back.report.cached_steps, &back.report.digest), (4, &cold.report.digest), "{}", back.log);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -23,6 +23,7 @@ const QUESTIONS: usize = 256;
 const PLANS: usize = 16;
 /// How often, and at which interval, a cache is asked whether it shows a write.
 const CACHE_POLLS: (usize, Duration) = (200, Duration::from_millis(5));
+const LOG_RETRIES: (usize, Duration) = (6, Duration::from_millis(500));
 const LONGEST_LOG: usize = 256 << 10;
 
 /// Why a pass ended early.
@@ -238,8 +239,17 @@ impl Pass<'_> {
 
     async fn log(&self, pod: &str, lines: i64, previous: bool) -> String {
         let path = format!("pods/{pod}/log?tailLines={lines}&limitBytes={LONGEST_LOG}&previous={previous}");
-        let log = requests::bytes(&self.context.process.client, &self.path("v1", &path)).await;
-        String::from_utf8_lossy(&log.unwrap_or_default()).into_owned()
+        let read = async || requests::bytes(&self.context.process.client, &self.path("v1", &path)).await;
+        let mut log = read().await.unwrap_or_default();
+        // For a moment after an exit, a kubelet still names the container before it, which it has removed.
+        for _ in 0..LOG_RETRIES.0 {
+            if !log.starts_with(b"unable to retrieve container logs") {
+                break;
+            }
+            tokio::time::sleep(LOG_RETRIES.1).await;
+            log = read().await.unwrap_or_default();
+        }
+        String::from_utf8_lossy(&log).into_owned()
     }
 
     async fn write(&mut self, plan: &Plan) -> Result<(), Stop> {

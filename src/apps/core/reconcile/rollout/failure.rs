@@ -31,11 +31,12 @@ fn plain(text: &str, hide: &dyn Fn(&str) -> String) -> String {
     printable::printable(&hide(&lines.join("\n")))
 }
 
-/// The log of the run that ended last, if one has. A container that was started again has not come to its fault yet.
+/// The log of a run that has ended, if one has. A container that was started again has not come to its fault yet, and
+/// one that the status shows as ended may have been started again since.
 fn last_words<'a>(pass: &Pass<'a>, pod: &Pod) -> Step<&'a str> {
-    let state = instance::status(pod).and_then(|status| status.state.as_ref());
+    let earlier = instance::status(pod).and_then(|status| status.last_state.as_ref()?.terminated.as_ref());
     let is_log = |log: &&str| !log.trim().is_empty() && !log.starts_with(NO_LOG);
-    if instance::last_exit(pod).is_some() && state.is_none_or(|state| state.terminated.is_none()) {
+    if earlier.is_some() {
         let log = pass.previous_log(pod, TAIL_LINES)?;
         if is_log(&log) {
             return Ok(log);

@@ -4,7 +4,8 @@ use bko_apps_core::api::{App, label};
 use bko_apps_core::project;
 use bko_core::names::INSTALLER_MANAGER;
 use bko_engine::cli::report::complain;
-use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim};
+use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod};
 use kube::api::{ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams};
 use kube::{Api, ResourceExt as _};
 use serde_json::json;
@@ -71,6 +72,19 @@ async fn delete(session: &Session) -> Outcome {
         let claim = format!("cache-buildkitd-{key}-0");
         ask(format!("delete claim {namespace}/{claim}"), unless(404, claims.delete(&claim, &params))).await?;
         ask(format!("delete BuildProject {namespace}/{key}"), unless(404, projects.delete(&key, &params))).await?;
+        stop(session, &namespace, &format!("buildkitd-{key}")).await?;
     }
     Ok(())
+}
+
+/// A daemon waits up to an hour for what a cancelled step has left running, and this one has nothing left to save.
+async fn stop(session: &Session, namespace: &str, daemon: &str) -> Outcome {
+    let sets = Api::<StatefulSet>::namespaced(session.client.clone(), namespace);
+    let pods = Api::<Pod>::namespaced(session.client.clone(), namespace);
+    let (pod, params) = (format!("{daemon}-0"), DeleteParams::background());
+    // First, or it would make the pod and the claim again.
+    ask(format!("delete StatefulSet {namespace}/{daemon}"), unless(404, sets.delete(daemon, &params))).await?;
+    ask(format!("delete pod {namespace}/{pod}"), unless(404, pods.delete(&pod, &params.grace_period(1))))
+        .await
+        .map(drop)
 }

@@ -1,4 +1,5 @@
 # shellcheck shell=bash
+# shellcheck disable=SC2154 # install.sh sets $bin
 # Read by install.sh: stand-ins for the images node:slim, python:slim and nginx:stable.
 # Their programs are this machine's. Their users, entrypoints and ports are those of the stock images.
 

@@ -225,7 +225,7 @@ pub(crate) async fn the_records_to_create_are_told_when_the_address_is_known(
     let domain = ["--set=gateway.domains=[builds.example.test]"];
     let init = farm.init(&domain).await?.expect(0);
     assert!(!init.out.contains("port-forward"), "{}", init.out);
-    assert!(init.out.contains("dns      point *.builds.example.test at the address of Service"), "{}", init.out);
+    assert!(init.out.contains("dns      point *.builds.example.test at an address whose port 1234"), "{}", init.out);
     let patch = r#"{"spec":{"externalIPs":["192.0.2.7"]}}"#;
     let service = ["patch", "service", "buildkit-operator-gateway", "--type=merge", "--patch", patch, "--namespace"];
     farm.kubectl(&[&service[..], &[&farm.names.operator]].concat()).await?.expect(0);

@@ -10,7 +10,7 @@ use crate::install::Options;
 /// What needs consent.
 #[derive(Clone, Copy, Debug, Default, Args)]
 pub struct AllowArgs {
-    /// Take over an installation that Helm, kubectl or buildkit-operator made
+    /// Take over an installation that Helm, kubectl or an earlier operator made
     #[arg(long)]
     pub adopt: bool,
     /// Take over fields that other managers own

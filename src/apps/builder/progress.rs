@@ -1,6 +1,6 @@
 //! Reads what `buildctl --progress rawjson` prints. In: its lines. Out: lines for people, steps, errors. Pure.
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -30,6 +30,7 @@ struct Status {
 #[serde(default)]
 struct Update {
     digest: String,
+    inputs: Vec<String>,
     name: String,
     started: Option<Timestamp>,
     completed: Option<Timestamp>,
@@ -57,6 +58,7 @@ pub(crate) struct Vertex {
     pub(crate) error: String,
     /// The end of its output.
     pub(crate) tail: VecDeque<String>,
+    digest: String,
     /// It may run several times: their starts and milliseconds.
     runs: BTreeMap<Timestamp, u32>,
     cached: bool,
@@ -94,6 +96,8 @@ pub(crate) struct Progress {
     /// The line of the Dockerfile that the builder has marked.
     pub(crate) line: Option<u32>,
     indexes: HashMap<String, usize>,
+    /// The inputs of every vertex that was named, whether it has begun or not.
+    inputs: HashMap<String, Vec<String>>,
     /// Whether the next line of text belongs to the error.
     in_error: bool,
 }
@@ -141,10 +145,15 @@ impl Progress {
     }
 
     fn begin(&mut self, update: &Update, lines: &mut Vec<String>) {
+        self.inputs.entry(update.digest.clone()).or_insert_with(|| update.inputs.clone());
         if update.started.is_some() && !update.name.starts_with("[auth]") && !self.indexes.contains_key(&update.digest)
         {
             self.indexes.insert(update.digest.clone(), self.vertexes.len());
-            self.vertexes.push(Vertex { name: update.name.clone(), ..Vertex::default() });
+            self.vertexes.push(Vertex {
+                name: update.name.clone(),
+                digest: update.digest.clone(),
+                ..Vertex::default()
+            });
             lines.push(format!("#{} {}", self.vertexes.len(), update.name));
         }
     }
@@ -196,14 +205,25 @@ impl Progress {
 
     pub(crate) fn steps(&self) -> Vec<Step> {
         let step = |vertex: &Vertex| Step { name: vertex.name.clone(), millis: vertex.millis(), cached: vertex.cached };
-        let mut steps: Vec<Step> = Vec::new();
-        for new in self.vertexes.iter().filter(|vertex| vertex.is_step()).map(step) {
-            // BuildKit may tell of a cached step once more, under the digest that it had in an earlier build.
-            if !(new.cached && steps.iter().any(|old| old.name == new.name)) {
-                steps.push(new);
+        let own = self.own();
+        self.vertexes.iter().filter(|vertex| vertex.is_step() && own.contains(&vertex.digest)).map(step).collect()
+    }
+
+    /// The vertexes of this build. BuildKit merges a step with an equal one of another build on the daemon, and then
+    /// reports both, but the other's without what it descends from.
+    fn own(&self) -> HashSet<&String> {
+        let mut own = HashSet::new();
+        loop {
+            let before = own.len();
+            for (digest, inputs) in &self.inputs {
+                if inputs.iter().all(|input| own.contains(input)) {
+                    own.insert(digest);
+                }
+            }
+            if own.len() == before {
+                return own;
             }
         }
-        steps
     }
 }
 
@@ -239,13 +259,24 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_cached_step_under_two_digests_counts_once() {
+    fn steps_of_another_build_are_not_counted_and_equal_ones_of_this_build_are() {
         let (at, mut progress) = ("2026-01-01T00:00:00Z", Progress::default());
-        for digest in ["a", "b"] {
-            let vertex = serde_json::json!({"digest": digest, "name": "[1/1] RUN x", "started": at, "completed": at, "cached": true});
+        let graph = [
+            ("other-copy", "[1/5] COPY a /", vec!["other-context"]),
+            ("other-run", "[2/5] RUN x", vec!["other-copy"]),
+            ("again", "[3/3] RUN x", vec!["run"]),
+            ("run", "[2/3] RUN x", vec!["copy"]),
+            ("copy", "[1/3] COPY a /", vec!["context"]),
+            ("context", "[internal] load build context", vec![]),
+        ];
+        for (digest, name, inputs) in graph {
+            let vertex = serde_json::json!({
+                "digest": digest, "name": name, "inputs": inputs, "started": at, "completed": at, "cached": true,
+            });
             progress.read(&serde_json::json!({"vertexes": [vertex]}).to_string());
         }
-        assert_eq!(progress.steps().len(), 1);
+        let names: Vec<_> = progress.steps().into_iter().map(|step| step.name).collect();
+        assert_eq!(names, ["[3/3] RUN x", "[2/3] RUN x", "[1/3] COPY a /"]);
     }
 
     #[test]

@@ -122,6 +122,7 @@ values:
     type: list
     items: string
     format: cidr
+    restricts: true
     default: []
     description: Addresses that may reach the gateway; empty means any
   gateway.service.externalTrafficPolicy:

@@ -40,6 +40,7 @@ values:
     type: list
     items: string
     format: label
+    restricts: true
     default: []
     description: Namespaces whose pods may call the routing API; empty means every namespace. The gateway, and namespaces and pods that may dial daemons, may anyway
   networkPolicy.apiNetworks:

@@ -48,6 +48,7 @@ values:
     type: list
     items: string
     format: cidr
+    restricts: true
     default: []
     description: Addresses that may reach the routing API; a LoadBalancer must have some
   server.podAnnotations:
@@ -116,6 +117,7 @@ values:
     type: list
     items: string
     format: pattern
+    restricts: true
     default: []
     description: Repositories that identities may build, such as github.com/acme/*; empty means all
   oidc.disable:
@@ -185,6 +187,7 @@ values:
     type: string
     format: name
     optional: true
+    restricts: true
     default: ""
     description: RuntimeClass that gives each daemon of untrusted builds a machine of its own; empty means none
   forks.sandbox.image:

@@ -109,6 +109,30 @@ fn a_file_may_have_plain_numbers_merge_keys_and_empty_groups() {
 }
 
 #[test]
+fn a_blank_key_lifts_no_restriction_and_drops_nothing_in_silence() {
+    for (name, empty) in [
+        ("oidc.repoAllowlist", "[]"),
+        ("networkPolicy.apiNamespaces", "[]"),
+        ("gateway.service.loadBalancerSourceRanges", "[]"),
+        ("server.service.loadBalancerSourceRanges", "[]"),
+        ("forks.sandbox.runtimeClass", "\"\""),
+    ] {
+        let said = resolve(&of_file(&format!("{name}:\n  # - a\n"))).unwrap_err();
+        assert_eq!(
+            said,
+            format!("v.yaml:1: value \"{name}\" is blank: give it a value, or {empty} for no restriction")
+        );
+        assert!(resolve(&of_file(&format!("{name}: {empty}\n"))).is_ok(), "{name}");
+    }
+    let mut both = of_file("server.replicas: 3");
+    both.files.push(("w.yaml".into(), "server.replicas:\ngateway.replicas:\n".into()));
+    assert_eq!(
+        warnings(&both),
+        ["w.yaml:1: value \"server.replicas\" is blank or null, so what it had before is dropped"]
+    );
+}
+
+#[test]
 fn every_label_and_annotation_is_checked_with_its_line() {
     let mut checked = 0;
     for name in PLATFORM.bundle().unwrap().values.keys() {

@@ -283,7 +283,16 @@ impl<'a> Layers<'a> {
             let at: Vec<String> = at.iter().chain([key]).cloned().collect();
             let line = reading.document.line(&at);
             match self.values.entries.get(&name) {
+                Some(entry) if raw.is_null() && entry.spec.restricts => {
+                    let empty = &entry.spec.default;
+                    let message = format!("value \"{name}\" is blank: give it a value, or {empty} for no restriction");
+                    self.faults.push(Fault::at(reading.place, line, message));
+                }
                 Some(_) if raw.is_null() && !reading.given.contains_key(&name) => {
+                    if self.values.overrides.contains_key(&name) {
+                        let message = format!("value \"{name}\" is blank or null, so what it had before is dropped");
+                        self.values.warnings.push(Fault::at(reading.place, line, message));
+                    }
                     self.reset(&name);
                     reading.given.insert(name, line);
                 }

@@ -69,6 +69,9 @@ pub struct ValueSpec {
     /// Whether it is never printed and never recorded.
     #[serde(default)]
     pub secret: bool,
+    /// Whether it restricts access, and does not when it is empty. A file cannot leave it blank.
+    #[serde(default)]
+    pub restricts: bool,
 }
 
 impl ValueSpec {

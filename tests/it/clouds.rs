@@ -62,6 +62,7 @@ fn a_service_for_outside_callers_is_let_in_unless_that_would_undo_a_limit() {
         (&[port], true, false),
         (&[port, "server.service.aliases=old"], true, false),
         (&[port, "networkPolicy.apiNetworks=192.0.2.0/24"], false, false),
+        (&[port, balanced[1]], false, false),
         (&[port, "networkPolicy.apiNamespaces=ci"], false, true),
         (&[port, "auth.open=true"], false, true),
     ] {

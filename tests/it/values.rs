@@ -48,7 +48,7 @@ fn set_takes_the_spellings_of_helm_and_keeps_its_own() {
         ("daemon.requests.cpu=0.5,autoGrow.factor=2", json!({"daemon.requests.cpu": "0.5", "autoGrow.factor": "2"})),
         // Helm refuses these, or reads them in another way.
         ("server.podAnnotations.a=team=ci,env=prod", annotation("team=ci,env=prod")),
-        (r"server.podAnnotations.a=\d+,", annotation(r"\d+,")),
+        (r"server.podAnnotations.a=\d+\,", annotation(r"\d+,")),
         (r#"server.podAnnotations.a={"b":"c,image=d"}"#, annotation(r#"{"b":"c,image=d"}"#)),
         (
             "gateway.domains=a.test, b.test,server.replicas=3",
@@ -81,6 +81,9 @@ fn set_says_what_it_cannot_read_or_reads_unlike_helm() {
     }
     for (set, want) in [
         ("server.podAnnotations.a=ci,server.replcas=3", "unknown value \"server.replcas\""),
+        ("server.podAnnotations.a=ci,clusterDomian=a.test", "unknown value \"clusterDomian\""),
+        ("oidc.repoAllowlist=github.com/a/b,identity.datapath=project", "did you mean \"identity.dataPath\""),
+        ("server.podAnnotations.a=internal,", "the comma at the end stays"),
         (r"server.podAnnotations.a=b\.c", "the backslash before a dot stays"),
     ] {
         let said = warnings(&request(&[set]));

@@ -101,11 +101,20 @@ impl Layers<'_> {
 
     /// A text takes anything, so no error would show that Helm reads it in another way.
     fn warn_if_unlike_helm(&mut self, value: &Value, text: &str, place: &Fault) {
-        let Some(read) = value.as_str() else { return };
-        let is_ours = |name: &&str| name.split_once('.').is_some_and(|(group, _)| self.members(group).next().is_some());
+        if !(value.is_string() || value.get(0).is_some_and(Value::is_string)) {
+            return;
+        }
+        let read = value.as_str().unwrap_or_default();
+        let is_ours = |name: &&str| match name.split_once('.') {
+            Some((group, _)) => self.members(group).next().is_some(),
+            None => self.bundle.values.keys().any(|known| strsim::normalized_damerau_levenshtein(name, known) > 0.8),
+        };
         let message = match names_within(text).map(|(_, name)| name).find(is_ours) {
-            Some(name) => format!("{}; it is taken as part of the text before it", self.unknown(name)),
+            Some(name) => format!("{}; it is taken as part of the value before it", self.unknown(name)),
             None if read.contains("\\.") => "the backslash before a dot stays in the text; a dot needs none".into(),
+            None if read.ends_with(',') && unterminated(text) != text => {
+                "the comma at the end stays in the text; write \\, if that is meant".into()
+            }
             None => return,
         };
         self.values.warnings.push(Fault { message, ..place.clone() });

@@ -48,13 +48,22 @@ fn export(dir: &Path, more: &[&str]) -> Output {
 }
 
 #[test]
-fn the_root_of_flux_goes_on_finding_the_authority_of_cert_manager() {
+fn the_root_of_flux_needs_cert_manager_only_where_it_may_have_applied_the_authority() {
     let dir = tempfile::tempdir().unwrap();
-    assert!(export(dir.path(), &[FORMS[2], &["--set", "certs.mode=cert-manager"]].concat()).status.success());
-    let kept = std::fs::read_to_string(dir.path().join("kept.yaml")).unwrap();
-    let objects = serde_yaml::Deserializer::from_str(&kept).map(|document| Value::deserialize(document).unwrap());
-    let certificates: Vec<_> = objects.filter(|object| object["kind"] == "Certificate").collect();
+    let kept = || {
+        assert!(export(dir.path(), &[FORMS[2], &["--set", "certs.mode=cert-manager"]].concat()).status.success());
+        let kept = std::fs::read_to_string(dir.path().join("kept.yaml")).unwrap();
+        let objects = serde_yaml::Deserializer::from_str(&kept).map(|document| Value::deserialize(document).unwrap());
+        objects.filter(|object| object["kind"] == "Certificate").collect::<Vec<_>>()
+    };
+    assert!(kept().is_empty() && kept().is_empty());
+    // The layout of the releases.
+    for name in ["kustomization.yaml", "kept.yaml"] {
+        std::fs::remove_file(dir.path().join(name)).unwrap();
+    }
+    let certificates = kept();
     assert_eq!(Vec::from_iter(certificates.iter().map(|it| &it["metadata"]["name"])), ["buildkit-operator-ca"]);
+    assert_eq!(kept(), certificates);
     for (name, value) in MARKS {
         assert_eq!(certificates[0]["metadata"]["annotations"][name], value);
     }

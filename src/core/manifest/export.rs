@@ -51,12 +51,17 @@ pub enum Format {
 
 /// The files of an export.
 pub fn files(rendered: &Rendered, format: &Format) -> Vec<File> {
+    files_over(rendered, format, |_| None)
+}
+
+/// The files of an export that replaces another. `earlier` reads a file of that one.
+pub fn files_over(rendered: &Rendered, format: &Format, earlier: impl Fn(&str) -> Option<String>) -> Vec<File> {
     let objects: Vec<Object> = rendered.objects.iter().map(keep::marked).collect();
     let groups = groups(&objects);
     let mut files = match format {
         Format::Plain => plain::files(&groups),
         Format::Kustomize => kustomize::files(&groups),
-        Format::Flux(options) => flux::files(&groups, options, &rendered.policies),
+        Format::Flux(options) => flux::files(&groups, options, &rendered.policies, earlier),
         Format::Argo(options) => argocd::files(&groups, options, &rendered.operator_namespace),
     };
     files.push((NOTE.to_owned(), note::note(rendered, &groups, format)));

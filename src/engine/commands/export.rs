@@ -108,10 +108,11 @@ pub fn run(args: ExportArgs, global: &Global) -> Result<(), Failure> {
         );
     }
     let rendered = rendered(&args.bundle, global)?;
-    let files = export::files(&rendered, &args.format());
+    let earlier = |name: &str| earlier_text(&args.dir.join(name));
+    let files = export::files_over(&rendered, &args.format(), earlier);
     let mut stale = Vec::new();
     earlier_files(&args.dir, &args.dir, &mut stale)?;
-    if let Some(advice) = export::changeover(&args.format(), |name| earlier_text(&args.dir.join(name))) {
+    if let Some(advice) = export::changeover(&args.format(), earlier) {
         report::message(global, &format!("warning: this replaces an export of another layout. {advice}"));
     }
     write(&args.dir, &files, &stale)?;

@@ -101,7 +101,12 @@ struct Health<'a> {
     namespace: Option<&'a str>,
 }
 
-pub(super) fn files(groups: &[Group<'_>], options: &Flux, policies: &Policies) -> Vec<File> {
+pub(super) fn files(
+    groups: &[Group<'_>],
+    options: &Flux,
+    policies: &Policies,
+    earlier: impl Fn(&str) -> Option<String>,
+) -> Vec<File> {
     let mut files = kustomize::folders(groups);
     let (mut before, mut names) = (None, Vec::new());
     for (level, components) in levels(groups) {
@@ -115,19 +120,24 @@ pub(super) fn files(groups: &[Group<'_>], options: &Flux, policies: &Policies) -
     files.push((format!("{FOLDER}/{}", kustomize::FILE), kustomize::kustomization(names)));
     // Without this file, a Kustomization above the export finds every level and applies all at once.
     files.push((kustomize::FILE.to_owned(), kustomize::kustomization(vec![FOLDER.to_owned(), KEPT.to_owned()])));
-    files.push((KEPT.to_owned(), kept(groups)));
+    let has_certificate = earlier(KEPT).is_some_and(|text| text.contains("\nkind: \"Certificate\"\n"));
+    files.push((KEPT.to_owned(), kept(groups, has_certificate || is_open_to_scans(earlier))));
     files
 }
 
 /// A Kustomization that has once applied the levels itself prunes what it no longer finds, perhaps
 /// before the level has marked it. So it goes on finding what holds data, but leaves it to the level.
-fn kept(groups: &[Group<'_>]) -> String {
+///
+/// A Certificate is listed only where the levels may have been applied so: on a new cluster its kind is unknown,
+/// which stops the Kustomization that would install cert-manager.
+fn kept(groups: &[Group<'_>], with_certificate: bool) -> String {
     let copy = |object: &&Object| {
         let mut body = Value::clone(&object.body);
         body["metadata"]["annotations"]["kustomize.toolkit.fluxcd.io/ssa"] = "IfNotPresent".into();
         body
     };
     let objects = groups.iter().flat_map(|group| &group.objects);
+    let objects = objects.filter(|object| with_certificate || object.id.kind != "Certificate");
     documents(&objects.filter(|object| keep::holds_data(object)).map(copy).collect::<Vec<_>>())
 }
 

@@ -202,6 +202,11 @@ impl ConnectError {
                     "is \"{plugin}\" installed, on the PATH, and logged in? Or choose other credentials with --context"
                 )
             }
+            Self::Credentials { why, .. } if why.contains("UnsupportedCertVersion") => {
+                "the client certificate is of X.509 version 1: issue it again with an extension, such as \
+                 extendedKeyUsage=clientAuth, or use a token"
+                    .into()
+            }
             Self::Credentials { .. } | Self::Unauthorized { .. } => {
                 "log in again, or choose other credentials with --context".into()
             }

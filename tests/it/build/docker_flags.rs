@@ -77,3 +77,15 @@ async fn bake_shows_its_definition_without_a_farm() {
     }
     assert!(farm.memory.seen().calls.is_empty());
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_default_platform_of_docker_counts_where_nothing_else_names_one() {
+    let farm = Farm::start().await;
+    for (args, arch) in [(&[][..], "arm64"), (&["--platform=linux/amd64"], "amd64"), (&["--arch=amd64"], "amd64")] {
+        let mut build = farm.verb("build", &[&["--dry-run"], args].concat());
+        build.env_remove("BUILDKIT_OPERATOR_ARCH").env("DOCKER_DEFAULT_PLATFORM", "linux/arm64");
+        let output = ends(build).await;
+        let printed = String::from_utf8_lossy(&output.stdout).into_owned() + &stderr(&output);
+        assert!(printed.contains(&format!("\"arch\":\"{arch}\"")), "{args:?}: {printed}");
+    }
+}

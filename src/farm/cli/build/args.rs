@@ -96,6 +96,9 @@ pub(super) struct ImageArgs {
     /// Stage of the Dockerfile to build, on the daemon of the whole project: it is no part of the project's key
     #[arg(long, value_name = "NAME")]
     pub(super) stage: Option<String>,
+    /// Platforms, if nothing else names one or an architecture
+    #[arg(long, env = "DOCKER_DEFAULT_PLATFORM", value_name = "PLATFORM", hide = true)]
+    pub(super) default_platform: Option<String>,
     /// What it shall not know by its Dockerfile.
     #[command(flatten)]
     pub(super) secrets: SecretArgs,

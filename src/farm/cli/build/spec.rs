@@ -39,7 +39,11 @@ pub(super) fn spec(
     }
     // `--stage` picks the Dockerfile stage without changing the project.
     let target = value(image.stage.as_ref()).or(value(args.route.target.as_ref())).unwrap_or_default();
-    let (platforms, extra) = platforms::gather(&args.route.platforms, &args.extra);
+    let (mut platforms, extra) = platforms::gather(&args.route.platforms, &args.extra);
+    // buildx would obey the variable, on a daemon that was chosen without it.
+    if platforms.is_empty() && args.route.arches.iter().all(|arch| arch.trim().is_empty()) {
+        (platforms, _) = platforms::gather(image.default_platform.as_slice(), &[]);
+    }
     // A quiet buildx prints the image's ID, which must not end up in an archive on standard output.
     let piped = image.outputs.iter().any(|output| output == "-" || output.split(',').any(|field| field == "dest=-"));
     let hushed = quiet && !piped && !gives(&extra, "o", "output") && !gives(&extra, "\0", "progress");

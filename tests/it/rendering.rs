@@ -513,6 +513,17 @@ fn a_load_balancer_for_the_api_needs_source_ranges_and_a_token() {
 }
 
 #[test]
+fn families_that_no_service_can_have_are_refused() {
+    let of = |families: &str, policy: &str| {
+        embedded("default", &[&format!("network.ipFamilies={families}"), &format!("network.ipFamilyPolicy={policy}")])
+    };
+    assert!(of("IPv6,IPv4", "PreferDualStack").is_ok() && of("IPv6", "SingleStack").is_ok());
+    for (families, policy) in [("IPv4,IPv6", "SingleStack"), ("IPv4,IPv4", "PreferDualStack")] {
+        assert!(of(families, policy).unwrap_err().to_string().contains("name each family once"), "{families}");
+    }
+}
+
+#[test]
 fn an_open_api_is_not_where_the_gateway_relays_to() {
     for (open, listens) in [("true", false), ("false", true)] {
         let set = [format!("auth.open={open}"), "gateway.domains=builds.example.org".to_owned()];

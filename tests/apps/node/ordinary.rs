@@ -36,7 +36,10 @@ macro_rules! stories {
 /// The stories of an app are its releases, which saves daemons. Those that last longest come first.
 fn apps() -> Vec<(&'static str, Vec<Story>)> {
     vec![
-        ("deaf", stories!(broken: wrong_port, only_loopback, health_check_404, failing_healthcheck)),
+        (
+            "deaf",
+            stories!(broken: wrong_port, only_loopback, health_check_404, healthy_only_on_loopback, failing_healthcheck),
+        ),
         (
             "frail",
             stories!(broken: failing_build_step, crash, exit_0, command_not_found, out_of_memory,

@@ -46,7 +46,6 @@ fn health_check(check: &Value) -> Option<HealthCheck> {
     let text = |seconds: u64| Some(format!("{seconds}s"));
     Some(HealthCheck {
         command: command::literal(&command),
-        // An instance that is not ready gets no request until its next check.
         interval: text(interval.min(30)),
         timeout: text(seconds("Timeout", 30)),
         grace_period: text((seconds("StartPeriod", 0) + retries * interval).max(30)),

@@ -107,6 +107,11 @@ fn probe(container: &mut Container, process: &Process, start: i32) -> bool {
     container.startup_probe = every(1, grace);
     container.readiness_probe = every(interval, 3);
     container.liveness_probe = every(interval, 6);
+    if health.tcp && probe.exec.is_some() {
+        let port = TCPSocketAction { port: IntOrString::String(PORT.into()), host: None };
+        container.readiness_probe =
+            every(interval.min(2), 3).map(|probe| Probe { exec: None, tcp_socket: Some(port), ..probe });
+    }
     true
 }
 

@@ -21,13 +21,15 @@ pub(super) fn port(config: &ImageConfig, taken: &[i32]) -> Option<i32> {
         .or(free.first().copied())
 }
 
-/// The image's check with the App's times, unless the App names a check of its own.
+/// The image's check with the App's times, unless the App names a check of its own. It runs inside the container,
+/// and passes for a server that no request reaches, so the port is dialled too.
 pub(super) fn health_check(config: &ImageConfig, given: Option<HealthCheck>) -> Option<HealthCheck> {
     let times = given.clone().unwrap_or_default();
     let has_own = times.path.is_some() || times.tcp || times.disabled || !times.command.is_empty();
     let Some(check) = config.health_check.clone().filter(|_| !has_own) else { return given };
     Some(HealthCheck {
         command: check.command,
+        tcp: true,
         interval: times.interval.or(check.interval),
         timeout: times.timeout.or(check.timeout),
         grace_period: times.grace_period.or(check.grace_period),

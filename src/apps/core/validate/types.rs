@@ -233,6 +233,7 @@ mod tests {
             json!([web["port"], web["command"], web["healthCheck"]["command"], web["resources"]["requests"]["cpu"]])
         };
         assert_eq!(web(NEW, json!({})), json!([3000, ["/entry", "serve", "-p", "$(PORT)"], ["/ok"], "100m"]));
+        assert!(resolved(NEW, json!({}), &image).unwrap()[WEB].health_check.as_ref().unwrap().tcp);
         assert_eq!(web(EARLIER, json!({})), json!([8080, ["/bin/sh", "-c", "exec serve -p $PORT"], null, "1"]));
         let own = json!({"port": 80, "command": ["httpd", "$PORT"], "healthCheck": {"path": "/"}, "size": "small"});
         assert_eq!(web(NEW, own), json!([80, ["httpd", "$(PORT)"], null, "250m"]));

@@ -109,6 +109,13 @@ pub(super) async fn health_check_404(project: &Project<'_>) -> Result<()> {
     release_fails(project, "health_check_404", &files, "GET /up answered 404").await
 }
 
+pub(super) async fn healthy_only_on_loopback(project: &Project<'_>) -> Result<()> {
+    let dockerfile = format!("{DOCKERFILE}HEALTHCHECK CMD cat /app/server.py\n");
+    let server = SERVER.replace("0.0.0.0", "127.0.0.1");
+    let files = [("Dockerfile", &*dockerfile), ("server.py", &server), ("shpyrd.yaml", SHORT_DEADLINE)];
+    release_fails(project, "healthy_only_on_loopback", &files, "nothing listens on port 8080").await
+}
+
 pub(super) async fn failing_healthcheck(project: &Project<'_>) -> Result<()> {
     let dockerfile = format!("{DOCKERFILE}HEALTHCHECK --interval=5s CMD cat /app/ready || exit 1\n");
     // Its start period and retries are its limit, so it needs no short deadline.

@@ -15,7 +15,11 @@ pub(super) struct Check<'a> {
 
 /// What it saw, and a hint. `said` is the message of the last Event `Unhealthy`.
 pub(super) fn explain(check: &Check<'_>, said: Option<&str>, quote: &dyn Fn(&str) -> String) -> (String, String) {
-    let probe = check.container.and_then(|one| one.startup_probe.as_ref().or(one.readiness_probe.as_ref()));
+    let is_readiness = said.is_some_and(|said| said.starts_with("Readiness"));
+    let probe = check.container.and_then(|one| {
+        let (startup, readiness) = (one.startup_probe.as_ref(), one.readiness_probe.as_ref());
+        if is_readiness { readiness.or(startup) } else { startup.or(readiness) }
+    });
     let port = check.container.and_then(|one| one.ports.as_ref()?.first()).map_or(0, |port| port.container_port);
     let timeout = probe.and_then(|probe| probe.timeout_seconds).unwrap_or(1);
     let key = |key: &str| format!("processes.{}.{key}", check.name);

@@ -78,6 +78,10 @@ pub(crate) fn without_shell(line: &str, has_port: bool) -> Option<Vec<String>> {
     quote.is_none().then_some(words)
 }
 
+fn name(program: &str) -> &str {
+    program.rsplit('/').next().unwrap_or(program)
+}
+
 fn without_exec(line: &str) -> &str {
     line.trim().strip_prefix("exec ").map_or(line.trim(), str::trim_start)
 }
@@ -125,7 +129,13 @@ pub(crate) fn entered(config: &ImageConfig, command: Vec<String>) -> Vec<String>
         if config.buildpacks { vec![LAUNCHER.into(), "--".into()] } else { literal(&config.entrypoint) };
     let is_shell_form = entrypoint.len() == 3 && entrypoint[1] == "-c" && entrypoint[0].ends_with("sh");
     let repeated = line(&command).map(|line| without_exec(line).split(' ').map(str::to_owned).collect::<Vec<_>>());
-    if is_shell_form || repeated.as_ref().unwrap_or(&command).starts_with(&entrypoint) {
+    let words = repeated.as_ref().unwrap_or(&command);
+    if is_shell_form || words.starts_with(&entrypoint) {
+        return command;
+    }
+    // `ENTRYPOINT ["python", "main.py"]` without a `CMD` is the program, and would take `python worker.py` as arguments.
+    let program = |words: &[String]| words.first().map(|word| name(word).to_owned());
+    if config.cmd.is_empty() && !entrypoint[0].ends_with("sh") && program(words) == program(&entrypoint) {
         return command;
     }
     // A shell such as `bash -l -c` takes one script, and then its arguments.
@@ -177,6 +187,9 @@ mod tests {
             ("/entry|$x", "a", "/entry|$$x|a"),
             ("python", "python|app.py", "python|app.py"),
             ("python", "/bin/sh|-c|exec python $A", "/bin/sh|-c|exec python $A"),
+            ("/usr/bin/python|main.py", "python|worker.py", "python|worker.py"),
+            ("python|manage.py", "rqworker", "python|manage.py|rqworker"),
+            ("sh|/entry.sh", "sh|work.sh", "sh|/entry.sh|sh|work.sh"),
             ("/bin/sh|-c|serve", "a", "a"),
             ("bash|-l|-c", "a|b", "bash|-l|-c|exec \"$@\"|sh|a|b"),
         ] {

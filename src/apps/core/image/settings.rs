@@ -17,7 +17,8 @@ pub(super) fn read(config: &Value) -> ImageConfig {
     ImageConfig {
         port: variable(config, "PORT").and_then(port),
         exposed,
-        entrypoint: words(&config["Entrypoint"]),
+        // `ENTRYPOINT [""]` clears that of the base image.
+        entrypoint: Some(words(&config["Entrypoint"])).filter(|words| *words != [""]).unwrap_or_default(),
         cmd: words(&config["Cmd"]),
         health_check: health_check(&config["Healthcheck"]),
         ..ImageConfig::default()
@@ -64,6 +65,11 @@ mod tests {
         let found =
             read(&json!({"ExposedPorts": {"53/udp": {}, "3000/tcp": {}, "80": {}, "0/tcp": {}}, "Env": ["PORTS=1"]}));
         assert_eq!((found.exposed, found.port), (vec![80, 3000], None));
+    }
+
+    #[test]
+    fn an_entrypoint_of_one_empty_word_is_none() {
+        assert!(read(&json!({"Entrypoint": [""]})).entrypoint.is_empty());
     }
 
     #[test]

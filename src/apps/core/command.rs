@@ -10,8 +10,17 @@ pub(crate) const LAUNCHER: &str = "/cnb/lifecycle/launcher";
 
 /// Runs the line in `$1`. A shell hands no signal on, so this one sends SIGTERM to its whole group. The inner shell
 /// puts its own end off until its commands have ended, since the container's end would kill them.
-const SUPERVISOR: &str = "trap 'trap \"\" TERM; kill -TERM 0; wait $!; exit $?' TERM; \
-                          (trap 'wait; exit 143' TERM; eval \"set --; $1\") & wait $!";
+fn supervisor(line: &str) -> String {
+    let end = if has_script_runner(line) { AFTER_ALL } else { "exit $?" };
+    format!(
+        "trap 'trap \"\" TERM; kill -TERM 0; wait $!; {end}' TERM; (trap 'wait; exit 143' TERM; eval \"set --; $1\") & wait $!"
+    )
+}
+
+/// They start a script in a shell that hands no signal on, and end without waiting for the script's program.
+const SCRIPT_RUNNERS: [&str; 4] = ["npm", "npx", "pnpm", "yarn"];
+/// Ends when the container has no other process.
+const AFTER_ALL: &str = "code=$?; while kill -0 -1 2>/dev/null; do sleep 1; done; exit $code";
 
 /// What only a shell can run.
 const BUILT_IN: &str = "! . : { [ [[ alias case cd command echo eval exec exit export false for if printf pwd read set \
@@ -45,18 +54,45 @@ pub(crate) fn own_line(config: &ImageConfig) -> Option<String> {
     line(&config.entrypoint).or(line(&config.cmd)).map(escaped)
 }
 
+/// The image's own command as a list, if its program would miss SIGTERM: `["bash", "-c", LINE]` or `["npm", "start"]`.
+pub(crate) fn own_list(config: &ImageConfig) -> Option<Vec<String>> {
+    let (before, own) =
+        if config.cmd.is_empty() { (&[][..], &config.entrypoint) } else { (&config.entrypoint[..], &config.cmd) };
+    let started = match own.as_slice() {
+        // Any other may look at its arguments, or have to be the first process.
+        _ if !before.is_empty() && before != ["docker-entrypoint.sh"] => return None,
+        [shell, flag, line] if ["sh", "ash", "bash", "dash"].contains(&name(shell)) && flag == "-c" => {
+            in_own_shell(shell, &escaped(line))
+        }
+        [program, ..] if SCRIPT_RUNNERS.contains(&program.as_str()) => {
+            let line = escaped(&bko_core::shell::command_line(&[before, own].concat()));
+            return Some(in_shell(&line));
+        }
+        _ => return None,
+    };
+    Some([literal(before), started].concat())
+}
+
 /// A shell that becomes the line's one command, or that supervises its several.
 pub(crate) fn in_shell(line: &str) -> Vec<String> {
-    let (rest, shell) = (without_exec(line), |script: String| vec![SHELL.into(), "-c".into(), script]);
-    if is_program(rest) && !rest.contains([';', '&', '|', '(', ')', '`', '\n']) {
+    in_own_shell(SHELL, line)
+}
+
+fn in_own_shell(shell: &str, line: &str) -> Vec<String> {
+    let (rest, shell) = (without_exec(line), |script: String| vec![shell.into(), "-c".into(), script]);
+    if is_program(rest) && !rest.contains([';', '&', '|', '(', ')', '`', '\n']) && !has_script_runner(rest) {
         return shell(format!("exec {rest}"));
     }
-    [shell(SUPERVISOR.into()), vec!["sh".into(), line.into()]].concat()
+    [shell(supervisor(line)), vec!["sh".into(), line.into()]].concat()
+}
+
+fn has_script_runner(line: &str) -> bool {
+    line.split_whitespace().any(|word| SCRIPT_RUNNERS.contains(&word))
 }
 
 /// The words of a line that needs no shell, so that it runs in an image without one.
 pub(crate) fn without_shell(line: &str, has_port: bool) -> Option<Vec<String>> {
-    let mut rest = Some(without_exec(line)).filter(|rest| is_program(rest))?;
+    let mut rest = Some(without_exec(line)).filter(|rest| is_program(rest) && !has_script_runner(rest))?;
     let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
     while let Some(next) = rest.chars().next() {
         let mut length = next.len_utf8();
@@ -200,7 +236,9 @@ mod tests {
 
     #[test]
     fn sigterm_reaches_the_commands_of_a_compound_line_and_they_end_first() {
-        assert!(!SUPERVISOR.contains("$$") && !SUPERVISOR.contains("$("), "the kubelet would change it");
+        for script in ["a", "npm start"].map(supervisor) {
+            assert!(!script.contains("$$") && !script.contains("$("), "the kubelet would change {script}");
+        }
         let start = |line: &str| {
             let command = in_shell(line);
             Command::new(&command[0]).args(&command[1..]).process_group(0).stdout(Stdio::piped()).spawn().unwrap()

@@ -46,7 +46,7 @@ fn apps() -> Vec<(&'static str, Vec<Story>)> {
                 failing_release_command, death_after_four_seconds),
         ),
         ("python", stories!(unchanged: python_without_user, python_with_named_user, slow_start, submodule, monorepo)),
-        ("node", stories!(unchanged: node_without_user, node_with_named_user, entrypoint_and_procfile)),
+        ("node", stories!(unchanged: node_without_user, node_with_named_user, entrypoint_and_procfile, npm_start)),
         ("shop", stories!(changes: added_worker, hanging_build_replaced, hanging_build_cancelled, destroyed_with_data)),
         ("nginx", stories!(unchanged: nginx_on_port_80)),
     ]

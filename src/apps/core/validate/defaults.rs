@@ -58,6 +58,9 @@ pub(super) fn started(
     has_port: bool,
     follows_image: bool,
 ) -> Option<Vec<String>> {
+    if given.is_empty() && follows_image && command::own_line(config).is_none() {
+        return command::own_list(config);
+    }
     let line = if given.is_empty() { command::own_line(config)? } else { command::line(given)?.to_owned() };
     // The image's own line has a shell, which also starts a script that lacks `#!`.
     let words = command::without_shell(&line, has_port).filter(|_| follows_image && !given.is_empty());

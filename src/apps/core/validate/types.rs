@@ -249,5 +249,13 @@ mod tests {
         );
         assert_eq!(command(json!({"Cmd": ["ignored"], "Entrypoint": line})), ["/bin/sh", "-c", "exec node server.js"]);
         assert!(command(json!({"Cmd": ["node", "server.js"]})).is_empty());
+        assert_eq!(command(json!({"Entrypoint": ["bash", "-c", "java $OPTS"]})), ["bash", "-c", "exec java $OPTS"]);
+        let stock = json!(["docker-entrypoint.sh"]);
+        let both = command(json!({"Entrypoint": stock, "Cmd": ["sh", "-c", "migrate && serve"]}));
+        assert_eq!([&both[0], &both[1], &both[5]], ["docker-entrypoint.sh", "sh", "migrate && serve"]);
+        let npm = command(json!({"Entrypoint": stock, "Cmd": ["npm", "run", "a b"]}));
+        assert_eq!([&npm[0], &npm[4]], ["/bin/sh", "docker-entrypoint.sh npm run 'a b'"]);
+        assert!(command(json!({"Entrypoint": ["/init"], "Cmd": ["npm", "start"]})).is_empty());
+        assert!(command(json!({"Entrypoint": ["sh", "-c", "serve $0"], "Cmd": ["a"]})).is_empty());
     }
 }

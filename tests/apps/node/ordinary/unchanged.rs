@@ -56,14 +56,27 @@ pub(super) async fn entrypoint_and_procfile(project: &Project<'_>) -> Result<()>
     commit_node(project, "WORKDIR /app\nCOPY . .\nENTRYPOINT [\"/app/entry.sh\"]", &files).await?;
     project.deploy_and_see(&["prepared for the Procfile"]).await?;
     mentions(&project.start("run", "-- env")?.ends(0).await?, &["PREPARED=prepared"])?;
+    restarts_with(project, "got SIGTERM, draining").await
+}
 
+pub(super) async fn npm_start(project: &Project<'_>) -> Result<()> {
+    let dockerfile = "FROM node:slim\nWORKDIR /app\nCOPY . .\nCOPY --chmod=755 npm /usr/local/bin/\nEXPOSE 3000\nCMD [\"npm\", \"start\"]\n";
+    // Like npm, it ends on SIGTERM at once, and its program does not hear of that.
+    let npm = "#!/bin/sh\nnode server.js\nexit\n";
+    let server = NODE.replace("process.exit(0)", "setTimeout(() => console.log('drained'), 1500)");
+    project.commit(&[("Dockerfile", dockerfile), ("npm", npm), ("server.js", &server), ("data/visits", "")]).await?;
+    project.deploy_and_see(&["node root=false", "undefined"]).await?;
+    restarts_with(project, "drained").await
+}
+
+async fn restarts_with(project: &Project<'_>, last_words: &str) -> Result<()> {
     // The log of this one instance: those of earlier releases may still be ending.
     let pod = project.world.pods(project.name, "web").await?.pop().context("there is no instance")?;
     let follow = format!("kubectl -n app-{} logs --follow {}", project.name, text(&pod["metadata"]["name"]));
     let mut log = Running::start(project.world, project.name, &follow)?;
     log.prints("listening").await?;
     project.app(0, "restart").await?;
-    log.prints("got SIGTERM, draining").await
+    log.prints(last_words).await
 }
 
 async fn commit_python(project: &Project<'_>, steps: &str) -> Result<()> {

@@ -39,6 +39,13 @@ pub(crate) async fn prepare(
     platform(farm)?;
     // Buildpacks look for it at the top.
     tree.lift("Procfile")?;
+    // BuildKit applies the app's ignore file to generated Dockerfiles too, and would take the process types with it.
+    if let Some(rules) = tree.bytes(".dockerignore")? {
+        let rules = format!("{}\n!Procfile\n", String::from_utf8_lossy(&rules));
+        for folder in ["first", "second"] {
+            farm.write(&format!("{folder}/Dockerfile.dockerignore"), &rules)?;
+        }
+    }
     let (stage, out) = (build_stage(builder, &farm.order.settings.secrets), farm.path("facts"));
     let file = farm.write("first/Dockerfile", &format!("{stage}FROM scratch\nCOPY --from=build /tmp/facts/ /\n"))?;
     let words = |farm: &Farm<'_>, file: &Path, own: Vec<OsString>, contexts: &[&str]| {

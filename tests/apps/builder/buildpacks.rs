@@ -36,12 +36,18 @@ async fn buildpacks_make_an_image_of_their_launch_layers_and_keep_their_cache() 
     let env = json!([{"name": "GREETING", "value": "hello"}]);
     let settings = json!({"builder": builder(&world).await, "secrets": ["TOKEN"], "env": env});
 
-    let mut source = world.archive(&[("app.toy", "one"), ("Procfile", "not for the toy")]);
+    let mut source = world.archive(&[
+        ("app.toy", "one"),
+        ("Procfile", "not for the toy"),
+        (".dockerignore", "Procfile\nnotes"),
+        ("notes", ""),
+    ]);
     source["blob"]["ref"] = "0a1b".into();
     let cold = world.build(source, settings.clone()).await.succeeded();
     assert_eq!(cold.report.strategy, Some(Strategy::Buildpacks));
     assert_eq!(cold.log.matches("toy: user 1001, token of 12 bytes").count(), 1, "{}", cold.log);
-    let look = "web; /cnb/process/worker; id -u; stat -c %u . compiled; ls /layers/test_toy; [ ! -e /platform ]";
+    let look = "web; /cnb/process/worker; id -u; stat -c %u . compiled; ls /layers/test_toy; \
+                [ ! -e /platform ] && [ ! -e notes ] && [ -e Procfile ]";
     assert_eq!(world.run_in(&cold, look).await, "hello web ONE\nhello worker ONE\n1002\n1001\n1001\nruntime\n");
     assert!(cold.log.contains("toy: commit 0a1b for linux on toyos 1.5\n"), "{}", cold.log);
     assert!(cold.log.contains("warning: line 1 of the Procfile"), "{}", cold.log);

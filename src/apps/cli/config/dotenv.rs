@@ -26,6 +26,13 @@ pub(super) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), 
         // Files that were joined have a byte order mark each.
         let mut entry = line.trim_start_matches(bko_core::text::MARK).to_owned();
         let mut parsed = assignment(&entry);
+        if let Some(whole) = in_backticks(&entry, &mut lines) {
+            warnings.push(fault("the value is in backticks; all between them is taken as it is, and nothing is run"));
+            parsed = Ok(Some(whole));
+        } else if matches!(&parsed, Ok(Some((_, value))) if value.contains("; export ")) && !entry.contains(['"', '\''])
+        {
+            warnings.push(fault("the value has \"; export\" in it; a line holds only one assignment"));
+        }
         while let Err(Some(ParseErrorKind::UnterminatedQuote(quote))) = parsed {
             let (more, _) = lines.next().ok_or_else(|| fault(&format!("the quote {quote} is never closed")))?;
             entry.extend(["\n", more]);
@@ -48,7 +55,7 @@ pub(super) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), 
             }
             Err(_) => return Err(fault(NO_NAME)),
         }
-        let is_literal = written(&entry).trim_start().starts_with('\'');
+        let is_literal = written(&entry).trim_start().starts_with(['\'', '`']);
         if !is_literal && entry.contains("\\$") {
             let both = format!("{name} has a \\$, so no ${{NAME}} in it is replaced; write the value out");
             warnings.extend(entry.replace("\\\\", "").replace("\\$", "").contains("${").then(|| fault(&both)));
@@ -99,7 +106,15 @@ fn assignment(entry: &str) -> Parsed {
     let Some((name, value)) = entry.split_once('=') else { return load(entry) };
     let literal = value.replace('\\', r"\\");
     match value.trim_start().chars().next() {
-        Some('"') => load(entry),
+        // It would also make control characters of `\a`, `\b`, `\f` and `\v`.
+        Some('"') => {
+            let kept = |part: &str| {
+                ['a', 'b', 'f', 'v'].iter().fold(part.to_owned(), |part, letter| {
+                    part.replace(&format!("\\{letter}"), &format!("\\\\{letter}"))
+                })
+            };
+            load(&format!("{name}={}", Vec::from_iter(value.split(r"\\").map(kept)).join(r"\\")))
+        }
         // A shell ends the quotes for an apostrophe, and begins them again. Others write a backslash before it.
         Some('\'') => match load(&format!("{name}={}", literal.replace(r"'\\''", r"\'").replace(r#"'"'"'"#, r"\'"))) {
             Err(Some(ParseErrorKind::TrailingCharacters)) => load(entry),
@@ -112,6 +127,24 @@ fn assignment(entry: &str) -> Parsed {
             load(&format!("{name}={}{value}", if value.starts_with('#') { "\\" } else { "" }))
         }
     }
+}
+
+/// Reads a value in backticks, which are quotes to the dotenv of Node. It may take further `lines`.
+fn in_backticks<'a>(
+    entry: &str,
+    lines: &mut (impl Iterator<Item = (&'a str, usize)> + Clone),
+) -> Option<(String, String)> {
+    let (name, value) = entry.split_once('=')?;
+    let (name, mut text) = (load(&format!("{name}=")).ok()??.0, value.trim_start().strip_prefix('`')?.to_owned());
+    let (mut ahead, mut is_closed) = (lines.clone(), text.contains('`'));
+    while !is_closed && text.len() <= LONGEST {
+        let (more, _) = ahead.next()?;
+        text.extend(["\n", more]);
+        is_closed = more.contains('`');
+    }
+    let (value, _) = text.split_once('`').filter(|(_, rest)| rest.trim().is_empty() || rest.trim().starts_with('#'))?;
+    *lines = ahead;
+    Some((name, value.into()))
 }
 
 /// Reads a line such as `A="{"k": 1}"`.
@@ -167,6 +200,8 @@ mod tests {
             ),
             (r#"A="one\ntwo""#, "one\ntwo"),
             (r"A='one\ntwo'", r"one\ntwo"),
+            (r#"A="p\ass\\bin\v""#, r"p\ass\bin\v"),
+            ("A=`x", "`x"),
             (r#"A="{\"k\": \"v\"}""#, r#"{"k": "v"}"#),
             (r#"A={"k": "a\"b # c"}"#, r#"{"k": "a\"b # c"}"#),
             (r#"A=["a\\"] # c"#, r#"["a\\"]"#),
@@ -195,6 +230,14 @@ mod tests {
         for (warning, want) in warnings.iter().zip(want) {
             assert!(warning.to_string().starts_with(want), "{warning}");
         }
+    }
+
+    #[test]
+    fn backticks_are_quotes_and_a_second_export_is_told() {
+        let (variables, warnings) = parse("f", "A=`it's ${B}` # c\nB=`one\nX=two`\nexport C=1; export D=2").unwrap();
+        assert_eq!(json!(variables), json!({"A": "it's ${B}", "B": "one\nX=two", "C": "1; export D=2"}));
+        let lines: Vec<_> = warnings.iter().map(|warning| warning.to_string()[..4].to_owned()).collect();
+        assert_eq!(lines, ["f:1:", "f:2:", "f:4:"]);
     }
 
     #[test]

@@ -60,7 +60,15 @@ async fn story(user: &User) -> Result<()> {
         .await?;
     }
 
-    Box::pin(under_load(&pages, user.sh("current cluster rollback --timeout 5m"))).await?;
+    let mut rollback = "current cluster rollback --timeout 5m".to_owned();
+    if has_families {
+        // The new release of the app says as whom it runs, which the earlier schema cannot hold.
+        let refusal = user.sh(&format!("! {rollback}")).await?;
+        ensure!(refusal.contains("Release app-hello/hello-v2: .spec.runAs is no longer a field"), "{refusal}");
+        ensure!(user.sh(IMAGES).await? == images, "the refused rollback has changed the servers");
+        rollback.push_str(" --confirm-prune");
+    }
+    Box::pin(under_load(&pages, user.sh(&rollback))).await?;
     ensure!(user.sh(IMAGES).await? == first, "the servers were not rolled back");
     user.builds_from_the_cache("earlier").await?;
     if let [package, app] = &pages[..] {

@@ -8,6 +8,8 @@ TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
 EXECUTABLE := $(TARGET_DIR)/release/bko-install
 SBOM := $(TARGET_DIR)/bko-install.cdx.json
 MAKEFLAGS += --no-print-directory
+# A hook of Git sets these, and the git commands of tests would then change this repository.
+unexport GIT_DIR GIT_WORK_TREE GIT_INDEX_FILE
 # Clusters need root; cargo and the compiler do not. sudo drops the search path, and cargo splits at spaces.
 ifneq ($(shell id -u),0)
 export CARGO_TARGET_$(shell echo $(HOST) | tr a-z- A-Z_)_RUNNER := sudo -n -E env PATH=$(subst $() ,_,$(PATH))

@@ -8,19 +8,10 @@ pub(crate) const SHELL: &str = "/bin/sh";
 /// Gives a command the environment that buildpacks have prepared.
 pub(crate) const LAUNCHER: &str = "/cnb/lifecycle/launcher";
 
-/// Runs the line in `$1`. A shell hands no signal on, so this one sends SIGTERM to its whole group. The inner shell
-/// puts its own end off until its commands have ended, since the container's end would kill them.
-fn supervisor(line: &str) -> String {
-    let end = if has_script_runner(line) { AFTER_ALL } else { "exit $?" };
-    format!(
-        "trap 'trap \"\" TERM; kill -TERM 0; wait $!; {end}' TERM; (trap 'wait; exit 143' TERM; eval \"set --; $1\") & wait $!"
-    )
-}
-
-/// They start a script in a shell that hands no signal on, and end without waiting for the script's program.
+/// They start a script in a shell that may hand no signal on, and then end without waiting for the script's program.
 const SCRIPT_RUNNERS: [&str; 4] = ["npm", "npx", "pnpm", "yarn"];
-/// Ends when the container has no other process.
-const AFTER_ALL: &str = "code=$?; while kill -0 -1 2>/dev/null; do sleep 1; done; exit $code";
+/// Waits until the container has no other process.
+const AFTER_ALL: &str = "while kill -0 -1 2>/dev/null; do sleep 1; done";
 
 /// What only a shell can run.
 const BUILT_IN: &str = "! . : { [ [[ alias case cd command echo eval exec exit export false for if printf pwd read set \
@@ -59,8 +50,7 @@ pub(crate) fn own_list(config: &ImageConfig) -> Option<Vec<String>> {
     let (before, own) =
         if config.cmd.is_empty() { (&[][..], &config.entrypoint) } else { (&config.entrypoint[..], &config.cmd) };
     let started = match own.as_slice() {
-        // Any other may look at its arguments, or have to be the first process.
-        _ if !before.is_empty() && before != ["docker-entrypoint.sh"] => return None,
+        _ if !is_stock(before) => return None,
         [shell, flag, line] if ["sh", "ash", "bash", "dash"].contains(&name(shell)) && flag == "-c" => {
             in_own_shell(shell, &escaped(line))
         }
@@ -80,19 +70,50 @@ pub(crate) fn in_shell(line: &str) -> Vec<String> {
 
 fn in_own_shell(shell: &str, line: &str) -> Vec<String> {
     let (rest, shell) = (without_exec(line), |script: String| vec![shell.into(), "-c".into(), script]);
-    if is_program(rest) && !rest.contains([';', '&', '|', '(', ')', '`', '\n']) && !has_script_runner(rest) {
-        return shell(format!("exec {rest}"));
-    }
-    [shell(supervisor(line)), vec!["sh".into(), line.into()]].concat()
+    let is_simple = is_program(rest) && !rest.contains([';', '&', '|', '(', ')', '`', '\n']);
+    let ends_in_exec = line.rsplit([';', '&', '|', '\n']).next().is_some_and(|last| last.trim().starts_with("exec "));
+    // The inner shell of several commands puts its own end off until they have ended, since the container's end would
+    // kill them.
+    let several = "trap 'wait; exit 143' TERM; eval \"set --; $1\"";
+    let (script, line) = match (is_simple, has_script_runner(rest)) {
+        (true, false) => return shell(format!("exec {rest}")),
+        (false, false) if ends_in_exec => return shell(line.into()),
+        (false, false) => (supervisor("kill -TERM 0; wait $!; exit $?", several), line),
+        (false, true) => {
+            (supervisor(&format!("kill -TERM 0; wait $!; code=$?; {AFTER_ALL}; exit $code"), several), line)
+        }
+        // Where the signal of the runner does arrive, a second one would cut the program's drain short.
+        (true, true) => {
+            let stop = format!("kill -TERM $!; wait $!; code=$?; kill -TERM 0; {AFTER_ALL}; exit $code");
+            (supervisor(&stop, "eval \"set --; exec $1\""), rest)
+        }
+    };
+    [shell(script), vec!["sh".into(), line.into()]].concat()
+}
+
+/// A script that does `start` with the line in `$1`. A shell hands no signal on, so `stop` does. An image's
+/// `STOPSIGNAL` may be another than SIGTERM.
+fn supervisor(stop: &str, start: &str) -> String {
+    format!("trap 'trap \"\" TERM; {stop}' TERM INT QUIT; ({start}) & wait $!")
+}
+
+/// Whether a line is better under [`in_shell`], even if it needs no shell.
+pub(crate) fn needs_supervisor(config: &ImageConfig, line: &str) -> bool {
+    has_script_runner(line) && (config.buildpacks || is_stock(&config.entrypoint))
 }
 
 fn has_script_runner(line: &str) -> bool {
     line.split_whitespace().any(|word| SCRIPT_RUNNERS.contains(&word))
 }
 
+/// Any other entrypoint may look at its arguments, or have to be the first process.
+fn is_stock(entrypoint: &[String]) -> bool {
+    entrypoint.is_empty() || entrypoint == ["docker-entrypoint.sh"]
+}
+
 /// The words of a line that needs no shell, so that it runs in an image without one.
 pub(crate) fn without_shell(line: &str, has_port: bool) -> Option<Vec<String>> {
-    let mut rest = Some(without_exec(line)).filter(|rest| is_program(rest) && !has_script_runner(rest))?;
+    let mut rest = Some(without_exec(line)).filter(|rest| is_program(rest))?;
     let (mut words, mut word, mut quote) = (Vec::new(), None::<String>, None);
     while let Some(next) = rest.chars().next() {
         let mut length = next.len_utf8();
@@ -164,7 +185,12 @@ pub(crate) fn entered(config: &ImageConfig, command: Vec<String>) -> Vec<String>
     let mut entrypoint =
         if config.buildpacks { vec![LAUNCHER.into(), "--".into()] } else { literal(&config.entrypoint) };
     let is_shell_form = entrypoint.len() == 3 && entrypoint[1] == "-c" && entrypoint[0].ends_with("sh");
-    let repeated = line(&command).map(|line| without_exec(line).split(' ').map(str::to_owned).collect::<Vec<_>>());
+    let supervised = match command.as_slice() {
+        [shell, _, _, zero, line] if shell == SHELL && zero == "sh" => Some(line.as_str()),
+        _ => None,
+    };
+    let repeated =
+        line(&command).or(supervised).map(|line| without_exec(line).split(' ').map(str::to_owned).collect::<Vec<_>>());
     let words = repeated.as_ref().unwrap_or(&command);
     if is_shell_form || words.starts_with(&entrypoint) {
         return command;
@@ -208,6 +234,7 @@ mod tests {
         }
         assert_eq!(without_shell("a $PORT", false), None);
         assert_eq!(in_shell("java $OPTS -jar *.jar"), words("/bin/sh|-c|exec java $OPTS -jar *.jar"));
+        assert_eq!(in_shell("migrate && exec serve"), words("/bin/sh|-c|migrate && exec serve"));
     }
 
     #[test]
@@ -232,11 +259,13 @@ mod tests {
             let config = ImageConfig { entrypoint: words(entrypoint), ..ImageConfig::default() };
             assert_eq!(entered(&config, words(command)), words(want));
         }
+        let npm = ImageConfig { entrypoint: words("npm"), cmd: words("start"), ..ImageConfig::default() };
+        assert_eq!(entered(&npm, in_shell("npm run $TASK")), in_shell("npm run $TASK"));
     }
 
     #[test]
     fn sigterm_reaches_the_commands_of_a_compound_line_and_they_end_first() {
-        for script in ["a", "npm start"].map(supervisor) {
+        for script in ["a; b", "npm start", "a; npm start"].map(|line| in_shell(line).remove(2)) {
             assert!(!script.contains("$$") && !script.contains("$("), "the kubelet would change {script}");
         }
         let start = |line: &str| {

@@ -63,7 +63,8 @@ pub(super) fn started(
     }
     let line = if given.is_empty() { command::own_line(config)? } else { command::line(given)?.to_owned() };
     // The image's own line has a shell, which also starts a script that lacks `#!`.
-    let words = command::without_shell(&line, has_port).filter(|_| follows_image && !given.is_empty());
+    let may_skip_shell = follows_image && !given.is_empty() && !command::needs_supervisor(config, &line);
+    let words = command::without_shell(&line, has_port).filter(|_| may_skip_shell);
     let words = words.unwrap_or_else(|| command::in_shell(&line));
     match given {
         // An entrypoint may look at the arguments that it gets.

@@ -26,7 +26,9 @@ pub(super) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), 
         // Files that were joined have a byte order mark each.
         let mut entry = line.trim_start_matches(bko_core::text::MARK).to_owned();
         let mut parsed = assignment(&entry);
-        if let Some(whole) = in_backticks(&entry, &mut lines) {
+        let ticked = in_backticks(&entry, &mut lines);
+        let is_literal = ticked.is_some() || written(&entry).trim_start().starts_with('\'');
+        if let Some(whole) = ticked {
             warnings.push(fault("the value is in backticks; all between them is taken as it is, and nothing is run"));
             parsed = Ok(Some(whole));
         } else if matches!(&parsed, Ok(Some((_, value))) if value.contains("; export ")) && !entry.contains(['"', '\''])
@@ -55,7 +57,6 @@ pub(super) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), 
             }
             Err(_) => return Err(fault(NO_NAME)),
         }
-        let is_literal = written(&entry).trim_start().starts_with(['\'', '`']);
         if !is_literal && entry.contains("\\$") {
             let both = format!("{name} has a \\$, so no ${{NAME}} in it is replaced; write the value out");
             warnings.extend(entry.replace("\\\\", "").replace("\\$", "").contains("${").then(|| fault(&both)));
@@ -238,6 +239,7 @@ mod tests {
         assert_eq!(json!(variables), json!({"A": "it's ${B}", "B": "one\nX=two", "C": "1; export D=2"}));
         let lines: Vec<_> = warnings.iter().map(|warning| warning.to_string()[..4].to_owned()).collect();
         assert_eq!(lines, ["f:1:", "f:2:", "f:4:"]);
+        assert_eq!(parse("f", "N=x\nA=`pwd`/${N}").unwrap().0["A"], "`pwd`/x");
     }
 
     #[test]

@@ -122,7 +122,7 @@ part-kubernetes: compiled
 	@KUBEBUILDER_ASSETS=$(BKO_CACHE)/kubernetes $(RUN_PART)
 
 # RELEASE names an earlier one.
-RELEASE = 6ca6f3f
+RELEASE = 58f59f6
 part-upgrade: compiled
 	@$(call TIMED,$(RELEASE)) previous=$$(tests/tools/released.sh $(RELEASE)) && BKO_PREVIOUS=$$previous $(RUN_PART)
 
@@ -190,7 +190,7 @@ lint:
 	cargo clippy --locked --all-targets -- -D warnings
 	cargo clippy --locked --test demo --test demo_apps -- -D warnings
 	@tests/tools/install.sh lint
-	shellcheck .ci/run tests/tools/{bases,notices,prebuilt,release,released,servers}.sh tests/farm/node/builds/releases.sh src/testkit/machine.sh
+	shellcheck .ci/run tests/tools/{bases,notices,prebuilt,release,released,servers}.sh tests/farm/node/builds/releases{,/data}.sh src/testkit/machine.sh
 	shellcheck src/farm/host/incus/*.sh src/testkit/incus.sh tests/tools/incus.sh
 	$(BKO_CACHE)/bin/ruff format --no-cache --check tests/released
 	$(BKO_CACHE)/bin/ruff check --no-cache tests/released

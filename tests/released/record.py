@@ -3,6 +3,7 @@
 
 record.py host FOLDER EXECUTABLE     runs `up`: its state folder, and the answers of its control socket
 record.py cluster FOLDER             reads the cluster of the part `upgrade`, from the folder of its user
+record.py data FOLDER LOCATION       the same for people, add-ons and backups; LOCATION is the folder of the backups
 """
 
 import json
@@ -28,7 +29,9 @@ def pack(archive: Path, folder: Path, keep: Callable[[tarfile.TarInfo], bool]) -
         entry.uname = entry.gname = ""
         return entry if keep(entry) else None
 
-    with tarfile.open(archive, "w:gz") as file:
+    # The folder of a database holds nearly the same files three times, which only xz finds.
+    is_xz = archive.suffix == ".xz"
+    with tarfile.open(archive, "w:xz", preset=9) if is_xz else tarfile.open(archive, "w:gz") as file:
         file.add(folder, ".", filter=chosen)
 
 
@@ -67,19 +70,51 @@ def cluster(folder: Path) -> None:
     write(folder / "record.json", [it for it in maps if it["metadata"]["name"].startswith("bko-install")])
     if Path("tree").exists():
         shutil.copytree("tree/gitops", folder / "tree/gitops", dirs_exist_ok=True)
-        for volume in stored("persistentvolumes"):
-            if volume["spec"].get("claimRef", {}).get("namespace") == "bko-apps":
-                source = volume["spec"].get("hostPath") or volume["spec"]["local"]
-                pack(folder / "registry.tar.gz", Path(source["path"]), lambda entry: entry.size <= SMALL)
+        pack(folder / "registry.tar.gz", volume("bko-apps"), lambda entry: entry.size <= SMALL)
+
+
+def volume(namespace: str, claim: str = "") -> Path:
+    """The folder of the claim whose name begins so."""
+    for it in stored("persistentvolumes"):
+        owner = it["spec"].get("claimRef", {})
+        if owner.get("namespace") == namespace and owner["name"].startswith(claim):
+            return Path((it["spec"].get("hostPath") or it["spec"]["local"])["path"])
+    raise RuntimeError(f"{namespace} has no claim {claim}")
+
+
+def secret(namespace: str, name: str) -> Json:
+    return lab.kubectl("get", "secret", "-n", namespace, name)["data"]
+
+
+def data(folder: Path, location: Path) -> None:
+    console = folder / "console"
+    console.mkdir(exist_ok=True)
+    for name in ("console.dump", "ci-token", "person/bko-install/sign-in.json"):
+        shutil.copyfile(name, console / Path(name).name)
+    dump = "pg_dump --host=/run/postgresql --username=postgres --schema=bko_console --no-owner --no-acl console"
+    sql = lab.run("kubectl", "-n", "bko-console", "exec", "control-plane-db-0", "--", *dump.split())
+    (console / "console.sql").write_text(sql)
+
+    pack(folder / "history.tar.gz", volume("buildkit-operator", "history"), lambda _: True)
+    write(folder / "history.json", {name: json.loads(Path(f"{name}.json").read_text()) for name in ("builds", "log")})
+
+    shutil.copytree(location, folder / "backups", dirs_exist_ok=True)
+    shutil.copyfile("key.txt", folder / "key.txt")
+    keys = {**secret("bko-apps", "bko-apps-key"), **secret("app-notes", "bko-backups")}
+    write(folder / "dump-keys.json", keys)
+    # The server is idle, so this is the disk as a crash would leave it.
+    pack(folder / "postgres.tar.xz", volume("app-notes", "postgres-db"), lambda _: True)
 
 
 def main(verb: str = "", name: str = "", *more: str) -> None:
-    if (verb, len(more)) not in [("host", 1), ("cluster", 0)] or not name:
+    if (verb, len(more)) not in [("host", 1), ("cluster", 0), ("data", 1)] or not name:
         sys.exit(__doc__)
     folder = Path(name).resolve()
     folder.mkdir(parents=True, exist_ok=True)
     if verb == "host":
         host(folder, Path(more[0]).resolve())
+    elif verb == "data":
+        data(folder, Path(more[0]))
     else:
         cluster(folder)
 

@@ -1,6 +1,8 @@
 //! The part `upgrade`: a release installs all its families, this executable upgrades them under load, and goes back.
 //! `releases.sh` has the commands.
 
+mod data;
+
 use std::os::unix::fs::symlink;
 use std::path::{Path, absolute};
 use std::process::Command;
@@ -13,15 +15,18 @@ use bko_testkit::executable::executable;
 use bko_testkit::held::Held;
 use bko_testkit::{Node, eventually, process};
 
+use self::data::Data;
+
 const HOME: &str = "/run/bko/upgrade";
 
 /// The images of our own servers.
 const IMAGES: &str = "kubectl get deployments,daemonsets -A -o 'jsonpath={..image}' | tr ' ' '\\n' | grep bko-install";
-/// The pods of users, which no run of the installer may replace.
+/// The pods of users, which no run of the installer may replace. A Job's pod only stands by for a build.
 const PODS: &str = "for namespace in buildkit-builds dk-c0 app-hello; do kubectl -n $namespace get pods \
-    --field-selector status.phase=Running -o 'jsonpath={range .items[*]}{.metadata.uid}{\"\\n\"}{end}'; done";
+    -l '!job-name' --field-selector status.phase=Running \
+    -o 'jsonpath={range .items[*]}{.metadata.uid}{\"\\n\"}{end}'; done";
 
-/// `$BKO_PREVIOUS` is the executable of the release. With `$BKO_RECORD`, what it has stored is written to that folder.
+/// `$BKO_PREVIOUS` is the executable of the release. What it has stored is written to the folder `$BKO_RECORD_TO`.
 pub(crate) async fn the_last_release_is_upgraded_under_load_and_rolled_back(node: Arc<Node>) -> Result<()> {
     let user = User::new(node).await?;
     let told = Box::pin(story(&user)).await;
@@ -35,18 +40,31 @@ pub(crate) async fn the_last_release_is_upgraded_under_load_and_rolled_back(node
 async fn story(user: &User) -> Result<()> {
     let registry = user.node.archive("registry.tar")?;
     user.node.import(registry.path()).await?;
-    user.step(&["install", registry.reference()]).await?;
+    let has_console = user.step(&["has_console"]).await.is_ok();
+    let data = if has_console { Some(Data::prepare(user).await?) } else { None };
+    let install = ["install", registry.reference()];
+    match &data {
+        Some(data) => tokio::try_join!(user.step(&install), data.assign_address()).map(drop)?,
+        None => user.step(&install).await.map(drop)?,
+    }
     let has_families = user.step(&["has_families"]).await.is_ok();
     let pages = Box::pin(use_the_release(user, has_families)).await?;
-    if let Ok(folder) = std::env::var("BKO_RECORD") {
+    if let Some(data) = &data {
+        Box::pin(data.store()).await?;
+    }
+    if let Ok(folder) = std::env::var("BKO_RECORD_TO") {
         user.step(&["record", &folder]).await?;
+        if let Some(data) = &data {
+            data.record(&folder).await?;
+        }
     }
     let first = user.sh(IMAGES).await?;
 
     Box::pin(under_load(&pages, upgrade_under_builds(user))).await?;
     let images = user.sh(IMAGES).await?;
     ensure!(images.lines().all(|image| !first.contains(image)), "these still run:\n{images}");
-    ensure!(user.sh("kubectl get namespace bko-apps-edge").await.is_err(), "the upgrade has changed the routing mode");
+    let has_edge = user.sh("kubectl get namespace bko-apps-edge").await.is_ok();
+    ensure!(has_edge == has_console, "the upgrade has changed the routing mode");
     user.sh("earlier credentials | cmp -s - farm.env && current credentials | cmp -s - farm.env").await?;
     for executable in ["earlier", "current"] {
         user.builds_from_the_cache(executable).await?;
@@ -60,19 +78,30 @@ async fn story(user: &User) -> Result<()> {
         })
         .await?;
     }
+    if let Some(data) = &data {
+        data.is_whole("current").await?;
+        data.backups_open().await?;
+    }
+    Box::pin(go_back(user, &pages, data.as_ref(), [&first, &images])).await
+}
 
+/// `first` and `images` are those of the servers before and after the upgrade.
+async fn go_back(user: &User, pages: &[String], data: Option<&Data<'_>>, [first, images]: [&str; 2]) -> Result<()> {
     let mut rollback = "current cluster rollback --timeout 5m".to_owned();
-    if has_families {
+    if !pages.is_empty() && data.is_none() {
         // The new release of the app says as whom it runs, which the earlier schema cannot hold.
         let refusal = user.sh(&format!("! {rollback}")).await?;
         ensure!(refusal.contains("Release app-hello/hello-v2: .spec.runAs is no longer a field"), "{refusal}");
         ensure!(user.sh(IMAGES).await? == images, "the refused rollback has changed the servers");
         rollback.push_str(" --confirm-prune");
     }
-    Box::pin(under_load(&pages, user.sh(&rollback))).await?;
+    Box::pin(under_load(pages, user.sh(&rollback))).await?;
     ensure!(user.sh(IMAGES).await? == first, "the servers were not rolled back");
     user.builds_from_the_cache("earlier").await?;
-    if let [package, app] = &pages[..] {
+    if let Some(data) = data {
+        data.is_whole("earlier").await?;
+    }
+    if let [package, app] = pages {
         // The earlier servers work with what the later ones have written.
         tokio::try_join!(user.step(&["earlier_package"]), user.sh("earlier app rollback --app hello"))?;
         tokio::try_join!(shows(package, "1.0.0"), shows(app, "Hello from a release."))?;
@@ -169,13 +198,21 @@ impl User {
         Ok(user)
     }
 
-    async fn run(&self, arguments: &[&str]) -> Result<String> {
+    fn script(path: &str) -> Result<String> {
+        Ok(absolute(path)?.display().to_string())
+    }
+
+    fn command(&self, arguments: &[&str]) -> Result<Command> {
         let mut command = Command::new("bash");
         command.args(arguments).current_dir(HOME).env_clear().env("HOME", HOME);
         command.env("PATH", format!("{HOME}/bin:{}", std::env::var("PATH")?)).env("KUBECONFIG", self.node.kubeconfig());
         command.env("HUB", self.node.registry_address()).env("CHECKOUT", std::env::current_dir()?);
         command.env("DK_PLAIN_HTTP", self.node.registry_address());
-        let printed = process::combined_output(command).await;
+        Ok(command)
+    }
+
+    async fn run(&self, arguments: &[&str]) -> Result<String> {
+        let printed = process::combined_output(self.command(arguments)?).await;
         eprintln!("[{:>4} s] {:.80}", self.begun.elapsed().as_secs(), arguments[1..].join(" "));
         printed
     }
@@ -185,7 +222,7 @@ impl User {
     }
 
     async fn step(&self, arguments: &[&str]) -> Result<String> {
-        let script = absolute("tests/farm/node/builds/releases.sh")?.display().to_string();
+        let script = Self::script("tests/farm/node/builds/releases.sh")?;
         self.run(&[&[script.as_str()], arguments].concat()).await
     }
 

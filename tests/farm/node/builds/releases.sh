@@ -5,6 +5,7 @@ set -euo pipefail
 export DK_REGISTRY=$HUB/data DK_PLAIN_HTTP=$HUB
 
 has_families() { earlier profile show apps >/dev/null 2>&1; }
+has_console() { earlier login --help >/dev/null 2>&1; }
 address() { kubectl -n "$1" get service "$2" -o 'jsonpath={.spec.clusterIP}'; }
 
 install() {
@@ -24,6 +25,7 @@ apps:
 END
     local flags=(--profile dev)
     if has_families; then flags=(--profile apps --values families.yaml); fi
+    if has_console; then flags+=(--values data.yaml); fi
     earlier cluster init --timeout 5m --values farm.yaml "${flags[@]}"
     earlier credentials >farm.env
     address buildkit-operator buildkit-operator-gateway >gateway
@@ -45,7 +47,7 @@ build() {
 shop() {
     local push=()
     if [ "${2-}" = push ] && has_families; then push=(--push --tag "$HUB/shop:1"); fi
-    build "$1" shop '/bin/busybox mkdir -p -m 1777 /tmp' "${push[@]}"
+    build "$1" shop '/bin/busybox mkdir -p -m 1777 /tmp && echo a line for the history' "${push[@]}"
 }
 
 # publish EXECUTABLE VERSION: a package that serves its version, promoted through the tree.

@@ -1,0 +1,86 @@
+//! What a team stores in a release that has the console: people, add-ons and backups. `data.sh` has the commands.
+
+use std::net::SocketAddr;
+
+use anyhow::{Result, ensure};
+use bko_testkit::browser::Browser;
+use bko_testkit::s3::{BUCKET, CREDENTIALS, S3};
+use bko_testkit::{ADDRESS, eventually, https, load_balancer, sign_in};
+
+use super::User;
+
+const SCRIPT: &str = "tests/farm/node/builds/releases/data.sh";
+const CONSOLE: &str = "shpyrd.apps.example.test";
+const APP: &str = "hello.apps.example.test";
+const EMAIL: &str = "ada@example.org";
+const PASSWORD: &str = "recorded-password-7Tq";
+
+/// The surroundings of such a release.
+pub(super) struct Data<'a> {
+    user: &'a User,
+    s3: S3,
+}
+
+impl<'a> Data<'a> {
+    /// Starts the backup location, and writes the values for the installation.
+    pub(super) async fn prepare(user: &'a User) -> Result<Self> {
+        let node = &user.node;
+        let data = Self { user, s3: S3::start(node.tools(), ADDRESS).await? };
+        let (postgres, traefik) = (node.archive("postgres.tar")?, node.archive("traefik.tar")?);
+        let valkey = node.archive("valkey.tar")?;
+        tokio::try_join!(node.import(postgres.path()), node.import(traefik.path()), node.import(valkey.path()))?;
+        node.add_host(load_balancer::ADDRESS.parse()?, &[CONSOLE, APP])?;
+        let ([(_, key), (_, secret)], endpoint) = (CREDENTIALS, format!("http://{}", data.s3.address));
+        data.step(&["prepare", BUCKET, &endpoint, key, secret, valkey.reference()]).await?;
+        Ok(data)
+    }
+
+    /// Plays the cloud, which gives the edge its address.
+    pub(super) async fn assign_address(&self) -> Result<()> {
+        load_balancer::assign(self.user.node.client(), "bko-apps-edge", "bko-edge", load_balancer::ADDRESS).await
+    }
+
+    pub(super) async fn store(&self) -> Result<()> {
+        tokio::try_join!(self.people(), self.step(&["addons"]))?;
+        eventually("the history has a build", async || self.step(&["history"]).await).await?;
+        self.step(&["archive"]).await.map(drop)
+    }
+
+    async fn people(&self) -> Result<()> {
+        eventually("the console answers", async || self.step(&["console"]).await).await?;
+        self.step(&["owner", EMAIL, PASSWORD]).await?;
+        let browser = self.signed_in().await?;
+        let login = self.user.command(&[&User::script(SCRIPT)?, "login"])?;
+        let (has_succeeded, printed) = sign_in::login(login.into(), &browser, "approve").await?;
+        ensure!(has_succeeded, "{printed}");
+        self.step(&["team"]).await.map(drop)
+    }
+
+    async fn signed_in(&self) -> Result<Browser> {
+        let balancer = SocketAddr::new(load_balancer::ADDRESS.parse()?, 0);
+        let browser = Browser::new(https::client(&self.user.sh("cat ca.pem").await?, balancer)?.build()?);
+        sign_in::by_password(&browser, &format!("https://{CONSOLE}/auth/signin"), EMAIL, PASSWORD).await?.is(200)?;
+        Ok(browser)
+    }
+
+    pub(super) async fn record(&self, folder: &str) -> Result<()> {
+        let (bucket, user) = (format!("http://{}/{BUCKET}", self.s3.address), CREDENTIALS.map(|(_, it)| it).join(":"));
+        self.step(&["record", folder, &bucket, &user]).await.map(drop)
+    }
+
+    /// With the servers and the commands of `executable`. An add-on whose image has changed starts again.
+    pub(super) async fn is_whole(&self, executable: &str) -> Result<()> {
+        eventually("people and add-ons are there", async || self.step(&["is_whole", executable]).await).await?;
+        self.signed_in().await?;
+        let page = async || self.step(&["page", APP]).await;
+        eventually("the app answers behind the edge", page).await.map(drop)
+    }
+
+    pub(super) async fn backups_open(&self) -> Result<()> {
+        self.step(&["backups_open"]).await.map(drop)
+    }
+
+    async fn step(&self, arguments: &[&str]) -> Result<String> {
+        self.user.run(&[&[User::script(SCRIPT)?.as_str()], arguments].concat()).await
+    }
+}

@@ -28,6 +28,7 @@ mod people;
 #[path = "../apps/cluster/project.rs"]
 #[allow(dead_code, reason = "the tests of apps use the rest")]
 mod project;
+mod released;
 mod secrets;
 mod sign_in;
 mod store;
@@ -51,6 +52,7 @@ fn main() -> ExitCode {
         people::tests(),
         operator::tests(),
         store::tests(),
+        released::tests(),
         secrets::tests(),
     ];
     let mut arguments = libtest_mimic::Arguments::from_args();

@@ -1,13 +1,20 @@
-//! The objects that releases have stored pass through today's types without a loss.
+//! The objects and the history of builds that releases have stored are read today without a loss.
 
 use std::collections::BTreeSet;
 
 use bko_apps_core::api as apps;
+use bko_base::clock::Clock;
 use bko_delivery_core::api as delivery;
 use bko_farm_core::api::BuildProject;
+use bko_farm_history::store::Store;
+use bko_farm_history_core::bounds::Bounds;
+use bko_farm_history_core::question::{Builds, Log, Question};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+
+/// The first release with the console and add-ons.
+const CONSOLE: &str = "58f59f6";
 
 fn through<K: DeserializeOwned + Serialize>(object: &Value) -> Value {
     serde_json::to_value(serde_json::from_value::<K>(object.clone()).unwrap()).unwrap()
@@ -24,28 +31,57 @@ fn lost(stored: &Value, read: &Value, path: &str) -> Vec<String> {
     }
 }
 
+/// Reads each object with today's type, and returns the kinds.
+fn read_whole(objects: &[Value]) -> Vec<&str> {
+    let mut kinds = BTreeSet::new();
+    for object in objects {
+        let kind = object["kind"].as_str().unwrap();
+        let read = match kind {
+            "App" => through::<apps::App>(object),
+            "Build" => through::<apps::Build>(object),
+            "BuildProject" => through::<BuildProject>(object),
+            "Cell" => through::<delivery::Cell>(object),
+            "PackageDeployment" => through::<delivery::PackageDeployment>(object),
+            "Postgres" => through::<apps::Postgres>(object),
+            "Redis" => through::<apps::Redis>(object),
+            "Release" => through::<apps::Release>(object),
+            "Store" => through::<delivery::Store>(object),
+            "Volume" => through::<apps::Volume>(object),
+            _ => panic!("no type for {kind}"),
+        };
+        assert_eq!(lost(object, &read, kind), [""; 0]);
+        kinds.insert(kind);
+    }
+    Vec::from_iter(kinds)
+}
+
+fn recorded<T: DeserializeOwned>(release: &str, file: &str) -> T {
+    serde_json::from_slice(&std::fs::read(format!("tests/released/{release}/{file}")).unwrap()).unwrap()
+}
+
 #[test]
 fn every_stored_object_is_read_whole() {
-    let all = ["App", "Build", "BuildProject", "Cell", "PackageDeployment", "Release", "Store", "Volume"];
-    for (release, want) in [("0a08b29", &["BuildProject"][..]), ("6ca6f3f", &all)] {
-        let text = std::fs::read_to_string(format!("tests/released/{release}/objects.json")).unwrap();
-        let (objects, mut kinds) = (serde_json::from_str::<Vec<Value>>(&text).unwrap(), BTreeSet::new());
-        for object in &objects {
-            let kind = object["kind"].as_str().unwrap();
-            let read = match kind {
-                "App" => through::<apps::App>(object),
-                "Build" => through::<apps::Build>(object),
-                "BuildProject" => through::<BuildProject>(object),
-                "Cell" => through::<delivery::Cell>(object),
-                "PackageDeployment" => through::<delivery::PackageDeployment>(object),
-                "Release" => through::<apps::Release>(object),
-                "Store" => through::<delivery::Store>(object),
-                "Volume" => through::<apps::Volume>(object),
-                _ => panic!("no type for {kind}"),
-            };
-            assert_eq!(lost(object, &read, kind), [""; 0], "{release}");
-            kinds.insert(kind);
-        }
-        assert_eq!(Vec::from_iter(kinds), want, "{release}");
+    let families = ["App", "Build", "BuildProject", "Cell", "PackageDeployment", "Release", "Store", "Volume"];
+    let addons = Vec::from_iter(BTreeSet::from_iter(families.into_iter().chain(["Postgres", "Redis"])));
+    for (release, want) in [("0a08b29", &["BuildProject"][..]), ("6ca6f3f", &families), (CONSOLE, &addons)] {
+        assert_eq!(read_whole(&recorded::<Vec<Value>>(release, "objects.json")), want, "{release}");
+    }
+}
+
+#[tokio::test]
+async fn the_history_of_builds_answers_as_it_did() {
+    let folder = tempfile::tempdir().unwrap();
+    let packed = std::fs::File::open(format!("tests/released/{CONSOLE}/history.tar.gz")).unwrap();
+    tar::Archive::new(flate2::read::GzDecoder::new(packed)).unpack(&folder).unwrap();
+    let answers: Value = recorded(CONSOLE, "history.json");
+    let first = answers["builds"]["rows"].as_array().unwrap().last().unwrap();
+    // By today's clock the builds have expired.
+    let then = first["started"].as_str().unwrap().parse().unwrap();
+    let store = Store::open(&folder.path().join("history"), Bounds::default(), Clock::new(move || then)).await.unwrap();
+    let log = Log { build: first["id"].as_str().unwrap().to_owned(), ..Log::default() };
+    assert!(!answers["log"]["lines"].as_array().unwrap().is_empty());
+    for (name, question) in [("builds", Question::Builds(Builds::default())), ("log", Question::Log(log))] {
+        let answer: Value = serde_json::from_slice(&store.answer(question).await.unwrap()).unwrap();
+        assert_eq!(lost(&answers[name], &answer, name), [""; 0]);
     }
 }

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from fields import Json, contents, documents, fields, schema
-from lab import Page, api_server, kubectl, run
+from lab import Page, Word, api_server, kubectl, run
 
 DEFINITION = re.compile(r'^kind: "?CustomResourceDefinition', re.M)
 IMAGE = ["--image", "registry.example/bko-install:1"]
@@ -19,7 +19,10 @@ CODES = (0, 1, 3, 4)
 def lines(executable: Path, release: Path, _page: Page) -> Iterator[str]:
     stored = [it for name in ("objects.json", "record.json") for it in json.loads((release / name).read_text())]
     tree = release / "tree"
+    has_backups = (release / "backups").exists()
     with api_server():
+        if has_backups:
+            yield from archive(executable, release)
         yield from definitions(executable, tree.exists())
         restore(stored)
         commands = ["cluster status -o json", "cluster plan -o json", "cluster check -o json", "ps --all --format json"]
@@ -31,6 +34,12 @@ def lines(executable: Path, release: Path, _page: Page) -> Iterator[str]:
             exported = run(executable, "pkg", "export", "--env", "dev", "--dir", tree)
             for it in documents(run("kubectl", "create", "--dry-run=client", "-o=json", "-f", "-", stdin=exported)):
                 yield from contents(f"tree {it['kind']} {it['metadata']['name']}", it)
+        if has_backups:
+            # The record names this Secret, which is the operator's to make.
+            run("kubectl", "create", "namespace", "bko-backup")
+            keys = [f"--from-literal={name}=none" for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY")]
+            run("kubectl", "create", "secret", "generic", "s3", "--namespace=bko-backup", *keys)
+            commands += [f"app {kind} list --app notes --json" for kind in ("pg", "redis")]
         for command in commands:
             printed = run(executable, *command.split(), codes=CODES)
             if not printed:
@@ -40,6 +49,14 @@ def lines(executable: Path, release: Path, _page: Page) -> Iterator[str]:
         yield from contents("history", json.loads(run(executable, "cluster", "history", "-o", "json")))
     for folder in ("default.etcd", "export"):
         shutil.rmtree(folder)
+
+
+def archive(executable: Path, release: Path) -> Iterator[str]:
+    """Its entries with their checksums, and the plan to restore it on an empty cluster."""
+    source: list[Word] = ["--from", release / "backups", "--identity", release / "key.txt", "--json"]
+    yield from contents("archive", json.loads(run(executable, "cluster", "backups", *source))["index"])
+    plan = run(executable, "cluster", "restore", *source, *IMAGE, "--dry-run")
+    yield from fields("json cluster restore", plan)
 
 
 def definitions(executable: Path, has_families: bool) -> Iterator[str]:

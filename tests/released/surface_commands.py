@@ -1,4 +1,4 @@
-"""What needs no server: verbs, flags, defaults, variables, values, names of metrics, and some JSON."""
+"""What needs no server: verbs, flags, defaults, variables, values, names of metrics, routes, and some JSON."""
 
 import json
 import re
@@ -8,6 +8,7 @@ from pathlib import Path
 
 from fields import Json, contents, fields
 from lab import HERE, REPO, Page, Word, run
+from surface_host import routes
 
 OPTION = re.compile(r"^ {2}(?:(-\w), | {4})(--[\w-]+)|^ {2}(-\w)\b", re.M)
 FAMILIES = ["farm", "delivery", "apps"]
@@ -15,13 +16,16 @@ FAMILIES = ["farm", "delivery", "apps"]
 
 def lines(executable: Path, _release: Path, page: Page) -> Iterator[str]:
     yield from verb(executable, [])
-    for role in ("--roles=packages", "--roles=apps-controller"):
+    for role in ("--roles=packages", "--roles=apps-controller", "--roles=console"):
         if succeeds(executable, "server", role, "--help"):
             yield from verb(executable, ["server", role])
     yield from values(executable)
     yield from variables(executable, page)
     yield from metrics(page)
     yield from printed(executable)
+    # Another test holds this document to the console's code.
+    if document := page("docs/reference/console-openapi.json"):
+        yield from (f"console {line}" for line in routes(json.loads(document)))
 
 
 def verb(executable: Path, words: list[str]) -> Iterator[str]:

@@ -1,6 +1,6 @@
 //! Databases and key-value stores, with the controller's real rights, under the level `restricted`.
 
-mod start;
+pub(crate) mod start;
 
 use std::sync::Arc;
 

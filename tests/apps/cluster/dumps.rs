@@ -1,6 +1,6 @@
 //! The program that dumps, proves and restores databases, against real servers.
 
-mod job;
+pub(crate) mod job;
 
 use std::sync::Arc;
 
@@ -27,13 +27,13 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
     ]
 }
 
-async fn servers(cluster: &Cluster) -> Result<&'static Servers> {
+pub(crate) async fn servers(cluster: &Cluster) -> Result<&'static Servers> {
     static SHARED: OnceCell<Servers> = OnceCell::const_new();
     SHARED.get_or_try_init(|| Servers::start(cluster.tools())).await
 }
 
 /// The dumps of a database.
-fn place(servers: &Servers, database: &str) -> Result<Place> {
+pub(crate) fn place(servers: &Servers, database: &str) -> Result<Place> {
     let [(_, key), (_, secret)] = CREDENTIALS;
     let settings = S3Settings {
         endpoint: Some(format!("http://{}", servers.s3.address)),

@@ -28,6 +28,7 @@ mod ops;
 mod processes;
 mod project;
 mod refusals;
+mod released;
 mod releases;
 mod restored;
 mod rollouts;
@@ -60,6 +61,7 @@ fn main() -> ExitCode {
         images::tests(),
         kinds::tests(),
         model::tests(),
+        released::tests(),
         routing::tests(),
         hosts::tests(),
         standby::tests(),

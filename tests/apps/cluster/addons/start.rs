@@ -6,7 +6,7 @@ use std::process::Stdio;
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_testkit::{Cluster, eventually};
+use bko_testkit::{Cluster, eventually, process};
 use serde_json::json;
 use tokio::process::{Child, Command};
 
@@ -14,73 +14,82 @@ use super::{is_ready, key, project};
 use crate::project::text;
 
 const NOBODY: u32 = 65_534;
-const FOLDER: &str = "/run/addon-start";
 
-struct Container {
-    script: String,
+pub(crate) struct Container {
+    pub(crate) script: String,
+    /// Stands for its disk and its other volumes.
+    folder: String,
     env: BTreeMap<String, String>,
 }
 
 impl Container {
     fn sh(&self, line: &str) -> Command {
         let mut command = Command::new("/bin/sh");
-        command.args(["-c", line]).env_clear().envs(&self.env).current_dir(FOLDER).uid(NOBODY).gid(NOBODY);
+        command.args(["-c", line]).env_clear().envs(&self.env).current_dir(&self.folder).uid(NOBODY).gid(NOBODY);
         command.stdin(Stdio::null()).kill_on_drop(true);
         command
     }
 
-    async fn run(&self, line: &str) -> Result<String> {
+    pub(crate) async fn run(&self, line: &str) -> Result<String> {
         let output = self.sh(line).output().await?;
         ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
         Ok(String::from_utf8(output.stdout)?.trim().into())
     }
 
     /// In a process group of its own, which stands for the container.
-    async fn start(&self) -> Result<Child> {
+    pub(crate) async fn start(&self) -> Result<Child> {
         let child = self.sh(&format!("exec >>log 2>&1\n{}", self.script)).process_group(0).spawn()?;
         eventually("it answers", async || self.run("pg_isready || { cat log >&2; false; }").await).await?;
         Ok(child)
     }
 
-    async fn sql(&self, user: &str, statements: &str) -> Result<String> {
+    pub(crate) async fn sql(&self, user: &str, statements: &str) -> Result<String> {
         let options = format!("host=127.0.0.1 user={user} sslmode=require");
         self.run(&format!("PGPASSWORD=$PASSWORD psql -qAt '{options}' -c \"{statements}\"")).await
     }
-}
 
-async fn container(cluster: &Cluster) -> Result<Container> {
-    let project = project(cluster, "pg-start").await?;
-    project.put("Postgres", "db", json!({"spec": {"size": "small"}})).await?;
-    is_ready(&project, "Postgres", "db").await?;
-    let set = project.get("StatefulSet", "db-postgres").await?;
-    let spec = &set["spec"]["template"]["spec"]["containers"][0];
-    let given = spec["env"].as_array().into_iter().flatten();
-    let mut env: BTreeMap<_, _> =
-        given.map(|it| (text(&it["name"]).to_owned(), text(&it["value"]).to_owned())).collect();
-    let programs = std::fs::read_dir("/usr/lib/postgresql")?.flatten().map(|version| version.path()).max();
-    let own = [
-        ("PATH", format!("{}/bin:/usr/bin:/bin", programs.context("no PostgreSQL")?.display())),
-        ("PASSWORD", key(&project, "db-app", "password").await?),
-        ("PGDATA", format!("{FOLDER}/data")),
-        ("PGHOST", FOLDER.into()),
-        ("PGPORT", "15400".into()),
-        ("TLS", format!("{FOLDER}/secret")),
-        // The default leaves files in the machine's /dev/shm when the server is killed.
-        ("SETTINGS", format!("{} -c dynamic_shared_memory_type=mmap", env["SETTINGS"])),
-    ];
-    env.extend(own.map(|(name, value)| (name.to_owned(), value)));
-    std::fs::create_dir_all(&env["TLS"])?;
-    chown(FOLDER, Some(NOBODY), Some(NOBODY))?;
-    for name in ["tls.crt", "tls.key"] {
-        std::fs::write(format!("{FOLDER}/secret/{name}"), key(&project, "db-postgres-tls", name).await?)?;
+    /// Gives it the disk that this archive holds.
+    pub(crate) async fn unpack(&self, archive: &str) -> Result<()> {
+        let mut command = std::process::Command::new("sh");
+        command.args(["-c", &format!(r#"tar -xf "$0" -C "$1" && chown -R {NOBODY}: "$1""#), archive, &self.folder]);
+        process::output(command).await.map(drop)
     }
-    Ok(Container { script: text(&spec["command"][2]).into(), env })
+
+    /// That of a new database in the project `name`.
+    pub(crate) async fn new(cluster: &Cluster, name: &str, port: u16) -> Result<Self> {
+        let (project, folder) = (project(cluster, name).await?, format!("/run/addon-{name}"));
+        project.put("Postgres", "db", json!({"spec": {"size": "small"}})).await?;
+        is_ready(&project, "Postgres", "db").await?;
+        let set = project.get("StatefulSet", "db-postgres").await?;
+        let spec = &set["spec"]["template"]["spec"]["containers"][0];
+        let given = spec["env"].as_array().into_iter().flatten();
+        let mut env: BTreeMap<_, _> =
+            given.map(|it| (text(&it["name"]).to_owned(), text(&it["value"]).to_owned())).collect();
+        let programs = std::fs::read_dir("/usr/lib/postgresql")?.flatten().map(|version| version.path()).max();
+        let own = [
+            ("PATH", format!("{}/bin:/usr/bin:/bin", programs.context("no PostgreSQL")?.display())),
+            ("PASSWORD", key(&project, "db-app", "password").await?),
+            ("PGDATA", format!("{folder}/data")),
+            ("PGHOST", folder.clone()),
+            ("PGPORT", port.to_string()),
+            ("TLS", format!("{folder}/secret")),
+            // The default leaves files in the machine's /dev/shm when the server is killed.
+            ("SETTINGS", format!("{} -c dynamic_shared_memory_type=mmap", env["SETTINGS"])),
+        ];
+        env.extend(own.map(|(name, value)| (name.to_owned(), value)));
+        std::fs::create_dir_all(&env["TLS"])?;
+        chown(&folder, Some(NOBODY), Some(NOBODY))?;
+        for name in ["tls.crt", "tls.key"] {
+            std::fs::write(format!("{folder}/secret/{name}"), key(&project, "db-postgres-tls", name).await?)?;
+        }
+        Ok(Self { script: text(&spec["command"][2]).into(), folder, env })
+    }
 }
 
 pub(super) async fn the_command_of_a_database_survives_kills_and_refuses_other_data(
     cluster: Arc<Cluster>,
 ) -> Result<()> {
-    let mut container = container(&cluster).await?;
+    let mut container = Container::new(&cluster, "pg-start", 15400).await?;
     // As a kill during initdb leaves it.
     container.run("mkdir data.new && echo 15 >data.new/PG_VERSION").await?;
     let mut server = container.start().await?;

@@ -134,8 +134,9 @@ fn init(tier: &str) -> anyhow::Result<ExitCode> {
     });
     let keep = logs_folder();
     std::fs::create_dir_all(&keep).with_context(|| format!("creating \"{}\"", keep.display()))?;
-    let furnished =
-        Command::new("sh").args(["-c", SCRIPT, "sandbox.sh", tier, &cgroup()]).arg(&keep).stdin(Stdio::null()).status();
+    let mut furnish = Command::new("sh");
+    furnish.args(["-c", SCRIPT, "sandbox.sh", tier, &cgroup()]).arg(&keep).args(shared_folders()?);
+    let furnished = furnish.stdin(Stdio::null()).status();
     ensure!(furnished.is_ok_and(|status| status.success()), "furnishing the sandbox failed, see above");
     let mut runner = again("runner")?;
     runner.env("HOME", format!("{ROOT}/home")).env("KUBECONFIG", cluster::KUBECONFIG).stdin(Stdio::null());
@@ -146,6 +147,13 @@ fn init(tier: &str) -> anyhow::Result<ExitCode> {
     }
     end_the_rest();
     Ok(exit_code(status))
+}
+
+/// The folders that tests share with the machine: the checkout, cargo's target folder and the cache.
+fn shared_folders() -> anyhow::Result<Vec<PathBuf>> {
+    let folders = [crate::repository().to_owned(), crate::executable::target(), crate::tools::cache()?];
+    let real = |folder: &PathBuf| folder.canonicalize().with_context(|| format!("finding \"{}\"", folder.display()));
+    folders.iter().map(real).collect()
 }
 
 /// Orphans of the whole namespace come to pid 1; the runner's end is its own.

@@ -3,22 +3,31 @@
 # Nothing here touches the machine: folders that the programs insist on are
 # overlaid, and what is written ends with the namespace. Only cgroups have no
 # such cover; they are below $2, and the keeper removes them.
-#   sandbox.sh TIER CGROUP KEEP
+# The checkout, cargo's target folder and the cache stay the machine's own, wherever they lie.
+#   sandbox.sh TIER CGROUP KEEP CHECKOUT TARGET CACHE
 set -eu
-tier=$1 cgroup=$2 keep=$3 root=/run/bko address=192.168.64.2
+tier=$1 cgroup=$2 keep=$3 checkout=$4 target=$5 cache=$6 root=/run/bko address=192.168.64.2
+
+# An open folder stays within reach when its path is covered.
+exec 3<"$keep" 4<"$checkout" 5<"$target" 6<"$cache"
+bind_open() { mkdir -p "$2" && mount --no-canonicalize --rbind "/proc/self/fd/$1" "$2"; } # DESCRIPTOR PATH
+uncover() { case $2 in /etc/* | /run/* | /tmp/* | /var/*) bind_open "$@" ;; esac }
 
 mount --make-rprivate /
 mount -t proc proc /proc
 mount -t tmpfs -o mode=0755,size=75% tmpfs /run
-mkdir -p $root/home $root/logs $root/overlay $root/keep /run/lock /run/netns
-# Logs of a failed run outlive it; bound before /tmp is covered, as it may be there.
-mount --bind "$keep" $root/keep
+mkdir -p $root/home $root/logs $root/overlay /run/lock /run/netns
+# Logs of a failed run outlive it.
+bind_open 3 $root/keep
 
 for folder in /etc /var /tmp; do
     mkdir -p $root/overlay$folder/upper $root/overlay$folder/work
     chmod --reference=$folder $root/overlay$folder/upper
     mount -t overlay -o lowerdir=$folder,upperdir=$root/overlay$folder/upper,workdir=$root/overlay$folder/work overlay $folder
 done
+uncover 6 "$cache"
+uncover 4 "$checkout"
+uncover 5 "$target"
 # Host-path volumes: not on an overlay, so that an overlay can be made on them.
 mkdir -p /tmp/hostpath_pv
 mount -t tmpfs -o mode=0755,size=75% tmpfs /tmp/hostpath_pv

@@ -5,6 +5,8 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, reason = "tests")]
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "a victim tells when it is up")]
 
+#[path = "../runner/processes.rs"]
+mod processes;
 mod traces;
 mod victim;
 
@@ -20,7 +22,8 @@ const PASSES: &str = "pass";
 const PANICS: &str = "panic";
 
 fn succeeds() -> anyhow::Result<()> {
-    let victim = Victim::start("control-plane", PASSES)?;
+    // The sandbox covers that folder, and the victim must see its file `told` all the same.
+    let victim = Victim::start_in_the_temporary_folder("control-plane", PASSES)?;
     victim.tell()?;
     assert_eq!(victim.end()?, Some(0));
     Ok(())
@@ -90,7 +93,7 @@ fn main() -> ExitCode {
     // One after another: each compares the machine before and after.
     let arguments = Arguments { test_threads: Some(1), ..Arguments::from_args() };
     let trials = vec![
-        trial("nothing_is_left_when_it_succeeds", succeeds),
+        trial("nothing_is_left_when_it_succeeds_in_the_temporary_folder", succeeds),
         trial("nothing_is_left_when_it_panics", panics),
         trial("nothing_is_left_when_it_is_interrupted", is_interrupted),
         trial("nothing_is_left_when_it_is_interrupted_before_it_is_up", is_interrupted_before_it_is_up),

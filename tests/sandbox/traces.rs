@@ -1,7 +1,7 @@
 //! What a run could leave on a machine.
 
 use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// What the programs of a cluster make when nobody stops them.
 const FILES: &[&str] = &[
@@ -58,25 +58,6 @@ impl Traces {
 fn is_orphan(cgroup: &str) -> bool {
     let keeper = cgroup.strip_prefix("bko-test-");
     keeper.is_some_and(|keeper| !Path::new("/proc").join(keeper).exists())
-}
-
-/// The processes that descend from one, nearest first, as their folders in `/proc`.
-pub(crate) fn descendants(ancestor: u32) -> Vec<PathBuf> {
-    let parents: Vec<(u32, u32)> = names("/proc")
-        .filter_map(|name| {
-            let pid = name.parse().ok()?;
-            let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-            let parent = status.lines().find_map(|line| line.strip_prefix("PPid:"))?;
-            Some((pid, parent.trim().parse().ok()?))
-        })
-        .collect();
-    let mut found = vec![ancestor];
-    let mut next = 0;
-    while let Some(&parent) = found.get(next) {
-        found.extend(parents.iter().filter(|(_, of)| *of == parent).map(|(pid, _)| *pid));
-        next += 1;
-    }
-    found.into_iter().skip(1).map(|pid| PathBuf::from(format!("/proc/{pid}"))).collect()
 }
 
 fn names(folder: impl AsRef<Path>) -> impl Iterator<Item = String> {

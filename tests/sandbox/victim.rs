@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,8 @@ use anyhow::{Context, ensure};
 use bko_testkit::{DEADLINE, Late};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
-use crate::traces::{Traces, descendants};
+use crate::processes::descendants;
+use crate::traces::Traces;
 
 /// Which tier a victim starts.
 pub(crate) const TIER: &str = "BKO_VICTIM_TIER";
@@ -22,7 +23,12 @@ const UP: &str = "the victim is up";
 pub(crate) fn live() -> ExitCode {
     println!("{UP}");
     let told = PathBuf::from(std::env::var_os(TOLD).unwrap());
+    let deadline = Instant::now() + DEADLINE;
     while !told.exists() {
+        if Instant::now() > deadline {
+            eprintln!("the victim does not see \"{}\"", told.display());
+            return ExitCode::FAILURE;
+        }
         std::thread::sleep(Duration::from_millis(20));
     }
     assert_eq!(std::env::var(ENDING).as_deref(), Ok(crate::PASSES), "panics as asked");
@@ -33,30 +39,45 @@ pub(crate) fn live() -> ExitCode {
 pub(crate) struct Victim {
     child: Child,
     before: Traces,
-    started: Vec<PathBuf>,
-    /// Outside of the folders that a sandbox covers with its own.
+    started: Vec<u32>,
+    /// In its target folder, which a sandbox shares with the machine.
     folder: tempfile::TempDir,
 }
 
 impl Victim {
     /// Starts one, and returns when its cluster is up.
     pub(crate) fn start(tier: &str, ending: &str) -> anyhow::Result<Self> {
-        let mut victim = Self::start_only(tier, ending)?;
-        let output = victim.child.stdout.take().context("no output")?;
+        Self::start_only(tier, ending)?.when_up()
+    }
+
+    /// The same with a target folder in the system's temporary one, as a clone has that lies there.
+    pub(crate) fn start_in_the_temporary_folder(tier: &str, ending: &str) -> anyhow::Result<Self> {
+        let target = tempfile::tempdir_in("/tmp")?;
+        let program = target.path().join("debug/deps/sandbox");
+        std::fs::create_dir_all(target.path().join("debug/deps"))?;
+        std::fs::copy(std::env::current_exe()?, &program)?;
+        Self::spawn(&program, target, tier, ending)?.when_up()
+    }
+
+    fn when_up(mut self) -> anyhow::Result<Self> {
+        let output = self.child.stdout.take().context("no output")?;
         let up = BufReader::new(output).lines().any(|line| line.is_ok_and(|line| line == UP));
-        let errors = || std::fs::read_to_string(victim.folder.path().join("errors")).unwrap_or_default();
+        let errors = || std::fs::read_to_string(self.folder.path().join("errors")).unwrap_or_default();
         ensure!(up, "the victim did not come up:\n{}", errors());
-        victim.started = descendants(victim.child.id());
+        self.started = descendants(self.child.id());
         // etcd, API server, controller manager, and the four roles around them.
-        ensure!(victim.started.len() >= 7, "too few processes: {:?}", victim.started);
-        Ok(victim)
+        ensure!(self.started.len() >= 7, "too few processes: {:?}", self.started);
+        Ok(self)
     }
 
     /// Starts one, and does not wait.
     pub(crate) fn start_only(tier: &str, ending: &str) -> anyhow::Result<Self> {
-        let folder = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR"))?;
+        Self::spawn(&std::env::current_exe()?, tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR"))?, tier, ending)
+    }
+
+    fn spawn(program: &Path, folder: tempfile::TempDir, tier: &str, ending: &str) -> anyhow::Result<Self> {
         let before = Traces::of_machine();
-        let child = Command::new(std::env::current_exe()?)
+        let child = Command::new(program)
             .env(TIER, tier)
             .env(ENDING, ending)
             .env(TOLD, folder.path().join("told"))
@@ -97,8 +118,7 @@ impl Victim {
 
     /// Kills the process that would clean up.
     pub(crate) fn kill_keeper(&self) -> anyhow::Result<()> {
-        let keeper = self.started.first().and_then(|process| process.file_name()?.to_str()?.parse().ok());
-        Ok(kill_process(pid(keeper.context("no keeper")?)?, Signal::KILL)?)
+        Ok(kill_process(pid(*self.started.first().context("no keeper")?)?, Signal::KILL)?)
     }
 
     /// Waits for its end and returns its exit code, none after a signal.
@@ -109,7 +129,7 @@ impl Victim {
         let code = self.child.wait()?.code();
         let deadline = Instant::now() + DEADLINE;
         loop {
-            let alive: Vec<_> = self.started.iter().filter(|process| process.exists()).collect();
+            let alive: Vec<_> = self.started.iter().filter(|id| Path::new(&format!("/proc/{id}")).exists()).collect();
             let left = Traces::of_machine().beyond(&self.before);
             if alive.is_empty() && left.is_empty() {
                 return Ok(code);

@@ -77,7 +77,8 @@ check:
 
 # Processor time is scarcer than memory, and much of it goes to programs written in Go.
 RUN = GOGC=$${GOGC:-300} INSTA_WORKSPACE_ROOT=$(CURDIR) cargo run --locked --quiet --example runner -- \
-  --artifacts $(TARGET_DIR)/tests.json --history $(BKO_CACHE)/flaky.txt $(if $(FILTER),--filter '$(FILTER)') $(TIER)
+  --artifacts $(TARGET_DIR)/tests.json --history $(BKO_CACHE)/flaky.txt $(if $(FILTER),--filter '$(FILTER)') \
+  $(if $(DEADLINE),--deadline $(DEADLINE)) $(TIER)
 RUN_PART = $(RUN) --logs $(TARGET_DIR)/logs/$(@:part-%=%) --part $(@:part-%=%)
 
 test: compiled

@@ -22,7 +22,7 @@ pub(crate) struct Flaky {
 /// Runs nothing again if anything else has failed. A tier whose late tests all pass now has passed.
 pub(crate) fn run_late_tests_again(runner: &Runner, outcomes: &mut [Outcome]) -> Result<Vec<Flaky>> {
     let is_only_late =
-        |outcome: &Outcome| outcome.output.failed > 0 && outcome.output.failed == outcome.output.late.len();
+        |it: &Outcome| !it.was_stopped && it.output.failed > 0 && it.output.failed == it.output.late.len();
     let late: usize = outcomes.iter().map(|outcome| outcome.output.late.len()).sum();
     let mut flaky = Vec::new();
     if late > MOST || outcomes.iter().any(|outcome| outcome.has_failed && !is_only_late(outcome)) {

@@ -7,20 +7,25 @@ mod artifacts;
 mod flakes;
 mod output;
 mod plan;
+mod processes;
 mod report;
 mod run;
+mod stop;
 #[cfg(test)]
 mod tests;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use clap::Parser;
 
 use crate::plan::Tier;
 use crate::run::{Outcome, Runner};
+
+/// A sandbox takes up to 10 seconds to end, and then removes its cgroups.
+const GRACE: Duration = Duration::from_secs(40);
 
 #[derive(Parser)]
 struct Options {
@@ -39,6 +44,9 @@ struct Options {
     /// Only tests with this in their name
     #[arg(long)]
     filter: Option<String>,
+    /// The minutes after which a tier is stopped, in place of its own deadline
+    #[arg(long)]
+    deadline: Option<u32>,
     /// Only these tiers
     tiers: Vec<String>,
 }
@@ -48,8 +56,14 @@ fn main() -> Result<ExitCode> {
     let begun = Instant::now();
     let mut stages = plan::stages(options.part.as_deref())?;
     plan::select(&mut stages, &options.tiers)?;
+    // A cluster that is held for a person stays as long as they want.
+    let held = std::env::var_os("BKO_HOLD").map(|_| Duration::MAX);
+    if let Some(deadline) = options.deadline.map(|minutes| Duration::from_mins(minutes.into())).or(held) {
+        stages.iter_mut().flatten().flatten().for_each(|tier| tier.deadline = deadline);
+    }
     std::fs::create_dir_all(&options.logs).context("making the folder for logs")?;
-    let runner = Runner { artifacts: artifacts::read(&options.artifacts)?, logs: std::path::absolute(options.logs)? };
+    let (artifacts, logs) = (artifacts::read(&options.artifacts)?, std::path::absolute(options.logs)?);
+    let runner = Runner { artifacts, logs, grace: GRACE };
     let forgotten = plan::forgotten(runner.artifacts.iter().map(|artifact| artifact.target.as_str()));
     ensure!(forgotten.is_empty(), "no lane has {forgotten:?}\n\nhint: add them to tests/runner/plan.rs");
     let filter = Vec::from_iter(options.filter.as_deref());

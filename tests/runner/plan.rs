@@ -1,8 +1,15 @@
 //! Which tiers run, and which of them at the same time.
 
+use std::time::Duration;
+
 use anyhow::{Result, bail};
 
 use crate::artifacts::UNIT;
+
+/// Deadlines are there for a tier that hangs, so they lie far beyond what one takes on a busy machine.
+const DEADLINE: Duration = Duration::from_mins(40);
+const SANDBOX_DEADLINE: Duration = Duration::from_mins(15);
+const PART_DEADLINE: Duration = Duration::from_mins(120);
 
 /// One run of a test program.
 #[derive(Clone, Debug)]
@@ -15,6 +22,8 @@ pub(crate) struct Tier {
     pub(crate) environment: Vec<(&'static str, &'static str)>,
     /// It only computes, so it gives way to the tiers that have deadlines.
     pub(crate) gives_way: bool,
+    /// After this time the runner stops it.
+    pub(crate) deadline: Duration,
 }
 
 /// What runs the tests of a program, and so how their times are known.
@@ -40,7 +49,8 @@ fn tier(target: &'static str) -> Tier {
     let gives_way = target.ends_with("simulation") || target == "mutants";
     // Its tests mostly wait for sockets.
     let arguments = Vec::from_iter((target == "it").then_some("--test-threads=6"));
-    Tier { name: target, target, harness, arguments, environment: Vec::new(), gives_way }
+    let deadline = if target == "sandbox" { SANDBOX_DEADLINE } else { DEADLINE };
+    Tier { name: target, target, harness, arguments, environment: Vec::new(), gives_way, deadline }
 }
 
 fn lane<const N: usize>(targets: [&'static str; N]) -> Vec<Tier> {
@@ -137,6 +147,7 @@ pub(crate) fn stages(part: Option<&str>) -> Result<Vec<Stage>> {
     };
     for tier in lanes.iter_mut().flatten() {
         tier.environment.extend(environment);
+        tier.deadline = PART_DEADLINE;
         // Rust's own harness knows no parts: there, a test of a part is an ignored one.
         if tier.harness == Harness::Libtest {
             tier.arguments.push("--include-ignored");

@@ -11,8 +11,17 @@ const SLOWEST: usize = 20;
 /// One line for a tier that has ended; with what went wrong, if it has failed.
 pub(crate) fn tier(outcome: &Outcome) {
     let Outcome { tier, output, wall, .. } = outcome;
-    let verdict = if outcome.has_failed { format!("FAILED\n{}", failures(outcome)) } else { "ok".to_owned() };
+    let verdict = if outcome.has_failed { format!("{}\n{}", verdict(outcome), failures(outcome)) } else { "ok".into() };
     println!("{}: {} tests in {} s: {verdict}", tier.name, output.passed + output.failed, wall.as_secs());
+}
+
+/// Of a tier that has failed.
+pub(crate) fn verdict(outcome: &Outcome) -> String {
+    if !outcome.was_stopped {
+        return "FAILED".to_owned();
+    }
+    let minutes = outcome.tier.deadline.as_secs() / 60;
+    format!("FAILED (stopped at its deadline of {minutes} min; DEADLINE=MINUTES sets another)")
 }
 
 /// The harness's own list of failures, or else the end of the log.
@@ -52,7 +61,7 @@ pub(crate) fn summary(outcomes: &[Outcome], flaky: &[Flaky], repeated: &[String]
         println!("FAILED: {name} was flaky twice in {RUNS} runs; mend its cause");
     }
     for outcome in outcomes.iter().filter(|outcome| outcome.has_failed) {
-        println!("FAILED: {}, see {}", outcome.tier.name, outcome.log.display());
+        println!("{}: {}, see {}", verdict(outcome), outcome.tier.name, outcome.log.display());
     }
     println!("{passed} passed, {failed} failed");
 }

@@ -12,16 +12,21 @@ use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
 use crate::artifacts::Artifact;
 use crate::output::Output;
 use crate::plan::{Harness, Tier};
+use crate::stop::stop;
 
 pub(crate) struct Runner {
     pub(crate) artifacts: Vec<Artifact>,
     pub(crate) logs: PathBuf,
+    /// How long a tier that is told to stop may clean up.
+    pub(crate) grace: Duration,
 }
 
 /// How a tier went.
 pub(crate) struct Outcome {
     pub(crate) tier: Tier,
     pub(crate) has_failed: bool,
+    /// It had not ended by its deadline.
+    pub(crate) was_stopped: bool,
     pub(crate) wall: Duration,
     /// With that of all the processes below it.
     pub(crate) cpu: Duration,
@@ -38,6 +43,7 @@ impl Runner {
         let written = File::create(&log).with_context(|| format!("creating \"{}\"", log.display()))?;
         let (mut lines, mut line) = (BufReader::new(File::open(&log)?), Vec::new());
         let (begun, mut cpu, mut has_failed, mut output) = (Instant::now(), Duration::ZERO, false, Output::default());
+        let mut was_stopped = false;
         for program in programs {
             let mut command = command(tier, program);
             command.args(arguments).env("BKO_LOGS", self.logs.join(name));
@@ -53,11 +59,18 @@ impl Runner {
                     output.read(tier.harness, String::from_utf8_lossy(&line).trim_end_matches('\n'), begun.elapsed());
                     line.clear();
                 }
+                if !has_ended && !was_stopped && begun.elapsed() > tier.deadline {
+                    was_stopped = true;
+                    stop(pid, self.grace)?;
+                }
             }
             cpu += processor_time(pid)?;
-            has_failed |= !child.wait()?.success();
+            has_failed |= !child.wait()?.success() || was_stopped;
+            if was_stopped {
+                break;
+            }
         }
-        Ok(Outcome { tier: tier.clone(), has_failed, wall: begun.elapsed(), cpu, output, log })
+        Ok(Outcome { tier: tier.clone(), has_failed, was_stopped, wall: begun.elapsed(), cpu, output, log })
     }
 }
 

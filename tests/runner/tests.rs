@@ -2,13 +2,25 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+use std::path::Path;
 use std::time::Duration;
 
 use crate::artifacts::Artifact;
 use crate::flakes::{self, Flaky, RUNS};
 use crate::output::Output;
-use crate::plan::{self, Harness};
+use crate::plan::{self, Harness, Tier};
+use crate::report;
 use crate::run::Runner;
+
+/// A runner whose program `node` is this script.
+fn runner_of(folder: &Path, script: &str) -> Runner {
+    // A file that this process has written is busy as long as a child of another thread holds it open.
+    std::fs::write(folder.join("script"), script).unwrap();
+    let installed = std::process::Command::new("install").args(["script", "node"]).current_dir(folder).status();
+    assert!(installed.unwrap().success());
+    let artifact = Artifact { target: "node".to_owned(), executable: folder.join("node"), package: folder.to_owned() };
+    Runner { artifacts: vec![artifact], logs: folder.to_owned(), grace: Duration::from_millis(200) }
+}
 
 /// Runs a tier whose failing tests have these verdicts, and each of which ends with `again` when it runs alone.
 /// Returns whether the tier has failed, how many tests are flaky, and how many ran again.
@@ -23,14 +35,7 @@ fn judged(verdicts: &[&str], again: u8) -> (bool, usize, usize) {
         records.collect::<String>(),
         verdicts.len()
     );
-    let executable = folder.path().join("node");
-    // A file that this process has written is busy as long as a child of another thread holds it open.
-    std::fs::write(folder.path().join("script"), script).unwrap();
-    assert!(
-        std::process::Command::new("install").args(["script", "node"]).current_dir(&folder).status().unwrap().success()
-    );
-    let artifacts = vec![Artifact { target: "node".to_owned(), executable, package: folder.path().to_owned() }];
-    let runner = Runner { artifacts, logs: folder.path().to_owned() };
+    let runner = runner_of(folder.path(), &script);
     let tier = &plan::stages(Some("helm3")).unwrap()[0][0][0];
     let mut outcomes = [runner.run(tier, "node", &[]).unwrap()];
     let flaky = flakes::run_late_tests_again(&runner, &mut outcomes).unwrap();
@@ -45,6 +50,28 @@ fn only_a_few_missed_deadlines_run_again_and_only_once() {
     assert_eq!(judged(&["late", "final"], 0), (true, 0, 0), "a broken assertion");
     assert_eq!(judged(&["late"; 4], 0), (true, 0, 0), "too many");
     assert_eq!(judged(&[], 0), (true, 0, 0), "a tier that did not come up");
+}
+
+#[test]
+fn a_tier_that_hangs_is_stopped_with_all_that_it_has_started() {
+    let folder = tempfile::tempdir().unwrap();
+    // Neither minds SIGTERM, and the child, which holds the lock, has a session of its own.
+    let script = "#!/bin/sh\ntrap '' TERM\necho 'bko-record t 1.5 late'; echo 'test result: FAILED. 0 passed; 1 failed;'\n\
+                  setsid flock lock sh -c 'touch held; exec sleep 3600' &\nwait\n";
+    let runner = runner_of(folder.path(), script);
+    let ordinary = &plan::stages(None).unwrap()[0][0][0];
+    // A busy machine may need more than one try to start the child in time.
+    let mut outcomes = [1, 4, 16, 64]
+        .into_iter()
+        .map(|seconds| Tier { deadline: Duration::from_secs(seconds), ..ordinary.clone() })
+        .map(|tier| [runner.run(&tier, "node", &[]).unwrap()])
+        .find(|_| folder.path().join("held").exists())
+        .unwrap();
+    assert!(flakes::run_late_tests_again(&runner, &mut outcomes).unwrap().is_empty());
+    assert!(outcomes[0].has_failed && report::verdict(&outcomes[0]).contains("stopped at its deadline"));
+    assert!(!folder.path().join("node-again-0.log").exists(), "it has run again");
+    let free = std::process::Command::new("flock").args(["--wait=60", "lock", "true"]).current_dir(&folder).status();
+    assert!(free.unwrap().success(), "its child still runs");
 }
 
 #[test]

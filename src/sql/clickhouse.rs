@@ -6,11 +6,13 @@ mod evidence;
 mod http;
 mod ledger;
 mod mutations;
+mod tables;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use bko_sql_core::history::Table;
 use bko_sql_core::{Entry, Outcome, Problem, Query, Snapshot, fingerprint};
 
 use self::http::{Exception, Http, literal};
@@ -242,13 +244,14 @@ impl Engine for ClickHouse {
 
     async fn rows(&mut self, table: &str) -> Result<Option<Vec<serde_json::Value>>, Problem> {
         let name = table.splitn(2, '.').map(http::name).collect::<Vec<_>>().join(".");
-        match self.http.post(&format!("SELECT * FROM {name} FORMAT JSONEachRow"), &[], PATIENCE).await? {
-            // There is no such table, or no such database.
-            Err(Exception { code: 60 | 81, .. }) => Ok(None),
-            Err(exception) => Err(self.http.explain(&exception)),
-            Ok(text) => {
-                text.lines().map(serde_json::from_str).collect::<Result<_, _>>().map(Some).map_err(|_| unreadable())
-            }
-        }
+        self.read_rows(&name, None).await
+    }
+
+    async fn tables(&mut self) -> Result<Vec<Table>, Problem> {
+        self.list_tables().await
+    }
+
+    async fn first_rows(&mut self, table: &Table, limit: usize) -> Result<Option<Vec<serde_json::Value>>, Problem> {
+        self.read_rows(&format!("{}.{}", http::name(&table.schema), http::name(&table.name)), Some(limit)).await
     }
 }

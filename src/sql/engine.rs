@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use async_trait::async_trait;
+use bko_sql_core::history::Table;
 use bko_sql_core::{Entry, Outcome, Problem, Query, Snapshot};
 
 /// How long after a [look](Engine::look) ClickHouse takes a statement. All who share a database must agree on it.
@@ -87,6 +88,16 @@ pub trait Engine: Send {
 
     /// The rows of `[SCHEMA.]TABLE`, each as an object, if it exists.
     async fn rows(&mut self, _table: &str) -> Result<Option<Vec<serde_json::Value>>, Problem> {
+        Ok(None)
+    }
+
+    /// The tables in which another tool may keep its history. Those that their names alone find come first.
+    async fn tables(&mut self) -> Result<Vec<Table>, Problem> {
+        Ok(Vec::new())
+    }
+
+    /// At most `limit` rows of one of the [tables](Self::tables), each as an object, if it still exists.
+    async fn first_rows(&mut self, _table: &Table, _limit: usize) -> Result<Option<Vec<serde_json::Value>>, Problem> {
         Ok(None)
     }
 }

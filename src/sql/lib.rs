@@ -11,7 +11,9 @@ mod engine;
 mod postgres;
 mod target;
 pub mod tls;
+mod traces;
 
 pub use driver::{Report, migrate};
 pub use engine::{Engine, FENCE, Facts, Host, Options, SESSION, lock_lost};
 pub use target::{Scope, Target, connect, connect_in};
+pub use traces::traces;

@@ -3,11 +3,13 @@
 
 mod home;
 mod session;
+mod tables;
 mod wire;
 
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
+use bko_sql_core::history::Table;
 use bko_sql_core::{Effect, Entry, NO_TRANSACTION, Outcome, Problem, Query, Snapshot, fingerprint};
 
 use self::home::Home;
@@ -323,16 +325,16 @@ impl Engine for Postgres {
 
     async fn rows(&mut self, table: &str) -> Result<Option<Vec<serde_json::Value>>, Problem> {
         let name = table.splitn(2, '.').map(home::identifier).collect::<Vec<_>>().join(".");
-        // Both requests are transactions of their own.
-        let own = self.own_settings("LOCAL");
-        let explain =
-            |it: Rejection| if it.code == "42501" { denied(&format!("SELECT ON {name}")) } else { unusable(it) };
-        if self.wire.ask(&format!("{own} SELECT to_regclass({})", literal(&name))).await?.map_err(explain)?.is_empty() {
-            return Ok(None);
-        }
-        let rows =
-            self.wire.ask(&format!("{own} SELECT to_json(bko_row) FROM {name} bko_row")).await?.map_err(explain)?;
-        rows.iter().map(|row| serde_json::from_str(row).map_err(|_| unreadable())).collect::<Result<_, _>>().map(Some)
+        self.read_rows(&name, None).await
+    }
+
+    async fn tables(&mut self) -> Result<Vec<Table>, Problem> {
+        self.list_tables().await
+    }
+
+    async fn first_rows(&mut self, table: &Table, limit: usize) -> Result<Option<Vec<serde_json::Value>>, Problem> {
+        let name = format!("{}.{}", home::identifier(&table.schema), home::identifier(&table.name));
+        self.read_rows(&name, Some(limit)).await
     }
 }
 

@@ -54,8 +54,11 @@ pub enum MigrateCommand {
     #[command(mut_arg("reason", |it| it.required(false).required_unless_present("dry_run").default_value_if("dry_run", "true", "")))]
     Baseline {
         /// The highest order that the database has
-        #[arg(required_unless_present = "from", conflicts_with_all = ["from", "table", "dry_run"])]
+        #[arg(required_unless_present_any = ["from", "none"], conflicts_with_all = ["from", "table", "dry_run"])]
         order: Option<i64>,
+        /// The database has none of these migrations: run them all, although another tool's table has rows
+        #[arg(long, conflicts_with_all = ["order", "from", "table", "dry_run"])]
+        none: bool,
         /// Another tool's table, which tells the order
         #[command(flatten)]
         takeover: TakeoverArgs,
@@ -148,6 +151,7 @@ pub(super) fn run(command: MigrateCommand, global: &Global) -> Result<(), Failur
                 (Decision::Resolve(name, *applied && !failed), args)
             }
             MigrateCommand::Baseline { order: Some(order), args, .. } => (Decision::Baseline(*order), args),
+            MigrateCommand::Baseline { none: true, args, .. } => return run_all(&client, args).await,
             MigrateCommand::Baseline { takeover, args, .. } => return take_over(&client, takeover, args, global).await,
         };
         let filter = common.filter(namespace.as_deref());
@@ -155,6 +159,14 @@ pub(super) fn run(command: MigrateCommand, global: &Global) -> Result<(), Failur
         let text = format!("the ledger has your decision; {} is {}", step.name(), step.state().0);
         common.print(&[Row::of(&step)], &printable::printable(&text))
     })
+}
+
+async fn run_all(client: &Client, args: &DecisionArgs) -> Result<(), Failure> {
+    let DecisionArgs { namespace, reason, common } = args;
+    let first = migrations::run_all(client, common.filter(namespace.as_deref()), reason, common.timeout).await?;
+    let text =
+        format!("the controller has your decision, and begins with {}, which is {}", first.name(), first.state().0);
+    common.print(&[Row::of(&first)], &printable::printable(&text))
 }
 
 async fn take_over(client: &Client, own: &TakeoverArgs, args: &DecisionArgs, global: &Global) -> Result<(), Failure> {

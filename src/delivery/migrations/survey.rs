@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use bko_delivery_core::api::MigrationSurvey;
+use bko_delivery_core::migrations::Step;
 use bko_delivery_core::migrations::survey::{self, Survey};
 use bko_delivery_core::migrations::wanted::Inputs;
-use bko_delivery_core::migrations::{Step, request};
 use bko_sql::Engine;
+use bko_sql_core::Problem;
 use bko_sql_core::history::{History, Tool};
-use bko_sql_core::{Problem, Verb};
 use serde_json::Value;
 
 /// By the name of their Store.
@@ -41,31 +41,11 @@ async fn rows(engine: &mut dyn Engine, asked: &Survey) -> Result<Option<Vec<Valu
     Ok(None)
 }
 
-/// Before the first row of a ledger: whether the tool that the files were written for has applied them already.
+/// Before anything has run: whether another tool has migrated the database.
 pub(super) async fn other_tool(inputs: &Inputs, engines: &mut Engines) -> Result<Option<Problem>, Problem> {
-    let Some(first) = inputs.steps.first().filter(|_| inputs.ledger.entries().next().is_none()) else {
+    let Some(first) = inputs.steps.first().filter(|_| survey::is_undecided(&inputs.steps, &inputs.ledger)) else {
         return Ok(None);
     };
-    let is_taken_over =
-        |step: &Step| request::decision(step).is_ok_and(|it| it.is_some_and(|it| it.verb == Verb::Baseline));
-    let Some(engine) = engines.get_mut(first.place().0).filter(|_| !inputs.steps.iter().any(is_taken_over)) else {
-        return Ok(None);
-    };
-    let mut tools = Vec::new();
-    for tool in inputs.steps.iter().flat_map(survey::suspects).copied() {
-        tools.extend((!tools.contains(&tool)).then_some(tool));
-    }
-    for tool in tools {
-        let rows = match rows(&mut **engine, &Survey { tool, table: None }).await {
-            // The table is another user's.
-            Err(problem) if problem.reason == "PermissionDenied" => None,
-            rows => rows?,
-        };
-        let Some(rows) = rows else { continue };
-        let mut its_own = inputs.steps.iter().filter(|step| survey::suspects(step).contains(&tool));
-        if let Some(step) = its_own.find(|step| History::has_begun(tool, &rows, &survey::path(step))) {
-            return Ok(Some(survey::obstacle(tool, step)));
-        }
-    }
-    Ok(None)
+    let Some(engine) = engines.get_mut(first.place().0) else { return Ok(None) };
+    Ok(survey::held_back(&bko_sql::traces(&mut **engine).await?, &inputs.steps))
 }

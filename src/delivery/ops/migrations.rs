@@ -111,7 +111,8 @@ pub async fn take_over(
 ) -> Result<Takeover, Failure> {
     let (namespace, tool) = (filter.namespace.unwrap_or(client.default_namespace()), asked.tool.name());
     let mut taken = list(client, Filter { namespace: Some(namespace), ..filter }).await?;
-    let found = ask::survey(client, last(&taken, namespace)?, asked, timeout).await?;
+    let (_, last) = first_and_last(&taken, namespace)?;
+    let found = ask::survey(client, last, asked, timeout).await?;
     if let Some(why) = found.refusal {
         return Err(refused(anyhow!("cannot take over from {tool}: {why}")));
     }
@@ -127,6 +128,14 @@ pub async fn take_over(
     Ok(Takeover { taken, left, changed: reason.is_some() })
 }
 
+/// Lets all migrations of one database run, although another tool's table has rows. Returns the first of them.
+pub async fn run_all(client: &Client, filter: Filter<'_>, reason: &str, timeout: Duration) -> Result<Step, Failure> {
+    let namespace = filter.namespace.unwrap_or(client.default_namespace());
+    let steps = list(client, Filter { namespace: Some(namespace), ..filter }).await?;
+    let (first, _) = first_and_last(&steps, namespace)?;
+    ask::decide(client, first, request::run_all(first), reason, timeout).await
+}
+
 fn only<'a>(steps: &'a [Step], namespace: &str) -> Result<&'a Step, Failure> {
     let names: Vec<_> = steps.iter().map(|step| step.name()).collect();
     match steps {
@@ -137,10 +146,10 @@ fn only<'a>(steps: &'a [Step], namespace: &str) -> Result<&'a Step, Failure> {
     }
 }
 
-/// The last migration of the one database.
-fn last<'a>(steps: &'a [Step], namespace: &str) -> Result<&'a Step, Failure> {
+/// The first and the last migration of the one database.
+fn first_and_last<'a>(steps: &'a [Step], namespace: &str) -> Result<(&'a Step, &'a Step), Failure> {
     match steps.first().zip(steps.last()) {
-        Some((first, last)) if first.place() == last.place() => Ok(last),
+        Some((first, last)) if first.place() == last.place() => Ok((first, last)),
         Some(_) => Err(usage(anyhow!("namespace {namespace:?} has migrations of several databases"))
             .hint("pass --store and --database")),
         None => Err(Failure::from(anyhow!("namespace {namespace:?} has no such migration"))

@@ -1,6 +1,7 @@
 //! What another tool has recorded in a database, and which of our migrations that covers.
 
 mod table;
+mod trace;
 
 use std::collections::BTreeSet;
 
@@ -8,7 +9,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use self::table::Unfit;
+pub use self::trace::{Keeper, Table, Trace};
 use crate::folder::{self, Layout};
+
+/// What to do when the table and the files do not match, though the database may have the files' schema.
+const BY_ORDER: &str = "if files were renamed, renumbered or squashed, record the last one that the database has with \
+                        `migrate baseline ORDER`";
 
 /// A tool whose table can be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,6 +46,8 @@ pub struct History {
     applied: BTreeSet<Version>,
     /// This and all lower ones count as applied.
     floor: Option<Version>,
+    /// Something without a version is applied, such as a repeatable migration of Flyway.
+    has_unversioned: bool,
 }
 
 /// Which migrations a history covers.
@@ -115,7 +123,11 @@ impl Tool {
             Self::Flyway => Some(Version { numbers: folder::flyway_version(path)?, name: String::new() }),
             Self::Prisma => Some(named(first.to_owned())),
             Self::Diesel => Some(named(first.split('_').next()?.replace('-', ""))),
-            Self::SqlMigrate => Some(Version { name: path.to_owned(), ..Version::number(path)? }),
+            Self::SqlMigrate => {
+                // It sorts names without a number last.
+                let numbers = Version::number(path).map_or(vec![u128::MAX], |version| version.numbers);
+                Some(Version { numbers, name: path.to_owned() })
+            }
             _ => Version::number(path),
         }
     }
@@ -148,6 +160,10 @@ impl History {
             .map_or_else(|unfit| matches!(unfit, Unfit::Dirty(_)), |history| history.has(tool, first))
     }
 
+    fn is_empty(&self) -> bool {
+        self.applied.is_empty() && self.floor.is_none() && !self.has_unversioned
+    }
+
     fn has(&self, tool: Tool, path: &str) -> bool {
         let covers = |it: Version| self.applied.contains(&it) || self.floor.as_ref().is_some_and(|floor| it <= *floor);
         tool.version_of(path).is_some_and(covers)
@@ -161,21 +177,31 @@ impl History {
         let (name, count) = (tool.name(), paths.iter().take_while(|path| self.has(tool, path)).count());
         if let Some(later) = paths[count..].iter().find(|path| self.has(tool, path)) {
             return Err(format!(
-                "{name} has applied {later}, but not {} before it; apply that with {name} first",
+                "{name} has applied {later}, but not {} before it; {BY_ORDER}; otherwise apply it with {name} first",
                 paths[count]
             ));
+        }
+        if count == 0 && self.is_empty() {
+            return Err(format!("{name} has applied none of these migrations, so there is nothing to take over"));
         }
         let versions: BTreeSet<_> = paths.iter().filter_map(|path| tool.version_of(path)).collect();
         let strangers: BTreeSet<_> =
             self.applied.iter().chain(&self.floor).filter(|it| !versions.contains(it)).collect();
-        match strangers.last() {
-            Some(newest) if versions.last() < Some(*newest) => Err(format!(
-                "{name} has applied {}, which is newer than every file; deploy a version that has it",
+        let last_covered = paths[..count].iter().filter_map(|path| tool.version_of(path)).max();
+        match (strangers.last(), paths.get(count)) {
+            _ if count == 0 => Err(format!(
+                "no row of {name}'s table matches a file; {BY_ORDER}; if the database has none of these migrations, \
+                 run them all with `migrate baseline --none`"
+            )),
+            (Some(newest), _) if versions.last() < Some(*newest) => Err(format!(
+                "{name} has applied {}, which is newer than every file; deploy a version that has it; {BY_ORDER}",
                 newest.text()
             )),
-            _ if count == 0 => {
-                Err(format!("{name} has applied none of these migrations, so there is nothing to take over"))
-            }
+            // The next file may be that migration under another name, and would run a second time.
+            (Some(newest), Some(next)) if last_covered.as_ref() < Some(*newest) => Err(format!(
+                "{name} has applied {}, for which there is no file, and {next} may be the same migration; {BY_ORDER}",
+                newest.text()
+            )),
             _ => Ok(Cover { count, strangers: strangers.into_iter().map(Version::text).collect() }),
         }
     }

@@ -94,6 +94,9 @@ pub struct Detail {
     /// The fingerprint of the migration's text without the white space at its end. Rows of earlier releases have none.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub trimmed: String,
+    /// The decision to run in spite of another tool's table. Earlier releases could not read its verb in `decision`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub consent: Option<Decision>,
 }
 
 impl Entry {

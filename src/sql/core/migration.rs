@@ -84,4 +84,7 @@ pub enum Verb {
     },
     /// The database has this migration and all lower ones already.
     Baseline,
+    /// The database has none of the migrations, whatever the tables of other tools say.
+    #[serde(rename = "run-all")]
+    RunAll,
 }

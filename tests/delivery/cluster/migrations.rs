@@ -1,6 +1,7 @@
 //! The controller of migrations with real databases. The engines have their own tests, without Kubernetes.
 
 mod faults;
+mod histories;
 mod objects;
 mod packages;
 mod released;
@@ -49,6 +50,8 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         named!(tools::the_folder_of_each_tool_applies_unchanged),
         named!(tools::goose_and_golang_migrate_are_taken_over_halfway),
         named!(tools::the_tables_of_the_other_tools_are_taken_over),
+        named!(histories::nothing_runs_until_a_person_decides),
+        named!(histories::a_decision_to_run_all_outlasts_a_failure_and_a_failure_is_no_decision),
         named!(released::a_package_and_its_database_go_on),
         named!(faults::a_lost_statement_is_resolved_once),
         named!(faults::the_status_tells_of_each_host),

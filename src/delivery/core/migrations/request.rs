@@ -2,6 +2,7 @@
 
 use bko_sql_core::{Decision, Entry, Problem, Verb, fingerprint};
 
+use super::survey::OTHER_TOOL;
 use super::{Body, Step};
 use crate::api::{MigrationAnswer, annotation};
 
@@ -32,11 +33,14 @@ pub fn parse(text: &str) -> Result<Decision, String> {
 }
 
 /// The decision in force. A refused baseline stays in force: what it was to skip must not run instead.
+///
+/// The decision to run all stays too, since the first migration may need several attempts.
 pub fn decision(body: &Body) -> Result<Option<Decision>, String> {
     let Some(text) = body.annotation(annotation::REQUEST) else { return Ok(None) };
     let decision = parse(text)?;
     let stays = |answer: &MigrationAnswer| {
-        decision.verb == Verb::Baseline && answer.refusal.is_some() && body.status.applied_at.is_none()
+        let is_refused_baseline = decision.verb == Verb::Baseline && answer.refusal.is_some();
+        (is_refused_baseline || decision.verb == Verb::RunAll) && body.status.applied_at.is_none()
     };
     Ok(answer_to(body, text).is_none_or(stays).then_some(decision))
 }
@@ -59,6 +63,8 @@ pub fn answer(
         return with(None);
     }
     let waits = match (&decision.verb, problem) {
+        // It holds at once. The ledger gets it with the first statement, which may take long.
+        (Verb::RunAll, _) => return with(None),
         (_, None) => false,
         (Verb::Baseline, Some(problem)) if problem.reason == BASELINE_REFUSED => {
             return with(Some(problem.to_string()));
@@ -95,6 +101,11 @@ pub fn baseline(step: &Step) -> Result<Verb, String> {
     if step.status.applied { Err("the ledger has it as applied already".to_owned()) } else { Ok(Verb::Baseline) }
 }
 
+/// Lets all migrations run, although another tool's table has rows.
+pub fn run_all(step: &Step) -> Result<Verb, String> {
+    require(step, &[OTHER_TOOL]).map(|()| Verb::RunAll)
+}
+
 fn require(step: &Step, states: &[&str]) -> Result<(), String> {
     let (state, _) = step.state();
     if states.contains(&state) {
@@ -111,6 +122,7 @@ pub fn deed(verb: &Verb) -> &'static str {
         Verb::Resolve { applied: true, .. } => "ResolvedApplied",
         Verb::Resolve { applied: false, .. } => "ResolvedFailed",
         Verb::Baseline => "Baselined",
+        Verb::RunAll => "Started",
     }
 }
 

@@ -129,7 +129,7 @@ fn record(status: &mut MigrationStatus, entry: Option<&Entry>) {
 
 fn applied(entry: &Entry) -> String {
     let found = format!("the ledger has order {} as applied, from {}", entry.order, entry.detail.object);
-    match &entry.detail.decision {
+    match entry.detail.decision.as_ref().or(entry.detail.consent.as_ref()) {
         Some(it) => format!("{found}; {} by {}: {}", request::deed(&it.verb), it.by, it.reason),
         None => found,
     }

@@ -45,7 +45,7 @@ pub struct Inputs {
     pub values: BTreeMap<Source, BTreeMap<String, String>>,
     /// Its ledger.
     pub ledger: Ledger,
-    /// Says that another tool has migrated it, if the ledger is empty.
+    /// Says that another tool has migrated it, if nothing has run yet.
     pub other_tool: Option<Problem>,
 }
 

@@ -86,6 +86,8 @@ impl History {
             Tool::Atlas if row.number("applied")? < row.number("total")? && row.number("type")? & 4 == 0 => {
                 return dirty("atlas migrate set VERSION");
             }
+            // Such a row names the database, and stands for no file.
+            Tool::Atlas if text.starts_with('.') => {}
             // It may begin at a baseline or a checkpoint.
             Tool::Atlas => {
                 self.floor = self.floor.take().into_iter().chain(version.clone()).min();
@@ -98,7 +100,10 @@ impl History {
     }
 
     fn set(&mut self, version: Option<Version>, is_applied: bool) {
-        let Some(version) = version else { return };
+        let Some(version) = version else {
+            self.has_unversioned |= is_applied;
+            return;
+        };
         if is_applied {
             self.applied.insert(version);
         } else {

@@ -24,6 +24,7 @@ pub(super) fn started(migration: &Migration, script: &Script, last: Option<&Entr
     detail.duration_ms = last.map_or(0, |last| last.detail.duration_ms);
     let uid: String = migration.uid.chars().filter(char::is_ascii_alphanumeric).take(8).collect();
     detail.query_id = format!("bko-{uid}-{}-{}-{}", migration.order, start + 1, detail.attempt);
+    detail.consent = migration.decision.clone().filter(|decision| decision.verb == Verb::RunAll);
     detail.end = script.segment(start).end;
     detail.end_prefix = script.prefix(detail.end).unwrap_or_default().to_owned();
     if let Some(statement) = script.statements.get(start) {

@@ -47,7 +47,7 @@ const TABLES: [(&str, &str); 7] = [
 
 impl Site {
     /// A database of the cell's user, named after the cell and a tool.
-    async fn database(&self, tool: &str) -> Result<String> {
+    pub(super) async fn database(&self, tool: &str) -> Result<String> {
         let name = format!("{}_{}", self.name, tool.replace('-', "_"));
         self.postgres.sql("postgres", &format!("CREATE DATABASE {name} OWNER {}", self.name)).await?;
         Ok(name)

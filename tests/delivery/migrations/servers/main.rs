@@ -5,6 +5,7 @@
 mod clickhouse;
 mod common;
 mod faults;
+mod histories;
 mod hosted;
 #[expect(dead_code, reason = "the simulation uses the rest")]
 #[path = "../model.rs"]
@@ -65,6 +66,8 @@ fn main() -> ExitCode {
         on!([Postgres], hosted::default_grants_do_not_open_the_ledger).into_iter().map(Test::guard).collect(),
         on!([Old], hosted::a_replicated_database_gets_a_ledger_without_a_path),
         on!(all, hosted::another_tool_s_table_is_read),
+        on!([Postgres, Pooled], histories::every_schema_is_searched_and_what_cannot_be_read_counts),
+        on!([Old, Current], histories::clickhouse_is_searched),
         on!([Postgres, Pooled], postgres::an_invalid_index_is_named_and_resolved),
         on!([Postgres], postgres::a_rolled_back_transaction_is_not_skipped),
         on!([Postgres, Pooled], postgres::a_waiting_alter_lets_others_read),

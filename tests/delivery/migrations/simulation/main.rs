@@ -12,6 +12,7 @@ mod story;
 mod text;
 #[path = "../texts.rs"]
 mod texts;
+mod traces;
 mod undo;
 
 #[allow(warnings, unreachable_pub, clippy::all, reason = "a copy of the sources, with the broken variants")]

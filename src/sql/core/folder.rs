@@ -4,13 +4,19 @@
 
 mod flyway;
 mod numbered;
+mod sql_migrate;
 mod stamped;
+mod strangers;
 
 use std::borrow::Cow;
 
 use crate::Style;
 
 pub(crate) use flyway::version as flyway_version;
+
+/// Follows every advice to rename a file, since other tools know a migration by its name or number.
+pub const AFTER_RENAMING: &str =
+    "if another tool has applied it, its table keeps the old name, so take over with `migrate baseline ORDER`";
 
 /// Gives the text of a file, if it exists and is text.
 pub type Read<'a> = dyn Fn(&str) -> Option<Cow<'a, str>> + 'a;
@@ -69,21 +75,29 @@ impl<'a> Folder<'a> {
     /// Reads the paths below a folder.
     pub fn read(paths: &[&'a str], read: &Read<'_>) -> Self {
         let (mut folder, mut own, mut first) = (Self::default(), Vec::new(), None);
+        let mut others = Vec::new();
         for path in paths.iter().copied().filter(|path| !is_note(path)) {
-            match Layout::of(path) {
+            // sql-migrate takes any name.
+            let is_sql_migrate = || !path.contains('/') && path.ends_with(".sql") && sql_migrate::is_marked(path, read);
+            match Layout::of(path).or_else(|| is_sql_migrate().then_some(Layout::Numbered)) {
                 Some(layout) if first.get_or_insert((layout, path)).0 == layout => own.push(path),
                 Some(_) => {
                     let other = first.map_or("", |(_, path)| path);
-                    folder.fault(path, format!("it is named for another tool than {other}; name all files alike"));
+                    let advice = format!("name all files alike; {AFTER_RENAMING}");
+                    folder.fault(path, format!("it is named for another tool than {other}; {advice}"));
                 }
-                None => folder.faults.extend(stranger(path, paths).map(|message| (path, message.to_owned()))),
+                None => others.push(path),
             }
         }
+        folder.faults.extend(strangers::faults(&others, paths, read));
         match first {
             Some((Layout::Numbered, _)) => numbered::add(&mut folder, &own, paths.contains(&"atlas.sum"), read),
             Some((Layout::Flyway, _)) => flyway::add(&mut folder, &own, read),
             Some((layout, _)) => stamped::add(&mut folder, &own, layout, read),
             None => {}
+        }
+        if let Some(path) = others.first().filter(|_| folder.files.is_empty() && folder.faults.is_empty()) {
+            folder.fault(path, strangers::NO_MIGRATION.to_owned());
         }
         folder.files.sort_by_key(|file| (file.order, file.path));
         folder
@@ -106,34 +120,6 @@ pub fn is_foreign(path: &str) -> bool {
 /// Whether a file among migrations is for people or for Git.
 pub fn is_note(path: &str) -> bool {
     path.ends_with(".md") || path.starts_with('.') || path.contains("/.") || name(path).starts_with("README")
-}
-
-/// What is wrong with a file that is no migration. `None` if it belongs beside them.
-fn stranger(path: &str, paths: &[&str]) -> Option<&'static str> {
-    let (name, has) = (name(path), |other: &str| paths.contains(&other));
-    let beside = |file: &str| {
-        path.strip_suffix(name).is_some_and(|folder| !folder.is_empty() && has(&format!("{folder}{file}")))
-    };
-    let is_versioned = name.trim_start_matches('V').starts_with(|c: char| c.is_ascii_digit());
-    let is_code =
-        [".go", ".java", ".kt", ".class", ".py", ".js", ".ts", ".rs", ".rb"].iter().any(|end| name.ends_with(end));
-    Some(match name {
-        "atlas.sum" | "migration_lock.toml" | "migrate.lock" => return None,
-        "down.sql" | "metadata.toml" | "schema.prisma" | "steps.json"
-            if beside("up.sql") || beside("migration.sql") =>
-        {
-            return None;
-        }
-        _ if path.strip_suffix(".conf").is_some_and(has) || flyway::is_undo(name) => return None,
-        _ if is_code && !is_versioned && !path.contains('/') => return None,
-        _ if is_code => {
-            "a migration in code cannot run here; write it as SQL, or leave an empty .sql file in its place"
-        }
-        _ => flyway::unsupported(name).unwrap_or(
-            "want <order>[_name].sql, V<version>__name.sql, <time>_name/migration.sql or <time>_name/up.sql; \
-             rename the file, or list it in .dkignore",
-        ),
-    })
 }
 
 /// Whether a file of `key = value` lines switches something off.

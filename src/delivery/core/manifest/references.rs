@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bko_base::dns;
 use bko_base::fault::Fault;
 use bko_base::value::did_you_mean;
+use bko_sql_core::folder::AFTER_RENAMING;
 
 use super::document::Document;
 use super::lint::Parsed;
@@ -136,7 +137,8 @@ pub(super) fn migrations(parsed: &Parsed, mut all: Vec<Migration>, faults: &mut 
             connector(parsed, store).map(|connector| &connector.r#type).or(connector_name(parsed, store)).cloned();
     }
     for pair in all.windows(2).filter(|pair| pair[0].position() == pair[1].position()) {
-        faults.push(Fault::of(&pair[1].path, format!("{} has the same order; renumber one", pair[0].path)));
+        let message = format!("{} has the same order; renumber one; {AFTER_RENAMING}", pair[0].path);
+        faults.push(Fault::of(&pair[1].path, message));
     }
     all
 }

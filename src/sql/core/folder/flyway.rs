@@ -1,6 +1,6 @@
 //! Flyway: versions of several parts, in any subfolder.
 
-use super::{File, Folder, Read, is_off, name};
+use super::{AFTER_RENAMING, File, Folder, Read, is_off, name};
 use crate::{Style, undo};
 
 /// The parts of the version in `V1.2__name.sql`.
@@ -51,7 +51,8 @@ pub(super) fn add<'a>(folder: &mut Folder<'a>, paths: &[&'a str], read: &Read<'_
         let follows = |order: &u64| is_twin || folder.files.last().is_none_or(|last| last.order < *order);
         let Some(order) = order(version).filter(follows) else {
             let forms = "12345.123.123.123456, 20260301.123456.12 or 20260301120000.123";
-            folder.fault(path, format!("its version does not fit into an order; write it no longer than {forms}"));
+            let advice = format!("write it no longer than {forms}; {AFTER_RENAMING}");
+            folder.fault(path, format!("its version does not fit into an order; {advice}"));
             continue;
         };
         let settings = read(&format!("{path}.conf")).unwrap_or_default();

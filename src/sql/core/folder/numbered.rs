@@ -1,7 +1,10 @@
 //! Files whose names begin with their order.
 
-use super::{File, Folder, Read, digits, is_foreign};
+use super::{AFTER_RENAMING, File, Folder, Read, digits, is_foreign, sql_migrate};
 use crate::{Style, undo};
+
+/// Sorts sql-migrate's names without a number last, until they get their orders.
+const NO_NUMBER: u64 = u64::MAX;
 
 pub(super) fn fits(name: &str) -> bool {
     name.ends_with(".sql") && name[digits(name).len()..].starts_with(['_', '-', '.'])
@@ -12,29 +15,20 @@ pub(super) fn add<'a>(folder: &mut Folder<'a>, names: &[&'a str], is_atlas: bool
     for name in names.iter().copied() {
         // Kubernetes has no unsigned integers.
         match digits(name).parse::<i64>() {
-            Ok(order) => all.push((order.unsigned_abs(), name)),
-            Err(_) => folder.fault(name, format!("the order is larger than {}; shorten all orders alike", i64::MAX)),
+            Ok(number) => all.push((number.unsigned_abs(), name)),
+            Err(_) if digits(name).is_empty() => all.push((NO_NUMBER, name)),
+            Err(_) => {
+                let advice = format!("shorten all orders alike; {AFTER_RENAMING}");
+                folder.fault(name, format!("the order is larger than {}; {advice}", i64::MAX));
+            }
         }
     }
     all.sort_unstable();
     for twins in all.chunk_by(|a, b| a.0 == b.0) {
-        for (order, path) in twins.iter().copied() {
-            // Atlas runs a checkpoint in place of the files before it.
-            let is_checkpoint =
-                || read(path).is_some_and(|text| text.lines().any(|it| it.starts_with("-- atlas:checkpoint")));
-            if twins.iter().any(|(_, twin)| undo::takes_back(path, twin))
-                || (!folder.files.is_empty() && is_checkpoint())
-            {
-                continue;
-            }
-            let is_verbatim = is_atlas || twins.iter().any(|(_, twin)| undo::takes_back(twin, path));
-            folder.files.push(File {
-                path,
-                order,
-                style: Style { variables: is_verbatim.then_some(false), ..Style::default() },
-            });
-        }
+        let names: Vec<_> = twins.iter().map(|(_, name)| *name).collect();
+        add_twins(folder, twins[0].0, &names, is_atlas, read);
     }
+    widen_orders(folder, read);
     check_order(folder, is_atlas, read);
     // A plain file after the last one is for us.
     let count = folder.files.iter().rposition(|file| is_foreign(file.path)).unwrap_or(0);
@@ -43,18 +37,70 @@ pub(super) fn add<'a>(folder: &mut Folder<'a>, names: &[&'a str], is_atlas: bool
     folder.warnings.extend(plain.filter(|file| !is_foreign(file.path)).map(|file| (file.path, message.to_owned())));
 }
 
+/// Adds those of the files with one number that run. Each gets that number as its order.
+fn add_twins<'a>(folder: &mut Folder<'a>, order: u64, twins: &[&'a str], is_atlas: bool, read: &Read<'_>) {
+    let is_undo = |path: &str| twins.iter().any(|twin| undo::takes_back(path, twin));
+    // For sql-migrate, `2024-03-01-scale-down.sql` is no undo of `2024-01-01-sign-up.sql`.
+    let is_forward = |path: &str| twins.len() > 1 && !path.contains(".down.") && sql_migrate::is_marked(path, read);
+    let is_series = twins.iter().filter(|path| is_forward(path) && !is_undo(path)).nth(1).is_some();
+    for path in twins.iter().copied() {
+        let is_in_series = is_series && is_forward(path);
+        if !is_in_series && is_undo(path) {
+            if is_forward(path) {
+                let advice = format!("if it is none, take that word from its name; {AFTER_RENAMING}");
+                folder.fault(path, format!("it is named as an undo, but sql-migrate would run it; {advice}"));
+            }
+            continue;
+        }
+        // Atlas runs a checkpoint in place of the files before it.
+        let is_checkpoint = |text: &str| text.lines().any(|line| line.starts_with("-- atlas:checkpoint"));
+        if !folder.files.is_empty() && read(path).is_some_and(|text| is_checkpoint(&text)) {
+            continue;
+        }
+        let is_verbatim = is_atlas || (!is_in_series && twins.iter().any(|twin| undo::takes_back(twin, path)));
+        let style = Style { variables: is_verbatim.then_some(false), ..Style::default() };
+        folder.files.push(File { path, order, style });
+    }
+}
+
+/// Gives new orders to the files from the first on for which sql-migrate needs more than the number.
+fn widen_orders(folder: &mut Folder<'_>, read: &Read<'_>) {
+    let (mut previous, mut is_wide) = (None::<File<'_>>, false);
+    for mut file in std::mem::take(&mut folder.files) {
+        let twin = previous.replace(file.clone()).filter(|it| it.order == file.order);
+        let is_tie = |twin: &File<'_>| [twin.path, file.path].iter().all(|path| sql_migrate::is_marked(path, read));
+        let is_duplicate = twin.as_ref().is_some_and(|twin| !is_tie(twin));
+        let last = folder.files.last().map(|last| last.order);
+        is_wide |= file.order == NO_NUMBER || (twin.is_some() && !is_duplicate);
+        let order = match (is_duplicate, is_wide) {
+            (true, _) => last,
+            (false, true) => sql_migrate::wide_order(file.path, last),
+            (false, false) => Some(file.order),
+        };
+        let Some(order) = order else {
+            folder.fault(file.path, format!("no order is left for it; shorten all numbers alike; {AFTER_RENAMING}"));
+            continue;
+        };
+        file.order = order;
+        folder.files.push(file);
+    }
+}
+
 /// Tells where the numbers give another order than the names were meant to.
 fn check_order(folder: &mut Folder<'_>, is_atlas: bool, read: &Read<'_>) {
     for file in &folder.files {
         let parts: Vec<_> = file.path.splitn(4, ['_', '-', '.']).collect();
-        if matches!(parts[..], [year, month, day, _] if year.len() == 4 && is_date(&[year, month, day].concat())) {
-            let message = format!("its order is {}, the year alone; write the date without separators", file.order);
+        if matches!(parts[..], [year, month, day, _] if year.len() == 4 && is_date(&[year, month, day].concat()))
+            && !sql_migrate::is_marked(file.path, read)
+        {
+            let advice = format!("write the date without separators; {AFTER_RENAMING}");
+            let message = format!("its order is {}, the year alone; {advice}", digits(file.path));
             folder.warnings.push((file.path, message));
         }
     }
     for pair in folder.files.windows(2).filter(|pair| pair[0].order < pair[1].order && pair[0].path > pair[1].path) {
         let (first, next) = (pair[0].path, pair[1].path);
-        let advice = "give all orders the same number of digits";
+        let advice = format!("give all orders the same number of digits; {AFTER_RENAMING}");
         if is_atlas || read(first).is_some_and(|text| text.contains("migrate:up")) {
             folder
                 .faults

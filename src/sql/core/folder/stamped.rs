@@ -1,6 +1,6 @@
 //! Prisma and Diesel: a folder for each migration, whose names they sort as text.
 
-use super::{File, Folder, Layout, Read, digits, is_off};
+use super::{AFTER_RENAMING, File, Folder, Layout, Read, digits, is_off};
 use crate::Style;
 
 /// The digits of a time to the second.
@@ -15,7 +15,8 @@ pub(super) fn add<'a>(folder: &mut Folder<'a>, paths: &[&'a str], layout: Layout
         let (base, last) = (time(&key) * TIES, folder.files.last().map(|file| (file.order, file.path)));
         let order = last.map_or(base, |(order, _)| base.max(order + 1));
         if let Some((_, other)) = last.filter(|_| order >= base + TIES) {
-            folder.fault(path, format!("no order keeps it after {other}; begin both names with {WIDTH} digits"));
+            let advice = format!("begin both names with {WIDTH} digits; {AFTER_RENAMING}");
+            folder.fault(path, format!("no order keeps it after {other}; {advice}"));
             continue;
         }
         let settings = path.strip_suffix("up.sql").and_then(|own| read(&format!("{own}metadata.toml")));

@@ -5,7 +5,11 @@ use bko_sql_core::history::{History, Tool};
 use serde_json::{Value, json};
 
 fn read<'a>(paths: &[&'a str]) -> Folder<'a> {
-    Folder::read(paths, &|path| path.contains("dbmate").then_some("-- migrate:up".into()))
+    Folder::read(paths, &|path| match path {
+        _ if path.contains("dbmate") => Some("-- migrate:up".into()),
+        _ if path.contains("alembic") => Some("def upgrade() -> None:".into()),
+        _ => None,
+    })
 }
 
 /// Ledgers have these numbers.
@@ -51,6 +55,16 @@ fn what_cannot_run_as_its_tool_runs_it_is_named() {
         (&["V1__a.sql", "afterMigrate.sql"], "afterMigrate.sql", "callbacks"),
         (&["V1.20260301120000__a.sql"], "V1.20260301120000__a.sql", "does not fit"),
         (&["1_a.sql", "2_b.go", "embed.go"], "2_b.go", "in code"),
+        (&["m20240101_000001_create_parcels.rs", "lib.rs"], "m20240101_000001_create_parcels.rs", "in code"),
+        (&["1_a.sql", "be51c07d9a42_add_weight.py", "env.py"], "be51c07d9a42_add_weight.py", "in code"),
+        (&["1_a.sql", "abcdefabcdef_add_weight.py"], "abcdefabcdef_add_weight.py", "in code"),
+        (&["1_a.sql", "alembic_weight.py", "__init__.py"], "alembic_weight.py", "in code"),
+        (&["1_a.sql", "Version20240101120000.php"], "Version20240101120000.php", "in code"),
+        (&["embed.go", "README.md"], "embed.go", "files and no migration"),
+        (&["atlas.sum"], "atlas.sum", "files and no migration"),
+        (&["U1__a.sql"], "U1__a.sql", "files and no migration"),
+        (&["0000_a.sql", "meta/0000_snapshot.json", "meta/_journal.json"], "meta/", "these 2 files are no migrations"),
+        (&["env.py", "versions/a.py", "versions/b.py"], "versions/", "2 files of code"),
         (&["1_a.sql", "V2__b.sql"], "V2__b.sql", "another tool than 1_a.sql"),
         (&["1_a.sql", "schema.sql", "README"], "schema.sql", ".dkignore"),
         (&["1_a/down.sql"], "1_a/down.sql", "rename"),
@@ -67,6 +81,65 @@ fn what_cannot_run_as_its_tool_runs_it_is_named() {
     ] {
         let warnings = read(paths).warnings;
         assert!(matches!(&warnings[..], [(found, said)] if *found == paths[1] && said.contains(words)), "{warnings:?}");
+    }
+}
+
+fn read_sql_migrate<'a>(paths: &[&'a str]) -> Folder<'a> {
+    Folder::read(paths, &|path| (!path.contains("plain")).then_some("-- +migrate Up\r\nSELECT 1;".into()))
+}
+
+/// Ledgers have these numbers. Up to the first tie they are those that the names begin with.
+#[test]
+fn sql_migrate_s_files_run_by_number_and_then_by_name() {
+    for wanted in [
+        &[
+            ("2023-01-20.0-initial.sql", 2023),
+            ("2024-01-10.0-sign-up.sql", 2024),
+            ("2024-02-20.1-to-cents.sql", 2_024_022_010_000_000),
+            ("2024-02-20.10-tenth.sql", 2_024_022_010_000_001),
+            ("2024-02-20.2-scale-down.sql", 2_024_022_020_000_000),
+            ("2025-01-01.0-next.sql", 2_025_010_100_000_000),
+        ][..],
+        &[
+            ("20240101-a.sql", 20_240_101),
+            ("20240101-b.sql", 1_000_002_024_010_100),
+            ("20240102-plain.sql", 1_000_002_024_010_200),
+        ],
+        &[
+            ("9_a.sql", 9),
+            ("10a.sql", 10),
+            ("fees-1.sql", 5_717_921_139_000_000),
+            ("fees-2.sql", 5_717_921_139_000_001),
+        ],
+    ] {
+        for count in 1..=wanted.len() {
+            let folder = read_sql_migrate(&Vec::from_iter(wanted[..count].iter().rev().map(|(path, _)| *path)));
+            assert_eq!(Vec::from_iter(folder.files.iter().map(|it| (it.path, it.order))), wanted[..count]);
+            assert!(folder.faults.is_empty() && folder.warnings.is_empty(), "{folder:?}");
+            assert!(folder.files.iter().all(|file| file.style.variables.is_none()), "{folder:?}");
+        }
+    }
+    let orders = |paths| Vec::from_iter(read_sql_migrate(paths).files.iter().map(|file| file.order));
+    assert_eq!(orders(&["1_a.sql", "1_plain.sql", "2_b.sql"]), [1, 1, 2], "only that tool allows a tie");
+    let doubtful = read_sql_migrate(&["1_a.sql", "1_a_down.sql", "2_b.sql"]);
+    assert_eq!(Vec::from_iter(doubtful.files.iter().map(|file| file.order)), [1, 2]);
+    assert!(matches!(&doubtful.faults[..], [("1_a_down.sql", said)] if said.contains("sql-migrate would run it")));
+}
+
+#[test]
+fn advice_to_rename_says_what_that_means_for_a_takeover() {
+    for paths in [
+        &["2026_03_01_120000_b.sql"][..],
+        &["9_dbmate.sql", "10_dbmate.sql"],
+        &["20260301120000000000_a.sql"],
+        &["1_a.sql", "V2__b.sql"],
+        &["V1.20260301120000__a.sql"],
+        &["V1__a.sql", "B1__all.sql"],
+        &["fees.sql"],
+    ] {
+        let Folder { faults, warnings, .. } = read(paths);
+        let said = [faults, warnings].concat();
+        assert!(matches!(&said[..], [(_, said)] if said.contains("`migrate baseline ORDER`")), "{said:?}");
     }
 }
 

@@ -8,6 +8,8 @@ use crate::{Dialect, Problem, bind, undo};
 /// The comment with which a file runs outside a transaction.
 pub const NO_TRANSACTION: &str = "-- bko:no-transaction";
 const REASON: &str = "MarkerUnsupported";
+const LIQUIBASE: &str = "Liquibase's comments are not honoured, so every change set would run, whatever its context, \
+                         dbms or precondition; keep only the statements that should run here, and remove those comments";
 
 /// What the comments of a file say.
 #[derive(Default)]
@@ -21,6 +23,8 @@ pub(crate) struct Marks {
     pub(crate) has_up: bool,
     /// What cannot be honoured.
     pub(crate) faults: Vec<Problem>,
+    /// One fault tells of all of Liquibase's comments.
+    is_liquibase: bool,
 }
 
 fn plain(comment: &str) -> String {
@@ -31,6 +35,35 @@ fn plain(comment: &str) -> String {
 /// For goose and sql-migrate, the statement before this comment needs no semicolon.
 pub(crate) fn ends_statement(comment: &str) -> bool {
     matches!(plain(comment).as_str(), "+goose statementend" | "+migrate statementend")
+}
+
+/// Whether the words of a comment are Liquibase's header, or one of its instructions in a file without that.
+fn is_liquibase(words: &[&str]) -> bool {
+    let is_pair = |word: &str| word.split_once(':').is_some_and(|(key, value)| !key.is_empty() && !value.is_empty());
+    match words {
+        ["liquibase", "formatted", ..] => true,
+        ["changeset" | "preconditions", next, ..] => is_pair(next),
+        [first, ..] => first.starts_with("precondition-sql-check") || first.starts_with("ignorelines:"),
+        [] => false,
+    }
+}
+
+/// The advice for a comment with which another tool would run other statements than we do.
+fn unsupported(words: &[&str]) -> Option<&'static str> {
+    match words {
+        // Atlas and MyBatis.
+        ["atlas:delimiter", ..] | ["@delimiter", _] => {
+            Some("statements end with a semicolon here; write those, and remove this comment")
+        }
+        // Atlas and Graphile Migrate.
+        ["atlas:import" | "!include", _] | ["!", "include", _] => {
+            Some("no other file is included; write its statements here, and remove this comment")
+        }
+        [first, ..] if first.starts_with("flyway:shouldexecute") => {
+            Some("a migration runs in every environment; remove this comment, or list the file in .dkignore")
+        }
+        _ => None,
+    }
 }
 
 impl Marks {
@@ -74,7 +107,10 @@ impl Marks {
     fn read(&mut self, words: &str, token: &Token, is_heading: bool) {
         match words.split(' ').collect::<Vec<_>>()[..] {
             ["bko:no-transaction"] | ["atlas:txmode", "none"] | ["tern:", "disable-tx"] => self.no_transaction = true,
-            ["no-transaction", ..] => self.no_transaction |= is_heading,
+            // sqlx, Graphile Migrate and yoyo.
+            ["no-transaction", ..] | ["!", "no-transaction"] | ["transactional:", "false"] => {
+                self.no_transaction |= is_heading;
+            }
             ["migrate:up", ref options @ ..] => self.no_transaction |= options.contains(&"transaction:false"),
             ["+migrate", "up", ref options @ ..] => self.no_transaction |= options.contains(&"notransaction"),
             ["bko:variables"] => self.variables = Some(true),
@@ -86,10 +122,12 @@ impl Marks {
                 self.substituted.last_mut().into_iter().for_each(|part| part.end = part.end.min(token.range.start));
                 self.substituted.extend((switch == "on").then_some(token.range.end..usize::MAX));
             }
-            ["atlas:delimiter", ..] => {
-                self.refuse(token.line, "statements end with a semicolon here; write those, and remove this comment");
+            ref all if is_liquibase(all) => {
+                if !std::mem::replace(&mut self.is_liquibase, true) {
+                    self.refuse(token.line, LIQUIBASE);
+                }
             }
-            _ => {}
+            ref all => self.faults.extend(unsupported(all).map(|advice| Problem::at(REASON, token.line, advice))),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Files that were written for other tools.
 
-#![allow(clippy::expect_used, reason = "tests")]
+#![allow(clippy::expect_used, clippy::panic, reason = "tests")]
 
 use bko_sql_core::Dialect::Postgres;
 use bko_sql_core::{Entry, Remark, Script, Style};
@@ -55,6 +55,8 @@ fn each_tool_s_marker_takes_a_file_out_of_the_transaction() {
         "-- no-transaction",
         "-- atlas:txmode none",
         "---- tern: disable-tx ----",
+        "--! no-transaction",
+        "-- transactional: false",
     ] {
         assert_eq!(segments(&format!("{head}\n{body}")), [-1, 1, 2, -1], "{head}");
     }
@@ -141,5 +143,29 @@ fn a_misspelt_down_marker_is_refused() {
     for marker in ["-- goose Down", "-- migrate: down", "-- +goose Down;"] {
         let script = Script::parse(Postgres, &format!("-- +goose Up\nSELECT 1;\n{marker}\nDROP TABLE t;")).unwrap();
         assert_eq!(script.runnable().unwrap_err().reason, "Undo", "{marker}");
+    }
+}
+
+#[test]
+fn instructions_to_a_tool_that_is_not_supported_are_refused_once() {
+    for (head, line, words) in [
+        ("--liquibase formatted sql\n--changeset team:1\nSELECT 1;\n--changeset team:2 dbms:h2", 1, "Liquibase"),
+        ("\u{feff}\r\n-- Liquibase  Formatted SQL logicalFilePath:a.sql\r", 2, "Liquibase"),
+        ("SELECT 1;\n-- changeset team:2 context:test", 2, "Liquibase"),
+        ("--preconditions onFail:MARK_RAN\n--precondition-sql-check expectedResult:0 SELECT 1", 1, "Liquibase"),
+        ("--ignoreLines:1", 1, "Liquibase"),
+        ("-- @DELIMITER |", 1, "semicolon"),
+        ("-- atlas:import users.sql", 1, "included"),
+        ("--!include functions/a.sql", 1, "included"),
+        ("-- flyway:shouldExecute=false", 1, "every environment"),
+    ] {
+        let script = Script::parse(Postgres, &format!("{head}\nDROP TABLE parcels;")).unwrap();
+        let [problem] = script.refusals() else { panic!("{head}: {:?}", script.refusals()) };
+        assert_eq!((problem.reason, problem.located().unwrap().0), ("MarkerUnsupported", line), "{head}");
+        assert!(problem.message.contains(words), "{head}: {problem}");
+        assert!(script.bind(&Default::default()).is_err(), "{head}");
+    }
+    for head in ["-- Liquibase made this table", "-- changeset 12: parcels", "--> statement-breakpoint"] {
+        assert_eq!(sent(&format!("{head}\nSELECT '\n--changeset a:1'")).len(), 1, "{head}");
     }
 }

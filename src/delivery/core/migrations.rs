@@ -95,7 +95,8 @@ impl Step {
     pub fn script(&self) -> Result<Script, Problem> {
         let spec = &self.spec.migration;
         let is_foreign = self.file().is_some_and(bko_sql_core::folder::is_foreign);
-        let style = Style { transaction: spec.transaction, variables: spec.variables, is_foreign };
+        let is_forward = self.file_name().is_some_and(bko_sql_core::folder::is_forward);
+        let style = Style { transaction: spec.transaction, variables: spec.variables, is_foreign, is_forward };
         match (&spec.sql, spec.statements.as_slice()) {
             (Some(sql), []) => Script::parse_with(self.engine, sql, style),
             (None, statements) => Script::from_statements_with(self.engine, statements, style),

@@ -117,6 +117,11 @@ pub fn is_foreign(path: &str) -> bool {
     path.ends_with(".up.sql")
 }
 
+/// Whether a file is named for a tool that runs all of it, and keeps its undo in another file.
+pub fn is_forward(path: &str) -> bool {
+    path.ends_with(".up.sql") || Layout::of(path).is_some_and(|layout| layout != Layout::Numbered)
+}
+
 /// Whether a file among migrations is for people or for Git.
 pub fn is_note(path: &str) -> bool {
     path.ends_with(".md") || path.starts_with('.') || path.contains("/.") || name(path).starts_with("README")

@@ -25,6 +25,8 @@ pub struct Style {
     pub variables: Option<bool>,
     /// Its name is [that of a tool without variables](crate::folder::is_foreign).
     pub is_foreign: bool,
+    /// Its name is [that of a tool which keeps each undo in a file of its own](crate::folder::is_forward).
+    pub is_forward: bool,
 }
 
 /// The statements of a migration, before interpolation.
@@ -83,7 +85,7 @@ impl Script {
     /// The same, with every fault.
     pub fn read(dialect: Dialect, sql: &str, style: Style) -> Result<Self, Vec<Problem>> {
         let sql = normalize(sql).map_err(|problem| vec![problem])?;
-        let (forward, mut refusals) = match undo::forward_part(dialect, &sql) {
+        let (forward, mut refusals) = match undo::forward_part(dialect, &sql, style.is_forward) {
             Ok(part) => (part, Vec::new()),
             Err(problem) => (sql.as_str(), vec![problem]),
         };
@@ -169,7 +171,7 @@ impl Script {
         if !faults.is_empty() {
             return Err(summary(&faults));
         }
-        let refusals = match undo::forward_part(dialect, &whole) {
+        let refusals = match undo::forward_part(dialect, &whole, false) {
             Ok(part) if part.len() == whole.len() => Vec::new(),
             _ => vec![Problem::new(undo::REASON, "statements holds a Down marker; remove it and what follows it")],
         };

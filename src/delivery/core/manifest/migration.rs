@@ -78,7 +78,8 @@ impl Migration {
     /// How it runs in a package with these settings.
     pub fn style(&self, settings: Option<&MigrationSettings>) -> Style {
         let variables = settings.and_then(|it| it.variables).or(self.variables);
-        Style { transaction: self.transaction, variables, is_foreign: folder::is_foreign(&self.path) }
+        let (is_foreign, is_forward) = (folder::is_foreign(&self.path), folder::is_forward(self.file()));
+        Style { transaction: self.transaction, variables, is_foreign, is_forward }
     }
 
     /// Its path within the folder of its database.

@@ -59,9 +59,11 @@ fn in_words(comment: &str) -> Option<Marker> {
 
 /// The text above the Down marker. What stands below it need not even be SQL.
 ///
+/// `is_forward`: the file's name says that its undo is another file.
+///
 /// # Errors
 /// It cannot be told where the undo begins or ends.
-pub(crate) fn forward_part(dialect: Dialect, text: &str) -> Result<&str, Problem> {
+pub(crate) fn forward_part(dialect: Dialect, text: &str, is_forward: bool) -> Result<&str, Problem> {
     let lower = text.to_ascii_lowercase();
     if !["down", "undo", "rollback", "revert", "drop below"].iter().any(|word| lower.contains(word)) {
         return Ok(text);
@@ -73,7 +75,7 @@ pub(crate) fn forward_part(dialect: Dialect, text: &str) -> Result<&str, Problem
         return above(text, down, |line| instruction(line) == Some(Marker::Up));
     }
     if !tokens.iter().any(|token| is(token, Marker::Up)) {
-        return by_words(text, &tokens);
+        return by_words(text, &tokens, is_forward);
     }
     // The tools read lines and know no quotes, and dbmate takes any words after its marker.
     match line_with(text, 0, |line| instruction(line) == Some(Marker::Down) || line.contains("migrate:down")) {
@@ -96,10 +98,10 @@ fn is_misspelt_down(line: &str) -> bool {
 }
 
 /// Only `-- Down` between the statements of a file that began with `-- Up` is sure. Anything like it is refused.
-fn by_words<'a>(text: &'a str, tokens: &[Token]) -> Result<&'a str, Problem> {
+fn by_words<'a>(text: &'a str, tokens: &[Token], is_forward: bool) -> Result<&'a str, Problem> {
     let last_code = tokens.iter().rposition(|token| token.kind != Kind::Comment).unwrap_or_default();
     let (mut has_up, mut previous) = (false, None);
-    for token in &tokens[..last_code] {
+    for (index, token) in tokens[..last_code].iter().enumerate() {
         let own = &text[token.range.clone()];
         if token.kind != Kind::Comment {
             previous = Some(own);
@@ -120,7 +122,7 @@ fn by_words<'a>(text: &'a str, tokens: &[Token]) -> Result<&'a str, Problem> {
             Some(Marker::Sentence) => has_up && is_between,
             _ => false,
         };
-        if is_doubtful {
+        if is_doubtful && !(is_forward && heads_commented_statement(text, &tokens[index + 1..])) {
             let message = "the statements below this comment may be an undo; if none of them is meant to run, write \
                            `-- migrate:down` here; otherwise reword the comment, and run `migrate accept` where the \
                            file is applied";
@@ -130,12 +132,28 @@ fn by_words<'a>(text: &'a str, tokens: &[Token]) -> Result<&'a str, Problem> {
     Ok(text)
 }
 
+/// Whether the comments with which these tokens begin hold a statement. A heading above them is then about that one.
+fn heads_commented_statement(text: &str, below: &[Token]) -> bool {
+    let is_statement = |comment: &str| {
+        let comment = comment.trim_matches(|c: char| c.is_whitespace() || "-#/*".contains(c));
+        comment.ends_with(';') || ["ALTER ", "DELETE ", "DROP ", "UPDATE "].iter().any(|verb| comment.starts_with(verb))
+    };
+    below.iter().take_while(|token| token.kind == Kind::Comment).any(|token| is_statement(&text[token.range.clone()]))
+}
+
 /// The text above a Down marker, unless that would lose an Up section.
 fn above<'a>(text: &'a str, down: &Token, is_up: impl Fn(&str) -> bool) -> Result<&'a str, Problem> {
-    match line_with(text, down.line, is_up) {
-        Some(line) => Err(Problem::at(REASON, line, "nothing below a Down marker runs; move this Up section above it")),
-        None => Ok(&text[..down.range.start]),
-    }
+    let forward = &text[..down.range.start];
+    let Some(line) = line_with(text, down.line, &is_up) else { return Ok(forward) };
+    // Joined to the first section, a second one would share its transaction, or take it away.
+    let advice = match line_with(forward, 0, &is_up) {
+        Some(_) => {
+            "move this further Up section, with its marker, into a file of its own with the next order; if another \
+             tool has applied it, take over with `migrate baseline ORDER` and that file's order"
+        }
+        None => "move this Up section above it",
+    };
+    Err(Problem::at(REASON, line, &format!("nothing below a Down marker runs; {advice}")))
 }
 
 /// The number of the first such line below `after` that looks like a comment, whatever quotes are open.

@@ -1,7 +1,7 @@
 //! No undo is ever among the statements that are sent.
 
 use bko_sql_core::Dialect::{ClickHouse, Postgres};
-use bko_sql_core::{Dialect, Problem, Script, undo};
+use bko_sql_core::{Dialect, Problem, Script, Style, folder, undo};
 
 use crate::texts::compose;
 
@@ -75,10 +75,34 @@ fn what_may_be_an_undo_is_refused_with_its_line() {
         ("-- migrate:up\nSELECT 1;\n-- migrate:down drops t\nDROP TABLE t;", "Undo", "line 3: this Down marker"),
         ("-- +goose Up\nSELECT $$\n-- +goose Down\n$$; DROP TABLE t;", "Undo", "line 3: this Down marker"),
         ("-- migrate:down\nDROP TABLE t;\n-- migrate:up\nSELECT 1;", "Undo", "line 3: nothing below"),
+        ("-- +goose Down\nDROP TABLE t;\n-- +goose Up\nSELECT 1;", "Undo", "move this Up section above it"),
+        (
+            "-- migrate:up\nSELECT 1;\n-- migrate:down\n-- migrate:up transaction:false\nVACUUM;",
+            "Undo",
+            "a file of its own",
+        ),
         ("DROP TABLE t;\n-- +goose Up\nSELECT 1;", "MarkerUnsupported", "line 1: this stands above the Up marker"),
     ] {
         let problem = Script::parse(Postgres, text).unwrap().bind(&[].into()).err().unwrap();
         assert!(problem.reason == reason && problem.message.contains(part), "{text}: {problem:?}");
+    }
+}
+
+#[test]
+fn a_heading_above_a_commented_statement_is_a_note_where_the_undo_has_its_own_file() {
+    let count = |path: &str, middle: &str| {
+        let style = Style { is_forward: folder::is_forward(path), ..Style::default() };
+        let script = Script::parse_with(Postgres, &format!("SELECT 1;\n{middle}\nSELECT 2;"), style).unwrap();
+        script.runnable().map(|script| script.statements.len()).map_err(|problem| problem.reason)
+    };
+    for note in ["-- Rollback\n-- DROP TABLE t;", "-- Down:\n/* drop table t; */", "-- Undo\n--\n-- DROP TABLE t"] {
+        for path in ["1_a.up.sql", "2026-03-01-120000_a/up.sql", "1_a/migration.sql", "V1__a.sql"] {
+            assert_eq!(count(path, note), Ok(2), "{path}: {note}");
+        }
+        assert_eq!(count("1_a.sql", note), Err("Undo"), "{note}");
+    }
+    for doubtful in ["-- Rollback", "-- Rollback\n-- This takes it back"] {
+        assert_eq!(count("1_a.up.sql", doubtful), Err("Undo"), "{doubtful}");
     }
 }
 

@@ -39,3 +39,25 @@ fn a_file_is_read_however_it_was_saved_and_each_fault_has_its_line() {
     );
     assert_eq!(places, ["1.sql:2", "1.sql:3", "2.sql:2"].map(|place| format!("migrations/depot/post/{place}")));
 }
+
+#[test]
+fn folders_of_other_tools_pass_or_get_one_line_each() {
+    let source = source();
+    for name in ["2024-01-10.0-fees", "2024-02-20.0-to-cents"] {
+        source.write(&format!("migrations/depot/dated/{name}.sql"), "-- +migrate Up\nSELECT 1;\n-- +migrate Down\n");
+    }
+    source.write("migrations/depot/noted/1_a.up.sql", "SELECT 1;\n-- Rollback\n-- DROP TABLE a;\nSELECT 2;");
+    source.write("migrations/depot/noted/1_a.down.sql", "DROP TABLE a;");
+    assert_eq!(pkg(source.path(), "lint --strict").ok().stderr, "a: no faults\n");
+
+    source.write("migrations/depot/code/m20240101_000001_parcels.rs", "pub struct Migration;");
+    source.write("migrations/depot/drizzle/0000_a.sql", "SELECT 1;--> statement-breakpoint\nSELECT 2;");
+    source.write("migrations/depot/drizzle/meta/_journal.json", "{}");
+    source.write("migrations/depot/drizzle/meta/0000_snapshot.json", "{}");
+    source.write("migrations/depot/helper/embed.go", "package migrations");
+    source.write("migrations/depot/sets/1.sql", "--liquibase formatted sql\n--changeset a:1 dbms:h2\nDROP TABLE a;");
+    let findings = pkg(source.path(), "lint -o json").fails(2, &[]).json();
+    let files = Vec::from_iter(findings.as_array().unwrap().iter().map(|it| it["file"].as_str().unwrap()));
+    let wanted = ["code/m20240101_000001_parcels.rs", "drizzle/meta/", "helper/embed.go", "sets/1.sql"];
+    assert_eq!(files, wanted.map(|file| format!("migrations/depot/{file}")));
+}

@@ -43,7 +43,7 @@ impl MigrationRemedy {
         if PASSING.contains(&state) {
             return None;
         }
-        let commands = decisions(step).into_iter().chain(other_command(step));
+        let commands = decisions(step).into_iter().chain(other_commands(step));
         let commands = commands.map(|(when, command)| MigrationCommand { when, command }).collect();
         Some(Self { advice: advice(state), commands })
     }
@@ -60,7 +60,7 @@ fn advice(state: &str) -> &'static str {
         "LedgerMissing" => {
             "record what the database has; if it is empty, delete all its migrations and create them again"
         }
-        survey::OTHER_TOOL => "take over what the other tool has applied",
+        survey::OTHER_TOOL => "stop using the other tool, and say which of these migrations the database has",
         "TableBusy" => "end the long transaction that locks the table",
         "WaitingForHosts" | "MutationStuck" => {
             "start the host or mend the mutation, or give it up and tell the outcome"
@@ -83,25 +83,30 @@ fn decisions(step: &Step) -> Vec<(&'static str, String)> {
     all.into_iter().filter(|(applies, ..)| *applies).map(|(_, when, command)| (when, command)).collect()
 }
 
-fn other_command(step: &Step) -> Option<(&'static str, String)> {
+fn other_commands(step: &Step) -> Vec<(&'static str, String)> {
     let (namespace, store, database) = (quote(step.namespace()), quote(step.place().0), quote(step.place().1));
     let annotate =
         format!("kubectl annotate {} {} -n {namespace}", migrations::resource(step.engine).plural, quote(step.name()));
     let baseline = |what: &str| {
         format!("bko-install migrate baseline {what} -n {namespace} --store {store} --database {database} --reason WHY")
     };
-    Some(match step.state().0 {
+    let by_order = ("if the database has the schema up to an order", baseline("ORDER"));
+    match step.state().0 {
         "OutOfOrder" => {
-            ("to run it after a higher order", format!("{annotate} {}=true", annotation::ALLOW_OUT_OF_ORDER))
+            vec![("to run it after a higher order", format!("{annotate} {}=true", annotation::ALLOW_OUT_OF_ORDER))]
         }
-        "BaselineRefused" => ("to take the request back", format!("{annotate} {}-", annotation::REQUEST)),
-        "LedgerMissing" => ("if the database has the schema up to an order", baseline("ORDER")),
-        survey::OTHER_TOOL => ("to read the order from that tool's table", baseline("--from TOOL")),
+        "BaselineRefused" => vec![("to take the request back", format!("{annotate} {}-", annotation::REQUEST))],
+        "LedgerMissing" => vec![by_order],
+        survey::OTHER_TOOL => vec![
+            ("to read the order from that tool's table", baseline("--from TOOL")),
+            by_order,
+            ("if the database has none of these migrations, run them all", baseline("--none")),
+        ],
         "Unreachable" | "TlsFailed" | "LoginFailed" | "DatabaseNotFound" | "Standby" | "LookupFailed" => {
-            ("to try the connection from your machine", format!("bko-install store check {store} -n {namespace}"))
+            vec![("to try the connection from your machine", format!("bko-install store check {store} -n {namespace}"))]
         }
-        _ => return None,
-    })
+        _ => Vec::new(),
+    }
 }
 
 #[cfg(test)]
@@ -145,6 +150,7 @@ pub(super) mod tests {
         assert_eq!(commands("Renamed"), [request::command(&step("Renamed")).unwrap()]);
         assert_eq!(commands("LoginFailed"), ["bko-install store check db -n dk"]);
         assert!(commands("LedgerMissing")[0].contains(" --store db --database 'my sales' "));
+        assert!(commands("OtherTool")[2].starts_with("bko-install migrate baseline --none -n dk "));
         assert!(commands("TooLarge").is_empty());
     }
 }

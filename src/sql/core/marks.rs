@@ -9,7 +9,7 @@ use crate::{Dialect, Problem, bind, undo};
 pub const NO_TRANSACTION: &str = "-- bko:no-transaction";
 const REASON: &str = "MarkerUnsupported";
 const LIQUIBASE: &str = "Liquibase's comments are not honoured, so every change set would run, whatever its context, \
-                         dbms or precondition; keep only the statements that should run here, and remove those comments";
+                         dbms or precondition; keep only what should run here, and remove those comments";
 
 /// What the comments of a file say.
 #[derive(Default)]
@@ -122,10 +122,9 @@ impl Marks {
                 self.substituted.last_mut().into_iter().for_each(|part| part.end = part.end.min(token.range.start));
                 self.substituted.extend((switch == "on").then_some(token.range.end..usize::MAX));
             }
-            ref all if is_liquibase(all) => {
-                if !std::mem::replace(&mut self.is_liquibase, true) {
-                    self.refuse(token.line, LIQUIBASE);
-                }
+            ref all if is_liquibase(all) && !self.is_liquibase => {
+                self.is_liquibase = true;
+                self.refuse(token.line, LIQUIBASE);
             }
             ref all => self.faults.extend(unsupported(all).map(|advice| Problem::at(REASON, token.line, advice))),
         }

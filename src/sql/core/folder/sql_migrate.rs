@@ -30,7 +30,7 @@ pub(super) fn wide_order(name: &str, last: Option<u64>) -> Option<u64> {
 /// What follows from the name alone, so that a file that is merged late moves few others.
 fn least_order(name: &str) -> u64 {
     let Some(number) = time(name).or_else(|| digits(name).parse().ok()) else {
-        let start = name.bytes().take(4).fold(0, |start, byte| start << 8 | u64::from(byte));
+        let start = name.bytes().take(4).fold(0, |start, byte| start * 256 + u64::from(byte));
         return UNNUMBERED + start * 1_000_000;
     };
     match number.checked_mul(TIES).filter(|order| i64::try_from(*order).is_ok()) {

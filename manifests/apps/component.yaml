@@ -147,6 +147,13 @@ values:
     format: label
     default: []
     description: Namespaces whose pods may connect to every app, such as that of the ingress controller
+  apps.routing.ports:
+    type: list
+    items: int
+    min: 1
+    max: 65535
+    default: []
+    description: Ports of the pods in those namespaces that apps may dial, to reach public addresses behind an ingress controller of your own
   apps.routing.networks:
     type: list
     items: string

@@ -227,6 +227,28 @@ fn policies_admit_the_controller_to_the_admin_port_and_the_edge_to_the_console()
 }
 
 #[test]
+fn trusted_daemons_reach_the_public_ports_unless_the_load_balancer_is_restricted() {
+    let further = |set: &[&str]| {
+        let rendered = apps(set);
+        let rules = list(&body(&rendered, "NetworkPolicy buildkit-builds/bko-apps-daemons")["spec"]["egress"]);
+        json!(Vec::from_iter(rules.skip(1)))
+    };
+    let rendered = apps(&[]);
+    let peer = json!({
+        "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": edge::NAMESPACE}},
+        "podSelector": body(&rendered, TRAEFIK)["spec"]["selector"],
+    });
+    let ports = edge::PUBLIC_PORTS.map(|port| json!({"port": port, "protocol": "TCP"}));
+    assert_eq!(further(&[]), json!([{"to": [peer], "ports": ports}]));
+    assert_eq!(further(&[DOMAIN, "edge.service.sourceRanges=192.0.2.0/24"]), json!([]));
+    assert_eq!(further(&["apps.routing.mode=none"]), json!([]));
+
+    let entry_points = &file(&rendered, "static.yaml")["entryPoints"];
+    let addresses = ["web", "websecure"].map(|name| entry_points[name]["address"].clone());
+    assert_eq!(addresses, edge::PUBLIC_PORTS.map(|port| json!(format!(":{port}"))));
+}
+
+#[test]
 fn both_follow_the_values_that_all_components_share() {
     let set =
         ["namespaces.create=false", "images.registry=mirror.example", "imagePullSecrets=pull", "spread.zones=require"];

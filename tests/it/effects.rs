@@ -127,6 +127,7 @@ pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
         ("autoGrow.factor", ..) => json!("2"),
         ("proxy.noProxy", ..) => json!(["intern.example.com"]),
         ("gateway.service.nodePort", ..) => json!(30_001),
+        ("apps.routing.ports", ..) => json!([443]),
         ("edge.service.type", ..) => json!("NodePort"),
         ("monitors.disabledAlerts", ..) => json!(["DaemonFailed"]),
         ("backup.url", ..) => json!("s3://backups/other"),

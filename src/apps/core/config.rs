@@ -81,6 +81,8 @@ pub struct Config {
     pub closed_networks: Vec<String>,
     /// How `web` is reached from outside.
     pub routing: Routing,
+    /// The ports of the pods in `routing.namespaces` that apps may dial, where the edge does not route.
+    pub routing_ports: Vec<u16>,
     /// The edge, if that is how.
     pub edge: Edge,
     /// Databases and key-value stores.
@@ -213,6 +215,7 @@ impl Default for Config {
             dns_peers: usual_resolvers(),
             closed_networks: Vec::new(),
             routing: Routing::default(),
+            routing_ports: Vec::new(),
             edge: Edge::default(),
             addons: Addons::default(),
             backup: Place::default(),

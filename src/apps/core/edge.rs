@@ -20,6 +20,8 @@ pub const NAMESPACE: &str = "bko-apps-edge";
 /// The name of Traefik's Deployment, Service and ConfigMap, and the label `app.kubernetes.io/name` of its pods.
 /// That ConfigMap owns each app's Ingress, so routes go when the edge does.
 pub const NAME: &str = "bko-edge";
+/// The ports of a Traefik pod for visitors: that of HTTP, and that of HTTPS.
+pub const PUBLIC_PORTS: [u16; 2] = [8000, 8443];
 /// The port of a Traefik pod's probes, `/metrics` and `/api`.
 pub const ADMIN_PORT: u16 = 9100;
 /// The annotation `kubernetes.io/ingress.class` of what Traefik reads.

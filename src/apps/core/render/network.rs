@@ -92,6 +92,15 @@ fn block(cidr: &str, except: &[&str]) -> NetworkPolicyPeer {
     NetworkPolicyPeer { ip_block: Some(IPBlock { cidr: cidr.into(), except }), ..NetworkPolicyPeer::default() }
 }
 
+fn edge_pods() -> NetworkPolicyPeer {
+    let pod_selector = Some(selector(&[("app.kubernetes.io/name", edge::NAME)]));
+    NetworkPolicyPeer { pod_selector, ..namespace(edge::NAMESPACE) }
+}
+
+fn tcp(port: u16) -> NetworkPolicyPort {
+    NetworkPolicyPort { port: Some(IntOrString::Int(port.into())), protocol: Some("TCP".into()), end_port: None }
+}
+
 /// In IPv6 a cluster often has public addresses, which only its administrator knows.
 fn internet(config: &Config) -> Vec<NetworkPolicyPeer> {
     let without_closed = |(all, private): (&str, &[&str])| {
@@ -105,8 +114,7 @@ fn internet(config: &Config) -> Vec<NetworkPolicyPeer> {
 fn balancers(app: &App, config: &Config) -> Option<NetworkPolicySpec> {
     let mut from: Vec<_> = config.routing.networks.iter().map(|cidr| block(cidr, &[])).collect();
     if config.routing.mode == RoutingMode::Edge {
-        let pod_selector = Some(selector(&[("app.kubernetes.io/name", edge::NAME)]));
-        from.push(NetworkPolicyPeer { pod_selector, ..namespace(edge::NAMESPACE) });
+        from.push(edge_pods());
     }
     (!from.is_empty() && app.spec.exposure != Some(Exposure::Internal)).then(|| NetworkPolicySpec {
         pod_selector: Some(selector(&[(label::PROCESS, WEB)])),
@@ -119,11 +127,22 @@ fn balancers(app: &App, config: &Config) -> Option<NetworkPolicySpec> {
 /// The way to the S3 API of Garage.
 fn to_garage() -> NetworkPolicyEgressRule {
     let pod_selector = Some(selector(&[("app.kubernetes.io/name", "bko-apps-garage")]));
-    let port = NetworkPolicyPort { port: Some(IntOrString::Int(3900)), protocol: Some("TCP".into()), end_port: None };
     NetworkPolicyEgressRule {
         to: Some(vec![NetworkPolicyPeer { pod_selector, ..namespace(NAMESPACE) }]),
-        ports: Some(vec![port]),
+        ports: Some(vec![tcp(3900)]),
     }
+}
+
+/// The way to the public addresses of apps and of the console. kube-proxy turns a load balancer's address into that of
+/// a pod behind it before a policy judges the connection, so the rule for the internet does not cover them.
+fn to_public_addresses(config: &Config) -> Option<NetworkPolicyEgressRule> {
+    let (to, ports) = match config.routing.mode {
+        RoutingMode::Edge => (vec![edge_pods()], &edge::PUBLIC_PORTS[..]),
+        _ => (Vec::from_iter(config.routing.namespaces.iter().map(namespace)), &config.routing_ports[..]),
+    };
+    // An empty list would allow every peer, or every port.
+    (!to.is_empty() && !ports.is_empty())
+        .then(|| NetworkPolicyEgressRule { to: Some(to), ports: Some(ports.iter().copied().map(tcp).collect()) })
 }
 
 /// One for all pods, one that also lets builds reach the farm and the registry, and one for load balancers.
@@ -150,7 +169,8 @@ pub(crate) fn policies(app: &App, name: &str, config: &Config) -> Vec<NetworkPol
             to(internet(config)),
         ]),
     };
-    all.egress.get_or_insert_default().extend(config.garage.as_ref().map(|_| to_garage()));
+    let further = [config.garage.as_ref().map(|_| to_garage()), to_public_addresses(config)];
+    all.egress.get_or_insert_default().extend(further.into_iter().flatten());
     let platform = config.farm_namespaces.iter().map(String::as_str).chain([NAMESPACE]);
     let builds = NetworkPolicySpec {
         pod_selector: Some(having(label::BUILD)),
@@ -192,6 +212,38 @@ mod tests {
         };
         assert_eq!(last(&config)["ports"], json!([{"port": 3900, "protocol": "TCP"}]));
         assert!(last(&Config::default()).is_null());
+    }
+
+    /// The rules of all pods beyond those for projects, DNS and the internet.
+    fn further_egress(config: &Value) -> Value {
+        let config: Config = serde_json::from_value(config.clone()).unwrap();
+        let all = json!(policies(&App::new("shop", Default::default()), "shop", &config)[0]);
+        json!(all["spec"]["egress"].as_array().unwrap()[3..])
+    }
+
+    #[test]
+    fn a_project_reaches_only_the_public_ports_of_the_edge() {
+        let want = json!([{
+            "to": [{
+                "namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "bko-apps-edge"}},
+                "podSelector": {"matchLabels": {"app.kubernetes.io/name": "bko-edge"}},
+            }],
+            "ports": [{"port": 8000, "protocol": "TCP"}, {"port": 8443, "protocol": "TCP"}],
+        }]);
+        assert_eq!(further_egress(&json!({"routing": {"mode": "edge"}})), want);
+    }
+
+    #[test]
+    fn a_project_reaches_another_ingress_controller_only_on_the_ports_that_are_named() {
+        let egress = |namespaces: &[&str], ports: &[u16]| {
+            further_egress(&json!({"routing": {"mode": "ingress", "namespaces": namespaces}, "routingPorts": ports}))
+        };
+        let want = json!([{
+            "to": [{"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "nginx"}}}],
+            "ports": [{"port": 443, "protocol": "TCP"}],
+        }]);
+        assert_eq!(egress(&["nginx"], &[443]), want);
+        assert_eq!([egress(&["nginx"], &[]), egress(&[], &[443])], [json!([]), json!([])]);
     }
 
     #[test]

@@ -126,12 +126,35 @@ fn identity_headers_are_removed_in_every_spelling() {
     );
     let dynamic = file(&rendered, "dynamic.yaml");
     let headers = dynamic["http"]["middlewares"]["strip"]["headers"]["customRequestHeaders"].as_object().unwrap();
-    assert!(headers.values().all(|value| value == ""));
     for name in ["User", "Email", "Name", "Teams", "Roles"] {
-        let spellings = headers.keys().filter(|key| key.replace(['_', '.'], "-") == format!("X-Shpyrd-{name}"));
-        assert_eq!(spellings.count(), 9, "{name}");
+        let spellings = headers.iter().filter(|(key, _)| key.replace(['_', '.'], "-") == format!("X-Shpyrd-{name}"));
+        assert_eq!(Vec::from_iter(spellings.map(|(_, value)| value)), [""; 9], "{name}");
     }
     assert!(headers.contains_key("X.Forwarded.For") && !headers.contains_key("X-Forwarded-For"));
+}
+
+#[test]
+fn the_edge_fixes_scheme_and_port_and_drops_the_host_that_a_proxy_passes_on() {
+    let names = ["X-Forwarded-Proto", "X-Forwarded-Port", "X-Forwarded-Prefix", "X-Forwarded-Host", "X-Real-Ip"];
+    for (set, want) in [
+        ("edge.httpsPort=8443", json!(["https", "8443", "", null, null])),
+        ("edge.trustedProxies=192.0.2.0/24", json!(["https", "443", "", "", ""])),
+    ] {
+        let dynamic = file(&apps(&[set]), "dynamic.yaml");
+        let headers = &dynamic["http"]["middlewares"]["strip"]["headers"]["customRequestHeaders"];
+        assert_eq!(json!(names.map(|name| &headers[name])), want, "{set}");
+        assert!(names.iter().all(|name| headers[name.replace('-', "_")] == ""), "{set}");
+    }
+}
+
+#[test]
+fn connect_is_refused_on_every_entry_point() {
+    let rendered = apps(&[]);
+    let (settings, dynamic) = (file(&rendered, "static.yaml"), file(&rendered, "dynamic.yaml"));
+    let router = &dynamic["http"]["routers"]["connect"];
+    let guarded = BTreeSet::from_iter(list(&router["entryPoints"]).filter_map(Value::as_str));
+    assert_eq!(guarded, settings["entryPoints"].as_object().unwrap().keys().map(String::as_str).collect());
+    assert_eq!([&router["rule"], &router["service"]], ["Method(`CONNECT`)", "noop@internal"]);
 }
 
 #[test]

@@ -11,7 +11,7 @@ values:
     description: Address of the registry's Service, by which nodes reach it; a free one of the cluster's Service range
   apps.registry.image:
     type: image
-    default: docker.io/library/registry:3.0.0
+    default: $images.registry
     description: Image of the registry, CNCF Distribution with the program registry on its PATH
   apps.registry.storage:
     type: size

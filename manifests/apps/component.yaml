@@ -35,7 +35,7 @@ values:
   apps.builder:
     type: image
     optional: true
-    default: docker.io/heroku/builder:24
+    default: $images.builder
     description: Builder image of the strategy buildpacks, for apps that name none; empty means none
   apps.sizes:
     type: map
@@ -86,34 +86,22 @@ values:
   apps.addons.images.postgres:
     type: map
     items: image
-    default:
-      "15": docker.io/library/postgres:15.18-bookworm
-      "16": docker.io/library/postgres:16.14-bookworm
-      "17": docker.io/library/postgres:17.10-bookworm
-      "18": docker.io/library/postgres:18.4-bookworm
+    default: $images.postgres
     description: Images of PostgreSQL by major version, with sh and its programs on their PATH, and a user 999
   apps.addons.images.cnpg:
     type: map
     items: image
-    default:
-      "15": ghcr.io/cloudnative-pg/postgresql:15.18-standard-trixie
-      "16": ghcr.io/cloudnative-pg/postgresql:16.14-standard-trixie
-      "17": ghcr.io/cloudnative-pg/postgresql:17.10-standard-trixie
-      "18": ghcr.io/cloudnative-pg/postgresql:18.4-standard-trixie
+    default: $images.cnpg
     description: Images of PostgreSQL by major version, for databases that CloudNativePG runs
   apps.addons.images.valkey:
     type: map
     items: image
-    default:
-      "8": docker.io/valkey/valkey:8.1.8
-      "9": docker.io/valkey/valkey:9.1.0
+    default: $images.valkey
     description: Images of Valkey by major version, with sh and its programs on their PATH
   apps.addons.images.redis:
     type: map
     items: image
-    default:
-      "7": docker.io/library/redis:7.4.9
-      "8": docker.io/library/redis:8.2.6
+    default: $images.redis
     description: Images of Redis by major version, with sh and its programs on their PATH
   apps.addons.storageClass:
     type: string

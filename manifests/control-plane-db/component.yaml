@@ -11,7 +11,7 @@ values:
     description: Whether the console has the bundled database; true by default where apps are installed
   console.database.image:
     type: image
-    default: docker.io/library/postgres:17.10-bookworm
+    default: $images.postgres.17
     description: Image of that database, with sh and PostgreSQL's programs on its PATH, and the user postgres as 999
   console.database.size:
     type: size

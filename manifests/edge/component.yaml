@@ -7,7 +7,7 @@ images: [edge.image]
 values:
   edge.image:
     type: image
-    default: docker.io/library/traefik:v3.7.1
+    default: $images.traefik
     description: Image of the edge, with the program traefik in /usr/local/bin, /usr/bin or /
   edge.replicas:
     type: int

@@ -11,7 +11,7 @@ values:
     description: Whether apps can have buckets, for which one Garage server is installed
   apps.buckets.image:
     type: image
-    default: docker.io/dxflrs/garage:v2.2.0
+    default: $images.garage
     description: Image of that server, with version 2 of Garage at /garage
   apps.buckets.storage:
     type: size

@@ -21,7 +21,7 @@ values:
     description: URL that the mirror pulls from; empty means that registry, by HTTPS
   mirror.image:
     type: image
-    default: docker.io/library/registry:3.0.0
+    default: $images.registry
     description: Image of the mirror, CNCF Distribution 2 or 3
   mirror.storage:
     type: size

@@ -11,7 +11,7 @@ values:
     description: Whether one Prometheus is installed, which keeps the metrics of apps and of the platform; it needs apps.enabled
   prometheus.image:
     type: image
-    default: docker.io/prom/prometheus:v3.5.0
+    default: $images.prometheus
     description: Image of that server, with version 2.42 or later at /bin/prometheus
   prometheus.storageGi:
     type: int

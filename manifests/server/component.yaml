@@ -308,5 +308,5 @@ values:
     description: Size of new caches in GiB; with emptyDir, the most that one may take of its node's disk
   daemon.image:
     type: image
-    default: docker.io/moby/buildkit:v0.34.2-rootless
+    default: $images.buildkit
     description: Image of the daemons

@@ -141,7 +141,7 @@ impl Bundle {
     pub fn parse(files: impl IntoIterator<Item = (String, String)>, formats: &[Format]) -> Result<Self, Faults> {
         let mut reader = Reader { formats: formats.to_vec(), ..Reader::default() };
         let mut files: Vec<_> = files.into_iter().collect();
-        // Global values are declared first, then those of the components, by folder name.
+        // Global values and the list of images come first, then the components, by folder name.
         files.sort_by(|(a, _), (b, _)| (a.matches('/').count(), a).cmp(&(b.matches('/').count(), b)));
         for (path, text) in files {
             reader.file(path, text);
@@ -158,6 +158,7 @@ struct Reader {
     certificates: Vec<(String, String)>,
     values: IndexMap<String, Declared>,
     retired: BTreeMap<String, String>,
+    images: Value,
     objects: Vec<(String, String, String)>,
     faults: Vec<Fault>,
 }
@@ -172,6 +173,7 @@ impl Reader {
                     self.declare(&path, GLOBAL, values);
                 }
             }
+            ["manifests", "images.yaml"] => self.images = self.read(&path, &text).unwrap_or_default(),
             ["manifests", component, "component.yaml"] => self.component(component, &path, &text),
             ["manifests", component, file] if file.ends_with(".yaml") || file.ends_with(".yaml.j2") => {
                 self.objects.push(((*component).to_owned(), path.clone(), text));
@@ -240,7 +242,7 @@ impl Reader {
                     continue;
                 }
             };
-            match spec.accept(&spec.default) {
+            match self.listed_image(&spec.default).and_then(|default| spec.accept(default)) {
                 Ok(default) => {
                     spec.default = default;
                     let declared = Declared { owner: owner.to_owned(), spec };
@@ -251,6 +253,13 @@ impl Reader {
                 Err(problem) => self.faults.push(Fault::of(path, format!("default of \"{name}\": {problem}"))),
             }
         }
+    }
+
+    /// The entry of `manifests/images.yaml` that a default such as `$images.postgres.17` names. Any other default stays.
+    fn listed_image<'a>(&'a self, default: &'a Value) -> Result<&'a Value, String> {
+        let Some(name) = default.as_str().and_then(|text| text.strip_prefix("$images.")) else { return Ok(default) };
+        let entry = name.split('.').try_fold(&self.images, |entries, key| entries.get(key));
+        entry.ok_or_else(|| format!("manifests/images.yaml has no entry \"{name}\""))
     }
 
     fn finish(mut self) -> Result<Bundle, Faults> {

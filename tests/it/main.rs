@@ -22,6 +22,7 @@ mod compatibility;
 mod config;
 mod console;
 mod daemons;
+mod default_images;
 mod defaults;
 mod delivery;
 mod edge;

@@ -30,7 +30,7 @@ exec </dev/null
 here=$(cd "$(dirname "$0")" && pwd)
 bin=${BKO_CACHE:-$HOME/.cache/bko}/bin
 export PATH=$PATH:/usr/sbin:/sbin LC_ALL=C
-traefik_reference=$(grep -o 'docker.io/library/traefik:.*' "$here/../../manifests/edge/component.yaml")
+image_lists=("$here/../../manifests/images.yaml" "$here/released-images.txt")
 
 mode=${1:-all}
 say() { echo "tools: $*" >&2; }
@@ -248,8 +248,8 @@ apps_programs() {
     done
     mkdir -p "${bin%/bin}/echo"
     go_tools echo "${bin%/bin}/echo"
-    made_as_root edge-images "$here/echo"/* "$here/prebuilt.txt" "$here/../../manifests/edge/component.yaml"
-    made_as_root server-images "$here"/{servers.sh,prebuilt.txt} "$here/../../manifests/control-plane-db/component.yaml"
+    made_as_root edge-images "$here/echo"/* "$here/prebuilt.txt" "${image_lists[@]}"
+    made_as_root server-images "$here"/{servers.sh,prebuilt.txt} "${image_lists[@]}"
 }
 
 # Gitea reads its templates and texts from files. Its front end is not built.
@@ -297,9 +297,13 @@ sigs.k8s.io/gateway-api@v1.6.3 config/crd/standard/gateway.networking.k8s.io_htt
     touch "$bin/crds/.$(key <<<"$list")"
 }
 
-# archive OUT REFERENCE ROOT CONFIG: a folder as a one-layer image, the same bytes for the same files.
+# names PREFIX: the default image that begins so, and then those of releases, which the test of an upgrade installs.
+names() { grep --no-filename --only-matching "docker\.io/$1.*" "${image_lists[@]}" | paste -sd ' '; }
+
+# archive OUT REFERENCES ROOT CONFIG: a folder as a one-layer image, the same bytes for the same files.
 archive() {
-    local out=$1 reference=$2 root=$3 config=$4 work layer digest
+    local out=$1 references=$2 root=$3 config=$4 work layer digest
+    [ -n "$references" ] || fail "$out has no name" "list its image in manifests/images.yaml"
     work=$(mktemp -d -p "$scratch")
     tar --create --file "$work/layer.tar" --directory "$root" --sort=name --mtime=@0 --numeric-owner --format=posix \
         --pax-option=delete=atime,delete=ctime,exthdr.name=%d/PaxHeaders/%f --xattrs --xattrs-include='security.*' .
@@ -308,7 +312,7 @@ archive() {
         "$(go_arch)" "$config" "$layer" >"$work/config.json"
     digest=$(sha256sum "$work/config.json" | cut -d' ' -f1)
     mv "$work/config.json" "$work/$digest.json"
-    printf '[{"Config":"%s.json","RepoTags":["%s"],"Layers":["layer.tar"]}]' "$digest" "$reference" >"$work/manifest.json"
+    printf '[{"Config":"%s.json","RepoTags":["%s"],"Layers":["layer.tar"]}]' "$digest" "${references// /\",\"}" >"$work/manifest.json"
     tar --create --file "$out.new" --directory "$work" --sort=name --mtime=@0 --owner=0 --group=0 --numeric-owner \
         "$digest.json" layer.tar manifest.json
     mv "$out.new" "$out"
@@ -391,7 +395,7 @@ traefik_image() {
     local loader
     loader=$(readelf --program-headers "$bin/traefik" | sed -n 's/.*interpreter: \(.*\)]$/\1/p')
     [ -z "$loader" ] || install -D "$(realpath "$loader")" "$1$loader"
-    archive "$bin/traefik.tar" "$traefik_reference" "$1" '{"Entrypoint":["/entrypoint.sh"],"Cmd":["traefik"]}'
+    archive "$bin/traefik.tar" "$(names library/traefik:)" "$1" '{"Entrypoint":["/entrypoint.sh"],"Cmd":["traefik"]}'
 }
 
 echo_image() {

@@ -15,8 +15,7 @@ system_into() { # ROOT USER ID HOME
 
 # Debian's newest server. As in its maker's image, LANG names a locale that initdb would take by default.
 postgres_image() {
-    local root=$1 programs shared file reference extensions=(plpgsql citext hstore pgcrypto pg_trgm uuid-ossp)
-    reference=$(grep -o 'docker.io/library/postgres:.*' "$here/../../manifests/control-plane-db/component.yaml")
+    local root=$1 programs shared file extensions=(plpgsql citext hstore pgcrypto pg_trgm uuid-ossp)
     programs=$(printf '%s\n' /usr/lib/postgresql/*/bin | sort -V | tail -n 1)
     shared=/usr/share/postgresql/$(basename "${programs%/bin}")
     system_into "$root" postgres 999 /var/lib/postgresql
@@ -33,7 +32,7 @@ postgres_image() {
     cp -rL "$shared"/{*.*,timezonesets,tsearch_data} "$root$shared/"
     cp -rL --parents /usr/lib/locale/C.utf8 /usr/lib/ssl/openssl.cnf /usr/share/zoneinfo/{UTC,Etc/UTC} "$root"
     cp -rL /usr/lib/locale/C.utf8 "$root/usr/lib/locale/en_US.utf8"
-    archive "$bin/postgres.tar" "$reference" "$root" "{
+    archive "$bin/postgres.tar" "$(names library/postgres:17)" "$root" "{
         \"Entrypoint\":[\"docker-entrypoint.sh\"], \"Cmd\":[\"postgres\"], \"StopSignal\":\"SIGINT\",
         \"Env\":[\"PATH=$system_path:$programs\", \"LANG=en_US.utf8\", \"PGDATA=/var/lib/postgresql/data\"]}"
 }
@@ -47,7 +46,7 @@ valkey_image() {
         ln -s "valkey-$program" "$root/usr/local/bin/redis-$program"
     done
     libraries_into "$root" "$bin"/valkey-{server,cli}
-    archive "$bin/valkey.tar" docker.io/valkey/valkey:9.1 "$root" "{
+    archive "$bin/valkey.tar" "$(names valkey/valkey:9)" "$root" "{
         \"Entrypoint\":[\"docker-entrypoint.sh\"], \"Cmd\":[\"valkey-server\"], \"WorkingDir\":\"/data\", \"Env\":[\"PATH=$system_path\"]}"
 }
 
@@ -56,7 +55,7 @@ valkey_image() {
 garage_image() {
     install --strip "$bin/garage" "$1/garage"
     libraries_into "$1" "$bin/garage"
-    archive "$bin/garage.tar" docker.io/dxflrs/garage:v2.2.0 "$1" \
+    archive "$bin/garage.tar" "$(names dxflrs/garage:)" "$1" \
         '{"Cmd":["/garage","server"],"Env":["RUST_BACKTRACE=1","RUST_LOG=garage=info","MALLOC_MMAP_THRESHOLD_=1048576"]}'
 }
 
@@ -67,7 +66,7 @@ prometheus_image() {
     install /usr/bin/prometheus "$root/bin/"
     libraries_into "$root" /usr/bin/prometheus
     install -d -o 65534 -g 65534 "$root/prometheus" "$root/etc/prometheus"
-    archive "$bin/prometheus.tar" docker.io/prom/prometheus:v3.5.0 "$root" "{
+    archive "$bin/prometheus.tar" "$(names prom/prometheus:)" "$root" "{
         \"User\":\"nobody\", \"Entrypoint\":[\"/bin/prometheus\"], \"WorkingDir\":\"/prometheus\", \"Volumes\":{\"/prometheus\":{}},
         \"Cmd\":[\"--config.file=/etc/prometheus/prometheus.yml\",\"--storage.tsdb.path=/prometheus\"], \"Env\":[\"PATH=$system_path\"]}"
 }

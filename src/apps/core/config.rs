@@ -200,7 +200,7 @@ impl Default for Config {
             external_registry: String::new(),
             http_registries: Vec::new(),
             ca_bundle: String::new(),
-            builder: "docker.io/heroku/builder:24".into(),
+            builder: crate::default_images::DEFAULT_IMAGES.builder.clone(),
             max_builds: 8,
             standby_seconds: 900,
             git_poll_seconds: 300,

@@ -24,6 +24,7 @@ pub mod api;
 pub mod bindings;
 pub mod command;
 pub mod config;
+mod default_images;
 pub mod edge;
 pub mod image;
 pub mod job;

@@ -24,10 +24,12 @@ static SHARED: [Folder; 2] = [
 ];
 
 static GLOBALS: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../manifests/globals.yaml"));
+static IMAGES: &str = include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/../../manifests/images.yaml"));
 
 /// Path and text of the shared files, and of those in `folders`.
 pub fn files<'a>(folders: impl IntoIterator<Item = &'a Folder>) -> Vec<(String, String)> {
-    let mut files = vec![("manifests/globals.yaml".to_owned(), GLOBALS.to_owned())];
+    let single = [("manifests/globals.yaml", GLOBALS), ("manifests/images.yaml", IMAGES)];
+    let mut files = Vec::from(single.map(|(path, text)| (path.to_owned(), text.to_owned())));
     for (path, folder) in SHARED.iter().chain(folders) {
         for file in folder.files() {
             let text = String::from_utf8_lossy(file.contents()).into_owned();

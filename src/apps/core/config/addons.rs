@@ -25,16 +25,12 @@ pub struct Addons {
 
 impl Default for Addons {
     fn default() -> Self {
-        let images = |repository: &str, versions: &[&str], variant: &str| {
-            let major = |version: &str| version.split('.').next().unwrap_or_default().to_owned();
-            versions.iter().map(|version| (major(version), format!("{repository}:{version}{variant}"))).collect()
-        };
-        let postgres = ["15.18", "16.14", "17.10", "18.4"];
+        let images = &*crate::default_images::DEFAULT_IMAGES;
         Self {
-            postgres: images("docker.io/library/postgres", &postgres, "-bookworm"),
-            cnpg: images("ghcr.io/cloudnative-pg/postgresql", &postgres, "-standard-trixie"),
-            valkey: images("docker.io/valkey/valkey", &["8.1.8", "9.1.0"], ""),
-            redis: images("docker.io/library/redis", &["7.4.9", "8.2.6"], ""),
+            postgres: images.postgres.clone(),
+            cnpg: images.cnpg.clone(),
+            valkey: images.valkey.clone(),
+            redis: images.redis.clone(),
             storage_class: String::new(),
         }
     }

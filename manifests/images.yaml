@@ -1,0 +1,28 @@
+# The default images of other makers. Each is the newest patch release of its line; docs/develop/images.md says how to
+# update one. A component.yaml names an entry as a value's default: `$images.traefik`, or `$images.postgres.17`.
+
+buildkit: docker.io/moby/buildkit:v0.34.2-rootless
+traefik: docker.io/library/traefik:v3.7.23
+registry: docker.io/library/registry:3.1.5
+garage: docker.io/dxflrs/garage:v2.2.0
+prometheus: docker.io/prom/prometheus:v3.5.5
+# Its maker has no patch releases, and moves this tag instead.
+builder: docker.io/heroku/builder:24
+
+# Add-ons, by major version.
+postgres:
+  "15": docker.io/library/postgres:15.20-bookworm
+  "16": docker.io/library/postgres:16.16-bookworm
+  "17": docker.io/library/postgres:17.12-bookworm
+  "18": docker.io/library/postgres:18.7-bookworm
+cnpg:
+  "15": ghcr.io/cloudnative-pg/postgresql:15.19-standard-trixie
+  "16": ghcr.io/cloudnative-pg/postgresql:16.16-standard-trixie
+  "17": ghcr.io/cloudnative-pg/postgresql:17.12-standard-trixie
+  "18": ghcr.io/cloudnative-pg/postgresql:18.7-standard-trixie
+valkey:
+  "8": docker.io/valkey/valkey:8.1.12
+  "9": docker.io/valkey/valkey:9.1.4
+redis:
+  "7": docker.io/library/redis:7.4.12
+  "8": docker.io/library/redis:8.2.11

@@ -65,8 +65,9 @@ fn halves(target: &'static str, serial: &'static str) -> [Vec<Tier>; 2] {
 
 /// The tests of the soak that each need an empty node.
 fn apps_nodes() -> Vec<Tier> {
-    const STORIES: [(&str, &str); 8] = [
+    const STORIES: [(&str, &str); 9] = [
         ("apps_node-edge", "--skip=edge::"),
+        ("apps_node-calls", "--skip=calls::"),
         ("apps_node-console", "--skip=console::"),
         ("apps_node-addons", "--skip=addons::"),
         ("apps_node-dumps", "--skip=dumps::"),

@@ -3,6 +3,7 @@
 //! Each story has projects of its own, deployed from the image, so the stories run beside each other and beside builds.
 
 mod domains;
+mod forwarding;
 mod intruder;
 mod outage;
 mod project;
@@ -17,6 +18,7 @@ use std::time::Duration;
 use anyhow::Result;
 use bko_testkit::Node;
 
+pub(crate) use self::forwarding::{connect_is_refused, no_forged_header_passes};
 pub(crate) use self::outage::{public_apps_serve, without_controller_and_console};
 pub(crate) use self::project::{Project, ask};
 pub(crate) use self::protocols::{PLAIN, claim_every_identity};

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]
 
 mod addons;
+mod calls;
 mod console;
 mod drains;
 mod dumps;
@@ -42,6 +43,7 @@ fn main() -> ExitCode {
         test!(from_source_to_a_release_and_back).limit(limit).guard().also_in(Part::Soak),
         // Each needs an empty cluster, so the runner gives each of these a node of its own.
         test!(edge::every_app_has_an_https_address).guard().serial().only_in(Part::Soak),
+        test!(calls::apps_reach_public_addresses_and_nothing_behind_them).guard().serial().only_in(Part::Soak),
         test!(console::people_sign_in_to_the_console_and_to_apps).guard().serial().only_in(Part::Soak),
         test!(addons::an_app_keeps_its_row_its_counter_and_its_object)
             .limit(limit)

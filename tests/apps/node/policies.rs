@@ -8,9 +8,9 @@ use bko_testkit::installation::{BUILDS, OPERATOR};
 use bko_testkit::node::NAME;
 use bko_testkit::process::Process;
 use bko_testkit::service::program;
-use bko_testkit::{DEADLINE, eventually};
+use bko_testkit::{DEADLINE, eventually, load_balancer};
 use futures::future::try_join_all;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::world::{World, items, name, text};
 
@@ -63,7 +63,9 @@ pub(crate) async fn keep_projects_apart(world: &World, controller: Process) -> R
         Ok(())
     };
     let opens = async |way| eventually("a connection", async || is(true, way).await).await;
-    opens((&worker, &web, 8080)).await?;
+    // kube-proxy leads this address to a pod of the edge.
+    let balancer = json!({"metadata": {"name": "the load balancer"}, "status": {"podIP": load_balancer::ADDRESS}});
+    try_join_all([(&worker, &web, 8080), (&worker, &balancer, 443), (&daemon, &balancer, 443)].map(opens)).await?;
     try_join_all(closed.map(|way| is(false, way))).await?;
 
     world.sh("", r#"kubectl -n app-hello patch app hello --type merge -p '{"spec": {"allow": ["other"]}}'"#).await?;

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 
 use super::project::{Project, ask};
-use super::traefik;
+use super::{forwarding, traefik};
 use crate::internet::{DOMAIN, balancer};
 use crate::world::{World, all, mentions};
 
@@ -29,6 +29,8 @@ async fn over_http(app: Project<'_>) -> Result<()> {
         app.stage("server-sent events", events_pass_one_by_one(app)).await,
         app.stage("HTTP/2, and the client's address", the_app_sees_its_client(app)).await,
         app.stage("identity headers", no_identity_header_passes(app)).await,
+        app.stage("forwarded headers", the_edge_names_the_host(app)).await,
+        app.stage("CONNECT", forwarding::connect_is_refused(app)).await,
         app.stage("the console's host", the_console_shows_only_its_page(app)).await,
         app.stage("maintenance", maintenance_shows_a_page(app)).await,
     ])
@@ -135,6 +137,12 @@ async fn no_identity_header_passes(app: Project<'_>) -> Result<()> {
     let request = app.world.internet.visitor()?.build()?.get(app.url("/")).header("X-Other", "passes");
     let headers = ask(claim_every_identity(request)).await?["headers"].to_string();
     ensure!(headers.contains("passes") && !headers.contains("claimed"), "{headers}");
+    Ok(())
+}
+
+async fn the_edge_names_the_host(app: Project<'_>) -> Result<()> {
+    let headers = forwarding::no_forged_header_passes(app).await?;
+    ensure!(headers["X-Forwarded-Host"] == json!([app.host()]), "{headers}");
     Ok(())
 }
 

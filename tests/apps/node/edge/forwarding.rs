@@ -14,7 +14,7 @@ use super::project::{Project, ask};
 use super::traefik;
 use crate::internet::{DOMAIN, balancer};
 
-const FORGED: [&str; 16] = [
+const FORGED: [&str; 17] = [
     "Forwarded",
     "X-Forwarded-Host",
     "X-Forwarded-Method",
@@ -26,6 +26,7 @@ const FORGED: [&str; 16] = [
     "X-Forwarded-Scheme",
     "X-Forwarded-Server",
     "X-Forwarded-Ssl",
+    "X-Forwarded-Tls-Client-Cert",
     "X-Forwarded-Uri",
     "X-Original-Host",
     "X-Original-Url",

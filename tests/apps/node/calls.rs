@@ -80,7 +80,7 @@ async fn deploy_internal(app: Project<'_>) -> Result<()> {
 async fn a_build_step_calls(app: Project<'_>) -> Result<()> {
     let (hub, call) = (app.world.node.registry_address(), curl(PLAIN, "/"));
     write(&format!("{BUILT}/Dockerfile"), format!("FROM {hub}/{CLIENTS}\nRUN {call} --fail >/tmp/answer\n"))?;
-    deploy(app, json!({"processes": {"web": {"command": "httpd -f -p $PORT"}}}), "").await?;
+    deploy(app, json!({"processes": {"web": {"command": "httpd -f -p $PORT"}}}), "--working-tree").await?;
     mentions(&app.world.sh(BUILT, "bko-install app shell web -- cat /tmp/answer").await?, &[r#""project":"plain""#])
 }
 

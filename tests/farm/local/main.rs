@@ -217,6 +217,8 @@ fn tests() -> Vec<Test<Machine>> {
         test!(sockets::the_usual_ports_are_served_unless_builds_could_reach_them).guard(),
         test!(sockets::a_client_whose_farm_is_killed_is_told_and_ends),
         test!(zfs::a_fork_is_a_clone_that_outlives_its_projects_dataset),
+        test!(zfs::boot::caches_leave_the_root_dataset_and_stay_warm).only_in(Part::Soak),
+        test!(zfs::boot::no_parent_is_chosen_below_the_root_dataset).only_in(Part::Soak),
         test!(zfs::a_quota_stops_a_step_but_not_its_project).only_in(Part::Soak).limit(Duration::from_secs(1200)),
         test!(zfs::faults::a_kill_after_any_command_leaves_whole_caches)
             .only_in(Part::Soak)

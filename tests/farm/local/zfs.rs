@@ -1,5 +1,6 @@
 //! Caches that are datasets, with the real commands of `zfs-fuse`.
 
+pub(crate) mod boot;
 pub(crate) mod faults;
 pub(crate) mod found;
 
@@ -84,6 +85,7 @@ pub(crate) async fn a_fork_is_a_clone_that_outlives_its_projects_dataset(machine
 
     printed(farm.run("rm", &[&key])?)?;
     ensure!(kept("story/bko")?.is_empty() && !farm.state.join("caches").join(&key).exists(), "rm left a part");
+    boot::comes_up("story/bko")?;
     ensure!(build(&farm, "dataset", true).await?.1, "the fork lost its cache with its project");
     printed(farm.run("rm", &["--cut-builds", &fork])?)?;
     ensure!(below("story/bko")? == ["_pool"], "{:?}", below("story/bko")?);
@@ -116,6 +118,7 @@ pub(crate) async fn retention_takes_only_our_snapshots_and_one_is_restored(
     ensure!(build(&farm, "kept-first", false).await?.1, "the snapshot did not come back");
     ensure!(!build(&farm, "kept-later", false).await?.1, "another snapshot came back");
     ensure!(property("origin", &format!("{dataset}.1"))? == format!("{dataset}@bko-{second}"));
+    boot::comes_up("kept/bko")?;
 
     // As the manual has it.
     let fourth = snapshot(&mut farm, "kept/bko", &key).await?;

@@ -1,9 +1,10 @@
 //! Caches that are datasets of ZFS, mounted where a folder would be.
 //!
 //! One command makes a dataset with its mark, and one marks it as removed, so a cache is whole or absent at every
-//! moment. Nothing is renamed or promoted: a rename unmounts clones that are in use, and a promotion would hand a
-//! project's snapshots to its fork. A removed dataset stays, unmounted, until nothing depends on it.
+//! moment. No cache is renamed or promoted: a rename unmounts clones that are in use, and a promotion would hand a
+//! project's snapshots to its fork. A removed dataset stays, with `canmount=off`, until nothing depends on it.
 
+mod boot;
 mod datasets;
 mod open;
 mod program;
@@ -20,7 +21,7 @@ use rustix::mount::{UnmountFlags, unmount};
 use super::{StorageError, name, names};
 use crate::layout::Layout;
 use crate::{chain, mounts};
-use datasets::{Dataset, Datasets, KEPT, LIVE, MARK, Mark, PROPERTIES, REMOVED};
+use datasets::{CanMount, Dataset, Datasets, KEPT, LIVE, MARK, Mark, PROPERTIES, REMOVED};
 use program::Program;
 
 /// The datasets of one farm.
@@ -59,7 +60,7 @@ impl Zfs {
         let _turn = self.turn.lock().await;
         let mut all = self.list().await?;
         if all.live(key).is_none() {
-            self.unmount_removed(&all)?;
+            self.unmount_removed(&all).await?;
             let name = format!("{}/{key}", self.parent);
             // What buildkit-operator's forks left is of untrusted builds, and its clones are stale.
             let is_project = key.parse::<ProjectKey>().is_ok_and(|key| key.canonical() == key);
@@ -129,7 +130,7 @@ impl Zfs {
 
     async fn create(&self, all: &Datasets, name: &str, key: &str, seed: Option<&Path>) -> Result<(), StorageError> {
         let (mark, point) = (format!("{MARK}={LIVE}"), format!("mountpoint={}", self.caches.join(key).display()));
-        // A boot must not mount a removed dataset over its successor.
+        // `zfs mount -a` must not make the folders of a state folder that has moved.
         let properties = ["-o", &mark, "-o", &point, "-o", "canmount=noauto"];
         let make = async |verb: &str, names: &[&str]| {
             self.program.run(&[&[verb][..], &properties, names].concat()).await.map(drop)
@@ -160,7 +161,7 @@ impl Zfs {
             let (point, name) = (point.display(), &dataset.name);
             return Err(unusable(format!("\"{point}\" holds files, but \"{name}\" belongs there; move them away")));
         }
-        if dataset.mounts_at_boot {
+        if dataset.canmount != CanMount::NoAuto {
             self.program.set("canmount", "noauto", &dataset.name).await?;
         }
         if dataset.mountpoint != point {
@@ -170,16 +171,23 @@ impl Zfs {
         if is_mounted() { Ok(()) } else { self.program.run_patiently(&["mount", &dataset.name]).await }
     }
 
-    fn unmount_removed(&self, all: &Datasets) -> Result<(), StorageError> {
+    async fn unmount_removed(&self, all: &Datasets) -> Result<(), StorageError> {
         for dataset in all.ours().filter(|dataset| dataset.mark == Mark::Removed) {
             let point = self.caches.join(dataset.key());
             if mounted_at(&point).as_ref() == Some(&dataset.name) {
                 let unmounted = unmount(&point, UnmountFlags::DETACH | UnmountFlags::NOFOLLOW);
                 unmounted.map_err(|error| StorageError::Folder(point.clone(), error.into()))?;
             }
+            // Below the root dataset, a boot mounts `noauto` too: over its successor, or at a folder that is gone.
+            let is_off =
+                dataset.canmount == CanMount::Off || self.program.set("canmount", "off", &dataset.name).await.is_ok();
             // This also ends the copies of the mount in other mount namespaces, which would keep the dataset busy.
             if all.live(dataset.key()).is_none() {
                 let _ = fs::remove_dir(&point);
+            }
+            // A full pool takes no property. A boot needs the folder until the next tidying has set it.
+            if !is_off {
+                let _ = fs::create_dir(&point);
             }
         }
         Ok(())
@@ -192,7 +200,7 @@ impl Zfs {
             self.list().await?;
             removed.into_iter().for_each(|name| self.presume_removed(name));
             let all = self.known().clone();
-            self.unmount_removed(&all)?;
+            self.unmount_removed(&all).await?;
             let before = tried.len();
             for dataset in all.ours() {
                 for step in dataset.steps() {

@@ -31,13 +31,22 @@ pub(super) enum Mark {
     Removed,
 }
 
+/// The property `canmount`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum CanMount {
+    #[default]
+    On,
+    NoAuto,
+    Off,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Dataset {
     /// `PARENT/KEY`, or `PARENT/KEY.N` where that name was taken.
     pub(super) name: String,
     pub(super) mark: Mark,
     pub(super) mountpoint: PathBuf,
-    pub(super) mounts_at_boot: bool,
+    pub(super) canmount: CanMount,
     /// Its `refquota`; 0 for none.
     pub(super) quota: u64,
     /// The bytes that none of its snapshots has.
@@ -138,7 +147,8 @@ impl Datasets {
                 (Some(snapshot), "defer_destroy") => snapshot.deferred = value == "on",
                 (None, MARK) if matches!(source, "local" | "received") => dataset.mark = mark(name, value)?,
                 (None, "mountpoint") => dataset.mountpoint = value.into(),
-                (None, "canmount") => dataset.mounts_at_boot = value == "on",
+                (None, "canmount") if value == "noauto" => dataset.canmount = CanMount::NoAuto,
+                (None, "canmount") if value == "off" => dataset.canmount = CanMount::Off,
                 (None, "refquota") => dataset.quota = number,
                 (None, "usedbydataset") => dataset.own_bytes = number,
                 _ => {}

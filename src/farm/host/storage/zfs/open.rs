@@ -1,18 +1,16 @@
 //! Finds the parent of the datasets, and brings them into order after a kill or a reboot.
 
 use std::fs;
-use std::path::Path;
 
-use sha2::{Digest as _, Sha256};
-
+use super::boot::{self, beside};
 use super::datasets::Mark;
 use super::program::Program;
 use super::{Zfs, unusable};
+use crate::chain;
 use crate::disk::plan::rounded;
 use crate::layout::Layout;
 use crate::storage::pool::{GAUGE, Pool};
 use crate::storage::{StorageError, snapshotter};
-use crate::{chain, mounts};
 
 impl Zfs {
     /// The datasets of a farm that names no kind of storage, if it can or must have some.
@@ -27,7 +25,7 @@ impl Zfs {
         Ok(opened.inspect_err(|error| tracing::info!("caches are folders, not datasets: {}", chain(error))).ok())
     }
 
-    /// Below the parent that is named, else the one of the last run, else a new one on the state folder's dataset.
+    /// Below the parent that is named, else the one of the last run, else a new one in the state folder's pool.
     pub(in crate::storage) async fn open(named: Option<&str>, layout: &Layout) -> Result<Self, StorageError> {
         let caches = layout.caches();
         let before = Pool::read(&caches)?;
@@ -35,9 +33,12 @@ impl Zfs {
         let parent = parent.or_else(|| beside(&caches)).ok_or_else(|| {
             unusable(format!("\"{}\" is not on ZFS; name a parent dataset with --zfs-dataset", caches.display()))
         })?;
-        let zfs = Self::new(parent, layout)?;
+        let is_known = before.is_some_and(|before| before.dataset == parent);
+        let mut zfs = Self::new(parent, layout)?;
         let bytes = zfs.pool_size().await?;
-        let is_known = before.as_ref().is_some_and(|before| before.dataset == zfs.parent);
+        if named.is_none() {
+            zfs.parent = boot::settle(&zfs.program, zfs.parent).await?;
+        }
         if !is_known {
             Self::leave(layout).await?;
         }
@@ -120,12 +121,8 @@ impl Zfs {
                 tracing::warn!(project.key = dataset.key(), error = chain(&error), "a cache cannot be mounted");
             }
         }
+        if let Err(error) = boot::guard(&self.program, &self.parent, &self.caches).await {
+            tracing::warn!(error = chain(&error), "cannot check which caches a boot would mount");
+        }
     }
-}
-
-/// A parent on the dataset that a folder lies on. Its name keeps the farms of one dataset apart.
-fn beside(caches: &Path) -> Option<String> {
-    let caches = caches.canonicalize().ok()?;
-    let mount = mounts::of(&caches).filter(|mount| matches!(mount.kind.as_str(), "zfs" | "fuse.zfs"))?;
-    Some(format!("{}/bko-{}", mount.source, hex::encode(&Sha256::digest(caches.as_os_str().as_encoded_bytes())[..4])))
 }

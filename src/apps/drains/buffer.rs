@@ -19,7 +19,9 @@ const MOST_BYTES: usize = 512 << 10;
 const LINGER: Duration = Duration::from_secs(2);
 
 pub(crate) struct Batch {
-    pub(crate) most_records: usize,
+    most_records: usize,
+    /// Of one request. A batch may be larger, since it takes the last line of a container without waiting.
+    most_bytes: usize,
     bytes: Vec<u8>,
     /// Where each record ends.
     ends: Vec<usize>,
@@ -33,12 +35,18 @@ impl Batch {
     pub(crate) fn new(format: Format) -> Self {
         // A batch of syslog costs a connection.
         let most_records = if format == Format::Syslog { 10_000 } else { 500 };
-        Self { most_records, bytes: Vec::new(), ends: Vec::new(), gaps: Vec::new(), positions: BTreeMap::new() }
+        Self {
+            most_records,
+            most_bytes: format.most_bytes(),
+            bytes: Vec::new(),
+            ends: Vec::new(),
+            gaps: Vec::new(),
+            positions: BTreeMap::new(),
+        }
     }
 
     pub(crate) fn push(&mut self, encoder: &Encoder, time: Timestamp, text: &[u8]) {
-        encoder.write(&mut self.bytes, time, text);
-        self.ends.push(self.bytes.len());
+        encoder.write(&mut self.bytes, time, text, |end| self.ends.push(end));
     }
 
     pub(crate) fn count(&self) -> usize {
@@ -48,6 +56,19 @@ impl Batch {
     pub(crate) fn records(&self, range: &Range<usize>) -> &[u8] {
         let start = |record: usize| record.checked_sub(1).map_or(0, |before| self.ends[before]);
         &self.bytes[start(range.start)..start(range.end)]
+    }
+
+    /// Its records, in ranges that each fit one request.
+    pub(crate) fn parts(&self) -> Vec<Range<usize>> {
+        let fits = |part: Range<usize>| part.len() <= self.most_records && self.records(&part).len() <= self.most_bytes;
+        let mut parts: Vec<Range<usize>> = Vec::new();
+        for record in 0..self.count() {
+            match parts.last_mut().filter(|part| fits(part.start..record + 1)) {
+                Some(part) => part.end += 1,
+                None => parts.push(record..record + 1),
+            }
+        }
+        parts
     }
 
     fn is_empty(&self) -> bool {
@@ -116,6 +137,19 @@ mod tests {
 
     use super::*;
     use crate::position::Origin;
+
+    #[test]
+    fn no_request_is_larger_than_its_limit_with_all_around_the_lines() {
+        let (mut batch, encoder) =
+            (Batch::new(Format::Loki), Encoder::new(Format::Loki, "shop", &Origin::default(), false));
+        (0..6).for_each(|_| batch.push(&encoder, Timestamp::UNIX_EPOCH, &vec![0x1b; 64 << 10]));
+        (0..600).for_each(|_| batch.push(&encoder, Timestamp::UNIX_EPOCH, b"a"));
+        let parts = batch.parts();
+        assert!(
+            parts.iter().all(|part| part.len() <= 500 && Format::Loki.body(batch.records(part)).1.len() <= 1_000_000)
+        );
+        assert!(parts.len() == 4 && parts.into_iter().flatten().eq(0..612));
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_full_batch_holds_readers_until_it_is_taken_and_another_lingers() {

@@ -1,6 +1,5 @@
 //! Brings each batch of a drain to its receiver, however long that takes. IO: the receiver.
 
-use std::ops::Range;
 use std::time::Duration;
 
 use bko_runtime::lock;
@@ -13,6 +12,8 @@ use crate::reader::Drain;
 use crate::receiver::Receiver;
 
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+/// So often a batch is cut off before its records are suspected.
+const CUTS: u32 = 3;
 
 pub(crate) struct Delivery<'a> {
     drain: &'a Drain,
@@ -40,25 +41,33 @@ impl<'a> Delivery<'a> {
         }
     }
 
-    /// What the receiver refuses for good is halved, until the lines at fault are alone.
+    /// What the receiver refuses for good, or cuts off again and again, is halved until the lines at fault are alone.
     async fn deliver(&mut self, batch: &mut Batch) {
-        let (count, most) = (batch.count(), batch.most_records);
-        let mut left: Vec<Range<usize>> = (0..count).step_by(most).map(|at| at..count.min(at + most)).rev().collect();
+        let (mut left, mut cuts) = (Vec::from_iter(batch.parts().into_iter().rev()), 0);
         while let Some(range) = left.pop() {
             let records = batch.records(&range);
-            let sent = match self.send(records).await {
-                Err(trouble) if trouble.reason == Trouble::LINES_REFUSED && range.len() > 1 => {
+            let Err(trouble) = self.send(records).await else {
+                self.recover();
+                continue;
+            };
+            cuts += u32::from(trouble.is_cut_off);
+            let is_refused = trouble.reason == Trouble::LINES_REFUSED;
+            let is_suspect = is_refused || (trouble.is_cut_off && cuts >= CUTS && self.probe().await.is_ok());
+            let gap = match (is_suspect, range.len()) {
+                (false, _) => Err(trouble),
+                (true, 1) if is_refused => self.replace(records.len(), &trouble).await.map(Some),
+                (true, 1) => self.single_out(records, &trouble).await,
+                (true, _) => {
                     let middle = range.start.midpoint(range.end);
                     left.extend([middle..range.end, range.start..middle]);
                     continue;
                 }
-                Err(trouble) if trouble.reason == Trouble::LINES_REFUSED => {
-                    self.replace(records.len(), &trouble).await.map(|gap| batch.gaps.push(gap))
-                }
-                sent => sent,
             };
-            match sent {
-                Ok(()) => self.recover(),
+            match gap {
+                Ok(gap) => {
+                    batch.gaps.extend(gap);
+                    self.recover();
+                }
                 Err(trouble) => {
                     left.push(range);
                     self.pause(trouble).await;
@@ -67,11 +76,51 @@ impl<'a> Delivery<'a> {
         }
     }
 
+    /// Returns the gap that replaces a record which is always cut off, or none if the receiver has taken it after all.
+    ///
+    /// A cut names no cause. So the record must fail each time, while the receiver takes all else in between. The runs
+    /// differ in length, since a balancer with dead servers fails in a rhythm.
+    async fn single_out(&mut self, record: &[u8], cut: &Trouble) -> Result<Option<String>, Trouble> {
+        for run in 1..=CUTS {
+            for _ in 0..run {
+                if self.is_taken(record).await? {
+                    return Ok(None);
+                }
+            }
+            self.probe().await?;
+            self.probe().await?;
+        }
+        let gap = self.replace(record.len(), cut).await?;
+        // The gap may have been the first record after an outage.
+        Ok((!self.is_taken(record).await?).then_some(gap))
+    }
+
+    /// False if it is cut off.
+    async fn is_taken(&mut self, record: &[u8]) -> Result<bool, Trouble> {
+        match self.send(record).await {
+            Err(trouble) if trouble.is_cut_off => Ok(false),
+            sent => sent.map(|()| true),
+        }
+    }
+
+    /// Succeeds if the receiver is up: it takes a batch without records, or answers that it wants some.
+    async fn probe(&mut self) -> Result<(), Trouble> {
+        match self.receiver.send(&[]).await {
+            Err(trouble) if trouble.reason == Trouble::LINES_REFUSED => Ok(()),
+            sent => sent,
+        }
+    }
+
     /// Announces a gap in the place of a line. If that is refused too, the line was not at fault, and so it stays.
     async fn replace(&mut self, bytes: usize, refusal: &Trouble) -> Result<String, Trouble> {
         let Drain { format, project, clock, .. } = self.drain;
         let (gap, mut record) = (format!("a record of {bytes} bytes is left out: {refusal}"), Vec::new());
-        Encoder::new(*format, project, &Origin::forwarder(), true).write(&mut record, clock.now(), gap.as_bytes());
+        Encoder::new(*format, project, &Origin::forwarder(), true).write(
+            &mut record,
+            clock.now(),
+            gap.as_bytes(),
+            drop,
+        );
         self.send(&record).await.map(|()| gap)
     }
 

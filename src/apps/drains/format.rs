@@ -7,6 +7,16 @@ use serde_json::json;
 
 use crate::position::Origin;
 
+/// The most bytes of a frame of syslog, with its count and header. rsyslog cuts a message of more than 8,096 bytes, and
+/// syslog-ng closes the connection at one of more than its `log-msg-size`.
+const LONGEST_FRAME: usize = 8096;
+/// The same of a record of JSON, in which one byte of a line may take six. Loki refuses a line of more than 256 KB.
+const LONGEST_OBJECT: usize = 250_000;
+/// The most bytes of a request's body. nginx refuses more than 1 MiB.
+const LONGEST_BODY: usize = 1_000_000;
+/// What Loki wants around its records.
+const STREAMS: [&[u8]; 2] = [br#"{"streams":["#, b"]}"];
+
 /// What a receiver gets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
@@ -30,9 +40,28 @@ impl Format {
 
     /// The type and the body of a request with these records.
     pub(crate) fn body(self, records: &[u8]) -> (&'static str, Vec<u8>) {
-        match (self, records.strip_suffix(b",")) {
-            (Self::Loki, Some(streams)) => ("application/json", [br#"{"streams":["#, streams, b"]}"].concat()),
-            _ => ("application/x-ndjson", records.to_vec()),
+        let streams = records.strip_suffix(b",").unwrap_or(records);
+        match self {
+            Self::Loki => ("application/json", [STREAMS[0], streams, STREAMS[1]].concat()),
+            Self::Json | Self::Syslog => ("application/x-ndjson", records.to_vec()),
+        }
+    }
+
+    /// How many bytes of records may be sent at once.
+    pub(crate) fn most_bytes(self) -> usize {
+        if self == Self::Syslog { usize::MAX } else { LONGEST_BODY - STREAMS[0].len() - STREAMS[1].len() }
+    }
+
+    fn longest_record(self) -> usize {
+        if self == Self::Syslog { LONGEST_FRAME } else { LONGEST_OBJECT }
+    }
+
+    /// The bytes that a character takes in a record, at most.
+    fn width(self, character: char) -> usize {
+        match character {
+            '"' | '\\' if self != Self::Syslog => 2,
+            ..' ' if self != Self::Syslog => r"\u0000".len(),
+            _ => character.len_utf8(),
         }
     }
 }
@@ -66,10 +95,41 @@ impl Encoder {
         Self { format, priority: if is_gap { 12 } else { 14 }, shared }
     }
 
-    /// Appends one record. What is not UTF-8 becomes U+FFFD.
-    pub(crate) fn write(&self, out: &mut Vec<u8>, time: Timestamp, text: &[u8]) {
+    /// Appends a line, and tells `ended` where each of its records ends. It has several if one would be too long.
+    /// What is not UTF-8 becomes U+FFFD.
+    pub(crate) fn write(&self, out: &mut Vec<u8>, time: Timestamp, text: &[u8], mut ended: impl FnMut(usize)) {
+        let (text, start) = (String::from_utf8_lossy(text), out.len());
         // A vector takes all.
-        let _ = self.record(out, time, &String::from_utf8_lossy(text));
+        let _ = self.record(out, time, &text);
+        if out.len() - start <= self.format.longest_record() {
+            return ended(out.len());
+        }
+        out.truncate(start);
+        let (room, mut rest) = (self.room(time), &*text);
+        while !rest.is_empty() {
+            let (piece, after) = rest.split_at(self.fitting(rest, room));
+            let _ = self.record(out, time, piece);
+            ended(out.len());
+            rest = after;
+        }
+    }
+
+    /// The bytes that a record has for its text.
+    fn room(&self, time: Timestamp) -> usize {
+        let mut envelope = Vec::new();
+        let _ = self.record(&mut envelope, time, "");
+        // The count of a full frame has up to two digits more than that of an empty one.
+        self.format.longest_record().saturating_sub(envelope.len() + 2)
+    }
+
+    /// The length of the first characters of a text that fit into `room`. There is at least one.
+    fn fitting(&self, text: &str, room: usize) -> usize {
+        let mut taken = 0;
+        let beyond = text.char_indices().find(|(at, character)| {
+            taken += self.format.width(*character);
+            taken > room && *at > 0
+        });
+        beyond.map_or(text.len(), |(at, _)| at)
     }
 
     fn record(&self, out: &mut Vec<u8>, time: Timestamp, text: &str) -> io::Result<()> {
@@ -107,7 +167,7 @@ mod tests {
     fn records(format: Format, is_gap: bool, texts: &[&[u8]]) -> Vec<u8> {
         let origin = Origin { pod: "shop-web-a".into(), process: "web".into(), instance: "web.1".into() };
         let (encoder, mut out) = (Encoder::new(format, "shop", &origin, is_gap), Vec::new());
-        texts.iter().for_each(|text| encoder.write(&mut out, Timestamp::new(1, 5).unwrap(), text));
+        texts.iter().for_each(|text| encoder.write(&mut out, Timestamp::new(1, 5).unwrap(), text, drop));
         out
     }
 
@@ -118,6 +178,48 @@ mod tests {
         assert_eq!(frames, format!("74 {head}\u{fffd}\n9 <0>1 - a60 {head}"));
         let gap = String::from_utf8(records(Format::Syslog, true, &[b"x"])).unwrap();
         assert!(gap.contains(" <12>1 ") && gap.ends_with(" web.1 gap - x"), "{gap}");
+    }
+
+    /// The records of one line from the pod with the longest name.
+    fn pieces(format: Format, text: &[u8]) -> Vec<String> {
+        let origin = Origin { pod: "p".repeat(253), process: "web".into(), instance: "web.1".into() };
+        let (mut out, mut ends) = (Vec::new(), vec![0]);
+        Encoder::new(format, "shop", &origin, false).write(&mut out, Timestamp::MAX, text, |end| ends.push(end));
+        ends.windows(2).map(|ends| String::from_utf8(out[ends[0]..ends[1]].to_vec()).unwrap()).collect()
+    }
+
+    #[test]
+    fn a_whole_frame_is_within_what_rsyslog_takes_and_its_pieces_make_the_line() {
+        let around_the_limit = (7770..7800).map(|length| vec![b'x'; length]);
+        let long = ["a€🦀".repeat(8192).into_bytes(), vec![0xff; 64 << 10], vec![b' '; 64 << 10]];
+        let mut longest = 0;
+        for line in around_the_limit.chain(long) {
+            let mut joined = String::new();
+            for frame in pieces(Format::Syslog, &line) {
+                let (count, message) = frame.split_once(' ').unwrap();
+                assert_eq!(count, message.len().to_string());
+                joined += message.split_once(" web.1 - - ").unwrap().1;
+                longest = frame.len().max(longest);
+            }
+            assert!(joined == String::from_utf8_lossy(&line), "a line of {} bytes has changed", line.len());
+        }
+        assert_eq!(longest, 8096);
+    }
+
+    #[test]
+    fn a_record_of_json_is_measured_with_its_escapes() {
+        for (format, pointer) in [(Format::Json, "/msg"), (Format::Loki, "/values/0/1")] {
+            for (byte, count) in [(b'x', 1), (b'"', 1), (0xff, 1), (0x1b, 2)] {
+                let (line, mut joined) = (vec![byte; 64 << 10], String::new());
+                let records = pieces(format, &line);
+                assert!(records.len() == count && records.iter().all(|record| record.len() <= 250_000), "{byte}");
+                for record in records {
+                    let record: Value = serde_json::from_str(record.trim_end_matches(',')).unwrap();
+                    joined += record.pointer(pointer).unwrap().as_str().unwrap();
+                }
+                assert!(joined == String::from_utf8_lossy(&line), "{byte}");
+            }
+        }
     }
 
     #[test]

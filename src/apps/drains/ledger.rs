@@ -19,6 +19,8 @@ const ACTIVE: &str = "Active";
 pub(crate) struct Trouble {
     pub(crate) reason: &'static str,
     pub(crate) message: String,
+    /// The receiver took the connection and ended it early. It may be going down, or object to a record.
+    pub(crate) is_cut_off: bool,
 }
 
 impl Trouble {
@@ -27,7 +29,7 @@ impl Trouble {
     pub(crate) const LINES_REFUSED: &str = "LinesRefused";
 
     pub(crate) fn new(reason: &'static str, message: impl Display) -> Self {
-        Self { reason, message: printable::line(&message.to_string(), 500) }
+        Self { reason, message: printable::line(&message.to_string(), 500), is_cut_off: false }
     }
 }
 

@@ -79,15 +79,15 @@ impl Receiver {
     async fn stream(&self, frames: &[u8]) -> Result<(), Trouble> {
         let Target { url, host, port, .. } = &self.target;
         let addresses = self.guard.resolve(host, *port).await?;
-        let sent = async {
-            let stream = TcpStream::connect(addresses.as_slice()).await?;
-            if url.scheme() == "syslog" {
-                return syslog::send(stream, frames).await;
-            }
-            let name = ServerName::try_from(host.clone()).map_err(std::io::Error::other)?;
-            syslog::send(TlsConnector::from(self.tls.clone()).connect(name, stream).await?, frames).await
+        let stream = TcpStream::connect(addresses.as_slice()).await.map_err(|error| broken(&error))?;
+        let sent = if url.scheme() == "syslog" {
+            syslog::send(stream, frames).await
+        } else {
+            let name = ServerName::try_from(host.clone()).map_err(|error| broken(&error))?;
+            let stream = TlsConnector::from(self.tls.clone()).connect(name, stream).await;
+            syslog::send(stream.map_err(|error| broken(&error))?, frames).await
         };
-        sent.await.map_err(|error| broken(&error))
+        sent.map_err(|error| cut_off(&error))
     }
 
     async fn post(&mut self, records: &[u8]) -> Result<(), Trouble> {
@@ -98,7 +98,10 @@ impl Receiver {
         let (content_type, body) = self.target.format.body(records);
         let request = self.http.post(self.target.url.clone()).header(CONTENT_TYPE, content_type);
         let answer = request.headers(self.headers().await?).body(body).send().await;
-        let mut answer = answer.map_err(|error| broken(&error.without_url()))?;
+        let mut answer = answer.map_err(|error| {
+            let error = error.without_url();
+            if error.is_connect() || !error.is_request() { broken(&error) } else { cut_off(&error) }
+        })?;
         // The connection serves again only once its answer has been read.
         let _ = timeout(Duration::from_secs(1), http_client::read_bounded(&mut answer, 16 << 10)).await;
         judge(answer.status()).inspect_err(|trouble| {
@@ -129,6 +132,11 @@ fn judge(status: StatusCode) -> Result<(), Trouble> {
         _ => ("ReceiverError", ""),
     };
     Err(Trouble::new(reason, format!("the receiver answers {status}{advice}")))
+}
+
+fn cut_off(error: &(dyn Error + 'static)) -> Trouble {
+    let message = format!("the receiver cuts the connection off: {}", causes(error).last().unwrap_or(error));
+    Trouble { is_cut_off: true, ..Trouble::new("Unreachable", message) }
 }
 
 fn broken(error: &(dyn Error + 'static)) -> Trouble {

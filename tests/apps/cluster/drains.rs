@@ -1,5 +1,6 @@
 //! Log drains: the real forwarder, played logs, and real receivers.
 
+mod cuts;
 mod world;
 
 use std::sync::Arc;
@@ -8,7 +9,7 @@ use anyhow::{Context as _, Result, ensure};
 use bko_apps::ops::drains::{self, NewDrain};
 use bko_apps_core::project::{self, FORWARDER};
 use bko_testkit::receivers::{Https, Mode};
-use bko_testkit::{Cluster, Test, eventually, test};
+use bko_testkit::{Cluster, Part, Test, eventually, test};
 use futures::FutureExt as _;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
@@ -23,6 +24,9 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         test!(a_receiver_that_hangs_delays_no_other_and_loses_nothing),
         test!(restarts_and_streams_that_end_or_stall_make_no_gap),
         test!(a_refused_line_is_announced_and_blocks_no_other),
+        test!(cuts::a_line_at_which_the_receiver_hangs_up_is_announced_and_blocks_no_other),
+        test!(cuts::a_receiver_that_is_down_or_unsteady_loses_nothing).only_in(Part::Soak),
+        test!(cuts::a_request_that_is_cut_off_is_halved_too).only_in(Part::Soak),
         test!(credentials_reach_only_their_receiver).guard(),
         test!(headers_come_from_a_name_in_either_form_and_another_form_fails_its_drain_alone),
         test!(an_address_that_is_not_allowed_is_not_dialled).guard(),
@@ -54,6 +58,9 @@ async fn every_format_gets_each_line_as_one_message(cluster: Arc<Cluster>) -> Re
     let fields = ["project", "process", "instance", "pod"].map(|field| &records[1][field]);
     ensure!(fields == ["drain-formats", "web", "web.1", "web-a"], "{fields:?}");
     for input in ["tcp", "tls"] {
+        // With the header of this pod, a frame has room for so many bytes.
+        let pieces = Vec::from_iter(long.as_bytes().chunks(8027).map(|piece| &long[..piece.len()]));
+        let wanted = [&pieces[..], &wanted[1..]].concat();
         let records = gets(|| rsyslog.records(project.name, input), &wanted).await.context(input)?;
         ensure!(records.iter().all(|record| record["instance"] == "web.1"));
     }
@@ -64,9 +71,9 @@ async fn every_format_gets_each_line_as_one_message(cluster: Arc<Cluster>) -> Re
     let labels = json!({"project": project.name, "process": "web", "instance": "web.1"});
     ensure!(gets(entries, &wanted).await?.iter().all(|entry| entry["labels"] == labels));
 
-    let status = project.status("tls", |status| status.sent == 6).await?;
+    let status = project.status("tls", |status| status.sent == 11).await?;
     ensure!(status.phase.as_deref() == Some("Active") && status.last_delivery_at.is_some() && status.gaps == 0);
-    ensure!(project.metric("lines_total", "tls").await? == "6");
+    ensure!(project.metric("lines_total", "tls").await? == "11");
     // While another drain writes twice, this one is at rest.
     let version = project.drains.get("tls").await?.resource_version();
     for sent in [8, 9] {

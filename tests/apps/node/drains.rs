@@ -51,7 +51,9 @@ async fn stages(world: &World, length: Length) -> Result<()> {
     print(world, &format!("head -c 40960 /dev/zero | tr '\\0' x; echo; echo '{forged}'; seq 3000")).await?;
     let wanted = Vec::from_iter(["x".repeat(40 << 10), forged.into()].into_iter().chain(numbers(1..=3000)));
     hangs.is_asked(0).await?;
-    ensure!(up_to(syslog, "3000").await? == wanted, "rsyslog has other lines while a receiver hangs");
+    let framed = up_to(syslog, "3000").await?;
+    let is_whole = framed.len() > 6 && framed[..6].concat() == wanted[0] && framed[6..] == wanted[1..];
+    ensure!(is_whole, "rsyslog has other lines while a receiver hangs");
     hangs.set(Mode::Take);
     ensure!(up_to(|| hangs.records(), "3000").await? == wanted, "the receiver that hung has other lines");
     ensure!(hangs.seen.lock().unwrap().requests.iter().all(|(_, headers)| headers["x-key"] == "canary"));

@@ -136,7 +136,7 @@ pub(crate) fn stages(part: Option<&str>) -> Result<Vec<Stage>> {
         "soak-host" => (vec![lane(["local"]), lane(["it"])], SOAK),
         "soak-cluster" => (vec![shared, serial], SOAK),
         "soak-delivery" => (vec![lane(["delivery_node"]), lane(["delivery"]), lane(["migrations", "packages"])], SOAK),
-        "soak-apps" => (vec![apps_nodes(), lane(["apps", "api"])], SOAK),
+        "soak-apps" => (vec![apps_nodes(), lane(["apps", "api", "apps_builder"])], SOAK),
         "ordinary-apps" => (vec![lane(["apps_node"])], &[("BKO_PART", "ordinary-apps")]),
         "nodes" => (vec![three_nodes()], &[("BKO_PART", "nodes")]),
         "flux" => (vec![lane(["delivery_node"]), lane(["cluster"])], &[("BKO_PART", "flux")]),

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use bko_apps_core::{config, job};
+use bko_apps_core::{config, job, stores};
 use bko_engine::cli::exit::{Code, Failure, finish};
 use bko_engine::cli::platform::Run;
 use bko_engine::cli::{Global, block_on};
@@ -58,6 +58,9 @@ pub struct BuildArgs {
     /// Folder with the credentials for base images
     #[arg(long, hide = true, default_value = job::PULL)]
     pub(crate) pull_dir: PathBuf,
+    /// Folder with what buildpacks have stored
+    #[arg(long, hide = true, default_value = stores::FOLDER)]
+    pub(crate) buildpacks_dir: PathBuf,
     /// Where the report goes
     #[arg(long, hide = true, default_value = "/dev/termination-log")]
     pub(crate) report_file: PathBuf,

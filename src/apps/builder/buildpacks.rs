@@ -5,6 +5,7 @@
 //! ever has a credential of the registry.
 
 mod facts;
+mod stores;
 
 use std::ffi::OsString;
 use std::path::Path;
@@ -19,6 +20,7 @@ use crate::report::{failure, json, refused};
 use crate::tree::Tree;
 use crate::{push, run};
 use facts::Facts;
+use stores::Stores;
 
 /// Lifecycles know it from 0.17 on.
 const PLATFORM_API: &str = "0.12";
@@ -46,7 +48,9 @@ pub(crate) async fn prepare(
             farm.write(&format!("{folder}/Dockerfile.dockerignore"), &rules)?;
         }
     }
-    let (stage, out) = (build_stage(builder, &farm.order.settings.secrets), farm.path("facts"));
+    let stores = Stores::offer(farm, builder)?;
+    let secrets = &[secrets, &stores.secrets].concat()[..];
+    let (stage, out) = (build_stage(builder, &farm.order.settings.secrets, &stores.mounts), farm.path("facts"));
     let file = farm.write("first/Dockerfile", &format!("{stage}FROM scratch\nCOPY --from=build /tmp/facts/ /\n"))?;
     let words = |farm: &Farm<'_>, file: &Path, own: Vec<OsString>, contexts: &[&str]| {
         let mut words = [secrets, &own, &[option("--file", file), tree.context().into(), "--".into()]].concat();
@@ -64,6 +68,7 @@ pub(crate) async fn prepare(
     let mut labels: Vec<_> =
         facts.labels.iter().map(|(key, value)| option("--label", format!("{key}={value}"))).collect();
     labels.push(option("--label=io.buildpacks.build.metadata", json(&facts.metadata)));
+    labels.extend(stores.label(farm, &facts)?);
     if facts.processes.is_empty() {
         report.procfile = run::procfile(farm, tree)?;
         launch_procfile(report)?;
@@ -96,11 +101,15 @@ fn platform(farm: &Farm<'_>) -> Result<(), BuildFailure> {
 
 /// Another builder may have another user and other libraries.
 fn cache(builder: &str) -> String {
-    let id = hex::encode(Sha256::digest(builder).split_at(4).0);
-    format!("--mount=type=cache,id=cnb-{id},target=/cache,mode=0777,sharing=locked")
+    cache_at(builder, "/cache")
 }
 
-fn build_stage(builder: &str, secrets: &[String]) -> String {
+fn cache_at(builder: &str, target: &str) -> String {
+    let id = hex::encode(Sha256::digest(builder).split_at(4).0);
+    format!("--mount=type=cache,id=cnb-{id},target={target},mode=0777,sharing=locked")
+}
+
+fn build_stage(builder: &str, secrets: &[String], stores: &str) -> String {
     let mount = |name| ["--mount=type=secret,mode=0444,id=", name, ",target=/platform/env/", name, " "];
     let secrets = std::collections::BTreeSet::from_iter(secrets.iter().map(String::as_str));
     let (secrets, cache) = (secrets.into_iter().flat_map(mount).collect::<String>(), cache(builder));
@@ -115,7 +124,7 @@ USER {user}
 ENV CNB_PLATFORM_API={PLATFORM_API} CNB_APP_DIR=/workspace CNB_LAYERS_DIR=/layers CNB_PLATFORM_DIR=/platform
 ARG TARGETARCH
 RUN {secrets}sh /platform/target.sh && /cnb/lifecycle/detector
-RUN {secrets}{cache} sh /platform/build.sh
+RUN {secrets}{stores}{cache} sh /platform/build.sh
 "
     )
 }

@@ -24,6 +24,16 @@ pub trait Environment: Send + Sync {
     /// Pins a reference. `credentials` are Docker configurations, and `nodes` the architectures of the nodes.
     fn image<'a>(&'a self, reference: &'a str, credentials: &'a [String], nodes: &'a [String]) -> Lookup<'a, Image>;
 
+    /// A label of an image, if it has it.
+    fn label<'a>(
+        &'a self,
+        _reference: &'a str,
+        _credentials: &'a [String],
+        _name: &'a str,
+    ) -> Lookup<'a, Option<String>> {
+        Box::pin(async { Ok(None) })
+    }
+
     /// The commit that a revision names.
     fn head<'a>(&'a self, git: &'a Git, username: Option<&'a str>, token: Option<&'a str>) -> Lookup<'a, String>;
 

@@ -93,6 +93,10 @@ impl Environment for Files {
         Box::pin(async move { images::inspect(&self.loaded().registries, reference, credentials, nodes).await })
     }
 
+    fn label<'a>(&'a self, reference: &'a str, credentials: &'a [String], name: &'a str) -> Lookup<'a, Option<String>> {
+        Box::pin(async move { images::label(&self.loaded().registries, reference, credentials, name).await })
+    }
+
     fn head<'a>(&'a self, git: &'a Git, username: Option<&'a str>, token: Option<&'a str>) -> Lookup<'a, String> {
         Box::pin(async move { git::head(&self.loaded().git, git, username, token).await })
     }

@@ -24,6 +24,27 @@ pub(crate) async fn inspect(
     configurations: &[String],
     nodes: &[String],
 ) -> Result<Image, Unavailable> {
+    look_up(registries, reference, configurations, nodes).await.map(|(image, _)| image)
+}
+
+/// A label of an image, if it has it.
+pub(crate) async fn label(
+    registries: &Client,
+    reference: &str,
+    configurations: &[String],
+    name: &str,
+) -> Result<Option<String>, Unavailable> {
+    let (_, config) = look_up(registries, reference, configurations, &[]).await?;
+    Ok(config["config"]["Labels"][name].as_str().map(str::to_owned))
+}
+
+/// The image, and its configuration.
+async fn look_up(
+    registries: &Client,
+    reference: &str,
+    configurations: &[String],
+    nodes: &[String],
+) -> Result<(Image, Value), Unavailable> {
     let reference: Reference = reference.parse().map_err(|error| Unavailable::Missing(format!("{error}")))?;
     let mut credentials = configurations.iter().filter_map(|text| Credentials::from_pull_secret(text.as_bytes()));
     let credentials = credentials.find(|credentials| credentials.covers(&reference.repository));
@@ -33,7 +54,7 @@ pub(crate) async fn inspect(
     tokio::time::timeout(TIMEOUT, read(&client, &reference, nodes)).await.map_err(late)?
 }
 
-async fn read(client: &Client, reference: &Reference, nodes: &[String]) -> Result<Image, Unavailable> {
+async fn read(client: &Client, reference: &Reference, nodes: &[String]) -> Result<(Image, Value), Unavailable> {
     let repository = &reference.repository;
     let unusable = |why: &str| Unavailable::Missing(format!("\"{reference}\" {why}"));
     let named = client.manifest(reference).await.map_err(classify)?;
@@ -64,7 +85,7 @@ async fn read(client: &Client, reference: &Reference, nodes: &[String]) -> Resul
             break;
         }
     }
-    Ok(image)
+    Ok((image, config))
 }
 
 /// That of a platform or a configuration, if it is for Linux.

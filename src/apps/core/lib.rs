@@ -9,6 +9,7 @@
 //! | [`bindings`] | the kinds of add-ons, and the variables that they give |
 //! | [`edge`] | what installer, controller and console agree on about Traefik |
 //! | [`job`] | what the controller and a build's Job tell each other |
+//! | [`stores`] | what buildpacks keep from build to build |
 //! | [`image`], [`validate`] | an image's process types; what is wrong with a spec |
 //! | `command`, [`root`] | how a line is started; as whom an image runs |
 //! | [`procfile`] | a Procfile's bytes → process types |
@@ -35,5 +36,6 @@ pub mod queue;
 pub mod reconcile;
 pub mod render;
 pub mod root;
+pub mod stores;
 pub mod validate;
 mod written;

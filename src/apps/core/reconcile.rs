@@ -24,6 +24,7 @@ mod route;
 mod sizes;
 mod standby;
 mod status;
+mod stores;
 mod support;
 mod volumes;
 mod workloads;
@@ -131,6 +132,13 @@ pub enum Question {
         /// Docker configurations. The first that has an entry for the registry is used.
         credentials: Vec<String>,
     },
+    /// The label [`crate::stores::LABEL`] of an image.
+    Stores {
+        /// Its reference.
+        reference: String,
+        /// Docker configurations, as for an image.
+        credentials: Vec<String>,
+    },
     /// The commit that a revision names. An answer may be `git_poll_seconds` old, while `basis` is the same.
     Head {
         /// Repository and revision.
@@ -176,6 +184,8 @@ pub struct Answers {
     pub events: Option<Vec<Event>>,
     /// To [`Question::Image`], by reference.
     pub images: BTreeMap<String, Result<Image, Unavailable>>,
+    /// To [`Question::Stores`], by reference.
+    pub stores: BTreeMap<String, Result<Option<String>, Unavailable>>,
     /// To [`Question::Head`].
     pub head: Option<Result<String, Unavailable>>,
     /// To [`Question::Turn`].

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::daemon::tools;
 use crate::world::{SHELL, World};
 
-async fn builder(world: &World) -> String {
+pub(crate) async fn builder(world: &World) -> String {
     let run = world.publish("run", &format!("{SHELL}USER 1002:1000\n")).await;
     let toy = Path::new(env!("CARGO_MANIFEST_DIR")).join("builder/toy");
     let files = [tools().join("lifecycle"), tools().join("launcher"), toy];

@@ -8,6 +8,7 @@ mod buildpacks;
 #[path = "../../it/build/daemon.rs"]
 mod daemon;
 mod servers;
+mod stores;
 mod user;
 mod world;
 

@@ -121,7 +121,7 @@ impl World {
         let _ = std::fs::remove_file(self.path("report"));
         let mut command = Command::new(bko_testkit::executable::executable().unwrap());
         command.args(["app-agent", "build", &format!("--store-url=https://{}", self.servers.tls)]);
-        for name in ["work", "secrets", "git", "pull"] {
+        for name in ["work", "secrets", "git", "pull", "buildpacks"] {
             command.arg(format!("--{name}-dir")).arg(self.path(name));
         }
         for (flag, name) in [("--credentials-dir", "push"), ("--token-file", "identity"), ("--report-file", "report")] {

@@ -208,7 +208,16 @@ impl Platform {
 
 /// Pushes an image without layers, and returns its manifest's descriptor. Each tag has a digest of its own.
 pub(crate) async fn push(to: &Registry, repository: &str, tag: &str, arch: &str, user: &str) -> Result<Descriptor> {
-    let config = json!({"User": user, "Cmd": ["/serve"], "Labels": {"tag": tag}});
+    push_config(to, repository, tag, arch, json!({"User": user, "Cmd": ["/serve"], "Labels": {"tag": tag}})).await
+}
+
+pub(crate) async fn push_config(
+    to: &Registry,
+    repository: &str,
+    tag: &str,
+    arch: &str,
+    config: Value,
+) -> Result<Descriptor> {
     let config = json!({"architecture": arch, "os": "linux", "config": config}).to_string().into_bytes();
     let (client, repository) = (to.client(), repository.parse()?);
     let described = Descriptor::of("application/vnd.oci.image.config.v1+json", &config);

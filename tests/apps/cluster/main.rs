@@ -34,6 +34,7 @@ mod restored;
 mod rollouts;
 mod routing;
 mod standby;
+mod stores;
 
 use std::process::ExitCode;
 
@@ -65,6 +66,7 @@ fn main() -> ExitCode {
         routing::tests(),
         hosts::tests(),
         standby::tests(),
+        stores::tests(),
         crashes::tests(),
     ];
     let mut arguments = libtest_mimic::Arguments::from_args();

@@ -10,6 +10,7 @@ use base64::prelude::BASE64_STANDARD;
 use bko_apps_core::api::label;
 use bko_apps_core::config::Config;
 use bko_apps_core::project::{self as names, PUSH_SECRET};
+use bko_apps_core::stores;
 use bko_testkit::executable::executable;
 use bko_testkit::pki::Authority;
 use bko_testkit::service::Service;
@@ -58,18 +59,25 @@ async fn story(cluster: &Cluster, project: &Project) -> Result<()> {
     gets_its_own(project, 4).await?;
     project.live(3).await?;
 
+    // Its pod would not see what buildpacks have stored since it started.
     standby(project, 5).await?;
+    project.put("Secret", stores::SECRET, json!({"stringData": {stores::KEY: "{}"}})).await?;
+    project.deploy(json!({"source": {"blob": {"sha256": "e".repeat(64)}}})).await?;
+    gets_its_own(project, 5).await?;
+    project.live(4).await?;
+
+    standby(project, 6).await?;
     project.put("ResourceQuota", "few", json!({"spec": {"hard": {"pods": "20"}}})).await?;
-    is_gone(project, 5).await?;
+    is_gone(project, 6).await?;
     project.delete("ResourceQuota", "few").await?;
-    standby(project, 5).await?;
+    standby(project, 6).await?;
 
     project.configure("TOKEN", "1").await?;
-    project.live(4).await?;
+    project.live(5).await?;
     project.deploy(json!({"build": {"secrets": ["TOKEN"]}})).await?;
-    let status = gets_its_own(project, 5).await?;
+    let status = gets_its_own(project, 6).await?;
     ensure!(status["standbyUntil"].is_null(), "a pod with config vars would stand by: {status}");
-    project.live(5).await.map(drop)
+    project.live(6).await.map(drop)
 }
 
 async fn standby_pods(project: &Project, number: u32) -> Result<Vec<Value>> {

@@ -56,6 +56,8 @@ pub(super) struct Facts {
     pub(super) launched: Vec<String>,
     /// Those that the next build gets, with their metadata.
     pub(super) kept: BTreeMap<String, String>,
+    /// The `store.toml` of each buildpack that ran; empty where it has none.
+    pub(super) stores: BTreeMap<String, String>,
     pub(super) processes: Vec<String>,
     /// The process type that the image starts.
     pub(super) default: Option<String>,
@@ -93,10 +95,13 @@ impl Facts {
             if is("launch") {
                 self.launched.push(path.clone());
             }
+            // The cache has a store too, for the next build if this one ends before the project has it.
             if is("cache") || layer == "store" {
                 self.kept.insert(path, table.to_string());
             }
         }
+        let store = self.kept.get(&format!("{buildpack}/store")).cloned();
+        self.stores.insert(buildpack.to_owned(), store.unwrap_or_default());
         Ok(())
     }
 }
@@ -115,7 +120,7 @@ fn run_image(tree: &Tree) -> Result<String, BuildFailure> {
     image.map(str::to_owned).ok_or_else(|| failure("BuildFailed", cause))
 }
 
-fn name(what: &str, name: &str) -> Result<String, BuildFailure> {
+pub(super) fn name(what: &str, name: &str) -> Result<String, BuildFailure> {
     let plain = name.chars().all(|c| c.is_ascii_alphanumeric() || "._-+@".contains(c));
     if plain && !name.is_empty() && !name.starts_with('.') {
         return Ok(name.to_owned());

@@ -5,6 +5,7 @@ use std::time::Duration;
 use bko_apps_core::api::{API_VERSION, label};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::reconcile::{Answers, Observed, Plan, Question};
+use bko_apps_core::stores;
 use bko_runtime::lock;
 use bko_runtime::requests::{Answer, Error};
 
@@ -90,6 +91,10 @@ impl Pass<'_> {
             Question::Image { reference, credentials } => {
                 let image = context.environment.image(&reference, &credentials, &observed.architectures).await;
                 answers.images.insert(reference, image);
+            }
+            Question::Stores { reference, credentials } => {
+                let label = context.environment.label(&reference, &credentials, stores::LABEL).await;
+                answers.stores.insert(reference, label);
             }
             Question::Head { ref git, ref token, ref username, .. } => {
                 let ask = async { context.environment.head(git, username.as_deref(), token.as_deref()).await };

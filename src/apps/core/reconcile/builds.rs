@@ -10,8 +10,8 @@ use serde_json::json;
 use super::cancel::{self, CANCELLED};
 use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, Step, Stop, ask};
 use super::releases::JOBS;
-use super::{Question, Unavailable, Write, environment, images, quota, rollout, standby, status, support};
-use crate::api::{API_VERSION, Build, BuildFailure, BuildPhase, BuildStatus};
+use super::{Question, Unavailable, Write, environment, images, quota, rollout, standby, status, stores, support};
+use crate::api::{API_VERSION, Build, BuildFailure, BuildPhase, BuildStatus, Strategy};
 use crate::job::{CONTAINER, Report};
 use crate::validate::Problem;
 use crate::{image, project, render};
@@ -57,7 +57,10 @@ pub(super) fn follow(pass: &mut Pass<'_>) -> Step {
                 (BuildPhase::Queued, in_its_way(pass, build, busy))
             }
             BuildPhase::Queued => match startable(pass, build) {
-                Ok(()) => (BuildPhase::Fetching, String::new()),
+                Ok(()) => {
+                    stores::name_last_builder(pass, build);
+                    (BuildPhase::Fetching, String::new())
+                }
                 Err(problem) => fail(&mut status, problem),
             },
             _ => running(pass, build, &mut status)?,
@@ -178,7 +181,7 @@ fn running(pass: &mut Pass<'_>, build: &Build, status: &mut BuildStatus) -> Step
 }
 
 fn ended(
-    pass: &Pass<'_>,
+    pass: &mut Pass<'_>,
     job: &Job,
     printed: Option<Report>,
     status: &mut BuildStatus,
@@ -211,7 +214,11 @@ fn ended(
     // The registry is believed, not the report.
     let reference = format!("{}@{}", project::repository(pass.config, &pass.id), printable::line(&digest, 80));
     status.digest = Some(digest);
-    let checked = match images::inspect(pass, &reference, None)? {
+    let mut found = images::inspect(pass, &reference, None)?;
+    if found.is_ok() && status.strategy == Some(Strategy::Buildpacks) {
+        found = stores::keep(pass, &reference)?.and(found);
+    }
+    let checked = match found {
         Ok(found) => image::check(&found, &pass.observed.architectures).map(|()| found),
         Err(Unavailable::Missing(why)) => {
             Err(Problem::new("ImageNotFound", format!("the image that it pushed: {why}")))

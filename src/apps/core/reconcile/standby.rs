@@ -15,7 +15,7 @@ use super::context::{Pass, Step, ask, hash, label, owns};
 use super::{Question, Write};
 use crate::api::{self, AppPhase, Build, BuildPhase, BuildStatus, annotation};
 use crate::job::CONTAINER;
-use crate::{project, render};
+use crate::{project, render, stores};
 
 /// How long after its time a standby ends without a controller, in seconds.
 const OVERTIME: i64 = 120;
@@ -142,11 +142,11 @@ fn has_given_up(job: &Job, pods: &[&Pod]) -> bool {
     }
 }
 
-/// Of the pod, and of the credentials that it has mounted: the kubelet renews those only after a while.
+/// Of the pod, and of the Secrets that it has mounted: the kubelet renews those only after a while.
 fn fingerprint(pass: &Pass<'_>, build: &Build) -> String {
     let template = render::standby_job(build, &pass.id, pass.config).spec.map(|spec| spec.template);
-    let credentials = pass.secret(project::PUSH_SECRET).map(|secret| &secret.metadata.resource_version);
-    hash(&json!([template, credentials]))
+    let version = |name| pass.secret(name).map(|secret| &secret.metadata.resource_version);
+    hash(&json!([template, version(project::PUSH_SECRET), version(stores::SECRET)]))
 }
 
 /// The seconds that count against its deadline.

@@ -15,8 +15,8 @@ use super::{labelled, owned_by, requirements};
 use crate::api::{Build, Resources, label};
 use crate::config::{AUDIENCE, Config, STORE};
 use crate::job::{self, Order};
-use crate::project;
 use crate::quantity::{Amounts, seconds};
+use crate::{project, stores};
 
 const USER: i64 = 1000;
 
@@ -80,6 +80,9 @@ fn volumes(build: &Build) -> Vec<(&'static str, Volume)> {
     // All its keys, since the pod would not start with a named one that is missing.
     all.extend(git.map(|name| (job::GIT, secret("git", name, &[]))));
     all.extend(spec.pull_secret.as_ref().map(|name| (job::PULL, secret("pull", name, &[".dockerconfigjson"]))));
+    let mut kept = secret("buildpacks", stores::SECRET, &[]);
+    kept.secret.iter_mut().for_each(|source| source.optional = Some(true));
+    all.push((stores::FOLDER, kept));
     all
 }
 

@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use bko_apps_addons_core::dump::job::{KEY, Order, URL};
+use bko_apps_addons_core::dump::key_id;
 use bko_backup::{Identity, Place, S3Flags};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -52,6 +53,10 @@ impl Job<'_> {
         let mut secret = [0; 32];
         hex::decode_to_slice(self.secret(KEY)?, &mut secret).ok().context("the Job's key is not 64 digits")?;
         Ok(Identity::derive(&secret))
+    }
+
+    pub(crate) fn key_id(&self) -> anyhow::Result<String> {
+        self.secret(KEY).map(|secret| key_id(&secret))
     }
 
     /// The tenant's database, once it answers.

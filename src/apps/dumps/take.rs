@@ -29,6 +29,8 @@ pub(crate) struct Taken {
     pub(crate) version: u32,
     /// Of the encrypted file.
     pub(crate) digest: Digest,
+    /// What the record calls the project's key.
+    pub(crate) key: String,
 }
 
 pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
@@ -48,7 +50,8 @@ pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
     stdout.read_to_string(&mut printed)?;
     // A session that has failed has taken its snapshot along, and knows the cause.
     let digest = session.finish().and(dumped).map_err(explain)?;
-    job.write_note(&Taken { at, snapshot, counts: Counts::parse(&printed)?, version: major("pg_dump")?, digest })
+    let (counts, version) = (Counts::parse(&printed)?, major("pg_dump")?);
+    job.write_note(&Taken { at, snapshot, counts, version, digest, key: job.key_id()? })
 }
 
 fn dump(job: &Job<'_>, database: &Database, snapshot: &str, recipients: &[Recipient]) -> anyhow::Result<Digest> {

@@ -2,8 +2,8 @@
 
 use anyhow::{Context as _, anyhow, bail};
 use bko_apps_addons_core::dump::job::{LISTED, Report};
-use bko_apps_addons_core::dump::{DUMP, Proof};
-use bko_backup::{Backup, Keep, Place, Upload};
+use bko_apps_addons_core::dump::{About, DUMP, Proof};
+use bko_backup::{Backup, Keep, Place, Recipient, Upload};
 use bko_base::printable;
 use jiff::{SignedDuration, Timestamp};
 
@@ -24,7 +24,10 @@ pub(crate) async fn run(job: &Job<'_>) -> anyhow::Result<Report> {
         bail!("the dump has changed on the Job's disk: {} were written, and {} read", taken.digest, copied?);
     }
     let proof = taken.counts.proof(taken.version);
-    upload.finish(serde_json::json!(proof)).await?;
+    let recipients = Recipient::parse_list(&job.order.place.recipients.join("\n"))?;
+    let recipients = recipients.iter().map(ToString::to_string).collect();
+    let about = About { proof: proof.clone(), is_proved: true, key: Some(taken.key), recipients, settings: None };
+    upload.finish(about.to_value()).await?;
     let mut report = Report { name, bytes: taken.digest.size, proof, expired: Vec::new(), warning: None };
     if let Some(hours) = job.order.retention_hours {
         match prune(&place, hours).await {

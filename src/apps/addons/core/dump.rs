@@ -2,18 +2,21 @@
 //!
 //! ```text
 //! databases/NAMESPACE/TAG/DATABASE/20260301-020000.dump.age         pg_dump -Fc, encrypted with age
-//! databases/NAMESPACE/TAG/DATABASE/20260301-020000.dump.age.json    its record, with the Proof
+//! databases/NAMESPACE/TAG/DATABASE/20260301-020000.dump.age.json    its record, with the About
 //! ```
 //!
 //! A dump without a record does not count. The tag and the key come from a random seed in the project's namespace, so a
 //! later project of the same name has others.
 
+mod about;
 pub mod job;
 
 use bko_apps_core::project::keyed;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
+
+pub use self::about::{About, PROVED, UNPROVED, key_id};
 
 /// The version of a [`Proof`], and of the dump that it is about.
 pub const FORMAT: u32 = 1;
@@ -63,7 +66,7 @@ pub struct Proof {
 }
 
 impl Proof {
-    /// Reads the field `about` of a record.
+    /// Reads the field `about` of a proved dump's record. [`About::parse`] reads that of any.
     pub fn parse(about: &serde_json::Value) -> Result<Self, String> {
         match about["format"].as_u64() {
             Some(format) if format > FORMAT.into() => {

@@ -1,0 +1,10 @@
+SELECT count(*) FROM users WHERE email = 'someone@example.org';
+SELECT string_agg(email::text, ' ' ORDER BY email) FROM users;
+SELECT count(*) FROM users WHERE email LIKE '%@example.org';
+SELECT current_setting('search_path');
+SELECT joined FROM users WHERE id = 2;
+SELECT string_agg(joined::date::text, ' ' ORDER BY id) FROM users;
+SELECT '01/02/2026'::date;
+SELECT string_agg(digits(phone), ' ' ORDER BY user_id) FROM contacts WHERE is_phone(phone);
+SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conname = 'contacts_phone_check';
+SELECT last_value FROM users_id_seq;

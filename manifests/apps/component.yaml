@@ -103,6 +103,11 @@ values:
     items: image
     default: $images.redis
     description: Images of Redis by major version, with sh and its programs on their PATH
+  apps.addons.images.scratch:
+    type: map
+    items: image
+    default: {}
+    description: Images of PostgreSQL by major version in which dumps are proved, with its programs on their PATH and a user 999; one that is missing is that of apps.addons.images.postgres
   apps.addons.storageClass:
     type: string
     format: name

@@ -4,10 +4,12 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
+use bko_apps_addons_core::dump::WARNING;
 use bko_apps_core::api::API_VERSION;
 use bko_apps_core::config::{CONFIG_KEY, CONFIG_MAP, Config};
 use bko_backup_cluster::{Installation, Restore, Stage, Step, api};
 use bko_base::object::Live;
+use bko_engine::cli::report;
 use kube::Client;
 use serde_json::Value;
 use tokio::time::Instant;
@@ -77,7 +79,14 @@ async fn filled(client: &Client, database: &Value) -> Result<()> {
     loop {
         let live = api::get(client, &path).await?.with_context(|| format!("Postgres {space}/{name} was deleted"))?;
         match live["status"]["phase"].as_str() {
-            Some("Ready") => return Ok(()),
+            Some("Ready") => {
+                let mut conditions = live["status"]["conditions"].as_array().into_iter().flatten();
+                let restored = conditions.find(|it| it["type"] == "Restored").and_then(|it| it["message"].as_str());
+                if let Some((_, warning)) = restored.and_then(|message| message.split_once(WARNING)) {
+                    report::complain(&format!("warning: Postgres {space}/{name}: {warning}"));
+                }
+                return Ok(());
+            }
             Some("Restoring") if !has_failed => since = Instant::now(),
             Some("Failed") => has_failed = true,
             _ => {}

@@ -124,7 +124,7 @@ fn show(cli: &Cli, addon: &Resource) -> Outcome {
 /// The fields that flags have set.
 fn wanted(fields: Value) -> Wanted {
     let fields = fields.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
-    Wanted { spec: fields.map(|(name, value)| (name.clone(), value.clone())).collect(), url: None }
+    Wanted { spec: fields.map(|(name, value)| (name.clone(), value.clone())).collect(), ..Wanted::default() }
 }
 
 impl WaitArgs {
@@ -134,7 +134,7 @@ impl WaitArgs {
     }
 
     async fn update(&self, cli: &Cli, kind: AddonKind, name: &str, wanted: Wanted) -> Outcome {
-        if wanted.spec.is_empty() && wanted.url.is_none() {
+        if wanted.is_empty() {
             let hint = format!("see `bko-install app {} update --help`", kind.verb());
             return Err(usage("no setting is named").hint(hint));
         }

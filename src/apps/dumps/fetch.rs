@@ -2,13 +2,25 @@
 
 use anyhow::{Context as _, anyhow, bail};
 use bko_apps_addons_core::dump::job::{Order, Report};
-use bko_apps_addons_core::dump::{DUMP, Proof};
+use bko_apps_addons_core::dump::{About, DUMP};
 use bko_backup::{Backup, Record, State};
+use serde::{Deserialize, Serialize};
 
 use crate::job::Job;
 
 /// The note of this step. It has an error if the database may turn out to need no dump.
-pub(crate) type Fetched = Result<Report, String>;
+pub(crate) type Fetched = Result<Chosen, String>;
+
+/// The dump that was downloaded.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Chosen {
+    /// Its warning says how the choice differs from the newest proved dump, or from the newest one.
+    pub(crate) report: Report,
+    /// As its record has them.
+    pub(crate) settings: Option<String>,
+    /// What to do if it cannot be restored.
+    pub(crate) hint: Option<String>,
+}
 
 pub(crate) async fn run(job: &Job<'_>) -> anyhow::Result<()> {
     match fetch(job).await {
@@ -17,24 +29,35 @@ pub(crate) async fn run(job: &Job<'_>) -> anyhow::Result<()> {
     }
 }
 
-async fn fetch(job: &Job<'_>) -> anyhow::Result<Report> {
+async fn fetch(job: &Job<'_>) -> anyhow::Result<Chosen> {
     let place = job.place()?;
     let backups = place.backups().await?;
-    let record = choose(&backups, &job.order)?;
+    let (record, warning) = choose(&backups, &job.order)?;
     let name = short(&record.name).to_owned();
-    let proof = Proof::parse(&record.about).map_err(|why| anyhow!("the backup {name} cannot be used: {why}"))?;
+    let about = About::parse(&record.about).map_err(|why| anyhow!("the backup {name} cannot be used: {why}"))?;
     let mut file = tokio::fs::File::create(job.file()).await.context("cannot write to the Job's disk")?;
     let copied = place.open(&record.name).await?.copy_to(&mut file).await;
     let bytes = copied.with_context(|| format!("cannot download the backup {name}"))?.size;
-    Ok(Report { name, bytes, proof, ..Report::default() })
+    let hint = (!about.is_proved && !job.order.skips_errors).then(|| ways_out(&backups, &name, &job.order));
+    let report = Report { name, bytes, proof: about.proof, warning, ..Report::default() };
+    Ok(Chosen { report, settings: about.settings, hint })
 }
 
 fn short(file: &str) -> &str {
     file.strip_suffix(DUMP).unwrap_or(file)
 }
 
-/// `backups` has the newest first. One that was proved and is unusable now is never passed over in silence.
-fn choose<'a>(backups: &'a [Backup], order: &Order) -> anyhow::Result<&'a Record> {
+pub(crate) fn is_unproved(record: &Record) -> bool {
+    About::parse(&record.about).is_ok_and(|about| !about.is_proved)
+}
+
+/// The names of the proved dumps, the newest first.
+fn proved(backups: &[Backup]) -> impl Iterator<Item = &str> {
+    backups.iter().filter_map(Backup::record).filter(|record| !is_unproved(record)).map(|record| short(&record.name))
+}
+
+/// `backups` has the newest first. One that is unusable or unproved is never passed over in silence.
+fn choose<'a>(backups: &'a [Backup], order: &Order) -> anyhow::Result<(&'a Record, Option<String>)> {
     let fits = |backup: &&Backup| match &order.name {
         Some(name) => short(&backup.name) == name,
         None => {
@@ -42,13 +65,41 @@ fn choose<'a>(backups: &'a [Backup], order: &Order) -> anyhow::Result<&'a Record
                 && order.not_after.is_none_or(|latest| backup.created <= latest)
         }
     };
-    let good: Vec<&str> = backups.iter().filter_map(Backup::record).map(|it| short(&it.name)).take(15).collect();
+    let fitting = || backups.iter().filter(fits);
+    let newest = usable(fitting().next(), backups)?;
+    let name = short(&newest.name);
+    if order.name.is_some() || !is_unproved(newest) {
+        return Ok((newest, None));
+    }
+    // Under its own name a database goes back to its app, which must not start on older rows unasked.
+    let wants_newest = order.keeps_data || order.skips_errors;
+    match fitting().find(|backup| !backup.record().is_some_and(is_unproved)).filter(|_| !wants_newest) {
+        None => Ok((newest, Some("that backup is the newest, and was not proved".into()))),
+        older => {
+            let warning = format!("the backup {name} is newer, but not proved; `--backup {name}` restores that one");
+            Ok((usable(older, backups)?, Some(warning)))
+        }
+    }
+}
+
+fn usable<'a>(backup: Option<&'a Backup>, backups: &[Backup]) -> anyhow::Result<&'a Record> {
+    let good: Vec<&str> = proved(backups).take(15).collect();
     let hint = format!("hint: the newest proved ones are {}", good.join(", "));
-    match backups.iter().find(fits) {
+    match backup {
         Some(Backup { state: State::Good(record), .. }) => Ok(record),
         Some(Backup { name, state: State::Newer, .. }) => bail!("a later release wrote the backup {}", short(name)),
         _ if good.is_empty() => bail!("this project has no proved backup of a database of that name"),
         Some(Backup { name, state, .. }) => bail!("the backup {} is {}; {hint}", short(name), state.word()),
         None => bail!("there is no backup of that name, or of that time or earlier; {hint}"),
     }
+}
+
+/// For an unproved dump that cannot be restored. Only a database under its own name can change its recovery.
+fn ways_out(backups: &[Backup], name: &str, order: &Order) -> String {
+    let (skip, take) = match order.keeps_data {
+        true => ("set spec.recovery.skipErrors to true".to_owned(), "set spec.recovery.backup to"),
+        false => (format!("restore with `--backup {name} --skip-errors`"), "give --backup"),
+    };
+    let other = proved(backups).next().map(|proved| format!(", or {take} {proved}, which is proved"));
+    format!("it is unproved; {skip} to get all that can be restored{}", other.unwrap_or_default())
 }

@@ -5,9 +5,9 @@ use std::io::{BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use bko_apps_addons_core::dump::job::{KEY, Order, URL};
+use bko_apps_addons_core::dump::job::{CA, KEY, Order, URL};
 use bko_apps_addons_core::dump::key_id;
-use bko_backup::{Identity, Place, S3Flags};
+use bko_backup::{Identity, Place, Recipient, S3Flags};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -15,6 +15,8 @@ use crate::database::Database;
 
 /// How many bytes move at a time.
 pub(crate) const CHUNK: usize = 256 << 10;
+/// How many characters of an error are reported, so that its hint still fits into a termination message.
+pub(crate) const LONGEST_CAUSE: usize = 400;
 const NOTE: &str = "note.json";
 
 pub(crate) struct Job<'a> {
@@ -55,13 +57,20 @@ impl Job<'_> {
         Ok(Identity::derive(&secret))
     }
 
+    /// The operator's public keys.
+    pub(crate) fn recipients(&self) -> anyhow::Result<Vec<Recipient>> {
+        Recipient::parse_list(&self.order.place.recipients.join("\n"))
+    }
+
     pub(crate) fn key_id(&self) -> anyhow::Result<String> {
         self.secret(KEY).map(|secret| key_id(&secret))
     }
 
     /// The tenant's database, once it answers.
     pub(crate) fn database(&self) -> anyhow::Result<Database> {
+        let ca = self.secret(CA).ok().filter(|pem| !pem.trim().is_empty());
         let database = Database::new(self.secret(URL)?.trim(), self.order.reader.as_deref())?;
+        let database = database.trusting(ca, &self.scratch.join(CA))?;
         database.wait(|| false).context("cannot connect to the database")?;
         Ok(database)
     }

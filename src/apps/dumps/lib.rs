@@ -9,6 +9,8 @@
 //! | `take`, `prove`, `upload` | the steps of a backup |
 //! | `fetch`, `restore` | the steps of a restore |
 //! | `job` | what steps share, and hand to the next |
+//! | `load`, `settings`, `verdict` | how a dump is loaded; what lies beside its rows; what has come of its proof |
+//! | `pooler` | the check that a dump cannot harm the application |
 //! | `database`, `program`, `counts` | a connection; a child process; the rows of each table |
 #![expect(clippy::disallowed_methods, reason = "shell: every step works on files")]
 
@@ -17,10 +19,14 @@ mod counts;
 mod database;
 mod fetch;
 mod job;
+mod load;
+mod pooler;
 mod program;
 mod prove;
 mod restore;
+mod settings;
 mod take;
 mod upload;
+mod verdict;
 
 pub use args::Args;

@@ -5,10 +5,15 @@ use std::process::{Child, Command, Stdio};
 use std::thread::JoinHandle;
 
 use anyhow::{Context as _, bail};
+use bko_base::printable;
 
 /// Lines of its errors that are kept.
 const LINES: usize = 3;
 const LONGEST_LINE: u64 = 4096;
+/// How many names a message lists, and how many characters of each.
+const NAMES: (usize, usize) = (5, 60);
+/// How the error of a `pg_restore --verbose` begins that has gone on to its end in spite of errors.
+pub(crate) const SKIPPED: &str = "errors have left out ";
 
 /// It is killed when this is dropped.
 pub(crate) struct Program {
@@ -71,7 +76,7 @@ impl Drop for Program {
 /// The first errors of a stream, which is read to its end. Details, contexts and commands may quote data.
 fn errors(stream: impl Read) -> String {
     let (mut stream, mut line, mut kept) = (BufReader::new(stream), Vec::new(), Vec::new());
-    let mut is_quoting = false;
+    let (mut is_quoting, mut failed, mut went_on) = (false, Vec::new(), false);
     while stream.by_ref().take(LONGEST_LINE).read_until(b'\n', &mut line).is_ok_and(|count| count > 0) {
         let text = String::from_utf8_lossy(&line);
         is_quoting |= ["DETAIL:", "CONTEXT:", "Command was:"].iter().any(|word| text.starts_with(word));
@@ -79,9 +84,20 @@ fn errors(stream: impl Read) -> String {
         if is_error && !is_quoting && kept.len() < LINES {
             kept.push(text.split_whitespace().collect::<Vec<_>>().join(" "));
         }
+        // Its number, its two object ids, and then its kind, name and owner.
+        let entry = text.strip_prefix("pg_restore: from TOC entry ").and_then(|rest| rest.splitn(4, ' ').nth(3));
+        failed.extend(entry.map(|entry| entry.rsplit_once(' ').map_or(entry, |(what, _owner)| what).to_owned()));
+        went_on = text.starts_with("pg_restore: warning: errors ignored on restore: ");
         line.clear();
     }
-    kept.join("; ")
+    if went_on { format!("{SKIPPED}{}", listed(failed.iter())) } else { kept.join("; ") }
+}
+
+/// The first of some names, and how many follow.
+pub(crate) fn listed<'a>(names: impl ExactSizeIterator<Item = &'a String>) -> String {
+    let (most, longest) = NAMES;
+    let more = names.len().checked_sub(most).filter(|more| *more > 0).map(|more| format!(" and {more} more"));
+    Vec::from_iter(names.take(most).map(|name| printable::line(name, longest))).join(", ") + &more.unwrap_or_default()
 }
 
 /// The major version of a program.

@@ -1,88 +1,99 @@
-//! Restores a dump into an empty database, in one transaction.
+//! Restores a dump into an empty database, in one transaction, and then its settings.
 
-use std::process::Command;
-
-use anyhow::{Context as _, bail, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
+use bko_apps_addons_core::dump::Proof;
 use bko_apps_addons_core::dump::job::Report;
+use bko_base::printable;
 
 use crate::counts::{COUNT, Counts};
 use crate::database::Database;
-use crate::fetch::Fetched;
-use crate::job::Job;
-use crate::program::{Program, major};
+use crate::fetch::{Chosen, Fetched};
+use crate::job::{Job, LONGEST_CAUSE};
+use crate::load;
+use crate::program::major;
+use crate::settings::Settings;
 
-/// All becomes the owner's. What belongs to the server that the dump came from is left out.
-const FLAGS: [&str; 6] = [
-    "--single-transaction",
-    "--no-owner",
-    "--no-privileges",
-    "--no-tablespaces",
-    "--no-publications",
-    "--no-security-labels",
-];
+/// In characters.
+const LONGEST_WARNING: usize = 900;
+const NO_ROLE_SETTINGS: &str =
+    "the backup is from a release that saved no `ALTER ROLE … SET`, so repeat any that the source had";
 
 pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<Report> {
-    let database = job.database()?;
-    let count = || anyhow::Ok(Counts::parse(&database.ask(COUNT)?)?.proof(0));
-    let before = count()?;
-    let report = match job.note::<Fetched>()? {
+    // The settings that an earlier Job has restored may say otherwise.
+    let database = job.database()?.with([("default_transaction_read_only", "off")]);
+    let (before, here) = (count(&database)?, Settings::read(&database)?);
+    let chosen = match job.note::<Fetched>()? {
         fetched if before.tables == 0 => fetched.map_err(anyhow::Error::msg)?,
-        // An earlier Job has ended between its commit and its report.
-        Ok(report) if report.proof.counts == before.counts && !job.order.keeps_data => return Ok(report),
-        _ if job.order.keeps_data => {
-            let warning = Some(format!("nothing was restored, since it holds {} already", before.contents()));
-            return Ok(Report { warning, ..Report::default() });
+        // An earlier Job has ended after its commit. Kept data that has settings keeps those too.
+        Ok(chosen) if chosen.report.proof.counts == before.counts && (!job.order.keeps_data || here.is_empty()) => {
+            let settings = saved(job, &chosen)?.moved_to(&here);
+            if job.order.keeps_data && settings.is_empty() {
+                return Ok(untouched(&before));
+            }
+            return finish(chosen, &settings, (&database, &here), Vec::new());
         }
+        _ if job.order.keeps_data => return Ok(untouched(&before)),
         _ => bail!(
             "the database holds {} already, and nothing was changed; hint: choose a name that has no kept data",
             before.contents()
         ),
     };
-    let (name, wanted, own) = (&report.name, &report.proof, major("pg_restore")?);
-    let version = wanted.version;
+    let (own, version) = (major("pg_restore")?, chosen.report.proof.version);
     ensure!(own >= version, "PostgreSQL {own} cannot read a dump of {version}; hint: restore into {version} or later");
-    load(job, &database).with_context(|| format!("the backup {name} cannot be restored"))?;
-    let found = count()?;
-    let (has, got) = (wanted.contents(), found.contents());
-    ensure!(found.counts == wanted.counts, "the backup {name} has {has}, but {got} were restored");
-    Ok(report)
+    let settings = saved(job, &chosen)?.moved_to(&here);
+    let skipped = fill(job, &settings.for_loading(&database)?, &chosen)?;
+    finish(chosen, &settings, (&database, &here), skipped)
 }
 
-/// The proof restores in the same way.
-pub(crate) fn load(job: &Job<'_>, database: &Database) -> anyhow::Result<()> {
-    let schemas: Vec<String> = serde_json::from_str(&database.ask("SELECT jsonb_agg(nspname) FROM pg_namespace;")?)?;
-    let contents = Program::output(Command::new("pg_restore").arg("--list"), job.decrypted()?)?;
-    let list = job.scratch.join("list");
-    let wanted: Vec<&str> = contents.lines().filter(|entry| !is_there(entry, &schemas)).collect();
-    std::fs::write(&list, wanted.join("\n") + "\n").context("cannot write to the Job's disk")?;
-    let mut restore = database.command("pg_restore");
-    restore.args(FLAGS).arg("--use-list").arg(&list).args(database.owner.iter().map(|role| format!("--role={role}")));
-    Program::output(&mut restore, job.decrypted()?).map(drop)
+fn count(database: &Database) -> anyhow::Result<Proof> {
+    Ok(Counts::parse(&database.ask(COUNT)?)?.proof(0))
 }
 
-/// Whether an entry of `pg_restore --list` is of something that a superuser may have made ahead: a schema that exists,
-/// or the comment that an extension brings, or an event trigger. The owner could not make it again.
-fn is_there(entry: &str, schemas: &[String]) -> bool {
-    let what = entry.splitn(4, ' ').nth(3).unwrap_or_default();
-    let schema = what.strip_prefix("SCHEMA - ").or_else(|| what.strip_prefix("COMMENT - SCHEMA "));
-    let exists = |(name, _owner): (&str, &str)| schemas.iter().any(|schema| schema == name);
-    let starts = ["COMMENT - EXTENSION ", "EVENT TRIGGER - ", "COMMENT - EVENT TRIGGER "];
-    starts.iter().any(|start| what.starts_with(start))
-        || schema.and_then(|rest| rest.rsplit_once(' ')).is_some_and(exists)
+fn untouched(before: &Proof) -> Report {
+    let warning = Some(format!("nothing was restored, since it holds {} already", before.contents()));
+    Report { warning, ..Report::default() }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+fn saved(job: &Job<'_>, chosen: &Chosen) -> anyhow::Result<Settings> {
+    let settings = match &chosen.settings {
+        Some(sealed) => Settings::open(sealed, job.identity()?),
+        None => Settings::of_archive(job),
+    };
+    settings.with_context(|| format!("the backup {} cannot be restored", chosen.report.name))
+}
 
-    #[test]
-    fn only_what_is_there_is_left_out() {
-        let is_left_out = |what: &str| is_there(&format!("8; 2615 16390 {what}"), &["my".into(), "public".into()]);
-        for what in ["SCHEMA - my app", "COMMENT - SCHEMA public postgres", "COMMENT - EXTENSION pg_trgm "] {
-            assert!(is_left_out(what), "{what}");
-        }
-        for what in ["SCHEMA - my ext app", "EXTENSION - pg_trgm ", "TABLE DATA public SCHEMA - my app"] {
-            assert!(!is_left_out(what), "{what}");
-        }
+/// Loads the dump and counts its rows. Returns what was skipped.
+fn fill(job: &Job<'_>, database: &Database, chosen: &Chosen) -> anyhow::Result<Vec<String>> {
+    let Report { name, proof: wanted, .. } = &chosen.report;
+    let loaded = match job.order.skips_errors {
+        true => load::skipping_errors(job, database),
+        false => load::whole(job, database).map(|()| Vec::new()),
+    };
+    let mut skipped = loaded.map_err(|error| {
+        let cause = printable::line(&format!("{error:#}"), LONGEST_CAUSE);
+        let hint = chosen.hint.as_ref().map(|hint| format!("; hint: {hint}")).unwrap_or_default();
+        anyhow!("the backup {name} cannot be restored: {cause}{hint}")
+    })?;
+    let found = count(database)?;
+    if found.counts != wanted.counts {
+        skipped
+            .insert(0, format!("the backup {name} has {}, but {} were restored", wanted.contents(), found.contents()));
+        ensure!(job.order.skips_errors && found.tables > 0, "{}", skipped.join("; "));
     }
+    Ok(skipped)
+}
+
+/// Restores the settings, and says all in which the database differs from its source.
+fn finish(
+    chosen: Chosen,
+    settings: &Settings,
+    (database, here): (&Database, &Settings),
+    skipped: Vec<String>,
+) -> anyhow::Result<Report> {
+    let Chosen { report, settings: sealed, .. } = chosen;
+    let unsaved = sealed.is_none().then(|| NO_ROLE_SETTINGS.to_owned());
+    let others = [settings.apply(database)?.warning(), settings.unlike(here), unsaved];
+    let warnings = report.warning.iter().cloned().chain(skipped).chain(others.into_iter().flatten());
+    let warning = printable::line(&Vec::from_iter(warnings).join("; "), LONGEST_WARNING);
+    Ok(Report { warning: Some(warning).filter(|warning| !warning.is_empty()), ..report })
 }

@@ -12,10 +12,11 @@ use serde_json::Value;
 use crate::counts::{COUNT, Counts};
 use crate::database::{Database, SESSION};
 use crate::job::{CHUNK, Job};
+use crate::pooler;
 use crate::program::{Program, major};
+use crate::settings::Settings;
 
-/// How long a table may be locked against us. Meanwhile our own locks keep changes of the schema waiting.
-const LOCK_WAIT: &str = "60s";
+const OTHER_URL: &str = "give a URL that psql takes to `bko-install app pg update NAME --backup-url-file FILE`";
 
 /// The note of a dump that was taken.
 #[derive(Deserialize, Serialize)]
@@ -31,15 +32,19 @@ pub(crate) struct Taken {
     pub(crate) digest: Digest,
     /// What the record calls the project's key.
     pub(crate) key: String,
+    /// Those of the database and its role, sealed.
+    pub(crate) settings: String,
 }
 
 pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
-    let mut recipients = Recipient::parse_list(&job.order.place.recipients.join("\n"))?;
+    let mut recipients = job.recipients()?;
     recipients.push(job.identity()?.recipient());
-    let database = job.database()?;
+    let database = job.database().map_err(explain)?;
+    pooler::refuse(&database)?;
+    let settings = Settings::read(&database)?.seal(&recipients)?;
     let mut session = Program::start(&mut database.psql())?;
     let (stdin, stdout) = session.child.stdin.as_mut().zip(session.child.stdout.take()).context("no pipes")?;
-    let script = format!("{SESSION}SET lock_timeout = '{LOCK_WAIT}';\n{}{COUNT}", include_str!("sql/snapshot.sql"));
+    let script = format!("{SESSION}{}{COUNT}", include_str!("sql/snapshot.sql"));
     let (mut stdout, mut printed) = (BufReader::new(stdout), String::new());
     if stdin.write_all(script.as_bytes()).is_err() || stdout.read_line(&mut printed)? == 0 {
         return Err(explain(session.finish().err().unwrap_or_else(|| anyhow!("psql has printed no snapshot"))));
@@ -51,7 +56,7 @@ pub(crate) fn run(job: &Job<'_>) -> anyhow::Result<()> {
     // A session that has failed has taken its snapshot along, and knows the cause.
     let digest = session.finish().and(dumped).map_err(explain)?;
     let (counts, version) = (Counts::parse(&printed)?, major("pg_dump")?);
-    job.write_note(&Taken { at, snapshot, counts, version, digest, key: job.key_id()? })
+    job.write_note(&Taken { at, snapshot, counts, version, digest, key: job.key_id()?, settings })
 }
 
 fn dump(job: &Job<'_>, database: &Database, snapshot: &str, recipients: &[Recipient]) -> anyhow::Result<Digest> {
@@ -89,8 +94,14 @@ fn explain(error: anyhow::Error) -> anyhow::Error {
         ("row-level security", "the database's user needs BYPASSRLS, or the dump would lack rows"),
         ("due to lock timeout", "a table stayed locked for a minute; pg_locks names the transaction"),
         ("version mismatch", "set spec.version to that of the server, or a later one"),
+        (
+            "certificate verify failed",
+            "give the server's authority to `bko-install app pg update NAME --backup-ca-file FILE`",
+        ),
+        ("invalid URI query parameter", OTHER_URL),
+        ("invalid sslmode", OTHER_URL),
     ];
-    match hints.iter().find(|(words, _)| error.to_string().contains(words)) {
+    match hints.iter().find(|(words, _)| format!("{error:#}").contains(words)) {
         Some((_, hint)) => anyhow!("{error:#}; hint: {hint}"),
         None => error,
     }

@@ -26,6 +26,8 @@ pub const SEED_SECRET: &str = "bko-backups";
 pub const SEED: &str = "seed";
 /// How the file of a dump ends.
 pub const DUMP: &str = ".dump.age";
+/// In the condition `Restored`, what follows this says how the database differs from its source.
+pub const WARNING: &str = "; warning: ";
 
 const NAME: &str = "%Y%m%d-%H%M%S";
 

@@ -16,7 +16,7 @@ pub use self::backups::{DATABASE, Jobs, check as check_backups, due as backup_du
 pub use self::builtin::Certificate;
 use self::credentials::Credentials;
 pub use self::credentials::{OWNER, PORT};
-pub use self::external::check_url;
+pub use self::external::{check_ca, check_url};
 pub use self::spec::{DEFAULT_STORAGE, DEFAULT_VERSION, Provider, check, newest_version};
 use crate::names;
 use crate::pass::{Pass, Plan, State};

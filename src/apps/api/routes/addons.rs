@@ -36,7 +36,7 @@ pub(super) async fn get(call: Call) -> Outcome<Resource> {
 
 pub(super) async fn create(call: Call, body: NewResource) -> Outcome<Resource> {
     let NewResource { kind, name, spec, url } = body;
-    spec::create(&open(&call, drop).await?, kind, &name, Wanted { spec, url }).await
+    spec::create(&open(&call, drop).await?, kind, &name, Wanted { spec, url, ..Wanted::default() }).await
 }
 
 pub(super) async fn update(call: Call, body: Wanted) -> Outcome<Resource> {

@@ -31,7 +31,17 @@ pub(in crate::cli) enum PostgresVerb {
         provider: Option<String>,
     },
     /// Change its size or its backups, or let its disk grow
-    Update(Settings),
+    Update {
+        #[command(flatten)]
+        settings: Settings,
+        /// Of a database that runs elsewhere: a URL that only backups use, such as one without its
+        /// pooler. An empty file removes it
+        #[arg(long, value_name = "FILE")]
+        backup_url_file: Option<PathBuf>,
+        /// Of such a database: the authority of its certificate in PEM, for backups. An empty file removes it
+        #[arg(long, value_name = "FILE")]
+        backup_ca_file: Option<PathBuf>,
+    },
     /// Run psql in its pod, and exit with that code
     Psql(ClientArgs),
     /// List its newest backups
@@ -79,6 +89,9 @@ pub(in crate::cli) struct Settings {
     /// How long backups are kept, in h, d or w [default: 14d]
     #[arg(long, value_name = "AGE")]
     retention: Option<String>,
+    /// What a dump may take of a node's disk, and its proof again [default: twice its disk, and at least 20Gi]
+    #[arg(long, value_name = "SIZE")]
+    backup_disk_space: Option<String>,
     /// What its deletion does [default: FinalBackup if one can be taken, else Retain]
     #[arg(long, value_name = "POLICY", value_parser = ["FinalBackup", "Retain", "Delete"])]
     deletion_policy: Option<String>,
@@ -102,6 +115,9 @@ pub(in crate::cli) struct RestoreArgs {
     /// Take this one [default: the newest proved one]
     #[arg(long, value_name = "NAME")]
     backup: Option<String>,
+    /// Leave out what cannot be restored, and name it. The default is then the newest backup, proved or not
+    #[arg(long)]
+    skip_errors: bool,
     /// The new one's major version [default: the old one's]
     #[arg(long, value_name = "N")]
     version: Option<String>,
@@ -114,7 +130,11 @@ pub(in crate::cli) struct RestoreArgs {
 
 impl Settings {
     fn wanted(&self, mut spec: Value) -> Outcome<Wanted> {
-        let backups = Backups { schedule: self.schedule.clone(), retention: self.retention.clone() };
+        let backups = Backups {
+            schedule: self.schedule.clone(),
+            retention: self.retention.clone(),
+            disk_space: self.backup_disk_space.clone(),
+        };
         spec["backups"] = json!(Some(backups).filter(|backups| *backups != Backups::default()));
         (spec["size"], spec["storage"]) = (json!(self.server.size), json!(self.storage));
         (spec["instances"], spec["deletionPolicy"]) = (json!(self.instances), json!(self.deletion_policy));
@@ -131,12 +151,18 @@ impl PostgresVerb {
                 let wanted = settings.wanted(json!({"version": version, "provider": provider}))?;
                 settings.wait.create(cli, Postgres, &settings.server.name, wanted).await
             }
-            Self::Update(it) => it.wait.update(cli, Postgres, &it.server.name, it.wanted(json!({}))?).await,
+            Self::Update { settings, backup_url_file, backup_ca_file } => {
+                let (backup_url, backup_ca) = (text_of(backup_url_file)?, text_of(backup_ca_file)?);
+                let wanted = Wanted { backup_url, backup_ca, ..settings.wanted(json!({}))? };
+                settings.wait.update(cli, Postgres, &settings.server.name, wanted).await
+            }
             Self::Psql(args) => return args.run(cli, Postgres, "`app pg psql`").await,
             Self::Backups { name } => backups(cli, &name).await,
             Self::Backup { name, wait } => back_up(cli, &name, &wait).await,
-            Self::Restore(RestoreArgs { name, new, to, backup, version, storage, wait }) => {
-                let (app, restore) = (&cli.open().await?, Restore { name: new, to, backup, version, storage });
+            Self::Restore(RestoreArgs { name, new, to, backup, skip_errors, version, storage, wait }) => {
+                let skip_errors = skip_errors.then_some(true);
+                let (app, restore) =
+                    (&cli.open().await?, Restore { name: new, to, backup, version, storage, skip_errors });
                 wait.show_ready(cli, app, app.restore(&name, restore).await?).await
             }
             Self::Import { name, file, replace } => load(cli, &name, &file, replace).await,
@@ -144,6 +170,15 @@ impl PostgresVerb {
         }
         .map(|()| 0)
     }
+}
+
+fn text_of(path: Option<PathBuf>) -> Outcome<Option<String>> {
+    let Some(path) = path else { return Ok(None) };
+    let text = std::fs::File::open(&path).and_then(file::text);
+    // The argument is not repeated, since it may be the URL itself.
+    let text = text
+        .map_err(|error| usage(format!("cannot read the file with the URL or the authority for backups: {error}")))?;
+    Ok(Some(text.trim().into()))
 }
 
 async fn backups(cli: &Cli, name: &str) -> Outcome {
@@ -161,7 +196,8 @@ async fn back_up(cli: &Cli, name: &str, wait: &WaitArgs) -> Outcome {
     }
     let backup = app.until_backed_up(name, &request, wait.timeout).await?;
     if backup.phase != "Proved" {
-        return Err(failed(format!("the backup of {name} has failed: {}", backup.message.unwrap_or_default())));
+        let how = if backup.phase == "Unproved" { "is unproved" } else { "has failed" };
+        return Err(failed(format!("the backup of {name} {how}: {}", backup.message.unwrap_or_default())));
     }
     cli.show(&json!(backup), &shown::backups(std::slice::from_ref(&backup)))
 }

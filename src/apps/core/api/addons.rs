@@ -37,7 +37,8 @@ pub struct PostgresSpec {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(pattern("^(auto|cnpg|builtin|external)$"))]
     pub provider: Option<String>,
-    /// For the provider `external`: a Secret of the project whose key `url` names the database.
+    /// For the provider `external`: a Secret of the project whose key `url` names the database. Backups also use
+    /// its keys `backup-url` and `ca.crt`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub url_from: Option<SecretName>,
     /// What happens to its data.
@@ -56,6 +57,9 @@ pub struct Backups {
     /// How long they are kept.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub retention: Option<String>,
+    /// What a dump may take of a node's disk, and its proof again. Default: twice `storage`, and at least `20Gi`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk_space: Option<String>,
 }
 
 /// A point in another database's past.
@@ -70,6 +74,9 @@ pub struct Recovery {
     /// One of its backups. Default: the newest good one that is not later than that point.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup: Option<String>,
+    /// Whether what cannot be restored is left out and named. It is meant for an unproved backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub skip_errors: Option<bool>,
 }
 
 /// A Secret of the project.
@@ -109,7 +116,7 @@ pub struct PostgresStatus {
 pub struct DatabaseBackup {
     /// What `recovery.backup` takes.
     pub name: String,
-    /// `Running`, `Proved` or `Failed`.
+    /// `Running`, `Proved`, `Unproved` or `Failed`.
     pub phase: String,
     /// When it was begun.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -19,6 +19,8 @@ pub struct Addons {
     pub valkey: Images,
     /// Stock Redis.
     pub redis: Images,
+    /// PostgreSQL for the scratch servers that prove dumps, where it is not the stock one.
+    pub scratch: Images,
     /// The class of new disks; empty for the cluster's default.
     pub storage_class: String,
 }
@@ -32,6 +34,7 @@ impl Default for Addons {
             valkey: images.valkey.clone(),
             redis: images.redis.clone(),
             storage_class: String::new(),
+            scratch: Images::new(),
         }
     }
 }

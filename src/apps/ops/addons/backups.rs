@@ -29,6 +29,9 @@ pub struct Restore {
     pub version: Option<String>,
     /// The size of its disk, with the same default.
     pub storage: Option<String>,
+    /// Whether what cannot be restored is left out and named. The default backup is then the newest, proved or not.
+    #[serde(rename = "skipErrors", skip_serializing_if = "Option::is_none")]
+    pub skip_errors: Option<bool>,
 }
 
 impl Resource {
@@ -48,7 +51,7 @@ pub async fn ask_for(ctx: &Context, name: &str) -> Outcome<String> {
 
 /// Makes a new database of a backup of `from`, which may have been deleted.
 pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Resource> {
-    let Restore { name, to, backup, version, storage } = restore;
+    let Restore { name, to, backup, version, storage, skip_errors } = restore;
     names::check(from).map_err(|why| usage(format!("the database to restore: {why}")))?;
     if to.is_some() && backup.is_some() {
         return Err(usage("want a time or a backup, not both"));
@@ -81,7 +84,7 @@ pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Res
     if version.is_none() && old["status"]["provider"] == "external" {
         version = postgres::newest_version(&ctx.config().await.unwrap_or_default()).cloned();
     }
-    let recovery = Recovery { from: from.into(), target_time: time.map(|time| time.to_string()), backup };
+    let recovery = Recovery { from: from.into(), target_time: time.map(|time| time.to_string()), backup, skip_errors };
     let fields = [
         ("provider", json!(old["status"]["provider"].as_str().filter(|provider| *provider != "external"))),
         ("recovery", json!(recovery)),
@@ -91,7 +94,7 @@ pub async fn restore(ctx: &Context, from: &str, restore: Restore) -> Outcome<Res
         ("backups", old["spec"]["backups"].clone()),
     ];
     let spec = Map::from_iter(fields.map(|(key, value)| (key.to_owned(), value)));
-    spec::create(ctx, Postgres, &name, Wanted { spec, url: None }).await
+    spec::create(ctx, Postgres, &name, Wanted { spec, ..Wanted::default() }).await
 }
 
 /// Only the Job sees the place for backups, so this refuses no more than is certain without it.
@@ -123,7 +126,7 @@ async fn refuse_what_cannot_be_found(
 /// A status lists every proved backup from its oldest entry on. An earlier database of the name may have older ones.
 fn is_ruled_out(name: &str, listed: &[DatabaseBackup]) -> bool {
     listed.iter().any(|one| one.name.as_str() <= name)
-        && !listed.iter().any(|one| one.name == name && one.phase == "Proved")
+        && !listed.iter().any(|one| one.name == name && [dump::PROVED, dump::UNPROVED].contains(&one.phase.as_str()))
 }
 
 #[cfg(test)]

@@ -1,11 +1,13 @@
 //! Makes an add-on, or changes it. A URL goes in and never comes out, not in errors either. Shell.
 
 use bko_api::Reason;
+use bko_apps_addons_core::dump::job::{BACKUP_URL, CA};
 use bko_apps_addons_core::{names, postgres, redis};
 use bko_apps_core::api::{Binding, ObjectBucketSpec, PostgresSpec, annotation, label};
 use bko_apps_core::bindings::AddonKind;
 use bko_apps_core::config::Config;
 use bko_base::value::strict;
+use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use kube::api::{DynamicObject, PostParams};
@@ -28,6 +30,27 @@ pub struct Wanted {
     pub spec: Map<String, Value>,
     /// For a database that runs elsewhere. It is kept in a Secret, and no answer holds it.
     pub url: Option<String>,
+    /// In a change of such a database: a URL that only its backups use. An empty one or a new `url` removes it.
+    #[serde(rename = "backupUrl", skip_serializing_if = "Option::is_none")]
+    pub backup_url: Option<String>,
+    /// Likewise, the authority of its certificate for its backups, in PEM. An empty one removes it.
+    #[serde(rename = "backupCa", skip_serializing_if = "Option::is_none")]
+    pub backup_ca: Option<String>,
+}
+
+impl Wanted {
+    /// Whether it names nothing.
+    pub fn is_empty(&self) -> bool {
+        self.spec.is_empty() && self.secrets().is_empty()
+    }
+
+    /// The keys that it changes in the Secret of a database that runs elsewhere. An empty one goes.
+    fn secrets(&self) -> Vec<(&'static str, &str)> {
+        // Otherwise the backups would go on with the database that the old URL led to.
+        let backup_url = self.backup_url.as_deref().or(self.url.as_ref().map(|_| ""));
+        let all = [("url", self.url.as_deref()), (BACKUP_URL, backup_url), (CA, self.backup_ca.as_deref())];
+        all.into_iter().filter_map(|(key, value)| Some((key, value?))).collect()
+    }
 }
 
 /// Makes one. It finds the data again that one of its name has left.
@@ -40,7 +63,7 @@ pub async fn create(ctx: &Context, kind: AddonKind, name: &str, wanted: Wanted) 
         let failure = because(Reason::Refused, format!("{kind} {name} exists already"));
         return Err(failure.hint(format!("see `bko-install app {} info {name}`", kind.verb())));
     }
-    store_url(ctx, name, wanted.url).await?;
+    store_url(ctx, name, &wanted).await?;
     let mut object = DynamicObject::new(name, &resource(kind)).data(json!({"spec": spec}));
     object.labels_mut().insert(label::APP.into(), ctx.name.clone());
     let (api, params) = (api(ctx, kind), PostParams::default());
@@ -57,7 +80,7 @@ pub(crate) async fn provide(ctx: &Context, bindings: &[Binding]) -> Outcome {
         if find(ctx, kind, name).await?.is_none() {
             let is_store = kind == AddonKind::Redis;
             let spec = Map::from_iter(is_store.then(|| ("persistent".to_owned(), json!(true))));
-            create(ctx, kind, name, Wanted { spec, url: None }).await?;
+            create(ctx, kind, name, Wanted { spec, ..Wanted::default() }).await?;
             let more = if is_store { ", and with a disk" } else { "" };
             ctx.emit(Event::Step(format!("Created {kind} {name} with the defaults{more}")));
         }
@@ -68,13 +91,18 @@ pub(crate) async fn provide(ctx: &Context, bindings: &[Binding]) -> Outcome {
 /// Changes fields of its spec.
 pub async fn update(ctx: &Context, kind: AddonKind, name: &str, wanted: Wanted) -> Outcome<Resource> {
     let old = existing(ctx, kind, name).await?;
-    if wanted.url.is_some() && old.data["spec"]["provider"] != "external" {
+    if !wanted.secrets().is_empty() && old.data["spec"]["provider"] != "external" {
         return Err(usage(format!("{kind} {name} does not run elsewhere, so it takes no URL")));
+    }
+    let secret = old.data["spec"]["urlFrom"]["name"].as_str().unwrap_or_default();
+    if wanted.url.is_none() && !wanted.secrets().is_empty() && secret != names::url_secret(name) {
+        let failure = usage(format!("{kind} {name} has its URL in your own Secret {secret:?}"));
+        return Err(failure.hint(format!("add the key {BACKUP_URL} or {CA} to that Secret")));
     }
     merged(ctx, kind, name, old.data["spec"].clone(), &wanted).await?;
     // A new URL changes only a Secret, and the annotation makes the controller look at that.
     let change = json!({"metadata": {"annotations": {annotation::REQUEST: uuid()?}}, "spec": fields(name, &wanted)});
-    store_url(ctx, name, wanted.url).await?;
+    store_url(ctx, name, &wanted).await?;
     Ok(Resource::new(kind, &patch(ctx, kind, name, change).await?, &bindings(ctx).await?))
 }
 
@@ -89,6 +117,9 @@ fn fields(name: &str, wanted: &Wanted) -> Value {
 /// The spec that would result, checked.
 async fn merged(ctx: &Context, kind: AddonKind, name: &str, mut spec: Value, wanted: &Wanted) -> Outcome<Value> {
     wanted.url.iter().try_for_each(|url| postgres::check_url(url)).map_err(usage)?;
+    let is_given = |text: &&String| !text.is_empty();
+    wanted.backup_url.iter().filter(is_given).try_for_each(|url| postgres::check_url(url)).map_err(usage)?;
+    wanted.backup_ca.iter().filter(is_given).try_for_each(|pem| postgres::check_ca(pem)).map_err(usage)?;
     merge(&mut spec, &fields(name, wanted));
     check(kind, &spec, ctx.config().await.ok().as_ref()).map_err(|why| usage(format!("{kind} {name}: {why}")))?;
     Ok(spec)
@@ -124,15 +155,23 @@ fn check(kind: AddonKind, spec: &Value, config: Option<&Config>) -> Result<(), S
     fault?.map_or(Ok(()), |state| Err(state.message))
 }
 
-async fn store_url(ctx: &Context, database: &str, url: Option<String>) -> Outcome {
-    let Some(url) = url else { return Ok(()) };
+async fn store_url(ctx: &Context, database: &str, wanted: &Wanted) -> Outcome {
+    if wanted.secrets().is_empty() {
+        return Ok(());
+    }
     let (name, secrets, params) = (names::url_secret(database), ctx.api::<Secret>(), PostParams::default());
     let old = ctx.get::<Secret>(&name).await?;
     if old.as_ref().is_some_and(|old| old.labels().get(label::POSTGRES).is_none_or(|of| of != database)) {
         return Err(because(Reason::Refused, format!("Secret {name} is in the way")).hint("choose another name"));
     }
     let (exists, mut secret) = (old.is_some(), old.unwrap_or_default());
-    (secret.metadata.name, secret.string_data) = (Some(name.clone()), Some([("url".into(), url)].into()));
+    secret.metadata.name = Some(name.clone());
+    let data = secret.data.get_or_insert_default();
+    if wanted.url.is_some() && wanted.backup_url.is_none() && data.contains_key(BACKUP_URL) {
+        ctx.emit(Event::Step("Removed the URL for backups, which belonged to the old URL".into()));
+    }
+    data.extend(wanted.secrets().into_iter().map(|(key, value)| (key.to_owned(), ByteString(value.into()))));
+    data.retain(|_, value| !value.0.is_empty());
     secret.labels_mut().extend([(label::APP.into(), ctx.name.clone()), (label::POSTGRES.into(), database.into())]);
     let put = async {
         if exists { secrets.replace(&name, &params, &secret).await } else { secrets.create(&params, &secret).await }

@@ -20,6 +20,11 @@ pub const SECRETS: &str = "/run/bko/dump";
 pub const URL: &str = "url";
 /// Its file with the project's [`secret`](super::secret).
 pub const KEY: &str = "key";
+/// Its file with the authority of the database's certificate, which is empty if there is none. The Secret with the URL
+/// of an external database has it under the same key.
+pub const CA: &str = "ca.crt";
+/// The key in that Secret for a URL that only backups use.
+pub const BACKUP_URL: &str = "backup-url";
 /// How many backups the status of a database lists.
 pub const LISTED: usize = 30;
 
@@ -41,13 +46,17 @@ pub struct Order {
     pub retention_hours: Option<u32>,
     /// A member of the URL's user, with the same password, from whom row-level security hides nothing.
     pub reader: Option<String>,
+    /// For a restore: what cannot be restored is left out and named.
+    pub skips_errors: bool,
+    /// For a backup: the disk space of the scratch server, beyond which the pod would be evicted.
+    pub disk_bytes: Option<u64>,
 }
 
 /// The termination message of the last step, as JSON. That of a step that fails is a sentence.
 #[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Report {
-    /// The backup that was proved or restored.
+    /// The backup that was stored or restored.
     pub name: String,
     /// Its size in the place.
     pub bytes: u64,
@@ -55,6 +64,8 @@ pub struct Report {
     pub proof: Proof,
     /// The newest [`LISTED`] backups that retention has deleted.
     pub expired: Vec<String>,
-    /// Why retention has not finished, or nothing was restored.
+    /// Why retention has not finished, why nothing was restored, or how a restored database differs from its source.
     pub warning: Option<String>,
+    /// Why the proof of a backup has failed, and the remedy. The dump is stored all the same.
+    pub unproved: Option<String>,
 }

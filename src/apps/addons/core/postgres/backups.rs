@@ -14,22 +14,23 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use self::jobs::Outcome;
 pub use self::jobs::{DATABASE, Jobs};
-use self::schedule::{FAILED, PROVED, RUNNING, Schedule};
-use crate::dump;
-use crate::dump::job::{LISTED, Order};
+use self::schedule::{FAILED, RUNNING, Schedule};
+use crate::dump::job::{LISTED, Order, Report};
+use crate::dump::{self, PROVED, UNPROVED};
 use crate::pass::{Pass, Phase, State, Write};
 
 /// The condition that says whether a database is backed up.
 const BACKUPS: &str = "Backups";
 const NO_PLACE: &str = "the installation has no place for backups; hint: an administrator sets the value backup.url";
 
-/// What is wrong with a schedule or a retention.
+/// What is wrong with a schedule, a retention or the disk space.
 pub fn check(backups: &Backups) -> Result<(), String> {
     Schedule::of(backups, "")?;
+    schedule::disk_gibibytes(backups)?;
     schedule::retention_hours(backups).map(drop)
 }
 
-/// Whether the newest backup that has ended has failed.
+/// Whether the newest backup that has ended has failed, or is unproved.
 pub fn has_failed(status: &PostgresStatus) -> bool {
     last_failure(status).is_some()
 }
@@ -50,7 +51,7 @@ pub fn due(database: &Postgres) -> Option<Timestamp> {
 }
 
 fn last_failure(status: &PostgresStatus) -> Option<&DatabaseBackup> {
-    status.backups.iter().find(|backup| backup.phase != RUNNING).filter(|backup| backup.phase == FAILED)
+    status.backups.iter().find(|backup| backup.phase != RUNNING).filter(|backup| backup.phase != PROVED)
 }
 
 /// The request for the final backup that a deleted database still waits for. It is made once no app writes any more.
@@ -61,7 +62,9 @@ fn final_request(pass: &Pass<'_>, database: &Postgres, status: &PostgresStatus) 
     let is_policy = database.spec.deletion_policy.as_deref().map_or(can_be_taken, |policy| policy == "FinalBackup");
     let is_wanted = is_policy && !pass.deletes_data(false);
     let has_data = status.provider.is_some() && recovery::pending(database, status).is_none();
-    let is_done = status.backups.iter().any(|one| one.phase == PROVED && one.request.as_ref() == Some(&request));
+    // An unproved one will do, since the next would be no better.
+    let is_stored = |one: &DatabaseBackup| one.phase == PROVED || one.phase == UNPROVED;
+    let is_done = status.backups.iter().any(|one| is_stored(one) && one.request.as_ref() == Some(&request));
     (is_wanted && has_data && !is_done && !pass.project.is_leaving && pass.bound().is_none()).then_some(request)
 }
 
@@ -171,6 +174,10 @@ fn record(status: &mut PostgresStatus, outcome: Outcome, now: Timestamp) -> Opti
             return None;
         }
         Outcome::Failed(why) => (FAILED, why, Vec::new()),
+        Outcome::Good(report) if report.unproved.is_some() => {
+            backup.bytes = report.bytes.try_into().ok();
+            (UNPROVED, unproved(&report, &backup.name), Vec::new())
+        }
         Outcome::Good(report) => {
             (status.last_good_backup, backup.bytes) = (backup.started_at.clone(), report.bytes.try_into().ok());
             let proof = format!("{}, restored into a scratch server and read back", report.proof.contents());
@@ -181,20 +188,33 @@ fn record(status: &mut PostgresStatus, outcome: Outcome, now: Timestamp) -> Opti
     (backup.phase, backup.message) = (phase.into(), Some(message));
     backup.ended_at = Timestamp::from_second(now.as_second()).ok().map(Time);
     status.backups.retain(|backup| !expired.contains(&backup.name));
-    Some(Write::Event { is_warning: phase == FAILED, reason: format!("Backup{phase}"), message: told })
+    Some(Write::Event { is_warning: phase != PROVED, reason: format!("Backup{phase}"), message: told })
+}
+
+fn unproved(report: &Report, name: &str) -> String {
+    let (contents, why) = (report.proof.contents(), report.unproved.as_deref().unwrap_or_default());
+    format!(
+        "the dump of {contents} is stored, but not proved: {why}; \
+         `pg restore` takes it with `--backup {name}`, and `--skip-errors` leaves out what fails"
+    )
 }
 
 /// Sets the condition. Returns the Event of a mistake in the spec, if it is news.
 fn tell(pass: &Pass<'_>, database: &Postgres, status: &mut PostgresStatus) -> Option<Write> {
     let retention = schedule::retention_hours(&database.spec.backups.clone().unwrap_or_default());
+    let disk = database.spec.backups.as_ref().map_or(Ok(None), schedule::disk_gibibytes);
     let limit = "it can return to a backup, and not to a point in time between two";
     let (reason, message) = match (schedule(pass, database, status), retention, last_failure(status)) {
         _ if pass.config.backup.url.is_empty() => ("NoPlace", format!("it is not backed up: {NO_PLACE}")),
         (Some(Err(why)), ..) => ("InvalidSchedule", format!("it is backed up only on request: {why}")),
-        (.., Some(DatabaseBackup { name, message, .. })) => {
-            ("BackupFailed", format!("backup {name}: {}", message.as_deref().unwrap_or_default()))
+        (.., Some(DatabaseBackup { name, phase, message, .. })) => {
+            let reason = if phase == UNPROVED { "BackupUnproved" } else { "BackupFailed" };
+            (reason, format!("backup {name}: {}", message.as_deref().unwrap_or_default()))
         }
         (_, Err(why), _) => ("InvalidRetention", format!("no old backup is deleted: {why}")),
+        _ if disk.is_err() => {
+            ("InvalidDiskSpace", format!("its Jobs get the default: {}", disk.err().unwrap_or_default()))
+        }
         (None, ..) => {
             ("NotScheduled", "an external database is backed up on request, or once spec.backups is set".into())
         }

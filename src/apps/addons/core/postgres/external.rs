@@ -5,10 +5,12 @@ use percent_encoding::percent_decode_str;
 use url::{Host, Url};
 
 use super::credentials::{Credentials, PORT};
+use crate::dump::job::{BACKUP_URL, CA};
 use crate::pass::{Pass, Phase, State};
 use crate::project::text;
 
 const LONGEST_URL: usize = 2048;
+const LONGEST_CA: usize = 512 << 10;
 const WANT: &str = "want postgres://USER:PASSWORD@HOST[:PORT]/DATABASE, with special characters percent-encoded";
 /// In a query these would overrule the URL for some drivers, and not for the single variables.
 const OVERRULING: [&str; 7] = ["host", "hostaddr", "port", "user", "password", "dbname", "service"];
@@ -26,6 +28,38 @@ pub(super) fn credentials(pass: &Pass<'_>, spec: &PostgresSpec) -> Result<Creden
     };
     parse(url.trim())
         .map_err(|fault| State::failed("InvalidSecret", format!("the url in the Secret \"{name}\" {fault}: {WANT}")))
+}
+
+/// What the backups of a database use, and its app does not.
+#[derive(Default)]
+pub(super) struct Access {
+    /// In place of the app's URL, which may lead to a pooler.
+    pub(super) url: Option<String>,
+    /// The authority of the server's certificate in PEM, or nothing.
+    pub(super) ca: String,
+}
+
+/// A fault in it fails the backup, and not the database.
+pub(super) fn access(pass: &Pass<'_>, spec: &PostgresSpec) -> Result<Access, String> {
+    let Some(name) = spec.url_from.as_ref().map(|from| &from.name) else { return Ok(Access::default()) };
+    let checked = |key: &str, check: fn(&str) -> Result<(), String>| {
+        let found = pass.project.secret(name).and_then(|secret| text(secret, key));
+        let found = found.map(str::trim).filter(|found| !found.is_empty());
+        found.map(check).transpose().map_err(|why| format!("the key {key} of the Secret \"{name}\": {why}"))?;
+        Ok::<_, String>(found.map(String::from))
+    };
+    Ok(Access { url: checked(BACKUP_URL, check_url)?, ca: checked(CA, check_ca)?.unwrap_or_default() })
+}
+
+/// Whether this could be the authority of a database's certificate.
+///
+/// # Errors
+/// What is wanted, without any of the text.
+pub fn check_ca(pem: &str) -> Result<(), String> {
+    let is_fit = pem.len() <= LONGEST_CA && pem.contains("-----BEGIN CERTIFICATE-----") && !pem.contains("PRIVATE KEY");
+    is_fit
+        .then_some(())
+        .ok_or_else(|| "the authority must be certificates in PEM, of at most 512 KiB and without a key".into())
 }
 
 /// Whether a database could have this URL.

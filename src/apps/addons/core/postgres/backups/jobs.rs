@@ -14,10 +14,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
 use super::pod::{Steps, Task};
-use crate::dump::job::{KEY, Order, Report, URL};
+use super::schedule;
+use crate::dump::job::{CA, KEY, Order, Report, URL};
 use crate::dump::{self, SEED, SEED_SECRET};
 use crate::names::{self, BACKUP_NAMESPACE, DUMP_OF};
 use crate::pass::{Pass, Write, hash};
+use crate::postgres::external;
 use crate::postgres::spec::newest_version;
 use crate::project::text;
 
@@ -86,7 +88,7 @@ impl Jobs {
         if matches!(outcome, Outcome::Running(_)) {
             pass.again(POLL);
             if !self.with_secret.contains(&task.name) {
-                self.give_secret(pass, job);
+                self.give_secret(pass, job, &task.access);
             }
         }
         outcome
@@ -107,15 +109,15 @@ impl Jobs {
     }
 
     /// The Job owns it, so the copy of the credentials lives no longer.
-    fn give_secret(&self, pass: &mut Pass<'_>, job: &Job) {
+    fn give_secret(&self, pass: &mut Pass<'_>, job: &Job, access: &external::Access) {
         let url = pass.project.secret(&names::postgres_secret(pass.name)).and_then(|secret| text(secret, "uri"));
-        let Some((url, seed)) = url.zip(seed(pass)) else { return };
+        let Some((url, seed)) = access.url.as_deref().or(url).zip(seed(pass)) else { return };
         let ObjectMeta { name, uid, labels, .. } = &job.metadata;
         let owner = json!({"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": uid});
         pass.write(Write::Create(json!({
             "apiVersion": "v1", "kind": "Secret",
             "metadata": {"name": name, "namespace": BACKUP_NAMESPACE, "labels": labels, "ownerReferences": [owner]},
-            "stringData": {URL: url, KEY: dump::secret(&self.key, pass.namespace, seed)},
+            "stringData": {URL: url, CA: access.ca, KEY: dump::secret(&self.key, pass.namespace, seed)},
         })));
     }
 }
@@ -161,14 +163,20 @@ pub(super) fn task<'a>(
     let major = if is_external { database.spec.version.as_ref().or_else(newest) } else { status.version.as_ref() };
     let image = major.and_then(|major| images.get(major));
     let image = image.ok_or("the installation has no image of this version of PostgreSQL")?;
+    let scratch_image = major.and_then(|major| pass.config.addons.scratch.get(major)).filter(|it| !it.is_empty());
     let storage = database.spec.storage.as_deref().and_then(Quantity::parse).map_or(0, Quantity::units);
+    // As with a schedule, a mistake in this field must not stop all backups.
+    let asked = database.spec.backups.as_ref().and_then(|backups| schedule::disk_gibibytes(backups).ok().flatten());
+    let room = asked.unwrap_or((2 * (storage >> 30)).max(20));
     let order = Order {
+        disk_bytes: u64::try_from(room << 30).ok(),
         place: pass.config.backup.clone(),
         folder: dump::folder(pass.namespace, seed, source),
         reader: (status.provider.as_deref() == Some("builtin")).then(|| READER.into()),
         ..order
     };
-    Ok(Task { name, steps, order, image, room: (2 * (storage >> 30)).max(20) })
+    let access = external::access(pass, &database.spec)?;
+    Ok(Task { name, steps, order, image, scratch_image: scratch_image.unwrap_or(image), room, access })
 }
 
 fn outcome(job: &Job, pods: &[&Pod], now: Timestamp) -> Outcome {
@@ -176,7 +184,9 @@ fn outcome(job: &Job, pods: &[&Pod], now: Timestamp) -> Outcome {
     let states = || pods.iter().filter_map(|pod| pod.status.as_ref());
     if let Some(evicted) = states().find(|status| status.reason.as_deref() == Some("Evicted")) {
         let why = evicted.message.as_deref().unwrap_or_default();
-        return failed(&format!("its pod was evicted: {why} A Job has room for twice spec.storage, and 20Gi at least"));
+        return failed(&format!(
+            "its pod was evicted: {why}; hint: spec.backups.diskSpace gives a Job more disk space"
+        ));
     }
     let first = states().flat_map(|status| status.init_container_statuses.iter().flatten());
     let last = states().flat_map(|status| status.container_statuses.iter().flatten());

@@ -3,8 +3,9 @@
 use bko_apps_core::config::Config;
 use serde_json::{Value, json};
 
-use crate::dump::job::{KEY, ORDER, Order, SCRATCH, SECRETS, URL, WORK};
+use crate::dump::job::{CA, KEY, ORDER, Order, SCRATCH, SECRETS, URL, WORK};
 use crate::names::BACKUP_NAMESPACE;
+use crate::postgres::external::Access;
 
 /// The user `postgres` of the makers' image. `initdb` wants one that the image knows.
 const USER: i64 = 999;
@@ -35,8 +36,12 @@ pub(super) struct Task<'a> {
     pub(super) order: Order,
     /// Of PostgreSQL.
     pub(super) image: &'a str,
+    /// Of PostgreSQL, for the scratch server.
+    pub(super) scratch_image: &'a str,
     /// The most that the dump may take of the node's disk, and the scratch server again, in GiB.
     pub(super) room: u128,
+    /// It goes into the Job's Secret, and not into the Job.
+    pub(super) access: Access,
 }
 
 impl Task<'_> {
@@ -47,6 +52,7 @@ impl Task<'_> {
         let mut first = Vec::from_iter([install].into_iter().chain(steps));
         let last = first.pop();
         let room = json!({"sizeLimit": format!("{}Gi", self.room)});
+        let files = [URL, KEY, CA].map(|key| json!({"key": key, "path": key}));
         let pull_secrets = config.backup.pull_secrets.iter().map(|name| json!({"name": name}));
         let pod = json!({
             "restartPolicy": "Never",
@@ -63,7 +69,7 @@ impl Task<'_> {
             "volumes": [
                 {"name": "work", "emptyDir": room},
                 {"name": "scratch", "emptyDir": room},
-                {"name": "database", "secret": {"secretName": self.name, "items": [{"key": URL, "path": URL}, {"key": KEY, "path": KEY}]}},
+                {"name": "database", "secret": {"secretName": self.name, "items": files}},
                 {"name": "key", "secret": {"secretName": self.name, "items": [{"key": KEY, "path": KEY}]}},
             ],
         });
@@ -88,7 +94,9 @@ impl Task<'_> {
                 |key| json!({"name": key, "valueFrom": {"secretKeyRef": {"name": config.backup.secret, "key": key}}});
             env.extend(["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(key));
             env.extend(config.backup.proxy.iter().map(|(name, value)| plain(name, value)));
-            return container(step, &config.image, json!({"args": args, "env": env}));
+            // The proof leaves its verdict in the scratch folder.
+            let mounts = json!([{"name": "work", "mountPath": WORK}, {"name": "scratch", "mountPath": SCRATCH, "readOnly": true}]);
+            return container(step, &config.image, json!({"args": args, "env": env, "volumeMounts": mounts}));
         }
         let mounts = json!([
             {"name": "work", "mountPath": WORK, "readOnly": reach == Reach::Scratch},
@@ -96,7 +104,8 @@ impl Task<'_> {
             {"name": if reach == Reach::Scratch { "key" } else { "database" }, "mountPath": SECRETS, "readOnly": true},
         ]);
         let command = [format!("{WORK}/bin/bko-install")];
-        container(step, self.image, json!({"command": command, "args": args, "env": env, "volumeMounts": mounts}))
+        let image = if reach == Reach::Scratch { self.scratch_image } else { self.image };
+        container(step, image, json!({"command": command, "args": args, "env": env, "volumeMounts": mounts}))
     }
 }
 

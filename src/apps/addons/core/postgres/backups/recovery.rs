@@ -32,7 +32,8 @@ fn order(recovery: &Recovery, database: &str) -> Result<Order, String> {
             .map_err(|_| format!("recovery.targetTime: want one such as \"2026-03-01T12:00:00Z\", found {text:?}"))
     };
     let not_after = recovery.target_time.as_ref().map(time).transpose()?;
-    Ok(Order { name: recovery.backup.clone(), not_after, keeps_data: recovery.from == database, ..Order::default() })
+    let (keeps_data, skips_errors) = (recovery.from == database, recovery.skip_errors == Some(true));
+    Ok(Order { name: recovery.backup.clone(), not_after, keeps_data, skips_errors, ..Order::default() })
 }
 
 /// The state of a database that waits for its recovery, and what to write after its status.
@@ -74,9 +75,14 @@ pub(super) fn keep(
             (State::failed("RestoreFailed", message), after)
         }
         Outcome::Good(report) => {
-            let (name, from) = (report.name, &recovery.from);
+            let (name, from) = (&report.name, &recovery.from);
             let message = format!("it began from the backup {name} of {from:?}: {}", report.proof.contents());
-            let (is_warning, message) = (report.warning.is_some(), report.warning.unwrap_or(message));
+            let is_warning = report.warning.is_some();
+            let message = match report.warning {
+                Some(nothing_restored) if name.is_empty() => nothing_restored,
+                Some(warning) => format!("{message}{}{warning}", dump::WARNING),
+                None => message,
+            };
             condition::set(
                 &mut status.addon.conditions,
                 condition::new(RESTORED, true, RESTORED, &message, None, pass.now),

@@ -1,13 +1,13 @@
 //! When the next backup of a database is due, and how long backups are kept.
 
 use bko_apps_core::api::{Backups, DatabaseBackup};
+use bko_base::quantity::Quantity;
 use bko_workload::cron;
 use jiff::tz::TimeZone;
 use jiff::{SignedDuration, Timestamp};
 use sha2::{Digest as _, Sha256};
 
 pub(super) const RUNNING: &str = "Running";
-pub(super) const PROVED: &str = "Proved";
 pub(super) const FAILED: &str = "Failed";
 
 const DEFAULT_SCHEDULE: &str = "0 2 * * *";
@@ -57,11 +57,20 @@ pub(super) fn retention_hours(backups: &Backups) -> Result<u32, String> {
     })
 }
 
+/// The disk space that the spec gives a Job, rounded up.
+pub(super) fn disk_gibibytes(backups: &Backups) -> Result<Option<u128>, String> {
+    let Some(text) = &backups.disk_space else { return Ok(None) };
+    let bytes = Quantity::parse(text).map(Quantity::units).filter(|bytes| (1 << 30..=1 << 46).contains(bytes));
+    let want = || format!("backups.diskSpace {text:?}: want 1Gi to 64Ti, with a unit as in 100Gi");
+    bytes.map(|bytes| Some(bytes.div_ceil(1 << 30))).ok_or_else(want)
+}
+
 #[cfg(test)]
 mod tests {
     use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
     use super::*;
+    use crate::dump::{PROVED, UNPROVED};
 
     fn at(text: &str) -> Timestamp {
         format!("2026-03-{text}Z").parse().unwrap()
@@ -88,10 +97,11 @@ mod tests {
 
     #[test]
     fn a_missed_start_stays_due_and_a_failure_is_tried_again_ever_later() {
-        let schedule = Schedule::of(&Backups { schedule: Some("0 4 * * *".into()), retention: None }, "").unwrap();
+        let schedule = Schedule::of(&Backups { schedule: Some("0 4 * * *".into()), ..Backups::default() }, "").unwrap();
         let due = |backups: &[DatabaseBackup]| schedule.due(at("01T00:00"), backups).unwrap();
         assert_eq!(due(&[backup(PROVED, at("03T04:00"))]), at("04T04:00"));
         assert_eq!(due(&[backup(PROVED, at("09T11:00"))]), at("10T04:00"));
+        assert_eq!(due(&[backup(UNPROVED, at("03T04:00"))]), at("04T04:00"), "each try would store a dump");
         let failed = backup(FAILED, at("03T04:00"));
         assert_eq!(due(&vec![failed.clone(); 1]), at("03T04:10"));
         assert_eq!(due(&vec![failed.clone(); 3]), at("03T04:40"));
@@ -100,8 +110,15 @@ mod tests {
     }
 
     #[test]
+    fn disk_space_has_a_unit_and_bounds() {
+        let size = |text: &str| disk_gibibytes(&Backups { disk_space: Some(text.into()), ..Backups::default() }).ok();
+        assert_eq!(["100Gi", "1500Mi"].map(size), [Some(Some(100)), Some(Some(2))]);
+        assert_eq!(["100", "5m", "-1Gi", "65Ti", "much"].map(size), [None; 5]);
+    }
+
+    #[test]
     fn a_retention_has_a_unit_and_bounds() {
-        let hours = |text: &str| retention_hours(&Backups { schedule: None, retention: Some(text.into()) }).ok();
+        let hours = |text: &str| retention_hours(&Backups { retention: Some(text.into()), ..Backups::default() }).ok();
         assert_eq!(["36h", "14d", "2w"].map(hours), [Some(36), Some(336), Some(336)]);
         // To CloudNativePG, `m` means months.
         for odd in ["", "14", "0d", "-1d", "3m", "1.5d", "3651d", "4294967295w", "é"] {

@@ -71,6 +71,7 @@ fn apps_nodes() -> Vec<Tier> {
         ("apps_node-console", "--skip=console::"),
         ("apps_node-addons", "--skip=addons::"),
         ("apps_node-dumps", "--skip=dumps::"),
+        ("apps_node-proofs", "--skip=proofs::"),
         ("apps_node-drains", "--skip=drains::"),
         ("apps_node-restore", "--skip=restore::"),
         ("apps_node-metrics", "--skip=metrics::"),

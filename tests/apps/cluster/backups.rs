@@ -16,6 +16,7 @@ use crate::fixture::Platform;
 use crate::project::{Project, text, token};
 
 const NAMESPACE: &str = "bko-backup";
+const SCRATCH_IMAGE: &str = "registry.example.com/postgres-with-vector:17";
 const OURS: &str = "labelSelector=shpyrd.io/dump-of=app-dumped";
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
@@ -33,7 +34,9 @@ async fn a_database_is_backed_up_restored_and_held_for_its_final_backup(cluster:
     story.ends(&story.ask().await?, "Failed", "backup.url").await?;
 
     let backup = Place { url: "s3://backups/one".into(), secret: "s3".into(), ..Place::default() };
-    Platform::write_config(&Config { backup, ..platform.config.clone() })?;
+    let mut config = Config { backup, ..platform.config.clone() };
+    config.addons.scratch.insert("17".into(), SCRATCH_IMAGE.into());
+    Platform::write_config(&config)?;
     platform.restart(&Platform::account()).await?;
     let outcome = Box::pin(story.with_a_place()).await;
     Platform::write_config(&platform.config)?;
@@ -59,6 +62,7 @@ impl Story {
         self.says("db", "Ready", "Ready").await?;
         self.open_the_namespace().await?;
         self.a_failure_shows().await?;
+        self.an_unproved_dump_shows().await?;
         let order = self.a_success_shows().await?;
         self.a_restore_comes_before_ready(&order).await?;
         self.the_deletion_waits().await
@@ -161,6 +165,21 @@ impl Story {
         let (request, (job, _)) = (self.ask().await?, self.job().await?);
         self.end(&job, 0, "").await?;
         self.ends(&request, "Failed", "without a report").await.map(drop)
+    }
+
+    async fn an_unproved_dump_shows(&self) -> Result<()> {
+        self.project.patch("Postgres", "db", json!({"spec": {"backups": {"diskSpace": "100Gi"}}})).await?;
+        let (request, (job, order)) = (self.ask().await?, self.job().await?);
+        let pod = &job["spec"]["template"]["spec"];
+        ensure!(order.disk_bytes == Some(100 << 30) && pod["volumes"][1]["emptyDir"]["sizeLimit"] == "100Gi", "{pod}");
+        let [take, prove] = [1, 2].map(|step| text(&pod["initContainers"][step]["image"]));
+        ensure!(take.contains("postgres:17") && prove == SCRATCH_IMAGE, "{pod}");
+        let report = Report { bytes: 99, unproved: Some("it lacks vector".into()), ..Report::default() };
+        self.end(&job, 0, &json!(report).to_string()).await?;
+        let status = self.ends(&request, "Unproved", "it lacks vector").await?;
+        ensure!(status["lastGoodBackup"].is_null() && status["backups"][0]["bytes"] == 99, "{status}");
+        self.says("db", "Backups", "BackupUnproved").await?;
+        self.metric("failed", 1.0).await
     }
 
     async fn a_success_shows(&self) -> Result<Order> {

@@ -1,6 +1,9 @@
 //! The program that dumps, proves and restores databases, against real servers.
 
+mod external;
 pub(crate) mod job;
+mod settings;
+mod unproved;
 
 use std::sync::Arc;
 
@@ -13,7 +16,8 @@ use bko_testkit::{ADDRESS, Cluster, Part, Test, eventually, test};
 use serde_json::json;
 use tokio::sync::OnceCell;
 
-use self::job::{Servers, sh, url};
+use self::job::{Job, Servers, sh, url};
+use self::unproved::is_unproved;
 
 const NAME: &str = "20260301-020000";
 const SMALL: &str = "CREATE TABLE t AS SELECT n, md5(n::text) FROM generate_series(1, 1000) n";
@@ -23,6 +27,13 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         test!(a_restored_database_has_the_rows_of_the_snapshot),
         test!(a_backup_that_fails_counts_for_nothing_and_deletes_nothing),
         test!(stock_programs_open_a_dump),
+        test!(settings::settings_come_back_and_one_that_cannot_is_named),
+        test!(settings::a_record_without_settings_gets_those_of_its_archive),
+        test!(settings::the_schema_of_a_role_is_found_by_a_role_of_another_name).only_in(Part::Soak),
+        test!(unproved::an_unproved_dump_is_kept_and_can_be_restored),
+        test!(unproved::unproved_dumps_expire_nothing_and_count_for_no_proved_one),
+        test!(external::a_pooler_that_shares_connections_is_refused_unharmed),
+        test!(external::a_drivers_url_and_an_authority_of_its_own_will_do),
         test!(an_empty_database_a_full_disk_and_a_long_lock_are_said).only_in(Part::Soak),
     ]
 }
@@ -99,7 +110,7 @@ async fn a_restored_database_has_the_rows_of_the_snapshot(cluster: Arc<Cluster>)
         anyhow::Ok(())
     };
     let (report, ()) = tokio::try_join!(job.back_up(NAME), write)?;
-    ensure!(report.proof.contents() == "6 tables with 5041 rows", "{report:?}");
+    ensure!(report.unproved.is_none() && report.proof.contents() == "6 tables with 5041 rows", "{report:?}");
 
     servers.database("copy", "SELECT").await?;
     let mut job = servers.job("copy", "odd").await?;
@@ -147,7 +158,10 @@ async fn a_backup_that_fails_counts_for_nothing_and_deletes_nothing(cluster: Arc
     let note = job.folder.join("work/note.json");
     let counted = std::fs::read_to_string(&note)?;
     std::fs::write(&note, counted.replace("\"t\",1000]", "\"t\",1001]"))?;
-    fails(job.run(&["prove"]).await, &["\"t\" has 1001 rows in the database, and has 1000 rows once restored"])?;
+    job.order.folder = "miscounted/".into();
+    job.run(&["prove", "upload"]).await?;
+    is_unproved(&job.report()?, &["\"t\" has 1001 rows in the database, and has 1000 rows once restored"])?;
+    job.order.folder = "frail/".into();
     std::fs::write(&note, counted)?;
 
     job.order.place.url = "s3://absent/dumps".into();
@@ -168,14 +182,13 @@ async fn a_backup_that_fails_counts_for_nothing_and_deletes_nothing(cluster: Arc
     tokio::try_join!(async { fails(job.run(&["upload"]).await, &["truncated"]) }, truncate)?;
     ensure!(good(&place).await? == old, "{:?}", place.backups().await?);
 
-    job.order.name = Some("20260302-020000".into());
-    job.run(&["take", "upload"]).await?;
+    job.back_up("20260302-020000").await?;
     ensure!(good(&place).await? == ["20260302-020000", &old[0], &old[1]], "{:?}", place.backups().await?);
     ensure!(job.report()?.expired == old[2..]);
 
     leave(&place, &old[3], FORMAT + 1).await?;
     job.order.name = Some("20260303-020000".into());
-    job.run(&["take", "upload"]).await?;
+    job.run(&["upload"]).await?;
     ensure!(job.report()?.warning.is_some() && good(&place).await?.len() == 5, "a later release's dump is gone");
     job.order.name = Some(old[3].clone());
     fails(job.restore().await, &["upgrade the platform"])?;
@@ -202,6 +215,13 @@ async fn stock_programs_open_a_dump(cluster: Arc<Cluster>) -> Result<()> {
     Ok(())
 }
 
+/// A Job of which one folder has only this size.
+async fn cramped(servers: &Servers, folder: &str, size: &str) -> Result<Job> {
+    let job = servers.job("wide", "full").await?;
+    sh(&format!("mount -t tmpfs -o size={size},mode=0777 tmpfs {:?}", job.folder.join(folder))).await?;
+    Ok(job)
+}
+
 async fn an_empty_database_a_full_disk_and_a_long_lock_are_said(cluster: Arc<Cluster>) -> Result<()> {
     let servers = servers(&cluster).await?;
     for name in ["empty", "emptier"] {
@@ -214,11 +234,9 @@ async fn an_empty_database_a_full_disk_and_a_long_lock_are_said(cluster: Arc<Clu
     servers
         .database("wide", "CREATE TABLE t AS SELECT repeat(md5(n::text), 30) FROM generate_series(1, 100000) n")
         .await?;
-    for (disk, size, step) in [("work", "64k", "take: "), ("scratch", "100m", "prove: ")] {
-        let mut job = servers.job("wide", "wide").await?;
-        sh(&format!("mount -t tmpfs -o size={size},mode=0777 tmpfs {:?}", job.folder.join(disk))).await?;
-        fails(job.back_up(NAME).await, &[step, "No space left"])?;
-    }
+    fails(cramped(servers, "work", "64k").await?.back_up(NAME).await, &["take: ", "No space left"])?;
+    let report = cramped(servers, "scratch", "100m").await?.back_up(NAME).await?;
+    is_unproved(&report, &["No space left", "spec.backups.diskSpace"])?;
 
     let mut job = servers.job("wide", "wide").await?;
     let lock = servers.postgres.sql("wide", "BEGIN; LOCK t; SELECT pg_sleep(600)");

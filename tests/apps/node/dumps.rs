@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::world::{World, items, mentions, ready, text, write};
 use crate::{addons, policies};
 
-const APP: &str = "shop";
+pub(crate) const APP: &str = "shop";
 
 pub(crate) async fn a_database_comes_back_from_its_proved_backups(node: Arc<Node>) -> Result<()> {
     let world = &World::new(node).await?;
@@ -48,18 +48,18 @@ pub(crate) async fn install(world: &World, s3: &S3, flags: &str) -> Result<()> {
 }
 
 /// Runs a verb of `app pg`. Pods start in it, which may take longer than one step is allowed.
-async fn pg(world: &World, words: &str) -> Result<String> {
+pub(crate) async fn pg(world: &World, words: &str) -> Result<String> {
     let ended = world.shell("", &format!("bko-install app --app {APP} pg {words} 2>&1"))?.output().await?;
     let printed = String::from_utf8_lossy(&ended.stdout).into_owned();
     ensure!(ended.status.success(), "pg {words}:\n{printed}");
     Ok(printed)
 }
 
-async fn sql(world: &World, database: &str, statement: &str) -> Result<String> {
+pub(crate) async fn sql(world: &World, database: &str, statement: &str) -> Result<String> {
     pg(world, &format!("psql {database} -- -Atc \"{statement}\"")).await
 }
 
-async fn status(world: &World) -> Result<Value> {
+pub(crate) async fn status(world: &World) -> Result<Value> {
     Ok(world.object(APP, "postgres/db").await?["status"].take())
 }
 
@@ -70,7 +70,7 @@ async fn restored(world: &World, name: &str) -> Result<String> {
     pg(world, &format!("delete {name} --delete-data --confirm {name}")).await.map(|_| rows)
 }
 
-async fn failed_is(world: &World, wanted: u8) -> Result<()> {
+pub(crate) async fn failed_is(world: &World, wanted: u8) -> Result<()> {
     let pods = world.get("/api/v1/namespaces/bko-apps/pods?labelSelector=app.kubernetes.io/name%3Dbko-apps").await?;
     let url = format!("http://{}:8081/metrics", text(&pods["items"][0]["status"]["podIP"]));
     let line = format!("bko_apps_database_backup_failed{{namespace=\"app-{APP}\",name=\"db\"}} {wanted}\n");

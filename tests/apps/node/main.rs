@@ -18,6 +18,7 @@ mod monitors;
 mod ordinary;
 mod other;
 mod policies;
+mod proofs;
 mod registry;
 mod restore;
 mod running;
@@ -51,6 +52,11 @@ fn main() -> ExitCode {
             .serial()
             .only_in(Part::Soak),
         test!(dumps::a_database_comes_back_from_its_proved_backups).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(proofs::a_backup_keeps_what_a_database_is_and_does_it_no_harm)
+            .limit(limit)
+            .guard()
+            .serial()
+            .only_in(Part::Soak),
         test!(drains::logs_leave_and_none_is_lost_in_silence).limit(limit).guard().serial().only_in(Part::Soak),
         test!(restore::an_empty_cluster_is_restored_from_the_bucket_and_the_key)
             .limit(limit)

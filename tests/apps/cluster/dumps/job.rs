@@ -15,7 +15,7 @@ use bko_testkit::tools::Tools;
 use bko_testkit::{ADDRESS, process};
 
 pub(crate) const PASSWORD: &str = "hush@1";
-const NOBODY: u32 = 65534;
+pub(crate) const NOBODY: u32 = 65534;
 /// Where that user can run the executable.
 const PROGRAM: &str = "/run/dumps/bko-install";
 

@@ -21,6 +21,8 @@ use crate::digest::Digest;
 pub const FORMAT: u32 = 1;
 /// What an archive's name ends with.
 pub const SUFFIX: &str = ".tar.zst.age";
+/// How many values of JSON are read of one archive, unless its reader allows more. An object counts as eight.
+pub const MOST_VALUES: u64 = 10_000_000;
 
 const FORMAT_FILE: &str = "format";
 const INDEX_FILE: &str = "index.json";

@@ -16,6 +16,8 @@ use crate::keys::{Identity, decrypt};
 
 /// How many bytes move at a time.
 pub(crate) const CHUNK: usize = 256 << 10;
+/// The header of age has about 100 bytes for each recipient.
+const LONGEST_HEAD: usize = 64 << 10;
 
 pub(crate) type Chunks = BoxStream<'static, anyhow::Result<Bytes>>;
 
@@ -65,6 +67,16 @@ impl Download {
             }
         });
         Self::new(chunks.boxed())
+    }
+
+    /// Whether it is a file of age that this key opens. Only its head is read.
+    pub async fn is_opened_by(mut self, identity: &Identity) -> anyhow::Result<bool> {
+        let mut head = Vec::new();
+        while head.len() < LONGEST_HEAD {
+            let Some(chunk) = self.0.try_next().await? else { break };
+            head.extend_from_slice(&chunk);
+        }
+        Ok(decrypt(std::slice::from_ref(identity), head.as_slice()).is_ok())
     }
 
     /// Writes everything to `output`, and flushes it.

@@ -75,6 +75,13 @@ impl Identity {
         Self(bech32(PREFIX, secret).to_ascii_uppercase().parse().expect("32 bytes in Bech32"))
     }
 
+    /// As [`derive`](Self::derive), from 64 hexadecimal digits. No error quotes them.
+    pub fn from_hex(digits: &str) -> anyhow::Result<Self> {
+        let mut secret = [0; 32];
+        hex::decode_to_slice(digits, &mut secret).ok().context("the key is not 64 digits")?;
+        Ok(Self::derive(&secret))
+    }
+
     /// Reads one key or more, as `age-keygen` writes them. No error quotes the text.
     pub fn parse(text: &str) -> anyhow::Result<Vec<Self>> {
         let hint = format!("hint: give the file that `{KEYGEN} -o FILE` wrote, without a passphrase");

@@ -24,8 +24,9 @@ mod spill;
 #[cfg(test)]
 mod tests;
 mod upload;
+mod values;
 
-pub use archive::{Archive, ArchiveWriter, Entry, EntryReader, FORMAT, Index, SUFFIX};
+pub use archive::{Archive, ArchiveWriter, Entry, EntryReader, FORMAT, Index, MOST_VALUES, SUFFIX};
 pub use digest::{Digest, Hasher};
 pub use download::Download;
 pub use flags::S3Flags;

@@ -8,12 +8,15 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::digest::Digest;
+use crate::values;
 
 pub(crate) const RECORD: &str = ".json";
 pub(crate) const BEGUN: &str = ".begun";
 pub(crate) const RECORD_FORMAT: u32 = 1;
 /// The longest record, in bytes.
 pub(crate) const LONGEST_RECORD: usize = 1 << 20;
+/// Its most values of JSON. A listing holds all records of a place in memory.
+const MOST_VALUES: u64 = 10_000;
 
 /// The proof that a backup was read back. It is not encrypted.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -98,6 +101,9 @@ pub fn name_at(now: Timestamp, suffix: &str) -> String {
 
 /// Reads a record, or says what its backup is without one.
 pub(crate) fn parse(bytes: &[u8]) -> Result<Record, Box<State>> {
+    if !values::count(bytes, MOST_VALUES).is_ok_and(|count| count <= MOST_VALUES) {
+        return Err(State::Damaged.into());
+    }
     let value: Value = serde_json::from_slice(bytes).map_err(|_| State::Damaged)?;
     if value["format"].as_u64().is_some_and(|format| format > RECORD_FORMAT.into()) {
         return Err(State::Newer.into());

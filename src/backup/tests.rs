@@ -109,6 +109,48 @@ async fn what_another_writer_made_wrong_is_refused() {
 }
 
 #[tokio::test]
+async fn a_huge_extension_header_is_refused_before_it_is_read() {
+    for kind in [tar::EntryType::GNULongName, tar::EntryType::GNULongLink, tar::EntryType::XHeader] {
+        let (folder, mut header) = (tempfile::tempdir().unwrap(), tar::Header::new_gnu());
+        header.set_entry_type(kind);
+        header.set_size(3 << 30);
+        header.set_cksum();
+        let tar = [header.as_bytes().as_slice(), &vec![b'a'; 1 << 20]].concat();
+        let mut file = encrypt(&[key().recipient()], fs::File::create(folder.path().join(NAME)).unwrap()).unwrap();
+        zstd::stream::copy_encode(tar.as_slice(), &mut file, 1).unwrap();
+        file.finish().unwrap();
+        let said = refusal(folder.path(), key()).await;
+        assert!(said.contains("a header is too long: want at most 65536 bytes"), "{said}");
+    }
+}
+
+#[tokio::test]
+async fn the_values_of_all_entries_are_counted_before_they_are_built() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut writer = begin(folder.path(), NAME).await;
+    let many = format!("[{}1]", r#"{"a":1},"#.repeat(1_200_000));
+    for (path, text) in [("a", "[1,2,3]"), ("b", "[1,2,3]"), ("many", many.as_str())] {
+        writer.add(path, 1, text.as_bytes()).await.unwrap();
+    }
+    writer.finish(Value::Null, Value::Null).await.unwrap();
+    let open = async || Archive::open(&Place::folder(folder.path()), NAME, &[key()]).await.unwrap();
+    assert!(open().await.json::<Value>("many").unwrap_err().to_string().contains("more than 10000000 values"));
+    let archive = open().await.with_most_values(7);
+    assert_eq!(["a", "a", "b"].map(|path| archive.json::<Value>(path).is_ok()), [true, true, false]);
+}
+
+#[tokio::test]
+async fn the_head_of_a_file_shows_which_key_opens_it() {
+    let folder = tempfile::tempdir().unwrap();
+    begin(folder.path(), NAME).await.finish(Value::Null, Value::Null).await.unwrap();
+    let place = Place::folder(folder.path());
+    for (digits, opens) in [("07", true), ("08", false)] {
+        let identity = Identity::from_hex(&digits.repeat(32)).unwrap();
+        assert_eq!(place.read(NAME).await.unwrap().is_opened_by(&identity).await.unwrap(), opens);
+    }
+}
+
+#[tokio::test]
 async fn an_archive_with_a_failed_entry_cannot_be_finished() {
     let folder = tempfile::tempdir().unwrap();
     let mut writer = begin(folder.path(), NAME).await;

@@ -11,6 +11,7 @@
 //! | [`quantity`], [`condition`] | amounts and conditions of Kubernetes |
 //! | [`elapsed`], [`table`] | times and columns for people |
 //! | [`yaml`], [`emit`], [`document`] | YAML within limits, with positions |
+//! | [`tar_headers`] | a bound on the headers of a tar file |
 //! | [`object`] | identity and metadata of Kubernetes objects |
 //! | [`value`] | what a value may be |
 //! | [`readiness`] | object → ready, pending or failed |
@@ -31,6 +32,7 @@ pub mod quantity;
 pub mod readiness;
 pub mod shell;
 pub mod table;
+pub mod tar_headers;
 pub mod text;
 pub mod value;
 pub mod yaml;

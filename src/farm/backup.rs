@@ -57,12 +57,15 @@ async fn save(installation: &Installation) -> Result<Contribution<'_>> {
     Ok(contribution)
 }
 
+/// In bytes, since the list is read into memory. A snapshot takes less than 1 KiB of it.
+const LONGEST_SNAPSHOTS: u64 = 64 << 20;
+
 async fn steps<'a>(restore: &'a Restore<'a>) -> Result<Vec<Step<'a>>> {
     let (installation, mut steps) = (restore.installation, Vec::new());
     let holds = |name: &str| restore.contents.data().iter().any(|held| held.name == name);
     if holds(SNAPSHOTS) && installation.text("cache.kind") == "pvc" {
         let mut text = Vec::new();
-        restore.contents.read(SNAPSHOTS).await?.read_to_end(&mut text).await?;
+        restore.contents.read(SNAPSHOTS).await?.take(LONGEST_SNAPSHOTS).read_to_end(&mut text).await?;
         let handles: Vec<caches::Handle> =
             serde_json::from_slice(&text).context("cannot read the archive's snapshots")?;
         let line =

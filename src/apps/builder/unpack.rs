@@ -7,11 +7,11 @@
 //! the same size and time for unchanged; so do compilers with a cache mount, for a file that is not newer. An archive
 //! with fixed times, or an older commit, would be built from stale files. The cache of steps ignores times.
 
-use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Component, Path, PathBuf};
 
+use bko_base::tar_headers::Allowance;
 use flate2::read::MultiGzDecoder;
 use tar::EntryType;
 
@@ -41,33 +41,17 @@ pub(crate) enum Error {
     Write { path: PathBuf, error: io::Error },
 }
 
-/// Reads no more than it is allowed.
-struct Metered<'a, R> {
-    inner: R,
-    allowed: &'a Cell<u64>,
-}
-
-impl<R: Read> Read for Metered<'_, R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = self.inner.read(buffer)?;
-        let left = self.allowed.get().checked_sub(read as u64);
-        self.allowed.set(left.ok_or_else(|| io::Error::other("a header is too long"))?);
-        Ok(read)
-    }
-}
-
 /// Unpacks into an empty folder, and returns how much it was.
 pub(crate) fn unpack(archive: impl Read, root: &Path, most: Size) -> Result<Size, Error> {
-    let allowed = Cell::new(LONGEST_HEADER);
-    let mut archive = tar::Archive::new(Metered { inner: MultiGzDecoder::new(archive), allowed: &allowed });
+    let allowance = Allowance::new(LONGEST_HEADER);
+    let mut archive = tar::Archive::new(allowance.meter(MultiGzDecoder::new(archive)));
     let mut writer = Writer { root, most, size: Size { bytes: 0, entries: 0 } };
     for entry in archive.entries().map_err(Error::Read)? {
         let mut entry = entry.map_err(Error::Read)?;
         writer.count(entry.size())?;
-        allowed.set(entry.size());
+        allowance.renew(entry.size());
         writer.write(&mut entry)?;
         io::copy(&mut entry, &mut io::sink()).map_err(Error::Read)?;
-        allowed.set(LONGEST_HEADER);
     }
     Ok(writer.size)
 }

@@ -9,17 +9,26 @@ use std::task::{Context, Poll};
 
 use age::stream::StreamReader;
 use anyhow::{Context as _, bail, ensure};
+use bko_base::tar_headers::Allowance;
 use serde::de::DeserializeOwned;
 use tokio::io::{AsyncRead, ReadBuf};
 
-use super::{Entry, FORMAT, FORMAT_FILE, INDEX_FILE, Index, LONGEST_INDEX, MOST_ENTRIES, PARTS, check_path, part_path};
+use super::{
+    Entry, FORMAT, FORMAT_FILE, INDEX_FILE, Index, LONGEST_INDEX, MOST_ENTRIES, MOST_VALUES, PARTS, check_path,
+    part_path,
+};
 use crate::digest::Hasher;
 use crate::download::CHUNK;
 use crate::keys::{Identity, Scratch, decrypt};
 use crate::place::Place;
+use crate::values;
 
 /// The longest entry that is read into memory.
 const LONGEST_IN_MEMORY: u64 = 512 << 20;
+/// Bytes of tar headers before one file. Ours have at most 3 KiB.
+const LONGEST_HEADERS: u64 = 64 << 10;
+/// An entry of the index counts as 12.
+const MOST_INDEX_VALUES: u64 = 15 * MOST_ENTRIES as u64;
 const ROOM: &str = "cannot unpack into the temporary folder; hint: set TMPDIR to one with room for the whole archive";
 
 /// An archive that was found whole. Its entries lie in an encrypted file without a name, which even a kill removes.
@@ -28,6 +37,9 @@ pub struct Archive {
     file: Arc<Mutex<StreamReader<File>>>,
     /// Where each entry lies in the file.
     spans: BTreeMap<String, (u64, u64)>,
+    most_values: u64,
+    /// How many values each entry has that was read as JSON.
+    values: Mutex<BTreeMap<String, u64>>,
 }
 
 impl Archive {
@@ -42,7 +54,13 @@ impl Archive {
             (entry.path.clone(), (end - entry.digest.size, end))
         };
         let spans = index.entries.iter().map(span).collect();
-        Ok(Self { index, file: Arc::new(Mutex::new(file)), spans })
+        Ok(Self { index, file: Arc::new(Mutex::new(file)), spans, most_values: MOST_VALUES, values: Mutex::default() })
+    }
+
+    /// With another limit than [`MOST_VALUES`] on all that [`json`](Self::json) reads.
+    #[must_use]
+    pub fn with_most_values(self, most_values: u64) -> Self {
+        Self { most_values, ..self }
     }
 
     /// Checks an archive as [`open`](Self::open) does, and keeps only the index.
@@ -74,14 +92,32 @@ impl Archive {
     /// An entry of up to 512 MiB.
     pub fn bytes(&self, path: &str) -> anyhow::Result<Vec<u8>> {
         let reader = self.reader(path)?;
-        small(reader, LONGEST_IN_MEMORY).with_context(|| format!("cannot read {path:?} of the archive"))
+        let size = reader.end - reader.at;
+        ensure!(size <= LONGEST_IN_MEMORY, "{path:?} of the archive is longer than the 512 MiB that it may have");
+        small(reader, size).with_context(|| format!("cannot read {path:?} of the archive"))
     }
 
     /// An entry of JSON. An error quotes none of it, since it may be secret.
     pub fn json<T: DeserializeOwned>(&self, path: &str) -> anyhow::Result<T> {
+        self.count_values(path)?;
         serde_json::from_slice(&self.bytes(path)?).or_else(|error| {
             bail!("{path:?} of the archive has an unknown form at line {}, column {}", error.line(), error.column())
         })
+    }
+
+    /// Its reader may hold all entries at once, so the limit is on their sum.
+    fn count_values(&self, path: &str) -> anyhow::Result<()> {
+        let (mut counted, most) = (self.values.lock().unwrap_or_else(PoisonError::into_inner), self.most_values);
+        if !counted.contains_key(path) {
+            let text = self.reader(path)?.take(LONGEST_IN_MEMORY);
+            counted.insert(path.to_owned(), values::count(text, most)?);
+        }
+        ensure!(
+            counted.values().sum::<u64>() <= most,
+            "with {path:?} the archive has more than {most} values of JSON; hint: if you trust it and have the memory, \
+             allow more with --max-json-values"
+        );
+        Ok(())
     }
 }
 
@@ -131,20 +167,22 @@ struct Found {
 
 /// Writes the bytes of all entries one after the other, and holds them against the index.
 fn unpack(input: impl Read, output: &mut impl Write) -> anyhow::Result<Index> {
-    let (mut tar, mut found, mut index) = (tar::Archive::new(input), Vec::new(), None);
+    let allowance = Allowance::new(LONGEST_HEADERS);
+    let (mut tar, mut found, mut index) = (tar::Archive::new(allowance.meter(input)), Vec::new(), None);
     let mut buffer = vec![0; CHUNK];
     for (number, file) in tar.entries()?.enumerate() {
         let mut file = file?;
         let path = String::from_utf8_lossy(&file.path_bytes()).into_owned();
+        let is_file = file.header().entry_type().is_file();
+        allowance.renew(if is_file { file.size() } else { 0 });
         if number == 0 {
             check_format(&path, file)?;
             continue;
         }
-        ensure!(file.header().entry_type().is_file(), "it holds a link or something else that is no file");
+        ensure!(is_file, "it holds a link or something else that is no file");
         ensure!(index.is_none(), "it goes on after its index");
         if path == INDEX_FILE {
-            index =
-                Some(serde_json::from_slice::<Index>(&small(file, LONGEST_INDEX)?).context("its index is damaged")?);
+            index = Some(read_index(file)?);
             continue;
         }
         let hasher = &mut entry_of(&mut found, &path)?.hasher;
@@ -154,10 +192,17 @@ fn unpack(input: impl Read, output: &mut impl Write) -> anyhow::Result<Index> {
         }
     }
     // Only the very end shows whether age's last chunk and the record's digest hold.
-    io::copy(&mut tar.into_inner(), &mut io::sink())?;
+    io::copy(&mut tar.into_inner().into_inner(), &mut io::sink())?;
     let index = index.context("it is truncated: it has no index; hint: take another backup")?;
     compare(&index, &found)?;
     Ok(index)
+}
+
+fn read_index(file: impl Read) -> anyhow::Result<Index> {
+    let text = small(file, LONGEST_INDEX)?;
+    let values = values::count(text.as_slice(), MOST_INDEX_VALUES)?;
+    ensure!(values <= MOST_INDEX_VALUES, "its index has more than {MOST_INDEX_VALUES} values of JSON");
+    serde_json::from_slice(&text).context("its index is damaged")
 }
 
 fn check_format(path: &str, file: impl Read) -> anyhow::Result<()> {

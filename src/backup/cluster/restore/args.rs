@@ -32,6 +32,9 @@ pub struct RestoreArgs {
     /// The same as --conflict replace
     #[arg(long, conflicts_with = "conflict")]
     overwrite: bool,
+    /// The most values of JSON to read of the archive; a million take up to 100 MB of memory
+    #[arg(long, value_name = "N", default_value_t = bko_backup::MOST_VALUES)]
+    pub(super) max_json_values: u64,
     /// Check the archive, print the plan, and write nothing
     #[arg(long)]
     pub(super) dry_run: bool,

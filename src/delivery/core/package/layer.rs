@@ -1,8 +1,8 @@
 //! Layers: compressed tar archives, written reproducibly and read with distrust. Both directions stream.
 
-use std::cell::Cell;
 use std::io::{self, Read, Write};
 
+use bko_base::tar_headers::Allowance;
 use flate2::{Compression, read::MultiGzDecoder, write::GzEncoder};
 use ring::digest::{Context, SHA256};
 use tar::{EntryType, Header};
@@ -149,15 +149,15 @@ pub type Visit<'a> = dyn FnMut(&Entry, &mut dyn Read) -> Result<(), Error> + 'a;
 /// Reads a layer and returns its files. Folders are checked and skipped.
 pub(super) fn read(kind: &Kind, packed: &mut dyn Read, visit: &mut Visit<'_>) -> Result<Vec<File>, Error> {
     let malformed = |error: io::Error| Error::malformed(kind.name, &error);
-    let allowance = Cell::new(MAX_HEADERS);
-    let mut archive = tar::Archive::new(Rationed { inner: MultiGzDecoder::new(packed), allowance: &allowance });
+    let allowance = Allowance::new(MAX_HEADERS);
+    let mut archive = tar::Archive::new(allowance.meter(MultiGzDecoder::new(packed)));
     let (mut files, mut folders, mut bytes) = (Vec::new(), 0, 0_u64);
     for raw in archive.entries().map_err(malformed)? {
         let mut raw = raw.map_err(malformed)?;
         if let Some(entry) = admit(&raw.path_bytes(), raw.header(), raw.size())? {
             bytes = bytes.saturating_add(entry.size);
             kind.admit(files.len() + 1, bytes)?;
-            allowance.set(entry.size);
+            allowance.renew(entry.size);
             let mut content = Hashed::new(&mut raw as &mut dyn Read);
             visit(&entry, &mut content)?;
             io::copy(&mut content, &mut io::sink()).map_err(malformed)?;
@@ -169,10 +169,10 @@ pub(super) fn read(kind: &Kind, packed: &mut dyn Read, visit: &mut Visit<'_>) ->
             folders += 1;
             kind.admit(folders, 0)?;
         }
-        allowance.set(MAX_HEADERS);
+        allowance.renew(0);
     }
     // Reading to the end verifies gzip's checksum, and shows entries that only another parser would find.
-    allowance.set(MAX_TRAILER);
+    allowance.renew(MAX_TRAILER - MAX_HEADERS);
     let mut trailer = Vec::new();
     archive.into_inner().read_to_end(&mut trailer).map_err(malformed)?;
     if trailer.iter().any(|byte| *byte != 0) {
@@ -269,20 +269,5 @@ impl Read for Filled<'_> {
             }
         }
         Ok(filled)
-    }
-}
-
-/// Fails when more is read than is currently allowed.
-struct Rationed<'a, R> {
-    inner: R,
-    allowance: &'a Cell<u64>,
-}
-
-impl<R: Read> Read for Rationed<'_, R> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.inner.read(buffer)?;
-        let left = self.allowance.get().checked_sub(count as u64);
-        self.allowance.set(left.ok_or_else(|| io::Error::other("a header or the padding is too long"))?);
-        Ok(count)
     }
 }

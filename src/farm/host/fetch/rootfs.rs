@@ -6,6 +6,7 @@ use std::fs::{File, OpenOptions};
 use std::io::{self, BufWriter, Read, Write};
 use std::path::{Component, Path, PathBuf};
 
+use bko_base::tar_headers::Allowance;
 use tar::{Archive, Builder, EntryType, Header};
 
 use super::{FetchError, unpack};
@@ -44,9 +45,10 @@ pub(crate) fn pack(layers: &[(PathBuf, String)], metadata: &str, to: &Path, imag
 
 /// Adds what the higher layers leave of one.
 fn add(layer: impl Read, archive: &mut Builder<impl Write>, above: &mut Above) -> io::Result<()> {
-    let mut own = Vec::new();
-    for entry in Archive::new(layer).entries()? {
+    let (mut own, allowance) = (Vec::new(), Allowance::new(unpack::HEADERS_MAX));
+    for entry in Archive::new(allowance.meter(layer)).entries()? {
         let entry = entry?;
+        allowance.renew(unpack::content(&entry));
         let (path, kind) = (within(&entry.path()?)?, entry.header().entry_type());
         let Some(name) = path.file_name().map(|name| name.to_string_lossy().into_owned()) else { continue };
         if let Some(gone) = name.strip_prefix(".wh.") {

@@ -6,8 +6,9 @@ use std::io::{self, Read};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use bko_base::tar_headers::Allowance;
 use flate2::read::GzDecoder;
-use tar::Archive;
+use tar::{Archive, Entry};
 
 use super::FetchError;
 
@@ -18,6 +19,8 @@ const PROGRAMS: [(&str, bool); 4] =
 /// Bytes of a layer that are read, and of a program that are written: a small file may decompress to a huge one.
 const LAYER_MAX: u64 = 4 << 30;
 const PROGRAM_MAX: u64 = 512 << 20;
+/// Bytes of headers before one file of a layer.
+pub(super) const HEADERS_MAX: u64 = 1 << 20;
 
 /// Unpacks layers, lowest first, into a folder that appears whole or not at all.
 pub(super) fn programs(layers: &[(PathBuf, String)], bin: &Path, image: &str) -> Result<(), FetchError> {
@@ -56,9 +59,16 @@ pub(super) fn open(layer: &Path, media_type: &str, image: &str) -> Result<Box<dy
     }
 }
 
+/// The bytes that an entry may take of the stream. A sparse one claims more than it has there.
+pub(super) fn content(entry: &Entry<'_, impl Read>) -> u64 {
+    if entry.header().entry_type().is_gnu_sparse() { 0 } else { entry.size() }
+}
+
 fn unpack(input: impl Read, draft: &Path) -> io::Result<()> {
-    for entry in Archive::new(input).entries()? {
+    let allowance = Allowance::new(HEADERS_MAX);
+    for entry in Archive::new(allowance.meter(input)).entries()? {
         let mut entry = entry?;
+        allowance.renew(content(&entry));
         let path = entry.path()?.into_owned();
         let path = path.strip_prefix("./").or_else(|_| path.strip_prefix("/")).unwrap_or(&path);
         let Some(name) = path.strip_prefix("usr/bin").ok().and_then(Path::to_str) else { continue };
@@ -109,6 +119,18 @@ mod tests {
         gzip.write_all(&archive.into_inner().unwrap()).unwrap();
         gzip.finish().unwrap();
         path
+    }
+
+    #[test]
+    fn a_huge_name_is_refused_before_it_is_read_and_a_large_file_is_passed_over() {
+        let (folder, long) = (tempfile::tempdir().unwrap(), "a".repeat(2 << 20));
+        let unpacked = |files: &[(&str, &str)]| {
+            let layers = [(layer(folder.path(), "layer", files), GZIP.to_owned())];
+            let packed = super::super::rootfs::pack(&layers, "m", &folder.path().join("image"), "i");
+            [programs(&layers, &folder.path().join("bin"), "i"), packed].map(|it| it.unwrap_err().to_string())
+        };
+        assert!(unpacked(&[(&long, "x")]).iter().all(|said| said.contains("header is too long")));
+        assert!(unpacked(&[("large", &long), ("next", "x")]).iter().all(|said| said.contains("has no buildkitd")));
     }
 
     #[test]

@@ -47,6 +47,8 @@ pub struct Family {
     pub data: Option<Data>,
     /// A namespace that no prune takes while it holds such volumes. Its Secrets stay too, since they open the data.
     pub data_namespace: Option<&'static str>,
+    /// Secrets that open data which outlives the installation. Neither an uninstall nor a prune deletes them.
+    pub kept_keys: &'static [KeptKey],
     /// The Helm chart that `--adopt` takes over.
     pub predecessor: Option<Predecessor>,
     /// Its controller, if that serves the whole cluster and not only the installation's namespaces.
@@ -84,6 +86,17 @@ pub struct Data {
     pub plural: &'static str,
     /// Their label selector.
     pub selector: &'static str,
+}
+
+/// A Secret that stays as long as what it locks. A later installation takes it up.
+#[derive(Clone, Copy, Debug)]
+pub struct KeptKey {
+    /// Its namespace.
+    pub namespace: &'static str,
+    /// Its name.
+    pub name: &'static str,
+    /// The reason to print, such as `it opens the dumps of databases`.
+    pub why: &'static str,
 }
 
 /// Whether a value of this name is valid by itself.
@@ -124,6 +137,7 @@ impl Family {
             how_work_ends: "wait until they have ended",
             data: None,
             data_namespace: None,
+            kept_keys: &[],
             predecessor: None,
             controller: None,
             data_finalizer: None,

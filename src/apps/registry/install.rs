@@ -12,12 +12,12 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use bko_apps_core::api::{ADDON_FINALIZER, GROUP, MANAGER};
-use bko_apps_core::config::{CONFIG_KEY, CONFIG_MAP, Config, NAMESPACE, REGISTRY, Size};
+use bko_apps_core::config::{CONFIG_KEY, CONFIG_MAP, Config, KEY_SECRET, NAMESPACE, REGISTRY, Size};
 use bko_apps_core::edge::{NAME as EDGE, NAMESPACE as EDGE_NAMESPACE};
 use bko_base::fault::{Fault, Faults};
 use bko_base::value::{Format, Rule, strict};
 use bko_core::bundle::embedded::Folder;
-use bko_core::family::{Controller, Family, Work};
+use bko_core::family::{Controller, Family, KeptKey, Work};
 use bko_core::manifest::Rendered;
 use bko_core::preflight::Finding;
 use bko_core::preflight::access::Permission;
@@ -65,6 +65,11 @@ pub const FAMILY: Family = Family {
     // It has nothing to do before an object goes, and no object can have the empty finalizer.
     controller: Some(Controller { manager: MANAGER, finalizer: "" }),
     data_finalizer: Some(ADDON_FINALIZER),
+    kept_keys: &[KeptKey {
+        namespace: NAMESPACE,
+        name: KEY_SECRET,
+        why: "it opens the dumps of databases, and the next installation takes it up",
+    }],
     ..Family::new("apps", GROUP, &FOLDERS)
 };
 

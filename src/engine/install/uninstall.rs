@@ -90,18 +90,29 @@ impl<'a> Look<'a> {
         let options = removal::Options { namespace: self.namespace, data_title };
         let mut recorded = self.live().await.map_err(InstallError::Apply)?;
         recorded.extend(export_bootstrap::find(self.cluster, &self.record).await.map_err(InstallError::Apply)?);
+        let key = |(entry, _): &(InventoryEntry, Value)| {
+            work::kept_key(self.cluster, &entry.id).map(|why| Kept { id: entry.id.clone(), why })
+        };
+        let keys: Vec<Kept> = recorded.iter().filter_map(key).collect();
+        recorded.retain(|object| key(object).is_none());
         let mut observed = Observed { recorded: &recorded, instances: None, data: None, foreign: None };
         loop {
             match removal::decide(&observed, options) {
                 Step::ListInstances(definitions) => observed.instances = Some(self.instances(&definitions).await?),
                 Step::ListData => observed.data = Some(self.data().await?),
-                Step::ListNamespaces(names) => observed.foreign = Some(self.foreign(&names).await?),
+                Step::ListNamespaces(names) => {
+                    // A kept key holds its namespace as a foreign object does.
+                    let mut staying = self.foreign(&names).await?;
+                    staying.extend(keys.iter().map(|key| key.id.clone()));
+                    observed.foreign = Some(staying);
+                }
                 Step::Tracked(all) => {
                     let error = |(id, owner)| RequestError::Tracked { object: Box::new(id), owner };
                     return Err(InstallError::Observe(all.into_iter().map(error).collect()));
                 }
                 Step::InUse(work, objects) => return Err(work::refusal(self.cluster.families(), work, objects)),
-                Step::Remove { stages, kept } => {
+                Step::Remove { stages, mut kept } => {
+                    kept.extend(keys);
                     let last = stages.last().and_then(|stage| stage.deletions.first()).cloned();
                     return Ok(Removal { steps: stages, kept, record: self.record, last });
                 }

@@ -84,12 +84,21 @@ pub(super) async fn guard_removal(
     Ok(())
 }
 
-/// Why a prune leaves this object, if it is a family's namespace of data, or a Secret there, and data is left.
+/// Why this object stays, if it is a family's key to data that outlives the installation.
+pub(super) fn kept_key(cluster: &Cluster, id: &ObjectId) -> Option<String> {
+    let mut keys = cluster.families().iter().flat_map(|family| family.kept_keys);
+    keys.find(|key| *id == ObjectId::core("Secret", Some(key.namespace), key.name)).map(|key| key.why.to_owned())
+}
+
+/// Why a prune leaves this object: it is a kept key, or a family's namespace of data or a Secret there while data is left.
 pub(super) async fn stays_with_data(
     cluster: &Cluster,
     id: &ObjectId,
     scope: &Scope,
 ) -> Result<Option<String>, InstallError> {
+    if let Some(why) = kept_key(cluster, id) {
+        return Ok(Some(why));
+    }
     let namespace = match id.kind.as_str() {
         "Namespace" => id.name.as_str(),
         "Secret" => id.namespace.as_deref().unwrap_or_default(),

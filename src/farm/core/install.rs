@@ -46,6 +46,7 @@ pub const FAMILY: Family = Family {
         selector: "app.kubernetes.io/name=buildkit-operator,app.kubernetes.io/component in (buildkitd,insight)",
     }),
     data_namespace: None,
+    kept_keys: &[],
     predecessor: Some(Predecessor {
         chart: "buildkit-operator",
         components: &["buildd", "gateway"],

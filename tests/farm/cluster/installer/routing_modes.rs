@@ -24,6 +24,8 @@ pub(crate) async fn apps_keep_their_routing_mode_and_a_change_of_it_keeps_their_
     farm.found("uninstall", &["--delete-databases"]).await?.expect(0);
     outcome?;
     anyhow::ensure!(!has_namespaces(&farm).await?, "the uninstall has left a namespace of the edge");
+    let key = Api::<Secret>::namespaced(farm.client(), "bko-apps").get_opt("bko-apps-key").await?;
+    anyhow::ensure!(key.is_some(), "the uninstall has deleted the key of all dumps");
     Ok(())
 }
 

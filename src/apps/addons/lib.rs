@@ -1,6 +1,6 @@
 //! The controller of databases, key-value stores and buckets: the shell of [`bko_apps_addons_core`].
 //!
-//! In: the cluster's objects. Out: writes. IO: the API server, and Garage's admin API.
+//! In: the cluster's objects. Out: writes. IO: the API server, Garage's admin API, and the backup location.
 //!
 //! | | |
 //! |---|---|
@@ -8,10 +8,13 @@
 //! | `context`, `pass`, `observe`, `write` | what passes share; one pass of any kind, its reads and its writes |
 //! | `postgres`, `redis`, `bucket` | what each kind adds to a pass |
 //! | `backups` | the Jobs that dump databases, and [`Metrics`] |
+//! | `listing`, `location` | each project's list of what the backup location holds |
 
 mod backups;
 mod bucket;
 mod context;
+mod listing;
+mod location;
 mod observe;
 mod pass;
 mod postgres;

@@ -14,6 +14,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 
 use crate::backups::Metrics;
 use crate::context::Context;
+use crate::listing;
 use crate::pass::{self, Addon};
 
 /// Passes of one kind at once.
@@ -31,6 +32,7 @@ pub async fn run(server: &Server, settings: Arc<Settings>, metrics: Metrics) {
         serve::<Postgres>(&context, &apps, &servers),
         serve::<Redis>(&context, &apps, &servers),
         serve::<ObjectBucket>(&context, &apps, &servers),
+        listing::keep(&context, &apps),
         follow(server, &shared),
         metrics.follow(server),
     );

@@ -3,6 +3,7 @@
 pub mod backups;
 pub mod deletion;
 pub mod import;
+pub mod listing;
 pub mod server;
 pub mod spec;
 
@@ -172,7 +173,8 @@ pub async fn list(ctx: &Context) -> Outcome<Vec<Resource>> {
 /// One, which must exist.
 pub async fn get(ctx: &Context, kind: AddonKind, name: &str) -> Outcome<Resource> {
     let object = existing(ctx, kind, name).await?;
-    Ok(Resource::new(kind, &object, &bindings(ctx).await?))
+    let addon = Resource::new(kind, &object, &bindings(ctx).await?);
+    Ok(if kind == AddonKind::Postgres { listing::complete(ctx, addon).await } else { addon })
 }
 
 #[cfg(test)]

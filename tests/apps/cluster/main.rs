@@ -23,6 +23,7 @@ mod fixture;
 mod hosts;
 mod images;
 mod kinds;
+mod listing;
 mod model;
 mod ops;
 mod processes;
@@ -61,6 +62,7 @@ fn main() -> ExitCode {
         processes::tests(),
         images::tests(),
         kinds::tests(),
+        listing::tests(),
         model::tests(),
         released::tests(),
         routing::tests(),

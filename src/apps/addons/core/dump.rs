@@ -10,6 +10,7 @@
 
 mod about;
 pub mod job;
+pub mod listing;
 
 use bko_apps_core::project::keyed;
 use jiff::Timestamp;

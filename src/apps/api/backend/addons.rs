@@ -74,6 +74,14 @@ impl Backend {
         }
     }
 
+    /// See [`addons::listing::backups`].
+    pub async fn backups(&self, name: &str) -> Outcome<Vec<DatabaseBackup>> {
+        match self {
+            Self::Cluster(ctx) => addons::listing::backups(ctx, name).await,
+            Self::Api(api) => api.read(&["resources", "Postgres", name, "backups"]).send().await,
+        }
+    }
+
     /// See [`backups::ask_for`].
     pub async fn back_up(&self, name: &str) -> Outcome<String> {
         match self {

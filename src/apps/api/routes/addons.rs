@@ -55,7 +55,7 @@ pub(super) async fn delete(call: Call) -> Outcome<ResourceDeletion> {
 
 pub(super) async fn backups(call: Call) -> Outcome<Vec<DatabaseBackup>> {
     let name = database(&call)?;
-    Ok(addons::get(&open(&call, drop).await?, AddonKind::Postgres, name).await?.backups())
+    addons::listing::backups(&open(&call, drop).await?, name).await
 }
 
 pub(super) async fn back_up(call: Call) -> Outcome<BackupRequest> {

@@ -182,9 +182,13 @@ fn text_of(path: Option<PathBuf>) -> Outcome<Option<String>> {
 }
 
 async fn backups(cli: &Cli, name: &str) -> Outcome {
-    let database = cli.open().await?.addon(Postgres, name).await?;
-    shown::schedule(&database).iter().for_each(|schedule| cli.say(&format!("Note: {schedule}")));
-    let all = database.backups();
+    let app = cli.open().await?;
+    let all = app.backups(name).await?;
+    // A deleted database has backups and no status.
+    if let Ok(database) = app.addon(Postgres, name).await {
+        shown::schedule(&database).iter().for_each(|schedule| cli.say(&format!("Note: {schedule}")));
+        shown::warning(&database).iter().for_each(|warning| cli.say(&format!("Warning: {warning}")));
+    }
     cli.show(&json!(all), &shown::backups(&all))
 }
 

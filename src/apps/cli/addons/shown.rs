@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::cli::inspect::fields;
 use crate::cli::session::{age, cell};
-use crate::ops::addons::Resource;
+use crate::ops::addons::{Resource, listing};
 
 fn text(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
@@ -22,6 +22,11 @@ pub(super) fn bytes(count: i64) -> String {
 /// What its condition `Backups` says.
 pub(super) fn schedule(addon: &Resource) -> Option<String> {
     condition(addon, "Backups")
+}
+
+/// Why its list of backups may be out of date.
+pub(super) fn warning(addon: &Resource) -> Option<String> {
+    addon.status.get(listing::WARNING).map(text)
 }
 
 fn condition(addon: &Resource, type_: &str) -> Option<String> {
@@ -58,6 +63,7 @@ pub(super) fn one(addon: &Resource) -> String {
         ("Restored", condition(addon, "Restored")),
         ("Backups", schedule(addon)),
         ("Last good", proved),
+        ("Warning", warning(addon)),
         ("Variables", Some(variables)),
     ])
 }

@@ -1,0 +1,101 @@
+//! What the backup location holds of one project. Pure.
+//!
+//! Only the controller is sure to reach the location and to have its key. It writes what it finds into a Secret of the
+//! project, which developers and the console may read, and lists again for each new request on the App.
+
+use std::collections::BTreeMap;
+
+use bko_apps_core::api::DatabaseBackup;
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::api::core::v1::Secret;
+use serde::{Deserialize, Serialize};
+
+use super::{PROVED, UNPROVED};
+
+/// The project's Secret that holds the [`Listing`].
+pub const SECRET: &str = "bko-backup-list";
+/// Its key there.
+pub const KEY: &str = "list.json";
+/// The annotation of an App whose every new value asks for a new listing.
+pub const REQUEST: &str = "shpyrd.io/list-backups";
+/// How many dumps a listing has at most, so that it fits into a Secret. The databases share them evenly.
+pub const MOST: usize = 2500;
+
+/// The dumps of a project's databases, deleted ones included.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Listing {
+    /// The value of [`REQUEST`] that the last attempt has answered.
+    pub request: Option<String>,
+    /// Why that attempt has failed. The other fields are then those of an earlier one.
+    pub problem: Option<String>,
+    /// When the location was read.
+    pub listed_at: Option<Timestamp>,
+    /// The dumps of each database, the newest first.
+    pub databases: BTreeMap<String, Vec<DatabaseBackup>>,
+}
+
+impl Listing {
+    /// The one in this Secret.
+    pub fn of(secret: &Secret) -> Option<Self> {
+        serde_json::from_slice(&secret.data.as_ref()?.get(KEY)?.0).ok()
+    }
+
+    /// The backups of a database, the newest first. `runs` is its `status.backups`, which adds those that run or have
+    /// failed, and those that have ended after the location was read.
+    pub fn backups(&self, database: &str, runs: Vec<DatabaseBackup>) -> Vec<DatabaseBackup> {
+        let stored = self.databases.get(database).into_iter().flatten();
+        let mut all: BTreeMap<_, _> = stored.map(|dump| (dump.name.clone(), dump.clone())).collect();
+        let has_dump = |backup: &DatabaseBackup| [PROVED, UNPROVED].contains(&backup.phase.as_str());
+        for run in runs {
+            let shown = match all.remove(&run.name) {
+                _ if !self.knows(&run) => run,
+                Some(dump) if dump.phase == run.phase => run,
+                Some(dump) if has_dump(&dump) || has_dump(&run) => DatabaseBackup { request: run.request, ..dump },
+                None if has_dump(&run) => continue,
+                _ => run,
+            };
+            all.insert(shown.name.clone(), shown);
+        }
+        all.into_values().rev().collect()
+    }
+
+    /// Whether the location was read after this run had ended. A status has whole seconds.
+    fn knows(&self, run: &DatabaseBackup) -> bool {
+        let times = self.listed_at.zip(run.ended_at.as_ref());
+        times.is_some_and(|(listed, ended)| listed.duration_since(ended.0) >= SignedDuration::from_secs(1))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+    use super::*;
+
+    fn backup(name: &str, phase: &str, ended: Option<i64>) -> DatabaseBackup {
+        let ended_at = ended.map(|second| Time(Timestamp::from_second(second).unwrap()));
+        DatabaseBackup { name: name.into(), phase: phase.into(), ended_at, ..DatabaseBackup::default() }
+    }
+
+    #[test]
+    fn the_location_says_which_dumps_exist_and_the_status_adds_what_it_cannot_know() {
+        let stored = [("6", "Unfinished"), ("5", "Unfinished"), ("3", "Damaged"), ("1", UNPROVED)];
+        let listing = Listing {
+            listed_at: Timestamp::from_second(100).ok(),
+            databases: [("db".into(), stored.map(|(name, phase)| backup(name, phase, None)).into())].into(),
+            ..Listing::default()
+        };
+        let runs = vec![
+            backup("7", "Running", None),
+            backup("6", PROVED, Some(100)),
+            backup("5", "Failed", Some(50)),
+            backup("4", "Failed", Some(40)),
+            backup("3", PROVED, Some(30)),
+            backup("2", PROVED, Some(20)),
+        ];
+        let shown = listing.backups("db", runs.clone()).into_iter().map(|it| format!("{} {}", it.name, it.phase));
+        assert_eq!(Vec::from_iter(shown), ["7 Running", "6 Proved", "5 Failed", "4 Failed", "3 Damaged", "1 Unproved"]);
+        assert_eq!(Listing::default().backups("db", runs.clone()), runs);
+    }
+}

@@ -1,0 +1,114 @@
+//! Keeps each project's [`Listing`] of the backup location. IO: the API server.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bko_apps_addons_core::dump::listing::{KEY, Listing, REQUEST, SECRET};
+use bko_apps_addons_core::dump::{SEED, SEED_SECRET};
+use bko_apps_addons_core::names::MANAGED_BY;
+use bko_apps_core::api::{App, Postgres, label};
+use bko_base::printable;
+use bko_runtime::queue::{Key, Next, Queue};
+use bko_runtime::requests::Error;
+use bko_runtime::watches::{Cache, Metadata, Source};
+use futures::{FutureExt as _, StreamExt as _};
+use k8s_openapi::api::core::v1::Secret;
+use kube::core::ObjectMeta;
+use serde_json::json;
+
+use crate::context::{Context, path};
+use crate::location;
+
+/// Projects that are listed at once.
+const PASSES: usize = 4;
+/// Between two listings that nothing has asked for. Somebody may delete dumps by hand.
+const LIST_INTERVAL: Duration = Duration::from_secs(3600);
+/// The same while the location cannot be read.
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+
+/// Lists a project on request, and when one of its databases comes, goes or ends a backup. It never ends.
+pub(crate) async fn keep(context: &Arc<Context>, apps: &Cache<Metadata>) {
+    let (databases, queue) = (Cache::<Postgres>::new(Source::of::<Postgres>()), Queue::default());
+    let own = queue.clone();
+    apps.on_change(move |old, new| {
+        if let Some(app) = new.filter(|new| request(&new.metadata) != old.and_then(|old| request(&old.metadata))) {
+            own.add(project_of(&app.metadata));
+        }
+    });
+    let (own, has_location) = (queue.clone(), !context.settings.config.backup.url.is_empty());
+    databases.on_change(move |old, new| {
+        if let Some(database) = new.or(old).filter(|_| has_location && old.map(last_ended) != new.map(last_ended)) {
+            own.add(project_of(&database.metadata));
+        }
+    });
+    let work = |project| pass(context.clone(), project).boxed();
+    futures::join!(databases.watch(&context.server.client, None).for_each(async |_| ()), queue.run(PASSES, &work));
+}
+
+fn request(app: &ObjectMeta) -> Option<&String> {
+    app.annotations.as_ref()?.get(REQUEST)
+}
+
+fn last_ended(database: &Postgres) -> Option<&String> {
+    database.status.as_ref()?.backups.iter().find(|backup| backup.ended_at.is_some()).map(|backup| &backup.name)
+}
+
+/// The key of the App in this object's namespace.
+fn project_of(object: &ObjectMeta) -> Key {
+    let namespace = object.namespace.as_deref().unwrap_or_default();
+    Key::new(namespace, namespace.strip_prefix("app-").unwrap_or(namespace))
+}
+
+async fn pass(context: Arc<Context>, project: Key) -> Next {
+    match list(&context, &project).await {
+        Ok(next) => next,
+        // It is no project, or is being deleted. The status of its databases says so.
+        Err(error) if matches!(error.code(), Some(403 | 404)) => Next::Done,
+        Err(error) => {
+            tracing::warn!(object.name = %project, %error, "cannot keep the list of backups, trying again");
+            Next::Retry
+        }
+    }
+}
+
+async fn list(context: &Context, project: &Key) -> Result<Next, Error> {
+    let namespace = project.namespace.as_str();
+    let seed = secret(context, namespace, SEED_SECRET).await?.and_then(|secret| secret.data?.remove(SEED));
+    let Some(seed) = seed else { return Ok(Next::Done) };
+    // Before the location is read, so that the answer is not older than the request.
+    let app = context.requests.of::<App>(Some(namespace)).get::<App>(&project.name).await?;
+    let request = app.and_then(|app| request(&app.metadata).map(|text| printable::line(text, 64)));
+    let stored = secret(context, namespace, SECRET).await?;
+    let old = stored.as_ref().and_then(Listing::of).unwrap_or_default();
+    let listed_at = Some(context.server.clock.now());
+    let new = match location::dumps(context, namespace, &seed.0).await {
+        Ok(databases) => Listing { request, problem: None, listed_at, databases },
+        Err(error) => Listing { request, problem: Some(printable::line(&format!("{error:#}"), 600)), ..old.clone() },
+    };
+    if stored.is_none() || (&new.request, &new.problem, &new.databases) != (&old.request, &old.problem, &old.databases)
+    {
+        write(context, project, stored, &new).await?;
+    }
+    Ok(Next::After(if new.problem.is_some() { RETRY_INTERVAL } else { LIST_INTERVAL }))
+}
+
+/// The controller may list a project's Secrets, and not get one.
+async fn secret(context: &Context, namespace: &str, name: &str) -> Result<Option<Secret>, Error> {
+    let path = path("v1", namespace, &format!("secrets?fieldSelector=metadata.name%3D{name}"));
+    Ok(context.requests.get(&path).await?.items()?.pop())
+}
+
+async fn write(context: &Context, project: &Key, stored: Option<Secret>, listing: &Listing) -> Result<(), Error> {
+    let version = stored.and_then(|stored| stored.metadata.resource_version);
+    let labels = json!({label::APP: project.name, label::MANAGED_BY: MANAGED_BY});
+    let secret = json!({
+        "apiVersion": "v1", "kind": "Secret",
+        "metadata": {"name": SECRET, "namespace": project.namespace, "labels": labels, "resourceVersion": version},
+        "stringData": {KEY: json!(listing).to_string()},
+    });
+    let secrets = context.requests.of::<Secret>(Some(&project.namespace));
+    match version {
+        Some(_) => secrets.update(SECRET, &secret).await.map(drop),
+        None => secrets.create(&secret).await.map(drop),
+    }
+}

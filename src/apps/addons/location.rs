@@ -1,0 +1,118 @@
+//! Reads which dumps a project has in the backup location. IO: that location, and the Secret with its key.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use bko_apps_addons_core::dump::listing::MOST;
+use bko_apps_addons_core::dump::{self, About, DUMP};
+use bko_apps_addons_core::names::{self, BACKUP_NAMESPACE};
+use bko_apps_core::api::DatabaseBackup;
+use bko_backup::{Addressing, Backup, Credentials, Identity, Place, Record, S3Settings, State};
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use crate::context::Context;
+
+const LIST_TIMEOUT: Duration = Duration::from_secs(120);
+
+const LOCKED: (&str, &str) =
+    ("Locked", "the project's key does not open it; the private key of backup.recipients does");
+const DAMAGED: (&str, &str) = ("Damaged", "it is gone or has another size, or its record cannot be read");
+const UNFINISHED: (&str, &str) = ("Unfinished", "its upload is under way, or was cut off");
+const UNRECORDED: (&str, &str) = ("Unrecorded", "it has no record, so it cannot be restored");
+const NEWER: (&str, &str) = ("Newer", "a later release wrote it");
+
+/// The dumps of each database that the project has or had, the newest first.
+pub(crate) async fn dumps(
+    context: &Context,
+    namespace: &str,
+    seed: &[u8],
+) -> Result<BTreeMap<String, Vec<DatabaseBackup>>> {
+    let project = open(context).await?.below(&dump::folder(namespace, seed, ""))?;
+    let secret = dump::secret(&context.settings.key, namespace, seed);
+    let listed = tokio::time::timeout(LIST_TIMEOUT, list(&project, &secret)).await;
+    listed.ok().with_context(|| format!("cannot list {project} within {} s", LIST_TIMEOUT.as_secs()))?
+}
+
+async fn open(context: &Context) -> Result<Place> {
+    let config = &context.settings.config.backup;
+    ensure!(!config.url.is_empty(), "the installation has none; hint: an administrator sets the value backup.url");
+    let name = format!("the Secret {BACKUP_NAMESPACE}/{}", config.secret);
+    let secret = context.requests.of::<Secret>(Some(BACKUP_NAMESPACE)).get::<Secret>(&config.secret).await?;
+    let data = secret.with_context(|| format!("{name} with the bucket's key is missing"))?.data.unwrap_or_default();
+    let read = |key: &str| {
+        let text = data.get(key).map(|bytes| String::from_utf8_lossy(&bytes.0).into_owned());
+        text.with_context(|| format!("{name} has no key \"{key}\""))
+    };
+    let settings = S3Settings {
+        endpoint: Some(config.endpoint.clone()),
+        region: Some(config.region.clone()),
+        ca_bundle: config.ca_bundle.clone().into_bytes(),
+        addressing: Addressing::Auto,
+        credentials: Credentials::new(read("AWS_ACCESS_KEY_ID")?, read("AWS_SECRET_ACCESS_KEY")?),
+    };
+    Place::s3(&config.url, settings)
+}
+
+async fn list(project: &Place, secret: &str) -> Result<BTreeMap<String, Vec<DatabaseBackup>>> {
+    let mut databases = project.places().await?;
+    databases.retain(|name| names::check(name).is_ok());
+    databases.truncate(MOST);
+    let (share, mut all) = (MOST / databases.len().max(1), BTreeMap::new());
+    for database in databases {
+        let (place, mut dumps) = (project.below(&database)?, Vec::new());
+        for backup in place.backups().await?.into_iter().take(share) {
+            dumps.extend(describe(&place, backup, secret).await?);
+        }
+        if !dumps.is_empty() {
+            all.insert(database, dumps);
+        }
+    }
+    Ok(all)
+}
+
+/// `None` for a file whose name no restore can ask for.
+async fn describe(place: &Place, backup: Backup, secret: &str) -> Result<Option<DatabaseBackup>> {
+    let name = backup.name.strip_suffix(DUMP).unwrap_or_default();
+    let Some(begun) = dump::begun(name) else { return Ok(None) };
+    let (phase, message) = match &backup.state {
+        State::Good(record) => judge(place, record, secret).await?,
+        State::Unfinished => owned(UNFINISHED),
+        State::Unrecorded => owned(UNRECORDED),
+        State::Damaged => owned(DAMAGED),
+        State::Newer => owned(NEWER),
+    };
+    let ended = backup.record().and_then(|record| Timestamp::from_second(record.verified.as_second()).ok());
+    Ok(Some(DatabaseBackup {
+        name: name.into(),
+        phase: phase.into(),
+        started_at: Some(Time(begun)),
+        ended_at: ended.map(Time),
+        bytes: backup.size.and_then(|size| size.try_into().ok()),
+        message: Some(message),
+        ..DatabaseBackup::default()
+    }))
+}
+
+fn owned((phase, message): (&'static str, &str)) -> (&'static str, String) {
+    (phase, message.into())
+}
+
+async fn judge(place: &Place, record: &Record, secret: &str) -> Result<(&'static str, String)> {
+    let Ok(about) = About::parse(&record.about) else {
+        let is_newer = record.about["format"].as_u64().is_some_and(|format| format > dump::FORMAT.into());
+        return Ok(owned(if is_newer { NEWER } else { DAMAGED }));
+    };
+    let opens = match about.is_opened_by(secret) {
+        Some(opens) => opens,
+        None => place.read(&record.name).await?.is_opened_by(&Identity::from_hex(secret)?).await?,
+    };
+    let how = if about.is_proved {
+        "restored into a scratch server and read back"
+    } else {
+        "whole, but its proof has failed"
+    };
+    Ok(if opens { (about.state(), format!("{}, {how}", about.proof.contents())) } else { owned(LOCKED) })
+}

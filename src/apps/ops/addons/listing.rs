@@ -1,0 +1,97 @@
+//! The backups of a database as the backup location has them. The controller reads it, so the caller need not reach it.
+//! Shell.
+
+use std::time::Duration;
+
+use bko_apps_addons_core::dump::listing::{Listing, REQUEST, SECRET};
+use bko_apps_addons_core::dump::{PROVED, SEED_SECRET};
+use bko_apps_core::api::{App, DatabaseBackup};
+use bko_apps_core::bindings::AddonKind::Postgres;
+use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt as _;
+use kube::api::{Patch, PatchParams};
+use serde_json::json;
+
+use super::{Resource, absent, find};
+use crate::ops::context::{Context, Outcome, uuid};
+use crate::ops::{failed, instant};
+
+/// The key in a database's status that says why its list of backups may be out of date.
+pub const WARNING: &str = "backupsWarning";
+/// How long the controller may take. It gives up on a location that refuses connections after 8 seconds.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(15);
+const ANSWER_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Has the location read again, and returns the backups of a database, which may have been deleted.
+pub async fn backups(ctx: &Context, name: &str) -> Outcome<Vec<DatabaseBackup>> {
+    let is_answered = refresh(ctx).await.is_some();
+    let (listing, warning) = current(ctx).await;
+    if let Some(database) = find(ctx, Postgres, name).await? {
+        return Ok(listing.backups(name, Resource::new(Postgres, &database, &[]).backups()));
+    }
+    match (listing.databases.get(name), warning.filter(|_| !is_answered || listing.problem.is_some())) {
+        // No status could carry the warning.
+        (_, Some(why)) => {
+            let name = bko_base::printable::line(name, 64);
+            Err(failed(format!("there is no Postgres \"{name}\", and its backups cannot be listed: {why}")))
+        }
+        (Some(dumps), None) => Ok(dumps.clone()),
+        (None, None) if listing.databases.is_empty() => Err(absent(Postgres, name)),
+        (None, None) => {
+            let names = Vec::from_iter(listing.databases.keys().take(20).map(String::as_str));
+            Err(absent(Postgres, name).hint(format!("the backup location has backups of {}", names.join(", "))))
+        }
+    }
+}
+
+/// Puts the last listing into the status of a database, which by itself knows only the backups of this one object.
+pub(super) async fn complete(ctx: &Context, mut database: Resource) -> Resource {
+    let (listing, warning) = current(ctx).await;
+    if listing.listed_at.is_some() {
+        let all = listing.backups(&database.name, database.backups());
+        match all.iter().find(|backup| backup.phase == PROVED) {
+            Some(newest) => database.status.insert("lastGoodBackup".into(), json!(newest.started_at)),
+            None => database.status.remove("lastGoodBackup"),
+        };
+        database.status.insert("backups".into(), json!(all));
+    }
+    if let Some(why) = warning {
+        database.status.insert(WARNING.into(), format!("the list of backups may be out of date: {why}").into());
+    }
+    database
+}
+
+/// The last listing, and why it may be out of date. Whoever may not read Secrets sees the status alone.
+async fn current(ctx: &Context) -> (Listing, Option<String>) {
+    let Ok(listing) = stored(ctx).await else { return (Listing::default(), None) };
+    let unanswered = request(ctx).await.filter(|request| listing.request.as_ref() != Some(request));
+    let problem = listing.problem.as_ref().map(|why| format!("the backup location cannot be read: {why}"));
+    (listing, problem.or(unanswered.map(|_| "the controller has yet to read the backup location".into())))
+}
+
+async fn stored(ctx: &Context) -> Outcome<Listing> {
+    Ok(ctx.get::<Secret>(SECRET).await?.as_ref().and_then(Listing::of).unwrap_or_default())
+}
+
+async fn request(ctx: &Context) -> Option<String> {
+    ctx.get::<App>(&ctx.name).await.ok()??.annotations().get(REQUEST).cloned()
+}
+
+/// Asks for a new listing, and waits for it. Without an App, or the right to change it, the last one must do.
+async fn refresh(ctx: &Context) -> Option<()> {
+    // Without a seed the project has never had a dump.
+    ctx.get::<Secret>(SEED_SECRET).await.ok()??;
+    let mut requests = vec![uuid().ok()?];
+    let patch = Patch::Merge(json!({"metadata": {"annotations": {REQUEST: requests[0]}}}));
+    ctx.api::<App>().patch(&ctx.name, &PatchParams::default(), &patch).await.ok()?;
+    let begun = instant();
+    while begun.elapsed() < ANSWER_TIMEOUT {
+        tokio::time::sleep(ANSWER_INTERVAL).await;
+        // Somebody else may have asked since, and the answer to that does as well.
+        requests.extend(request(ctx).await);
+        if stored(ctx).await.ok()?.request.is_some_and(|answered| requests.contains(&answered)) {
+            return Some(());
+        }
+    }
+    None
+}

@@ -534,6 +534,9 @@ spec:
                             - "value"
                           type: "object"
                         type: "array"
+                      restored:
+                        description: "Whether it was served when the App was backed up, and so is served again without a new proof."
+                        type: "boolean"
                       served:
                         description: "Whether the edge leads it to the app."
                         type: "boolean"

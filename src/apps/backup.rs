@@ -6,6 +6,7 @@
 mod adapt;
 mod dumps;
 mod restore;
+mod revocations;
 mod save;
 mod sources;
 
@@ -21,5 +22,6 @@ pub const BACKUP: Contributor = Contributor {
     stores: &["apps-registry"],
     adapt: adapt::adapt,
     restore: |restore| Box::pin(restore::steps(restore)),
+    warnings: |restore| Box::pin(async move { revocations::warnings(restore.contents) }),
     ..Contributor::new("apps")
 };

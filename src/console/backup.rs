@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, bail};
 use bko_api::{Problem, Reason};
-use bko_api_store::Loaded;
+use bko_api_store::{Admitted, Loaded};
 use bko_backup_cluster::{Conflict, Contribution, Contributor, Data, Installation, Reader, Restore, Stage, Step};
 use futures::{StreamExt as _, stream};
 use tokio_util::io::{ReaderStream, StreamReader};
@@ -17,6 +17,7 @@ pub(crate) const BACKUP: Contributor = Contributor {
     save: |installation| Box::pin(async move { Ok(save(installation)) }),
     stores: &["control-plane-db"],
     restore: |restore| Box::pin(async move { Ok(Vec::from_iter(step(restore))) }),
+    warnings: |restore| Box::pin(warnings(restore)),
     ..Contributor::new("console")
 };
 
@@ -63,6 +64,27 @@ fn step<'a>(restore: &'a Restore<'a>) -> Option<Step<'a>> {
         _ => "load the console's database, unless it has people",
     };
     is_held.then(|| Step { line: line.into(), stage: Stage::Stored, run: Box::pin(load(restore)) })
+}
+
+#[expect(clippy::disallowed_methods, reason = "a token that has expired by now is not named")]
+async fn warnings(restore: &Restore<'_>) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if let Some(dump) = restore.contents.data().iter().find(|held| held.name == DUMP) {
+        let read = async {
+            let dump = restore.contents.read(&dump.name).await.ok()?;
+            Admitted::read(dump, jiff::Timestamp::now()).await.ok()
+        };
+        // The step that loads a dump says why it cannot be read.
+        warnings = read.await.map(|admitted| admitted.warnings()).unwrap_or_default();
+    }
+    if !warnings.is_empty() && !restore.is_fresh && restore.conflict != Conflict::Replace {
+        warnings.insert(0, "the following holds only if the console's database has no people, and so is loaded".into());
+    }
+    if restore.is_fresh {
+        let repeat = "repeat a later `bko-install cluster token --rotate` or `--disable`";
+        warnings.push(format!("the console's admin token is that of the archive; {repeat}"));
+    }
+    warnings
 }
 
 async fn load(restore: &Restore<'_>) -> Result<()> {

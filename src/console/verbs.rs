@@ -103,6 +103,11 @@ fn replaced(loaded: Result<Loaded, Problem>) -> Result<Summary, Failure> {
     match loaded.map_err(failure)? {
         Loaded::Replaced { summary, foreign } => {
             warn_of(&foreign);
+            report::complain(&format!(
+                "warning: every revocation since {:.0} is undone; repeat each later `bko-install tokens revoke`, \
+                 `people disable`, `people remove`, `people password`, `members remove` and `teams remove`",
+                summary.taken_at
+            ));
             Ok(summary)
         }
         Loaded::Kept { people, .. } => {

@@ -10,9 +10,10 @@
 //! | `people`, `teams`, `grants`, `import` | who there is, and with which roles |
 //! | `credentials`, `tokens`, `sessions`, `devices`, `attempts` | how they show who they are |
 //! | `audit` | what they did |
-//! | `database`, `dump`, `load`, `kept` | the database as a whole, and the dump that is kept before a migration |
+//! | `database`, `dump`, `load`, `admitted`, `kept` | the database as a whole, and the dump that is kept before a migration |
 
 mod address;
+mod admitted;
 mod attempts;
 mod audit;
 mod credentials;
@@ -36,6 +37,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use admitted::Admitted;
 use bko_api_core::problem::{Problem, Reason};
 pub use credentials::{Hash, Via};
 pub use database::Database;

@@ -17,6 +17,8 @@ use crate::dump::{self, END, FORMAT, Header, SETTINGS, Summary, ask, failure, ru
 use crate::{Outcome, schema};
 
 const LONGEST_LINE: u64 = 16 << 20;
+/// The first line is parsed as JSON, which may take a hundred times its length.
+const LONGEST_HEADER: usize = 1 << 20;
 
 /// Empties the schema of all but its ledger, whatever a later release has made in it.
 const EMPTY: &str = "
@@ -58,20 +60,24 @@ fn damaged(why: impl Display) -> Problem {
 }
 
 /// The lines of a dump, and the hash of those that were read.
-struct Lines<R> {
+pub(crate) struct Lines<R> {
     from: BufReader<R>,
     hash: Sha256,
 }
 
 impl<R: AsyncRead + Unpin> Lines<R> {
-    async fn next(&mut self) -> Outcome<Vec<u8>> {
+    pub(crate) fn new(from: R) -> Self {
+        Self { from: BufReader::new(from), hash: Sha256::new() }
+    }
+
+    pub(crate) async fn next(&mut self) -> Outcome<Vec<u8>> {
         let mut line = Vec::new();
         (&mut self.from).take(LONGEST_LINE).read_until(b'\n', &mut line).await.map_err(damaged)?;
         self.hash.update(&line);
         if line.ends_with(b"\n") { Ok(line) } else { Err(damaged("it is cut short, or has a line of over 16 MiB")) }
     }
 
-    async fn row(&mut self) -> Outcome<Option<Vec<u8>>> {
+    pub(crate) async fn row(&mut self) -> Outcome<Option<Vec<u8>>> {
         Ok(Some(self.next().await?).filter(|line| line != END))
     }
 
@@ -83,9 +89,12 @@ impl<R: AsyncRead + Unpin> Lines<R> {
     }
 }
 
-fn header(line: &[u8], known: usize) -> Outcome<Header> {
+pub(crate) fn header(line: &[u8], known: usize) -> Outcome<Header> {
     let later = |what: String| damaged(what).hint("use the release that made the dump, or a later one");
     let foreign = || damaged("it is no dump of the console's database");
+    if line.len() > LONGEST_HEADER {
+        return Err(foreign());
+    }
     let first: Value = serde_json::from_slice(line).map_err(|_| foreign())?;
     if let Some(format) = first["format"].as_u64().filter(|format| *format > FORMAT.into()) {
         return Err(later(format!("it has format {format}, and this release knows format {FORMAT}")));
@@ -104,7 +113,7 @@ pub(crate) async fn read(
     from: impl AsyncRead + Unpin,
     replace: bool,
 ) -> Outcome<Loaded> {
-    let mut lines = Lines { from: BufReader::new(from), hash: Sha256::new() };
+    let mut lines = Lines::new(from);
     let header = header(&lines.next().await?, files.len())?;
     let (files, client) = (&files[..header.summary.version], settings.client().await?);
     if dump::version(&client).await? == 0 {

@@ -35,10 +35,22 @@ fn app(app: &mut Value) {
     if app["status"]["liveRelease"].is_null() && !app["spec"]["source"].is_null() {
         app["metadata"]["annotations"][annotation::REBUILD_AT] = "restored".into();
     }
+    let verified = verified_hosts(&app["status"]["domains"]);
     for stale in ["conditions", "processes", "domains"] {
         remove(app, "/status", stale);
     }
+    if !verified.is_empty() {
+        app["status"]["domains"] = verified.into();
+    }
     (app["status"]["phase"], app["status"]["restored"]) = ("Pending".into(), json!({}));
+}
+
+/// The record that has proved a host may be gone by now. As `served`, it would take the host from a project that has
+/// proved it since.
+fn verified_hosts(domains: &Value) -> Vec<Value> {
+    let all = domains.as_array().into_iter().flatten();
+    let verified = all.filter(|domain| domain["served"] == true || domain["restored"] == true);
+    verified.map(|domain| json!({"host": domain["host"], "restored": true})).collect()
 }
 
 /// Also without a dump it asks for a recovery. That fails and says why, so that no app runs on an empty database.
@@ -78,6 +90,14 @@ mod tests {
         new["metadata"]["uid"] = "new".into();
         assert_eq!(id(&new), id(&old));
         assert_eq!(new["status"], json!({"phase": "Pending", "liveRelease": 2, "restored": {}}));
+    }
+
+    #[test]
+    fn only_the_hosts_that_were_verified_need_no_new_proof() {
+        let domains =
+            json!([{"host": "a", "served": true, "dns": "ok"}, {"host": "b"}, {"host": "c", "restored": true}]);
+        let kept = adapted(saved("App", json!({}), json!({"domains": domains})))["status"]["domains"].take();
+        assert_eq!(kept, json!([{"host": "a", "restored": true}, {"host": "c", "restored": true}]));
     }
 
     #[test]

@@ -1,13 +1,15 @@
-//! The newest proved dump of each database, copied as it lies in the place for backups. IO: that place.
+//! The newest dumps of each database, copied as they lie in the place for backups. IO: that place.
 
 use std::io::Cursor;
+use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
-use bko_apps_addons_core::dump;
+use anyhow::{Context as _, Result, anyhow, ensure};
+use bko_apps_addons_core::dump::{self, About, DUMP};
 use bko_apps_core::project;
-use bko_backup::{Place, Record, Upload, newest_good};
+use bko_backup::{Backup, Identity, Place, Record, Upload};
 use bko_backup_cluster::{Contents, Contribution, Data, Installation, Reader};
 use bko_base::object::Live;
+use bko_base::printable;
 use k8s_openapi::ByteString;
 use serde::Deserialize as _;
 use serde_json::Value;
@@ -15,56 +17,170 @@ use tokio::io::AsyncReadExt as _;
 
 /// How the name of a dump's record ends. The dump has the name without it.
 pub(super) const RECORD: &str = ".json";
+/// How long an archive that goes elsewhere waits for a list of the place.
+const LIST_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Where the dumps of a project's database lie, once the project has had any.
-pub(super) fn folder<'a>(mut objects: impl Iterator<Item = &'a Value>, database: &Value) -> Option<String> {
+/// The namespace of a database and the seed of its project, once that has had any dump.
+fn seed<'a, 'd>(mut objects: impl Iterator<Item = &'a Value>, database: &'d Value) -> Option<(&'d str, Vec<u8>)> {
     let namespace = Live(database).namespace()?;
     let secret = objects.find(|object| {
         object["kind"] == "Secret"
             && (Live(object).namespace(), Live(object).name()) == (Some(namespace), Some(dump::SEED_SECRET))
     })?;
-    let seed = ByteString::deserialize(&secret["data"][dump::SEED]).ok()?;
-    Some(dump::folder(namespace, &seed.0, Live(database).name()?))
+    Some((namespace, ByteString::deserialize(&secret["data"][dump::SEED]).ok()?.0))
 }
 
-pub(super) async fn save(
-    place: Option<&Place>,
-    name: &str,
-    objects: &[Value],
-    all: &mut Contribution<'_>,
-) -> Result<()> {
-    for database in objects.iter().filter(|object| object["kind"] == "Postgres") {
-        let what =
-            format!("the data of the database {} of the project {name}", Live(database).name().unwrap_or_default());
-        let why = match (database["status"]["provider"].as_str(), place.zip(folder(objects.iter(), database))) {
-            (Some("external"), _) => "which is external",
-            _ if place.is_none() => "since no database is dumped without backup.url",
-            (_, Some((place, folder))) if add(&place.below(&folder)?, &folder, name, all).await? => continue,
-            _ => {
-                all.missed.push(format!("{what}, which has no proved dump yet"));
+/// Finds the dumps for one archive.
+pub(super) struct Dumps<'a> {
+    /// The place if there is one, or why it cannot be listed. Each further try would wait as long again.
+    place: Result<Option<Place>, String>,
+    /// The installation's key, which the archive holds.
+    key: &'a [u8],
+    /// Whether an archive without dumps is better than none. In the place itself it would push out a whole one.
+    may_lack: bool,
+}
+
+/// What an archive takes of one database.
+#[derive(Default)]
+struct Chosen {
+    /// The newest dump that is unproved, unless a proved one is newer, and then the newest proved one.
+    records: Vec<Record>,
+    has_proved: bool,
+    /// Why the newest dump is not that proved one.
+    flaw: Option<String>,
+}
+
+impl<'a> Dumps<'a> {
+    pub(super) async fn new(installation: &Installation, key: &'a [u8]) -> Result<Self> {
+        let may_lack = installation.is_saved_elsewhere;
+        let place = match installation.place().await {
+            Err(error) if may_lack => Err(unreadable(&error)),
+            place => Ok(place?),
+        };
+        Ok(Self { place, key, may_lack })
+    }
+
+    /// Adds the dumps of a project's databases, and names those that the archive lacks.
+    pub(super) async fn save(&mut self, project: &str, objects: &[Value], all: &mut Contribution<'_>) -> Result<()> {
+        for database in objects.iter().filter(|object| object["kind"] == "Postgres") {
+            let name = Live(database).name().unwrap_or_default();
+            let what = format!("the data of the database {name} of the project {project}");
+            match (self.place.clone(), seed(objects.iter(), database)) {
+                _ if database["status"]["provider"] == "external" => {
+                    all.not_held.push(format!("{what}, which is external"));
+                }
+                (Ok(None), _) => all.not_held.push(format!("{what}, since no database is dumped without backup.url")),
+                (_, None) => all.missed.push(format!("{what}, which has no proved dump yet")),
+                (Err(why), _) => all.missed.push(format!("{what}, {why}")),
+                (Ok(Some(place)), Some((namespace, seed))) => {
+                    let folder = dump::folder(namespace, &seed, name);
+                    let identity = Identity::from_hex(&dump::secret(self.key, namespace, &seed))?;
+                    let place = place.below(&folder)?;
+                    match self.choose(&place, &identity).await {
+                        Ok(chosen) => chosen.add(&place, &folder, project, &what, all)?,
+                        Err(error) if self.may_lack => all.missed.push(format!("{what}, {}", unreadable(&error))),
+                        Err(error) => return Err(error),
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn list(&mut self, place: &Place) -> Result<Vec<Backup>> {
+        if !self.may_lack {
+            return place.backups().await;
+        }
+        let listed = tokio::time::timeout(LIST_TIMEOUT, place.backups()).await;
+        let listed = listed.unwrap_or_else(|_| Err(anyhow!("cannot list {place} within {} s", LIST_TIMEOUT.as_secs())));
+        listed.inspect_err(|error| self.place = Err(unreadable(error)))
+    }
+
+    /// The head of each file decides, since a record may name no key.
+    async fn choose(&mut self, place: &Place, identity: &Identity) -> Result<Chosen> {
+        let (backups, mut chosen) = (self.list(place).await?, Chosen::default());
+        for record in backups.iter().filter_map(Backup::record) {
+            let name = record.name.strip_suffix(DUMP).unwrap_or(&record.name);
+            let Ok(about) = About::parse(&record.about) else {
+                chosen.flaw.get_or_insert(format!("this release does not understand its dump {name}"));
+                continue;
+            };
+            if !place.read(&record.name).await?.is_opened_by(identity).await? {
+                chosen.flaw.get_or_insert(format!("the installation's key does not open its dump {name}"));
                 continue;
             }
-        };
-        all.not_held.push(format!("{what}, {why}"));
+            if !about.is_proved && !chosen.records.is_empty() {
+                continue;
+            }
+            if self.may_lack {
+                // A dump that fails in the middle of the archive would take the archive along.
+                let download = place.read(&record.name).await?.expecting(record.digest.clone());
+                let read = download.copy_to(&mut tokio::io::sink()).await;
+                read.with_context(|| format!("cannot read {}", place.locate(&record.name)))?;
+            }
+            chosen.records.push(record.clone());
+            chosen.has_proved = about.is_proved;
+            if about.is_proved {
+                break;
+            }
+            chosen.flaw.get_or_insert(format!("its dump {name}, which the archive holds, is unproved"));
+        }
+        Ok(chosen)
     }
-    Ok(())
 }
 
-/// Returns whether there is a dump. It is held against its record as it is read.
-async fn add(place: &Place, folder: &str, project: &str, all: &mut Contribution<'_>) -> Result<bool> {
-    let Some(record) = newest_good(&place.backups().await?).cloned() else { return Ok(false) };
-    let (name, project, place) = (format!("{folder}{}", record.name), Some(project.to_owned()), place.clone());
-    let text: Reader = Box::pin(Cursor::new(serde_json::to_vec(&record)?));
-    all.data.push(Data {
-        name: format!("{name}{RECORD}"),
-        project: project.clone(),
-        open: Box::pin(async { Ok(text) }),
-    });
-    let open = async move {
-        anyhow::Ok::<Reader>(Box::pin(place.read(&record.name).await?.expecting(record.digest).into_reader()))
+fn unreadable(error: &anyhow::Error) -> String {
+    format!("since the backup location cannot be read: {}", printable::line(&format!("{error:#}"), 500))
+}
+
+impl Chosen {
+    /// Each dump is held against its record as it is read.
+    fn add(self, place: &Place, folder: &str, project: &str, what: &str, all: &mut Contribution<'_>) -> Result<()> {
+        match (self.flaw, self.records.last().filter(|_| self.has_proved)) {
+            (None, Some(_)) => {}
+            (None, None) => all.missed.push(format!("{what}, which has no proved dump yet")),
+            (Some(flaw), None) => all.missed.push(format!("{what} in a proved dump: {flaw}")),
+            (Some(flaw), Some(proved)) => {
+                all.missed.push(format!("{what} in a proved dump later than {:.0}: {flaw}", proved.created));
+            }
+        }
+        for record in self.records {
+            let (name, project, place) = (format!("{folder}{}", record.name), Some(project.to_owned()), place.clone());
+            let text: Reader = Box::pin(Cursor::new(serde_json::to_vec(&record)?));
+            let open = Box::pin(async { Ok(text) });
+            all.data.push(Data { name: format!("{name}{RECORD}"), project: project.clone(), open });
+            let open = async move {
+                anyhow::Ok::<Reader>(Box::pin(place.read(&record.name).await?.expecting(record.digest).into_reader()))
+            };
+            all.data.push(Data { name, project, open: Box::pin(open) });
+        }
+        Ok(())
+    }
+}
+
+/// Whether the archive holds a proved dump of this database.
+pub(super) async fn is_held(contents: &dyn Contents, database: &Value) -> bool {
+    let Some((namespace, seed)) = seed(contents.objects().iter().map(|saved| &saved.object), database) else {
+        return false;
     };
-    all.data.push(Data { name, project, open: Box::pin(open) });
-    Ok(true)
+    let folder = dump::folder(namespace, &seed, Live(database).name().unwrap_or_default());
+    for held in contents.data().iter().filter(|held| held.name.starts_with(&folder)) {
+        let Some(name) = held.name.strip_suffix(RECORD) else { continue };
+        // The step that puts a dump back says why its record cannot be read.
+        let Ok((_, record)) = record(contents, name).await else { continue };
+        if About::parse(&record.about).is_ok_and(|about| about.is_proved) {
+            return true;
+        }
+    }
+    false
+}
+
+/// The record of a dump in the archive, and its text.
+async fn record(contents: &dyn Contents, name: &str) -> Result<(Vec<u8>, Record)> {
+    let mut text = Vec::new();
+    contents.read(&format!("{name}{RECORD}")).await?.take(1 << 20).read_to_end(&mut text).await?;
+    let record = serde_json::from_slice(&text).with_context(|| format!("cannot understand the record of {name}"))?;
+    Ok((text, record))
 }
 
 /// Writes a dump into the place unless it is good there, since that is where its database looks for it.
@@ -80,10 +196,7 @@ pub(super) async fn put_back(
         named.with_context(|| format!("{name:?} is not the name of a dump of the project {project}"))?;
     let nowhere = "a database is filled from the place for backups, and there is none; hint: set backup.url";
     let place = installation.place().await?.context(nowhere)?.below(folder)?;
-    let mut text = Vec::new();
-    contents.read(&format!("{name}{RECORD}")).await?.take(1 << 20).read_to_end(&mut text).await?;
-    let record: Record =
-        serde_json::from_slice(&text).with_context(|| format!("cannot understand the record of {name}"))?;
+    let (text, record) = record(contents, name).await?;
     if place.has(file).await? {
         let found = place.read(file).await?.copy_to(&mut tokio::io::sink()).await?;
         let location = place.locate(file);
@@ -105,3 +218,6 @@ pub(super) async fn put_back(
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -45,17 +45,17 @@ pub(super) async fn steps<'a>(restore: &'a Restore<'a>) -> Result<Vec<Step<'a>>>
     }
     for (project, database) in of_kind("Postgres").filter(|(_, it)| it["status"]["provider"] != "external") {
         let what = format!("the database {} of the project {project}", Live(database).name().unwrap_or_default());
-        let folder = dumps::folder(contents.objects().iter().map(|saved| &saved.object), database);
-        let has_dump = folder.is_some_and(|folder| contents.data().iter().any(|held| held.name.starts_with(&folder)));
-        steps.push(if has_dump {
+        steps.push(if dumps::is_held(contents, database).await {
             Step {
                 line: format!("wait until {what} is filled"),
                 stage: Stage::Running,
                 run: Box::pin(filled(client, database)),
             }
         } else {
-            let line =
-                format!("leave {what} unfilled, since the archive has no dump of it: an app that is bound to it waits");
+            let line = format!(
+                "leave {what} unfilled, since the archive has no proved dump of it: unless its disk or the backup \
+                 location has its data, an app that is bound to it waits"
+            );
             Step { line, stage: Stage::Running, run: Box::pin(async { Ok(()) }) }
         });
     }

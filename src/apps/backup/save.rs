@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result};
+use bko_apps_addons_core::dump::listing;
 use bko_apps_core::api::{API_VERSION, MANAGER, label};
 use bko_apps_core::config::NAMESPACE;
 use bko_apps_core::edge::{self, CertificateRecord};
@@ -11,7 +12,8 @@ use bko_backup_cluster::{Contribution, Installation, Saved, api};
 use bko_base::object::Live;
 use serde_json::Value;
 
-use super::{dumps, sources};
+use super::dumps::Dumps;
+use super::sources;
 
 /// In the order of reading: a status names only what was made before it, and so is found.
 const PLURALS: [&str; 8] = ["apps", "builds", "releases", "volumes", "postgres", "redis", "objectbuckets", "logdrains"];
@@ -28,7 +30,8 @@ pub(super) async fn contribution(installation: &Installation) -> Result<Contribu
     let mut spaces = read(installation).await?;
     let has = |kind: &str| spaces.values().flatten().any(|object| object["kind"] == kind);
     all.not_held.extend(NOT_HELD.iter().filter(|(kind, _)| has(kind)).map(|(_, what)| (*what).to_owned()));
-    let (key, place) = (sources::key(client).await?, installation.place().await?);
+    let key = sources::key(client).await?;
+    let mut dumps = Dumps::new(installation, &key).await?;
     all.objects.extend(edge_keys(installation).await?.into_iter().map(|object| Saved { project: None, object }));
     let mut certificates = certificates(installation).await?;
     for namespace in api::list(client, &format!("/api/v1/namespaces?labelSelector={}", label::APP)).await? {
@@ -44,7 +47,7 @@ pub(super) async fn contribution(installation: &Installation) -> Result<Contribu
         let mut objects = vec![namespace];
         objects.extend(secrets(installation, &name).await?.into_iter().chain(resources));
         sources::save(client, &key, &name, &objects, &mut all).await?;
-        dumps::save(place.as_ref(), &name, &objects, &mut all).await?;
+        dumps.save(&name, &objects, &mut all).await?;
         objects.extend(certificates.extract_if(.., |secret| Live(secret).label(label::APP) == Some(&name)));
         all.objects.extend(objects.into_iter().map(|object| Saved { project: Some(name.clone()), object }));
     }
@@ -92,7 +95,7 @@ async fn secrets(installation: &Installation, name: &str) -> Result<Vec<Value>> 
     let mut secrets = api::list(&client, &format!("/api/v1/namespaces/{space}/secrets")).await.with_context(unread)?;
     secrets.retain(|secret| {
         let mut owners = secret["metadata"]["ownerReferences"].as_array().into_iter().flatten();
-        !matches!(Live(secret).name(), Some(project::PULL_SECRET | project::PUSH_SECRET))
+        !matches!(Live(secret).name(), Some(project::PULL_SECRET | project::PUSH_SECRET | listing::SECRET))
             && secret["type"] != "kubernetes.io/service-account-token"
             && !owners.any(|owner| owner["apiVersion"] == "postgresql.cnpg.io/v1" || owner["kind"] == "Job")
     });

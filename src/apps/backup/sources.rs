@@ -6,7 +6,7 @@ use std::io::{self, Seek as _};
 use anyhow::{Context as _, Result, anyhow, ensure};
 use bko_apps_core::api::App;
 use bko_apps_core::project;
-use bko_backup_cluster::{Contents, Contribution, Data, Reader, Restore};
+use bko_backup_cluster::{Conflict, Contents, Contribution, Data, Reader, Restore};
 use bko_engine::cli::exit::Failure;
 use kube::Client;
 use serde::Deserialize as _;
@@ -78,16 +78,18 @@ pub(super) async fn save(
 /// Environments, sources and dumps open only with the key of the installation that saved them.
 pub(super) async fn require_same_key(restore: &Restore<'_>) -> Result<()> {
     let contents = restore.contents;
-    let Some(held) = contents.data().iter().find(|held| held.name.starts_with(CHECKS)).filter(|_| !restore.is_fresh)
-    else {
+    let Some(held) = contents.data().iter().find(|held| held.name.starts_with(CHECKS)) else { return Ok(()) };
+    // A fresh restore brings its key, unless it is told to keep the one that an uninstall has left.
+    let client = &restore.installation.client;
+    if restore.is_fresh && (restore.conflict != Conflict::Skip || key(client).await.is_err()) {
         return Ok(());
-    };
+    }
     let mut saved = String::new();
     contents.read(&held.name).await?.take(256).read_to_string(&mut saved).await?;
     ensure!(
-        saved == check(&key(&restore.installation.client).await?),
+        saved == check(&key(client).await?),
         "the archive is of an installation with another key, so its releases and dumps do not open here; hint: restore \
-         it on an empty cluster"
+         it on an empty cluster, or with --overwrite after an uninstall"
     );
     Ok(())
 }

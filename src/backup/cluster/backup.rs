@@ -129,6 +129,7 @@ impl Backup<'_> {
         }
         let mut installation = Installation::render(client, self.global, &flags, settings)?;
         installation.is_nightly = self.args.nightly;
+        installation.is_saved_elsewhere = self.args.to.is_some();
         let configured = installation.values.get("backup.recipients").and_then(Value::as_array);
         let recipients = self.recipients(configured.into_iter().flatten().filter_map(Value::as_str).collect())?;
         if let Some(to) = &self.args.to {

@@ -40,6 +40,8 @@ pub struct Contributor {
     pub adapt: fn(&mut Value),
     /// Its steps. It is asked before the first write, when nothing may be installed yet.
     pub restore: for<'a> fn(&'a Restore<'a>) -> Steps<'a>,
+    /// What its part of the archive makes valid again although it may have been revoked since, and how to repeat that.
+    pub warnings: for<'a> fn(&'a Restore<'a>) -> LocalBoxFuture<'a, Vec<String>>,
     /// How it serves `--state-dir`.
     pub state_dir: Option<StateDir>,
 }
@@ -54,6 +56,7 @@ impl Contributor {
             stores: &[],
             adapt: |_| {},
             restore: |_| Box::pin(async { Ok(Vec::new()) }),
+            warnings: |_| Box::pin(async { Vec::new() }),
             state_dir: None,
         }
     }
@@ -113,7 +116,7 @@ pub struct Held {
 
 /// A family's part of an archive that was verified, narrowed to the projects that are asked for.
 pub trait Contents {
-    /// Tells this archive from all others, so that a step can note what it has done.
+    /// The time at which the archive was begun. It tells it from all others, so that a step can note what it has done.
     fn id(&self) -> &str;
     /// Its objects.
     fn objects(&self) -> &[Saved];

@@ -35,6 +35,8 @@ pub struct Installation {
     pub values: Values,
     /// Whether the caller is the nightly Job, and not a person.
     pub is_nightly: bool,
+    /// Whether the archive goes where `--to` says, and so must not depend on the installation's place.
+    pub is_saved_elsewhere: bool,
 }
 
 impl Installation {
@@ -53,7 +55,7 @@ impl Installation {
             if is_file { failure.hint(hint) } else { failure }
         })?;
         let rendered = flags.render(global, &profile, &values)?;
-        Ok(Self { client: client.clone(), rendered, values, is_nightly: false })
+        Ok(Self { client: client.clone(), rendered, values, is_nightly: false, is_saved_elsewhere: false })
     }
 
     /// The values that name its namespaces.

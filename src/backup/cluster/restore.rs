@@ -10,6 +10,7 @@ mod installer;
 mod journal;
 mod leases;
 mod objects;
+mod originals;
 mod plan;
 mod shape;
 mod survey;
@@ -62,7 +63,7 @@ async fn open<'a>(
     let identities = Identity::read(args.identity.as_deref().context("--identity is missing")?)?;
     let source = args.source.source(global, args.namespace.as_deref(), &args.init.bundle).await?;
     let (place, name) = source.choose(name, Some(of), global).await?;
-    let opened = Opened::new(Archive::open(&place, &name, &identities).await?)?;
+    let opened = Opened::new(Archive::open(&place, &name, &identities).await?.with_most_values(args.max_json_values))?;
     let location = place.locate(&name);
     if opened.manifest.record.is_some() != (of == OF_CLUSTER) {
         let (what, hint) = match of {

@@ -5,6 +5,7 @@
 
 mod addons;
 mod calls;
+mod archives;
 mod console;
 mod drains;
 mod dumps;
@@ -63,6 +64,7 @@ fn main() -> ExitCode {
             .guard()
             .serial()
             .only_in(Part::Soak),
+        test!(archives::no_dump_is_hidden_or_counted_unopened).limit(limit).guard().serial().only_in(Part::Soak),
         test!(metrics::what_happens_is_measured).limit(limit).guard().serial().only_in(Part::Soak),
         test!(monitors::every_query_has_a_series_and_alerts_follow_their_faults)
             .limit(limit)

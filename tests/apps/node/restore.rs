@@ -181,7 +181,9 @@ async fn restore(world: &World, endpoint: &str) -> Result<()> {
         while assign().await.is_err() {}
         Ok(())
     };
-    tokio::try_join!(patiently(world, &script), cloud)?;
+    let (printed, ()) = tokio::try_join!(patiently(world, &script), cloud)?;
+    mentions(&printed, &["every revocation since then is undone", EMAIL, "`bko-install token rotate`"])?;
+    mentions(&world.sh(APP, "bko-install app pg backups db").await?, &["Proved"])?;
     let claim = world.get("/api/v1/namespaces/app-guestbook/persistentvolumeclaims/postgres-db").await?;
     ensure!(claim["spec"]["storageClassName"] == "local-2", "{claim}");
     Ok(())

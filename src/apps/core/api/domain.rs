@@ -45,6 +45,9 @@ pub struct DomainStatus {
     /// Whether the edge leads it to the app.
     #[serde(default, skip_serializing_if = "is_default")]
     pub served: bool,
+    /// Whether it was served when the App was backed up, and so is served again without a new proof.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub restored: bool,
     /// The name that a CNAME of it should have as its target.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,

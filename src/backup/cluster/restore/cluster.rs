@@ -12,6 +12,7 @@ use serde_json::Value;
 use super::args::RestoreArgs;
 use super::journal::{Journal, Reached};
 use super::objects::Objects;
+use super::originals::Originals;
 use super::plan::Plan;
 use super::survey::{self, Goal, Sorted, names};
 use super::{installer, leases};
@@ -39,7 +40,8 @@ pub(super) async fn restore(
     global: &Global,
 ) -> Result<(), Failure> {
     let mut goal = Goal::of(client, opened, &plan.name, args, global).await?;
-    let (parts, notes) = parts(opened, &goal, contributors)?;
+    let mut originals = Originals::default();
+    let (parts, notes) = parts(opened, &goal, contributors, &mut originals)?;
     goal.journal.leases = parts.iter().flat_map(|(it, _)| (it.leases)(&goal.installation)).collect();
     let (installation, journal, conflict) = (&goal.installation, &goal.journal, args.conflict());
     let views: Vec<_> = parts
@@ -47,17 +49,21 @@ pub(super) async fn restore(
         .map(|(_, contents)| Restore { installation, contents, conflict, is_fresh: journal.is_fresh })
         .collect();
     let mut steps = Vec::new();
+    let mut warnings = Vec::from_iter(journal.is_fresh.then(|| rotations(opened)));
     for ((contributor, _), view) in parts.iter().zip(&views) {
         steps.extend((contributor.restore)(view).await?);
+        warnings.extend((contributor.warnings)(view).await);
     }
     let (stored, running) = steps.into_iter().partition(|step| step.stage == Stage::Stored);
     let saved: Vec<&Value> = parts.iter().flat_map(|(_, part)| &part.objects).map(|saved| &saved.object).collect();
     let stores: Vec<&str> = parts.iter().flat_map(|(contributor, _)| contributor.stores).copied().collect();
-    let objects = Objects { client, classes: &journal.asked.classes, mark: &journal.mark, served: RefCell::default() };
+    let (classes, mark) = (&journal.asked.classes, &journal.mark);
+    let objects = Objects { client, classes, originals: &originals, mark, served: RefCell::default() };
     let countdown = Countdown::new(args.stop_at);
     let run = Run { goal: &goal, objects: &objects, args, global, countdown: &countdown };
     let mut plan = plan;
     plan.notes.extend(notes);
+    plan.warnings = warnings;
     if journal.is_fresh && installation.rendered.families.contains("backup") {
         plan.notes.push(format!(
             "this cluster will write and delete dumps of databases in {}; if another one still does, as in a \
@@ -75,6 +81,14 @@ pub(super) async fn restore(
     plan.carry_out(args, global, &countdown).await
 }
 
+fn rotations(opened: &Opened) -> String {
+    format!(
+        "the CA and the installation's tokens return to their state of {}; repeat each later `bko-install token rotate` \
+         and `certs rotate`",
+        opened.id
+    )
+}
+
 type Parts<'a> = Vec<(Contributor, Part<'a>)>;
 
 /// What each family gets back, and a note for each that gets nothing.
@@ -82,12 +96,13 @@ fn parts<'a>(
     opened: &'a Opened,
     goal: &Goal,
     contributors: &[Contributor],
+    originals: &mut Originals,
 ) -> anyhow::Result<(Parts<'a>, Vec<String>)> {
     let is_on = |it: &&Contributor| goal.installation.rendered.families.contains(it.family);
     let mut parts = Vec::new();
     for contributor in contributors.iter().filter(is_on).filter(|it| opened.manifest.families.contains_key(it.family)) {
         let mut part = opened.part(contributor.family, &goal.journal.asked.projects, is_whole(&goal.journal))?;
-        part.objects.iter_mut().for_each(|saved| (contributor.adapt)(&mut saved.object));
+        part.objects.iter_mut().for_each(|saved| originals.adapt(&mut saved.object, contributor.adapt));
         parts.push((*contributor, part));
     }
     let left = opened.manifest.families.keys().filter(|family| parts.iter().all(|(it, _)| it.family != *family));

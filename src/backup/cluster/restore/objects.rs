@@ -9,6 +9,7 @@ use http::Method;
 use kube::Client;
 use serde_json::{Value, json};
 
+use super::originals::Originals;
 use super::shape::{self, Classes, MARK};
 use crate::api::{self, MANAGER};
 use crate::contract::Conflict;
@@ -28,6 +29,7 @@ pub(super) enum Standing {
 pub(super) struct Objects<'a> {
     pub(super) client: &'a Client,
     pub(super) classes: &'a Classes,
+    pub(super) originals: &'a Originals,
     /// The value of [`MARK`].
     pub(super) mark: &'a str,
     /// The resources of each API version that was found served.
@@ -64,7 +66,8 @@ impl Objects<'_> {
             bail!("{id} is being deleted: run again when it is gone");
         } else if Live(&live).annotation(MARK) == Some(self.mark) {
             Standing::Ours
-        } else if shape::is_same(&shape::anew(saved, self.classes), &live) {
+        } else if shape::is_same(&shape::anew(saved, self.classes), &live) || self.originals.is_unchanged(saved, &live)
+        {
             Standing::Same
         } else {
             Standing::Differs

@@ -21,6 +21,8 @@ pub(super) struct Plan<'a> {
     location: String,
     created: String,
     pub(super) notes: Vec<String>,
+    /// What a person must repeat afterwards. It is printed with the plan, and again at the end.
+    pub(super) warnings: Vec<String>,
     steps: Vec<(String, Work<'a>)>,
 }
 
@@ -34,7 +36,7 @@ enum Work<'a> {
 impl<'a> Plan<'a> {
     pub(super) fn new(name: String, location: String, opened: &Opened) -> Self {
         let notes = opened.manifest.not_held.iter().map(|what| format!("the archive does not hold {what}")).collect();
-        Self { name, location, created: opened.id.clone(), notes, steps: Vec::new() }
+        Self { name, location, created: opened.id.clone(), notes, warnings: Vec::new(), steps: Vec::new() }
     }
 
     pub(super) fn add(&mut self, line: impl Into<String>, run: impl Future<Output = Result<(), Failure>> + 'a) {
@@ -53,7 +55,7 @@ impl<'a> Plan<'a> {
         global: &Global,
         countdown: &Countdown,
     ) -> Result<(), Failure> {
-        let Self { location, created, notes, steps, .. } = self;
+        let Self { location, created, notes, warnings, steps, .. } = self;
         let lines: Vec<String> = steps.iter().map(|(line, _)| line.clone()).collect();
         // A reader that has gone away does not end a run that writes to a cluster.
         let tell = |text: &str, event: Value| match args.output() {
@@ -64,8 +66,13 @@ impl<'a> Plan<'a> {
         let mut text = format!("{location} of {created} is whole; the plan:\n");
         text.extend((1..).zip(&lines).map(|(number, line)| format!("{number:>3}. {line}\n")));
         text.extend(notes.iter().map(|note| format!("note: {note}\n")));
+        let warned: String = warnings.iter().map(|warning| format!("warning: {warning}\n")).collect();
+        text += &warned;
         let archive = json!({"location": location, "created": created});
-        tell(&text, json!({"event": "restorePlan", "archive": archive, "steps": lines, "notes": notes}));
+        tell(
+            &text,
+            json!({"event": "restorePlan", "archive": archive, "steps": lines, "notes": notes, "warnings": warnings}),
+        );
         if args.dry_run {
             return Ok(());
         }
@@ -77,7 +84,10 @@ impl<'a> Plan<'a> {
             tell(&format!("[{number}/{}] {line}", lines.len()), event);
         };
         run(steps, announce, countdown).await.map_err(unfinished)?;
-        tell(&format!("restored {location}"), json!({"event": "restored", "archive": archive}));
+        tell(
+            &format!("{warned}restored {location}"),
+            json!({"event": "restored", "archive": archive, "warnings": warnings}),
+        );
         Ok(())
     }
 }

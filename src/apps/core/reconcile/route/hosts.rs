@@ -28,8 +28,11 @@ pub(super) fn judge(pass: &Pass<'_>, is_routed: bool) -> Step<Vec<DomainStatus>>
     let status = |(host, fault): (&str, Option<Problem>)| match fault {
         Some(problem) => refused(host, problem),
         None => {
-            let is_held = host == own || served.contains(host) || !pass.config.edge.verify_domains;
-            accepted(&Claim { pass, host, own: &own, is_held }, is_routed)
+            // Its app may have no route for a long time after a restore, while its image is built again.
+            let is_restored = pass.status.domains.iter().any(|old| old.restored && old.host == host);
+            let is_held = host == own || served.contains(host) || is_restored || !pass.config.edge.verify_domains;
+            let status = accepted(&Claim { pass, host, own: &own, is_held }, is_routed);
+            DomainStatus { restored: is_restored && !status.served, ..status }
         }
     };
     Ok(hosts.into_iter().map(status).collect())

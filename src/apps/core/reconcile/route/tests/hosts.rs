@@ -90,6 +90,21 @@ fn a_served_host_outlasts_its_dns_its_ingress_and_a_restart_until_it_is_removed(
 }
 
 #[test]
+fn a_restored_host_needs_no_new_proof_however_late_its_route_comes_unless_another_project_has_it() {
+    for (is_taken, is_served) in [(false, true), (true, false)] {
+        let mut world = World::running(json!({"domains": [HOST], "exposure": "internal"}));
+        let restored = DomainStatus { host: HOST.into(), restored: true, ..DomainStatus::default() };
+        world.observed.app.status.as_mut().unwrap().domains = vec![restored];
+        world.taken.extend(is_taken.then(|| HOST.to_owned()));
+        world.resolves(HOST, &[EDGE]);
+        assert!(!world.domain(HOST).served);
+        world.edit(json!({"exposure": null}));
+        world.settle();
+        assert_eq!((world.domain(HOST).served, world.domain(HOST).restored), (is_served, false));
+    }
+}
+
+#[test]
 fn a_host_behind_a_cdn_is_no_trouble_while_its_text_names_the_project() {
     let mut world = World::running(json!({"domains": [HOST]}));
     world.resolves(HOST, &["cdn.example", ELSEWHERE, "\"shop\""]);

@@ -1,0 +1,63 @@
+//! Which dumps of a folder an archive takes.
+
+use bko_apps_addons_core::dump::Proof;
+use serde_json::json;
+
+use super::*;
+
+const SEED: &[u8] = b"abc";
+
+fn folder(place: &Place) -> Place {
+    place.below(&dump::folder("app-shop", SEED, "db")).unwrap()
+}
+
+/// Leaves the dump of a day, under this installation's key. Its record names no key.
+async fn leave(place: &Place, day: u32, key: &[u8], is_proved: bool) {
+    let (name, proof) = (format!("2026030{day}-020000"), Proof { format: 1, ..Proof::default() });
+    let recipient = Identity::from_hex(&dump::secret(key, "app-shop", SEED)).unwrap().recipient();
+    let (file, begun) = (format!("{name}{DUMP}"), dump::begun(&name).unwrap());
+    let mut upload = Upload::begin(&folder(place), &file, &[recipient], begun).await.unwrap();
+    upload.write(b"rows").await.unwrap();
+    upload.finish(About { proof, is_proved, ..About::default() }.to_value()).await.unwrap();
+}
+
+/// The days of the dumps that it holds, and what it lacks.
+async fn saved(place: &Place, may_lack: bool) -> Result<(String, String)> {
+    let metadata = |name| json!({"name": name, "namespace": "app-shop"});
+    let objects = [
+        json!({"kind": "Secret", "metadata": metadata(dump::SEED_SECRET), "data": {"seed": "YWJj"}}),
+        json!({"kind": "Postgres", "metadata": metadata("db")}),
+    ];
+    let (mut dumps, mut all) = (Dumps { place: Ok(Some(place.clone())), key: b"ours", may_lack }, Default::default());
+    dumps.save("shop", &objects, &mut all).await?;
+    let days = all.data.iter().filter_map(|data| data.name.strip_suffix("-020000.dump.age")?.chars().last());
+    Ok((days.collect(), all.missed.join("\n")))
+}
+
+#[tokio::test]
+async fn an_archive_counts_only_a_proved_dump_that_its_own_key_opens() {
+    let root = tempfile::tempdir().unwrap();
+    let place = &Place::folder(root.path());
+    for (day, key, is_proved, held, lacks) in [
+        (1, "lost", true, "", "key does not open its dump 20260301-020000"),
+        (2, "ours", false, "2", "20260302-020000, which the archive holds, is unproved"),
+        (3, "ours", true, "3", ""),
+        (4, "ours", false, "43", "later than 2026-03-03T02:00:00Z"),
+        (5, "ours", false, "53", "20260305-020000"),
+        (6, "lost", true, "53", "key does not open its dump 20260306-020000"),
+    ] {
+        leave(place, day, key.as_bytes(), is_proved).await;
+        let (days, missed) = saved(place, false).await.unwrap();
+        assert!(days == held && missed.contains(lacks) && missed.is_empty() == lacks.is_empty(), "{days}: {missed}");
+    }
+}
+
+#[tokio::test]
+async fn only_an_archive_that_goes_elsewhere_does_without_a_place_that_cannot_be_read() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let place = &Place::folder(file.path());
+    assert!(saved(place, false).await.is_err());
+    let (days, missed) = saved(place, true).await.unwrap();
+    assert_eq!(days, "");
+    assert!(missed.contains("database db of the project shop, since the backup location cannot be read"), "{missed}");
+}

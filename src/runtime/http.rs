@@ -4,6 +4,7 @@
 //! In: a listener, an application and its bounds. Out: responses. IO: sockets.
 #![expect(clippy::disallowed_methods, reason = "connections are held to the clock")]
 
+mod heads;
 mod slots;
 
 use std::io;
@@ -32,10 +33,8 @@ use tracing::{debug, warn};
 
 use super::accept::Trouble;
 use super::source::Prefix;
+use heads::{Heads, Share};
 use slots::{Slot, Slots};
-
-/// Most bytes of a head: tokens of CI providers have up to 4 KiB.
-const HEAD: usize = 16 * 1024;
 
 /// Evictions are logged at most once in this time.
 const SPACING: Duration = Duration::from_secs(60);
@@ -83,6 +82,7 @@ pub struct Bounds {
     name: &'static str,
     timeouts: Timeouts,
     slots: Arc<Slots>,
+    heads: Heads,
 }
 
 impl Bounds {
@@ -121,7 +121,14 @@ impl Bounds {
 
     /// `name` appears in the log. `connections` is the limit; 0 means none.
     pub fn new(name: &'static str, timeouts: Timeouts, connections: usize) -> Self {
-        Self { name, timeouts, slots: Arc::new(Slots::new(connections)) }
+        Self { name, timeouts, slots: Arc::new(Slots::new(connections)), heads: Heads::ordinary() }
+    }
+
+    /// The same with heads of up to `longest` bytes instead of 16 KiB. What all connections need beyond that may be
+    /// `together` bytes, and one that needs more is closed.
+    #[must_use]
+    pub fn with_long_heads(self, longest: usize, together: usize) -> Self {
+        Self { heads: Heads::new(longest, together), ..self }
     }
 }
 
@@ -188,7 +195,7 @@ pub async fn run(
     tls: Option<TlsAcceptor>,
     shutdown: CancellationToken,
 ) {
-    let Bounds { name, timeouts, slots } = bounds;
+    let Bounds { name, timeouts, slots, heads } = bounds;
     let connections = TaskTracker::new();
     let cut = CancellationToken::new();
     let (mut trouble, mut crowded) = (Trouble::of(name), Crowded { name, told: None, since: 0 });
@@ -208,7 +215,8 @@ pub async fn run(
         }
         // Without a slot the connection is closed at once: all others are being answered.
         if let Some((slot, _)) = slot {
-            let connection = Connection { app: app.clone(), peer, timeouts, slot: Arc::new(slot) };
+            let connection =
+                Connection { app: app.clone(), peer, timeouts, slot: Arc::new(slot), heads: heads.clone() };
             let served = connection.accepted(listener.preamble(stream), tls.clone(), shutdown.clone());
             connections.spawn(cut.clone().run_until_cancelled_owned(served));
         }
@@ -244,6 +252,7 @@ struct Connection {
     peer: SocketAddr,
     timeouts: Timeouts,
     slot: Arc<Slot>,
+    heads: Heads,
 }
 
 impl Connection {
@@ -277,7 +286,7 @@ impl Connection {
 
     async fn serve(&self, stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static, shutdown: CancellationToken) {
         let phase = Pace { phase: watch::Sender::new((Phase::Head, Instant::now())), slot: Arc::clone(&self.slot) };
-        let io = TokioIo::new(Watched { stream, pace: phase.clone() });
+        let io = TokioIo::new(Watched { stream, pace: phase.clone(), head: 0, share: self.heads.share() });
         let service = service_fn(|request: Request<Incoming>| {
             phase.enter(Phase::Answer);
             let answer = self.answer(request);
@@ -289,7 +298,7 @@ impl Connection {
             }
         });
         let mut http = http1::Builder::new();
-        http.header_read_timeout(None).max_buf_size(HEAD);
+        http.header_read_timeout(None).max_buf_size(self.heads.longest);
         let mut connection = pin!(http.serve_connection(io, service));
         let mut stopping = false;
         loop {
@@ -400,19 +409,29 @@ async fn expired(mut phase: watch::Receiver<(Phase, Instant)>, timeouts: Timeout
     }
 }
 
-/// A stream that tells when an idle connection begins a new request.
+/// A stream that tells when an idle connection begins a new request, and counts the bytes of its head.
 struct Watched<S> {
     stream: S,
     pace: Pace,
+    /// Read since the last request began.
+    head: usize,
+    share: Share,
 }
 
 impl<S: AsyncRead + Unpin> AsyncRead for Watched<S> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        // A read may bring a body along. Its bytes are known to be a head only when more is asked for in that phase.
+        if self.pace.phase.borrow().0 == Phase::Head {
+            let head = self.head;
+            self.share.cover(head)?;
+        }
         let before = buf.filled().len();
         ready!(Pin::new(&mut self.stream).poll_read(cx, buf))?;
         if buf.filled().len() > before && self.pace.phase.borrow().0 == Phase::Idle {
             self.pace.enter(Phase::Head);
+            self.head = 0;
         }
+        self.head = self.head.saturating_add(buf.filled().len() - before);
         Poll::Ready(Ok(()))
     }
 }

@@ -20,6 +20,7 @@ use futures::FutureExt as _;
 use crate::bodies;
 use crate::credential::Source;
 use crate::dispatch::{Dispatcher, Served, panicked};
+use crate::sign_in::oversize;
 
 /// An answer keeps those that it has set itself.
 const HEADERS: [(HeaderName, &str); 5] = [
@@ -42,7 +43,7 @@ pub(crate) fn visitors(dispatcher: &Arc<Dispatcher>, all: Vec<Arc<Served>>, page
         let dispatcher = Arc::clone(dispatcher);
         router = router.route(path, any(move |parameters, request| choose(dispatcher, methods, parameters, request)));
     }
-    router.fallback(async || not_found()).layer(from_fn(complete))
+    router.fallback(async || not_found()).layer(from_fn(oversize::refuse)).layer(from_fn(complete))
 }
 
 /// Gives every request its [`Source`].

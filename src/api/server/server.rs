@@ -24,7 +24,7 @@ use crate::console::Console;
 use crate::dispatch::{Dispatcher, Served};
 use crate::metrics::Metrics;
 use crate::settings::Settings;
-use crate::sign_in::{self, state::SignIn};
+use crate::sign_in::{self, oversize, state::SignIn};
 use crate::trail::Trail;
 use crate::{admin_token, dashboard, endpoints, import, router};
 
@@ -43,6 +43,8 @@ const LONGEST_STREAM: Duration = Duration::from_secs(24 * 3600);
 const IDLE: Duration = Duration::from_secs(120);
 /// Of each listener.
 const CONNECTIONS: usize = 8192;
+/// Of each listener: the bytes that requests with very many cookies may take together.
+const LONG_HEADS: usize = 32 << 20;
 
 /// What the flags name.
 pub(crate) struct Config {
@@ -130,7 +132,8 @@ impl Started {
     pub(crate) async fn serve(self, server: &Server, of_edge: TcpListener, of_visitors: TcpListener) {
         let Self { console, dispatcher, visitors, edge, work } = self;
         let listen = |listener: TcpListener, routes, name, timeouts| {
-            http::run(listener, routes, Bounds::new(name, timeouts, CONNECTIONS), None, server.shutdown.closing.clone())
+            let bounds = Bounds::new(name, timeouts, CONNECTIONS).with_long_heads(oversize::LONGEST_HEAD, LONG_HEADS);
+            http::run(listener, routes, bounds, None, server.shutdown.closing.clone())
         };
         let short = Timeouts { idle: IDLE, shutdown: DRAIN, ..Timeouts::new(HOLD) };
         let long = Timeouts { write: LONGEST_REQUEST, idle: LONGEST_STREAM, ..short };

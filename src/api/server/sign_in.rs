@@ -8,6 +8,7 @@
 //! | `session` | what each gives, and signing out |
 //! | `device` | the command line, by a code that a browser confirms |
 //! | `edge`, `handover`, `identity` | the check before an app, the way to its cookie, and what it is told |
+//! | `oversize` | requests with very many cookies |
 //! | `state`, `visit`, `browser`, `pages`, `keys` | what they share |
 
 mod attempts;
@@ -20,6 +21,7 @@ mod identity;
 pub(crate) mod keys;
 mod link;
 mod oidc;
+pub(crate) mod oversize;
 mod pages;
 mod password;
 mod provider;
@@ -30,6 +32,7 @@ mod visit;
 use std::sync::Arc;
 
 use axum::http::header;
+use axum::middleware::from_fn;
 use axum::routing::get;
 use axum::{Json, Router};
 use bko_api::Endpoint;
@@ -55,7 +58,7 @@ pub(crate) fn pages(console: Arc<Console>) -> Router {
 
 /// For the edge's listener.
 pub(crate) fn edge(console: Arc<Console>) -> Router {
-    Router::new().route("/edge/auth", get(edge::check)).with_state(console)
+    Router::new().route("/edge/auth", get(edge::check)).layer(from_fn(oversize::refuse)).with_state(console)
 }
 
 /// For the API.

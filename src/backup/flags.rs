@@ -46,7 +46,9 @@ impl S3Flags {
         )?;
         let ca_bundle = match self.s3_ca_bundle.as_deref().unwrap_or_default() {
             pem if pem.is_empty() || pem.contains("-----BEGIN") => pem.into(),
-            file => std::fs::read(file).with_context(|| format!("cannot read the authorities in {file:?}"))?,
+            file => {
+                bko_runtime::file::read(file).with_context(|| format!("cannot read the authorities in {file:?}"))?
+            }
         };
         Ok(S3Settings {
             endpoint: self.s3_endpoint.clone(),

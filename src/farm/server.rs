@@ -235,7 +235,7 @@ impl TryFrom<ServerArgs> for ServerSetup {
 }
 
 fn read(path: &Path, roles: &BTreeSet<Role>) -> Result<FarmConfig, ReloadError> {
-    let text = std::fs::read(path)
+    let text = bko_runtime::file::read(path)
         .and_then(bko_base::text::of_file)
         .map_err(|error| ReloadError::Read(path.to_owned(), error))?;
     // Such a file holds only the gateway's rules, and the gateway checks it.

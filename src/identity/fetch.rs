@@ -142,7 +142,7 @@ impl Fetcher {
 }
 
 fn add(roots: &mut RootCertStore, path: &Path) -> Result<(), RootsError> {
-    let pem = std::fs::read(path)
+    let pem = bko_runtime::file::read(path)
         .map(bko_base::text::pem)
         .map_err(|source| RootsError::Read { path: path.to_owned(), source })?;
     authorities::add(roots, &pem).map_err(|_| RootsError::None { path: path.to_owned() })

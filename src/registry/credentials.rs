@@ -166,7 +166,7 @@ fn complaint(output: &Output) -> String {
 
 fn read(file: &Path) -> Result<Config, Error> {
     let failed = |why: String| Error::Configure(format!("cannot read credentials from {file:?}: {why}"));
-    match std::fs::read(file) {
+    match bko_runtime::file::read(file) {
         // The parser's message may quote a secret.
         Ok(json) => serde_json::from_slice(&json).map_err(|e| failed(format!("line {} is not valid", e.line()))),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Config::default()),

@@ -29,7 +29,7 @@ pub struct ControllerArgs {
 /// It cannot be read, or is too short.
 pub fn read_key(path: &Path) -> anyhow::Result<Vec<u8>> {
     let flag = || format!("--key-file {}", path.display());
-    let key = std::fs::read(path).with_context(flag)?;
+    let key = crate::file::read(path).with_context(flag)?;
     ensure!(key.len() >= SHORTEST_KEY, "{}: want at least {SHORTEST_KEY} bytes, found {}", flag(), key.len());
     Ok(key)
 }
@@ -40,5 +40,5 @@ pub fn read_key(path: &Path) -> anyhow::Result<Vec<u8>> {
 /// It cannot be read, or `parse` fails.
 pub fn read_config<T>(path: &Path, parse: impl FnOnce(&str) -> anyhow::Result<T>) -> anyhow::Result<T> {
     let flag = || format!("--config {}", path.display());
-    parse(&std::fs::read(path).and_then(bko_base::text::of_file).with_context(flag)?).with_context(flag)
+    parse(&crate::file::read(path).and_then(bko_base::text::of_file).with_context(flag)?).with_context(flag)
 }

@@ -11,6 +11,7 @@
 //! | [`requests`], [`events`], [`reason`] | what a pass reads and writes, and why that failed |
 //! | [`mod@http`], [`accept`], [`crowd`], [`listen`], [`source`], [`tls`], [`internal`] | serving connections |
 //! | [`http_client`] | making them |
+//! | [`mod@file`] | files that a person names |
 //! | [`os`], [`descriptors`], [`telemetry`], [`duration`] | the process, its logs and its flags' durations |
 
 pub mod accept;
@@ -21,6 +22,7 @@ pub mod descriptors;
 pub mod duration;
 pub mod election;
 pub mod events;
+pub mod file;
 pub mod flags;
 pub mod http;
 pub mod http_client;

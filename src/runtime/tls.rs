@@ -145,7 +145,7 @@ impl ResolvesServerCert for Certificate {
 impl Pem {
     fn read(files: &Files) -> Result<Self, TlsError> {
         let read = |path: &PathBuf| {
-            std::fs::read(path).map(bko_base::text::pem).map_err(|error| TlsError::Read(path.clone(), error))
+            crate::file::read(path).map(bko_base::text::pem).map_err(|error| TlsError::Read(path.clone(), error))
         };
         Ok(Self { certificate: read(&files.certificate)?, key: read(&files.key)? })
     }

@@ -352,6 +352,22 @@ fn a_wrong_file_is_not_quoted() {
 }
 
 #[test]
+fn a_file_without_end_is_refused_at_its_limit() {
+    for args in [
+        ["profile", "show", "--image=r/i:1", "/dev/zero"].as_slice(),
+        &["profile", "show", "--image=r/i:1", "-f", "/dev/zero"],
+        &["cluster", "status", "--kubeconfig", "/dev/zero"],
+    ] {
+        // Without the limit, the machine's memory would be the end.
+        let mut limited = Command::new("/bin/sh");
+        limited.args(["-c", "ulimit -d 2000000; exec \"$@\"", "sh"]).arg(crate::executable());
+        let output = limited.args(args).env_clear().output().unwrap();
+        let said = stderr(&output);
+        assert!(output.status.code() == Some(2) && said.contains("more than 8 MiB"), "{args:?}: {said}");
+    }
+}
+
+#[test]
 fn the_gateways_file_is_checked_before_a_cluster_is_asked() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let path = file.path().to_str().unwrap();

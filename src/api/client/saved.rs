@@ -69,7 +69,7 @@ pub(crate) fn variable(name: &str) -> Option<String> {
 pub(crate) fn authorities(file: &Path) -> Outcome<String> {
     const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
     const END: &str = "-----END CERTIFICATE-----";
-    let bytes = std::fs::read(file).map_err(|error| usage(format!("cannot read {file:?}: {error}")))?;
+    let bytes = bko_runtime::file::read(file).map_err(|error| usage(format!("cannot read {file:?}: {error}")))?;
     let pem = String::from_utf8_lossy(&text::pem(bytes)).into_owned();
     let bodies = pem.split(BEGIN).skip(1).filter_map(|rest| rest.split_once(END));
     let found: String = bodies.map(|(body, _)| format!("{BEGIN}{body}{END}\n")).collect();

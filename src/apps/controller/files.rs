@@ -132,10 +132,12 @@ fn away(why: impl ToString) -> Unavailable {
 }
 
 fn read(settings: Settings, authority: &Path, credentials: Option<&Path>) -> anyhow::Result<Settings> {
-    let authority = std::fs::read_to_string(authority).with_context(|| format!("--ca-file {}", authority.display()))?;
+    let authority = bko_runtime::file::read(authority)
+        .and_then(bko_base::text::of_file)
+        .with_context(|| format!("--ca-file {}", authority.display()))?;
     let read = |path: &Path| {
         let flag = || format!("--registry-credentials {}", path.display());
-        let text = std::fs::read_to_string(path).with_context(flag)?;
+        let text = bko_runtime::file::read(path).and_then(bko_base::text::of_file).with_context(flag)?;
         ensure!(Credentials::from_pull_secret(text.as_bytes()).is_some(), "{}: want a Docker configuration", flag());
         Ok(text)
     };

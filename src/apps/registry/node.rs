@@ -95,7 +95,9 @@ impl NodeArgs {
     }
 
     fn write(&self, owned: &mut Owned) -> Result<(), Error> {
-        let authority = std::fs::read_to_string(&self.ca_file).map_err(Error::file("read", &self.ca_file))?;
+        let authority = bko_runtime::file::read(&self.ca_file)
+            .and_then(bko_base::text::of_file)
+            .map_err(Error::file("read", &self.ca_file))?;
         if !authority.contains("-----BEGIN CERTIFICATE-----") {
             return Err(Error::ReadAuthority(self.ca_file.clone()));
         }

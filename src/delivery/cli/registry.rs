@@ -67,7 +67,7 @@ impl RegistryArgs {
             ..Settings::default()
         };
         if let Some(file) = &self.registry_ca {
-            settings.authorities = std::fs::read(file)
+            settings.authorities = bko_runtime::file::read(file)
                 .map(bko_base::text::pem)
                 .with_context(|| format!("cannot read --registry-ca {file:?}"))?;
         }

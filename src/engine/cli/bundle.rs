@@ -221,7 +221,7 @@ fn collect(root: &Path, folder: &Path, files: &mut Vec<(String, String)>) -> any
             collect(root, &path, files)?;
         } else {
             let name = path.strip_prefix(root)?.display().to_string();
-            files.push((name, std::fs::read(&path).and_then(bko_base::text::of_file)?));
+            files.push((name, bko_runtime::file::read(&path).and_then(bko_base::text::of_file)?));
         }
     }
     Ok(())
@@ -251,7 +251,7 @@ fn profile_source(profile: &str) -> Result<ProfileSource, Failure> {
 
 #[expect(clippy::disallowed_methods, reason = "the command line reads the files that it is given")]
 fn text(path: &Path) -> std::io::Result<String> {
-    std::fs::read(path).and_then(bko_base::text::of_file)
+    bko_runtime::file::read(path).and_then(bko_base::text::of_file)
 }
 
 fn read(path: &Path) -> Result<(String, String), Failure> {

@@ -39,7 +39,7 @@ impl PushArgs {
     pub fn client(&self, mut settings: Settings) -> Result<Client, Failure> {
         settings.plain_http.extend(self.plain_http.iter().cloned());
         if let Some(file) = &self.registry_ca {
-            let read = std::fs::read(file)
+            let read = bko_runtime::file::read(file)
                 .map(bko_base::text::pem)
                 .with_context(|| format!("cannot read --registry-ca {file:?}"));
             settings.authorities.extend(read.map_err(|error| Failure::new(Code::Usage, error))?);

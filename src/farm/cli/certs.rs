@@ -148,7 +148,7 @@ fn lines(ensured: &[Ensured]) -> String {
 
 #[expect(clippy::disallowed_methods, reason = "reads the file that it is given")]
 fn read(path: &PathBuf) -> Result<String, Failure> {
-    Ok(std::fs::read(path)
+    Ok(bko_runtime::file::read(path)
         .and_then(bko_base::text::of_file)
         .with_context(|| format!("cannot read \"{}\"", path.display()))?)
 }

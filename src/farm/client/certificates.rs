@@ -184,7 +184,7 @@ impl Certificates {
     fn folder(folder: &Path) -> Result<Self, CertificatesError> {
         let paths = paths(folder)?;
         let read = |path: &Path| {
-            std::fs::read(path).map_err(|source| CertificatesError::Read { path: path.to_owned(), source })
+            bko_runtime::file::read(path).map_err(|source| CertificatesError::Read { path: path.to_owned(), source })
         };
         let (ca, cert, key) = (read(&paths.ca)?, read(&paths.cert)?, read(&paths.key)?);
         Ok(Self { ca, cert, key, paths, lasting: true })
@@ -216,7 +216,7 @@ impl Certificates {
 pub fn authority(folder: &Path) -> Result<Vec<u8>, CertificatesError> {
     let found = NAMES.map(|[ca, ..]| folder.join(ca)).into_iter().find(|path| path.is_file());
     let path = found.ok_or_else(|| incomplete(folder))?;
-    std::fs::read(&path).map(bko_base::text::pem).map_err(|source| CertificatesError::Read { path, source })
+    bko_runtime::file::read(&path).map(bko_base::text::pem).map_err(|source| CertificatesError::Read { path, source })
 }
 
 fn incomplete(folder: &Path) -> CertificatesError {
@@ -244,7 +244,7 @@ pub fn pem(what: &'static str, value: &str) -> Result<Vec<u8>, CertificatesError
     }
     let path = Path::new(value.trim());
     if value.len() < 4096 && path.is_file() {
-        let text = std::fs::read(path)
+        let text = bko_runtime::file::read(path)
             .and_then(bko_base::text::of_file)
             .map_err(|source| CertificatesError::Read { path: path.to_owned(), source })?;
         return decoded(&text).ok_or(CertificatesError::NotPem { what });

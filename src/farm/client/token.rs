@@ -152,7 +152,9 @@ impl TokenSource {
 
 #[expect(clippy::disallowed_methods, reason = "reads the file that it is given")]
 fn read(path: &Path) -> Result<String, TokenError> {
-    std::fs::read(path).and_then(bko_base::text::of_file).map_err(|error| TokenError::Read(path.to_owned(), error))
+    bko_runtime::file::read(path)
+        .and_then(bko_base::text::of_file)
+        .map_err(|error| TokenError::Read(path.to_owned(), error))
 }
 
 impl Mint {

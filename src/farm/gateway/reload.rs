@@ -32,7 +32,7 @@ pub enum ReloadError {
 /// # Errors
 /// See [`ReloadError`].
 pub fn read(flags: &Overrides, file: &Path) -> Result<(Rules, String), ReloadError> {
-    let text = std::fs::read(file)
+    let text = bko_runtime::file::read(file)
         .and_then(bko_base::text::of_file)
         .map_err(|error| ReloadError::Read(file.to_owned(), error))?;
     let rules = flags.rules(&text).map_err(|error| ReloadError::Rules(file.to_owned(), error))?;

@@ -178,7 +178,7 @@ fn auth(args: RouteArgs, farm: &FarmConfig) -> Result<Auth, ConfigError> {
 
 fn sources(args: RouteArgs, farm: &FarmConfig) -> Result<Sources, ConfigError> {
     let file = match args.oidc_config {
-        Some(path) => match std::fs::read(&path).and_then(bko_base::text::of_file) {
+        Some(path) => match bko_runtime::file::read(&path).and_then(bko_base::text::of_file) {
             Ok(text) => Some((path.display().to_string(), text)),
             Err(source) => return Err(ConfigError::ReadOidc { path, source }),
         },

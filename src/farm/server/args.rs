@@ -238,7 +238,7 @@ pub enum FarmError {
 
 #[expect(clippy::disallowed_methods, reason = "shell: reads a file that a flag names")]
 fn project_defaults(path: &PathBuf) -> Result<ProjectDefaults, FarmError> {
-    let text = std::fs::read(path)
+    let text = bko_runtime::file::read(path)
         .and_then(bko_base::text::of_file)
         .map_err(|source| FarmError::Read { path: path.clone(), source })?;
     ProjectDefaults::read(&text).map_err(|source| FarmError::Defaults { path: path.clone(), source })
@@ -246,7 +246,7 @@ fn project_defaults(path: &PathBuf) -> Result<ProjectDefaults, FarmError> {
 
 #[expect(clippy::disallowed_methods, reason = "shell: reads a file that a flag names")]
 fn registry_ca(path: &PathBuf) -> Result<String, FarmError> {
-    let text = std::fs::read(path)
+    let text = bko_runtime::file::read(path)
         .and_then(bko_base::text::of_file)
         .map_err(|source| FarmError::ReadAuthorities { path: path.clone(), source })?;
     match authorities::check(&text) {

@@ -76,6 +76,6 @@ async fn renew(client: &Client, declared: Declarations) -> bool {
 }
 
 fn read(file: &Path) -> Result<Declarations, String> {
-    let text = std::fs::read_to_string(file).map_err(|error| error.to_string())?;
+    let text = bko_runtime::file::read(file).and_then(bko_base::text::of_file).map_err(|error| error.to_string())?;
     serde_json::from_str(&text).map_err(|error| error.to_string())
 }

@@ -80,7 +80,7 @@ pub(super) fn read(flag: &str, file: &Path) -> Result<String, Failure> {
             .filter(|value| !value.is_empty())
             .map(|value| value.into_encoded_bytes())
             .ok_or_else(|| "the variable is not set, or is empty".to_owned()),
-        None => std::fs::read(file).map_err(|error| match file.to_string_lossy().contains("://") {
+        None => bko_runtime::file::read(file).map_err(|error| match file.to_string_lossy().contains("://") {
             true => "want a file or env://NAME; cosign can use a KMS or a Secret".to_owned(),
             false => error.to_string(),
         }),

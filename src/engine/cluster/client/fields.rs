@@ -59,7 +59,7 @@ impl Fields {
         // The library has put the kubeconfig's folder before every path, also before an empty one.
         let Some(path) = self.path(name) else { return Ok(None) };
         let unread = |error| bad(name, format!("names \"{path}\", which cannot be read: {error}"));
-        Ok(Some((name.to_owned(), std::fs::read(path).map_err(unread)?)))
+        Ok(Some((name.to_owned(), bko_runtime::file::read(path).map_err(unread)?)))
     }
 
     fn path(&self, name: &str) -> Option<&str> {

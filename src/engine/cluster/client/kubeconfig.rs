@@ -80,7 +80,22 @@ fn merged(paths: &[PathBuf]) -> Result<Kubeconfig, ConnectError> {
     missing.into_iter().next().filter(|_| is_none_there).map_or(Ok(all), Err)
 }
 
+/// The library reads a file whole. A pipe can be read only once, so it is left to the library.
+fn check_size(path: &Path) -> Result<(), ConnectError> {
+    #[cfg(unix)]
+    if path.metadata().is_ok_and(|found| std::os::unix::fs::FileTypeExt::is_fifo(&found.file_type())) {
+        return Ok(());
+    }
+    match bko_runtime::file::read(path) {
+        Err(error) if error.kind() == ErrorKind::FileTooLarge => {
+            Err(ConnectError::Malformed { file: quoted(path), why: error.to_string() })
+        }
+        _ => Ok(()),
+    }
+}
+
 fn read_file(path: &Path) -> Result<Kubeconfig, ConnectError> {
+    check_size(path)?;
     let mut kubeconfig = Kubeconfig::read_from(path).map_err(|error| file_error(path, error))?;
     // kubectl writes what is unset as "", and that must not win over a later file.
     for field in [&mut kubeconfig.current_context, &mut kubeconfig.kind, &mut kubeconfig.api_version] {

@@ -101,7 +101,7 @@ fn file(variable: &str) -> Result<String, SecretFault> {
         _ if told => return Err(SecretFault::Missing),
         _ => return Ok(variable.to_owned()),
     }
-    std::fs::read(path).and_then(bko_base::text::of_file).map_err(|_| SecretFault::Unreadable)
+    bko_runtime::file::read(path).and_then(bko_base::text::of_file).map_err(|_| SecretFault::Unreadable)
 }
 
 /// One secret. On a command line it is never split: a value may have several

@@ -37,7 +37,7 @@ pub(super) async fn common(
 pub(super) fn base(args: &UpArgs) -> Result<Base, UpError> {
     let base = match &args.daemons.buildkitd_config {
         Some(path) => {
-            let text = std::fs::read(path)
+            let text = bko_runtime::file::read(path)
                 .and_then(bko_base::text::of_file)
                 .map_err(|error| UpError::ReadBase(path.clone(), error))?;
             Base::parse(&text, None).map_err(UpError::Base)?

@@ -58,6 +58,8 @@ async fn use_one_of_each_kind(cluster: &Cluster, console: &Console) -> Result<()
     for wrong in [json!({"A=canary-in-a-name": ""}), json!({"A": ["canary-in-a-list"]}), json!({"A": "canary-\0"})] {
         token.refused("PUT /api/projects/secrets/secrets", json!({"set": wrong}), (400, "Invalid")).await?;
     }
+    let long = json!({"set": {"BIG": "canary-long".repeat(30_000)}});
+    token.refused("PUT /api/projects/secrets/secrets", long, (400, "Invalid")).await?;
     for part in ["", "/secrets", "/releases", "/releases/2", "/instances"] {
         token.get(&format!("/api/projects/secrets{part}")).await?;
     }

@@ -4,6 +4,7 @@ mod defaults;
 mod edge;
 mod processes;
 mod types;
+mod values;
 
 use bko_base::{dns, printable};
 pub use edge::{access, sleep};
@@ -11,6 +12,7 @@ pub(crate) use processes::sized;
 pub use processes::{RELEASE, WEB};
 pub use types::resolve;
 pub(crate) use types::{Past, is_run_by_hand};
+pub use values::{LONGEST_VARIABLE, Total, value};
 
 use crate::api::{AppSpec, Source, Strategy};
 use crate::config::{Config, RoutingMode};
@@ -109,6 +111,9 @@ pub fn spec(spec: &AppSpec, config: &Config) -> Result<(), Problem> {
     edge::check(spec, config)?;
     let wrong = |field: &str, fault| Problem::new("InvalidVariable", format!("{field}: {fault}"));
     spec.env.iter().try_for_each(|one| variable(&one.name)).map_err(|fault| wrong("env", fault))?;
+    let mut env = spec.env.iter().map(|one| (one.name.as_str(), one.value.as_bytes()));
+    Total::of(env.clone()).check().map_err(|fault| wrong("env", fault.to_owned()))?;
+    env.try_for_each(|(name, text)| value(name, text)).map_err(|fault| wrong("env", fault))?;
     spec.build.secrets.iter().try_for_each(|one| build_variable(one)).map_err(|fault| wrong("build.secrets", fault))?;
     let mut arguments = spec.build.env.iter().filter(|one| !RESERVED.contains(&one.name.as_str()));
     arguments.try_for_each(|one| build_variable(&one.name)).map_err(|fault| wrong("build.env", fault))?;
@@ -150,6 +155,13 @@ fn build(spec: &AppSpec) -> Result<(), Problem> {
     let build = &spec.build;
     if build.dockerfile.as_ref().is_some_and(|path| !is_inside(path)) {
         return invalid("build.dockerfile: want a file inside the source, without .. and without a leading /");
+    }
+    // They reach the build's Job in one variable, with the rest of its order.
+    if serde_json::json!(build.env).to_string().len() > LONGEST_VARIABLE - (8 << 10) {
+        return invalid("build.env: want at most 120 KiB in all; put long values into files of the source");
+    }
+    if build.env.iter().any(|one| one.value.contains('\0')) {
+        return invalid("build.env: a value has a null character, which no environment can hold");
     }
     // A build holds one of the places that all projects share.
     if quantity::seconds(build.timeout.as_ref(), 0) > 7200 {
@@ -213,6 +225,11 @@ mod tests {
         for (raw, want) in [
             (json!({"env": [{"name": "1A"}]}), "InvalidVariable: env: \"1A\""),
             (json!({"env": [{"name": "PORT"}]}), "InvalidVariable: env: PORT is set"),
+            (
+                json!({"env": [{"name": "A", "value": "x".repeat(300_000)}]}),
+                "InvalidVariable: env: A has more than 128",
+            ),
+            (json!({"build": {"env": [{"name": "A", "value": "x".repeat(125_000)}]}}), "InvalidSpec: build.env: want"),
             (json!({"rollout": {"watch": "10m"}}), "InvalidSpec: rollout.watch: want less"),
             (json!({"access": "authenticated"}), "Unsupported: access"),
             (json!({"source": {"subPath": "a/../.."}}), "InvalidSpec: source.subPath"),

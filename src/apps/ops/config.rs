@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bko_api::Reason;
-use bko_apps_core::api::{annotation, label};
+use bko_apps_core::api::{App, annotation, label};
 use bko_apps_core::{project, validate};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
@@ -41,12 +41,10 @@ pub async fn write(
     if_match: Option<&str>,
     note: Option<String>,
 ) -> Outcome<(String, Change)> {
-    changes
-        .iter()
-        .filter(|(_, value)| value.is_some())
-        .try_for_each(|(name, _)| validate::variable(name))
-        .map_err(usage)?;
-    ctx.app().await?;
+    for (name, value) in changes.iter().filter_map(|(name, value)| Some((name, value.as_ref()?))) {
+        validate::variable(name).and_then(|()| validate::value(name, value.as_bytes())).map_err(usage)?;
+    }
+    let app = ctx.app().await?;
     // The controller may make the release before the App is written.
     let marks = [
         (annotation::ACTOR, ctx.acting_as_caller().await.actor),
@@ -70,6 +68,10 @@ pub async fn write(
                 None => {}
             }
         }
+        // Removing is the way out of too many, so it is never refused.
+        if changes.values().any(Option::is_some) {
+            check_total(&app, data)?;
+        }
         secret.labels_mut().insert(label::APP.into(), ctx.name.clone());
         for (name, value) in marks.clone() {
             secret.annotations_mut().remove(name);
@@ -84,6 +86,15 @@ pub async fn write(
         }
     }
     Err(because(Reason::Refused, format!("cannot write Secret {name}: others keep changing it")).hint("try again"))
+}
+
+/// A release keeps the config vars in one Secret with the variables of `env` that they do not hide.
+fn check_total(app: &App, config: &BTreeMap<String, ByteString>) -> Outcome {
+    let env = app.spec.env.iter().filter(|one| !config.contains_key(&one.name));
+    let env = env.map(|one| (one.name.as_str(), one.value.as_bytes()));
+    let total = validate::Total::of(config.iter().map(|(name, value)| (name.as_str(), value.0.as_slice())).chain(env));
+    let hint = "nothing was written; unset some, or keep long values in a volume or a bucket";
+    total.check().map_err(|fault| usage(format!("with this change, {fault}")).hint(hint))
 }
 
 /// What a change is called in the list of releases.

@@ -169,6 +169,9 @@ impl NewDrain {
     /// The object and its headers. `suffix` keeps its Secret apart from that of an earlier drain of this name.
     fn check(self, suffix: &str) -> Result<(LogDrain, BTreeMap<String, String>), String> {
         let Self { url, name, format, headers, processes } = self;
+        if let Some(at) = headers.values().position(|value| value.trim().is_empty()) {
+            return Err(format!("header {}: want a value", at + 1));
+        }
         let (url, basic) = target::without_user(&url)?;
         let headers = Vec::from_iter(headers.into_iter().chain(basic.map(|basic| ("Authorization".into(), basic))));
         target::headers(headers.iter().map(|(name, value)| (name.as_str(), value.as_bytes())))?;
@@ -236,6 +239,9 @@ mod tests {
         assert_eq!((&*drain.name_any(), &*drain.spec.url), ("in-logs-example", "https://in.logs.example/canary"));
         assert_eq!(headers["Authorization"], "Basic dTpw");
         assert!(!format!("{:?}", describe(&drain, None)).contains("canary"));
+        let headers = [("X-Token".into(), " ".into())].into();
+        let empty = NewDrain { url: "https://a.example".into(), name: None, format: None, headers, processes: vec![] };
+        assert_eq!(empty.check("s").unwrap_err(), "header 1: want a value");
         assert!(checked("syslog://u:p@a.example").unwrap_err().contains("no headers"));
     }
 

@@ -5,12 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use bko_apps_core::validate;
+use bko_apps_core::validate::{self, LONGEST_VARIABLE as LONGEST, Total};
 use bko_base::fault::Fault;
 use dotenv::{EnvLoader, EnvSequence, Error, ParseErrorKind};
-
-/// Linux starts no program with a longer variable.
-const LONGEST: usize = 128 << 10;
 
 type Variables = BTreeMap<String, String>;
 /// Nothing, for a comment or an empty line.
@@ -19,7 +16,7 @@ type Parsed = Result<Option<(String, String)>, Option<ParseErrorKind>>;
 /// The variables, and warnings.
 pub(super) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), Fault> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
-    let (mut variables, mut warnings) = (Variables::new(), Vec::new());
+    let (mut variables, mut warnings, mut total) = (Variables::new(), Vec::new(), Total::default());
     let mut lines = text.lines().zip(1..);
     while let Some((line, number)) = lines.next() {
         let fault = |message: &str| Fault::at(place, number, message);
@@ -69,9 +66,13 @@ pub(super) fn parse(place: &str, text: &str) -> Result<(Variables, Vec<Fault>), 
         if name.len() + value.len() + 2 > LONGEST {
             return Err(fault("the variable has more than 128 KiB, and no program would start with it"));
         }
-        if variables.insert(name.clone(), value).is_some() {
+        total.add(&name, value.as_bytes());
+        if let Some(earlier) = variables.insert(name.clone(), value) {
+            total.remove(&name, earlier.as_bytes());
             warnings.push(fault(&format!("{name} is there twice; this line counts")));
         }
+        // Line by line, since a short file may stand for gigabytes.
+        total.check().map_err(|limit| fault(&format!("with this line, {limit}")))?;
     }
     variables.retain(|name, _| validate::variable(name).is_ok());
     Ok((variables, warnings))
@@ -261,6 +262,8 @@ mod tests {
     #[test]
     fn a_fault_has_its_line_and_nothing_of_a_value() {
         let doubling = format!("A=canary\n{}", "A=${A}${A}\n".repeat(40));
+        let fan = String::from_iter((0..60_000).map(|number| format!("B{number}=${{A}}\n")));
+        let fan = format!("A={}\n{fan}", "canary".repeat(20_000));
         for (text, want) in [
             ("A=a\nB=\"canary\nC=c", "f:2: the quote \" is never closed"),
             ("A=\"canary\nB=\"canary\"", "f:1: text follows the quote"),
@@ -269,6 +272,7 @@ mod tests {
             ("my-name=canary", "f:1: want a name"),
             ("A=canary\0", "f:1: the value has a null byte"),
             (&doubling, "f:16: the variable has more than 128 KiB"),
+            (&fan, "f:9: with this line, all variables together have more than 1 MiB"),
         ] {
             let said = parse("f", text).unwrap_err().to_string();
             assert!(said.starts_with(want) && !said.contains("canary"), "{said}");

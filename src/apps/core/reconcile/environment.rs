@@ -116,10 +116,18 @@ impl Environment {
         let wrong =
             |fault| Problem::new("InvalidVariable", format!("config vars: {fault}; `app config unset` removes it"));
         self.config.iter().try_for_each(|name| validate::variable(name)).map_err(wrong)?;
-        match self.all.iter().find(|(_, value)| value.0.contains(&0) || str::from_utf8(&value.0).is_err()) {
-            Some((name, _)) => Err(wrong(format!("the value of {name} is not text"))),
-            None => Ok(()),
+        let mut all = self.all.iter().map(|(name, value)| (name.as_str(), value.0.as_slice()));
+        if let Some((name, _)) = all.clone().find(|(_, value)| value.contains(&0) || str::from_utf8(value).is_err()) {
+            return Err(wrong(format!("the value of {name} is not text")));
         }
+        let too_many = |fault| format!("{fault}; remove some of the config vars, or of env");
+        validate::Total::of(all.clone()).check().map_err(|fault| Problem::new("InvalidVariable", too_many(fault)))?;
+        all.try_for_each(|(name, value)| {
+            validate::value(name, value).map_err(|fault| match self.config.iter().any(|own| own == name) {
+                true => wrong(fault),
+                false => Problem::new("InvalidVariable", format!("apps.globals: {fault}")),
+            })
+        })
     }
 
     pub(super) fn secret(&self, release: &Release) -> Secret {

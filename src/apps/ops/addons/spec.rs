@@ -150,7 +150,11 @@ fn check(kind: AddonKind, spec: &Value, config: Option<&Config>) -> Result<(), S
             Ok(config.and_then(|it| postgres::check(&spec, it).err()))
         }),
         AddonKind::Redis => strict::read(&said).map(|spec| config.and_then(|it| redis::check(&spec, it).err())),
-        AddonKind::ObjectBucket => strict::read::<ObjectBucketSpec>(&said).map(|_| None),
+        AddonKind::ObjectBucket => strict::read(&said).and_then(|spec: ObjectBucketSpec| match spec.max_bytes {
+            // So small a number is one that lacks its unit.
+            Some(..1024) => Err("maxBytes: want at least 1024; 10 GiB are 10737418240".into()),
+            _ => Ok(None),
+        }),
     };
     fault?.map_or(Ok(()), |state| Err(state.message))
 }
@@ -197,6 +201,12 @@ mod tests {
             assert!(checked(field, text).unwrap_err().starts_with(&format!("backups.{field} {text:?}: ")));
         }
         assert_eq!([checked("schedule", "30 */6 * * *"), checked("retention", "7d")], [Ok(()), Ok(())]);
+    }
+
+    #[test]
+    fn a_quota_without_its_unit_is_refused() {
+        let checked = |bytes: i64| check(AddonKind::ObjectBucket, &json!({"maxBytes": bytes}), None);
+        assert!(checked(10).unwrap_err().starts_with("maxBytes: want at least") && checked(1024).is_ok());
     }
 
     #[test]

@@ -66,6 +66,11 @@ values:
     max: 100
     default: 10
     description: How much of that size's CPU such a process reserves, in percent
+  apps.defaultAccess:
+    type: enum
+    choices: [public, authenticated, identified]
+    default: public
+    description: Who may open a new app; all but public need the edge and the console's database, and existing apps keep their access
   apps.watchSeconds:
     type: int
     min: 0

@@ -235,6 +235,23 @@ fn what_is_missing_or_wrong_is_refused_with_its_fix() {
 }
 
 #[test]
+fn a_closed_default_needs_the_sign_in() {
+    let checked = |other| {
+        let rendered = embedded("apps", &["apps.defaultAccess=authenticated", other]);
+        rendered.and_then(|rendered| (FAMILY.validate)(&rendered)).map_err(|faults| faults.to_string())
+    };
+    assert!(checked("apps.routing.mode=edge").is_ok());
+    for (other, fix) in [
+        ("apps.routing.mode=none", "apps.defaultAccess: only the edge has a sign-in"),
+        ("console.database.enabled=false", "apps.defaultAccess: nobody can sign in"),
+        ("console.enabled=false", "console.enabled"),
+    ] {
+        let said = checked(other).unwrap_err();
+        assert!(said.contains(fix), "{other}: {said}");
+    }
+}
+
+#[test]
 fn the_address_is_inside_the_service_range_and_free_or_a_free_one_is_named() {
     use CheckStatus::{Fail, Ok, Warn};
     let ranges = |cidrs: &[&str]| Listed::Items(vec![json!({"spec": {"cidrs": cidrs}})]);

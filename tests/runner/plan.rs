@@ -69,6 +69,7 @@ fn apps_nodes() -> Vec<Tier> {
         ("apps_node-edge", "--skip=edge::"),
         ("apps_node-calls", "--skip=calls::"),
         ("apps_node-console", "--skip=console::"),
+        ("apps_node-access", "--skip=access::"),
         ("apps_node-addons", "--skip=addons::"),
         ("apps_node-dumps", "--skip=dumps::"),
         ("apps_node-proofs", "--skip=proofs::"),

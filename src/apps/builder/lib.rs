@@ -7,6 +7,7 @@
 //! |---|---|
 //! | `args`, `run` | the command lines; fetch → choose → build → report |
 //! | `download`, `unpack`, `git`, `lfs`, `tree` | the source, and paths that stay inside it |
+//! | `declared` | how open its `shpyrd.yaml` lets the app be |
 //! | `choose`, `buildpacks` | the strategy; Dockerfiles that run buildpacks |
 //! | `push`, `user` | the build that pushes; a user for an image that names none |
 //! | `standby` | the wait for an order, in a pod that was started ahead of its build |
@@ -16,6 +17,7 @@
 mod args;
 mod buildpacks;
 mod choose;
+mod declared;
 mod download;
 mod farm;
 mod git;

@@ -29,6 +29,7 @@ pub(crate) fn message(mut report: Report, clean: impl Fn(&str) -> String) -> Str
         failure.cause = clip(&clean(&failure.cause), LONGEST_CAUSE);
         failure.step = failure.step.as_deref().map(|step| clip(&clean(step), LONGEST_NAME));
         report.procfile.clear();
+        report.declared = None;
     }
     let mut steps: Vec<_> = std::mem::take(&mut report.steps).into_iter().enumerate().collect();
     steps.sort_by_key(|(_, step)| std::cmp::Reverse(step.millis));
@@ -48,7 +49,7 @@ pub(crate) fn json(value: &impl serde::Serialize) -> String {
 
 #[cfg(test)]
 mod tests {
-    use bko_apps_core::api::{Step, Strategy};
+    use bko_apps_core::api::{Access, Declared, Exposure, Step, Strategy};
     use bko_apps_core::procfile;
 
     use super::*;
@@ -76,7 +77,9 @@ mod tests {
         let failure = BuildFailure { step: Some(long.clone()), line: Some(u32::MAX), ..failure("BuildFailed", long) };
         let text = format!("web: {}", "x".repeat(procfile::LONGEST - 10));
         let procfile = procfile::parse(text.as_bytes()).unwrap().processes;
-        let report = Report { procfile, strategy: Some(Strategy::Dockerfile), ..Report::default() };
+        let (access, exposure) = (Some(Access::Authenticated), Some(Exposure::Internal));
+        let declared = Some(Declared { file: "🦀".repeat(60), access, exposure });
+        let report = Report { procfile, declared, strategy: Some(Strategy::Dockerfile), ..Report::default() };
         assert!(fitted(Report { failure: Some(failure), ..report.clone() }).failure.is_some());
         let report = Report { digest: Some(format!("sha256:{}", "0".repeat(64))), ..report };
         assert_eq!(fitted(report.clone()), report);

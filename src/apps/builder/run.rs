@@ -19,7 +19,7 @@ use crate::log::Log;
 use crate::push::push;
 use crate::report::{self, broken, failure};
 use crate::tree::{self, Tree};
-use crate::{BuildArgs, buildpacks, git, lfs, unpack, user};
+use crate::{BuildArgs, buildpacks, declared, git, lfs, unpack, user};
 
 /// Builds, and writes the report whatever came of it.
 pub(crate) async fn run(args: &BuildArgs) -> Result<(), Failure> {
@@ -48,6 +48,7 @@ async fn build(args: &BuildArgs, log: &mut Log, report: &mut Report) -> Result<(
     let mut farm = Farm::open(args, &order, log)?;
     let secrets = secrets(&mut farm)?;
     let tree = fetch(&mut farm).await?;
+    report.declared = declared::read(&order, &tree, |warning| farm.log.say(warning))?;
     let choice = choose(&order, &tree)?;
     report.strategy = Some(choice.strategy());
     farm.log.phase = BuildPhase::Building;

@@ -64,6 +64,21 @@ impl Tree {
         replace().map_err(|error: io::Error| invalid(format!("cannot replace \"{name}\" with the app's own: {error}")))
     }
 
+    /// The top of the source.
+    pub(crate) fn root(&self) -> &Path {
+        &self.root
+    }
+
+    /// The same source, seen from its top.
+    pub(crate) fn whole(&self) -> Self {
+        Self { root: self.root.clone(), folder: PathBuf::new(), app: String::new() }
+    }
+
+    /// The app's own folder, seen from there.
+    pub(crate) fn app_folder(&self) -> PathBuf {
+        self.folder.join(&self.app).components().collect()
+    }
+
     /// The folder to build.
     pub(crate) fn context(&self) -> PathBuf {
         self.root.join(&self.folder)

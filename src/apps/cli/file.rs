@@ -8,15 +8,13 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use bko_apps_core::api::AppSpec;
+pub(super) use bko_apps_core::settings_file::NAMES;
+use bko_apps_core::settings_file::{SHARED_NAME, foreign};
 use bko_base::document;
 use bko_base::fault::Fault;
 
 use crate::ops::{Outcome, Settings, usage};
 
-/// The first that is there counts.
-pub(super) const NAMES: [&str; 3] = ["shpyrd.yaml", SHARED_NAME, "shpyrd.yml"];
-/// Other platforms have a file of this name too.
-const SHARED_NAME: &str = "app.yaml";
 /// Bytes of a file that a person writes.
 const LONGEST: u64 = 1 << 20;
 
@@ -52,8 +50,7 @@ pub(super) fn read(folder: &Path) -> Outcome<Option<File>> {
 
 /// Whether the file exists, and is not the `app.yaml` of another platform.
 pub(super) fn is_ours(path: &Path) -> bool {
-    on_disk(path)
-        .is_some_and(|text| !path.ends_with(SHARED_NAME) || text.is_ok_and(|text| keys::foreign(&text).is_none()))
+    on_disk(path).is_some_and(|text| !path.ends_with(SHARED_NAME) || text.is_ok_and(|text| foreign(&text).is_none()))
 }
 
 pub(super) fn on_disk(path: &Path) -> Option<io::Result<String>> {
@@ -80,12 +77,12 @@ pub(super) fn find(
         let path = folder.join(name);
         let place = path.strip_prefix(".").unwrap_or(&path).display().to_string();
         if let Some(first) = &found {
-            let is_ours = name != SHARED_NAME || text.is_ok_and(|text| keys::foreign(&text).is_none());
+            let is_ours = name != SHARED_NAME || text.is_ok_and(|text| foreign(&text).is_none());
             notes.extend(is_ours.then(|| format!("warning: {place} is not read, since {} comes first", first.place)));
             continue;
         }
         let text = readable(&place, text)?;
-        match (keys::parse(&place, &text), keys::foreign(&text)) {
+        match (keys::parse(&place, &text), foreign(&text)) {
             (Err(_), Some(key)) if name == SHARED_NAME => {
                 notes.push(format!("{place} is not read: with the key \"{key}\", it is that of another platform"));
             }

@@ -11,6 +11,7 @@ use serde_json::json;
 
 pub use self::addons::{Addons, Images};
 pub use self::place::Place;
+use crate::api::Access;
 use crate::edge::Edge;
 use crate::quantity::{Amounts, millis};
 
@@ -67,6 +68,8 @@ pub struct Config {
     pub default_size: String,
     /// How much of its CPU a process reserves that names no size, in percent.
     pub default_cpu_percent: u32,
+    /// The access that `app create` gives an app.
+    pub default_access: Access,
     /// The default of `rollout.watch`.
     pub watch_seconds: i32,
     /// Variables of every app.
@@ -208,6 +211,7 @@ impl Default for Config {
             sizes: sizes.into_iter().chain(reference_sizes()).collect(),
             default_size: "standard".into(),
             default_cpu_percent: 10,
+            default_access: Access::Public,
             watch_seconds: 7,
             globals: BTreeMap::new(),
             quota: BTreeMap::new(),
@@ -264,6 +268,13 @@ impl std::str::FromStr for Config {
         }
         if routing.mode == RoutingMode::Edge {
             config.edge.check().map_err(|fault| format!("edge.{fault}"))?;
+        }
+        if config.default_access != Access::Public && routing.mode != RoutingMode::Edge {
+            return Err("defaultAccess: only the edge has a sign-in; set apps.routing.mode=edge".into());
+        }
+        if config.default_access != Access::Public && !config.edge.sign_in {
+            let fix = "set console.database.enabled=true, or console.database.secret";
+            return Err(format!("defaultAccess: nobody can sign in, since the console has no database; {fix}"));
         }
         Ok(config)
     }

@@ -48,7 +48,8 @@ pub fn describe(reference: String, config: &Value, architectures: Vec<String>) -
     let usable = processes.into_iter().filter(|(name, _)| validate::process_type(name).is_ok());
     let user = printable::line(config["config"]["User"].as_str().unwrap_or_default(), 64);
     (read.uid, read.gid) = user::numbers(&user);
-    Image { reference, user, architectures, processes: usable.take(MOST_PROCESSES).collect(), config: Some(read) }
+    let processes = usable.take(MOST_PROCESSES).collect();
+    Image { reference, user, architectures, processes, config: Some(read), declared: None }
 }
 
 /// Gives an image that names no process types those of a Procfile.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::api::{BuildFailure, BuildPhase, BuildSettings, Source, Step, Strategy};
+use crate::api::{BuildFailure, BuildPhase, BuildSettings, Declared, Source, Step, Strategy};
 
 /// The container that builds.
 pub const CONTAINER: &str = "build";
@@ -53,7 +53,26 @@ pub struct Order {
     pub farm_url: String,
     /// The repository that the farm gives this Job's identity.
     pub repo: String,
+    /// What has become of the `shpyrd.yaml` in the source so far.
+    #[serde(default)]
+    pub file_use: FileUse,
 }
+
+/// What has become of the `shpyrd.yaml` in a source before its build.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub enum FileUse {
+    /// Nobody has read it.
+    #[default]
+    Unread,
+    /// The deploy has brought the settings from a file.
+    Applied,
+    /// The source is that of the live release, whose image a restore makes again. The file must not hinder that.
+    Released,
+}
+
+/// The `basis` of a build that a restore has asked for. It answers no request.
+pub const RESTORED: &str = "restored";
 
 impl Order {
     /// The build arguments, or the environment of buildpacks: `build.env`, and the commit under the names that it
@@ -79,6 +98,8 @@ pub struct Report {
     pub strategy: Option<Strategy>,
     /// The Procfile: process types and their shell commands.
     pub procfile: BTreeMap<String, String>,
+    /// How the source closes the app, if it does.
+    pub declared: Option<Declared>,
     /// The steps that fit.
     pub steps: Vec<Step>,
     /// How many there were.

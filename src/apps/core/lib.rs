@@ -13,6 +13,7 @@
 //! | [`image`], [`validate`] | an image's process types; what is wrong with a spec |
 //! | `command`, [`root`] | how a line is started; as whom an image runs |
 //! | [`procfile`] | a Procfile's bytes → process types |
+//! | [`settings_file`] | `shpyrd.yaml` → how open it lets an app be |
 //! | [`render`] | a Release or a Build → Kubernetes objects |
 //! | [`queue`] | which builds may run |
 //! | [`reconcile`] | what was observed → the next writes |
@@ -36,6 +37,7 @@ pub mod queue;
 pub mod reconcile;
 pub mod render;
 pub mod root;
+pub mod settings_file;
 pub mod stores;
 pub mod validate;
 mod written;

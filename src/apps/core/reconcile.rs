@@ -13,6 +13,7 @@ mod desired;
 mod environment;
 mod identity;
 mod images;
+mod openness;
 mod pass;
 mod quota;
 mod releases;

@@ -1,8 +1,10 @@
 //! Who may open an app. Shell.
 
 use bko_api::Reason;
-use bko_apps_core::api::{Access, App};
+use bko_apps_core::api::{Access, App, annotation};
+use bko_apps_core::config::Config;
 use bko_apps_core::validate;
+use kube::ResourceExt as _;
 
 use super::change::{observed, write};
 use super::context::{Context, Outcome, because, ready, usage};
@@ -13,6 +15,26 @@ pub async fn get(ctx: &Context) -> Outcome<Access> {
     Ok(ctx.app().await?.spec.access.unwrap_or_default())
 }
 
+/// The access of a new App. It is written there, so that another default later changes no app.
+pub(super) fn of_new_app(config: &Config) -> Option<Access> {
+    Some(config.default_access).filter(|access| *access != Access::Public)
+}
+
+/// Before the first release `public` is written out too, since the controller must see that somebody has chosen it.
+pub(super) fn assign(app: &mut App, access: Access) {
+    let is_released = app.status.as_ref().is_some_and(|status| status.latest_release.is_some());
+    app.spec.access = Some(access).filter(|access| *access != Access::Public || !is_released);
+}
+
+/// Notes that the settings for the App's archive come from a file, so that its build does not warn of an unread one.
+pub(super) fn note_file(app: &mut App, is_from_file: bool) {
+    let blob = app.spec.source.as_ref().and_then(|source| source.blob.as_ref());
+    match blob.filter(|_| is_from_file).map(|blob| blob.sha256.clone()) {
+        Some(sha256) => app.annotations_mut().insert(annotation::SETTINGS_OF.into(), sha256),
+        None => app.annotations_mut().remove(annotation::SETTINGS_OF),
+    };
+}
+
 /// Changes it. That makes no release, and the instances run on. With `wait`, until the app's route has it.
 pub async fn set(ctx: &Context, access: Access, wait: bool) -> Outcome {
     if access != Access::Public {
@@ -21,7 +43,7 @@ pub async fn set(ctx: &Context, access: Access, wait: bool) -> Outcome {
         validate::access(access, &config).map_err(|problem| usage(problem.message))?;
     }
     let edit = |app: &mut App| {
-        app.spec.access = Some(access).filter(|access| *access != Access::Public);
+        assign(app, access);
         Ok(())
     };
     let app = write(ctx, &[], &edit).await?;

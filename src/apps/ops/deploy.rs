@@ -1,6 +1,6 @@
 //! A source or an image, and the app's settings, in one update of the App. Shell.
 
-use bko_apps_core::api::{Access, App, AppSpec, Binding, Process, Source, annotation};
+use bko_apps_core::api::{App, AppSpec, Binding, Process, Source, annotation};
 use bko_apps_core::config::Config;
 use bko_apps_core::validate;
 use bko_base::printable;
@@ -97,6 +97,7 @@ impl Deploy {
             }
             _ => new,
         });
+        super::access::note_file(app, self.settings.as_ref().is_some_and(|it| it.place != Settings::NO_FILE));
         if let Some(subject) = self.subject.as_ref().filter(|subject| !subject.is_empty()) {
             app.annotations_mut().insert(annotation::SUBJECT.into(), printable::line(subject, 200));
         }
@@ -108,20 +109,10 @@ impl Deploy {
 }
 
 impl Settings {
+    /// The place of those that come from no file.
+    pub(crate) const NO_FILE: &str = "settings";
     /// The fields of an App's spec that they replace.
-    pub(crate) const COVERED: [&str; 11] = [
-        "build",
-        "processes",
-        "env",
-        "globals",
-        "rollout",
-        "domains",
-        "tls",
-        "allow",
-        "exposure",
-        "access",
-        "bindings",
-    ];
+    pub(crate) const COVERED: [&str; 11] = bko_apps_core::settings_file::COVERED;
 
     /// Replaces what the file covers. What `scale`, `resize`, `attach` and `domains add` set stays, unless the file
     /// names it.
@@ -130,7 +121,7 @@ impl Settings {
         keep_added(app, &mut spec);
         // A file that is silent about it must not open the app.
         if let Some(access) = spec.access {
-            app.spec.access = Some(access).filter(|access| *access != Access::Public);
+            super::access::assign(app, access);
         }
         if !spec.bindings.is_empty() {
             app.spec.bindings.clone_from(&spec.bindings);

@@ -1,5 +1,6 @@
 //! Follows a request to what runs. Shell.
 
+mod audience;
 mod handle;
 mod output;
 pub(super) mod progress;
@@ -164,7 +165,12 @@ impl Request {
                 None => continue,
             };
             let status = if problem.is_none() && self.goal.is_deploy() { self.certified(status).await } else { status };
-            return Ok(self.end(&status, problem.as_ref().map(|(reason, message)| (&**reason, &**message))).await);
+            let report = self.end(&status, problem.as_ref().map(|(reason, message)| (&**reason, &**message))).await;
+            if problem.is_none() && status.live_release != self.before.live_release {
+                let audience = audience::sentence(&app, report.info.live.as_ref(), self.before.live_release.is_none());
+                audience.into_iter().for_each(|sentence| self.ctx.emit(Event::Notice(sentence)));
+            }
+            return Ok(report);
         }
     }
 

@@ -121,6 +121,7 @@ pub async fn create(ctx: &Context, wait: bool) -> Outcome<Created> {
     let (name, config) = (&ctx.name, ctx.config().await?);
     furnish(ctx, &config).await?;
     let mut app = App::new(name, AppSpec { id: cache::kept_id(ctx).await?.or(Some(uuid()?)), ..AppSpec::default() });
+    app.spec.access = app.spec.access.or(super::access::of_new_app(&config));
     app.labels_mut().insert(label::APP.into(), name.clone());
     let apps = ctx.api::<App>();
     let is_new = ask("create the App", unless(409, apps.create(&PostParams::default(), &app))).await?.is_some();

@@ -92,6 +92,8 @@ async fn what_is_wrong_with_a_source_wakes_no_daemon() {
     assert!(world.build(other, json!({})).await.failed("InvalidSource").cause.contains("SHA-256"));
     let unusable = world.archive(&[("Dockerfile", "FROM scratch"), ("Procfile", "web")]);
     world.build(unusable, json!({})).await.failed("InvalidProcfile");
+    let misspelt = world.archive(&[("Dockerfile", "FROM scratch"), ("shpyrd.yaml", "acess: authenticated")]);
+    assert!(world.build(misspelt, json!({})).await.failed("InvalidSource").cause.starts_with("shpyrd.yaml:1: acess"));
     world.servers.state().archive.clear();
     world.build(source, json!({})).await.failed("SourceUnavailable");
     assert_eq!(world.servers.state().routed, 0);
@@ -131,6 +133,7 @@ async fn a_commit_is_fetched_with_a_token_and_its_links_reach_no_credential() {
     let world = World::start().await;
     world.write("repository/app/Dockerfile", "FROM scratch\nCOPY Procfile /\nUSER 7\n");
     world.write("repository/app/Procfile", "worker: first\n");
+    world.write("repository/app/shpyrd.yaml", "access: authenticated\nexposure: internal\nenv: {A: b}\n");
     world.write("repository/evil/Dockerfile", "FROM scratch\n");
     std::os::unix::fs::symlink(world.path("push/token"), world.path("repository/evil/Procfile")).unwrap();
     let git = |words: &str| {
@@ -157,6 +160,9 @@ async fn a_commit_is_fetched_with_a_token_and_its_links_reach_no_credential() {
     world.write("git/token", &format!("{}\n", servers::GIT_TOKEN));
     let built = world.build(source("app"), json!({})).await.succeeded();
     assert_eq!((built.report.procfile["worker"].as_str(), built.report.total_steps), ("first", 1));
+    let declared = json!({"file": "app/shpyrd.yaml", "access": "authenticated", "exposure": "internal"});
+    assert_eq!(json!(built.report.declared), declared);
+    assert!(built.log.contains("warning: this deploy does not read these settings of app/shpyrd.yaml: env;"));
     assert!(world.build(source("evil"), json!({})).await.failed("InvalidSource").cause.contains("leads out"));
 
     world.servers.state().git_user = Some("x-token-auth");

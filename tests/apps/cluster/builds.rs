@@ -41,12 +41,18 @@ pub(crate) async fn build_is(project: &Project, number: u32, phase: &str) -> Res
 
 /// Pushes an image, reports it, and returns its reference. The Job has not ended yet.
 pub(crate) async fn succeed(project: &Project, number: u32, user: &str) -> Result<String> {
+    succeed_declaring(project, number, user, Value::Null).await
+}
+
+/// The same for a source whose `shpyrd.yaml` closes the app.
+pub(crate) async fn succeed_declaring(project: &Project, number: u32, user: &str, declared: Value) -> Result<String> {
     let id = names::id(&serde_json::from_value(project.get("App", &project.name).await?)?);
     let repository = names::repository(&project.platform.config, &id);
     let digest = push(&project.platform.own, &repository, &format!("b{number}"), "amd64", user).await?.digest;
     let procfile = [("web", "./serve"), ("worker", "./work")].map(|(name, line)| (name.into(), line.into())).into();
     let report =
         Report { digest: Some(digest.to_string()), procfile, total_steps: 5, cached_steps: 4, ..Report::default() };
+    let report = Report { declared: serde_json::from_value(declared)?, ..report };
     project.end_container(&names::build(&project.name, number), &json!(report).to_string()).await?;
     Ok(format!("{repository}@{digest}"))
 }
@@ -156,6 +162,11 @@ async fn a_git_source_is_built_at_its_head_and_followed_until_a_rollback(cluster
     project.deploy(json!({})).await?;
     succeed(&project, 4, "1000").await?;
     ensure!(project.live(6).await?["spec"]["revision"] == last);
+    // A new commit whose file closes the app waits for that.
+    commit();
+    git("tag --force v1");
+    succeed_declaring(&project, 5, "1000", json!({"file": "shpyrd.yaml", "access": "authenticated"})).await?;
+    ensure!(project.fails("AccessTooOpen", &["build 5"]).await?["latestRelease"] == 6);
     ensure!(project.platform.log("canary-git")?.is_empty(), "the log has the token");
     // The controller would ask for its head every second, beside all later tests.
     project.delete("App", "git").await

@@ -25,6 +25,7 @@ mod images;
 mod kinds;
 mod listing;
 mod model;
+mod openness;
 mod ops;
 mod processes;
 mod project;
@@ -57,6 +58,7 @@ fn main() -> ExitCode {
         backups::tests(),
         drains::tests(),
         commands::tests(),
+        openness::tests(),
         ops::tests(),
         files::tests(),
         processes::tests(),

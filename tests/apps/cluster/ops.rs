@@ -23,6 +23,14 @@ async fn an_app_is_released_and_rolled_back_without_a_command_line(cluster: Arc<
         let created = lifecycle::create(ctx, true).await?;
         let deploy = Change::deploy(Deploy { image: Some(image), ..Deploy::default() }, Some(ctx.config().await?));
         let deployed = live_after(ctx, deploy).await?;
+        let long = |count: u8, bytes| {
+            config::Changes::from_iter((0..count).map(|at| (format!("V{at}"), Some("x".repeat(bytes)))))
+        };
+        for (changes, limit) in [(long(1, 300_000), "V0 has more than 128 KiB"), (long(9, 120_000), "more than 1 MiB")]
+        {
+            let refusal = config::write(ctx, &changes, None, None).await.err().and_then(|failure| failure.error);
+            assert!(refusal.is_some_and(|error| error.to_string().contains(limit)), "{limit}");
+        }
         let (_, change) = config::write(ctx, &[("A".into(), Some("1".into()))].into(), None, None).await?;
         let live = [deployed, live_after(ctx, change).await?, live_after(ctx, Change::rollback(None)).await?];
         Outcome::Ok((created, live, inspect::releases(ctx).await?))
@@ -34,6 +42,8 @@ async fn an_app_is_released_and_rolled_back_without_a_command_line(cluster: Arc<
     let history = Vec::from_iter(specs.map(|spec| (spec.number, spec.rollback_to, spec.actor.as_deref())));
     ensure!(history == [(3, Some(1), Some("ada")), (2, None, Some("ada")), (1, None, Some("ada"))], "{history:?}");
     let events = events.lock().unwrap();
+    let is_audience = |event: &&Event| event.to_string().contains(" can open ops");
+    ensure!(events.iter().filter(is_audience).count() == 1, "only the first deploy says who: {events:?}");
     let added = Event::TypesAdded { release: 1, names: vec!["web".into()] };
     let ready = Event::Ready { process: "web".into(), ready: 1, desired: 1, only_new: true };
     ensure!(events.iter().skip_while(|event| **event != added).any(|event| *event == ready), "{events:?}");

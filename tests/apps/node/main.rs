@@ -3,6 +3,7 @@
 #![allow(clippy::disallowed_methods, reason = "tests read clocks, files and the environment")]
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]
 
+mod access;
 mod addons;
 mod calls;
 mod archives;
@@ -46,6 +47,7 @@ fn main() -> ExitCode {
         // Each needs an empty cluster, so the runner gives each of these a node of its own.
         test!(edge::every_app_has_an_https_address).guard().serial().only_in(Part::Soak),
         test!(calls::apps_reach_public_addresses_and_nothing_behind_them).guard().serial().only_in(Part::Soak),
+        test!(access::no_app_is_more_open_than_its_file_says).limit(limit).guard().serial().only_in(Part::Soak),
         test!(console::people_sign_in_to_the_console_and_to_apps).guard().serial().only_in(Part::Soak),
         test!(addons::an_app_keeps_its_row_its_counter_and_its_object)
             .limit(limit)

@@ -59,6 +59,7 @@ fn advice(reason: &str) -> Option<&'static str> {
         "SourceUnavailable" => "check the repository's address, the revision, and the Secret that opens it",
         "QuotaExceeded" => "run fewer or smaller instances, or ask an administrator for a larger quota",
         "NoAccess" => "an administrator mends the app by running `bko-install app create` for it again",
+        "AccessTooOpen" | "AccessNotChosen" => "an admin of the project chooses who may open the app, under Access",
         "Cancelled" => "its change is still asked for; try again, or discard it",
         _ => return None,
     })

@@ -41,7 +41,7 @@ pub struct Deployment {
     /// A change of `access` needs the right to manage the project. Bound add-ons that do not exist are made.
     #[schemars(with = "Option<AppSpec>")]
     pub settings: Option<Value>,
-    /// The file that they come from, for errors.
+    /// The file that they come from, for errors. Without it, the build warns of a `shpyrd.yaml` that is not read.
     pub settings_file: Option<String>,
     /// What the list of releases calls it, such as the subject of a commit.
     pub subject: Option<String>,
@@ -172,7 +172,7 @@ impl Deployment {
             ("subject", subject.as_ref()),
         ];
         texts.into_iter().try_for_each(|(field, text)| check_text(field, text))?;
-        let place = printable::line(settings_file.as_deref().unwrap_or("settings"), LONGEST_TEXT);
+        let place = printable::line(settings_file.as_deref().unwrap_or(Settings::NO_FILE), LONGEST_TEXT);
         let settings = settings.map(read_settings).transpose()?.map(|spec| Settings { place, spec });
         let source = image.is_none().then_some(Source { git, blob, sub_path, app_path });
         Ok(Deploy { image, source, settings, subject })
@@ -255,9 +255,7 @@ impl ConfigChange {
         if let Some(name) = self.unset.iter().find(|name| self.set.contains_key(*name)) {
             return Err(usage(format!("{name} is both set and unset")));
         }
-        if let Some((name, _)) = self.set.iter().find(|(_, value)| value.contains('\0')) {
-            return Err(usage(format!("{name} has a null character, which no environment can hold")));
-        }
+        self.set.iter().try_for_each(|(name, value)| validate::value(name, value.as_bytes())).map_err(usage)?;
         let set = self.set.iter().map(|(name, value)| (name.clone(), Some(value.clone())));
         Ok(set.chain(self.unset.iter().map(|name| (name.clone(), None))).collect())
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use bko_apps_core::api::{AppSpec, BuildSettings, Strategy};
-use bko_apps_core::{image, procfile};
+use bko_apps_core::{image, procfile, settings_file};
 
 use super::dockerignore::Rules;
 use super::git::Entry;
@@ -53,7 +53,11 @@ pub(in crate::cli) fn select(tree: &mut Tree, spec: &AppSpec, builder: Option<&s
     let procfile = app.join("Procfile");
     check_procfile(tree, &procfile, &dockerfile)?;
 
-    let always = [dockerfile, procfile, app].into_iter().chain(ignore_file).filter_map(|path| tree.resolve(&path));
+    // The build reads how open these let the app be.
+    let settings = Vec::from_iter(app.ancestors().flat_map(|above| settings_file::NAMES.map(|name| above.join(name))));
+    let settings = settings.into_iter().filter(|path| tree.is_file(path));
+    let always = [dockerfile, procfile, app].into_iter().chain(ignore_file).chain(settings);
+    let always = always.filter_map(|path| tree.resolve(&path));
     let always = BTreeSet::from_iter(always.flat_map(|(path, links)| links.into_iter().chain([path])));
     tree.entries.retain(|path, _| always.contains(path) || !is_ignored(path));
     Ok(())

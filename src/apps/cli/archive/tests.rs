@@ -138,6 +138,12 @@ fn submodules_are_packed_at_their_commit_or_named() {
 }
 
 #[test]
+fn the_settings_file_goes_along_although_it_is_ignored() {
+    let root = folder(&[(".dockerignore", "*"), ("Dockerfile", ""), ("shpyrd.yaml", ""), ("other.yaml", "")]);
+    assert_eq!(selected(on_disk(&root), json!({}), None), ".dockerignore Dockerfile shpyrd.yaml");
+}
+
+#[test]
 fn dockerignore_leaves_out_all_but_what_the_build_itself_reads() {
     let root = folder(&[
         (".dockerignore", "*\n!lib"),

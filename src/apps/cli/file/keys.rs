@@ -1,6 +1,7 @@
 //! The text of `shpyrd.yaml` → settings, or a fault with its line. Pure.
 
 use bko_apps_core::api::{App, AppSpec};
+use bko_apps_core::settings_file::OWN;
 use bko_base::document;
 use bko_base::fault::Fault;
 use bko_base::value::{did_you_mean, strict};
@@ -10,9 +11,6 @@ use serde_json::{Value, json};
 use super::reader::Reader;
 use super::{File, shpyrd};
 use crate::ops::Settings;
-
-/// The keys at the top that are no fields of an App's spec.
-const OWN: [&str; 5] = ["name", "project", "app", "subPath", "catalog"];
 
 pub(super) fn parse(place: &str, text: &str) -> Result<File, Fault> {
     let (map, document) = document::parse_mapping(place, text)?;
@@ -51,16 +49,6 @@ pub(super) fn parse(place: &str, text: &str) -> Result<File, Fault> {
     })?;
     shpyrd::rename_types(&mut reader, &mut settings)?;
     Ok(File { place: place.into(), name, sub_path, context, warnings: reader.warnings, settings })
-}
-
-/// A key at the top that is neither ours nor a typo of ours, in a text that has no `processes`. The text need not be
-/// YAML: it may be a template.
-pub(super) fn foreign(text: &str) -> Option<&str> {
-    let keys = text.lines().filter_map(|line| Some(line.split_once(':')?.0));
-    let mut keys = keys.filter(|key| !key.is_empty() && key.bytes().all(|is| is.is_ascii_alphabetic() || is == b'_'));
-    let ours = Settings::COVERED.into_iter().chain(["name", "project", "subPath"]);
-    let is_ours = keys.clone().any(|key| key == "processes");
-    keys.find(|key| !is_ours && did_you_mean(key, ours.clone()).is_empty())
 }
 
 /// `{A: a}` → `[{name: A, value: a}]`.

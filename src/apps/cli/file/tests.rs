@@ -93,8 +93,10 @@ fn only_a_file_that_names_the_access_changes_it() {
         ("access: identified", json!("identified")),
         ("access: public", Value::Null),
     ] {
-        let mut app: App =
-            serde_json::from_value(json!({"metadata": {}, "spec": {"access": "authenticated"}})).unwrap();
+        let mut app: App = serde_json::from_value(
+            json!({"metadata": {}, "spec": {"access": "authenticated"}, "status": {"latestRelease": 1}}),
+        )
+        .unwrap();
         parse("f", text).unwrap().into_settings().apply(&mut app);
         assert_eq!(json!(app.spec.access), want, "{text}");
     }

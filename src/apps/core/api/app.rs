@@ -244,6 +244,14 @@ pub enum Access {
 }
 
 impl Access {
+    /// Whether it lets more people in than the other, or tells the app less about them.
+    pub const fn is_more_open_than(self, other: Self) -> bool {
+        matches!(
+            (self, other),
+            (Self::Public, Self::Identified) | (Self::Public | Self::Identified, Self::Authenticated)
+        )
+    }
+
     /// As an App spells it.
     pub const fn as_str(self) -> &'static str {
         match self {

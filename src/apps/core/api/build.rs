@@ -7,7 +7,7 @@ use kube_derive::CustomResource;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{BuildSettings, ImageConfig, Source, Strategy, is_default};
+use super::{Access, BuildSettings, Exposure, ImageConfig, Source, Strategy, is_default};
 
 /// One source, built once. The controller makes it, and it cannot change.
 #[derive(CustomResource, Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
@@ -39,6 +39,9 @@ pub struct BuildSpec {
     /// Whether a new commit started it, and no person.
     #[serde(default, skip_serializing_if = "is_default")]
     pub automatic: bool,
+    /// Whether the deploy of this archive has brought the App's settings from a file.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub file_applied: bool,
 }
 
 /// The state of a build.
@@ -177,4 +180,33 @@ pub struct Image {
     /// What else it says about running it. Without this, its commands run as they stand.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub config: Option<ImageConfig>,
+    /// How its source closes the app, if it does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub declared: Option<Declared>,
+}
+
+impl Image {
+    /// The most open access with which it may be released.
+    pub fn least_access(&self) -> Access {
+        self.declared.as_ref().and_then(|declared| declared.access).unwrap_or_default()
+    }
+
+    /// Whether it may have no route.
+    pub fn is_internal(&self) -> bool {
+        self.declared.as_ref().is_some_and(|declared| declared.exposure == Some(Exposure::Internal))
+    }
+}
+
+/// How the `shpyrd.yaml` in a source closes its app.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Declared {
+    /// Its path in the source.
+    pub file: String,
+    /// The image is not released while the app is more open.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub access: Option<Access>,
+    /// With `internal`, the app has no route while the image runs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exposure: Option<Exposure>,
 }

@@ -11,7 +11,7 @@ use super::cancel::{self, CANCELLED};
 use super::context::{OBSTACLE_TIMEOUT, POLL_INTERVAL, Pass, Step, Stop, ask};
 use super::releases::JOBS;
 use super::{Question, Unavailable, Write, environment, images, quota, rollout, standby, status, stores, support};
-use crate::api::{API_VERSION, Build, BuildFailure, BuildPhase, BuildStatus, Strategy};
+use crate::api::{API_VERSION, Build, BuildFailure, BuildPhase, BuildStatus, Image, Strategy};
 use crate::job::{CONTAINER, Report};
 use crate::validate::Problem;
 use crate::{image, project, render};
@@ -228,7 +228,7 @@ fn ended(
     };
     Ok(match checked {
         Ok(found) => {
-            status.image = Some(image::with_procfile(found, &report.procfile));
+            status.image = Some(Image { declared: report.declared, ..image::with_procfile(found, &report.procfile) });
             (BuildPhase::Succeeded, String::new())
         }
         Err(problem) => fail(status, problem),

@@ -13,7 +13,7 @@ use super::bindings::{self, Bound};
 use super::context::{Pass, State, Step, hash};
 use super::environment::{self, Environment, Variables};
 use super::images::{self, Answer, Origin};
-use super::{Write, identity, quota, rollout, sizes, volumes};
+use super::{Write, identity, openness, quota, rollout, sizes, volumes};
 use crate::api::{Basis, Image, Process, Reason, Release, ReleaseSpec, Rollout, RunAs, annotation, label};
 use crate::quantity::seconds;
 use crate::validate::{self, Past, Problem};
@@ -26,7 +26,8 @@ const CONSENT_SECONDS: u64 = 60;
 pub(super) fn pursue(pass: &mut Pass<'_>) -> Step<Option<State>> {
     let config = environment::config_vars(pass);
     let wanted = Environment::wanted(pass, &config);
-    if let Err(problem) = validate::spec(&pass.app.spec, pass.config).and_then(|()| wanted.check()) {
+    let checked = validate::spec(&pass.app.spec, pass.config).and_then(|()| wanted.check());
+    if let Err(problem) = checked.and_then(|()| openness::check_first(pass)) {
         return Ok(Some(problem.into()));
     }
     let latest = pass.releases.last().copied().map(|release| &release.spec);

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::context::{Pass, State, Step, Stop, ask, hash};
-use super::{Question, Unavailable, Write, support};
+use super::{Question, Unavailable, Write, openness, support};
 use crate::api::{App, AppPhase, Build, BuildPhase, BuildSpec, Git, Image, Pinned, Source, annotation, label};
 use crate::config::REGISTRY;
 use crate::project::{self, User};
@@ -159,6 +159,10 @@ fn built(pass: &mut Pass<'_>, source: &Source, request: String, released: &str) 
                 source: source.clone(),
                 revision,
                 automatic: known.is_some(),
+                file_applied: source
+                    .blob
+                    .as_ref()
+                    .is_some_and(|it| it.sha256 == pass.annotation(annotation::SETTINGS_OF)),
                 ..BuildSpec::default()
             },
         );
@@ -167,6 +171,11 @@ fn built(pass: &mut Pass<'_>, source: &Source, request: String, released: &str) 
     let Some(build) = latest else { return Ok(Answer::Released) };
     let (number, status) = (build.spec.number, build.status.clone().unwrap_or_default());
     let basis = format!("{request}/{number}");
+    let unreleased = status.image.as_ref().filter(|_| released != basis);
+    if let Some(Err(problem)) = unreleased.map(|image| openness::check_build(pass, number, image)) {
+        // The request stays open, so that closing the app alone lets it go on.
+        return Ok(Answer::Failed(released.to_owned(), problem.into()));
+    }
     Ok(match (build.phase(), status.image) {
         (phase, _) if !phase.has_ended() => {
             under_way(number, phase, status.conditions.first().map_or("", |ready| &ready.message))

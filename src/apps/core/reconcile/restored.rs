@@ -7,12 +7,9 @@ use serde_json::json;
 
 use super::context::{POLL_INTERVAL, Pass, State, Step, Stop, ask};
 use super::{Question, Unavailable, Write, desired, images, status};
-use crate::api::{AppPhase, Build, BuildPhase, BuildSpec, READY, Reason, Release, ReleaseSpec, Restored, label};
+use crate::api::{AppPhase, Build, BuildPhase, BuildSpec, Image, READY, Reason, Release, ReleaseSpec, Restored, label};
 use crate::bindings::{Addon, AddonKind};
-use crate::{project, render};
-
-/// The `basis` of such a build. It answers no request.
-const BASIS: &str = "restored";
+use crate::{job, project, render};
 
 /// Returns what the App waits for. Its workloads and its other requests wait with it.
 pub(super) fn hold(pass: &mut Pass<'_>) -> Step<Option<State>> {
@@ -80,6 +77,7 @@ fn rebuild(pass: &mut Pass<'_>, live: &Release, number: Option<u32>) -> Step<Sta
         (BuildPhase::Succeeded, Some(image)) => Ok(awaited(pass)?.unwrap_or_else(|| {
             // With the basis of the latest release, the App asks for nothing that it did not ask for before.
             let basis = pass.releases.last().map_or(&live.spec.basis, |latest| &latest.spec.basis).clone();
+            let image = Image { declared: live.spec.image.declared.clone(), ..image };
             let (build, reason) = (Some(number), Reason::Deploy);
             desired::create(pass, ReleaseSpec { image, build, basis, reason, rollback_to: None, ..live.spec.clone() })
         })),
@@ -91,7 +89,7 @@ fn rebuild(pass: &mut Pass<'_>, live: &Release, number: Option<u32>) -> Step<Sta
 }
 
 fn create(pass: &mut Pass<'_>, number: u32, old: &Build) {
-    let mut spec = BuildSpec { number, basis: BASIS.into(), automatic: true, ..old.spec.clone() };
+    let mut spec = BuildSpec { number, basis: job::RESTORED.into(), automatic: true, ..old.spec.clone() };
     let nodes = &pass.observed.architectures;
     if !nodes.is_empty() && !spec.settings.arch.iter().any(|arch| nodes.contains(arch)) {
         spec.settings.arch = nodes[..1].to_vec();

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::context::{Pass, State, Step, Stop};
 use super::environment::{self, Environment, Variables};
-use super::{Unavailable, Write, bindings, desired, images, quota, status, volumes};
+use super::{Unavailable, Write, bindings, desired, images, openness, quota, status, volumes};
 use crate::api::{AppPhase, Basis, Reason, Release, ReleaseSpec, RollbackAnswer, annotation};
 use crate::project;
 
@@ -79,6 +79,7 @@ fn choose<'a>(pass: &Pass<'a>, request: &str) -> Result<(&'a Release, Environmen
     let (number, spec) = (old.spec.number, &old.spec);
     let fits = volumes::check(pass, &spec.processes).and_then(|()| quota::check_release(pass, &spec.processes));
     fits.map_err(|problem| format!("v{number} cannot run: {problem}"))?;
+    openness::check_rollback(pass, number, &spec.image)?;
     let lost = || format!("the environment of v{number}, Secret \"{}\", is gone", spec.env_secret);
     Ok((old, Environment::find(pass, &spec.env_hash).ok_or_else(lost)?))
 }

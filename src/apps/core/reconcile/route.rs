@@ -19,8 +19,8 @@ pub use self::access::{guard, has_access};
 use self::sleep::Sleep;
 use super::context::{Pass, Step};
 use super::workloads::{self, Dormancy};
-use super::{Plan, status};
-use crate::api::{Access, DOMAINS_READY, DomainStatus, Exposure, annotation};
+use super::{Plan, openness, status};
+use crate::api::{Access, DOMAINS_READY, DomainStatus, annotation};
 use crate::config::RoutingMode;
 use crate::edge::{self, CertificateRequest};
 use crate::render::{EdgeRoute, ROUTE_ANNOTATIONS};
@@ -60,7 +60,7 @@ pub(super) fn decide(pass: &mut Pass<'_>) -> Step<Route> {
 }
 
 fn obstacle(pass: &Pass<'_>) -> Option<&'static str> {
-    if pass.app.spec.exposure == Some(Exposure::Internal) {
+    if openness::is_internal(pass) {
         Some("exposure is internal")
     } else if web::process(pass, pass.status.target_release).is_none() && web::object(pass, "Service").is_none() {
         Some("no release with web runs")

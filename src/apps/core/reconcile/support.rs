@@ -4,8 +4,8 @@ use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{Secret, ServiceAccount};
 use serde_json::{Value, json};
 
-use super::Write;
 use super::context::Pass;
+use super::{Write, openness};
 use crate::project::{self, User};
 use crate::render;
 
@@ -15,7 +15,8 @@ pub(super) fn objects(pass: &Pass<'_>) -> Vec<Value> {
     let metadata = pass.metadata(project::build_account(&pass.id));
     let account =
         ServiceAccount { metadata, automount_service_account_token: Some(false), ..ServiceAccount::default() };
-    let policies = pass.config.network_policy.then(|| render::policies(pass.app, pass.name, pass.config));
+    let app = openness::as_exposed(pass);
+    let policies = pass.config.network_policy.then(|| render::policies(&app, pass.name, pass.config));
     [json!(account)].into_iter().chain(policies.into_iter().flatten().map(|policy| json!(policy))).collect()
 }
 

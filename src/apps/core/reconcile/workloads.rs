@@ -4,8 +4,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::{Value, json};
 
 use super::context::{POLL_INTERVAL, Pass, Step, ask, hash};
-use super::{Question, Write, quota, replicas, volumes};
-use crate::api::{Access, Exposure, annotation, label};
+use super::{Question, Write, openness, quota, replicas, volumes};
+use crate::api::{Access, annotation, label};
 use crate::config::RoutingMode;
 use crate::render::Pace;
 use crate::validate::{self, Problem, RELEASE, WEB};
@@ -90,7 +90,7 @@ fn needs_edge(pass: &Pass<'_>) -> bool {
 fn route(pass: &mut Pass<'_>, objects: &mut Vec<Value>) -> Step<Option<Problem>> {
     let (routing, spec, service) = (&pass.config.routing, &pass.app.spec, project::workload(pass.name, WEB));
     let is_closed = routing.mode != RoutingMode::Edge && needs_edge(pass);
-    if routing.mode == RoutingMode::None || spec.exposure == Some(Exposure::Internal) || is_closed {
+    if routing.mode == RoutingMode::None || openness::is_internal(pass) || is_closed {
         pass.status.url = Some(format!("http://{service}.{}.svc", project::namespace(pass.name)));
         return Ok(None);
     }

@@ -14,7 +14,7 @@ use serde_json::json;
 use super::{labelled, owned_by, requirements};
 use crate::api::{Build, Resources, label};
 use crate::config::{AUDIENCE, Config, STORE};
-use crate::job::{self, Order};
+use crate::job::{self, FileUse, Order};
 use crate::quantity::{Amounts, seconds};
 use crate::{project, stores};
 
@@ -43,6 +43,11 @@ pub(super) fn order(build: &Build, id: &str, config: &Config) -> Order {
         image: format!("{}:b{}", project::repository(config, id), build.spec.number),
         farm_url: config.farm_url.clone(),
         repo: project::farm_repo(&build.spec.app, id),
+        file_use: match build.spec.file_applied {
+            _ if build.spec.basis == job::RESTORED => FileUse::Released,
+            true => FileUse::Applied,
+            false => FileUse::Unread,
+        },
     }
 }
 

@@ -1,6 +1,7 @@
 //! Whole passes over the app `shop`, whose writes are taken into what the next one observes.
 
 mod access;
+mod declared;
 mod hosts;
 mod routes;
 mod sleep;

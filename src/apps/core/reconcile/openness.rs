@@ -1,0 +1,72 @@
+//! No app is more open than the `shpyrd.yaml` in its source says, or than the installation's default until somebody
+//! chooses.
+//!
+//! The file's `exposure` is obeyed as it is. Its `access` is an admin's to set, so a release waits for that.
+
+use std::borrow::Cow;
+
+use super::context::Pass;
+use crate::api::{Access, App, Exposure, Image};
+use crate::validate::Problem;
+
+/// Whether the app has no route, by its App or by the source of a release that runs or is about to.
+pub(super) fn is_internal(pass: &Pass<'_>) -> bool {
+    let coming = pass.releases.last().copied().filter(|release| release.phase().is_under_way());
+    let releases = [pass.release(pass.status.live_release), pass.release(pass.status.target_release), coming];
+    pass.app.spec.exposure == Some(Exposure::Internal)
+        || releases.into_iter().flatten().any(|release| release.spec.image.is_internal())
+}
+
+/// The App with that exposure.
+pub(super) fn as_exposed<'a>(pass: &Pass<'a>) -> Cow<'a, App> {
+    let mut app = Cow::Borrowed(pass.app);
+    if is_internal(pass) {
+        app.to_mut().spec.exposure = Some(Exposure::Internal);
+    }
+    app
+}
+
+/// Holds back the image of a build while the app is more open than its source says.
+pub(super) fn check_build(pass: &Pass<'_>, number: u32, image: &Image) -> Result<(), Problem> {
+    let Some(excess) = excess(pass, image) else { return Ok(()) };
+    let message = format!(
+        "build {number} is not released, since its {excess}, and the deploy then goes on by itself. To leave the app \
+         as it is, change that file and deploy again"
+    );
+    Err(Problem::new("AccessTooOpen", message))
+}
+
+/// The same for a rollback. If the live release says as much, an admin has opened the app in spite of that.
+pub(super) fn check_rollback(pass: &Pass<'_>, number: u32, image: &Image) -> Result<(), String> {
+    let live = pass.release(pass.status.live_release).map(|live| live.spec.image.least_access());
+    let is_stricter = live.unwrap_or_default().is_more_open_than(image.least_access());
+    match excess(pass, image).filter(|_| is_stricter) {
+        Some(excess) => Err(format!("v{number} may not run, since its {excess}, and you can then roll back")),
+        None => Ok(()),
+    }
+}
+
+fn excess(pass: &Pass<'_>, image: &Image) -> Option<String> {
+    let (present, least) = (pass.app.spec.access.unwrap_or_default(), image.least_access());
+    let file = &image.declared.as_ref().filter(|_| present.is_more_open_than(least))?.file;
+    let (present, least, app) = (present.as_str(), least.as_str(), pass.name);
+    Some(format!(
+        "{file} says \"access: {least}\" and the app is {present}: an admin closes it with \
+         `bko-install app access {least} -a {app}` or in the App's spec.access"
+    ))
+}
+
+/// `app create` gives an App the installation's default. One that was made otherwise must not go live as public.
+pub(super) fn check_first(pass: &Pass<'_>) -> Result<(), Problem> {
+    let (spec, default) = (&pass.app.spec, pass.config.default_access);
+    let is_first = pass.status.latest_release.is_none() && (spec.source.is_some() || spec.image.is_some());
+    if !is_first || spec.access.is_some() || default == Access::Public {
+        return Ok(());
+    }
+    let (default, app) = (default.as_str(), pass.name);
+    let message = format!(
+        "new apps of this installation are {default}, and this App does not say who may open it: an admin chooses with \
+         `bko-install app access {default} -a {app}` or in the App's spec.access, and the deploy then goes on by itself"
+    );
+    Err(Problem::new("AccessNotChosen", message))
+}

@@ -1,0 +1,162 @@
+//! `shpyrd.yaml`, as far as the platform itself reads it: its names, and how open it lets the app be. Pure.
+//!
+//! The command line reads the whole file. A build's Job reads this much of it, since every source passes there.
+
+use bko_base::document::{self, Document};
+use bko_base::fault::Fault;
+use bko_base::printable;
+use bko_base::value::did_you_mean;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::api::{Access, Exposure};
+
+/// The first that is there counts.
+pub const NAMES: [&str; 3] = ["shpyrd.yaml", SHARED_NAME, "shpyrd.yml"];
+/// Other platforms have a file of this name too.
+pub const SHARED_NAME: &str = "app.yaml";
+/// The fields of an App's spec that the file replaces.
+pub const COVERED: [&str; 11] =
+    ["build", "processes", "env", "globals", "rollout", "domains", "tls", "allow", "exposure", "access", "bindings"];
+/// The keys at the top that are no fields of an App's spec.
+pub const OWN: [&str; 5] = ["name", "project", "app", "subPath", "catalog"];
+/// The keys that close an app.
+const CLOSING: [&str; 2] = ["access", "exposure"];
+
+/// What the platform knows of a file.
+#[derive(Debug, Default, PartialEq)]
+pub struct Outline {
+    /// Its `access`; `public` without that key.
+    pub access: Access,
+    /// Its `exposure`; `external` without that key.
+    pub exposure: Exposure,
+    /// Its `subPath`.
+    pub sub_path: Option<String>,
+    /// Its other keys that set something.
+    pub unread: Vec<String>,
+}
+
+/// A key at the top that is neither ours nor a typo of ours, in a text that has no `processes`. The text need not be
+/// YAML: it may be a template.
+pub fn foreign(text: &str) -> Option<&str> {
+    let keys = text.lines().filter_map(|line| Some(line.split_once(':')?.0));
+    let mut keys = keys.filter(|key| !key.is_empty() && key.bytes().all(|is| is.is_ascii_alphabetic() || is == b'_'));
+    let ours = COVERED.into_iter().chain(["name", "project", "subPath"]);
+    let is_ours = keys.clone().any(|key| key == "processes");
+    keys.find(|key| !is_ours && did_you_mean(key, ours.clone()).is_empty())
+}
+
+/// Reads the file at `place`. None if it is the `app.yaml` of another platform.
+///
+/// # Errors
+/// It is not certain how open the file lets the app be.
+pub fn outline(place: &str, text: &str) -> Result<Option<Outline>, Fault> {
+    let is_shared = place.rsplit('/').next() == Some(SHARED_NAME);
+    // A mistake elsewhere in the file must not make these lines somebody else's.
+    let closes = |line: &str| {
+        let (key, value) = line.split_once(':').unwrap_or_default();
+        CLOSING.contains(&key) && value.split(|c: char| !c.is_ascii_alphabetic()).any(is_closed)
+    };
+    if is_shared && foreign(text).is_some() && !text.lines().any(closes) {
+        return Ok(None);
+    }
+    let (keys, document) = document::parse_mapping(place, text)?;
+    if let Some((path, why)) = stray(&document.value) {
+        let name = printable::line(&path.join("."), 80);
+        return Err(Fault::at(place, document.line(&path), format!("{name}: {why}")));
+    }
+    let is_setting = |key: &str| !CLOSING.contains(&key) && !["name", "project", "app"].contains(&key);
+    let unread = keys.iter().filter(|(key, value)| is_setting(key) && !value.is_null());
+    Ok(Some(Outline {
+        access: choice(place, &document, "access", "public, authenticated or identified")?,
+        exposure: choice(place, &document, "exposure", "external or internal")?,
+        sub_path: document.value["subPath"].as_str().map(str::to_owned),
+        unread: unread.map(|(key, _)| printable::line(key, 40)).collect(),
+    }))
+}
+
+fn choice<T: Default + DeserializeOwned>(place: &str, file: &Document, key: &str, want: &str) -> Result<T, Fault> {
+    let value = &file.value[key];
+    let wrong = |_| {
+        let found = printable::line(&document::describe(value), 40);
+        Fault::at(place, file.line(&[key]), format!("{key}: want {want}, found {found}"))
+    };
+    serde_json::from_value::<Option<T>>(value.clone()).map(Option::unwrap_or_default).map_err(wrong)
+}
+
+fn is_closed(word: &str) -> bool {
+    ["authenticated", "identified", "internal"].contains(&word)
+}
+
+/// A key that was meant to close the app, and is misspelt or indented too far.
+fn stray(file: &Value) -> Option<(Vec<&str>, String)> {
+    file.as_object()?.iter().find_map(|(key, value)| {
+        if !COVERED.contains(&key.as_str()) && !OWN.contains(&key.as_str()) {
+            let near = did_you_mean(&key.to_ascii_lowercase(), COVERED.into_iter());
+            if CLOSING.iter().any(|closing| near.contains(&format!("\"{closing}\""))) {
+                return Some((vec![key.as_str()], format!("unknown key{near}")));
+            }
+        }
+        Some((misplaced(key, value)?, "this key belongs at the top of the file".into()))
+    })
+}
+
+/// The path from `key` down to a closing key. Variables and the inputs of a catalog may have any name.
+fn misplaced<'a>(key: &'a str, value: &'a Value) -> Option<Vec<&'a str>> {
+    let below =
+        value.as_object().filter(|_| !["env", "catalog"].contains(&key))?.iter().find_map(|(name, inner)| {
+            let closes = CLOSING.contains(&name.as_str()) && inner.as_str().is_some_and(is_closed);
+            if closes { Some(vec![name.as_str()]) } else { misplaced(name, inner) }
+        })?;
+    Some([key].into_iter().chain(below).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_way_to_write_the_two_keys_is_read() {
+        for text in [
+            "access: authenticated\nexposure: internal",
+            "{\"access\": \"authenticated\", \"exposure\": \"internal\"}",
+            "\u{feff}---\r\n'access': >-\r\n  authenticated\r\nexposure: internal # staff\r\n",
+            "<<: {access: authenticated, exposure: internal}",
+        ] {
+            let found = outline("shpyrd.yaml", text).unwrap().unwrap();
+            assert_eq!((found.access, found.exposure), (Access::Authenticated, Exposure::Internal), "{text}");
+        }
+        for text in ["", "name: shop\naccess:\nenv:"] {
+            assert_eq!(outline("shpyrd.yaml", text), Ok(Some(Outline::default())), "{text}");
+        }
+        let other = outline("shpyrd.yaml", "env: {access: internal}\nproceses: {}").unwrap().unwrap();
+        assert_eq!(other.unread, ["env", "proceses"]);
+    }
+
+    #[test]
+    fn what_may_have_been_meant_to_close_the_app_is_a_fault() {
+        for (text, want) in [
+            ("name: a\naccess: private", "f:2: access: want public, authenticated or identified, found"),
+            ("exposure: [internal]", "f:1: exposure: want external or internal, found a list"),
+            ("acess: authenticated", "f:1: acess: unknown key; did you mean \"access\"?"),
+            ("EXPOSURE: internal", "f:1: EXPOSURE: unknown key"),
+            ("processes:\n  web:\n    exposure: internal", "f:3: processes.web.exposure: this key belongs at the top"),
+            ("access: public\naccess: authenticated", "f:1: duplicate entry"),
+            ("name: a\n---\naccess: authenticated", "f:3: want one YAML document"),
+            ("version https://git-lfs.github.com/spec/v1\noid sha256:0\n", "f:1: want a mapping"),
+        ] {
+            let said = outline("f", text).unwrap_err().to_string();
+            assert!(said.starts_with(want), "{said}");
+        }
+    }
+
+    #[test]
+    fn the_app_yaml_of_another_platform_is_passed_over_unless_it_closes_the_app() {
+        for text in ["runtime: go122", "apiVersion: v1\n---\n{{ template }}", "runtime: go122\naccess: admin"] {
+            assert_eq!(outline("web/app.yaml", text), Ok(None), "{text}");
+        }
+        let mixed = outline("app.yaml", "region: eu\naccess: 'authenticated'").unwrap().unwrap();
+        assert_eq!(mixed.access, Access::Authenticated);
+        assert!(outline("app.yaml", "region: [\nexposure: internal").is_err());
+    }
+}

@@ -29,6 +29,7 @@ mod people;
 #[allow(dead_code, reason = "the tests of apps use the rest")]
 mod project;
 mod released;
+mod revocation;
 mod secrets;
 mod sign_in;
 mod store;
@@ -50,6 +51,7 @@ fn main() -> ExitCode {
         inspection::tests(),
         limits::tests(),
         people::tests(),
+        revocation::tests(),
         operator::tests(),
         store::tests(),
         released::tests(),

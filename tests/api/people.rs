@@ -49,7 +49,7 @@ async fn it_ends(console: &Console) -> Result<()> {
     ensure!(column(&listed, "name") == ["expired", "last", "revoked"], "{listed}");
 
     let revoke = format!("DELETE /api/tokens/{id}");
-    other.refused(&revoke, Value::Null, (404, "NotFound")).await?;
+    other.refused(&revoke, Value::Null, FORBIDDEN).await?;
     revoked.get("/api/me").await?;
     owner.send(&revoke, Value::Null).await?;
     console.turns(&revoked, "/api/me", 200, 401).await.context("revoked")?;

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::problem::{Problem, Reason};
 use crate::rights::Role;
+use crate::tokens::TokenCounts;
 use crate::valid::{self, LONGEST_EMAIL, LONGEST_LINE, LONGEST_NAME, LONGEST_PASSWORD, SHORTEST_PASSWORD, Secret};
 
 /// The most members that a team has by hand.
@@ -89,7 +90,7 @@ pub struct PersonChange {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = LONGEST_NAME))]
     pub name: Option<String>,
-    /// A new local password. It ends the person's sessions.
+    /// A new local password. It ends the person's sessions, and revokes the tokens.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = SHORTEST_PASSWORD, max = LONGEST_PASSWORD))]
     pub password: Option<Secret>,
@@ -97,14 +98,25 @@ pub struct PersonChange {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disabled: Option<bool>,
     /// Forgets the provider's account and its groups, so that another with this email address can sign in. It ends
-    /// the person's sessions.
+    /// the person's sessions, and revokes the tokens.
     #[serde(default)]
     pub unlink: bool,
 }
 
-/// A change of one's own password.
+/// A person after a change.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+pub struct ChangedPerson {
+    /// The person.
+    #[serde(flatten)]
+    pub person: Person,
+    /// What has become of the tokens.
+    #[serde(flatten)]
+    pub tokens: TokenCounts,
+}
+
+/// A change of one's own password.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PasswordChange {
     /// The present password.
     #[schemars(length(max = LONGEST_PASSWORD))]
@@ -112,6 +124,9 @@ pub struct PasswordChange {
     /// The new one.
     #[schemars(length(min = SHORTEST_PASSWORD, max = LONGEST_PASSWORD))]
     pub password: Secret,
+    /// Whether the person's tokens are revoked too, as they should be if somebody else knew the present password.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub revoke_tokens: bool,
 }
 
 /// People who are granted roles together.

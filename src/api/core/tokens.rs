@@ -26,6 +26,9 @@ pub struct Token {
     pub name: String,
     /// Whose it is.
     pub email: String,
+    /// Whether that person has the role `owner`. Only an owner revokes such a token.
+    #[serde(default)]
+    pub of_owner: bool,
     /// The most that it may do. It never may do more than its owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ceiling: Option<Grant>,
@@ -39,6 +42,16 @@ pub struct Token {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub used_at: Option<Timestamp>,
+}
+
+/// What a change has done to a person's tokens. Those that have expired do not count.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct TokenCounts {
+    /// How many it has revoked.
+    pub revoked_tokens: u32,
+    /// How many are left. They work unless the person is disabled.
+    pub remaining_tokens: u32,
 }
 
 /// A token to make.

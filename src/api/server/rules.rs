@@ -84,6 +84,9 @@ pub(crate) fn add_names(event: &mut AuditEvent, answer: &[u8]) {
     if answer["deleteData"] == true {
         event.object.push_str(" deleteData=true");
     }
+    if let Some(count) = answer["revokedTokens"].as_u64().filter(|count| *count > 0) {
+        event.object.push_str(&format!(" revokedTokens={count}"));
+    }
     if event.project.is_empty() {
         event.project = text("project").unwrap_or_default().into();
     }

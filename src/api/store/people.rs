@@ -1,7 +1,7 @@
 //! The workspace and its people.
 
 use bko_api_core::page::{Page, PageQuery};
-use bko_api_core::people::{NewMember, NewPerson, Person, PersonChange, Workspace};
+use bko_api_core::people::{ChangedPerson, NewMember, NewPerson, Person, PersonChange, Workspace};
 use bko_api_core::problem::{Problem, Reason};
 use bko_api_core::rights::{Caller, Right, Role};
 use bko_api_core::valid::{self, LONGEST_NAME};
@@ -32,10 +32,6 @@ const CHANGE: &str = "
   WHERE id = $1::uuid";
 
 const UNLINK: &str = "UPDATE people SET issuer = NULL, subject = NULL, groups = '{}' WHERE id = $1::uuid";
-
-const RECLAIM: &str = "
-  WITH lent AS (UPDATE people SET password_is_lent = false WHERE id = $1::uuid AND password_is_lent RETURNING id)
-  DELETE FROM tokens WHERE person IN (SELECT id FROM lent)";
 
 impl Store {
     /// The one workspace.
@@ -88,6 +84,17 @@ impl Store {
         change: &PersonChange,
         password_hash: Option<&str>,
     ) -> Outcome<Person> {
+        Ok(self.change_person_counting(by, who, change, password_hash).await?.person)
+    }
+
+    /// The same, and it says what has become of the person's tokens.
+    pub async fn change_person_counting(
+        &self,
+        by: &Caller,
+        who: &str,
+        change: &PersonChange,
+        password_hash: Option<&str>,
+    ) -> Outcome<ChangedPerson> {
         valid::line("name", change.name.as_deref().unwrap_or_default(), LONGEST_NAME)?;
         let db = self.begin_alone().await?;
         let before = db.person(who).await?;
@@ -99,12 +106,15 @@ impl Store {
         if change.unlink {
             db.run(UNLINK, &[&before.id]).await?;
         }
-        if password_hash.is_some() || change.disabled == Some(true) || change.unlink {
+        // Whoever had the old password or the old account may have made tokens with it.
+        let replaces_sign_in = password_hash.is_some() || change.unlink;
+        if replaces_sign_in || change.disabled == Some(true) {
             db.end_sessions(&before.id).await?;
         }
+        let tokens = db.settle_tokens(&before.id, replaces_sign_in).await?;
         db.keep_an_owner(&before).await?;
         let person = db.person(&before.id).await?;
-        db.commit(person).await
+        db.commit(ChangedPerson { person, tokens }).await
     }
 
     /// Removes a person with all grants, tokens and sessions. The audit trail keeps the address.
@@ -134,10 +144,10 @@ impl Transaction {
         self.run("INSERT INTO people (email) SELECT unnest($1) ON CONFLICT DO NOTHING", &[&emails]).await.map(drop)
     }
 
-    /// Who sets a password can sign in with it. An owner's ends what was made with one that was lent.
+    /// Who sets a password can sign in with it. One that an owner sets is no longer lent.
     async fn note_password(&self, by: &Caller, person: &str) -> Outcome<()> {
         if by.may(Right::ManageOwners, None) {
-            self.run(RECLAIM, &[&person]).await?;
+            self.run("UPDATE people SET password_is_lent = false WHERE id = $1::uuid", &[&person]).await?;
         } else if by.id.as_deref() != Some(person) {
             self.run("UPDATE people SET password_is_lent = true WHERE id = $1::uuid", &[&person]).await?;
         }

@@ -1,7 +1,7 @@
 //! Sessions: of a browser, of the command line, and of the edge, which is one host's share in a browser's.
 
 use bko_api_core::problem::{Problem, Reason};
-use bko_api_core::tokens::PREFIX;
+use bko_api_core::tokens::{PREFIX, TokenCounts};
 use bko_api_core::valid::{self, LONGEST_LINE, LONGEST_NAME, Secret};
 use bko_base::printable;
 use jiff::Timestamp;
@@ -110,10 +110,16 @@ impl Store {
 
     /// Replaces a password that has been verified, and ends all sessions of its person.
     pub async fn change_password(&self, login: &Login, new_hash: &str) -> Outcome<()> {
+        self.change_password_counting(login, new_hash, false).await.map(drop)
+    }
+
+    /// The same. It revokes the person's tokens if that is asked for, and says what has become of them.
+    pub async fn change_password_counting(&self, login: &Login, new_hash: &str, revoke: bool) -> Outcome<TokenCounts> {
         let db = self.begin_as(login).await?;
         db.run("UPDATE people SET password_hash = $2 WHERE id = $1::uuid", &[&login.person, &new_hash]).await?;
         db.end_sessions(&login.person).await?;
-        db.commit(()).await
+        let tokens = db.settle_tokens(&login.person, revoke).await?;
+        db.commit(tokens).await
     }
 
     /// Verifying takes long, and the password may have been changed meanwhile.

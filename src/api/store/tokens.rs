@@ -2,18 +2,20 @@
 
 use bko_api_core::page::{Page, PageQuery};
 use bko_api_core::problem::{Problem, Reason};
-use bko_api_core::rights::{Caller, Credential, Grant};
-use bko_api_core::tokens::{IssuedToken, MOST_DAYS, MOST_TOKENS, NewToken, PREFIX, Token, USUAL_DAYS};
+use bko_api_core::rights::{Caller, Credential, Grant, Right};
+use bko_api_core::tokens::{IssuedToken, MOST_DAYS, MOST_TOKENS, NewToken, PREFIX, Token, TokenCounts, USUAL_DAYS};
 use bko_api_core::valid::{self, LONGEST_NAME};
 use serde::Deserialize;
 
 use crate::list::Columns;
+use crate::transaction::Transaction;
 use crate::{Outcome, Store, credentials};
 
 /// Those of person `$1`, or all.
 const TOKENS: &str = r#"
   SELECT email || ' ' || t.name || ' ' || t.id AS key, t.id, t.name, email, ceiling, t.created_at AS "createdAt",
-    expires_at AS "expiresAt", used_at AS "usedAt"
+    expires_at AS "expiresAt", used_at AS "usedAt",
+    EXISTS (SELECT FROM grants g WHERE g.holder = p.id AND g.role = 'owner') AS "ofOwner"
   FROM tokens t JOIN people p ON p.id = t.person
   WHERE ($1 IS NULL OR person = $1::uuid)"#;
 
@@ -25,6 +27,12 @@ const ROOM: &str = "
 const ADD: &str = "
   INSERT INTO tokens (id, hash, person, name, ceiling, expires_at)
   VALUES ($1::uuid, $2, $3::uuid, $4, $5::json, now() + $6 * interval '1 day')";
+
+const REVOKE_ALL: &str = "
+  WITH revoked AS (DELETE FROM tokens WHERE person = $1::uuid RETURNING expires_at)
+  SELECT count(*) FROM revoked WHERE expires_at > now()";
+
+const VALID: &str = "SELECT count(*) FROM tokens WHERE person = $1::uuid AND expires_at > now()";
 
 impl Store {
     /// The tokens of the person with this uuid, or with `None` everybody's.
@@ -63,10 +71,47 @@ impl Store {
     pub async fn revoke_token(&self, person: Option<&str>, id: &str) -> Outcome<Token> {
         let (db, id) = (self.begin().await?, Some(id).filter(|id| valid::is_uuid(id)));
         let found: Option<Token> = db.first(&format!("{TOKENS} AND t.id = $2::uuid"), &[&person, &id]).await?;
-        let token = found.ok_or_else(|| Problem::new(Reason::NotFound, "there is no such token"))?;
-        db.run("DELETE FROM tokens WHERE id = $1::uuid", &[&token.id]).await?;
-        db.commit(token).await
+        db.revoke(found.ok_or_else(no_token)?).await
     }
+
+    /// Ends a token, if it is the caller's own or the caller may change its person.
+    pub async fn revoke_token_as(&self, by: &Caller, id: &str) -> Outcome<Token> {
+        let (db, id) = (self.begin_alone().await?, Some(id).filter(|id| valid::is_uuid(id)));
+        let one = format!("{TOKENS} AND t.id = $2::uuid");
+        let token: Token = db.first(&one, &[&None::<&str>, &id]).await?.ok_or_else(no_token)?;
+        let is_own = by.id.is_some() && db.run(&one, &[&by.id, &id]).await?;
+        let (right, error) = if token.of_owner && by.may(Right::ManagePlatform, None) {
+            (Right::ManageOwners, "only an owner may revoke an owner's token")
+        } else {
+            (Right::ManagePlatform, "revoking another person's token needs at least the role platform-admin")
+        };
+        if !is_own && !by.may(right, None) {
+            return Err(Problem::new(Reason::Forbidden, error).hint("ask the token's person, or an owner"));
+        }
+        db.revoke(token).await
+    }
+}
+
+impl Transaction {
+    async fn revoke(self, token: Token) -> Outcome<Token> {
+        self.run("DELETE FROM tokens WHERE id = $1::uuid", &[&token.id]).await?;
+        self.commit(token).await
+    }
+
+    /// Revokes all tokens of a person if `revoke` says so, and counts them either way.
+    pub(crate) async fn settle_tokens(&self, person: &str, revoke: bool) -> Outcome<TokenCounts> {
+        #[derive(Deserialize)]
+        struct Counted {
+            count: u32,
+        }
+        let Counted { count } = self.one(if revoke { REVOKE_ALL } else { VALID }, &[&person]).await?;
+        let (revoked_tokens, remaining_tokens) = if revoke { (count, 0) } else { (0, count) };
+        Ok(TokenCounts { revoked_tokens, remaining_tokens })
+    }
+}
+
+fn no_token() -> Problem {
+    Problem::new(Reason::NotFound, "there is no such token")
 }
 
 /// As it is stored.

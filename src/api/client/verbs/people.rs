@@ -1,12 +1,12 @@
 //! `people`. Shell.
 
-use bko_api_core::people::{NewPerson, PasswordChange, Person, PersonChange};
+use bko_api_core::people::{ChangedPerson, NewPerson, PasswordChange, Person, PersonChange};
 use bko_api_core::rights::Role;
+use bko_api_core::tokens::TokenCounts;
 use bko_api_core::valid::{self, Secret};
 use bko_base::table;
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use serde_json::Value;
 
 use super::prompt;
 use super::session::{Invocation, all, cell, console, day, list, role};
@@ -32,15 +32,18 @@ pub enum PersonVerb {
     },
     /// Set a password, which is asked for or read from standard input
     Password {
-        /// The person's email address [default: your own, whose present password comes first]
+        /// The person's email address, whose tokens are then revoked [default: your own, whose present password comes first]
         #[arg(value_parser = email)]
         email: Option<String>,
+        /// Revoke your tokens when you change your own password
+        #[arg(long)]
+        revoke_tokens: bool,
     },
     /// Refuse a person's sign-ins and tokens, and end the sessions
     Disable(Who),
     /// Take that back
     Enable(Who),
-    /// Forget a person's account at the provider, so that another with that address can sign in
+    /// Forget a person's account at the provider and revoke the tokens, so that another with that address can sign in
     Unlink(Who),
     /// Delete a person, with the roles, tokens and sessions
     Remove(Who),
@@ -74,8 +77,8 @@ pub(super) async fn run(cli: &Invocation<'_>, verb: PersonVerb) -> Outcome {
             let person: Person = console.delete(&["workspace", "people", &email]).send().await?;
             return cli.show(&person, &format!("Removed {email}, with the roles, tokens and sessions."));
         }
-        PersonVerb::Password { email: None } => return own_password(cli, &console).await,
-        PersonVerb::Password { email: Some(email) } => {
+        PersonVerb::Password { email: None, revoke_tokens } => return own_password(cli, &console, revoke_tokens).await,
+        PersonVerb::Password { email: Some(email), .. } => {
             let password = Some(prompt::new_password().await?);
             (email, PersonChange { password, ..same }, "has a new password, and must sign in again")
         }
@@ -83,8 +86,25 @@ pub(super) async fn run(cli: &Invocation<'_>, verb: PersonVerb) -> Outcome {
         PersonVerb::Enable(who) => (who.email, PersonChange { disabled: Some(false), ..same }, "is enabled"),
         PersonVerb::Unlink(who) => (who.email, PersonChange { unlink: true, ..same }, "is linked to no account"),
     };
-    let person: Person = console.request(Method::PATCH, &["workspace", "people", &email]).json(&change).send().await?;
-    cli.show(&person, &format!("{email} {done}."))
+    let request = console.request(Method::PATCH, &["workspace", "people", &email]).json(&change);
+    let changed: ChangedPerson = request.send().await?;
+    let mut text = format!("{email} {done}.{}", fate(changed.tokens, changed.person.disabled));
+    if change.password.is_some() && changed.person.issuer.is_some() {
+        text +=
+            &format!("\nThe account at the provider still signs in; `bko-install people disable {email}` stops that.");
+    }
+    cli.show(&changed, &text)
+}
+
+/// What has become of a person's tokens, as a further line. It is empty if there were none.
+fn fate(TokenCounts { revoked_tokens, remaining_tokens }: TokenCounts, is_disabled: bool) -> String {
+    let tokens = |count: u32| format!("{count} token{}", if count == 1 { "" } else { "s" });
+    match (revoked_tokens, remaining_tokens) {
+        (0, 0) => String::new(),
+        (0, left) if is_disabled => format!("\nRefused until the person is enabled: {}.", tokens(left)),
+        (0, left) => format!("\nStill valid: {}. `bko-install tokens revoke ID` revokes one.", tokens(left)),
+        (revoked, _) => format!("\nRevoked {}, and stopped all open streams.", tokens(revoked)),
+    }
 }
 
 async fn add(cli: &Invocation<'_>, console: &Client, wanted: NewPerson) -> Outcome {
@@ -96,11 +116,12 @@ async fn add(cli: &Invocation<'_>, console: &Client, wanted: NewPerson) -> Outco
     cli.show(&person, &format!("Added {email}{}.", role.unwrap_or_default()))
 }
 
-async fn own_password(cli: &Invocation<'_>, console: &Client) -> Outcome {
+async fn own_password(cli: &Invocation<'_>, console: &Client, revoke_tokens: bool) -> Outcome {
     let current = Secret(prompt::secret("present password").await?);
-    let change = PasswordChange { current, password: prompt::new_password().await? };
-    let answer: Value = console.put(&["me", "password"]).json(&change).send().await?;
-    cli.show(&answer, "Your password is changed, and your sessions have ended. Sign in with `bko-install login`.")
+    let change = PasswordChange { current, password: prompt::new_password().await?, revoke_tokens };
+    let answer: TokenCounts = console.put(&["me", "password"]).json(&change).send().await?;
+    let done = "Your password is changed, and your sessions have ended. Sign in with `bko-install login`.";
+    cli.show(&answer, &format!("{done}{}", fate(answer, false)))
 }
 
 fn row(person: &Person) -> [String; 6] {

@@ -30,7 +30,7 @@ pub enum TokenVerb {
         #[arg(long = "all")]
         everybody: bool,
     },
-    /// End a token
+    /// End a token. A platform-admin can end other people's, but not an owner's
     Revoke {
         /// Its id, as `tokens list` prints it
         id: String,

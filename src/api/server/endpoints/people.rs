@@ -3,7 +3,7 @@
 use axum::http::Method;
 use bko_api::{Call, Caller, Endpoint, Need, Outcome, Problem, Reason, Right, Route};
 use bko_api_core::page::{Page, PageQuery};
-use bko_api_core::people::{NewPerson, Person, PersonChange, Workspace};
+use bko_api_core::people::{ChangedPerson, NewPerson, Person, PersonChange, Workspace};
 use bko_api_core::rights::Credential;
 use bko_api_core::valid::Secret;
 
@@ -42,10 +42,10 @@ async fn add(call: Call, person: NewPerson) -> Outcome<Person> {
     console.store.add_person(&call.caller, &person, hash.as_deref()).await
 }
 
-async fn change(call: Call, change: PersonChange) -> Outcome<Person> {
+async fn change(call: Call, change: PersonChange) -> Outcome<ChangedPerson> {
     let (console, who) = (call.state::<Console>()?, call.parameter("person"));
     let hash = hash(&console, &call.caller, change.password.as_ref()).await?;
-    console.store.change_person(&call.caller, who, &change, hash.as_deref()).await
+    console.store.change_person_counting(&call.caller, who, &change, hash.as_deref()).await
 }
 
 async fn remove(call: Call) -> Outcome<Person> {

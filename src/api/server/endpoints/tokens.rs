@@ -10,13 +10,13 @@ use crate::console::Console;
 pub(super) fn endpoints() -> Vec<Endpoint> {
     let own = |method, path, id, summary| Route::new(method, path, id, Need::SignIn, summary);
     let manager = Need::Platform(Right::ManagePlatform);
+    let revokes = "Revokes a token. A platform-admin may revoke other people's, and only an owner an owner's.";
     vec![
         own(Method::GET, "/api/tokens", "listTokens", "Lists the caller's tokens, and for the admin token all.")
             .with_query::<PageQuery>()
             .gives(list),
         own(Method::POST, "/api/tokens", "createToken", "Makes a token. Only a session may.").takes(create),
-        own(Method::DELETE, "/api/tokens/{token}", "revokeToken", "Revokes a token. An owner may revoke anybody's.")
-            .gives(revoke),
+        own(Method::DELETE, "/api/tokens/{token}", "revokeToken", revokes).gives(revoke),
         Route::new(Method::GET, "/api/workspace/tokens", "listAllTokens", manager, "Lists everybody's tokens.")
             .with_query::<PageQuery>()
             .gives(list_all),
@@ -45,6 +45,6 @@ async fn create(call: Call, token: NewToken) -> Outcome<IssuedToken> {
 }
 
 async fn revoke(call: Call) -> Outcome<Token> {
-    let whose = person(&call.caller)?.filter(|_| !call.caller.may(Right::ManageOwners, None));
-    call.state::<Console>()?.store.revoke_token(whose, call.parameter("token")).await
+    person(&call.caller)?;
+    call.state::<Console>()?.store.revoke_token_as(&call.caller, call.parameter("token")).await
 }

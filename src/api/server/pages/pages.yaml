@@ -22,7 +22,7 @@
     call:
       operation: changePerson
       body: {name: form.name, password: form.password or none, unlink: form.unlink is defined}
-    then: url('/people', person.id)
+    then: url('/people', person.id, revoked=answer.revokedTokens or none)
 - path: /people/{person}/role
   template: role.html
   reads: {person: getPerson}

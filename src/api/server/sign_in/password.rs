@@ -5,6 +5,7 @@ use axum::response::{IntoResponse as _, Response};
 use bko_api::{Call, Endpoint, Need, Outcome, Problem, Reason, Route};
 use bko_api_core::people::PasswordChange;
 use bko_api_core::rights::Credential;
+use bko_api_core::tokens::TokenCounts;
 use bko_api_core::valid;
 use bko_api_store::{Login, Session};
 use serde::{Deserialize, Serialize};
@@ -13,7 +14,7 @@ use super::attempts::{self, Counter};
 use super::browser::KNOWN;
 use super::keys::{Sealed, secret};
 use super::pages::redirect;
-use super::session::{self, Done};
+use super::session;
 use super::visit::{Visit, event};
 use crate::console::Console;
 use crate::credential::SESSION_COOKIE;
@@ -68,11 +69,13 @@ async fn check(console: &Console, email: &str, password: &str, counters: &[Count
 }
 
 pub(super) fn endpoint() -> Endpoint {
-    let summary = "Changes the caller's own password, and ends all of that person's sessions.";
+    let summary =
+        "Changes the caller's own password, and ends all of that person's sessions, and on request the tokens.";
     Route::new(Method::PUT, "/api/me/password", "changePassword", Need::SignIn, summary).takes(change)
 }
 
-async fn change(call: Call, PasswordChange { current, password }: PasswordChange) -> Outcome<Done> {
+async fn change(call: Call, change: PasswordChange) -> Outcome<TokenCounts> {
+    let PasswordChange { current, password, revoke_tokens } = change;
     let console = call.state::<Console>()?;
     let Some(email) = call.caller.email.as_deref().filter(|_| call.caller.credential == Credential::Session) else {
         return Err(Problem::new(Reason::Refused, "a token cannot change a password").hint("sign in with login"));
@@ -80,6 +83,6 @@ async fn change(call: Call, PasswordChange { current, password }: PasswordChange
     valid::password(&password)?;
     let login = check(&console, email, &current.0, &[Counter::new("change", email, 5)]).await?;
     let login = login.ok_or_else(|| Problem::new(Reason::Forbidden, "current: this is not your present password"))?;
-    console.store.change_password(&login, &console.sign_in.hasher.hash(&password).await?).await?;
-    Ok(Done {})
+    let hash = console.sign_in.hasher.hash(&password).await?;
+    console.store.change_password_counting(&login, &hash, revoke_tokens).await
 }

@@ -2,6 +2,7 @@
 
 use std::any::Any;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use axum::Router;
 use bko_runtime::server::Server;
@@ -48,13 +49,21 @@ pub struct Running {
     pub internal: Router,
     /// The hosts that may be behind the sign-in.
     pub sites: Option<Arc<dyn Sites>>,
+    /// The projects that roles are granted in.
+    pub projects: Option<Arc<dyn Projects>>,
 }
 
 impl Running {
     /// One that has nothing but a state.
     pub fn new(state: impl Any + Send + Sync) -> Self {
-        Self { state: Arc::new(state), work: Box::pin(async {}), internal: Router::new(), sites: None }
+        Self { state: Arc::new(state), work: Box::pin(async {}), internal: Router::new(), sites: None, projects: None }
     }
+}
+
+/// What tells a project from the earlier ones of its name.
+pub trait Projects: Send + Sync {
+    /// When the project that has this name was made. None if there is no such project.
+    fn created_at<'a>(&'a self, project: &'a str) -> BoxFuture<'a, Outcome<Option<SystemTime>>>;
 }
 
 /// Which project is served at a host.

@@ -11,6 +11,7 @@ mod drains;
 mod file;
 mod follow;
 mod inspect;
+mod kept;
 mod lifecycle;
 mod logs;
 mod metrics;
@@ -100,9 +101,16 @@ enum Verb {
         /// Do not wait for the controller
         #[arg(long)]
         no_wait: bool,
+        /// Take over the data that somebody else's destroyed app of this name has left. A kubeconfig always does
+        #[arg(long)]
+        inherit: bool,
     },
-    /// List all apps
-    List,
+    /// List all apps, and the kept projects of destroyed ones
+    List {
+        /// Only the kept projects, which --json otherwise leaves out
+        #[arg(long)]
+        kept: bool,
+    },
     /// Show what an app runs
     Info,
     /// Build a folder or a Git repository, or take an image, and release it
@@ -205,7 +213,7 @@ enum Verb {
     Access(access::AccessArgs),
     /// Open the app in a browser, through a port of this machine if no route leads to it
     Open(open::OpenArgs),
-    /// Delete an app. Its volumes, add-ons and config vars are kept
+    /// Delete an app. Its volumes, add-ons, config vars and access are kept
     Destroy(lifecycle::DestroyArgs),
     /// Let an app's images run as root. It needs an administrator
     AllowRoot {
@@ -264,8 +272,9 @@ impl Verb {
     async fn run(self, cli: &Cli) -> Outcome<u8> {
         match self {
             Self::Init { name } => lifecycle::init(cli, name),
-            Self::Create { name, no_wait } => lifecycle::create(cli, name, no_wait).await,
-            Self::List => inspect::list(cli).await,
+            Self::Create { name, no_wait, inherit } => lifecycle::create(cli, name, no_wait, inherit).await,
+            Self::List { kept: false } => inspect::list(cli).await,
+            Self::List { kept: true } => kept::list(cli).await,
             Self::Info => inspect::info(cli).await,
             Self::Deploy(args) => deploy::run(cli, args).await,
             Self::Builds { number } => inspect::builds(cli, number).await,

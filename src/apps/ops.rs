@@ -21,6 +21,7 @@ mod event;
 mod follow;
 pub mod inspect;
 pub mod instances;
+pub mod kept;
 pub mod lifecycle;
 pub mod logs;
 pub mod maintenance;

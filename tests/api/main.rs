@@ -19,6 +19,7 @@ mod export;
 mod fixture;
 mod inspection;
 mod installation;
+mod kept;
 mod limits;
 mod links;
 mod matrix;
@@ -51,6 +52,7 @@ fn main() -> ExitCode {
         inspection::tests(),
         limits::tests(),
         people::tests(),
+        kept::tests(),
         revocation::tests(),
         operator::tests(),
         store::tests(),

@@ -74,6 +74,7 @@ fn apps_nodes() -> Vec<Tier> {
         ("apps_node-dumps", "--skip=dumps::"),
         ("apps_node-proofs", "--skip=proofs::"),
         ("apps_node-drains", "--skip=drains::"),
+        ("apps_node-kept", "--skip=kept::"),
         ("apps_node-restore", "--skip=restore::"),
         ("apps_node-archives", "--skip=archives::"),
         ("apps_node-metrics", "--skip=metrics::"),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::body::Bytes;
-use bko_api::Sites;
+use bko_api::{Projects, Sites};
 use bko_api_store::Store;
 use bko_base::clock::Clock;
 
@@ -22,6 +22,7 @@ pub(crate) struct Console {
     /// Whether one is configured. Without one the store refuses all.
     pub(crate) has_database: bool,
     pub(crate) sites: Option<Arc<dyn Sites>>,
+    pub(crate) projects: Option<Arc<dyn Projects>>,
     pub(crate) callers: Callers,
     /// Every endpoint is audited by the dispatcher. A page adds its own events.
     pub(crate) trail: Trail,

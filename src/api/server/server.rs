@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use axum::Router;
-use bko_api::{Host, Part, Sites};
+use bko_api::{Host, Part, Projects, Sites};
 use bko_api_store::Store;
 use bko_runtime::http::{self, Bounds, Timeouts};
 use bko_runtime::requests::Requests;
@@ -69,6 +69,7 @@ struct Parts {
     work: Vec<BoxFuture<'static, ()>>,
     internal: Router,
     sites: Option<Arc<dyn Sites>>,
+    projects: Option<Arc<dyn Projects>>,
 }
 
 impl Parts {
@@ -84,6 +85,7 @@ impl Parts {
             all.work.push(running.work);
             all.internal = all.internal.merge(running.internal);
             all.sites = all.sites.or(running.sites);
+            all.projects = all.projects.or(running.projects);
         }
         Ok(all)
     }
@@ -97,7 +99,7 @@ pub(crate) fn start(
 ) -> anyhow::Result<Started> {
     let Config { settings, key, database_url_file } = config;
     server.readiness.set(admin_token::READINESS, false);
-    let Parts { mut states, work, internal, sites } = Parts::start(server, &settings, parts, registry)?;
+    let Parts { mut states, work, internal, sites, projects } = Parts::start(server, &settings, parts, registry)?;
     let (metrics, clock, has_database) =
         (Metrics::register(registry), server.clock.clone(), database_url_file.is_some());
     let store = Store::new(database_url_file);
@@ -112,6 +114,7 @@ pub(crate) fn start(
         store,
         has_database,
         sites,
+        projects,
     });
     states.insert(endpoints::OWN, console.clone());
     let served = |(family, endpoint)| Arc::new(Served { family, endpoint, state: states.get(family).cloned() });

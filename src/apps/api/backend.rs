@@ -4,6 +4,7 @@
 
 mod addons;
 mod drains;
+mod kept;
 mod metrics;
 mod remote;
 mod resources;
@@ -86,11 +87,16 @@ impl Backend {
 
     /// See [`lifecycle::create`].
     pub async fn create(&self, wait: bool) -> Outcome<Created> {
+        self.create_inheriting(wait, false).await
+    }
+
+    /// The same. With `inherit`, the console also hands over what somebody else's app has left. A kubeconfig always does.
+    pub async fn create_inheriting(&self, wait: bool, inherit: bool) -> Outcome<Created> {
         match self {
             Self::Cluster(ctx) => lifecycle::create(ctx, wait).await,
             Self::Api(api) => {
                 let request = api.client.post(&["projects"]).timeout(remote::WRITE_TIMEOUT).query(&Wait { wait });
-                api.reported(request.json(&NewProject { name: api.name.clone() })).await
+                api.reported(request.json(&NewProject { name: api.name.clone(), inherit })).await
             }
         }
     }
@@ -105,7 +111,12 @@ impl Backend {
                     self.info().await?;
                 }
                 consent()?;
-                let request = api.write(Method::DELETE, &[]).query(&Destruction { delete_data });
+                // Who destroyed the app has no role in the project any more, and may still delete its data.
+                let request = if delete_data && self.kept().await.is_ok() {
+                    api.client.delete(&["kept-projects", &api.name]).timeout(remote::WRITE_TIMEOUT)
+                } else {
+                    api.write(Method::DELETE, &[]).query(&Destruction { delete_data })
+                };
                 api.reported::<serde_json::Map<_, _>>(request).await.map(drop)
             }
         }

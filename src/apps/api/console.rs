@@ -1,55 +1,99 @@
-//! What the endpoints of apps share in one console. IO: the watch of all Apps.
+//! What the endpoints of apps share in one console. IO: the watches of all Apps and of their namespaces.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use bko_api::{Call, Host, Reason, Running};
-use bko_apps_core::api::App;
+use bko_api::{Call, Caller, Host, Projects, Reason, Running, problem};
+use bko_apps_core::api::{App, label};
 use bko_runtime::lock;
 use bko_runtime::watches::{Cache, Signal, Source};
+use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _, future};
+use k8s_openapi::api::core::v1::Namespace;
 use kube::{Client, ResourceExt as _};
 use tokio::sync::watch;
 
+use crate::ops::kept::{self, KeptProject};
 use crate::ops::logs::Listing;
 use crate::ops::snapshot::{Snapshot, Snapshots};
 use crate::ops::{Context, Event, Outcome, because, rights};
 
-/// How long a call waits for the first list of Apps.
+/// How long a call waits for a watch's first list.
 const FILL_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Console {
     pub(super) client: Client,
-    apps: Cache<App>,
-    is_filled: watch::Receiver<bool>,
+    apps: Watched<App>,
+    namespaces: Watched<Namespace>,
     /// By project, while somebody follows its logs.
     listings: Mutex<BTreeMap<String, Weak<Listing>>>,
     snapshots: Snapshots,
 }
 
+/// A cache, and whether it has had its first list.
+struct Watched<K> {
+    cache: Cache<K>,
+    is_filled: watch::Receiver<bool>,
+}
+
+/// Asks the API server, since a cache may still hold the app before the present one.
+struct Creations(Client);
+
 pub(super) fn start(host: Host<'_>) -> anyhow::Result<Running> {
     let client = host.server.client.clone();
-    let (apps, (filled, is_filled)) = (Cache::<App>::new(Source::of::<App>()), watch::channel(false));
-    let work = apps.watch(&client, None).for_each(move |signal| {
-        filled.send_modify(|filled| *filled |= signal == Signal::Filled);
-        future::ready(())
-    });
-    let console = Console { client, apps, is_filled, listings: Mutex::default(), snapshots: Snapshots::default() };
-    let part = Running { work: work.boxed(), ..Running::new(console) };
+    let (apps, watch_apps) = Watched::start(&client, Cache::new(Source::of::<App>()));
+    let of_projects = Source { labels: Some(label::APP.into()), ..Source::of::<Namespace>() };
+    let (namespaces, watch_namespaces) = Watched::start(&client, Cache::new(of_projects));
+    let (work, creations) = (future::join(watch_apps, watch_namespaces).map(drop), Creations(client.clone()));
+    let console = Console { client, apps, namespaces, listings: Mutex::default(), snapshots: Snapshots::default() };
+    let part = Running { work: work.boxed(), projects: Some(Arc::new(creations)), ..Running::new(console) };
     Ok(if host.settings["edge"] == true { bko_apps_console::with_edge(part, host.server, host.registry) } else { part })
+}
+
+impl<K: Send + Sync + 'static> Watched<K> {
+    fn start(client: &Client, cache: Cache<K>) -> (Self, BoxFuture<'static, ()>) {
+        let (filled, is_filled) = watch::channel(false);
+        let work = cache.watch(client, None).for_each(move |signal| {
+            filled.send_modify(|filled| *filled |= signal == Signal::Filled);
+            future::ready(())
+        });
+        (Self { cache, is_filled }, work.boxed())
+    }
+
+    async fn filled(&self, plural: &str) -> Outcome<&Cache<K>> {
+        let mut is_filled = self.is_filled.clone();
+        drop(tokio::time::timeout(FILL_TIMEOUT, is_filled.wait_for(|is| *is)).await);
+        if !*self.is_filled.borrow() {
+            let failure =
+                because(Reason::Unavailable, format!("the console has not been able to list the {plural} yet"));
+            return Err(failure.hint("see `bko-install cluster check`"));
+        }
+        Ok(&self.cache)
+    }
+}
+
+impl Projects for Creations {
+    fn created_at<'a>(&'a self, project: &'a str) -> BoxFuture<'a, bko_api::Outcome<Option<SystemTime>>> {
+        Box::pin(async move {
+            // What cannot be the name of an app has none.
+            let Ok(ctx) = Context::new(self.0.clone(), project, drop) else { return Ok(None) };
+            Ok(kept::created_at(&ctx).await.map_err(problem)?.map(SystemTime::from))
+        })
+    }
 }
 
 impl Console {
     /// All Apps, as last watched.
     pub(super) async fn apps(&self) -> Outcome<Vec<Arc<App>>> {
-        let mut is_filled = self.is_filled.clone();
-        drop(tokio::time::timeout(FILL_TIMEOUT, is_filled.wait_for(|is| *is)).await);
-        if !*self.is_filled.borrow() {
-            let failure = because(Reason::Unavailable, "the console has not been able to list the apps yet");
-            return Err(failure.hint("see `bko-install cluster check`"));
-        }
-        Ok(self.apps.all())
+        Ok(self.apps.filled("apps").await?.all())
+    }
+
+    /// The kept projects that a caller may see, as last watched.
+    pub(super) async fn kept(&self, caller: &Caller) -> Outcome<Vec<KeptProject>> {
+        let (apps, namespaces) = (self.apps.filled("apps").await?, self.namespaces.filled("namespaces").await?.all());
+        let has_app = |namespace: &str, name: &str| apps.get(namespace, name).is_some();
+        Ok(kept::among(namespaces.iter().map(Arc::as_ref), has_app, Some(caller)))
     }
 
     pub(super) fn listing(&self, project: &str) -> Arc<Listing> {
@@ -75,7 +119,7 @@ pub(super) async fn snapshot(call: &Call) -> Outcome<Arc<Snapshot>> {
 /// The same, but read anew unless the shared one is good enough.
 pub(super) async fn snapshot_with(call: &Call, is_good: impl Fn(&App) -> bool) -> Outcome<Arc<Snapshot>> {
     let (console, ctx) = (call.state::<Console>()?, context(call, call.parameter("project"), drop)?);
-    let watched = console.apps.get(&ctx.namespace, &ctx.name).and_then(|app| app.resource_version());
+    let watched = console.apps.cache.get(&ctx.namespace, &ctx.name).and_then(|app| app.resource_version());
     console.snapshots.get(&ctx, |app| app.resource_version() == watched && is_good(app)).await
 }
 

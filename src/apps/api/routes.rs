@@ -3,6 +3,7 @@
 mod addons;
 mod changes;
 mod drains;
+mod kept;
 mod metrics;
 mod projects;
 mod resources;
@@ -41,6 +42,7 @@ macro_rules! answers {
 pub(super) fn endpoints() -> Vec<Endpoint> {
     [
         of_projects(),
+        of_kept_projects(),
         of_changes(),
         of_history(),
         of_hosts(),
@@ -84,6 +86,23 @@ fn of_projects() -> Vec<Endpoint> {
         ),
         Route::new(Method::GET, "/api/sizes", "listSizes", Need::SignIn, "Lists the sizes of instances.")
             .gives(answers!(projects::sizes)),
+    ]
+}
+
+fn of_kept_projects() -> Vec<Endpoint> {
+    const ONE: &str = "/api/kept-projects/{project}";
+    let known = |method, path, id, summary| Route::new(method, path, id, Need::SignIn, summary);
+    let list = "Lists the projects whose app is destroyed and whose data is kept, as far as the caller may see them.";
+    let get = "Says what a kept project holds, to its viewers and to the admin who destroyed its app.";
+    let delete = "Deletes a kept project's data, for its admins and for the admin who destroyed its app.";
+    let remains = "Says what would outlive the app, and what would end with it.";
+    vec![
+        Route::new(Method::GET, "/api/projects/{project}/remains", "getRemains", Need::Project(Manage), remains)
+            .gives(answers!(kept::remains)),
+        known(Method::GET, "/api/kept-projects", "listKeptProjects", list).gives(answers!(kept::list)),
+        known(Method::GET, ONE, "getKeptProject", get).gives(answers!(kept::get)),
+        Route { ends_project: true, ..known(Method::DELETE, ONE, "deleteKeptProject", delete) }
+            .gives(answers!(kept::delete)),
     ]
 }
 
@@ -303,6 +322,7 @@ mod tests {
                     assert!(path.contains("{project}") && (method == Method::GET || right != View), "{id}")
                 }
                 Need::Platform(right) => assert_eq!(right, ManagePlatform, "{id}"),
+                _ if path.starts_with("/api/kept-projects") => assert_eq!(need, Need::SignIn, "{id}"),
                 _ => assert!(need == Need::SignIn && ["listProjects", "listSizes"].contains(&id), "{id}"),
             }
         }

@@ -97,6 +97,9 @@ pub struct NewProject {
     /// Its name.
     #[schemars(pattern("^[a-z]([a-z0-9-]{0,28}[a-z0-9])?$"))]
     pub name: String,
+    /// Whether it may take over the data that somebody else's destroyed app of this name has left.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub inherit: bool,
 }
 
 /// How much of a project goes.

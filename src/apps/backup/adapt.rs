@@ -5,6 +5,8 @@ use bko_apps_core::edge::{self, CertificateRecord};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
+use crate::ops::kept::CREATED_AT;
+
 pub(super) fn adapt(object: &mut Value) {
     let is_ours = object["apiVersion"] == API_VERSION;
     match object["kind"].as_str() {
@@ -30,6 +32,10 @@ fn app(app: &mut Value) {
     // Sources, images and the hashes of environments are named after the project's id.
     if app["spec"]["id"].is_null() {
         app["spec"]["id"] = app["metadata"]["uid"].clone();
+    }
+    // The project's audit trail begins there, and not at the restore.
+    if app["metadata"]["annotations"][CREATED_AT].is_null() && app["metadata"]["creationTimestamp"].is_string() {
+        app["metadata"]["annotations"][CREATED_AT] = app["metadata"]["creationTimestamp"].clone();
     }
     // No release says what ran, so all that can be done is what was asked for.
     if app["status"]["liveRelease"].is_null() && !app["spec"]["source"].is_null() {
@@ -98,6 +104,16 @@ mod tests {
             json!([{"host": "a", "served": true, "dns": "ok"}, {"host": "b"}, {"host": "c", "restored": true}]);
         let kept = adapted(saved("App", json!({}), json!({"domains": domains})))["status"]["domains"].take();
         assert_eq!(kept, json!([{"host": "a", "restored": true}, {"host": "c", "restored": true}]));
+    }
+
+    #[test]
+    fn an_app_keeps_the_time_of_its_first_creation() {
+        let mut app = saved("App", json!({}), json!({}));
+        for created in ["2027-01-01T00:00:00Z", "2028-01-01T00:00:00Z"] {
+            app["metadata"]["creationTimestamp"] = created.into();
+            adapt(&mut app);
+            assert_eq!(app["metadata"]["annotations"][CREATED_AT], "2027-01-01T00:00:00Z");
+        }
     }
 
     #[test]

@@ -103,7 +103,8 @@ pub(super) async fn info(cli: &Cli) -> Outcome {
 }
 
 pub(super) async fn list(cli: &Cli) -> Outcome {
-    let apps = cli.connect().await?.projects().await?;
+    let connection = cli.connect().await?;
+    let apps = connection.projects().await?;
     let (json, rows): (Vec<_>, Vec<_>) = (apps.into_iter())
         .map(|app| {
             let (name, phase, live, url) = (app.name, app.phase, app.release, app.url);
@@ -112,7 +113,13 @@ pub(super) async fn list(cli: &Cli) -> Outcome {
             (json, [name, format!("{phase:?}"), version(live), ready, cell(url), age])
         })
         .unzip();
-    cli.show(&json.into(), &table::plain(["NAME", "PHASE", "RELEASE", "PROCESSES", "URL", "AGE"], rows))
+    let mut text = table::plain(["NAME", "PHASE", "RELEASE", "PROCESSES", "URL", "AGE"], rows);
+    // An earlier console knows no kept projects, and a kubeconfig may lack the right to list namespaces.
+    let kept = if cli.json { Vec::new() } else { connection.kept_projects().await.unwrap_or_default() };
+    if !kept.is_empty() {
+        text = format!("{}\n\n{}", text.trim_end(), super::kept::listing(&kept));
+    }
+    cli.show(&json.into(), &text)
 }
 
 /// A spec and a status as one object.

@@ -8,8 +8,11 @@ use clap::Args;
 use serde_json::json;
 
 use super::file;
+use super::kept::{advice, section};
 use super::session::Cli;
 use super::terminal::confirm;
+use crate::api::Backend;
+use crate::ops::kept::Remains;
 use crate::ops::lifecycle::Created;
 use crate::ops::root::{self, Effect};
 use crate::ops::{Outcome, failed, refused, usage};
@@ -39,43 +42,56 @@ pub(super) fn init(cli: &Cli, name: Option<String>) -> Outcome {
     cli.show(&json!({"app": name, "file": path}), &text)
 }
 
-pub(super) async fn create(cli: &Cli, name: Option<String>, no_wait: bool) -> Outcome {
+pub(super) async fn create(cli: &Cli, name: Option<String>, no_wait: bool, inherit: bool) -> Outcome {
     let app = &Cli { app: name.or(cli.app.clone()), ..cli.clone() }.open().await?;
-    let (name, Created { is_new, repository, is_external }) = (app.name(), app.create(!no_wait).await?);
+    let name = app.name();
+    let Created { is_new, repository, is_external, inherited } = app.create_inheriting(!no_wait, inherit).await?;
     let text = if is_new { format!("Created app {name}") } else { format!("App {name} exists already") };
     let mut text = format!("{text} in namespace {}.", app.namespace());
     if is_external {
         text += &format!("\nIts images go to {repository}. Create that repository, unless the first push does.");
     }
-    cli.show(&json!({"app": name, "namespace": app.namespace(), "created": is_new, "repository": repository}), &text)
+    let mut json = json!({"app": name, "namespace": app.namespace(), "created": is_new, "repository": repository});
+    if let Some(inherited) = inherited {
+        text += &section("It inherits from the destroyed app of this name", &inherited.stays);
+        text += &section("Removed, since they end with that app", &inherited.ends);
+        json["inherited"] = json!(inherited);
+    }
+    cli.show(&json, &text)
 }
 
 pub(super) async fn destroy(cli: &Cli, args: DestroyArgs) -> Outcome {
     let app = &cli.open().await?;
     let (name, space) = (app.name(), app.namespace());
-    let addons = app.addons().await.unwrap_or_default();
-    let addons =
-        Vec::from_iter(addons.iter().filter(|one| one.exists()).map(|one| format!("{} {}", one.kind, one.name)));
-    let data = match (args.delete_data, addons.join(", ")) {
-        (false, _) => String::new(),
-        (true, all) if all.is_empty() => ", with its volumes and config vars".into(),
-        (true, all) => format!(", with its volumes, its config vars and all data of {all}"),
-    };
+    // An earlier console has no such list, and whoever may not read it may still be allowed to destroy.
+    let remains = if args.delete_data { None } else { app.remains().await.ok() };
+    let Remains { stays, ends } = remains.unwrap_or_default();
+    let data = if args.delete_data { lost_data(app).await } else { String::new() };
     let lost = format!("app {name} and its releases{data}");
     app.destroy(args.delete_data, || confirm("destroying an app", &lost, name, args.confirm.as_deref())).await?;
-    let mut text = if args.delete_data {
-        format!("Destroyed app {name}. Namespace {space} is being deleted, with its volumes and config vars.")
+    let mut json = json!({"app": name, "namespace": space, "dataDeleted": args.delete_data});
+    let text = if args.delete_data {
+        format!("Destroyed app {name}. Namespace {space} is being deleted, with its volumes, add-ons and config vars.")
     } else {
-        format!(
-            "Destroyed app {name}. Its volumes and config vars are kept in namespace {space}.\n\
-             `bko-install app create {name}` gets them back; `bko-install app destroy -a {name} --delete-data` deletes them."
-        )
+        json["remains"] = json!({"stays": stays, "ends": ends});
+        let parts = section("Ended with it", &ends) + &section("Kept for the next app of this name", &stays);
+        let advice = advice(name, app.kept().await.ok().as_slice());
+        format!("Destroyed app {name}. Its data is kept in namespace {space}.{parts}\n{advice}")
     };
-    if !addons.is_empty() {
-        let fate = if args.delete_data { "go with it" } else { "run on, and keep their data" };
-        text += &format!("\nIts add-ons {fate}: {}.", addons.join(", "));
+    cli.show(&json, &text)
+}
+
+/// The end of the question that comes before `--delete-data`.
+async fn lost_data(app: &Backend) -> String {
+    // Who destroyed the app before may see its add-ons only as those of a kept project.
+    let addons = match app.kept().await.ok().and_then(|kept| kept.remains) {
+        Some(remains) => remains.addons(),
+        None => app.remains().await.unwrap_or_default().addons(),
+    };
+    if addons.is_empty() {
+        return ", with its volumes, add-ons and config vars".into();
     }
-    cli.show(&json!({"app": name, "namespace": space, "dataDeleted": args.delete_data}), &text)
+    format!(", with its volumes, its config vars and all data of {}", addons.join(", "))
 }
 
 pub(super) async fn allow_root(cli: &Cli, revoke: bool) -> Outcome {

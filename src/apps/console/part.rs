@@ -51,5 +51,6 @@ pub fn with_edge(part: Running, server: &Server, registry: &mut Registry) -> Run
         work: future::join(part.work, follow).map(drop).boxed(),
         internal: part.internal.merge(router(Console { waker, account, metrics })),
         sites: Some(hosts),
+        projects: part.projects,
     }
 }

@@ -127,6 +127,7 @@ impl Settings {
             app.spec.bindings.clone_from(&spec.bindings);
         }
         let AppSpec { build, mut processes, env, globals, rollout, domains, tls, allow, exposure, .. } = spec;
+        let exposure = super::kept::exposure_after(app, exposure);
         for (name, old) in &app.spec.processes {
             // A type that only an earlier file defined, or misspelt, goes with that file.
             let runs = app.status.as_ref().is_some_and(|status| status.processes.contains_key(name));

@@ -102,7 +102,8 @@ pub async fn list(ctx: &Context) -> Outcome<Drains> {
 pub async fn add(ctx: &Context, new: NewDrain, wait: bool) -> Outcome<Drain> {
     let (mut drain, headers) = new.check(&uuid()?[..8]).map_err(usage)?;
     let name = drain.name_any();
-    ctx.app().await?;
+    // So it ends with the App, also with one that kubectl deletes.
+    drain.owner_references_mut().extend(ctx.app().await?.owner_ref(&()));
     // A project of an earlier release lacks these. If the caller may not write them, the status says who can.
     for object in project::forwarder_access(&ctx.name) {
         let _ = lifecycle::apply(ctx, &object).await;

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub enum Event {
     /// Something is amiss, and the operation goes on.
     Warning(String),
-    /// A destroyed app's cache could not be kept, or not be deleted.
+    /// Something of a destroyed app, such as its cache, could not be kept, or not be deleted.
     CacheWarning(String),
     /// What is waited for or is missing, in a sentence.
     Notice(String),

@@ -1,6 +1,6 @@
 //! Creates and destroys an app, with its namespace. Shell.
 
-use bko_api::Reason;
+use bko_api::{Caller, Reason, Right};
 use bko_apps_core::api::{App, AppSpec, label};
 use bko_apps_core::config::Config;
 use bko_apps_core::{project, root};
@@ -19,6 +19,7 @@ use super::context::{
     Context, Outcome, POLL_INTERVAL, SILENCE_TIMEOUT, ask, because, instant, ready, refused, unless, until, uuid,
 };
 use super::event::Event;
+use super::kept::{self, Estate, Remains};
 use super::{cache, version};
 
 /// What deleting the data of an app must not take from others.
@@ -44,6 +45,9 @@ pub struct Created {
     pub repository: String,
     /// Whether that is outside of the bundled registry.
     pub is_external: bool,
+    /// What a destroyed app of its name has left to it, and under `ends` what was removed first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inherited: Option<Remains>,
 }
 
 fn dynamic(ctx: &Context, api_version: &str, kind: &str) -> Api<DynamicObject> {
@@ -123,8 +127,13 @@ pub async fn create(ctx: &Context, wait: bool) -> Outcome<Created> {
     let mut app = App::new(name, AppSpec { id: cache::kept_id(ctx).await?.or(Some(uuid()?)), ..AppSpec::default() });
     app.spec.access = app.spec.access.or(super::access::of_new_app(&config));
     app.labels_mut().insert(label::APP.into(), name.clone());
+    let inherited = match Estate::find(ctx, &config).await? {
+        Some(estate) => Some(estate.hand_over(ctx, &mut app).await?),
+        None => None,
+    };
     let apps = ctx.api::<App>();
     let is_new = ask("create the App", unless(409, apps.create(&PostParams::default(), &app))).await?.is_some();
+    kept::note_creation(ctx).await?;
     if wait {
         until(|| async {
             match ready(&ctx.app().await?.status.unwrap_or_default().conditions) {
@@ -136,11 +145,21 @@ pub async fn create(ctx: &Context, wait: bool) -> Outcome<Created> {
         .await?;
     }
     let repository = project::repository(&config, &project::id(&ctx.app().await?));
-    Ok(Created { is_new, repository, is_external: !config.external_registry.is_empty() })
+    Ok(Created { is_new, repository, is_external: !config.external_registry.is_empty(), inherited })
 }
 
 /// Deletes the app, and with `delete_data` its namespace. `consent` is the last check before anything is deleted.
 pub async fn destroy(ctx: &Context, delete_data: bool, consent: impl FnOnce() -> Outcome) -> Outcome {
+    destroy_as(ctx, None, delete_data, consent).await
+}
+
+/// The same for a caller of the console, or without one for a kubeconfig.
+pub(crate) async fn destroy_as(
+    ctx: &Context,
+    caller: Option<&Caller>,
+    delete_data: bool,
+    consent: impl FnOnce() -> Outcome,
+) -> Outcome {
     let space = &ctx.namespace;
     // The data of an app that was destroyed before can still be deleted.
     if !delete_data || namespace(ctx).await?.is_none() {
@@ -157,7 +176,15 @@ pub async fn destroy(ctx: &Context, delete_data: bool, consent: impl FnOnce() ->
         version::check(ctx, &ctx.app().await?)?;
     }
     consent()?;
+    let app = ctx.get::<App>(&ctx.name).await?;
+    // Who may only delete a kept project has no right to an app that was made there meanwhile.
+    if app.is_some() && caller.is_some_and(|caller| !caller.may(Right::Manage, Some(&ctx.name))) {
+        return Err(refused(format!("app {} has been made again, so nothing was deleted", ctx.name)));
+    }
     cache::delete_app(ctx, delete_data).await?;
+    if let Some(app) = &app {
+        kept::note_destruction(ctx, app, caller).await;
+    }
     if delete_data {
         deletion::purge_buckets(ctx).await?;
         let namespaces = Api::<Namespace>::all(ctx.client.clone());

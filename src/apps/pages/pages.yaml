@@ -3,15 +3,28 @@
 - path: /apps
   template: list.html
   nav: {group: Apps, label: Apps, icon: apps, order: 20}
-  reads: {apps: listProjects}
+  reads:
+    apps: listProjects
+    kept: {operation: listKeptProjects, optional: true}
   live: {every: 5s}
 
 # No app can be named "-".
 - path: /apps/-/new
   template: create.html
+  reads:
+    kept: {operation: getKeptProject, path: {project: query.name}, when: query.name, optional: true}
   action:
-    call: {operation: createProject, body: {name: form.name|trim}}
-    then: url('/apps', answer.project)
+    call: {operation: createProject, body: {name: form.name|trim, inherit: form.inherit is defined}}
+    then: none if answer.inherited else url('/apps', answer.project)
+
+- path: /apps/-/kept/{project}/delete
+  template: kept-delete.html
+  reads: {kept: getKeptProject}
+  action:
+    requires:
+      that is not the app's name, so nothing was deleted: form.name|trim == path.project
+    call: {operation: deleteKeptProject}
+    then: url('/apps', destroyed=path.project, data='deleted')
 
 - path: /apps/{project}
   template: overview.html
@@ -169,7 +182,7 @@
 
 - path: /apps/{project}/destroy
   template: destroy.html
-  reads: {app: getAppOverview}
+  reads: {app: getAppOverview, remains: getRemains}
   action:
     requires:
       that is not the app's name, so nothing was deleted: form.name|trim == path.project

@@ -20,9 +20,9 @@ use crate::policies;
 use crate::world::{HOME, World, all};
 
 const HOST: &str = "shpyrd.apps.example.com";
-const URL: &str = "https://shpyrd.apps.example.com";
+pub(crate) const URL: &str = "https://shpyrd.apps.example.com";
 /// Of everybody.
-const PASSWORD: &str = "canary-password-8Hq";
+pub(crate) const PASSWORD: &str = "canary-password-8Hq";
 
 /// All the stories, and Gitea as the provider, on an installation of their own.
 pub(crate) async fn people_sign_in_to_the_console_and_to_apps(node: Arc<Node>) -> Result<()> {
@@ -82,17 +82,17 @@ async fn a_link_signs_in_through_a_port_forward(world: &World) -> Result<()> {
 }
 
 /// The script in a shell that has no kubeconfig. Its sign-in is saved where no other shell looks.
-fn without_kubeconfig(who: &str, script: &str) -> String {
+pub(crate) fn without_kubeconfig(who: &str, script: &str) -> String {
     format!("unset KUBECONFIG; export XDG_CONFIG_HOME={HOME}/config-{who} SHPYRD_CA_FILE={HOME}/roots.pem\n{script}")
 }
 
 /// Runs a script with nothing but the admin token.
-async fn as_admin(world: &World, script: &str) -> Result<String> {
+pub(crate) async fn as_admin(world: &World, script: &str) -> Result<String> {
     let script = format!("export SHPYRD_URL={URL} SHPYRD_TOKEN=$(cat admin-token)\n{script}");
     world.sh("", &without_kubeconfig("admin", &script)).await
 }
 
-async fn add_person(world: &World, email: &str, flags: &str) -> Result<()> {
+pub(crate) async fn add_person(world: &World, email: &str, flags: &str) -> Result<()> {
     as_admin(world, &format!("echo {PASSWORD} | bko-install people add {email} --password {flags}")).await.map(drop)
 }
 

@@ -14,6 +14,7 @@ mod edge;
 mod hello;
 mod history;
 mod internet;
+mod kept;
 mod load;
 mod metrics;
 mod monitors;
@@ -67,6 +68,11 @@ fn main() -> ExitCode {
             .serial()
             .only_in(Part::Soak),
         test!(archives::no_dump_is_hidden_or_counted_unopened).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(kept::a_new_app_gets_the_data_and_its_protection_and_nothing_else)
+            .limit(limit)
+            .guard()
+            .serial()
+            .only_in(Part::Soak),
         test!(metrics::what_happens_is_measured).limit(limit).guard().serial().only_in(Part::Soak),
         test!(monitors::every_query_has_a_series_and_alerts_follow_their_faults)
             .limit(limit)

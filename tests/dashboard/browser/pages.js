@@ -200,7 +200,6 @@ await tell({
 
   async "the farm's pages say that they have no history"() {
     for (const path of ["/", "/projects"]) await visit(path, "Without the history");
-    everyPageWasChecked({ ofTheFarm: false });
   },
 
   async "destroy an app"() {
@@ -209,6 +208,21 @@ await tell({
     await olga.sees("nothing was deleted", "[role=alert]");
     await olga.submit("Destroy", { name: "tour-empty" });
     await olga.sees("is destroyed, and its data is kept");
+    await eventually("it is kept", async () => (await olga.get("/apps")).includes("kept/tour-empty/delete"));
+    await visit("/apps", "Kept projects", email("olga"));
+  },
+
+  async "restore and delete a kept project"() {
+    await visit("/apps/-/new?name=tour-empty", "tour-empty would inherit", "Postgres db");
+    await olga.submit("Create the app");
+    await olga.sees("It inherits");
+    await olga.check();
+    await console.admin("DELETE /api/projects/tour-empty");
+    await olga.open("/apps/-/new");
+    await olga.submit("Create the app", { name: "tour-empty" });
+    await olga.sees("destroyed by admin token", "[role=alert]");
+    await send("/apps/-/kept/tour-empty/delete", "Delete the data", { name: "tour-empty" });
     await eventually("it is gone", async () => !(await olga.get("/apps")).includes("tour-empty"));
+    everyPageWasChecked({ ofTheFarm: false });
   },
 });

@@ -15,7 +15,7 @@ use crate::api::wire::{
 use crate::ops::inspect::{self, Info};
 use crate::ops::instances::{self, Instances};
 use crate::ops::lifecycle;
-use crate::ops::{Outcome, rights, root, settings, version};
+use crate::ops::{Outcome, kept, rights, root, settings, version};
 
 pub(super) async fn list(call: Call) -> Outcome<Vec<Project>> {
     let apps = call.state::<Console>()?.apps().await?;
@@ -33,6 +33,9 @@ pub(super) async fn create(call: Call, body: NewProject) -> Outcome<Reported<Cre
     let (events, wait) = (Events::default(), waits(&call)?);
     let ctx = context(&call, &body.name, events.sink())?;
     rights::prepare(&ctx).await?;
+    if !body.inherit {
+        kept::require_own(&ctx, &call.caller).await?;
+    }
     let created = lifecycle::create(&ctx, wait).await?;
     Ok(events.with(CreatedProject { project: body.name.clone(), created }))
 }
@@ -46,7 +49,8 @@ pub(super) async fn info(call: Call) -> Outcome<Versioned<Info>> {
 
 pub(super) async fn destroy(call: Call) -> Outcome<Reported<Destruction>> {
     let (events, asked) = (Events::default(), call.query::<Destruction>()?);
-    lifecycle::destroy(&open(&call, events.sink()).await?, asked.delete_data, || Ok(())).await?;
+    let ctx = open(&call, events.sink()).await?;
+    lifecycle::destroy_as(&ctx, Some(&call.caller), asked.delete_data, || Ok(())).await?;
     Ok(events.with(asked))
 }
 

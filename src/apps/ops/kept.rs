@@ -1,0 +1,230 @@
+//! Kept projects: namespaces whose App is gone. What they hold, and what the next app of their name gets. Shell.
+//!
+//! A `caller` is that of the console. There is none for a kubeconfig, whose rights only the API server judges.
+
+mod contents;
+mod parts;
+mod record;
+
+use std::time::Duration;
+
+use bko_api::{Caller, Reason, Right};
+use bko_apps_core::api::{App, label};
+use bko_apps_core::config::Config;
+use bko_apps_core::project;
+use bko_engine::cli::exit::Failure;
+use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use k8s_openapi::jiff::Timestamp;
+use kube::api::{ListParams, Patch, PatchParams};
+use kube::{Api, Client, ResourceExt as _};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use self::parts::Found;
+pub use self::parts::{ProjectPart, Remains};
+pub(super) use self::record::exposure_after;
+use self::record::{DESTROYED, HAD_APP, Protection, Record};
+use super::context::{Context, Outcome, ask, because, no_app, refused};
+use super::event::Event;
+use super::{inspect, lifecycle};
+
+/// On an App that was restored from an archive: when it was first made.
+pub(crate) const CREATED_AT: &str = "shpyrd.io/created-at";
+/// An App's time of creation has whole seconds, and the project's audit trail begins there. After this pause, every
+/// entry of the app before it is earlier.
+const CREATION_PAUSE: Duration = Duration::from_secs(1);
+
+/// A project whose app is destroyed, and whose data is kept.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct KeptProject {
+    /// Its name.
+    pub name: String,
+    /// The namespace with its data.
+    pub namespace: String,
+    /// When its app was destroyed. That is unknown if kubectl or an earlier release deleted the App.
+    pub destroyed_at: Option<Time>,
+    /// Who did that, if it is known.
+    pub destroyed_by: Option<String>,
+    /// Whether the caller may make an app of this name.
+    pub may_create: bool,
+    /// Whether the caller must set `inherit` for that.
+    pub needs_inherit: bool,
+    /// Whether the caller may delete the data.
+    pub may_delete: bool,
+    /// What it holds. A list of projects leaves that out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remains: Option<Remains>,
+}
+
+impl KeptProject {
+    /// None if the namespace is no project's, is being deleted, or is not for the caller to see.
+    fn of(namespace: &Namespace, caller: Option<&Caller>) -> Option<Self> {
+        let name = namespace.labels().get(label::APP)?;
+        if namespace.name_any() != project::namespace(name) || namespace.metadata.deletion_timestamp.is_some() {
+            return None;
+        }
+        let record = Record::of(namespace);
+        let may = |right, project| caller.is_none_or(|caller| caller.may(right, project));
+        let both = record.as_ref().zip(caller);
+        let may_delete =
+            may(Right::Manage, Some(name)) || both.is_some_and(|(record, caller)| record.lets_delete(caller, name));
+        (may_delete || may(Right::View, Some(name))).then(|| Self {
+            name: name.clone(),
+            namespace: namespace.name_any(),
+            destroyed_at: record.as_ref().map(|record| record.at.clone()),
+            destroyed_by: record.as_ref().and_then(|record| record.actor.clone()),
+            may_create: may(Right::ManagePlatform, None),
+            needs_inherit: caller.is_some() && !both.is_some_and(|(record, caller)| record.is_by(caller)),
+            may_delete,
+            remains: None,
+        })
+    }
+}
+
+/// The kept projects among these namespaces, by name. `has_app` takes a namespace and a name.
+pub(crate) fn among<'a>(
+    namespaces: impl IntoIterator<Item = &'a Namespace>,
+    has_app: impl Fn(&str, &str) -> bool,
+    caller: Option<&Caller>,
+) -> Vec<KeptProject> {
+    let projects = namespaces.into_iter().filter_map(|namespace| KeptProject::of(namespace, caller));
+    let mut kept = Vec::from_iter(projects.filter(|project| !has_app(&project.namespace, &project.name)));
+    kept.sort_by(|one, other| one.name.cmp(&other.name));
+    kept
+}
+
+/// All kept projects of the cluster.
+pub async fn list(client: Client) -> Outcome<Vec<KeptProject>> {
+    let (all, params) = (Api::<Namespace>::all(client.clone()), ListParams::default().labels(label::APP));
+    let (namespaces, apps) = (ask("list namespaces", all.list(&params)).await?, inspect::apps(client).await?);
+    let has_app = |namespace: &str, name: &str| {
+        apps.iter().any(|app| app.metadata.namespace.as_deref() == Some(namespace) && app.name_any() == name)
+    };
+    Ok(among(&namespaces.items, has_app, None))
+}
+
+/// The project's namespace, if it is there without an App.
+async fn without_app(ctx: &Context) -> Outcome<Option<Namespace>> {
+    let found = lifecycle::namespace(ctx).await?.filter(|found| found.metadata.deletion_timestamp.is_none());
+    Ok(if found.is_some() && ctx.get::<App>(&ctx.name).await?.is_none() { found } else { None })
+}
+
+/// The project without its `remains`, if it is kept and the caller may see it.
+pub async fn find(ctx: &Context, caller: Option<&Caller>) -> Outcome<Option<KeptProject>> {
+    Ok(without_app(ctx).await?.and_then(|namespace| KeptProject::of(&namespace, caller)))
+}
+
+pub(crate) fn not_kept(name: &str) -> Failure {
+    because(Reason::NotFound, format!("there is no kept project \"{name}\"")).hint("see `bko-install app list`")
+}
+
+/// What would outlive the app if the caller destroyed it, or what has outlived it.
+pub async fn remains(ctx: &Context, caller: Option<&Caller>) -> Outcome<Remains> {
+    let namespace = lifecycle::namespace(ctx).await?.ok_or_else(|| no_app(&ctx.name))?;
+    let Some(app) = ctx.get::<App>(&ctx.name).await? else {
+        return Ok(Estate::read(ctx, namespace, &ctx.config().await?).await?.found.remains());
+    };
+    let (found, (access, exposure)) = (contents::find(ctx, &namespace).await?, Protection::of(&app).words());
+    let (domains, keeps_roles) = (app.spec.domains, caller.is_none());
+    Ok(Found { has_app: true, has_id: true, access, exposure, domains, keeps_roles, ..found }.remains())
+}
+
+/// What an earlier app has left to the next one of its name.
+pub(super) struct Estate {
+    namespace: Namespace,
+    record: Option<Record>,
+    protection: Protection,
+    found: Found,
+}
+
+impl Estate {
+    /// None if the App exists, or if the name has never had one.
+    pub(super) async fn find(ctx: &Context, config: &Config) -> Outcome<Option<Self>> {
+        let Some(namespace) = without_app(ctx).await? else { return Ok(None) };
+        let had_app = [DESTROYED, HAD_APP].iter().any(|key| namespace.annotations().contains_key(*key));
+        Ok(Some(Self::read(ctx, namespace, config).await?).filter(|estate| had_app || estate.found.shows_use()))
+    }
+
+    async fn read(ctx: &Context, namespace: Namespace, config: &Config) -> Outcome<Self> {
+        let (record, found) = (Record::of(&namespace), contents::find(ctx, &namespace).await?);
+        let protection = Protection::after(record.as_ref(), config);
+        let (access, exposure) = protection.words();
+        let keeps_roles = record.as_ref().is_none_or(|record| record.identity.is_none());
+        Ok(Self { namespace, record, protection, found: Found { access, exposure, keeps_roles, ..found } })
+    }
+
+    /// Removes what should have ended with the earlier app, and makes the new one as closed as that was.
+    pub(super) async fn hand_over(self, ctx: &Context, app: &mut App) -> Outcome<Remains> {
+        contents::end(ctx, &self.namespace).await?;
+        self.protection.give_to(app);
+        tokio::time::sleep(CREATION_PAUSE).await;
+        Ok(self.found.remains())
+    }
+}
+
+/// Refuses a caller who would inherit what somebody else has left.
+pub(crate) async fn require_own(ctx: &Context, caller: &Caller) -> Outcome {
+    let Some(Estate { record, found, .. }) = Estate::find(ctx, &ctx.config().await?).await? else { return Ok(()) };
+    if record.as_ref().is_some_and(|record| record.is_by(caller)) {
+        return Ok(());
+    }
+    let by = record.and_then(|record| record.actor).map(|actor| format!(", destroyed by {actor},")).unwrap_or_default();
+    let (name, parts) = (&ctx.name, Vec::from_iter(found.remains().stays.iter().map(ToString::to_string)).join("; "));
+    Err(refused(format!("an earlier app \"{name}\"{by} has left what a new one would inherit: {parts}")).hint(format!(
+        "to take that over, pass --inherit, or `inherit` in the API; to begin empty, choose another name or run \
+         `bko-install app destroy -a {name} --delete-data` first"
+    )))
+}
+
+/// Notes that the namespace has an App. The record of the one before must not speak for this one.
+pub(super) async fn note_creation(ctx: &Context) -> Outcome {
+    let annotations = lifecycle::namespace(ctx).await?.and_then(|found| found.metadata.annotations).unwrap_or_default();
+    if annotations.contains_key(HAD_APP) && !annotations.contains_key(DESTROYED) {
+        return Ok(());
+    }
+    patch_namespace(ctx, json!({"annotations": {HAD_APP: "true", DESTROYED: null}})).await
+}
+
+/// Follows the deletion of this App. A failure is only reported: `create` closes a project that has no record, and
+/// removes what is left.
+#[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
+pub(super) async fn note_destruction(ctx: &Context, app: &App, caller: Option<&Caller>) {
+    let Protection { access, exposure, .. } = Protection::of(app);
+    let record = Record {
+        at: Time(Timestamp::now()),
+        actor: ctx.acting_as_caller().await.actor,
+        identity: caller.map(|caller| record::identity(caller).into()),
+        by_member: caller.is_some_and(|caller| !caller.grants.iter().any(|grant| grant.gives(Right::Manage, None))),
+        access,
+        exposure,
+    };
+    let noted = patch_namespace(ctx, json!({"annotations": {DESTROYED: json!(record).to_string()}})).await;
+    warn(ctx, noted, "its access is not recorded, so the next app of this name begins closed");
+    let ended = match lifecycle::namespace(ctx).await {
+        Ok(Some(namespace)) => contents::end(ctx, &namespace).await,
+        other => other.map(drop),
+    };
+    warn(ctx, ended, "its log drains or its consent to root may be left until `app create` removes them");
+}
+
+fn warn(ctx: &Context, outcome: Outcome, left: &str) {
+    if let Some(why) = outcome.err().and_then(|failure| failure.error) {
+        ctx.emit(Event::CacheWarning(format!("{left}: {why}")));
+    }
+}
+
+async fn patch_namespace(ctx: &Context, metadata: Value) -> Outcome {
+    let (all, patch) = (Api::<Namespace>::all(ctx.client.clone()), Patch::Merge(json!({"metadata": metadata})));
+    let (name, params) = (&ctx.namespace, PatchParams::default());
+    ask(format!("change namespace {name}"), all.patch(name, &params, &patch)).await.map(drop)
+}
+
+/// When the app of this name was made, if there is one.
+pub(crate) async fn created_at(ctx: &Context) -> Outcome<Option<Timestamp>> {
+    let Some(app) = ctx.get::<App>(&ctx.name).await? else { return Ok(None) };
+    let first = app.annotations().get(CREATED_AT).and_then(|text| text.parse().ok());
+    Ok(first.or(app.creation_timestamp().map(|time| time.0)))
+}

@@ -1,0 +1,114 @@
+//! Looks at what a project's namespace holds, and removes what ends with the app. Shell.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bko_apps_addons_core::dump::SEED_SECRET;
+use bko_apps_core::api::{LogDrain, ObjectBucket, Postgres, Redis, Volume, label};
+use bko_apps_core::{project, root};
+use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Secret};
+use k8s_openapi::api::rbac::v1::RoleBinding;
+use kube::ResourceExt as _;
+use kube::api::{DeleteParams, ListParams, ObjectMeta};
+use serde_json::json;
+
+use super::parts::Found;
+use super::patch_namespace;
+use crate::ops::cache;
+use crate::ops::context::{Context, Kind, Outcome, ask, unless};
+
+/// The label on what each kind of add-on is made of.
+const ADDONS: [(&str, &str); 3] =
+    [("Postgres", label::POSTGRES), ("Redis", label::REDIS), ("ObjectBucket", label::BUCKET)];
+
+/// All that the namespace shows without its App.
+pub(super) async fn find(ctx: &Context, namespace: &Namespace) -> Outcome<Found> {
+    let (secrets, claims) = (list::<Secret>(ctx).await?, list::<PersistentVolumeClaim>(ctx).await?);
+    let config = ctx.get::<Secret>(&project::config_secret(&ctx.name)).await?.and_then(|secret| secret.data);
+    let mut volumes = BTreeSet::from_iter(names(&list::<Volume>(ctx).await?));
+    volumes.extend(claims.iter().filter_map(|claim| label_of(claim, label::VOLUME)).cloned());
+    let addons = addons(ctx).await?;
+    let mut addon_data = BTreeSet::from_iter(secrets.iter().chain(&claims).filter_map(addon_of));
+    addon_data.retain(|name| !addons.contains(name));
+    Ok(Found {
+        has_id: cache::kept_id(ctx).await?.is_some(),
+        config_vars: config.into_iter().flat_map(BTreeMap::into_keys).collect(),
+        volumes: volumes.into_iter().collect(),
+        addons,
+        addon_data: addon_data.into_iter().collect(),
+        has_backup_key: names(&secrets).iter().any(|name| name == SEED_SECRET),
+        secrets: names(secrets.iter().filter(|secret| is_other_secret(ctx, secret))),
+        role_bindings: role_bindings(ctx).await?,
+        drains: names(&list::<LogDrain>(ctx).await?),
+        may_be_root: may_be_root(namespace),
+        ..Found::default()
+    })
+}
+
+/// Removes what the App's deletion does not: the consent to root, and drains that have no owner.
+pub(super) async fn end(ctx: &Context, namespace: &Namespace) -> Outcome {
+    for name in names(&list::<LogDrain>(ctx).await?) {
+        delete::<LogDrain>(ctx, &name).await?;
+    }
+    let is_of_drain =
+        |secret: &&ObjectMeta| secret.owner_references.iter().flatten().any(|owner| owner.kind == "LogDrain");
+    for name in names(list::<Secret>(ctx).await?.iter().filter(is_of_drain)) {
+        delete::<Secret>(ctx, &name).await?;
+    }
+    if may_be_root(namespace) {
+        patch_namespace(ctx, json!({"labels": {root::ENFORCE: "restricted", root::WARN: "restricted"}})).await?;
+    }
+    Ok(())
+}
+
+fn may_be_root(namespace: &Namespace) -> bool {
+    root::Offer::new(namespace.labels(), "", false).allowed
+}
+
+/// Those that are not being deleted. An earlier installation does not serve every kind.
+async fn list<K: Kind>(ctx: &Context) -> Outcome<Vec<ObjectMeta>> {
+    let (api, what) = (ctx.api::<K>(), format!("list {} in {}", K::plural(&()), ctx.namespace));
+    let all = ask(what, unless(404, api.list_metadata(&ListParams::default()))).await?;
+    Ok(all.into_iter().flatten().map(|one| one.metadata).filter(|one| one.deletion_timestamp.is_none()).collect())
+}
+
+async fn delete<K: Kind>(ctx: &Context, name: &str) -> Outcome {
+    let (api, what) = (ctx.api::<K>(), format!("delete {} {name}", K::kind(&())));
+    ask(what, unless(404, api.delete(name, &DeleteParams::background()))).await.map(drop)
+}
+
+async fn addons(ctx: &Context) -> Outcome<Vec<String>> {
+    let lists = [list::<Postgres>(ctx).await?, list::<Redis>(ctx).await?, list::<ObjectBucket>(ctx).await?];
+    let mut all = Vec::new();
+    for ((kind, _), objects) in ADDONS.iter().zip(&lists) {
+        all.extend(names(objects).iter().map(|name| format!("{kind} {name}")));
+    }
+    Ok(all)
+}
+
+/// Those that are not the platform's. The console may not list them.
+async fn role_bindings(ctx: &Context) -> Outcome<Vec<String>> {
+    let (api, what) = (ctx.api::<RoleBinding>(), format!("list rolebindings in {}", ctx.namespace));
+    let all = ask(what, unless(403, api.list_metadata(&ListParams::default()))).await?;
+    let others = all.into_iter().flatten().filter(|binding| !binding.labels().contains_key(label::APP));
+    Ok(others.map(|binding| binding.name_any()).collect())
+}
+
+fn names<'a>(objects: impl IntoIterator<Item = &'a ObjectMeta>) -> Vec<String> {
+    objects.into_iter().filter_map(|object| object.name.clone()).collect()
+}
+
+fn label_of<'a>(object: &'a ObjectMeta, label: &str) -> Option<&'a String> {
+    object.labels.as_ref()?.get(label)
+}
+
+/// Such as `Postgres db`.
+fn addon_of(object: &ObjectMeta) -> Option<String> {
+    ADDONS.iter().find_map(|(kind, label)| Some(format!("{kind} {}", label_of(object, label)?)))
+}
+
+/// Whether a Secret stays, and belongs to no other part of the list.
+fn is_other_secret(ctx: &Context, secret: &ObjectMeta) -> bool {
+    let (name, config) = (secret.name.as_deref().unwrap_or_default(), project::config_secret(&ctx.name));
+    let is_known = [config.as_str(), project::PULL_SECRET, project::PUSH_SECRET, SEED_SECRET].contains(&name);
+    !is_known && addon_of(secret).is_none() && secret.owner_references.iter().flatten().next().is_none()
+}

@@ -1,0 +1,166 @@
+//! What `destroy` notes on a project's namespace, and what follows from it. Pure.
+//!
+//! A developer cannot write a namespace, the cluster's archive holds it, and it needs no database.
+
+use bko_api::{Caller, Right};
+use bko_apps_core::api::{Access, App, Exposure};
+use bko_apps_core::config::{Config, RoutingMode};
+use k8s_openapi::api::core::v1::Namespace;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::ResourceExt as _;
+use serde::{Deserialize, Serialize};
+
+/// On a namespace without an App: the [`Record`] in JSON.
+pub(super) const DESTROYED: &str = "shpyrd.io/destroyed";
+/// On a namespace that has had an App. It tells an App that kubectl deleted from a `create` that was interrupted.
+pub(super) const HAD_APP: &str = "shpyrd.io/had-app";
+/// On an App: its exposure is that of the app before it, and no `shpyrd.yaml` has named one since.
+const INHERITED_EXPOSURE: &str = "shpyrd.io/inherited-exposure";
+
+/// How an app was when it was destroyed, and who did that.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Record {
+    pub(super) at: Time,
+    /// For people. An address can be given to somebody else, so it decides nothing.
+    pub(super) actor: Option<String>,
+    /// The caller's [`identity`], if the console destroyed the app.
+    pub(super) identity: Option<String>,
+    /// Whether only a role in the project allowed it. That role has ended with the app.
+    pub(super) by_member: bool,
+    pub(super) access: Access,
+    pub(super) exposure: Exposure,
+}
+
+/// A person's uuid. Of all who can call, only the admin token has none.
+pub(super) fn identity(caller: &Caller) -> &str {
+    caller.id.as_deref().unwrap_or("admin-token")
+}
+
+impl Record {
+    /// One that cannot be read counts as none, which closes the next app.
+    pub(super) fn of(namespace: &Namespace) -> Option<Self> {
+        serde_json::from_str(namespace.annotations().get(DESTROYED)?).ok()
+    }
+
+    pub(super) fn is_by(&self, caller: &Caller) -> bool {
+        self.identity.as_deref() == Some(identity(caller))
+    }
+
+    /// The project's admin who could have deleted the data with the app may still do that. A token's limit holds.
+    pub(super) fn lets_delete(&self, caller: &Caller, project: &str) -> bool {
+        let is_within_limit = caller.ceiling.as_ref().is_none_or(|most| most.gives(Right::Manage, Some(project)));
+        self.by_member && self.is_by(caller) && is_within_limit
+    }
+}
+
+/// Who can reach the next app of a kept project.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Protection {
+    pub(super) access: Access,
+    pub(super) exposure: Exposure,
+    pub(super) is_assumed: bool,
+}
+
+impl Protection {
+    pub(super) fn of(app: &App) -> Self {
+        let (access, exposure) = (app.spec.access.unwrap_or_default(), app.spec.exposure.unwrap_or_default());
+        Self { access, exposure, is_assumed: false }
+    }
+
+    /// Without a record the data may be that of a closed app, so it is closed by what the installation has for that.
+    pub(super) fn after(record: Option<&Record>, config: &Config) -> Self {
+        let (access, exposure) = match (record, &config.routing.mode) {
+            (Some(record), _) => (record.access, record.exposure),
+            (None, RoutingMode::Edge) if config.edge.sign_in => (Access::Authenticated, Exposure::External),
+            (None, RoutingMode::None) => (Access::Public, Exposure::External),
+            (None, _) => (Access::Public, Exposure::Internal),
+        };
+        Self { access, exposure, is_assumed: record.is_none() }
+    }
+
+    pub(super) fn give_to(self, app: &mut App) {
+        // Also `public` is written out, so that it wins over the installation's default.
+        if !self.is_assumed || self.access != Access::Public {
+            app.spec.access = Some(self.access);
+        }
+        if self.exposure == Exposure::Internal {
+            app.spec.exposure = Some(self.exposure);
+            app.annotations_mut().insert(INHERITED_EXPOSURE.into(), "true".into());
+        }
+    }
+
+    /// Access and exposure in words. The usual exposure is left out.
+    pub(super) fn words(self) -> (Option<String>, Option<String>) {
+        let why = |closes: bool| if closes && self.is_assumed { ", since the earlier one is unknown" } else { "" };
+        let access = format!("{}{}", self.access.as_str(), why(self.access != Access::Public));
+        (Some(access), (self.exposure == Exposure::Internal).then(|| format!("internal{}", why(true))))
+    }
+}
+
+/// The exposure after a deploy whose settings ask for this one. Only settings that name one change an inherited one.
+pub(crate) fn exposure_after(app: &mut App, asked: Option<Exposure>) -> Option<Exposure> {
+    if asked.is_none() && app.annotations().contains_key(INHERITED_EXPOSURE) {
+        return app.spec.exposure;
+    }
+    if let Some(annotations) = &mut app.metadata.annotations {
+        annotations.remove(INHERITED_EXPOSURE);
+    }
+    asked
+}
+
+#[cfg(test)]
+mod tests {
+    use bko_api_core::rights::{Grant, Role};
+    use serde_json::json;
+
+    use super::*;
+
+    fn record(by_member: bool) -> Record {
+        let record = json!({
+            "at": "2027-01-01T00:00:00Z", "actor": "ada@example.org", "identity": "1", "byMember": by_member,
+            "access": "public", "exposure": "internal",
+        });
+        serde_json::from_value(record).unwrap()
+    }
+
+    #[test]
+    fn a_project_without_a_record_is_closed_by_what_the_installation_has() {
+        let after = |record: Option<&Record>, mode: &str, sign_in| {
+            let mut config: Config =
+                json!({"routing": {"mode": mode, "domain": "apps.example"}}).to_string().parse().unwrap();
+            config.edge.sign_in = sign_in;
+            let Protection { access, exposure, .. } = Protection::after(record, &config);
+            (access, exposure)
+        };
+        assert_eq!(after(None, "edge", true), (Access::Authenticated, Exposure::External));
+        assert_eq!(
+            [after(None, "edge", false), after(None, "ingress", true)],
+            [(Access::Public, Exposure::Internal); 2]
+        );
+        assert_eq!(after(Some(&record(false)), "edge", true), (Access::Public, Exposure::Internal));
+    }
+
+    #[test]
+    fn an_inherited_exposure_holds_until_a_file_names_one() {
+        let mut app = App::default();
+        Protection::after(Some(&record(false)), &Config::default()).give_to(&mut app);
+        let asked = [None, Some(Exposure::Internal), None].map(|asked| exposure_after(&mut app, asked));
+        assert_eq!(asked, [Some(Exposure::Internal), Some(Exposure::Internal), None]);
+    }
+
+    #[test]
+    fn only_the_same_person_finishes_what_a_role_in_the_project_began() {
+        let caller = |id: &str, most: Option<Role>| Caller {
+            id: Some(id.into()),
+            email: Some("ada@example.org".into()),
+            grants: Vec::new(),
+            ceiling: most.map(|role| Grant { role, project: Some("shop".into()) }),
+            ..Caller::admin()
+        };
+        let callers = [("1", None), ("1", Some(Role::Admin)), ("1", Some(Role::Developer)), ("2", None)];
+        let may = callers.map(|(id, most)| record(true).lets_delete(&caller(id, most), "shop"));
+        assert_eq!(may, [true, true, false, false]);
+        assert!(!record(false).lets_delete(&caller("1", None), "shop"), "a role of the platform can be taken back");
+    }
+}

@@ -1,5 +1,7 @@
 //! A command in a container that runs, joined to the user's input and output. Shell.
 
+mod unread;
+
 use std::cell::Cell;
 use std::future::pending;
 use std::io::{self, IsTerminal as _, Write};
@@ -13,14 +15,16 @@ use futures::channel::mpsc::Sender;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
 use kube::api::{AttachParams, TerminalSize};
-use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, BufReader};
+use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader};
 use tokio::signal::unix::{SignalKind, signal};
+use tokio_util::sync::CancellationToken;
 
+use self::unread::Sieve;
 use super::session::Cli;
 use super::terminal::{Raw, pass_input};
 use crate::colour;
 use crate::ops::one_off::{Input, SHELL};
-use crate::ops::{Context, Outcome, ask, failed};
+use crate::ops::{Context, Outcome, SILENCE_TIMEOUT, ask, failed};
 
 const BUFFER: usize = 64 << 10;
 
@@ -83,6 +87,9 @@ pub(super) async fn exec(
     command: Vec<String>,
     input: Input,
 ) -> Outcome<End> {
+    let is_watched = input == Input::Stream
+        && (command.first().is_some_and(|program| program == SHELL) || has_shell(ctx, pod, container.clone()).await);
+    let (command, ended) = (if is_watched { unread::watched(command) } else { command }, CancellationToken::new());
     let (tty, size) = (input == Input::Terminal, Some(BUFFER));
     let params = AttachParams {
         container,
@@ -103,9 +110,10 @@ pub(super) async fn exec(
         let is_result = !cli.json;
         let is_terminal = if is_result { io::stdout().is_terminal() } else { io::stderr().is_terminal() };
         let to: Box<dyn Write> = if is_result { Box::new(report::stdout()) } else { Box::new(io::stderr()) };
-        tokio::try_join!(copy(out, to, is_terminal && !tty), copy(err, io::stderr(), io::stderr().is_terminal()))
+        let errors = copy(err, io::stderr(), io::stderr().is_terminal(), is_watched.then_some(&ended));
+        tokio::try_join!(copy(out, to, is_terminal && !tty, None), errors)
     });
-    let (mut status, is_partial) = (pin!(status), Cell::default());
+    let mut status = pin!(status);
     let status = tokio::select! {
         copied = &mut output => copied.map(|_| status)?.await,
         status = &mut status => {
@@ -113,10 +121,32 @@ pub(super) async fn exec(
             tokio::time::timeout(Duration::from_secs(1), output).await.ok().transpose()?;
             status
         }
-        failure = feed(process.stdin(), &is_partial) => return Err(failure),
+        failure = feed_until(process.stdin(), &ended) => return Err(failure),
         () = resize(process.terminal_size()) => None,
     };
     status.map(End::of).ok_or_else(lost)
+}
+
+async fn has_shell(ctx: &Context, pod: &str, container: Option<String>) -> bool {
+    let (pods, params) = (ctx.api::<Pod>(), AttachParams { container, ..AttachParams::default() });
+    let probe = async {
+        let mut process = pods.exec(pod, [SHELL, "-c", ":"], &params).await.ok()?;
+        process.take_status()?.await
+    };
+    tokio::time::timeout(SILENCE_TIMEOUT / 2, probe).await.ok().flatten().map(End::of) == Some(End::Code(0))
+}
+
+/// The same as [`feed`], but the input is closed once the command has ended.
+async fn feed_until(mut to: Option<impl AsyncWrite + Unpin>, ended: &CancellationToken) -> Failure {
+    let is_partial = Cell::default();
+    let failure = ended.run_until_cancelled(feed(to.as_mut(), &is_partial)).await;
+    if let Some(failure) = failure {
+        return failure;
+    }
+    if let Some(to) = &mut to {
+        drop(to.shutdown().await);
+    }
+    pending().await
 }
 
 /// Passes standard input on. It returns only if that cannot be read.
@@ -143,15 +173,28 @@ async fn resize(sizes: Option<Sender<TerminalSize>>) {
     pending().await
 }
 
-/// Copies bytes as they are, or else lines without control sequences.
-async fn copy(from: Option<impl AsyncRead + Unpin>, mut to: impl Write, as_text: bool) -> io::Result<()> {
+/// Copies bytes as they are, or else lines without control sequences. `ended` learns of the mark of [`unread`].
+async fn copy(
+    from: Option<impl AsyncRead + Unpin>,
+    mut to: impl Write,
+    as_text: bool,
+    ended: Option<&CancellationToken>,
+) -> io::Result<()> {
     let Some(mut from) = from.map(|from| BufReader::with_capacity(BUFFER, from)) else { return Ok(()) };
-    let mut bytes = Vec::with_capacity(BUFFER);
+    let (mut bytes, mut sieve) = (Vec::with_capacity(BUFFER), Sieve::default());
     loop {
         bytes.clear();
         let mut piece = (&mut from).take(BUFFER as u64);
-        match if as_text { piece.read_until(b'\n', &mut bytes).await? } else { piece.read_buf(&mut bytes).await? } {
+        let count =
+            if as_text { piece.read_until(b'\n', &mut bytes).await? } else { piece.read_buf(&mut bytes).await? };
+        if let Some(ended) = ended
+            && sieve.pass(&mut bytes)
+        {
+            ended.cancel();
+        }
+        match count {
             0 => return Ok(()),
+            _ if bytes.is_empty() => {}
             _ if as_text => writeln!(to, "{}", colour::plain(String::from_utf8_lossy(&bytes).trim_end()))?,
             _ => to.write_all(&bytes)?,
         }

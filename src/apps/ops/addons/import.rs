@@ -1,31 +1,33 @@
 //! Loads a dump into a database, in one transaction and as it is read. Shell.
 
+mod protocol;
 mod script;
+mod session;
 
 use std::io::{self, BufRead as _, BufReader, Cursor, Read};
+use std::pin::pin;
+use std::time::Duration;
 
+use bko_engine::cli::exit::Failure;
 use flate2::read::MultiGzDecoder;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::AttachParams;
 use tokio::io::{AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
 
+use self::protocol::{Answer, FAILED};
 use self::script::Script;
 use super::server::Server;
 use crate::ops::context::{Context, Outcome, ask, failed, usage};
 use crate::ops::event::Event;
 
 const LOAD: &str = include_str!("import/import.sh");
-/// What the pod prints once the transaction is committed. Nothing else counts as success.
-const COMMITTED: &str = "bko-import-committed";
-const BEGIN: &str = "BEGIN; SET client_min_messages = error; ";
-const REFUSE_TABLES: &str = "DO $$BEGIN IF EXISTS (SELECT FROM pg_catalog.pg_tables WHERE schemaname !~ \
-    '^(pg_|information_schema$)') THEN RAISE 'the database has tables' USING HINT = \
-    'pass --replace to drop all that it holds, or import into a new database'; END IF; END$$; ";
-const DROP_ALL: &str = "DROP OWNED BY CURRENT_USER CASCADE; CREATE SCHEMA IF NOT EXISTS public; ";
 const CHUNK: usize = 64 << 10;
 /// Bytes between two reports of progress.
 const STRIDE: u64 = 64 << 20;
+/// How long the pod's last words may take, once the import has ended.
+const GRACE: Duration = Duration::from_secs(5);
 
 type Input = Box<dyn Read + Send>;
 type Chunks = mpsc::Receiver<Outcome<Vec<u8>>>;
@@ -36,6 +38,14 @@ pub struct Dump {
     is_archive: bool,
 }
 
+/// An import that is committed.
+pub struct Imported {
+    /// The bytes that were sent.
+    pub bytes: u64,
+    /// What may make the database answer differently from the dump's source. Each was also reported as an event.
+    pub warnings: Vec<String>,
+}
+
 /// The first bytes, and all of the input again.
 fn peek(mut input: Input) -> io::Result<(Vec<u8>, Input)> {
     let mut start = Vec::new();
@@ -43,7 +53,7 @@ fn peek(mut input: Input) -> io::Result<(Vec<u8>, Input)> {
     Ok((start.clone(), Box::new(Read::chain(Cursor::new(start), input))))
 }
 
-fn unreadable(error: io::Error) -> bko_engine::cli::exit::Failure {
+fn unreadable(error: io::Error) -> Failure {
     usage(format!("cannot read the dump: {error}"))
 }
 
@@ -63,13 +73,14 @@ impl Dump {
     }
 
     /// Reads in a thread, since the runtime would wait for a read of its own. A fault is the last item.
-    fn chunks(self) -> Chunks {
+    /// Whole SQL is followed by its commit and by `after_commit`.
+    fn chunks(self, after_commit: String) -> Chunks {
         let (sender, chunks) = mpsc::channel(4);
         std::thread::spawn(move || {
             let mut input = BufReader::with_capacity(CHUNK, self.input);
             let mut script = (!self.is_archive).then(Script::default);
             loop {
-                let (chunk, is_last) = match next(&mut input, script.as_mut()) {
+                let (chunk, is_last) = match next(&mut input, script.as_mut(), &after_commit) {
                     Ok((chunk, is_last)) => (Ok(chunk), is_last),
                     Err(failure) => (Err(failure), true),
                 };
@@ -83,7 +94,7 @@ impl Dump {
 }
 
 /// What to send next, and whether that is all.
-fn next(input: &mut BufReader<Input>, script: Option<&mut Script>) -> Outcome<(Vec<u8>, bool)> {
+fn next(input: &mut BufReader<Input>, script: Option<&mut Script>, after_commit: &str) -> Outcome<(Vec<u8>, bool)> {
     let (mut chunk, mut line) = (Vec::new(), Vec::new());
     let Some(script) = script else {
         let count = input.take(CHUNK as u64).read_to_end(&mut chunk).map_err(unreadable)?;
@@ -93,7 +104,7 @@ fn next(input: &mut BufReader<Input>, script: Option<&mut Script>) -> Outcome<(V
         line.clear();
         if input.take(script::LONGEST as u64 + 1).read_until(b'\n', &mut line).map_err(unreadable)? == 0 {
             script.end().map_err(usage)?;
-            chunk.extend(format!("\nCOMMIT;\n\\echo {COMMITTED}\n").bytes());
+            chunk.extend(format!("\nCOMMIT;\n{after_commit}").bytes());
             return Ok((chunk, true));
         }
         script.line(&line, &mut chunk).map_err(usage)?;
@@ -101,54 +112,97 @@ fn next(input: &mut BufReader<Input>, script: Option<&mut Script>) -> Outcome<(V
     Ok((chunk, false))
 }
 
-/// Loads it. With `replace`, all that the database holds is dropped first; without, it must have no table. Returns the
-/// bytes that were sent.
+/// The same as [`load`]. Returns the bytes that were sent.
 pub async fn import(ctx: &Context, server: &Server, dump: Dump, replace: bool) -> Outcome<u64> {
-    let begin = format!("{BEGIN}{}", if replace { DROP_ALL } else { REFUSE_TABLES });
-    let format = if dump.is_archive { "archive" } else { "sql" };
-    let command = server.script(LOAD, vec![format.into(), begin, COMMITTED.into()]);
+    Ok(load(ctx, server, dump, replace).await?.bytes)
+}
+
+/// Loads it, with its settings. With `replace`, all that the database holds is dropped first; without, it must have no
+/// table.
+pub async fn load(ctx: &Context, server: &Server, dump: Dump, replace: bool) -> Outcome<Imported> {
+    let Exchange { sent, fault, answer, errors, has_ended } = exchange(ctx, server, dump, replace).await?;
+    let Answer { is_committed, is_analyzed, notices, mut warnings } = answer;
+    if !is_committed {
+        return Err(match fault {
+            Some(fault) => fault.hint("nothing was changed"),
+            None if has_ended => failed("the import has failed, and nothing was changed").hint(protocol::hint(&errors)),
+            None => lost(&server.pod),
+        });
+    }
+    if !is_analyzed {
+        warnings.push("ANALYZE did not finish, so queries may be slow at first; run it in `app pg psql`".into());
+    }
+    notices.into_iter().for_each(|notice| ctx.emit(Event::Notice(notice)));
+    warnings.iter().for_each(|warning| ctx.emit(Event::Warning(warning.clone())));
+    Ok(Imported { bytes: sent, warnings })
+}
+
+fn lost(pod: &str) -> Failure {
+    failed(format!("the connection to pod {pod} broke off"))
+        .hint("the import is one transaction, so the database has all of it or nothing; look, and try again")
+}
+
+/// What went to the pod, and what came back.
+struct Exchange {
+    sent: u64,
+    /// Why the dump could not be sent to its end.
+    fault: Option<Failure>,
+    answer: Answer,
+    errors: String,
+    /// Whether the script is known to have ended, or to have given up.
+    has_ended: bool,
+}
+
+async fn exchange(ctx: &Context, server: &Server, dump: Dump, replace: bool) -> Outcome<Exchange> {
+    let (format, after_commit) = (if dump.is_archive { "archive" } else { "sql" }, protocol::after_commit(replace));
+    let command = server.script(LOAD, vec![format.into(), after_commit.clone(), FAILED.into()]);
     let params = AttachParams::default().container(&server.container).stdin(true).max_stdin_buf_size(CHUNK);
     let (pod, pods) = (&server.pod, ctx.api::<Pod>());
     let mut process = ask(format!("enter pod {pod}"), pods.exec(pod, command, &params)).await?;
-    let lost = || {
-        failed(format!("the connection to pod {pod} broke off"))
-            .hint("the import is one transaction, so the database has all of it or nothing; look, and try again")
-    };
     let streams = (process.stdin(), process.stdout(), process.stderr(), process.take_status());
-    let (Some(mut stdin), Some(stdout), Some(stderr), Some(status)) = streams else { return Err(lost()) };
-    let (mut sent, mut fault, mut is_committed) = (0, None, false);
+    let (Some(mut stdin), Some(stdout), Some(stderr), Some(status)) = streams else { return Err(lost(pod)) };
+    let (mut sent, mut fault, mut answer, mut errors) = (0, None, Answer::default(), String::new());
+    let given_up = CancellationToken::new();
     let status = {
         let feeding = async {
-            fault = feed(ctx, dump.chunks(), &mut stdin, &mut sent).await.err();
+            let begin = protocol::begin(replace);
+            let fed = given_up.run_until_cancelled(feed(ctx, &begin, dump.chunks(after_commit), &mut stdin, &mut sent));
+            fault = fed.await.and_then(Result::err);
             // Dropping it would not end the input. After a fault, that end makes the pod take back what it has loaded.
             drop(stdin.shutdown().await);
-            std::future::pending().await
+            given_up.cancelled().await;
+            tokio::time::sleep(GRACE).await;
         };
-        let said = |line: &str| ctx.emit(Event::Detail(line.into()));
-        let output =
-            async { tokio::join!(lines(stdout, |line| is_committed |= line == COMMITTED), lines(stderr, said)) };
-        let (mut output, mut status) = (std::pin::pin!(output), std::pin::pin!(status));
+        let printed = |line: &str| if line == FAILED { given_up.cancel() } else { answer.read(line) };
+        let said = |line: &str| {
+            errors.extend([line, "\n"]);
+            ctx.emit(Event::Detail(line.into()));
+        };
+        let mut output = pin!(async { tokio::join!(lines(stdout, printed), lines(stderr, said)) });
+        let mut status = pin!(status);
         tokio::select! {
             () = feeding => None,
             _ = &mut output => status.await,
             status = &mut status => {
                 // After a broken connection the output never ends.
-                drop(tokio::time::timeout(20 * crate::ops::POLL_INTERVAL, output).await);
+                drop(tokio::time::timeout(GRACE, output).await);
                 status
             }
         }
     };
-    match (fault, status) {
-        _ if is_committed => Ok(sent),
-        (Some(fault), _) => Err(fault.hint("nothing was changed")),
-        (None, Some(_)) => {
-            Err(failed("the import has failed, and nothing was changed").hint("the lines above say why"))
-        }
-        (None, None) => Err(lost()),
-    }
+    Ok(Exchange { sent, fault, answer, errors, has_ended: status.is_some() || given_up.is_cancelled() })
 }
 
-async fn feed(ctx: &Context, mut chunks: Chunks, mut to: impl AsyncWrite + Unpin, sent: &mut u64) -> Outcome {
+async fn feed(
+    ctx: &Context,
+    begin: &str,
+    mut chunks: Chunks,
+    mut to: impl AsyncWrite + Unpin,
+    sent: &mut u64,
+) -> Outcome {
+    if to.write_all(begin.as_bytes()).await.is_err() {
+        return Ok(());
+    }
     while let Some(chunk) = chunks.recv().await {
         let chunk = chunk?;
         if to.write_all(&chunk).await.is_err() {
@@ -180,7 +234,7 @@ mod tests {
 
     /// All that would be sent, and whether a fault has ended it.
     fn sent(bytes: Vec<u8>) -> (String, bool) {
-        let (mut chunks, mut all) = (Dump::open(Cursor::new(bytes)).unwrap().chunks(), Vec::new());
+        let (mut chunks, mut all) = (Dump::open(Cursor::new(bytes)).unwrap().chunks("after".into()), Vec::new());
         while let Some(chunk) = chunks.blocking_recv() {
             let Ok(chunk) = chunk else { return (String::from_utf8(all).unwrap(), true) };
             all.extend(chunk);
@@ -194,7 +248,7 @@ mod tests {
         let mut gzip = GzEncoder::new(Vec::new(), flate2::Compression::fast());
         gzip.write_all(sql.as_bytes()).unwrap();
         let gzip = gzip.finish().unwrap();
-        assert!(sent(gzip.clone()) == (format!("{sql}\nCOMMIT;\n\\echo {COMMITTED}\n"), false));
+        assert!(sent(gzip.clone()) == (format!("{sql}\nCOMMIT;\nafter"), false));
         let (part, has_failed) = sent(gzip[..gzip.len() - 4].to_vec());
         assert!(has_failed && part.starts_with("INSERT") && !part.contains("COMMIT"));
     }

@@ -2,6 +2,8 @@
 //!
 //! Every line stays where it is, so that the server's errors name lines of the file.
 
+use super::session::Session;
+
 /// Bytes of a statement or a row.
 pub(super) const LONGEST: usize = 256 << 20;
 
@@ -33,6 +35,7 @@ pub(super) struct Script {
     has_statements: bool,
     /// Whether `pg_dump` has written its first comment and not yet its last.
     is_open: bool,
+    session: Session,
 }
 
 fn is_word(byte: u8) -> bool {
@@ -153,7 +156,13 @@ impl Script {
         let is_left_out = is_left_out(&words);
         self.is_copying = words.first() == Some(&"COPY") && words.windows(2).any(|pair| pair == ["FROM", "STDIN"]);
         self.has_statements |= !is_left_out && !words.is_empty();
-        out.extend(self.statement.drain(..).filter(|byte| !is_left_out || *byte == b'\n'));
+        self.session.note_owner(&words);
+        if is_left_out {
+            out.extend(self.statement.iter().filter(|byte| **byte == b'\n'));
+        } else {
+            self.session.pass(&words, &self.statement, out);
+        }
+        self.statement.clear();
         self.code.clear();
         Ok(())
     }
@@ -215,6 +224,24 @@ mod tests {
         ] {
             assert_eq!(run(kept).as_deref(), Ok(kept));
         }
+    }
+
+    #[test]
+    fn a_setting_goes_to_our_database_as_text_on_its_own_lines() {
+        let dump = "ALTER TABLE t OWNER TO \"shop\";\nalter database \"d 1\"\n set a.b = '$bko0$';\n\
+            ALTER ROLE shop IN DATABASE d RESET ALL;\nALTER USER reader SET a = 1;\n";
+        let want = "\nSELECT pg_temp.bko_set($bko1$alter database \"d 1\"\n set a.b = '$bko0$';$bko1$, false);\n\
+            SELECT pg_temp.bko_set($bko0$ALTER ROLE shop IN DATABASE d RESET ALL;$bko0$, true);\n\
+            SELECT pg_temp.bko_set($bko0$ALTER USER reader SET a = 1;$bko0$, false);\n";
+        assert_eq!(run(dump).unwrap(), want);
+    }
+
+    #[test]
+    fn only_the_empty_search_path_of_pg_dump_is_widened() {
+        let dump = "CREATE SCHEMA a;\nSELECT pg_catalog.set_config('search_path', '', false);\nCREATE SCHEMA b;\n\
+            CREATE TABLE b.t ();\nSET search_path = b;\nCREATE SCHEMA c;\n";
+        let widened = Vec::from_iter(run(dump).unwrap().lines().map(|line| line.ends_with("bko_widen_path();")));
+        assert_eq!(widened, [false, true, true, false, false, false]);
     }
 
     #[test]

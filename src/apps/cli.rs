@@ -201,6 +201,9 @@ enum Verb {
         /// The first word of its variables [default: DATABASE, REDIS or BUCKET]
         #[arg(long)]
         prefix: Option<String>,
+        /// Take the variables from this add-on in the same release. It keeps its data
+        #[arg(long, value_name = "OLD", conflicts_with = "prefix")]
+        replace: Option<String>,
     },
     /// Take them away. The add-on and its data stay
     Detach(addons::BindingArgs),
@@ -296,7 +299,7 @@ impl Verb {
             Self::Pg(verb) => return verb.run(cli).await,
             Self::Redis(verb) => return verb.run(cli).await,
             Self::Bucket(verb) => verb.run(cli).await,
-            Self::Attach { addon, prefix } => addon.attach(cli, prefix).await,
+            Self::Attach { addon, prefix, replace } => addon.attach(cli, prefix, replace).await,
             Self::Detach(addon) => addon.detach(cli).await,
             Self::Domains(verb) => domains::run(cli, verb).await,
             Self::Maintenance(args) => domains::maintenance(cli, args).await,

@@ -32,6 +32,7 @@ pub(crate) mod rights;
 pub mod root;
 pub(crate) mod snapshot;
 pub mod store;
+pub(crate) mod switches;
 pub(crate) mod variables;
 pub mod version;
 pub mod volumes;

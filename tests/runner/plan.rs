@@ -65,7 +65,7 @@ fn halves(target: &'static str, serial: &'static str) -> [Vec<Tier>; 2] {
 
 /// The tests of the soak that each need an empty node.
 fn apps_nodes() -> Vec<Tier> {
-    const STORIES: [(&str, &str); 9] = [
+    const STORIES: [(&str, &str); 14] = [
         ("apps_node-edge", "--skip=edge::"),
         ("apps_node-calls", "--skip=calls::"),
         ("apps_node-console", "--skip=console::"),
@@ -73,6 +73,7 @@ fn apps_nodes() -> Vec<Tier> {
         ("apps_node-addons", "--skip=addons::"),
         ("apps_node-dumps", "--skip=dumps::"),
         ("apps_node-proofs", "--skip=proofs::"),
+        ("apps_node-wayback", "--skip=wayback::"),
         ("apps_node-drains", "--skip=drains::"),
         ("apps_node-kept", "--skip=kept::"),
         ("apps_node-restore", "--skip=restore::"),

@@ -241,7 +241,12 @@ impl Backend {
             Order::Restart => post("restart").json(&Restart { note }),
             Order::Scale(counts) => post("scale").json(&Scale { processes: counts.into_iter().collect(), note }),
             Order::Resize(sizes) => post("resize").json(&Resize { processes: sizes.into_iter().collect(), note }),
-            Order::Attach(kind, name, prefix) => post("bindings").json(&NewBinding { kind, name, prefix, note }),
+            Order::Attach(kind, name, prefix) => {
+                post("bindings").json(&NewBinding { kind, name, prefix, replace: None, note })
+            }
+            Order::Replace { kind, name, old } => {
+                post("bindings").json(&NewBinding { kind, name, prefix: None, replace: Some(old), note })
+            }
             Order::Detach(kind, name) => {
                 api.write(Method::DELETE, &["bindings", &kind.to_string(), &name]).query(&Detachment { note })
             }

@@ -1,9 +1,12 @@
 //! What the verbs of all add-ons share, and `app attach` and `detach`. Shell.
 
 pub(super) mod bucket;
+mod disagreement;
+mod import;
 pub(super) mod postgres;
 pub(super) mod redis;
 mod shown;
+pub(super) mod switch;
 
 use std::time::Duration;
 
@@ -168,18 +171,29 @@ impl ClientArgs {
 }
 
 impl BindingArgs {
-    pub(super) async fn attach(self, cli: &Cli, prefix: Option<String>) -> Outcome {
+    pub(super) async fn attach(self, cli: &Cli, prefix: Option<String>, replace: Option<String>) -> Outcome {
         let app = &cli.open().await?;
-        let kind = self.kind(app, "exists", Resource::exists).await?;
-        let said = format!("Attached {kind} {}", self.name);
-        self.change.submit(cli, app, Order::Attach(kind, self.name, prefix), instant(), Some(&said)).await
+        let (kind, name) = (self.kind(app, "exists", Resource::exists).await?, self.name.clone());
+        let (said, order) = match replace {
+            Some(old) => (
+                format!("Attached {kind} {name} in place of {old}, {}", switch::KEPT),
+                Order::Replace { kind, name, old },
+            ),
+            None => (format!("Attached {kind} {name}"), Order::Attach(kind, name, prefix)),
+        };
+        self.submit(cli, app, order, said).await
     }
 
     pub(super) async fn detach(self, cli: &Cli) -> Outcome {
         let app = &cli.open().await?;
         let kind = self.kind(app, "is attached", |one| one.attached).await?;
         let said = format!("Detached {kind} {}. It runs on, and keeps its data", self.name);
-        self.change.submit(cli, app, Order::Detach(kind, self.name), instant(), Some(&said)).await
+        self.submit(cli, app, Order::Detach(kind, self.name.clone()), said).await
+    }
+
+    async fn submit(&self, cli: &Cli, app: &Backend, order: Order, said: String) -> Outcome {
+        let said = disagreement::after(app, &order, said);
+        self.change.submit(cli, app, order, instant(), Some(&said)).await
     }
 
     async fn kind(&self, app: &Backend, that: &str, fits: fn(&Resource) -> bool) -> Outcome<AddonKind> {

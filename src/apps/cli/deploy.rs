@@ -42,6 +42,9 @@ pub(super) struct DeployArgs {
     /// A Secret in the app's namespace whose key `token` opens it
     #[arg(long, value_name = "NAME", requires = "git")]
     git_secret: Option<String>,
+    /// Let it give the variables of another add-on to this one, instead of being asked
+    #[arg(long, value_name = "ADDON")]
+    switch_to: Vec<String>,
     #[command(flatten)]
     change: ChangeArgs,
 }
@@ -74,10 +77,12 @@ pub(super) async fn run(cli: &Cli, args: DeployArgs) -> Outcome {
 
     let mut deploy = Deploy {
         image: args.image.clone(),
+        switch_to: args.switch_to.clone(),
         source: args.image.is_none().then(|| source(&args, file.as_ref(), context.as_ref())),
         settings: file.map(File::into_settings),
         subject: commit.as_ref().map(|commit| commit.subject.clone()),
     };
+    super::addons::switch::ask(&app, &mut deploy).await?;
     if uploads {
         // What would be refused is not packed.
         let checked = app.check(&deploy).await?;

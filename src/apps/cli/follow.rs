@@ -18,7 +18,7 @@ use crate::ops::{Order, Outcome, Report, failed, instant};
 /// How long a write may still take after a signal, so that the verb can say what became of it.
 const GRACE: Duration = Duration::from_secs(5);
 
-#[derive(Args)]
+#[derive(Args, Default)]
 pub(super) struct ChangeArgs {
     /// A note for the release
     #[arg(long, short, value_name = "NOTE")]

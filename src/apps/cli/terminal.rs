@@ -28,6 +28,18 @@ pub(super) fn confirm(action: &str, lost: &str, name: &str, given: Option<&str>)
     }
 }
 
+/// Whether somebody is there to see a question and to answer it.
+pub(super) fn can_ask() -> bool {
+    io::stdin().is_terminal() && io::stderr().is_terminal() && detect(false) != Input::None
+}
+
+/// Asks for a yes or a no. Only a yes counts.
+pub(super) fn agrees(question: &str) -> io::Result<bool> {
+    complain(&format!("{question} [y/N]"));
+    let typed = io::stdin().lines().next().transpose()?.unwrap_or_default();
+    Ok(["y", "yes"].iter().any(|yes| typed.trim().eq_ignore_ascii_case(yes)))
+}
+
 /// What there is to pass on.
 pub(super) fn detect(may_be_terminal: bool) -> Input {
     let stdin = io::stdin();

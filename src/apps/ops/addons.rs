@@ -89,6 +89,12 @@ impl Resource {
         Self { phase: MISSING.into(), reason: MISSING.into(), message, ..empty }
     }
 
+    /// Whether a database can be backed up at all. Its condition `Backups` says if the installation has no location.
+    pub fn has_backup_location(&self) -> bool {
+        let mut conditions = self.status.get("conditions").and_then(Value::as_array).into_iter().flatten();
+        !conditions.any(|one| one["type"] == "Backups" && one["reason"] == "NoPlace")
+    }
+
     /// Whether more than a binding has its name.
     pub fn exists(&self) -> bool {
         self.phase != MISSING

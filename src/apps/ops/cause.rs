@@ -1,5 +1,7 @@
 //! Why a request failed: the cause, the app's last lines, and what to do. Shell.
 
+mod databases;
+
 use std::fmt::{self, Display, Formatter};
 
 use bko_apps_core::api::{AppStatus, BuildFailure, Release};
@@ -28,7 +30,11 @@ impl Cause {
         let (app, cause) = (&ctx.name, Self { reason: reason.into(), message: message.into(), ..Self::default() });
         let is_about = |what: String| message.starts_with(&what);
         if let Some(failure) = status.failure.clone().filter(|failure| is_about(format!("v{}:", failure.release))) {
-            return Self { tail: failure.log_tail, hint: failure.hint, ..cause };
+            let mut hints = Vec::from_iter(failure.hint);
+            if reason == "ReleaseCommandFailed" {
+                hints.extend(databases::hints(ctx, failure.release, status.live_release).await);
+            }
+            return Self { tail: failure.log_tail, hint: (!hints.is_empty()).then(|| hints.join("; ")), ..cause };
         }
         if let Some(number) = status.latest_build.filter(|number| is_about(format!("build {number}:")))
             && let Ok(Some(build)) = ctx.build(number).await

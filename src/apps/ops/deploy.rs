@@ -20,6 +20,8 @@ use super::{addons, version};
 pub struct Deploy {
     /// An image to run as it is.
     pub image: Option<String>,
+    /// The add-ons that may take over variables which something else gives now.
+    pub switch_to: Vec<String>,
     /// A repository, or an archive of the source store, to build.
     pub source: Option<Source>,
     /// Without them, the app keeps its settings and the paths in its source.
@@ -62,6 +64,7 @@ impl Deploy {
     pub async fn check(&self, ctx: &Context) -> Outcome<Checked> {
         let (mut app, config) = (ctx.app().await?, ctx.config().await.ok());
         self.apply(&mut app, config.as_ref())?;
+        super::switches::consent::require(ctx, self).await?;
         let live = ctx.release(app.status.and_then(|status| status.live_release)).await;
         Ok(Checked {
             spec: AppSpec { source: app.spec.source, build: app.spec.build, ..AppSpec::default() },

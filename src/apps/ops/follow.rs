@@ -23,6 +23,7 @@ use super::cause::Cause;
 use super::context::{Context, Outcome, POLL_INTERVAL, SILENCE_TIMEOUT, because, instant, ready, unanswered};
 use super::event::Event;
 use super::inspect::{Info, Types};
+use super::switches;
 
 /// How long a deploy waits for the first certificate of the app's own host.
 const CERTIFICATE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -275,6 +276,7 @@ impl Request {
         {
             let types = Types::between(live.as_ref(), &release);
             emit(types.events(number));
+            emit(switches::events(live.as_ref(), &release));
             self.types = Some((number, types));
         }
         emit(self.progress.releasing(status));

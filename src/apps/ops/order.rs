@@ -8,6 +8,7 @@ use super::change::Change;
 use super::config::{self, Changes};
 use super::context::{Context, Outcome};
 use super::deploy::Deploy;
+use super::switches;
 
 /// What somebody asks for. It has no `Debug`, since it may hold the values of config vars.
 pub enum Order {
@@ -28,6 +29,15 @@ pub enum Order {
     Resize(Vec<(String, String)>),
     /// See [`Change::attach`]. The last is the prefix.
     Attach(AddonKind, String, Option<String>),
+    /// See [`Change::replace`].
+    Replace {
+        /// The kind of both add-ons.
+        kind: AddonKind,
+        /// The one that takes over.
+        name: String,
+        /// The one that is attached now.
+        old: String,
+    },
     /// See [`Change::detach`].
     Detach(AddonKind, String),
     /// See [`config::write`].
@@ -57,10 +67,12 @@ impl Order {
         let change = match self {
             Self::Deploy(deploy) => {
                 let config = ctx.config().await.ok();
+                switches::consent::require(ctx, &deploy).await?;
                 deploy.provide(ctx, config.as_ref()).await?;
                 Change::deploy(*deploy, config)
             }
             Self::Attach(kind, name, prefix) => Change::attach(ctx, kind, &name, prefix).await?,
+            Self::Replace { kind, name, old } => Change::replace(ctx, kind, &name, old).await?,
             Self::Detach(kind, name) => Change::detach(ctx, kind, name).await?,
             Self::Rollback(number) => Change::rollback(number),
             Self::Redeploy { rebuild } => Change::redeploy(rebuild),

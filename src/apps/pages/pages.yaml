@@ -238,7 +238,9 @@
   template: resource-attach.html
   reads: {app: getAppOverview, resource: getResource}
   action:
-    call: {operation: attach, body: {kind: resource.kind, name: resource.name, prefix: form.prefix|trim or none}}
+    call:
+      operation: attach
+      body: {kind: resource.kind, name: resource.name, prefix: form.prefix|trim or none, replace: (form.replace or '')|trim or none}
     then: &bound url('/apps', path.project, 'changes', answer.handle) if app.isDeployed else url('/apps', path.project, 'resources')
 
 - path: /apps/{project}/resources/{kind}/{name}/detach

@@ -17,6 +17,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(a_deploy_makes_its_add_on_and_waits_for_it),
         test!(releases_follow_bindings_and_credentials).guard(),
+        test!(only_a_request_moves_the_app_to_another_database),
         test!(a_binding_that_cannot_hold_says_its_cure),
     ]
 }
@@ -107,6 +108,31 @@ async fn releases_follow_bindings_and_credentials(cluster: Arc<Cluster>) -> Resu
     developer.app("pg delete db").await?;
     refuses(&developer, "rollback 2", "Postgres db does not exist").await?;
     ensure!(project.platform.log("canary-first")?.is_empty(), "the log has a password");
+    Ok(())
+}
+
+async fn only_a_request_moves_the_app_to_another_database(cluster: Arc<Cluster>) -> Result<()> {
+    let developer = Developer::of(&cluster, "moves").await?;
+    let (project, file) = (&developer.project, format!("{ROOT}/moves.yaml"));
+    let url = async |release| variable(project, release, "MAIN_URL").await;
+    let first = give_url(&developer, "pg create db", "canary-damaged").await?;
+    let second = give_url(&developer, "pg create db2", "canary-restored").await?;
+    std::fs::write(&file, "bindings:\n  - {kind: Postgres, name: db, prefix: MAIN}\n")?;
+    let deploy = format!("deploy --file {file} --image {}", project.image("1").await?);
+    developer.app(&deploy).await?;
+    refuses(&developer, "attach db2 --prefix main", "--replace db").await?;
+    refuses(&developer, "attach db --replace db2", "no Postgres \"db2\" is attached").await?;
+    says(&developer, "attach db2 --replace db", &["v2 moves MAIN_URL from Postgres db to Postgres db2"]).await?;
+    ensure!(url(2).await? == second);
+
+    refuses(&developer, &deploy, "--switch-to db ").await?;
+    refuses(&developer, &format!("{deploy} --switch-to db2"), "--switch-to db ").await?;
+    ensure!(project.live(2).await?["spec"]["subject"] == "Replace Postgres db with db2");
+    says(&developer, "rollback", &["warning: v3 moves MAIN_URL from Postgres db2 to Postgres db"]).await?;
+    developer.app("attach db2 --replace db").await?;
+    ensure!(url(4).await? == second);
+    developer.app(&format!("{deploy} --switch-to db")).await?;
+    ensure!(url(5).await? == first);
     Ok(())
 }
 

@@ -228,11 +228,16 @@ async fn rollback(world: &World) -> Result<()> {
 async fn a_dump_is_imported(world: &World, length: Length) -> Result<()> {
     let select =
         async |what: &str| world.sh(APP, &format!("bko-install app pg psql copy -- -Atc 'SELECT {what}'")).await;
-    write("plain.sql", "CREATE TABLE t (a int); INSERT INTO t VALUES (7007);\n")?;
+    write(
+        "plain.sql",
+        "CREATE TABLE t (a int); INSERT INTO t VALUES (7007); ALTER DATABASE old SET work_mem = '7MB';\n",
+    )?;
     world.sh(APP, "bko-install app pg create copy --size shared-m").await?;
     world.sh(APP, "bko-install app pg import copy ../plain.sql").await?;
     mentions(&select("a FROM t").await?, &["7007"])?;
-    mentions(&world.sh(APP, "! bko-install app pg import copy ../plain.sql").await?, &["has tables"])?;
+    mentions(&select("setting FROM pg_settings WHERE name = $$work_mem$$").await?, &["7168"])?;
+    let endless = "bko-install app pg import copy - < <(yes 'SELECT 1;')";
+    mentions(&world.exits(1, APP, endless).await?, &["has tables"])?;
     if length == Length::Long {
         let dump = "kubectl -n app-guestbook exec db-postgres-0 -- pg_dump --format=custom >../db.dump";
         world.sh(APP, &format!("{dump}; bko-install app pg import copy ../db.dump --replace")).await?;

@@ -5,8 +5,8 @@
 
 mod access;
 mod addons;
-mod calls;
 mod archives;
+mod calls;
 mod console;
 mod drains;
 mod dumps;
@@ -27,6 +27,7 @@ mod restore;
 mod running;
 mod terminal;
 mod times;
+mod wayback;
 mod world;
 
 use std::process::ExitCode;
@@ -57,6 +58,11 @@ fn main() -> ExitCode {
             .only_in(Part::Soak),
         test!(dumps::a_database_comes_back_from_its_proved_backups).limit(limit).guard().serial().only_in(Part::Soak),
         test!(proofs::a_backup_keeps_what_a_database_is_and_does_it_no_harm)
+            .limit(limit)
+            .guard()
+            .serial()
+            .only_in(Part::Soak),
+        test!(wayback::deleted_rows_come_back_and_imports_lose_nothing)
             .limit(limit)
             .guard()
             .serial()

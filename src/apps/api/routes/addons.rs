@@ -10,7 +10,7 @@ use crate::api::wire::{BackupRequest, Detachment, NewBinding, NewResource, Repor
 use crate::ops::addons::backups::{self, Restore};
 use crate::ops::addons::spec::{self, Wanted};
 use crate::ops::addons::{self, Resource, deletion};
-use crate::ops::{Order, Outcome, Submitted, because};
+use crate::ops::{Order, Outcome, Submitted, because, usage};
 
 /// The add-on of the path.
 fn named(call: &Call) -> Outcome<(AddonKind, &str)> {
@@ -69,7 +69,13 @@ pub(super) async fn restore(call: Call, body: Restore) -> Outcome<Resource> {
 }
 
 pub(super) async fn attach(call: Call, body: NewBinding) -> Outcome<Reported<Submitted>> {
-    submit(&call, Order::Attach(body.kind, body.name, body.prefix), body.note).await
+    let NewBinding { kind, name, prefix, replace, note } = body;
+    let order = match (replace, prefix) {
+        (None, prefix) => Order::Attach(kind, name, prefix),
+        (Some(old), None) => Order::Replace { kind, name, old },
+        (Some(_), Some(_)) => return Err(usage("want prefix or replace, not both: a replacement keeps the prefixes")),
+    };
+    submit(&call, order, note).await
 }
 
 pub(super) async fn detach(call: Call) -> Outcome<Reported<Submitted>> {

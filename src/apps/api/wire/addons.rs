@@ -46,6 +46,9 @@ pub struct NewBinding {
     pub name: String,
     /// The first word of its variables. Default: `DATABASE`, `REDIS` or `BUCKET`.
     pub prefix: Option<String>,
+    /// Or an attached add-on of the same kind, whose variables it takes over in the same release.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replace: Option<String>,
     /// A note for the release.
     pub note: Option<String>,
 }

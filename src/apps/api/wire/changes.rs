@@ -41,6 +41,10 @@ pub struct Deployment {
     /// A change of `access` needs the right to manage the project. Bound add-ons that do not exist are made.
     #[schemars(with = "Option<AppSpec>")]
     pub settings: Option<Value>,
+    /// The add-ons that may take over variables which another add-on or a config var gives now. A deploy that would
+    /// move a variable to any other add-on is refused.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub switch_to: Vec<String>,
     /// The file that they come from, for errors. Without it, the build warns of a `shpyrd.yaml` that is not read.
     pub settings_file: Option<String>,
     /// What the list of releases calls it, such as the subject of a commit.
@@ -140,6 +144,7 @@ impl Deployment {
         let Source { git, blob, sub_path, app_path } = deploy.source.clone().unwrap_or_default();
         Self {
             image: deploy.image.clone(),
+            switch_to: deploy.switch_to.clone(),
             git: git.map(|Git { url, revision, credentials_secret }| Repository { url, revision, credentials_secret }),
             blob: blob.map(|blob| Archive { sha256: blob.sha256, r#ref: blob.r#ref }),
             sub_path,
@@ -153,7 +158,7 @@ impl Deployment {
 
     /// One that names nothing to release stands for an archive that is still to be packed.
     pub(in crate::api) fn read(self) -> Outcome<Deploy> {
-        let Self { image, git, blob, sub_path, app_path, settings, settings_file, subject, note: _ } = self;
+        let Self { image, git, blob, sub_path, app_path, settings, switch_to, settings_file, subject, note: _ } = self;
         let is_source = git.is_some() || blob.is_some() || sub_path.is_some() || app_path.is_some();
         if (image.is_some() && is_source) || (git.is_some() && blob.is_some()) {
             return Err(usage("want only one of image, git and blob, and no paths for an image"));
@@ -172,10 +177,13 @@ impl Deployment {
             ("subject", subject.as_ref()),
         ];
         texts.into_iter().try_for_each(|(field, text)| check_text(field, text))?;
+        if switch_to.len() > MOST_NAMED {
+            return Err(usage(format!("switchTo: want at most {MOST_NAMED} add-ons")));
+        }
         let place = printable::line(settings_file.as_deref().unwrap_or(Settings::NO_FILE), LONGEST_TEXT);
         let settings = settings.map(read_settings).transpose()?.map(|spec| Settings { place, spec });
         let source = image.is_none().then_some(Source { git, blob, sub_path, app_path });
-        Ok(Deploy { image, source, settings, subject })
+        Ok(Deploy { image, switch_to, source, settings, subject })
     }
 }
 

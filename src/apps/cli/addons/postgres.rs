@@ -1,18 +1,15 @@
 //! `app pg`. Shell.
 
-use std::path::{Path, PathBuf};
-
 use bko_apps_core::api::Backups;
 use bko_apps_core::bindings::AddonKind::Postgres;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
-use super::{ClientArgs, ServerArgs, SharedVerb, WaitArgs, shown, wanted};
+use super::import::{self, ImportArgs};
+use super::{ClientArgs, ServerArgs, SharedVerb, WaitArgs, shown, switch, wanted};
 use crate::cli::file;
 use crate::cli::session::Cli;
 use crate::ops::addons::backups::Restore;
-use crate::ops::addons::import::{self, Dump};
-use crate::ops::addons::server::Server;
 use crate::ops::addons::spec::Wanted;
 use crate::ops::{Outcome, failed, usage};
 
@@ -60,15 +57,7 @@ pub(in crate::cli) enum PostgresVerb {
     #[command(disable_version_flag = true)]
     Restore(RestoreArgs),
     /// Load a dump, in one transaction
-    Import {
-        /// Its name
-        name: String,
-        /// An archive of `pg_dump -Fc` or SQL, with or without gzip; - for standard input
-        file: PathBuf,
-        /// Drop all that the database holds. Without this it must have no table
-        #[arg(long)]
-        replace: bool,
-    },
+    Import(ImportArgs),
     #[command(flatten)]
     Shared(SharedVerb),
 }
@@ -124,6 +113,9 @@ pub(in crate::cli) struct RestoreArgs {
     /// Its disk [default: as the old one's]
     #[arg(long, value_name = "SIZE")]
     storage: Option<String>,
+    /// Then move the app to it, in one release. The old database stays
+    #[arg(long, conflicts_with = "no_wait")]
+    switch: bool,
     #[command(flatten)]
     wait: WaitArgs,
 }
@@ -159,13 +151,17 @@ impl PostgresVerb {
             Self::Psql(args) => return args.run(cli, Postgres, "`app pg psql`").await,
             Self::Backups { name } => backups(cli, &name).await,
             Self::Backup { name, wait } => back_up(cli, &name, &wait).await,
-            Self::Restore(RestoreArgs { name, new, to, backup, skip_errors, version, storage, wait }) => {
+            Self::Restore(RestoreArgs { name, new, to, backup, skip_errors, version, storage, switch, wait }) => {
                 let skip_errors = skip_errors.then_some(true);
                 let (app, restore) =
                     (&cli.open().await?, Restore { name: new, to, backup, version, storage, skip_errors });
-                wait.show_ready(cli, app, app.restore(&name, restore).await?).await
+                if switch {
+                    switch::restore(cli, app, &name, restore, wait.timeout).await
+                } else {
+                    wait.show_ready(cli, app, app.restore(&name, restore).await?).await
+                }
             }
-            Self::Import { name, file, replace } => load(cli, &name, &file, replace).await,
+            Self::Import(args) => import::run(cli, args).await,
             Self::Shared(verb) => verb.run(cli, Postgres).await,
         }
         .map(|()| 0)
@@ -204,20 +200,4 @@ async fn back_up(cli: &Cli, name: &str, wait: &WaitArgs) -> Outcome {
         return Err(failed(format!("the backup of {name} {how}: {}", backup.message.unwrap_or_default())));
     }
     cli.show(&json!(backup), &shown::backups(std::slice::from_ref(&backup)))
-}
-
-async fn load(cli: &Cli, name: &str, path: &Path, replace: bool) -> Outcome {
-    let ctx = &cli.open_in_cluster("`app pg import`").await?;
-    let server = Server::of(ctx, Postgres, name).await?;
-    let dump = if path == Path::new("-") {
-        Dump::open(std::io::stdin())
-    } else {
-        Dump::open(
-            std::fs::File::open(path).map_err(|error| usage(format!("cannot read {}: {error}", path.display())))?,
-        )
-    };
-    let bytes = import::import(ctx, &server, dump?, replace).await?;
-    let text =
-        format!("Imported {} into {name}. All of it belongs to the app's user.", shown::bytes(bytes.cast_signed()));
-    cli.show(&json!({"name": name, "bytes": bytes}), &text)
 }

@@ -29,6 +29,11 @@ pub(super) fn warning(addon: &Resource) -> Option<String> {
     addon.status.get(listing::WARNING).map(text)
 }
 
+/// The backup that it was made of, if any.
+pub(super) fn origin(addon: &Resource) -> Option<String> {
+    condition(addon, "Restored")
+}
+
 fn condition(addon: &Resource, type_: &str) -> Option<String> {
     let mut conditions = addon.status.get("conditions")?.as_array()?.iter();
     conditions.find(|one| one["type"] == type_).map(|one| text(&one["message"]))
@@ -60,7 +65,7 @@ pub(super) fn one(addon: &Resource) -> String {
         ("Bucket", status("bucket").map(text)),
         ("Holds", holds.map(|(size, objects)| format!("{} in {objects} objects", bytes(size)))),
         ("Settings", Some(if settings.is_empty() { "the defaults".into() } else { settings.join(", ") })),
-        ("Restored", condition(addon, "Restored")),
+        ("Restored", origin(addon)),
         ("Backups", schedule(addon)),
         ("Last good", proved),
         ("Warning", warning(addon)),

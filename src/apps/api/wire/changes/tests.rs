@@ -10,6 +10,7 @@ fn a_deploy_arrives_as_it_was_sent() {
     let settings = json!({"build": {"root": false}, "processes": {"web": {"replicas": 0, "sleep": {}}, "clock": {}}});
     let blob = Blob { sha256: "a".repeat(64), url: None, r#ref: Some("abc".into()) };
     let sent = Deploy {
+        switch_to: vec!["db2".into()],
         source: Some(Source { blob: Some(blob), app_path: Some("web".into()), ..Source::default() }),
         settings: Some(Settings { place: "shpyrd.yaml".into(), spec: serde_json::from_value(settings).unwrap() }),
         subject: Some("Mend the cart".into()),

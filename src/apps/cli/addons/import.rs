@@ -1,0 +1,85 @@
+//! `app pg import`, and the backups before and after it. Shell.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use bko_apps_core::bindings::AddonKind::Postgres;
+use clap::Args;
+use serde_json::json;
+
+use super::shown;
+use crate::api::Backend;
+use crate::cli::session::Cli;
+use crate::ops::addons::import::{self, Dump};
+use crate::ops::addons::server::Server;
+use crate::ops::{Outcome, refused, usage};
+
+/// How long the backup before an import may take to begin.
+const BACKUP_TIMEOUT: Duration = Duration::from_secs(600);
+
+#[derive(Args)]
+pub(in crate::cli) struct ImportArgs {
+    /// Its name
+    name: String,
+    /// An archive of `pg_dump -Fc` or SQL, with or without gzip; - for standard input
+    file: PathBuf,
+    /// Back the database up, and drop all that it holds. Without this it must have no table
+    #[arg(long)]
+    replace: bool,
+    /// Take no backup, neither before nor after the import
+    #[arg(long)]
+    no_backup: bool,
+}
+
+pub(super) async fn run(cli: &Cli, ImportArgs { name, file, replace, no_backup }: ImportArgs) -> Outcome {
+    let ctx = &cli.open_in_cluster("`app pg import`").await?;
+    let (app, server) = (&Backend::Cluster(ctx.clone()), Server::of(ctx, Postgres, &name).await?);
+    let dump = open(&file)?;
+    let backs_up = !no_backup && app.addon(Postgres, &name).await?.has_backup_location();
+    let before = if replace && backs_up { Some(back_up(cli, app, &name).await?) } else { None };
+    if replace && !backs_up && !no_backup {
+        cli.say(&format!("warning: the installation has no backup location, so {name} is replaced without a backup"));
+    }
+    let imported = import::load(ctx, &server, dump, replace).await?;
+    let after = if backs_up { ask_for_backup(cli, app, &name).await } else { None };
+    let size = shown::bytes(imported.bytes.cast_signed());
+    let json = json!({
+        "name": name, "bytes": imported.bytes, "warnings": imported.warnings,
+        "backupBefore": before, "backupRequest": after,
+    });
+    cli.show(&json, &format!("Imported {size} into {name}. All of it belongs to the app's user."))
+}
+
+fn open(path: &Path) -> Outcome<Dump> {
+    if path == Path::new("-") {
+        return Dump::open(std::io::stdin());
+    }
+    Dump::open(std::fs::File::open(path).map_err(|error| usage(format!("cannot read {}: {error}", path.display())))?)
+}
+
+/// Returns the name of a backup that is known to restore.
+async fn back_up(cli: &Cli, app: &Backend, name: &str) -> Outcome<String> {
+    cli.say(&format!("Backing up {name} before it is replaced"));
+    let hint = "nothing was imported; fix the backup, or pass --no-backup to replace the data without one";
+    let ended = async { app.until_backed_up(name, &app.back_up(name).await?, BACKUP_TIMEOUT).await };
+    let backup = ended.await.map_err(|failure| failure.hint(hint))?;
+    if backup.phase != "Proved" {
+        let why = backup.message.unwrap_or_default();
+        return Err(refused(format!("the backup of {name} is not proved, so it is not replaced: {why}")).hint(hint));
+    }
+    let way_back = format!("bko-install app pg restore {name} --backup {} --as NEW", backup.name);
+    cli.say(&format!("The backup {} has what {name} holds now. `{way_back}` brings it back", backup.name));
+    Ok(backup.name)
+}
+
+/// Returns its request. The import is committed by now, so nothing here may fail it.
+async fn ask_for_backup(cli: &Cli, app: &Backend, name: &str) -> Option<String> {
+    let request = app.back_up(name).await.ok();
+    cli.say(&match request {
+        Some(_) => format!("A backup of the imported data has been requested. See `bko-install app pg backups {name}`"),
+        None => format!(
+            "warning: no backup of the imported data could be requested; run `bko-install app pg backup {name}`"
+        ),
+    });
+    request
+}

@@ -1,0 +1,64 @@
+//! Moves the app to another add-on: `pg restore --switch`, and the question of a deploy. Shell.
+
+use std::time::Duration;
+
+use bko_apps_core::bindings::AddonKind::Postgres;
+use bko_engine::cli::exit::Failure;
+
+use super::{disagreement, shown};
+use crate::api::Backend;
+use crate::cli::follow::ChangeArgs;
+use crate::cli::session::Cli;
+use crate::cli::terminal;
+use crate::ops::addons::backups::Restore;
+use crate::ops::{Deploy, Order, Outcome, instant, refused, switches};
+
+/// The app is not touched until the new database holds the backup.
+pub(super) async fn restore(cli: &Cli, app: &Backend, old: &str, restore: Restore, limit: Duration) -> Outcome {
+    let (start, name) = (instant(), restore.name.clone());
+    refuse_what_cannot_move(app, old, &name).await?;
+    app.restore(old, restore).await?;
+    let rest = format!("once {name} is ready, `bko-install app attach {name} --replace {old}` moves it");
+    cli.say(&format!("The app stays on {old} while {name} is restored. If this command is stopped: {rest}"));
+    let stays = |failure: Failure| {
+        let hint = failure.hint.as_ref().map(|hint| format!("{hint}; ")).unwrap_or_default();
+        failure.hint(format!("{hint}the app stays on {old}, and {rest}"))
+    };
+    let restored = app.until_ready(Postgres, &name, limit).await.map_err(stays)?;
+    shown::origin(&restored).iter().for_each(|origin| cli.say(&format!("Restored {name}: {origin}")));
+    let order = Order::Replace { kind: Postgres, name: name.clone(), old: old.into() };
+    let said = disagreement::after(app, &order, format!("Attached Postgres {name} in place of {old}, {KEPT}"));
+    ChangeArgs::default().submit(cli, app, order, start, Some(&said)).await
+}
+
+/// What becomes of the add-on that the app leaves.
+pub(super) const KEPT: &str = "which runs on and keeps its data";
+
+/// A restore may take hours, so what would stop the move is found out before it.
+async fn refuse_what_cannot_move(app: &Backend, old: &str, new: &str) -> Outcome {
+    if !app.addons().await?.iter().any(|one| one.attached && one.kind == Postgres && one.name == old) {
+        let old = bko_base::printable::line(old, 64);
+        let hint = format!("restore without --switch, and run `bko-install app attach {new} --replace OLD`");
+        return Err(
+            refused(format!("Postgres {old} is not attached to {}, so nothing was restored", app.name())).hint(hint)
+        );
+    }
+    let (info, releases) = tokio::try_join!(app.info(), app.releases())?;
+    switches::refuse_failed_code(info.live.as_ref(), releases.first())
+}
+
+/// At a terminal, asks whether a deploy may move variables to other add-ons. Elsewhere the deploy is refused later.
+pub(in crate::cli) async fn ask(app: &Backend, deploy: &mut Deploy) -> Outcome {
+    if !terminal::can_ask() {
+        return Ok(());
+    }
+    // Any other failure comes again, from the deploy itself.
+    let Err(failure) = app.check(deploy).await else { return Ok(()) };
+    let wanted = switches::consent::wanted_by(&failure);
+    let Some(what) = failure.error.as_ref().filter(|_| !wanted.is_empty()) else { return Ok(()) };
+    if !terminal::agrees(&format!("warning: {what}\nSwitch to {}?", wanted.join(" and ")))? {
+        return Err(failure);
+    }
+    deploy.switch_to.extend(wanted);
+    Ok(())
+}

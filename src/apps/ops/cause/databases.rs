@@ -1,0 +1,67 @@
+//! What a failed release command means for the databases of its release. Shell.
+
+#![expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
+
+use std::collections::BTreeSet;
+
+use bko_apps_core::api::{DatabaseBackup, Release};
+use bko_apps_core::bindings::AddonKind::Postgres;
+use bko_base::elapsed;
+use jiff::Timestamp;
+
+use crate::ops::addons;
+use crate::ops::context::Context;
+
+/// A clause of the hint for each database that the command could reach.
+pub(super) async fn hints(ctx: &Context, failed: u32, live: Option<u32>) -> Vec<String> {
+    let Ok(Some(Release { metadata, spec, .. })) = ctx.release(Some(failed)).await else { return Vec::new() };
+    let now = Timestamp::now();
+    let began = metadata.creation_timestamp.map_or(now, |time| time.0);
+    let databases = spec.bindings.iter().filter(|binding| binding.addon_kind() == Some(Postgres));
+    let mut all = Vec::new();
+    for name in BTreeSet::from_iter(databases.map(|binding| &binding.name)) {
+        let way_back = match addons::get(ctx, Postgres, name).await {
+            Ok(database) => way_back(name, &database.backups(), (began, now), live),
+            Err(_) => format!("`bko-install app pg backups {name}` lists its backups"),
+        };
+        all.push(format!("Postgres {name} may be half changed, since nothing takes the command back, and {way_back}"));
+    }
+    all
+}
+
+/// A backup that began after the release may hold the damage.
+fn way_back(name: &str, backups: &[DatabaseBackup], (began, now): (Timestamp, Timestamp), live: Option<u32>) -> String {
+    let proved = backups.iter().filter(|backup| backup.phase == "Proved");
+    let mut dated = proved.filter_map(|backup| Some((&backup.name, backup.started_at.as_ref()?.0)));
+    let Some((backup, time)) = dated.find(|(_, time)| *time < began) else {
+        return "it has no proved backup from before that".into();
+    };
+    let age = elapsed::one_unit(elapsed::between(time, now));
+    let rollback = live.map(|live| format!("`bko-install app rollback {live}` and then ")).unwrap_or_default();
+    format!(
+        "its last backup from before that is {age} old: to go back to it, run {rollback}\
+         `bko-install app pg restore {name} --backup {backup} --as NEW --switch`"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+    use super::*;
+
+    #[test]
+    fn the_way_back_is_the_last_proved_backup_before_the_release() {
+        let at = |hour: i64| Timestamp::from_second(hour * 3600).unwrap();
+        let backups =
+            [(9, "Proved"), (7, "Failed"), (5, "Proved"), (1, "Proved")].map(|(hour, phase)| DatabaseBackup {
+                name: format!("b{hour}"),
+                phase: phase.into(),
+                started_at: Some(Time(at(hour))),
+                ..Default::default()
+            });
+        let said = way_back("db", &backups, (at(8), at(10)), Some(4));
+        assert!(["is 5h old", "rollback 4`", "db --backup b5 "].iter().all(|part| said.contains(part)), "{said}");
+        assert_eq!(way_back("db", &backups, (at(1), at(10)), None), "it has no proved backup from before that");
+    }
+}

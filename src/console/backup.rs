@@ -72,7 +72,7 @@ async fn warnings(restore: &Restore<'_>) -> Vec<String> {
     if let Some(dump) = restore.contents.data().iter().find(|held| held.name == DUMP) {
         let read = async {
             let dump = restore.contents.read(&dump.name).await.ok()?;
-            Admitted::read(dump, jiff::Timestamp::now()).await.ok()
+            Admitted::read(dump, k8s_openapi::jiff::Timestamp::now()).await.ok()
         };
         // The step that loads a dump says why it cannot be read.
         warnings = read.await.map(|admitted| admitted.warnings()).unwrap_or_default();

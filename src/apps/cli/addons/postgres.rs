@@ -1,5 +1,7 @@
 //! `app pg`. Shell.
 
+use std::path::PathBuf;
+
 use bko_apps_core::api::Backups;
 use bko_apps_core::bindings::AddonKind::Postgres;
 use clap::{Args, Subcommand};

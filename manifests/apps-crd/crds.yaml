@@ -683,6 +683,28 @@ spec:
                               minimum: 0
                               type: "integer"
                           type: "object"
+                        declared:
+                          description: "How its source closes the app, if it does."
+                          properties:
+                            access:
+                              description: "Who may open an app."
+                              enum:
+                                - "public"
+                                - "authenticated"
+                                - "identified"
+                              type: "string"
+                            exposure:
+                              description: "From where an app is reached."
+                              enum:
+                                - "external"
+                                - "internal"
+                              type: "string"
+                            file:
+                              description: "Its path in the source."
+                              type: "string"
+                          required:
+                            - "file"
+                          type: "object"
                         processes:
                           additionalProperties:
                             items:
@@ -999,6 +1021,9 @@ spec:
                 basis:
                   description: "A hash of the request that it answers."
                   type: "string"
+                fileApplied:
+                  description: "Whether the deploy of this archive has brought the App's settings from a file."
+                  type: "boolean"
                 number:
                   description: "Its number in that App."
                   format: "int64"
@@ -1268,6 +1293,28 @@ spec:
                           format: "int64"
                           minimum: 0
                           type: "integer"
+                      type: "object"
+                    declared:
+                      description: "How its source closes the app, if it does."
+                      properties:
+                        access:
+                          description: "Who may open an app."
+                          enum:
+                            - "public"
+                            - "authenticated"
+                            - "identified"
+                          type: "string"
+                        exposure:
+                          description: "From where an app is reached."
+                          enum:
+                            - "external"
+                            - "internal"
+                          type: "string"
+                        file:
+                          description: "Its path in the source."
+                          type: "string"
+                      required:
+                        - "file"
                       type: "object"
                     processes:
                       additionalProperties:
@@ -1555,6 +1602,28 @@ spec:
                           format: "int64"
                           minimum: 0
                           type: "integer"
+                      type: "object"
+                    declared:
+                      description: "How its source closes the app, if it does."
+                      properties:
+                        access:
+                          description: "Who may open an app."
+                          enum:
+                            - "public"
+                            - "authenticated"
+                            - "identified"
+                          type: "string"
+                        exposure:
+                          description: "From where an app is reached."
+                          enum:
+                            - "external"
+                            - "internal"
+                          type: "string"
+                        file:
+                          description: "Its path in the source."
+                          type: "string"
+                      required:
+                        - "file"
                       type: "object"
                     processes:
                       additionalProperties:
@@ -1908,6 +1977,9 @@ spec:
                 backups:
                   description: "Its backups."
                   properties:
+                    diskSpace:
+                      description: "What a dump may take of a node's disk, and its proof again. Default: twice `storage`, and at least `20Gi`."
+                      type: "string"
                     retention:
                       description: "How long they are kept."
                       type: "string"
@@ -1939,6 +2011,9 @@ spec:
                     from:
                       description: "That database."
                       type: "string"
+                    skipErrors:
+                      description: "Whether what cannot be restored is left out and named. It is meant for an unproved backup."
+                      type: "boolean"
                     targetTime:
                       description: "The point."
                       type: "string"
@@ -1952,7 +2027,6 @@ spec:
                   description: "The size of its disk."
                   type: "string"
                 urlFrom:
-                  description: "For the provider `external`: a Secret of the project whose key `url` names the database."
                   properties:
                     name:
                       description: "Its name."
@@ -1989,7 +2063,7 @@ spec:
                         description: "What `recovery.backup` takes."
                         type: "string"
                       phase:
-                        description: "`Running`, `Proved` or `Failed`."
+                        description: "`Running`, `Proved`, `Unproved` or `Failed`."
                         type: "string"
                       request:
                         description: "The value of the annotation `shpyrd.io/backup-at` that asked for it."

@@ -28,10 +28,6 @@ const ADD: &str = "
   INSERT INTO tokens (id, hash, person, name, ceiling, expires_at)
   VALUES ($1::uuid, $2, $3::uuid, $4, $5::json, now() + $6 * interval '1 day')";
 
-const REVOKE_ALL: &str = "
-  WITH revoked AS (DELETE FROM tokens WHERE person = $1::uuid RETURNING expires_at)
-  SELECT count(*) FROM revoked WHERE expires_at > now()";
-
 const VALID: &str = "SELECT count(*) FROM tokens WHERE person = $1::uuid AND expires_at > now()";
 
 impl Store {
@@ -104,9 +100,12 @@ impl Transaction {
         struct Counted {
             count: u32,
         }
-        let Counted { count } = self.one(if revoke { REVOKE_ALL } else { VALID }, &[&person]).await?;
-        let (revoked_tokens, remaining_tokens) = if revoke { (count, 0) } else { (0, count) };
-        Ok(TokenCounts { revoked_tokens, remaining_tokens })
+        let Counted { count } = self.one(VALID, &[&person]).await?;
+        if !revoke {
+            return Ok(TokenCounts { revoked_tokens: 0, remaining_tokens: count });
+        }
+        self.run("DELETE FROM tokens WHERE person = $1::uuid", &[&person]).await?;
+        Ok(TokenCounts { revoked_tokens: count, remaining_tokens: 0 })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bko_apps_addons_core::dump::SEED_SECRET;
+use bko_apps_addons_core::dump::{SEED_SECRET, listing};
 use bko_apps_core::api::{LogDrain, ObjectBucket, Postgres, Redis, Volume, label};
 use bko_apps_core::{project, root};
 use k8s_openapi::api::core::v1::{Namespace, PersistentVolumeClaim, Secret};
@@ -109,6 +109,7 @@ fn addon_of(object: &ObjectMeta) -> Option<String> {
 /// Whether a Secret stays, and belongs to no other part of the list.
 fn is_other_secret(ctx: &Context, secret: &ObjectMeta) -> bool {
     let (name, config) = (secret.name.as_deref().unwrap_or_default(), project::config_secret(&ctx.name));
-    let is_known = [config.as_str(), project::PULL_SECRET, project::PUSH_SECRET, SEED_SECRET].contains(&name);
+    let is_known =
+        [config.as_str(), project::PULL_SECRET, project::PUSH_SECRET, SEED_SECRET, listing::SECRET].contains(&name);
     !is_known && addon_of(secret).is_none() && secret.owner_references.iter().flatten().next().is_none()
 }

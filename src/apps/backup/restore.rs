@@ -53,8 +53,8 @@ pub(super) async fn steps<'a>(restore: &'a Restore<'a>) -> Result<Vec<Step<'a>>>
             }
         } else {
             let line = format!(
-                "leave {what} unfilled, since the archive has no proved dump of it: unless its disk or the backup \
-                 location has its data, an app that is bound to it waits"
+                "leave {what} unfilled unless its disk or another dump fills it, since the archive has no proved dump \
+                 of it: an app that is bound to it waits"
             );
             Step { line, stage: Stage::Running, run: Box::pin(async { Ok(()) }) }
         });

@@ -51,7 +51,12 @@ impl Container {
     /// Gives it the disk that this archive holds.
     pub(crate) async fn unpack(&self, archive: &str) -> Result<()> {
         let mut command = std::process::Command::new("sh");
-        command.args(["-c", &format!(r#"tar -xf "$0" -C "$1" && chown -R {NOBODY}: "$1""#), archive, &self.folder]);
+        command.args([
+            "-c",
+            &format!(r#"tar -xf "$0" -C "$1" && chown -R {NOBODY}:{NOBODY} "$1""#),
+            archive,
+            &self.folder,
+        ]);
         process::output(command).await.map(drop)
     }
 

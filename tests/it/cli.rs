@@ -353,10 +353,10 @@ fn a_wrong_file_is_not_quoted() {
 
 #[test]
 fn a_file_without_end_is_refused_at_its_limit() {
-    for args in [
-        ["profile", "show", "--image=r/i:1", "/dev/zero"].as_slice(),
-        &["profile", "show", "--image=r/i:1", "-f", "/dev/zero"],
-        &["cluster", "status", "--kubeconfig", "/dev/zero"],
+    for (args, code) in [
+        (["profile", "show", "--image=r/i:1", "/dev/zero"].as_slice(), 2),
+        (&["profile", "show", "--image=r/i:1", "-f", "/dev/zero"], 2),
+        (&["cluster", "status", "--kubeconfig", "/dev/zero"], 1),
     ] {
         // Without the limit, the machine's memory would be the end.
         let mut limited = Command::new("/bin/sh");

@@ -127,7 +127,8 @@ pub async fn remains(ctx: &Context, caller: Option<&Caller>) -> Outcome<Remains>
     let Some(app) = ctx.get::<App>(&ctx.name).await? else {
         return Ok(Estate::read(ctx, namespace, &ctx.config().await?).await?.found.remains());
     };
-    let (found, (access, exposure)) = (contents::find(ctx, &namespace).await?, Protection::of(&app).words());
+    let protection = Protection::of(&app, ctx.config().await.ok().as_ref());
+    let (found, (access, exposure)) = (contents::find(ctx, &namespace).await?, protection.words());
     let (domains, keeps_roles) = (app.spec.domains, caller.is_none());
     Ok(Found { has_app: true, has_id: true, access, exposure, domains, keeps_roles, ..found }.remains())
 }
@@ -192,7 +193,7 @@ pub(super) async fn note_creation(ctx: &Context) -> Outcome {
 /// removes what is left.
 #[expect(clippy::disallowed_methods, reason = "the shell reads the clock")]
 pub(super) async fn note_destruction(ctx: &Context, app: &App, caller: Option<&Caller>) {
-    let Protection { access, exposure, .. } = Protection::of(app);
+    let Protection { access, exposure, .. } = Protection::of(app, ctx.config().await.ok().as_ref());
     let record = Record {
         at: Time(Timestamp::now()),
         actor: ctx.acting_as_caller().await.actor,

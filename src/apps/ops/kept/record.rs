@@ -63,9 +63,13 @@ pub(super) struct Protection {
 }
 
 impl Protection {
-    pub(super) fn of(app: &App) -> Self {
-        let (access, exposure) = (app.spec.access.unwrap_or_default(), app.spec.exposure.unwrap_or_default());
-        Self { access, exposure, is_assumed: false }
+    /// An app may be internal by its source alone. It then has only its Service where others get a route.
+    pub(super) fn of(app: &App, config: Option<&Config>) -> Self {
+        let url = app.status.as_ref().and_then(|status| status.url.as_deref());
+        let has_routes = config.is_some_and(|config| config.routing.mode != RoutingMode::None);
+        let is_internal = has_routes && url.is_some_and(|url| url.ends_with(".svc"));
+        let exposure = if is_internal { Exposure::Internal } else { app.spec.exposure.unwrap_or_default() };
+        Self { access: app.spec.access.unwrap_or_default(), exposure, is_assumed: false }
     }
 
     /// Without a record the data may be that of a closed app, so it is closed by what the installation has for that.
@@ -115,6 +119,17 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn an_app_that_only_its_source_kept_internal_leaves_that_to_the_next() {
+        let app = json!({"metadata": {}, "spec": {}, "status": {"url": "http://shop-web.app-shop.svc"}});
+        let app: App = serde_json::from_value(app).unwrap();
+        let exposure = |mode: &str| {
+            let config: Config = json!({"routing": {"mode": mode, "domain": "a"}}).to_string().parse().unwrap();
+            Protection::of(&app, Some(&config)).exposure
+        };
+        assert_eq!(["edge", "none"].map(exposure), [Exposure::Internal, Exposure::External]);
+    }
 
     fn record(by_member: bool) -> Record {
         let record = json!({

@@ -363,7 +363,7 @@ fn a_file_without_end_is_refused_at_its_limit() {
         limited.args(["-c", "ulimit -d 2000000; exec \"$@\"", "sh"]).arg(crate::executable());
         let output = limited.args(args).env_clear().output().unwrap();
         let said = stderr(&output);
-        assert!(matches!(output.status.code(), Some(1 | 2)) && said.contains("more than 8 MiB"), "{args:?}: {said}");
+        assert!(output.status.code() == Some(code) && said.contains("more than 8 MiB"), "{args:?}: {said}");
     }
 }
 

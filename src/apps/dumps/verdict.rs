@@ -12,14 +12,17 @@ const MORE_SPACE: &str = "raise spec.backups.diskSpace, or free disk space on th
 const OTHER_IMAGE: &str = "an administrator names an image that has it in the value apps.addons.images.scratch";
 const NEEDS_SUPERUSER: &str = "only a superuser can make that object, so drop it if the app does not need it";
 /// The first whose words are in the cause is the one.
-const REMEDIES: [(&str, &str); 10] = [
+const REMEDIES: [(&str, &str); 13] = [
     ("No space left", MORE_SPACE),
+    ("could not extend file", MORE_SPACE),
+    ("could not write to", MORE_SPACE),
     ("needs more than", MORE_SPACE),
     ("cannot hold this database", OTHER_IMAGE),
     ("collation", OTHER_IMAGE),
     ("does not take the settings", "reset them, or name another image in the value apps.addons.images.scratch"),
     ("permission denied", NEEDS_SUPERUSER),
-    ("must be ", NEEDS_SUPERUSER),
+    ("must be superuser", NEEDS_SUPERUSER),
+    ("must be owner", NEEDS_SUPERUSER),
     ("violates", "rows break a constraint, so fix them or the constraint"),
     ("could not create unique index", "rows break a unique index, so fix them and run REINDEX"),
     ("does not exist", "if a function names it without its schema, run `ALTER FUNCTION … SET search_path = …`"),

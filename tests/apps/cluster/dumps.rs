@@ -236,7 +236,7 @@ async fn an_empty_database_a_full_disk_and_a_long_lock_are_said(cluster: Arc<Clu
         .await?;
     fails(cramped(servers, "work", "64k").await?.back_up(NAME).await, &["take: ", "No space left"])?;
     let report = cramped(servers, "scratch", "100m").await?.back_up(NAME).await?;
-    is_unproved(&report, &["No space left", "spec.backups.diskSpace"])?;
+    is_unproved(&report, &["cannot be restored", "hint: raise spec.backups.diskSpace"])?;
 
     let mut job = servers.job("wide", "wide").await?;
     let lock = servers.postgres.sql("wide", "BEGIN; LOCK t; SELECT pg_sleep(600)");

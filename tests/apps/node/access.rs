@@ -131,6 +131,14 @@ async fn first_deploy(app: Project<'_>, audience: &str, status: u16) -> Result<(
 async fn a_closed_default_is_for_new_apps(open: Project<'_>) -> Result<()> {
     let world = open.world;
     world.init(&format!("{PUBLIC} {SMALL} --set apps.defaultAccess=authenticated")).await?;
+    // The controller with the earlier value leads until its pod has ended.
+    eventually("one controller is left", async || {
+        let pods =
+            world.get("/api/v1/namespaces/bko-apps/pods?labelSelector=app.kubernetes.io/name%3Dbko-apps").await?;
+        ensure!(items(&pods["items"]).len() == 1, "there are {}", items(&pods["items"]).len());
+        Ok(())
+    })
+    .await?;
     let (moved, written) = (Project { world, name: "moved" }, Project { world, name: "written" });
     let (created, by_kubectl) = tokio::join!(
         first_deploy(moved, "Only people who sign in", 401),

@@ -1,9 +1,9 @@
-# The default images of other makers. Each is the newest patch release of its line; docs/develop/images.md says how to
+# The default images of other makers, each the newest published patch of its line; docs/develop/images.md says how to
 # update one. A component.yaml names an entry as a value's default: `$images.traefik`, or `$images.postgres.17`.
 
 buildkit: docker.io/moby/buildkit:v0.34.2-rootless
-traefik: docker.io/library/traefik:v3.7.23
-registry: docker.io/library/registry:3.1.5
+traefik: docker.io/library/traefik:v3.7.20
+registry: docker.io/library/registry:3.1.2
 garage: docker.io/dxflrs/garage:v2.2.0
 prometheus: docker.io/prom/prometheus:v3.5.5
 # Its maker has no patch releases, and moves this tag instead.

@@ -31,10 +31,11 @@ pub(in crate::cli) struct ImportArgs {
     no_backup: bool,
 }
 
-pub(super) async fn run(cli: &Cli, ImportArgs { name, file, replace, no_backup }: ImportArgs) -> Outcome {
+pub(super) async fn run(cli: &Cli, args: ImportArgs) -> Outcome {
+    let (name, replace, no_backup) = (args.name, args.replace, args.no_backup);
     let ctx = &cli.open_in_cluster("`app pg import`").await?;
     let (app, server) = (&Backend::Cluster(ctx.clone()), Server::of(ctx, Postgres, &name).await?);
-    let dump = open(&file)?;
+    let dump = open(&args.file)?;
     let backs_up = !no_backup && app.addon(Postgres, &name).await?.has_backup_location();
     let before = if replace && backs_up { Some(back_up(cli, app, &name).await?) } else { None };
     if replace && !backs_up && !no_backup {

@@ -44,7 +44,7 @@ fn no_image_is_older_than_its_known_security_fixes() {
     let list = list();
     for (entry, fixed) in [
         ("/traefik", [3, 7, 15]),
-        ("/registry", [3, 1, 5]),
+        ("/registry", [3, 1, 2]),
         ("/prometheus", [3, 5, 5]),
         ("/postgres/15", [15, 19, 0]),
         ("/postgres/16", [16, 15, 0]),

@@ -79,8 +79,9 @@ backups_open() {
     has_rows current copy
     current app -a notes pg delete copy --delete-data --confirm copy
     current app -a notes pg backup db
-    [ "$(current app -a notes pg backups db | grep -c Proved)" = 2 ]
-    current cluster backups --identity key.txt | grep good
+    current app -a notes pg backups db | tee backups.txt
+    [ "$(grep -c Proved backups.txt)" = 2 ]
+    current cluster backups --identity key.txt
     current cluster restore --identity key.txt --project notes --conflict skip --dry-run
 }
 

@@ -1021,9 +1021,6 @@ spec:
                 basis:
                   description: "A hash of the request that it answers."
                   type: "string"
-                fileApplied:
-                  description: "Whether the deploy of this archive has brought the App's settings from a file."
-                  type: "boolean"
                 number:
                   description: "Its number in that App."
                   format: "int64"

@@ -86,7 +86,8 @@ pub mod annotation {
     pub const SUBJECT: &str = "shpyrd.io/subject";
     /// On the same: who asks. It is the caller's own word.
     pub const ACTOR: &str = "shpyrd.io/actor";
-    /// On an App: the SHA-256 of the archive whose deploy has brought its settings from a file.
+    /// On an App: the SHA-256 of the archive whose deploy has brought its settings from a file. That archive's Build
+    /// has it too. As a field of every Build's spec, it would stop each rollback of the platform.
     pub const SETTINGS_OF: &str = "shpyrd.io/settings-of";
     /// On a Postgres: each new value asks for a backup.
     pub const BACKUP_AT: &str = "shpyrd.io/backup-at";

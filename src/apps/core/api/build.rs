@@ -39,9 +39,6 @@ pub struct BuildSpec {
     /// Whether a new commit started it, and no person.
     #[serde(default, skip_serializing_if = "is_default")]
     pub automatic: bool,
-    /// Whether the deploy of this archive has brought the App's settings from a file.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub file_applied: bool,
 }
 
 /// The state of a build.

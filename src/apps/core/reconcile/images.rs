@@ -159,10 +159,6 @@ fn built(pass: &mut Pass<'_>, source: &Source, request: String, released: &str) 
                 source: source.clone(),
                 revision,
                 automatic: known.is_some(),
-                file_applied: source
-                    .blob
-                    .as_ref()
-                    .is_some_and(|it| it.sha256 == pass.annotation(annotation::SETTINGS_OF)),
                 ..BuildSpec::default()
             },
         );
@@ -207,7 +203,10 @@ fn create(pass: &mut Pass<'_>, spec: BuildSpec) -> u32 {
     if settings.arch.is_empty() {
         settings.arch = vec![pass.observed.architectures.first().map_or("amd64", String::as_str).to_owned()];
     }
-    let metadata = render::labelled(pass.metadata(project::build(pass.name, number)), label::BUILD, number);
+    let mut metadata = render::labelled(pass.metadata(project::build(pass.name, number)), label::BUILD, number);
+    if let Some(blob) = spec.source.blob.as_ref().filter(|it| it.sha256 == pass.annotation(annotation::SETTINGS_OF)) {
+        metadata.annotations.get_or_insert_default().insert(annotation::SETTINGS_OF.into(), blob.sha256.clone());
+    }
     let spec = BuildSpec {
         app: pass.name.into(),
         number,

@@ -12,7 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
 use super::{labelled, owned_by, requirements};
-use crate::api::{Build, Resources, label};
+use crate::api::{Build, Resources, annotation, label};
 use crate::config::{AUDIENCE, Config, STORE};
 use crate::job::{self, FileUse, Order};
 use crate::quantity::{Amounts, seconds};
@@ -43,7 +43,7 @@ pub(super) fn order(build: &Build, id: &str, config: &Config) -> Order {
         image: format!("{}:b{}", project::repository(config, id), build.spec.number),
         farm_url: config.farm_url.clone(),
         repo: project::farm_repo(&build.spec.app, id),
-        file_use: match build.spec.file_applied {
+        file_use: match build.metadata.annotations.iter().any(|all| all.contains_key(annotation::SETTINGS_OF)) {
             _ if build.spec.basis == job::RESTORED => FileUse::Released,
             true => FileUse::Applied,
             false => FileUse::Unread,

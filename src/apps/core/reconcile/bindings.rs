@@ -129,8 +129,11 @@ fn released(pass: &Pass<'_>, binding: &Binding) -> Option<Values> {
 
 fn obstacle(pass: &Pass<'_>, binding: &Binding) -> State {
     let (name, verb) = (&binding.name, binding.addon_kind().map_or("", AddonKind::verb));
+    // The release of a rollback may name one that the App no longer has.
+    let is_attached = pass.app.spec.bindings.iter().any(|attached| attached.name == *name);
+    let detach = if is_attached { format!(", or run `app detach {name}`") } else { String::new() };
     let failed = |reason, what: String, cure: String| {
-        State::new(AppPhase::Failed, reason, format!("{binding} {what}: {cure}, or run `app detach {name}`"))
+        State::new(AppPhase::Failed, reason, format!("{binding} {what}: {cure}{detach}"))
     };
     let Some(addon) = addon(pass, binding).filter(|addon| addon.metadata.deletion_timestamp.is_none()) else {
         let what = if addon(pass, binding).is_some() { "is being deleted" } else { "does not exist" };

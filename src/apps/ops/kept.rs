@@ -24,8 +24,8 @@ use serde_json::{Value, json};
 
 use self::parts::Found;
 pub use self::parts::{ProjectPart, Remains};
-pub(super) use self::record::exposure_after;
-use self::record::{DESTROYED, HAD_APP, Protection, Record};
+use self::record::{DESTROYED, EARLIER_BINDINGS, HAD_APP, Protection, Record};
+pub(super) use self::record::{earlier_bindings, exposure_after};
 use super::context::{Context, Outcome, ask, because, no_app, refused};
 use super::event::Event;
 use super::{inspect, lifecycle};
@@ -161,6 +161,9 @@ impl Estate {
     pub(super) async fn hand_over(self, ctx: &Context, app: &mut App) -> Outcome<Remains> {
         contents::end(ctx, &self.namespace).await?;
         self.protection.give_to(app);
+        if let Some(record) = self.record.filter(|record| !record.bindings.is_empty()) {
+            app.annotations_mut().insert(EARLIER_BINDINGS.into(), json!(record.bindings).to_string());
+        }
         tokio::time::sleep(CREATION_PAUSE).await;
         Ok(self.found.remains())
     }
@@ -201,6 +204,7 @@ pub(super) async fn note_destruction(ctx: &Context, app: &App, caller: Option<&C
         by_member: caller.is_some_and(|caller| !caller.grants.iter().any(|grant| grant.gives(Right::Manage, None))),
         access,
         exposure,
+        bindings: if app.spec.bindings.is_empty() { earlier_bindings(app) } else { app.spec.bindings.clone() },
     };
     let noted = patch_namespace(ctx, json!({"annotations": {DESTROYED: json!(record).to_string()}})).await;
     warn(ctx, noted, "its access is not recorded, so the next app of this name begins closed");

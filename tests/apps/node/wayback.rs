@@ -41,7 +41,19 @@ async fn story(world: &World) -> Result<()> {
         world.stage("a failed release command", a_failed_release_command_names_the_backup(world)).await,
         world.stage("a deploy asks", a_yes_moves_back(world)).await,
         world.stage("a command that leaves its input unread", unread_input_ends(world)).await,
+        world.stage("destroy and create", the_next_app_of_the_name_asks_too(world)).await,
     ])
+}
+
+/// The app is on `db`, and both databases outlive it. An app that was never deployed changes nothing of that.
+async fn the_next_app_of_the_name_asks_too(world: &World) -> Result<()> {
+    let again = format!("bko-install app destroy --confirm {APP}; bko-install app create {APP}");
+    exits(world, 0, APP, &format!("{again}; {again}")).await?;
+    write_file("db2", RELEASE)?;
+    let refused = exits(world, 5, APP, &deploy(world)).await?;
+    mentions(&refused, &["would move DATABASE_URL from Postgres db to Postgres db2", "--switch-to db2"])?;
+    write_file("db", RELEASE)?;
+    exits(world, 0, APP, &deploy(world)).await.map(drop)
 }
 
 /// Runs a script in a project's folder. Pods start in it, which may take longer than one step is allowed.

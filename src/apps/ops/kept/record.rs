@@ -3,7 +3,7 @@
 //! A developer cannot write a namespace, the cluster's archive holds it, and it needs no database.
 
 use bko_api::{Caller, Right};
-use bko_apps_core::api::{Access, App, Exposure};
+use bko_apps_core::api::{Access, App, Binding, Exposure};
 use bko_apps_core::config::{Config, RoutingMode};
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -16,6 +16,8 @@ pub(super) const DESTROYED: &str = "shpyrd.io/destroyed";
 pub(super) const HAD_APP: &str = "shpyrd.io/had-app";
 /// On an App: its exposure is that of the app before it, and no `shpyrd.yaml` has named one since.
 const INHERITED_EXPOSURE: &str = "shpyrd.io/inherited-exposure";
+/// On an App: the bindings of the app before it, in JSON.
+pub(super) const EARLIER_BINDINGS: &str = "shpyrd.io/earlier-bindings";
 
 /// How an app was when it was destroyed, and who did that.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -30,6 +32,16 @@ pub(super) struct Record {
     pub(super) by_member: bool,
     pub(super) access: Access,
     pub(super) exposure: Exposure,
+    /// Which add-on gave which variables. A stale `shpyrd.yaml` must not put the next app on other data unasked.
+    #[serde(default)]
+    pub(super) bindings: Vec<Binding>,
+}
+
+/// The bindings of the app before this one, until this one has a live release.
+pub(crate) fn earlier_bindings(app: &App) -> Vec<Binding> {
+    let has_run = app.status.as_ref().is_some_and(|status| status.live_release.is_some());
+    let text = app.annotations().get(EARLIER_BINDINGS).filter(|_| !has_run);
+    text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
 }
 
 /// A person's uuid. Of all who can call, only the admin token has none.

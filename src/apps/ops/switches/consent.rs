@@ -6,9 +6,9 @@ use bko_apps_core::api::{App, AppPhase, Binding};
 use bko_engine::cli::exit::Failure;
 
 use super::{Switch, between, giver, main_variable};
-use crate::ops::config;
 use crate::ops::context::{Context, Outcome, refused};
 use crate::ops::deploy::Deploy;
+use crate::ops::{config, kept};
 
 const FLAG: &str = "--switch-to";
 
@@ -51,7 +51,11 @@ pub(in crate::ops) async fn require(ctx: &Context, deploy: &Deploy) -> Outcome {
     let live = ctx.release(app.status.as_ref().and_then(|status| status.live_release)).await?;
     // Somebody who may deploy need not have the right to read config vars.
     let config_vars = config::list(ctx).await.map(|(_, names)| names).unwrap_or_default();
+    let earlier = kept::earlier_bindings(&app);
     let mut switches = of_deploy(&app, live.as_ref().map(|live| &live.spec.bindings[..]), &config_vars, new);
+    // An app that was destroyed and made again has no binding yet, and the same data.
+    let is_unbound = |switch: &Switch<'_>| giver(&app.spec.bindings, &switch.variable).is_none();
+    switches.extend(between(&earlier, new).into_iter().filter(is_unbound));
     switches.retain(|switch| !deploy.switch_to.contains(&switch.to.name));
     if switches.is_empty() { Ok(()) } else { Err(refusal(file.map(|settings| settings.place.as_str()), &switches)) }
 }

@@ -7,7 +7,7 @@ use anyhow::{Result, bail};
 use crate::artifacts::UNIT;
 
 /// Deadlines are there for a tier that hangs, so they lie far beyond what one takes on a busy machine.
-const DEADLINE: Duration = Duration::from_mins(40);
+const DEADLINE: Duration = Duration::from_mins(60);
 const SANDBOX_DEADLINE: Duration = Duration::from_mins(15);
 const PART_DEADLINE: Duration = Duration::from_mins(120);
 

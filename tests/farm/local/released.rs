@@ -124,13 +124,13 @@ pub(crate) async fn commands_understand_the_running_farm_of_each_release(machine
         let run = async |verb: &str, arguments: &[&str]| -> Result<Output> {
             tokio::process::Command::from(farm.prepared(verb, arguments)).output().await.context("bko-install")
         };
-        let api = match release {
-            FIRST => "http://127.0.0.1:8080".to_owned(),
-            _ => format!("unix://{}/api.sock", farm.state.display()),
-        };
+        let (port, socket) = ("http://127.0.0.1:8080", format!("unix://{}/api.sock", farm.state.display()));
+        // The first release has no socket, and the second opens no port by default. Credentials prefer the port.
+        let api = if release == FIRST { port } else { &socket };
+        let in_credentials = if release == "6ca6f3f" { &socket } else { port };
         for (verb, arguments, want) in [
             ("ps", &[][..], REPO),
-            ("credentials", &[], api.as_str()),
+            ("credentials", &[], in_credentials),
             ("build", &["--dry-run", "--repo", REPO, &context], &format!("POST {api}/route")),
             ("stop", &[KEY, "--cut-builds"], "is stopped"),
         ] {

@@ -54,6 +54,10 @@ fn in_a_scratch_server(job: &Job<'_>, taken: &Taken, data: &Path) -> anyhow::Res
     let mut init = Command::new("initdb");
     init.args(["--no-sync", "--username=postgres", "--auth=trust", "--encoding=UTF8", "--locale=C.UTF-8"]).arg(data);
     Program::output(&mut init, io::empty()).context("cannot make the scratch server")?;
+    // A server that has only just started may miss the signal that stops it.
+    if let Some(limit) = limit(job, taken, data) {
+        return Err(anyhow::Error::msg(limit));
+    }
     let mut server = Program::start(Command::new("postgres").args(SETTINGS).arg("-D").arg(data).arg("-k").arg(data))?;
     let (pid, (running, ended)) = (Pid::from_child(&server.child), mpsc::channel());
     let (proved, limit) = std::thread::scope(|scope| {
@@ -79,15 +83,21 @@ fn in_a_scratch_server(job: &Job<'_>, taken: &Taken, data: &Path) -> anyhow::Res
 /// Returns the limit that the proof is about to break, or nothing once it has ended. At the limit itself, Kubernetes
 /// would remove the pod with the dump in it.
 fn watch(job: &Job<'_>, taken: &Taken, data: &Path, ended: &Receiver<()>) -> Option<String> {
-    loop {
-        if let Some(most) = job.order.disk_bytes.map(|all| all / 10 * 9).filter(|most| size(data) > *most) {
-            return Some(format!("the scratch server needs more than {} MiB of disk space", most >> 20));
-        } else if Timestamp::now().duration_since(taken.at) > PROOF_TIMEOUT {
-            return Some(format!("the dump and its proof have taken more than {} hours", PROOF_TIMEOUT.as_hours()));
-        } else if ended.recv_timeout(WATCH_INTERVAL) != Err(RecvTimeoutError::Timeout) {
-            return None;
+    while ended.recv_timeout(WATCH_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+        if let Some(limit) = limit(job, taken, data) {
+            return Some(limit);
         }
     }
+    None
+}
+
+/// The limit of disk space or time that the proof has come too close to, if any.
+fn limit(job: &Job<'_>, taken: &Taken, data: &Path) -> Option<String> {
+    if let Some(most) = job.order.disk_bytes.map(|all| all / 10 * 9).filter(|most| size(data) > *most) {
+        return Some(format!("the scratch server needs more than {} MiB of disk space", most >> 20));
+    }
+    let is_late = Timestamp::now().duration_since(taken.at) > PROOF_TIMEOUT;
+    is_late.then(|| format!("the dump and its proof have taken more than {} hours", PROOF_TIMEOUT.as_hours()))
 }
 
 /// The bytes below a folder. Files come and go meanwhile.

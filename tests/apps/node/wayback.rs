@@ -45,14 +45,14 @@ async fn story(world: &World) -> Result<()> {
     ])
 }
 
-/// The app is on `db`, and both databases outlive it. An app that was never deployed changes nothing of that.
+/// The app is on `db2`, and both databases outlive it. An app that was never deployed changes nothing of that.
 async fn the_next_app_of_the_name_asks_too(world: &World) -> Result<()> {
     let again = format!("bko-install app destroy --confirm {APP}; bko-install app create {APP}");
     exits(world, 0, APP, &format!("{again}; {again}")).await?;
-    write_file("db2", RELEASE)?;
-    let refused = exits(world, 5, APP, &deploy(world)).await?;
-    mentions(&refused, &["would move DATABASE_URL from Postgres db to Postgres db2", "--switch-to db2"])?;
     write_file("db", RELEASE)?;
+    let refused = exits(world, 5, APP, &deploy(world)).await?;
+    mentions(&refused, &[MOVES_BACK])?;
+    write_file("db2", RELEASE)?;
     exits(world, 0, APP, &deploy(world)).await.map(drop)
 }
 

@@ -4,10 +4,22 @@ use serde_json::Value;
 
 use super::{State, condition, count, text, unseen};
 
-/// A control plane that has just started refuses its own controllers for some
-/// moments, until its authorizer has read the roles: no fault of the object.
+/// Whether the control plane, not the object, is why no pod was made. Its controller tries again.
 fn passes(why: &str) -> bool {
-    why.contains("is forbidden: User \"system:serviceaccount:kube-system:")
+    const PASSING: [&str; 8] = [
+        // An API server that has just started has not read the roles, nor what its admission plugins need.
+        "is forbidden: User \"system:serviceaccount:kube-system:",
+        "is forbidden: not yet ready to handle request",
+        // It is overloaded, it ends, or it has lost etcd.
+        "the server is currently unable to handle the request",
+        "the server has received too many requests",
+        "the server was unable to return a response in the time allotted",
+        "request did not complete within",
+        "apiserver is shutting down",
+        "etcdserver: ",
+    ];
+    // The controller's own request got no answer. Where a webhook gives none, the message begins otherwise.
+    why.starts_with("FailedCreate: Post \"") || PASSING.iter().any(|words| why.contains(words))
 }
 
 pub(super) fn deployment(object: &Value) -> State {

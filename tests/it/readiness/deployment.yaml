@@ -95,6 +95,50 @@
       observedGeneration: 1
       conditions:
         - {type: ReplicaFailure, status: "True", reason: FailedCreate, message: "pods is forbidden: User \"system:serviceaccount:kube-system:replicaset-controller\" cannot create resource \"pods\""}
+- name: its controller does not reach the API server
+  pending: 'FailedCreate: Post "https://10.0.0.1:6443/api/v1/namespaces/n/pods": net/http: TLS handshake timeout'
+  object:
+    apiVersion: apps/v1
+    kind: Deployment
+    metadata: {generation: 1}
+    spec: {replicas: 1}
+    status:
+      observedGeneration: 1
+      conditions:
+        - {type: ReplicaFailure, status: "True", reason: FailedCreate, message: 'Post "https://10.0.0.1:6443/api/v1/namespaces/n/pods": net/http: TLS handshake timeout'}
+- name: the admission plugins of a new API server are not ready
+  pending: 'FailedCreate: pods "x" is forbidden: not yet ready to handle request'
+  object:
+    apiVersion: apps/v1
+    kind: Deployment
+    metadata: {generation: 1}
+    spec: {replicas: 1}
+    status:
+      observedGeneration: 1
+      conditions:
+        - {type: ReplicaFailure, status: "True", reason: FailedCreate, message: 'pods "x" is forbidden: not yet ready to handle request'}
+- name: etcd elects a leader
+  pending: 'FailedCreate: etcdserver: leader changed'
+  object:
+    apiVersion: apps/v1
+    kind: Deployment
+    metadata: {generation: 1}
+    spec: {replicas: 1}
+    status:
+      observedGeneration: 1
+      conditions:
+        - {type: ReplicaFailure, status: "True", reason: FailedCreate, message: 'etcdserver: leader changed'}
+- name: a webhook does not answer
+  failed: 'FailedCreate: Internal error occurred: failed calling webhook "w": failed to call webhook: Post "https://w.n.svc:443/": connection refused'
+  object:
+    apiVersion: apps/v1
+    kind: Deployment
+    metadata: {generation: 1}
+    spec: {replicas: 1}
+    status:
+      observedGeneration: 1
+      conditions:
+        - {type: ReplicaFailure, status: "True", reason: FailedCreate, message: 'Internal error occurred: failed calling webhook "w": failed to call webhook: Post "https://w.n.svc:443/": connection refused'}
 - name: it fails since before this run, which may have mended the cause
   failing_since: "2026-01-01T10:00:00Z"
   pending: "FailedCreate: serviceaccount \"x\" not found (before this run; its controller will try again)"

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use anyhow::{Context as _, Result, ensure};
 use bko_testkit::{Cluster, Test, eventually, test};
 use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 
 use crate::actors::mentions;
 use crate::client::Answer;
@@ -18,7 +20,26 @@ const LOGS: &str = "/api/projects/limits/logs";
 const FOLLOWED: &str = "/api/projects/limits/logs?follow=true";
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
-    vec![test!(bodies_uploads_streams_and_failures_have_limits)]
+    vec![test!(bodies_uploads_streams_and_failures_have_limits), test!(a_busy_edge_may_be_slow_to_ask)]
+}
+
+async fn a_busy_edge_may_be_slow_to_ask(cluster: Arc<Cluster>) -> Result<()> {
+    let mut setup = Setup::new(&cluster, "patient").await?;
+    setup.settings["behindEdge"] = json!(true);
+    let console = setup.start().await?;
+    let connect = async |port: u16| TcpStream::connect((console.ip.as_str(), port)).await;
+    let of_edge = [connect(8080).await?, connect(8082).await?];
+    // The listener for probes ends a silent connection after the usual time. Two in a row leave no doubt.
+    for _ in 0..2 {
+        connect(8081).await?.read_to_end(&mut Vec::new()).await?;
+    }
+    for mut stream in of_edge {
+        let mut answer = String::new();
+        stream.write_all(b"GET /absent HTTP/1.1\r\nHost: console\r\nConnection: close\r\n\r\n").await?;
+        stream.read_to_string(&mut answer).await?;
+        ensure!(answer.starts_with("HTTP/1.1 "), "{:?} has answered {answer:?}", stream.peer_addr());
+    }
+    Ok(())
 }
 
 async fn bodies_uploads_streams_and_failures_have_limits(cluster: Arc<Cluster>) -> Result<()> {

@@ -138,8 +138,11 @@ impl Started {
             let bounds = Bounds::new(name, timeouts, CONNECTIONS).with_long_heads(oversize::LONGEST_HEAD, LONG_HEADS);
             http::run(listener, routes, bounds, None, server.shutdown.closing.clone())
         };
-        let short = Timeouts { idle: IDLE, shutdown: DRAIN, ..Timeouts::new(HOLD) };
-        let long = Timeouts { write: LONGEST_REQUEST, idle: LONGEST_STREAM, ..short };
+        // A busy Traefik may be slow to use a connection that it has opened, and fails the visitor if it is closed.
+        let usual = Timeouts::new(HOLD);
+        let short = Timeouts { header: IDLE, idle: IDLE, shutdown: DRAIN, ..usual };
+        let header = if console.settings.behind_edge { IDLE } else { usual.header };
+        let long = Timeouts { header, write: LONGEST_REQUEST, idle: LONGEST_STREAM, ..short };
         let listeners = async {
             tracing::info!("console starts");
             tokio::join!(listen(of_edge, edge, "edge", short), listen(of_visitors, visitors, "api", long));

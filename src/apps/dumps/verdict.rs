@@ -1,6 +1,6 @@
 //! What has come of a proof. `prove` leaves it for `upload` in the scratch folder, the only one that it can write.
 
-use anyhow::Context as _;
+use anyhow::{Context as _, anyhow};
 use bko_backup::Digest;
 use bko_base::printable;
 use serde::{Deserialize, Serialize};
@@ -10,9 +10,13 @@ use crate::job::{Job, LONGEST_CAUSE};
 const FILE: &str = "verdict.json";
 const MORE_SPACE: &str = "raise spec.backups.diskSpace, or free disk space on the nodes";
 const OTHER_IMAGE: &str = "an administrator names an image that has it in the value apps.addons.images.scratch";
+const MEND_IMAGE: &str = "an administrator checks the image in the value apps.addons.images.scratch";
 const NEEDS_SUPERUSER: &str = "only a superuser can make that object, so drop it if the app does not need it";
 /// The first whose words are in the cause is the one.
-const REMEDIES: [(&str, &str); 13] = [
+const REMEDIES: [(&str, &str); 16] = [
+    ("OOMKilled", "a proof has 2 GiB of memory, so check this dump with `pg restore`"),
+    ("was evicted", MORE_SPACE),
+    ("its pod cannot run", MEND_IMAGE),
     ("No space left", MORE_SPACE),
     ("could not extend file", MORE_SPACE),
     ("could not write to", MORE_SPACE),
@@ -59,6 +63,10 @@ impl Verdict {
 
     /// Without a verdict on this very dump, it is unproved.
     pub(crate) fn read(job: &Job<'_>, digest: &Digest) -> Self {
+        if let Some(why) = &job.order.lost_proof {
+            let cause = why.split_once("; hint: ").map_or(why.as_str(), |(cause, _)| cause);
+            return Self::new(digest.clone(), Err(anyhow!("the proof has ended the first Job: {cause}")));
+        }
         let found = std::fs::read(job.scratch.join(FILE)).ok().and_then(|text| serde_json::from_slice(&text).ok());
         found.filter(|verdict: &Self| verdict.digest == *digest).unwrap_or_else(|| {
             let unproved = format!("the proof has left no result, as on a full disk; hint: {MORE_SPACE}");

@@ -13,7 +13,7 @@ use bko_testkit::{Cluster, Test, eventually, test};
 use serde_json::{Value, json};
 
 use crate::fixture::Platform;
-use crate::project::{Project, text, token};
+use crate::project::{Project, container_status, text, token};
 
 const NAMESPACE: &str = "bko-backup";
 const SCRATCH_IMAGE: &str = "registry.example.com/postgres-with-vector:17";
@@ -63,6 +63,7 @@ impl Story {
         self.open_the_namespace().await?;
         self.a_failure_shows().await?;
         self.an_unproved_dump_shows().await?;
+        self.a_killed_proof_costs_no_backup().await?;
         let order = self.a_success_shows().await?;
         self.a_restore_comes_before_ready(&order).await?;
         self.the_deletion_waits().await
@@ -129,6 +130,15 @@ impl Story {
         Ok((job, order))
     }
 
+    /// Waits until another Job has taken the place of this one.
+    async fn job_after(&self, earlier: &Value) -> Result<(Value, Order)> {
+        let is_replaced = async || {
+            let (job, order) = self.job().await?;
+            (job["metadata"]["uid"] != earlier["metadata"]["uid"]).then_some((job, order)).context("not yet")
+        };
+        eventually("another Job follows", is_replaced).await
+    }
+
     /// Ends its pod, and waits until the controller has taken it away.
     async fn end(&self, job: &Value, code: i32, message: &str) -> Result<()> {
         self.jobs.end(text(&job["metadata"]["name"]), code, message).await?;
@@ -182,6 +192,23 @@ impl Story {
         self.metric("failed", 1.0).await
     }
 
+    async fn a_killed_proof_costs_no_backup(&self) -> Result<()> {
+        let (request, (first, asked)) = (self.ask().await?, self.job().await?);
+        let pod = self.jobs.pod_of(text(&first["metadata"]["name"])).await?;
+        let steps = [(0, 0, "Completed"), (1, 0, "Completed"), (2, 137, "OOMKilled")].map(|(step, code, reason)| {
+            let state = json!({"terminated": {"exitCode": code, "reason": reason}});
+            container_status(&pod["spec"]["initContainers"][step], &state, 0)
+        });
+        self.jobs.set_status(&pod, json!({"phase": "Failed", "initContainerStatuses": steps})).await?;
+        let (second, order) = self.job_after(&first).await?;
+        let steps = second["spec"]["template"]["spec"]["initContainers"].as_array().context("no steps")?;
+        ensure!(steps.iter().map(|step| text(&step["name"])).eq(["install", "take"]), "{second}");
+        ensure!(order.name == asked.name, "{order:?}");
+        ensure!(order.lost_proof.as_deref() == Some("prove: it ended with code 137 (OOMKilled)"), "{order:?}");
+        self.end(&second, 0, &json!(Report { unproved: order.lost_proof, ..Report::default() }).to_string()).await?;
+        self.ends(&request, "Unproved", "OOMKilled").await.map(drop)
+    }
+
     async fn a_success_shows(&self) -> Result<Order> {
         self.project.patch("Postgres", "db", json!({"spec": {"backups": {"retention": "soon"}}})).await?;
         let (request, (job, order)) = (self.ask().await?, self.job().await?);
@@ -219,11 +246,7 @@ impl Story {
         self.project.delete("Postgres", "db").await?;
         ensure!(self.says("db", "Ready", "FinalBackup").await?.contains("\"deletionPolicy\":\"Retain\""));
         self.jobs.end(text(&early["metadata"]["name"]), 0, &proved("")).await?;
-        let is_replaced = async || {
-            let (job, _) = self.job().await?;
-            (job["metadata"]["uid"] != early["metadata"]["uid"]).then_some(job).context("not yet")
-        };
-        let last = eventually("the final backup has a Job", is_replaced).await?;
+        let (last, _) = self.job_after(&early).await?;
         self.says("db", "Ready", "FinalBackup").await?;
         self.end(&last, 0, &proved("")).await?;
         self.project.patch("Postgres", "copy", json!({"spec": {"deletionPolicy": "Retain"}})).await?;

@@ -222,7 +222,7 @@ impl Project {
         self.patch("Pod", &name, json!({"status": status})).await.map(drop)
     }
 
-    async fn pod_of(&self, job: &str) -> Result<Value> {
+    pub(crate) async fn pod_of(&self, job: &str) -> Result<Value> {
         let query = format!("labelSelector=job-name={job}&fieldSelector=status.phase=Running");
         let pod = eventually(&query, async || self.list("Pod", &query).await?.pop().context("no pod runs")).await;
         self.explained(pod)

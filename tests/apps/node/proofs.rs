@@ -7,10 +7,11 @@ use bko_backup::Identity;
 use bko_testkit::postgres::Postgres;
 use bko_testkit::s3::S3;
 use bko_testkit::{ADDRESS, Node};
+use serde_json::json;
 
 use crate::dumps::{APP, failed_is, install, pg, sql, status};
-use crate::policies;
 use crate::world::{World, all, condition, mentions, text, write};
+use crate::{addons, policies};
 
 const SECRET: &str = "canary-jwt-4Tq";
 
@@ -24,7 +25,9 @@ pub(crate) async fn a_backup_keeps_what_a_database_is_and_does_it_no_harm(node: 
         all([same, world.stage("an unproved dump", an_unproved_dump_is_kept(world, before)).await])
     };
     let (own, external) = tokio::join!(own, world.stage("a pooler", a_pooler_is_not_harmed(world)));
-    all([own, external, world.stage("cluster restore", the_project_comes_back(world, before)).await])
+    let restored = world.stage("cluster restore", the_project_comes_back(world, before)).await;
+    let lost = world.stage("a proof that cannot start", a_lost_proof_costs_no_backup(world, before)).await;
+    all([own, external, restored, lost])
 }
 
 async fn as_superuser(world: &World, statement: &str) -> Result<String> {
@@ -83,6 +86,17 @@ async fn an_unproved_dump_is_kept(world: &World, before: &str) -> Result<()> {
     answers_as(world, "saved", before).await?;
     pg(world, "delete saved --delete-data --confirm saved").await?;
     as_superuser(world, "DROP FOREIGN DATA WRAPPER far").await.map(drop)
+}
+
+async fn a_lost_proof_costs_no_backup(world: &World, before: &str) -> Result<()> {
+    let absent = format!("{}/absent:17", world.node.registry_address());
+    write("scratch.yaml", json!({"apps": {"addons": {"images": {"scratch": {"17": absent}}}}}).to_string())?;
+    addons::install(world, "--values backup.yaml --values scratch.yaml").await?;
+    let said = pg(world, "backup db").await.err().context("it has succeeded")?;
+    mentions(&said.to_string(), &["is stored, but not proved", "cannot run", "apps.addons.images.scratch"])?;
+    let name = status(world).await?["backups"][0]["name"].take();
+    pg(world, &format!("restore db --as unchecked --backup {}", text(&name))).await?;
+    answers_as(world, "unchecked", before).await
 }
 
 async fn a_pooler_is_not_harmed(world: &World) -> Result<()> {

@@ -50,6 +50,8 @@ pub struct Order {
     pub skips_errors: bool,
     /// For a backup: the disk space of the scratch server, beyond which the pod would be evicted.
     pub disk_bytes: Option<u64>,
+    /// For a backup without the step `prove`: how that step has ended the Job before this one.
+    pub lost_proof: Option<String>,
 }
 
 /// The termination message of the last step, as JSON. That of a step that fails is a sentence.

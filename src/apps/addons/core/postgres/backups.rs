@@ -103,7 +103,8 @@ pub(super) fn keep(
         pass.again(std::time::Duration::from_secs(1));
     }
     let running = status.backups.first().filter(|backup| backup.phase == RUNNING);
-    after.extend(jobs.clear(pass.metadata, running.map(|backup| jobs::name(pass.metadata, &backup.name)).as_deref()));
+    let in_use = running.map(|backup| jobs.latest(pass.metadata, &jobs::name(pass.metadata, &backup.name)));
+    after.extend(jobs.clear(pass.metadata, in_use.as_deref()));
     after.extend(tell(pass, database, status));
     (if last.is_some() { waiting(pass, status, &server) } else { server }, after)
 }
@@ -162,7 +163,7 @@ fn advance(pass: &mut Pass<'_>, database: &Postgres, status: &PostgresStatus, jo
     let retention_hours = schedule::retention_hours(&database.spec.backups.clone().unwrap_or_default()).ok();
     let order = Order { name: Some(name.clone()), retention_hours, ..Order::default() };
     let task = jobs::task(pass, (database, status), (jobs::name(pass.metadata, name), pod::BACKUP), pass.name, order);
-    task.map_or_else(Outcome::Failed, |task| jobs.run(pass, &task, is_up))
+    task.map_or_else(Outcome::Failed, |task| jobs.back_up(pass, task, is_up))
 }
 
 /// Puts the outcome of the running backup into the status. Returns the Event of its end.

@@ -13,7 +13,7 @@ use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde_json::json;
 
-use super::pod::{Steps, Task};
+use super::pod::{Steps, Task, UNPROVED_BACKUP};
 use super::schedule;
 use crate::dump::job::{CA, KEY, Order, Report, URL};
 use crate::dump::{self, SEED, SEED_SECRET};
@@ -74,6 +74,34 @@ impl Jobs {
         gone.map(|job| Write::Delete(json!(Job { metadata: job.metadata.clone(), ..Job::default() }))).collect()
     }
 
+    fn named<'a>(&'a self, database: &'a ObjectMeta, name: &str) -> Option<&'a Job> {
+        self.of(database).find(|job| job.metadata.name.as_deref() == Some(name))
+    }
+
+    /// The name of the Job that works for a backup whose first Job is called `first`.
+    pub(super) fn latest(&self, database: &ObjectMeta, first: &str) -> String {
+        let second = without_proof(first);
+        if self.named(database, &second).is_some() { second } else { first.into() }
+    }
+
+    /// Takes a backup a step further. If its proof ends the pod, a second Job stores a dump without one.
+    pub(super) fn back_up(&self, pass: &mut Pass<'_>, mut task: Task<'_>, is_up: bool) -> Outcome {
+        let second = without_proof(&task.name);
+        if self.named(pass.metadata, &second).is_some() {
+            return self.run(pass, &Task { name: second, ..task }, is_up);
+        }
+        let outcome = self.run(pass, &task, is_up);
+        let pods = self.named(pass.metadata, &task.name).map(|first| job::pods(first, &self.pods));
+        match outcome {
+            Outcome::Failed(why) if pods.is_some_and(|pods| is_at_proof(&pods)) => {
+                task.order.lost_proof = Some(why);
+                // It has the first one's turn.
+                create(pass, &Task { name: second, steps: UNPROVED_BACKUP, ..task })
+            }
+            outcome => outcome,
+        }
+    }
+
     /// Takes the task a step further.
     pub(super) fn run(&self, pass: &mut Pass<'_>, task: &Task<'_>, is_up: bool) -> Outcome {
         if let Some(refusal) = &self.refusal {
@@ -81,9 +109,7 @@ impl Jobs {
                 "{refusal}; hint: `bko-install cluster init` restores roles and namespace"
             ));
         }
-        let Some(job) = self.of(pass.metadata).find(|job| job.metadata.name.as_ref() == Some(&task.name)) else {
-            return self.start(pass, task, is_up);
-        };
+        let Some(job) = self.named(pass.metadata, &task.name) else { return self.start(pass, task, is_up) };
         let outcome = outcome(job, &job::pods(job, &self.pods), pass.now);
         if matches!(outcome, Outcome::Running(_)) {
             pass.again(POLL);
@@ -103,9 +129,7 @@ impl Jobs {
         } else if running.count() >= AT_ONCE || own.count() >= AT_ONCE / 2 {
             return Outcome::Running("it waits for the backups of other databases".into());
         }
-        let labels = json!({DUMP_OF: pass.namespace, DATABASE: pass.metadata.uid});
-        pass.write(Write::Create(task.job(&labels, pass.config)));
-        Outcome::Running(STARTING.into())
+        create(pass, task)
     }
 
     /// The Job owns it, so the copy of the credentials lives no longer.
@@ -120,6 +144,25 @@ impl Jobs {
             "stringData": {URL: url, CA: access.ca, KEY: dump::secret(&self.key, pass.namespace, seed)},
         })));
     }
+}
+
+fn create(pass: &mut Pass<'_>, task: &Task<'_>) -> Outcome {
+    pass.again(5 * POLL);
+    let labels = json!({DUMP_OF: pass.namespace, DATABASE: pass.metadata.uid});
+    pass.write(Write::Create(task.job(&labels, pass.config)));
+    Outcome::Running(STARTING.into())
+}
+
+fn without_proof(first: &str) -> String {
+    format!("{first}-unproved")
+}
+
+/// Whether the dump was taken, and its proof has not come to an end of its own.
+fn is_at_proof(pods: &[&Pod]) -> bool {
+    let steps = || pods.iter().filter_map(|pod| pod.status.as_ref()?.init_container_statuses.as_ref()).flatten();
+    let code = |step: &ContainerStatus| Some(step.state.as_ref()?.terminated.as_ref()?.exit_code);
+    let has_succeeded = |name: &str| steps().any(|step| step.name == name && code(step) == Some(0));
+    has_succeeded("take") && !has_succeeded("prove")
 }
 
 fn seed<'a>(pass: &Pass<'a>) -> Option<&'a [u8]> {

@@ -27,6 +27,8 @@ pub(super) enum Reach {
 pub(super) type Steps = &'static [(&'static str, Reach)];
 
 pub(super) const BACKUP: Steps = &[("take", Reach::Database), ("prove", Reach::Scratch), ("upload", Reach::Place)];
+/// For a database whose proof has taken the first pod down, and the dump with it.
+pub(super) const UNPROVED_BACKUP: Steps = &[("take", Reach::Database), ("upload", Reach::Place)];
 pub(super) const RESTORE: Steps = &[("fetch", Reach::Place), ("restore", Reach::Database)];
 
 /// What a Job is made from.

@@ -106,7 +106,8 @@ async fn releases_follow_bindings_and_credentials(cluster: Arc<Cluster>) -> Resu
     ensure!(url(7).await? == "by-hand" && variable(project, 7, "DATABASE_HOST").await?.is_empty());
 
     developer.app("pg delete db").await?;
-    refuses(&developer, "rollback 2", "Postgres db does not exist").await?;
+    let said = format!("{:#}", developer.app("rollback 2").await.err().context("the rollback succeeds")?);
+    ensure!(said.contains("Postgres db does not exist") && !said.contains("app detach"), "{said}");
     ensure!(project.platform.log("canary-first")?.is_empty(), "the log has a password");
     Ok(())
 }

@@ -229,6 +229,7 @@ fn tests() -> Vec<Test<Machine>> {
         test!(zfs::found::auto_picks_zfs_and_caches_that_are_folders_stay).only_in(Part::Soak),
         test!(zfs::faults::a_full_pool_is_told_and_loses_no_snapshot).only_in(Part::Soak),
         test!(zfs::faults::after_a_reboot_nothing_is_written_into_a_mount_point).only_in(Part::Soak),
+        test!(zfs::faults::a_prune_waits_for_a_snapshot).only_in(Part::Soak),
         test!(zfs::faults::what_a_host_lacks_is_named).only_in(Part::Soak),
         test!(rows::the_builder_line_that_is_printed_builds),
         test!(rows::what_cannot_begin_says_what_to_set),

@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use axum::Json;
 use axum::extract::{Path as Segment, State};
+use bko_farm_companion::daemon::AskDaemon;
 use bko_farm_core::key::ProjectKey;
 use bko_farm_core::status_ops::Outcome;
 use serde::{Deserialize, Serialize};
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::stop::ENDED;
 use super::{Control, ControlRefusal, Shared};
@@ -24,6 +25,7 @@ pub struct Pruned {
 
 /// How long BuildKit may take to prune.
 const PRUNE: Duration = Duration::from_secs(600);
+const LOOK_AGAIN: Duration = Duration::from_millis(200);
 
 /// Empties a cache: by BuildKit, which leaves what builds use, where a daemon
 /// runs; whole, where none does.
@@ -33,23 +35,25 @@ pub(super) async fn prune(
 ) -> Result<Json<Pruned>, ControlRefusal> {
     let (key, _) = control.find(&key)?;
     let core = &control.core;
-    if let Some(_cache) = core.caches.try_take(key.as_str()) {
-        core.clear(key.as_str()).await;
-        let removed = core.storage.remove(&core.common.layout.cache(key.as_str())).await;
-        removed.map_err(|error| ControlRefusal::Failed(error.to_string()))?;
-        return Ok(Json(Pruned { bytes: None, removed: true }));
+    for _ in 0..ENDED.as_millis() / LOOK_AGAIN.as_millis() {
+        if let Some(_cache) = core.caches.try_take(key.as_str()) {
+            return control.remove_cache(&key).await;
+        }
+        let daemon = core.client(key.as_str()).map_err(ControlRefusal::Failed)?;
+        let mut pruned = daemon.prune(None, PRUNE).await;
+        // BuildKit writes even to prune.
+        if matches!(&pruned, Err(error) if error.lacks_room()) && core.disk.give_reserve() {
+            pruned = daemon.prune(None, PRUNE).await;
+        }
+        match pruned {
+            Ok(pruned) => return Ok(Json(Pruned { bytes: Some(pruned.bytes), removed: false })),
+            Err(error) if error.lacks_room() => return control.remove_idle(&key).await,
+            // A snapshot, a copy, or a daemon that starts or ends holds the cache.
+            Err(AskDaemon::Gone(_)) => sleep(LOOK_AGAIN).await,
+            Err(error) => return Err(ControlRefusal::Failed(error.to_string())),
+        }
     }
-    let daemon = core.client(key.as_str()).map_err(ControlRefusal::Failed)?;
-    let mut pruned = daemon.prune(None, PRUNE).await;
-    // BuildKit writes even to prune.
-    if matches!(&pruned, Err(error) if error.lacks_room()) && core.disk.give_reserve() {
-        pruned = daemon.prune(None, PRUNE).await;
-    }
-    match pruned {
-        Ok(pruned) => Ok(Json(Pruned { bytes: Some(pruned.bytes), removed: false })),
-        Err(error) if error.lacks_room() => control.remove_idle(&key).await,
-        Err(error) => Err(ControlRefusal::Failed(error.to_string())),
-    }
+    Err(ControlRefusal::Failed("the cache is being copied, or its daemon starts or ends: try again".to_owned()))
 }
 
 impl Control {
@@ -63,6 +67,11 @@ impl Control {
             let why = "the disk is full, and the daemon has not ended yet: try again";
             return Err(ControlRefusal::Failed(why.to_owned()));
         };
+        self.remove_cache(key).await
+    }
+
+    /// The caller holds the cache's lock.
+    async fn remove_cache(&self, key: &ProjectKey) -> Result<Json<Pruned>, ControlRefusal> {
         self.core.clear(key.as_str()).await;
         let removed = self.core.storage.remove(&self.core.common.layout.cache(key.as_str())).await;
         removed.map_err(|error| ControlRefusal::Failed(error.to_string()))?;

@@ -2,7 +2,7 @@
 
 use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::ensure;
@@ -47,14 +47,37 @@ echo $((left - 1)) >"${0%/*}/left"
 [ "$left" != 1 ] || kill -9 $PPID
 "#;
 
-pub(crate) async fn a_kill_after_any_command_leaves_whole_caches(machine: Arc<Machine>) -> anyhow::Result<()> {
-    let mut farm = farm_on(&machine, "killed", 1 << 30).await?;
-    let folder = Path::new(ROOM).join("killer");
+/// A `zfs` that returns late from a snapshot, so that the cache stays held.
+const LINGERER: &str = r#"#!/bin/sh
+/tmp/hostpath_pv/bin/zfs "$@" || exit
+[ "$1" != snapshot ] || sleep 3
+"#;
+
+/// Makes a script the farm's `zfs`, and returns its folder.
+fn replace_zfs(farm: &mut Farm, name: &str, script: &str) -> anyhow::Result<PathBuf> {
+    let folder = Path::new(ROOM).join(name);
     std::fs::create_dir(&folder)?;
-    std::fs::write(folder.join("zfs"), KILLER)?;
+    std::fs::write(folder.join("zfs"), script)?;
     std::fs::set_permissions(folder.join("zfs"), std::fs::Permissions::from_mode(0o755))?;
     let path = format!("{}:{PROGRAMS}:/usr/bin:/bin:/usr/sbin:/sbin", folder.display());
     farm.set_env(&[("PATH", Path::new(&path))]);
+    Ok(folder)
+}
+
+pub(crate) async fn a_prune_waits_for_a_snapshot(machine: Arc<Machine>) -> anyhow::Result<()> {
+    let mut farm = farm_on(&machine, "held", 1 << 30).await?;
+    replace_zfs(&mut farm, "lingerer", LINGERER)?;
+    farm.start().await?;
+    let (key, _) = build(&farm, "held", false).await?;
+    snapshot(&mut farm, "held/bko", &key).await?;
+    let said = printed(farm.run("prune", &[&key])?)?;
+    ensure!(said.contains("removed its cache"), "{said}");
+    farm.stop().await
+}
+
+pub(crate) async fn a_kill_after_any_command_leaves_whole_caches(machine: Arc<Machine>) -> anyhow::Result<()> {
+    let mut farm = farm_on(&machine, "killed", 1 << 30).await?;
+    let folder = replace_zfs(&mut farm, "killer", KILLER)?;
     farm.start().await?;
     for commands in 1.. {
         let (key, _) = build(&farm, "killed", false).await?;

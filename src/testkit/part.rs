@@ -1,12 +1,16 @@
 //! The parts of `make test-full`, as far as tests know of them.
 
-/// A group of tests that `make test` leaves out or shortens. `$BKO_PART` names the one that runs.
+/// A group of tests that their tier leaves out or shortens. `$BKO_PART` names the one that runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
     /// With the static, optimised executable: bounds on memory, and the main job.
     Release,
     /// What lasts long or repeats often.
     Soak,
+    /// Further cases of features that have one in their tier.
+    Variants,
+    /// A tier with its variants, on the newest Kubernetes.
+    Kubernetes,
     /// With Helm 3.
     Helm3,
     /// With the controllers of Flux.
@@ -23,17 +27,19 @@ impl Part {
         Self::chosen() == Some(self)
     }
 
-    /// The part that runs; none in `make test`.
+    /// The part that runs; none in an ordinary tier.
     pub fn chosen() -> Option<Self> {
         match std::env::var("BKO_PART").unwrap_or_default().as_str() {
             "" => None,
             "release" => Some(Self::Release),
             "soak" => Some(Self::Soak),
+            "variants" => Some(Self::Variants),
+            "kubernetes" => Some(Self::Kubernetes),
             "helm3" => Some(Self::Helm3),
             "flux" => Some(Self::Flux),
             "ordinary-apps" => Some(Self::OrdinaryApps),
             "nodes" => Some(Self::Nodes),
-            other => panic!("BKO_PART is \"{other}\"; tests know release, soak, helm3, flux, ordinary-apps and nodes"),
+            other => panic!("BKO_PART is \"{other}\"; src/testkit/part.rs has the names"),
         }
     }
 }

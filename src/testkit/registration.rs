@@ -39,7 +39,7 @@ pub struct Test<T> {
     name: String,
     serial: bool,
     guard: bool,
-    /// Whether `make test` runs it.
+    /// Whether its tier runs it outside of the parts.
     ordinary: bool,
     parts: Vec<Part>,
     limit: Duration,
@@ -76,9 +76,14 @@ impl<T: Send + Sync + 'static> Test<T> {
         Self { limit: limit.max(self.limit), ..self }
     }
 
-    /// It runs in this part of `make test-full`, and not in `make test`.
+    /// It runs in this part of `make test-full`, and not with its tier.
     pub fn only_in(self, part: Part) -> Self {
         Self { ordinary: false, ..self.also_in(part) }
+    }
+
+    /// Its feature has another case in the tier, so it runs in the part `variants`.
+    pub fn variant(self) -> Self {
+        self.only_in(Part::Variants)
     }
 
     /// It runs in this part of `make test-full` too.
@@ -106,7 +111,11 @@ impl<T: Send + Sync + 'static> Test<T> {
         let stage = Arc::clone(stage);
         let Self { name, serial, guard, ordinary, parts, limit, run } = self;
         let limit = if Part::Soak.runs() { limit.max(SOAK_LIMIT) } else { limit };
-        let is_wanted = Part::chosen().map_or(ordinary, |part| parts.contains(&part));
+        let is_wanted = match Part::chosen() {
+            None => ordinary,
+            Some(Part::Kubernetes) => ordinary || parts.contains(&Part::Variants),
+            Some(part) => parts.contains(&part),
+        };
         let trial = Trial::test(name.clone(), move || {
             let Stage { tier, runtime, turn } = stage.get().ok_or("the cluster is not up")?;
             runtime.block_on(async {

@@ -19,8 +19,8 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
     let limit = Duration::from_secs(1200);
     vec![
         test!(every_page_of_the_dashboard_is_sound).also_in(Part::Soak).limit(limit),
-        test!(a_developer_uses_the_dashboard_by_keyboard).limit(limit),
-        test!(the_dashboard_shows_each_role_only_its_own).guard().limit(limit),
+        test!(a_developer_uses_the_dashboard_by_keyboard).variant().limit(limit),
+        test!(the_dashboard_shows_each_role_only_its_own).variant().guard().limit(limit),
     ]
 }
 

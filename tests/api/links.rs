@@ -25,7 +25,7 @@ const SETTINGS: &str = "/api/v1/namespaces/bko-console/configmaps/console";
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
-        test!(a_link_ends_after_a_minute).guard(),
+        test!(a_link_ends_after_a_minute).variant().guard(),
         test!(a_link_works_once_and_its_session_ends_on_all_replicas).guard(),
         // All consoles share the token and the settings.
         test!(cluster_dashboard_gives_a_session_that_ends_with_the_token).guard().serial(),

@@ -15,7 +15,13 @@ use crate::fixture::path;
 static KEPT: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
-    vec![test!(no_secret_is_in_an_answer_a_log_an_event_or_the_database).guard().serial().also_in(Part::Soak)]
+    vec![
+        test!(no_secret_is_in_an_answer_a_log_an_event_or_the_database)
+            .guard()
+            .serial()
+            .also_in(Part::Soak)
+            .also_in(Part::Variants),
+    ]
 }
 
 /// Notes a secret, without the id that a token begins with.

@@ -171,11 +171,14 @@ pub(crate) fn other(name: &str, spec: &ValueSpec) -> Value {
 /// Values that change no object, and why they are there all the same.
 const WITHOUT_OBJECTS: [(&str, &str); 1] = [("images.repository", "the command line names the image by it")];
 
+/// A tenth of them; the part `variants` tries all.
 #[test]
 fn every_value_of_the_profiles_changes_something() {
     let bundle = PLATFORM.bundle().unwrap();
     let (mut idle, mut contexts) = (Vec::new(), BTreeMap::new());
-    for (name, declared) in &bundle.values {
+    // Each costs a rendering of the whole platform.
+    let step = bundle.values.len() / bko_testkit::repetitions(bundle.values.len());
+    for (name, declared) in bundle.values.iter().step_by(step) {
         let mut values: BTreeMap<String, Value> =
             context(name).into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
         let render = || rendered(&values).unwrap_or_else(|why| panic!("{name}, before: {why}"));

@@ -13,7 +13,7 @@ pub(super) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(two_stores_migrate_an_empty_database_once),
         test!(a_store_names_an_interrupted_migration_and_a_later_version),
-        test!(a_store_tells_of_an_outage_and_outlasts_it),
+        test!(a_store_tells_of_an_outage_and_outlasts_it).variant(),
         test!(a_store_checks_certificates_as_its_url_says),
         test!(a_store_works_behind_a_pooler),
     ]

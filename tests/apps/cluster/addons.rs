@@ -20,9 +20,9 @@ const REASON: &str = "/status/conditions/0/reason";
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(a_database_keeps_its_version_and_outlives_its_object),
-        test!(start::the_command_of_a_database_survives_kills_and_refuses_other_data),
-        test!(a_bound_store_stays_and_holds_up_no_namespace),
-        test!(an_old_role_and_a_full_quota_are_told_with_their_cures),
+        test!(start::the_command_of_a_database_survives_kills_and_refuses_other_data).variant(),
+        test!(a_bound_store_stays_and_holds_up_no_namespace).variant(),
+        test!(an_old_role_and_a_full_quota_are_told_with_their_cures).variant(),
         test!(an_external_url_becomes_credentials),
         test!(cloudnative_pg_takes_the_cluster_and_keeps_it_asleep).serial(),
     ]

@@ -13,8 +13,8 @@ use crate::project::{container_status, two_processes};
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
-        test!(the_command_line_tells_what_changes_and_why_it_fails),
-        test!(create_waits_for_a_namespace_that_is_being_deleted),
+        test!(the_command_line_tells_what_changes_and_why_it_fails).variant(),
+        test!(create_waits_for_a_namespace_that_is_being_deleted).variant(),
     ]
 }
 

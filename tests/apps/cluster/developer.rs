@@ -17,8 +17,8 @@ const ROLE: &str = "bko-developer";
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(a_developer_runs_the_verbs_of_one_project).guard(),
-        test!(a_resize_after_a_rollback_changes_one_size),
-        test!(a_resize_after_a_failed_deploy_changes_one_size),
+        test!(a_resize_after_a_rollback_changes_one_size).variant(),
+        test!(a_resize_after_a_failed_deploy_changes_one_size).variant(),
     ]
 }
 

@@ -21,17 +21,17 @@ use crate::fixture::path;
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(every_format_gets_each_line_as_one_message),
-        test!(a_receiver_that_hangs_delays_no_other_and_loses_nothing),
-        test!(restarts_and_streams_that_end_or_stall_make_no_gap),
-        test!(a_refused_line_is_announced_and_blocks_no_other),
-        test!(cuts::a_line_at_which_the_receiver_hangs_up_is_announced_and_blocks_no_other),
+        test!(a_receiver_that_hangs_delays_no_other_and_loses_nothing).variant(),
+        test!(restarts_and_streams_that_end_or_stall_make_no_gap).variant(),
+        test!(a_refused_line_is_announced_and_blocks_no_other).variant(),
+        test!(cuts::a_line_at_which_the_receiver_hangs_up_is_announced_and_blocks_no_other).variant(),
         test!(cuts::a_receiver_that_is_down_or_unsteady_loses_nothing).only_in(Part::Soak),
         test!(cuts::a_request_that_is_cut_off_is_halved_too).only_in(Part::Soak),
         test!(credentials_reach_only_their_receiver).guard(),
         test!(headers_come_from_a_name_in_either_form_and_another_form_fails_its_drain_alone),
         test!(an_address_that_is_not_allowed_is_not_dialled).guard(),
         test!(a_project_of_an_earlier_release_is_told_what_to_run),
-        test!(a_killed_forwarder_loses_nothing_and_announces_what_the_node_has_lost).serial(),
+        test!(a_killed_forwarder_loses_nothing_and_announces_what_the_node_has_lost).variant().serial(),
     ]
 }
 

@@ -24,15 +24,15 @@ const SMALL: &str = "CREATE TABLE t AS SELECT n, md5(n::text) FROM generate_seri
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
-        test!(a_restored_database_has_the_rows_of_the_snapshot),
-        test!(a_backup_that_fails_counts_for_nothing_and_deletes_nothing),
+        test!(a_restored_database_has_the_rows_of_the_snapshot).variant(),
+        test!(a_backup_that_fails_counts_for_nothing_and_deletes_nothing).variant(),
         test!(stock_programs_open_a_dump),
         test!(settings::settings_come_back_and_one_that_cannot_is_named),
-        test!(settings::a_record_without_settings_gets_those_of_its_archive),
+        test!(settings::a_record_without_settings_gets_those_of_its_archive).variant(),
         test!(settings::the_schema_of_a_role_is_found_by_a_role_of_another_name).only_in(Part::Soak),
         test!(unproved::an_unproved_dump_is_kept_and_can_be_restored),
-        test!(unproved::unproved_dumps_expire_nothing_and_count_for_no_proved_one),
-        test!(external::a_pooler_that_shares_connections_is_refused_unharmed),
+        test!(unproved::unproved_dumps_expire_nothing_and_count_for_no_proved_one).variant(),
+        test!(external::a_pooler_that_shares_connections_is_refused_unharmed).variant(),
         test!(external::a_drivers_url_and_an_authority_of_its_own_will_do),
         test!(an_empty_database_a_full_disk_and_a_long_lock_are_said).only_in(Part::Soak),
     ]

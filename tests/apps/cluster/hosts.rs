@@ -23,7 +23,7 @@ const MIDDLEWARES: &str = "traefik.ingress.kubernetes.io/router.middlewares";
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(the_edge_leads_to_an_app_the_hosts_that_dns_gives_it).serial(),
-        test!(routes_outlast_the_controller_and_dns_but_not_their_app).serial(),
+        test!(routes_outlast_the_controller_and_dns_but_not_their_app).variant().serial(),
     ]
 }
 

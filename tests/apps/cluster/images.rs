@@ -15,9 +15,9 @@ use crate::project::Project;
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
-        test!(a_named_user_is_found_in_the_topmost_layer_that_has_the_file),
+        test!(a_named_user_is_found_in_the_topmost_layer_that_has_the_file).variant(),
         test!(root_waits_for_consent_and_ends_with_it).guard(),
-        test!(an_app_without_the_defaults_of_images_keeps_port_and_size),
+        test!(an_app_without_the_defaults_of_images_keeps_port_and_size).variant(),
     ]
 }
 

@@ -13,7 +13,7 @@ use crate::project::{Project, text};
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(the_schema_refuses_what_cannot_be),
-        test!(a_project_without_the_role_waits_for_it),
+        test!(a_project_without_the_role_waits_for_it).variant(),
         test!(a_refused_write_fails_the_rollout_and_is_told),
         test!(an_app_outside_its_namespace_is_told_so),
     ]

@@ -15,8 +15,8 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         test!(a_bad_spec_makes_no_release),
         test!(a_bad_image_makes_no_release),
         test!(a_size_that_the_quota_forbids_is_told_with_its_number),
-        test!(a_volume_of_another_zone_is_named),
-        test!(a_release_without_its_secret_says_so),
+        test!(a_volume_of_another_zone_is_named).variant(),
+        test!(a_release_without_its_secret_says_so).variant(),
     ]
 }
 

@@ -20,8 +20,8 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         test!(a_config_var_makes_one_release_and_scaling_none).guard(),
         test!(an_idle_app_is_not_written_and_drift_is_taken_back),
         test!(a_rollback_restores_image_and_config_vars),
-        test!(a_rollback_is_refused_when_image_or_volume_is_gone),
-        test!(the_annotations_of_the_reference_hold),
+        test!(a_rollback_is_refused_when_image_or_volume_is_gone).variant(),
+        test!(the_annotations_of_the_reference_hold).variant(),
     ]
 }
 

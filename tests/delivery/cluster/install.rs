@@ -19,7 +19,7 @@ const PACKAGES: &str = "packagedeployments.datakit.infoblox.dev";
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     [
         test("install::it_is_installed_rolled_back_and_switched_off", it_is_installed_rolled_back_and_switched_off),
-        test("install::it_is_switched_off_beside_a_farm", it_is_switched_off_beside_a_farm),
+        test("install::it_is_switched_off_beside_a_farm", it_is_switched_off_beside_a_farm).variant(),
         test("install::the_reference_is_adopted_and_uninstalled", the_reference_is_adopted_and_uninstalled),
     ]
     .map(Test::serial)

@@ -35,26 +35,26 @@ macro_rules! named {
 }
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
-    let leader = named!(faults::a_leader_ends_its_statement_and_the_next_one_rests);
+    let leader = named!(faults::a_leader_ends_its_statement_and_the_next_one_rests).variant();
     // In a soak it watches the next leader for ten minutes.
     let leader = if Part::Soak.runs() { leader.limit(Duration::from_secs(1500)) } else { leader };
     vec![
         named!(the_guide_works),
         named!(objects::bad_input_is_one_condition),
-        named!(objects::two_stores_share_one_order_and_keep_their_logins).guard(),
+        named!(objects::two_stores_share_one_order_and_keep_their_logins).variant().guard(),
         named!(objects::a_restore_is_told_and_a_lost_ledger_runs_nothing),
         named!(objects::no_secret_is_told).guard(),
         named!(packages::the_workload_waits_and_a_rollback_meets_its_policy),
         named!(packages::no_undo_runs_whoever_published_it),
-        named!(packages::a_long_history_runs_in_order_before_its_workload),
+        named!(packages::a_long_history_runs_in_order_before_its_workload).variant(),
         named!(tools::the_folder_of_each_tool_applies_unchanged),
         named!(tools::goose_and_golang_migrate_are_taken_over_halfway),
-        named!(tools::the_tables_of_the_other_tools_are_taken_over),
+        named!(tools::the_tables_of_the_other_tools_are_taken_over).variant(),
         named!(histories::nothing_runs_until_a_person_decides),
-        named!(histories::a_decision_to_run_all_outlasts_a_failure_and_a_failure_is_no_decision),
+        named!(histories::a_decision_to_run_all_outlasts_a_failure_and_a_failure_is_no_decision).variant(),
         named!(released::a_package_and_its_database_go_on),
         named!(faults::a_lost_statement_is_resolved_once),
-        named!(faults::the_status_tells_of_each_host),
+        named!(faults::the_status_tells_of_each_host).variant(),
         leader.serial().also_in(Part::Soak),
     ]
 }

@@ -29,7 +29,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         named!(a_store_of_another_cell_needs_its_consent).guard(),
         named!(tables_fit_80_and_120_columns),
         named!(probes::the_guide_works_and_postgres_is_probed).guard(),
-        named!(certificates::a_probe_agrees_with_psql).guard(),
+        named!(certificates::a_probe_agrees_with_psql).variant().guard(),
         named!(probes::clickhouse_is_probed).guard(),
         named!(monitoring::runs_become_metrics_and_lineage).serial().guard(),
     ]

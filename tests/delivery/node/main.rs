@@ -31,16 +31,16 @@ fn main() -> ExitCode {
     let tests = [
         test!(guide::its_commands_run),
         test!(golden::through_the_farm_and_git).also_in(Part::Flux),
-        test!(golden::without_git),
-        test!(runs::a_schedule_changes_and_pauses_without_cutting_a_run).also_in(Part::Soak),
+        test!(golden::without_git).variant(),
+        test!(runs::a_schedule_changes_and_pauses_without_cutting_a_run).variant().also_in(Part::Soak),
         test!(streaming::no_request_is_lost).also_in(Part::Soak),
         test!(signatures::what_runs_goes_on_until_a_version_is_verified).also_in(Part::Soak),
         test!(stores::a_rotation_rolls_services_spares_runs_and_shows_no_secret).guard(),
-        test!(streaming::the_old_mode_goes_when_the_new_is_ready),
-        test!(runs::an_eviction_is_no_attempt),
+        test!(streaming::the_old_mode_goes_when_the_new_is_ready).variant(),
+        test!(runs::an_eviction_is_no_attempt).variant(),
         test!(runs::failures_are_told),
         test!(pods::one_that_cannot_start_is_named_with_its_cause),
-        test!(pods::a_rollback_ends_the_attempts_of_the_withdrawn_version),
+        test!(pods::a_rollback_ends_the_attempts_of_the_withdrawn_version).variant(),
         test!(pods::an_environment_shapes_them),
     ];
     let mut arguments = Arguments::from_args();

@@ -33,29 +33,29 @@ const LONG: Duration = Duration::from_secs(1500);
 
 /// Each has projects or namespaces of its own. The longest come first.
 fn beside_each_other() -> Vec<Test<Node>> {
-    let clones = story!(builds::clones::builds_beyond_64_run_on_clones_and_shrinking_cuts_none).guard();
+    let clones = story!(builds::clones::builds_beyond_64_run_on_clones_and_shrinking_cuts_none).variant().guard();
     vec![
         story!(farm::the_main_job).also_in(Part::Release),
-        story!(layers::modes_and_owners_are_those_of_a_plain_buildkitd),
-        story!(builds::leader::the_leader_killed_in_mid_scale_down).guard().also_in(Part::Soak).limit(LONG),
+        story!(layers::modes_and_owners_are_those_of_a_plain_buildkitd).variant(),
+        story!(builds::leader::the_leader_killed_in_mid_scale_down).variant().guard().also_in(Part::Soak).limit(LONG),
         story!(builds::killed::a_killed_daemon_comes_back_warm).also_in(Part::Soak).limit(LONG),
         story!(builds::limits::a_twentieth_of_a_cpu).guard().only_in(Part::Soak).limit(LONG),
         story!(builds::limits::a_cache_that_is_filled).only_in(Part::Soak).limit(LONG),
         story!(gate::buildx_gives_up_and_then_builds).only_in(Part::Soak),
         story!(gate::a_daemon_that_is_ready_late_in_the_hold_is_waited_for).only_in(Part::Soak),
-        story!(gate::a_client_that_was_held_in_vain_builds_at_its_next_attempt),
+        story!(gate::a_client_that_was_held_in_vain_builds_at_its_next_attempt).variant(),
         story!(builds::daemon::the_end_of_its_pod).guard().also_in(Part::Soak),
         // Its 70 real builds take the whole machine.
         if Part::Soak.runs() { clones.serial().limit(LONG) } else { clones }.also_in(Part::Soak),
-        story!(builds::daemon::an_entry_that_is_deleted_by_hand).guard(),
+        story!(builds::daemon::an_entry_that_is_deleted_by_hand).variant().guard(),
         story!(builds::daemon::an_unregistered_build_through_the_gateway).guard(),
-        story!(builds::daemon::an_unregistered_build_past_the_gateway).guard(),
+        story!(builds::daemon::an_unregistered_build_past_the_gateway).variant().guard(),
         story!(builds::daemon::an_eviction_of_its_pod).guard(),
         story!(builds::daemon::a_changed_template).guard(),
         story!(builds::daemon::the_deletion_of_its_project).guard(),
         story!(gate::what_is_dialled_wakes),
-        story!(gate::a_dial_during_a_scale_down),
-        story!(gate::a_project_of_long_ago_stays_asleep),
+        story!(gate::a_dial_during_a_scale_down).variant(),
+        story!(gate::a_project_of_long_ago_stays_asleep).variant(),
         story!(gate::a_killed_daemon_is_told_to_its_clients),
         story!(gate::the_gateway_serves_the_api),
         story!(credentials::a_ci_needs_nothing_but_the_credentials),
@@ -72,19 +72,19 @@ fn one_after_the_other() -> Vec<Test<Node>> {
         story!(farm::the_installation_is_sound).also_in(Part::Release),
         story!(builds::limits::many_builds_over_a_slow_link).guard().only_in(Part::Soak),
         story!(gate::a_black_hole_is_found_by_the_user_timeout).only_in(Part::Soak),
-        story!(builds::servers::servers_and_gateways_that_come_and_go).guard(),
+        story!(builds::servers::servers_and_gateways_that_come_and_go).variant().guard(),
         story!(builds::upgrades::another_image_and_back).guard(),
-        test!(builds::daemons_are_recycled_between_builds).guard().also_in(Part::Soak).limit(LONG),
+        test!(builds::daemons_are_recycled_between_builds).variant().guard().also_in(Part::Soak).limit(LONG),
         test!(cold_start::a_daemon_takes_a_placeholders_room_and_pulls_from_the_mirror),
         test!(identity::each_daemon_has_clients_of_its_own).guard(),
         test!(builds::a_release_of_helm_is_taken_over_under_a_build).guard(),
         test!(builds::a_release_of_helm_3_is_taken_over_under_a_build).guard().only_in(Part::Helm3),
-        test!(lifetime::from_an_export_to_a_removal).guard().limit(LONG),
+        test!(lifetime::from_an_export_to_a_removal).variant().guard().limit(LONG),
         test!(pushed_image::one_command_installs_and_a_later_executable_needs_no_flag)
             .guard()
             .limit(LONG)
             .also_in(Part::Soak),
-        test!(refusals::a_missing_image_is_told_with_a_way_to_have_it),
+        test!(refusals::a_missing_image_is_told_with_a_way_to_have_it).variant(),
         test!(refusals::a_container_that_cannot_start_is_told),
     ]
 }

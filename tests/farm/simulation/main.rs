@@ -58,7 +58,7 @@ fn main() -> ExitCode {
 /// How many seeds `make test-full` plays, and how far the search for a state goes.
 const FULL: u64 = 10_000;
 
-/// How many seeds `make test` plays, beside [`states::RARE`].
+/// How many seeds the tier plays, beside [`states::RARE`].
 const ORDINARY: u64 = 100;
 
 /// And what is to be tried is tried: no invariant is checked in vain.

@@ -23,6 +23,7 @@ mod family;
 pub mod fault_proxy;
 pub mod file_system;
 pub mod garage;
+pub mod git;
 pub mod gitea;
 pub mod held;
 pub mod host;
@@ -105,7 +106,10 @@ pub fn run<T: Tier>(tests: Vec<Test<T>>) -> ExitCode {
 /// The same, with other arguments than the command line's.
 ///
 /// `BKO_HALF=shared` leaves out the serial tests and `BKO_HALF=serial` the others, so that two tiers can share the work.
+/// `BKO_ONLY` keeps the tests whose names begin so.
 pub fn run_with<T: Tier>(arguments: Arguments, mut tests: Vec<Test<T>>) -> ExitCode {
+    let only = std::env::var("BKO_ONLY").unwrap_or_default();
+    tests.retain(|test| test.name().starts_with(&only));
     match std::env::var("BKO_HALF").as_deref() {
         Ok("shared") => tests.retain(|test| !test.is_serial()),
         Ok("serial") => tests.retain(Test::is_serial),

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Installs what `make test` and `make demo` need, into ${BKO_CACHE:-~/.cache/bko}/bin:
+# Installs what all tiers of tests need, into ${BKO_CACHE:-~/.cache/bko}/bin:
 #
 #   1. Debian packages, when some are missing (as root, or by sudo without a password);
 #   2. programs written in Go: from conda-forge where prebuilt.txt names them and micromamba is
@@ -16,6 +16,7 @@
 #   host        what a farm on one host needs: BuildKit, buildx, rootlesskit, and a few packages
 #   node        what a farm on a node needs
 #   apps        the same, and what apps need: Traefik, Pebble, PostgreSQL, Valkey, Garage and Prometheus
+#   test        what `make test` needs: the same, an S3 server, and a few programs that judge our output
 #   bases       stand-ins for the base images of Node, Python and nginx
 #   csi         the snapshot controller, the CSI sidecars and the tests' own driver
 #   flux        two controllers of Flux
@@ -50,7 +51,7 @@ logged() { # COMMAND…: shows its output only when it fails
 
 # What is wanted of each package, so that machines without dpkg can be told too.
 packages() {
-    [[ $mode != all && $mode != lint ]] || command -v micromamba >/dev/null || printf '%s\n' 'nodejs node' 'npm npm'
+    [[ $mode != all && $mode != lint && $mode != test ]] || command -v micromamba >/dev/null || printf '%s\n' 'nodejs node' 'npm npm'
     [ "$mode" != ci ] || { echo rsync rsync; return; }
     [ "$mode" != csi ] || { echo xfsprogs mkfs.xfs; return; }
     [ "$mode" != lint ] || { printf '%s\n' 'shellcheck shellcheck' 'python3-venv python3'; return; }
@@ -81,13 +82,22 @@ libcap2-bin setcap
 util-linux unshare
 gcc cc
 libc6-dev /usr/include/stdlib.h
-LIST
-    [[ $mode != all && $mode != apps ]] || cat <<'LIST'
 git git
+LIST
+    [[ $mode != all && $mode != apps && $mode != test ]] || cat <<'LIST'
 pebble pebble-challtestsrv
 postgresql pg_ctlcluster
 prometheus promtool
 openssl openssl
+LIST
+    [[ $mode != all && $mode != test ]] || cat <<'LIST'
+zsh zsh
+fish fish
+groff-base groff
+python3-venv python3
+strace strace
+zstd zstd
+age age
 LIST
     [ "$mode" != all ] || cat <<'LIST'
 skopeo skopeo
@@ -97,17 +107,12 @@ xfsprogs mkfs.xfs
 libtirpc3 /usr/share/doc/libtirpc3
 e2fsprogs mkfs.ext4
 systemd systemd-analyze
-zsh zsh
 pgbouncer pgbouncer
 clickhouse-server clickhouse-server
 zookeeper /usr/share/java/zookeeper.jar
 python3-jsonschema /usr/lib/python3/dist-packages/jsonschema
-fish fish
 lua5.1 lua5.1
 openssh-client ssh-keygen
-groff-base groff
-python3-venv python3
-strace strace
 haproxy haproxy
 wrk wrk
 nginx-light nginx
@@ -115,8 +120,6 @@ libnginx-mod-stream /usr/lib/nginx/modules/ngx_stream_module.so
 g++ c++
 chromium-headless-shell chromium-headless-shell
 fonts-inter /usr/share/fonts/opentype/inter
-zstd zstd
-age age
 rsyslog rsyslogd
 rsyslog-gnutls /usr/share/doc/rsyslog-gnutls
 LIST
@@ -221,7 +224,7 @@ programs() {
     done
     if [ ${#slow[@]} -gt 0 ] && [ "$(uname -m)" = x86_64 ]; then
         say "micromamba is not installed, so these are built from source: ${slow[*]}"
-        say "it would fetch them from conda-forge, which saves \`make test\` about an hour"
+        say "it would fetch them from conda-forge, which saves up to an hour"
     fi
     if [ ${#fetch[@]} -gt 0 ]; then
         say "fetching prebuilt programs from conda-forge"
@@ -333,6 +336,17 @@ libraries_into() { # ROOT PROGRAM...
     for library in $(ldd "$@" | grep -o '/[^ ]*\.so[^ ]*' | grep -v ':$' | sort -u); do install -D "$(realpath "$library")" "$root$library"; done
 }
 
+# With its helpers for HTTP and submodules, and the scripts that those read.
+git_into() {
+    local root=$1 helpers
+    helpers=$(git --exec-path)
+    install -D "$(command -v git)" "$root/usr/bin/git"
+    install -D -t "$root$helpers" "$helpers"/git-{remote-http,submodule,sh-setup,sh-i18n}
+    ln -s git-remote-http "$root$helpers/git-remote-https"
+    mkdir -p "$root/usr/share/git-core/templates"
+    libraries_into "$root" "$root/usr/bin/git" "$helpers/git-remote-http"
+}
+
 pause_image() {
     local root=$1
     cc -Os -static -o "$bin/pause" "$here/pause.c"
@@ -362,7 +376,7 @@ registry_image() {
     archive "$bin/registry.tar" bko.test/registry:debian "$root" '{"Env":["PATH=/bin"]}'
 }
 
-# As upstream's image: user 1000, rootlesskit, buildkitd, buildkit-runc and the maps of subordinate ids.
+# As upstream's image: user 1000, rootlesskit, buildkitd, buildkit-runc, git and the maps of subordinate ids.
 buildkit_image() {
     local root=$1 version home=/home/user
     version=$(cd "$here/buildkit" && sed -n 's,^.*github.com/moby/buildkit \(v[^ ]*\).*,\1,p' go.mod | head -1)
@@ -373,6 +387,7 @@ buildkit_image() {
     cp "$(command -v runc)" "$root/usr/bin/buildkit-runc"
     cp "$(command -v newuidmap)" "$(command -v newgidmap)" "$root/usr/bin/"
     libraries_into "$root" "$(command -v runc)" "$(command -v newuidmap)" "$(command -v newgidmap)"
+    git_into "$root"
     cp /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/certs/"
     printf 'root:x:0:0:root:/root:/bin/sh\nuser:x:1000:1000::%s:/bin/sh\n' $home >"$root/etc/passwd"
     printf 'root:x:0:\nuser:x:1000:\n' >"$root/etc/group"
@@ -525,8 +540,8 @@ has_node() { # 20.19 is the first that takes a file for a module by its syntax.
 }
 
 # Puts Node.js on this script's PATH if the machine's own will not do.
-dashboard_packages() {
-    local folder=${bin%/bin}/dashboard own=${bin%/bin}/nodejs files=("$here"/../dashboard/package{,-lock}.json) stamp
+nodejs() {
+    local folder=${bin%/bin}/dashboard own=${bin%/bin}/nodejs
     has_node || PATH=$own/bin:$PATH
     if ! has_node; then
         command -v micromamba >/dev/null || fail "Node.js is older than 20.19" "install a newer one with npm, or micromamba"
@@ -537,6 +552,11 @@ dashboard_packages() {
     fi
     mkdir -p "$folder"
     ln -sf "$(node --print process.execPath)" "$folder/node"
+}
+
+dashboard_packages() {
+    local folder=${bin%/bin}/dashboard files=("$here"/../dashboard/package{,-lock}.json) stamp
+    nodejs
     stamp=$folder/node_modules/.$(key "${files[@]}")
     [ ! -e "$stamp" ] || return 0
     say "installing the packages of tests/dashboard"
@@ -596,6 +616,7 @@ kubernetes)
     ;;
 node) debian_packages; programs "${node[@]}" ;;
 apps) debian_packages; programs "${node[@]}"; apps_programs ;;
+test) debian_packages; programs "${node[@]}" oras versitygw; apps_programs; cargo_deny; nodejs ;;
 all)
     debian_packages
     programs "${node[@]}" oras referrers policies distribution gitea cosign helm3 helm4 lifecycle versitygw grpcurl

@@ -2,10 +2,8 @@
 //! Git server and a gate before the real registry without.
 
 use std::collections::VecDeque;
-use std::io::Write as _;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use axum::body::Bytes;
@@ -15,6 +13,7 @@ use axum::routing::{any, get, post};
 use axum::{Json, Router};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use bko_testkit::git::upload_pack;
 use bko_testkit::registries::{Kind, Registry};
 use http::{HeaderMap, Method, StatusCode};
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
@@ -133,19 +132,6 @@ async fn git(State(servers): Shared, method: Method, headers: HeaderMap, body: B
 /// The folder `theme` of the repository is one of its own, and public.
 async fn submodule(State(servers): Shared, method: Method, body: Bytes) -> Response {
     upload_pack(&servers.repository.join("theme"), &method, &body)
-}
-
-fn upload_pack(repository: &Path, method: &Method, body: &[u8]) -> Response {
-    let (flag, kind, head) = match *method {
-        Method::GET => ("--advertise-refs", "advertisement", "001e# service=git-upload-pack\n0000"),
-        _ => ("--no-strict", "result", ""),
-    };
-    let mut git = Command::new("git");
-    git.args(["upload-pack", "--stateless-rpc", flag]).arg(repository);
-    let mut child = git.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    child.stdin.take().unwrap().write_all(body).unwrap();
-    let answer = [head.as_bytes(), &child.wait_with_output().unwrap().stdout].concat();
-    ([("content-type", format!("application/x-git-upload-pack-{kind}"))], answer).into_response()
 }
 
 async fn registry(State(servers): Shared, request: Request) -> Response {

@@ -1,0 +1,85 @@
+//! The story of `make test`: one installation on a real node, and the main job of each family.
+
+#![allow(clippy::disallowed_methods, reason = "tests read clocks, files and the environment")]
+#![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::print_stderr, reason = "tests")]
+
+mod app;
+#[path = "../apps/node/internet.rs"]
+#[allow(dead_code, reason = "the tests of apps use the rest")]
+mod internet;
+mod package;
+#[path = "../apps/node/registry.rs"]
+#[allow(dead_code, reason = "the tests of apps use the rest")]
+mod registry;
+#[path = "../apps/node/world.rs"]
+#[allow(dead_code, reason = "the tests of apps use the rest")]
+mod world;
+
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use bko_apps_core::edge;
+use bko_testkit::s3::{BUCKET, CREDENTIALS, S3};
+use bko_testkit::{ADDRESS, Node, Part, load_balancer, test};
+use serde_json::json;
+
+use crate::internet::PUBLIC;
+use crate::world::{World, all, mentions, write};
+
+fn main() -> ExitCode {
+    let story = test!(a_build_a_package_and_an_app_on_one_installation);
+    bko_testkit::run(vec![story.limit(Duration::from_secs(1200)).guard().also_in(Part::Release)])
+}
+
+async fn a_build_a_package_and_an_app_on_one_installation(node: Arc<Node>) -> Result<()> {
+    let s3 = S3::start(node.tools(), ADDRESS).await?;
+    let world = &World::new(node).await?;
+    let told = Box::pin(story(world, &s3)).await;
+    if told.is_err() {
+        eprintln!("{}", world.state().await);
+    }
+    told
+}
+
+async fn story(world: &World, s3: &S3) -> Result<()> {
+    world.stage("install all families", install(world, s3)).await?;
+    let (package, app) = tokio::join!(Box::pin(package::story(world)), Box::pin(app::story(world)));
+    all([package, app])?;
+    world.stage("one archive holds them", back_up(world)).await
+}
+
+/// Runs a script that builds or starts servers, which may take longer than one step is allowed.
+async fn patiently(world: &World, folder: &str, script: &str) -> Result<String> {
+    let ended = world.shell(folder, &format!("exec 2>&1\n{script}"))?.output().await?;
+    let printed = String::from_utf8_lossy(&ended.stdout).into_owned();
+    ensure!(ended.status.success(), "`{script}` has failed:\n{printed}");
+    Ok(printed)
+}
+
+async fn install(world: &World, s3: &S3) -> Result<()> {
+    write("s3.env", CREDENTIALS.map(|(name, value)| format!("{name}={value}\n")).concat())?;
+    let script = "age-keygen -o key.txt 2>/dev/null; kubectl create namespace bko-backup >/dev/null
+        kubectl -n bko-backup create secret generic s3 --from-env-file=s3.env >/dev/null; age-keygen -y key.txt";
+    let recipient = world.sh("", script).await?;
+    let values = json!({
+        "backup": {
+            "url": format!("s3://{BUCKET}/one"), "endpoint": format!("http://{}", s3.address), "secret": "s3",
+            "recipients": [recipient.trim()],
+        },
+        "delivery": {"enabled": true, "cells": [{"name": "c0", "namespace": "dk-c0"}]},
+    });
+    write("families.yaml", values.to_string())?;
+    let init = world.init_line(&format!("{PUBLIC} --values families.yaml"));
+    let cloud = load_balancer::assign(world.node.client(), edge::NAMESPACE, edge::NAME, load_balancer::ADDRESS);
+    tokio::try_join!(patiently(world, "", &init), cloud).map(drop)
+}
+
+async fn back_up(world: &World) -> Result<()> {
+    let script = "bko-install cluster backup --to all.tar.zst.age
+        age --decrypt --identity key.txt all.tar.zst.age | zstd --decompress >all.tar; tar --list --file all.tar
+        tar --extract --to-stdout --file all.tar | grep --text --only-matching -E 'order-totals|acme/data' | sort -u";
+    let held = ["apps/data/sources/", "console/data/database.dump", "\norder-totals\n", "\nacme/data\n"];
+    mentions(&patiently(world, "", script).await?, &held)
+}

@@ -52,6 +52,7 @@ mod pages;
 mod plans;
 mod preflight;
 mod profiles;
+mod public_functions;
 mod readiness;
 mod released;
 mod rendering;

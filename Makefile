@@ -1,4 +1,4 @@
-# For people: `make demo` shows the main job, `make test` passes all tests.
+# For people: `make demo` shows the main job, `make test` proves it.
 # Each installs what it needs, or says precisely what it lacks.
 
 export BKO_CACHE ?= $(HOME)/.cache/bko
@@ -22,9 +22,9 @@ TIMED = TIMEFORMAT='$(1): %0R s, CPU %0U + %0S s'; time
 NODE_MODULES := $(BKO_CACHE)/dashboard/node_modules
 NODE := NODE_PATH=$(NODE_MODULES) $(BKO_CACHE)/dashboard/node
 
-PARTS := release simulation soak-node soak-host soak-cluster soak-delivery soak-apps ordinary-apps nodes fuzz flux helm3 kubernetes upgrade
+PARTS := variants release simulation soak-node soak-host soak-cluster soak-delivery soak-apps ordinary-apps nodes fuzz flux helm3 kubernetes upgrade
 
-.PHONY: help tools build release check test test-full simulation demo demo-cluster demo-apps screenshot bench bench-gateway fuzz lint audit sbom format clean
+.PHONY: help tools build release check test test-changed test-full stale simulation demo demo-cluster demo-apps screenshot bench bench-gateway fuzz lint audit sbom format clean
 
 help:
 	@echo 'make demo       show the main job on this host'
@@ -32,8 +32,10 @@ help:
 	@echo 'make demo-apps  deploy an app on such a node: an answer over HTTPS, a changed line, a rollback'
 	@echo 'make screenshot  build an example on this host, and save its page as docs/dashboard.png'
 	@echo 'make check      format, lints and unit tests: the quick verdict after an edit'
-	@echo 'make test       test every feature once; TIER="node it" and FILTER=name choose'
-	@echo 'make test-full  run what lasts long; PART= chooses from: $(PARTS)'
+	@echo 'make test       unit tests, loopback, and one story on a real node; TIER="node it" and FILTER=name choose'
+	@echo 'make test-changed  run the other tiers whose inputs have changed; ALL=1 runs all'
+	@echo 'make test-full  run all that is stale, the long parts too; PART= chooses from: $(PARTS)'
+	@echo 'make stale      list the long parts that have not passed with the present inputs'
 	@echo 'make simulation run 10,000 seeds of the farm; with SEED=n, print one history'
 	@echo 'make build      make the static executable $(EXECUTABLE)'
 	@echo 'make release    pack it with licences, man pages, completions and a checksum into $(TARGET_DIR)/dist'
@@ -60,13 +62,17 @@ release: build
 	@tests/tools/release.sh $(EXECUTABLE) $(TARGET_DIR)/notices.txt $(TARGET_DIR)/dist
 
 # Tools and tests are built at once: each leaves a core idle for some of its time.
-.PHONY: compiled test-programs
+.PHONY: compiled compiled-first tools-first test-programs
 compiled:
 	@$(MAKE) --jobs=2 tools test-programs
+compiled-first:
+	@$(MAKE) --jobs=2 tools-first test-programs PROGRAMS='--lib --example runner --test it --test story'
+tools-first:
+	@$(call TIMED,tools) tests/tools/install.sh test
 test-programs:
 	@mkdir -p $(TARGET_DIR)/logs
 	@$(call TIMED,compiling) { \
-	  cargo test --locked --no-run --message-format=json-render-diagnostics >$(TARGET_DIR)/tests.json && \
+	  cargo test --locked --no-run $(PROGRAMS) --message-format=json-render-diagnostics >$(TARGET_DIR)/tests.json && \
 	  cargo build --locked --example runner; }
 
 # Cargo compiles only the members that changed, and those above them.
@@ -75,36 +81,46 @@ check:
 	cargo clippy --locked --lib -- -D warnings
 	cargo test --locked --lib --quiet
 
+BEGUN := $(shell date +%s)
+RUNNER = cargo run --locked --quiet --example runner --
 # Processor time is scarcer than memory, and much of it goes to programs written in Go.
-RUN = GOGC=$${GOGC:-300} INSTA_WORKSPACE_ROOT=$(CURDIR) cargo run --locked --quiet --example runner -- \
-  --artifacts $(TARGET_DIR)/tests.json --history $(BKO_CACHE)/flaky.txt $(if $(FILTER),--filter '$(FILTER)') \
-  $(if $(DEADLINE),--deadline $(DEADLINE)) $(TIER)
+RUN = GOGC=$${GOGC:-300} INSTA_WORKSPACE_ROOT=$(CURDIR) $(RUNNER) run --begun $(BEGUN) \
+  --artifacts $(TARGET_DIR)/tests.json --cache $(BKO_CACHE) $(if $(FILTER),--filter '$(FILTER)') \
+  $(if $(DEADLINE),--deadline $(DEADLINE)) $(if $(filter-out 0,$(ALL)),--all) $(TIER)
 RUN_PART = $(RUN) --logs $(TARGET_DIR)/logs/$(@:part-%=%) --part $(@:part-%=%)
 
-test: compiled
+test: $(if $(filter-out unit it story,$(TIER)),compiled,compiled-first)
 	$(if $(TIER)$(FILTER),,@$(NODE) --test --test-reporter=dot tests/dashboard/scripts/*.test.js)
 	@$(RUN) --logs $(TARGET_DIR)/logs/test
 
-# A part that fails hides no other.
+test-changed: compiled
+	@$(RUN) --logs $(TARGET_DIR)/logs/test --changed
+
+stale:
+	@parts=$$($(RUNNER) stale --cache $(BKO_CACHE) $(PART)) && echo "$${parts:-no part is stale}"
+
+# What fails hides nothing else. A part that has passed is not even prepared.
 test-full:
 	$(if $(filter-out $(PARTS),$(PART)),$(error no part is called $(filter-out $(PARTS),$(PART)); there are $(PARTS)))
-	@$(MAKE) --keep-going $(addprefix part-,$(or $(PART),$(PARTS)))
+	$(if $(PART),,$(if $(TIER),$(error TIER names a tier of one part; add PART=NAME)))
+	@stale=$$($(RUNNER) stale --cache $(BKO_CACHE) $(PART)) || exit; goals=($(if $(PART),,test test-changed)); \
+	for part in $(or $(PART),$(PARTS)); do \
+	  if [ -n '$(filter-out 0,$(ALL))$(TIER)$(FILTER)' ] || grep -q "^$$part " <<<"$$stale"; then goals+=("part-$$part"); \
+	  else echo "$$part: skipped, since it passed with the same inputs; ALL=1 runs it all the same"; fi; \
+	done; \
+	status=0; for goal in "$${goals[@]}"; do echo "== make $$goal"; $(MAKE) "$$goal" || status=1; done; exit $$status
 
-.PHONY: $(PARTS:%=part-%)
-part-soak-node part-soak-host part-soak-cluster part-soak-delivery part-soak-apps part-helm3: compiled
+.PHONY: $(PARTS:%=part-%) fuzz-briefly public-functions
+part-variants part-simulation part-fuzz part-helm3 $(filter part-soak-%,$(PARTS:%=part-%)): compiled
 	@$(RUN_PART)
 
 part-release: compiled release
-	@BKO_EXECUTABLE=$(abspath $(EXECUTABLE)) $(RUN_PART)
+	@$(RUN_PART) --set BKO_EXECUTABLE=$(abspath $(EXECUTABLE))
 
-part-simulation: compiled
-	@$(MAKE) simulation
-	@$(RUN_PART)
-
-part-fuzz:
+PART_FUZZ_SECONDS = 120
+fuzz-briefly:
 	@$(MAKE) fuzz FUZZ_SECONDS=$(PART_FUZZ_SECONDS)
 	@$(MAKE) bench-gateway FLAGS=--quick
-PART_FUZZ_SECONDS = 120
 
 part-ordinary-apps: compiled
 	@$(call TIMED,base images) tests/tools/install.sh bases
@@ -120,12 +136,16 @@ part-flux: compiled
 
 part-kubernetes: compiled
 	@$(call TIMED,Kubernetes) tests/tools/install.sh kubernetes
-	@KUBEBUILDER_ASSETS=$(BKO_CACHE)/kubernetes $(RUN_PART)
+	@$(RUN_PART) --set KUBEBUILDER_ASSETS=$(BKO_CACHE)/kubernetes
 
 # RELEASE names an earlier one.
-RELEASE = 58f59f6
+LAST_RELEASE = 58f59f6
+RELEASE = $(LAST_RELEASE)
 part-upgrade: compiled
-	@$(call TIMED,$(RELEASE)) previous=$$(tests/tools/released.sh $(RELEASE)) && BKO_PREVIOUS=$$previous $(RUN_PART)
+	@$(call TIMED,$(RELEASE)) previous=$$(tests/tools/released.sh $(RELEASE)) && $(RUN_PART) --set BKO_PREVIOUS=$$previous
+
+public-functions:
+	tests/released/functions.py check tests/released/$(LAST_RELEASE)/functions.txt
 
 # With SEED, one history is printed: of the product, or of a broken variant of it.
 simulation: export BKO_REPEAT = full
@@ -192,7 +212,7 @@ lint:
 	cargo clippy --locked --test demo --test demo_apps -- -D warnings
 	@tests/tools/install.sh lint
 	shellcheck .ci/run tests/tools/{bases,notices,prebuilt,release,released,servers}.sh tests/farm/node/builds/releases{,/data}.sh src/testkit/machine.sh
-	shellcheck src/farm/host/incus/*.sh src/testkit/incus.sh tests/tools/incus.sh
+	shellcheck tests/released/rustdoc.sh src/farm/host/incus/*.sh src/testkit/incus.sh tests/tools/incus.sh
 	$(BKO_CACHE)/bin/ruff format --no-cache --check tests/released
 	$(BKO_CACHE)/bin/ruff check --no-cache tests/released
 	$(BKO_CACHE)/bin/mypy --strict --cache-dir $(TARGET_DIR)/mypy tests/released

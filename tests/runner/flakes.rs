@@ -45,8 +45,8 @@ pub(crate) fn run_late_tests_again(runner: &Runner, outcomes: &mut [Outcome]) ->
     Ok(flaky)
 }
 
-/// Adds this run to the history, a line a run. Returns the tests that are flaky for the second time in it.
-pub(crate) fn remember(history: &Path, flaky: &[Flaky]) -> Result<Vec<String>> {
+/// Adds this run to a tier's history, a line a run. Returns the tests that are flaky for the second time in it.
+pub(crate) fn remember(history: &Path, flaky: &[&Flaky]) -> Result<Vec<String>> {
     let text = std::fs::read_to_string(history).unwrap_or_default();
     let lines: Vec<&str> = text.lines().collect();
     let earlier = &lines[lines.len().saturating_sub(RUNS - 1)..];

@@ -34,7 +34,7 @@ impl Output {
             let seconds = match harness {
                 Harness::Libtest => verdict.rsplit_once('<')?.1.strip_suffix("s>")?.parse().ok()?,
                 Harness::Sequential => (at - std::mem::replace(&mut self.last_test, at)).as_secs_f64(),
-                Harness::Testkit => return None,
+                Harness::Testkit | Harness::Make => return None,
             };
             self.times.push((name.trim_end().to_owned(), seconds));
         }

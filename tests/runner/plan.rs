@@ -5,6 +5,10 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 
 use crate::artifacts::UNIT;
+use crate::inputs::{self, EXECUTABLE};
+
+/// In place of a test program.
+const MAKE: &str = "make";
 
 /// Deadlines are there for a tier that hangs, so they lie far beyond what one takes on a busy machine.
 const DEADLINE: Duration = Duration::from_mins(60);
@@ -15,15 +19,30 @@ const PART_DEADLINE: Duration = Duration::from_mins(120);
 #[derive(Clone, Debug)]
 pub(crate) struct Tier {
     pub(crate) name: &'static str,
+    pub(crate) part: Option<&'static str>,
     /// The name that cargo knows the program by.
     pub(crate) target: &'static str,
     pub(crate) harness: Harness,
     pub(crate) arguments: Vec<&'static str>,
     pub(crate) environment: Vec<(&'static str, &'static str)>,
+    /// What its verdict depends on, as [`inputs`] writes that.
+    pub(crate) inputs: Vec<&'static str>,
     /// It only computes, so it gives way to the tiers that have deadlines.
     pub(crate) gives_way: bool,
     /// After this time the runner stops it.
     pub(crate) deadline: Duration,
+}
+
+impl Tier {
+    fn with(mut self, inputs: &[&'static str]) -> Self {
+        self.inputs.extend(inputs);
+        self
+    }
+
+    /// In seconds of processor time. The tiers of parts have none.
+    pub(crate) fn budget(&self) -> Option<u64> {
+        BUDGETS.iter().find(|(name, _)| self.part.is_none() && *name == self.name).map(|(_, seconds)| *seconds)
+    }
 }
 
 /// What runs the tests of a program, and so how their times are known.
@@ -35,22 +54,48 @@ pub(crate) enum Harness {
     Testkit,
     /// One test after the other.
     Sequential,
+    /// A target of the Makefile, which counts as one test.
+    Make,
 }
 
 /// Lanes run beside each other, and the tiers of a lane in a row.
 pub(crate) type Stage = Vec<Vec<Tier>>;
 
+/// The seconds of processor time that each tier may take, with all that it starts.
+#[rustfmt::skip]
+pub(crate) const BUDGETS: &[(&str, u64)] = &[
+    ("story", 150), ("it", 300), (UNIT, 50),
+    ("node", 130), ("node-serial", 180), ("cluster", 300), ("cluster-serial", 190), ("local", 250), ("released", 100),
+    ("delivery_node", 140), ("delivery", 160), ("packages", 140), ("migrations", 80),
+    ("apps_node", 500), ("apps", 330), ("apps_builder", 25), ("apps_registry", 10), ("api", 270),
+    ("simulation", 110), ("mutants", 35), ("delivery_simulation", 40), ("apps_simulation", 100),
+    ("migrations_simulation", 15), ("sandbox", 15),
+];
+
 fn tier(target: &'static str) -> Tier {
     let harness = match target {
         UNIT | "it" | "packages" | "apps_builder" | "apps_registry" | "migrations_simulation" => Harness::Libtest,
         "simulation" | "mutants" | "delivery_simulation" | "apps_simulation" | "sandbox" => Harness::Sequential,
+        MAKE => Harness::Make,
         _ => Harness::Testkit,
     };
-    let gives_way = target.ends_with("simulation") || target == "mutants";
-    // Its tests mostly wait for sockets.
-    let arguments = Vec::from_iter((target == "it").then_some("--test-threads=6"));
-    let deadline = if target == "sandbox" { SANDBOX_DEADLINE } else { DEADLINE };
-    Tier { name: target, target, harness, arguments, environment: Vec::new(), gives_way, deadline }
+    Tier {
+        name: target,
+        part: None,
+        target,
+        harness,
+        // Its tests mostly wait for sockets.
+        arguments: Vec::from_iter((target == "it").then_some("--test-threads=6")),
+        environment: Vec::new(),
+        inputs: inputs::of(target),
+        gives_way: target.ends_with("simulation") || target == "mutants",
+        deadline: if target == "sandbox" { SANDBOX_DEADLINE } else { DEADLINE },
+    }
+}
+
+/// A step of a part that is a target of the Makefile.
+fn make(name: &'static str, inputs: &[&'static str]) -> Tier {
+    Tier { name, arguments: vec![name], inputs: inputs.into(), ..tier(MAKE) }
 }
 
 fn lane<const N: usize>(targets: [&'static str; N]) -> Vec<Tier> {
@@ -63,32 +108,28 @@ fn halves(target: &'static str, serial: &'static str) -> [Vec<Tier>; 2] {
         .map(|(name, half)| vec![Tier { name, environment: vec![("BKO_HALF", half)], ..tier(target) }])
 }
 
-/// The tests of the soak that each need an empty node.
-fn apps_nodes() -> Vec<Tier> {
-    const STORIES: [(&str, &str); 14] = [
-        ("apps_node-edge", "--skip=edge::"),
-        ("apps_node-calls", "--skip=calls::"),
-        ("apps_node-console", "--skip=console::"),
-        ("apps_node-access", "--skip=access::"),
-        ("apps_node-addons", "--skip=addons::"),
-        ("apps_node-dumps", "--skip=dumps::"),
-        ("apps_node-proofs", "--skip=proofs::"),
-        ("apps_node-wayback", "--skip=wayback::"),
-        ("apps_node-drains", "--skip=drains::"),
-        ("apps_node-kept", "--skip=kept::"),
-        ("apps_node-restore", "--skip=restore::"),
-        ("apps_node-archives", "--skip=archives::"),
-        ("apps_node-metrics", "--skip=metrics::"),
-        ("apps_node-monitors", "--skip=monitors::"),
-    ];
-    let alone = |(name, own)| Tier {
-        name,
-        arguments: STORIES.iter().map(|(_, skip)| *skip).filter(|skip| *skip != own).collect(),
-        environment: vec![("BKO_HALF", "serial")],
-        ..tier("apps_node")
+/// The tests of one host, and those among them that compare the whole executable with earlier releases.
+fn one_host() -> [Tier; 2] {
+    let local = Tier { arguments: vec!["--skip=released::"], ..tier("local") };
+    let released = Tier { name: "released", environment: vec![("BKO_ONLY", "released::")], ..tier("local") };
+    [local, released.with(&[EXECUTABLE, "docs", "tests/delivery/released"])]
+}
+
+/// The soak of apps. Its main story fills two cores. The others each need an empty node, and fill one.
+fn apps_soak() -> Vec<Stage> {
+    let alone = |name: &'static str| {
+        let module = name.trim_start_matches("apps_node-");
+        Tier { name, environment: vec![("BKO_HALF", "serial"), ("BKO_ONLY", module)], ..tier("apps_node") }
     };
+    #[rustfmt::skip]
+    let (first, second) = (
+        ["apps_node-edge", "apps_node-calls", "apps_node-console", "apps_node-access", "apps_node-addons",
+         "apps_node-drains", "apps_node-kept", "apps_node-metrics", "apps_node-monitors"],
+        ["apps_node-dumps", "apps_node-proofs", "apps_node-wayback", "apps_node-restore", "apps_node-archives"],
+    );
     let story = Tier { environment: vec![("BKO_HALF", "shared")], ..tier("apps_node") };
-    [story].into_iter().chain(STORIES.map(alone)).collect()
+    let second = [second.map(alone).into(), lane(["apps", "apps_builder"])].concat();
+    vec![vec![vec![story]], vec![first.map(alone).into(), second], vec![lane(["api"])]]
 }
 
 /// The stories on three nodes. Each gets a cluster of its own, since it leaves nodes dead.
@@ -109,15 +150,20 @@ fn three_nodes() -> Vec<Tier> {
 }
 
 /// `make test`.
-fn ordinary() -> Vec<Stage> {
+pub(crate) fn first() -> Vec<Stage> {
+    vec![vec![lane(["story"]), lane([UNIT, "it"])]]
+}
+
+/// `make test-changed`.
+pub(crate) fn others() -> Vec<Stage> {
     let [cluster, cluster_serial] = halves("cluster", "cluster-serial");
     let [node, node_serial] = halves("node", "node-serial");
     // Three lanes fill two cores. More only make every test slower, and keep more idle servers alive.
     // One lane has the other nodes: beside two others, a node's pods take minutes to start.
     let lanes = vec![
         [node_serial, lane(["delivery_node", "packages", "apps_registry"])].concat(),
-        [cluster_serial, lane(["delivery", "migrations", "apps_builder", "it"])].concat(),
-        [cluster, lane(["local", "apps", "api", UNIT])].concat(),
+        [cluster_serial, lane(["delivery", "migrations", "apps_builder", "api"])].concat(),
+        [cluster, one_host().into(), lane(["apps"])].concat(),
         lane(["simulation", "mutants", "delivery_simulation", "apps_simulation", "migrations_simulation"]),
     ];
     // The farm's shared node starts ten daemons at once, and that of apps deploys as many apps. Each fills two cores.
@@ -125,41 +171,87 @@ fn ordinary() -> Vec<Stage> {
     vec![vec![node], vec![lane(["apps_node"])], lanes, vec![lane(["sandbox"])]]
 }
 
-/// The stages of `make test`, or of a part of `make test-full`.
-pub(crate) fn stages(part: Option<&str>) -> Result<Vec<Stage>> {
-    const SOAK: &[(&str, &str)] = &[("BKO_PART", "soak"), ("BKO_REPEAT", "full")];
-    let Some(part) = part else { return Ok(ordinary()) };
-    let [shared, serial] = halves("cluster", "cluster-serial");
-    let nodes = Vec::from(halves("node", "node-serial"));
-    let (mut lanes, environment): (Stage, &[(&str, &str)]) = match part {
-        "release" => (vec![lane(["node"]), lane(["local", "it"])], &[("BKO_PART", "release")]),
-        "simulation" => (
-            vec![lane(["delivery_simulation"]), lane(["apps_simulation", "migrations_simulation"])],
-            &[("BKO_REPEAT", "full")],
-        ),
-        "soak-node" => (nodes, SOAK),
-        "soak-host" => (vec![lane(["local"]), lane(["it"])], SOAK),
-        "soak-cluster" => (vec![shared, serial], SOAK),
-        "soak-delivery" => (vec![lane(["delivery_node"]), lane(["delivery"]), lane(["migrations", "packages"])], SOAK),
-        "soak-apps" => (vec![apps_nodes(), lane(["apps", "api", "apps_builder"])], SOAK),
-        "ordinary-apps" => (vec![lane(["apps_node"])], &[("BKO_PART", "ordinary-apps")]),
-        "nodes" => (vec![three_nodes()], &[("BKO_PART", "nodes")]),
-        "flux" => (vec![lane(["delivery_node"]), lane(["cluster"])], &[("BKO_PART", "flux")]),
-        "helm3" => (vec![lane(["node"])], &[("BKO_PART", "helm3")]),
-        // `$BKO_PREVIOUS` chooses its test.
-        "upgrade" => (vec![lane(["node"])], &[]),
-        "kubernetes" => ([nodes, vec![shared, serial, lane(["delivery", "apps", "api"])]].concat(), &[]),
-        _ => bail!("no part is called \"{part}\""),
+/// The tiers on an API server or a node of the farm, which have variants. The shared node comes first, as in [`others`].
+fn on_kubernetes(more: [Vec<Tier>; 2]) -> Vec<Stage> {
+    let [cluster, cluster_serial] = halves("cluster", "cluster-serial");
+    let [node, node_serial] = halves("node", "node-serial");
+    let [beside_node, beside_cluster] = more;
+    let lanes = vec![
+        [node_serial, beside_node].concat(),
+        [cluster_serial, lane(["delivery"])].concat(),
+        [cluster, lane(["apps", "api"]), beside_cluster].concat(),
+    ];
+    vec![vec![node], lanes]
+}
+
+/// The parts of `make test-full`.
+#[rustfmt::skip]
+pub(crate) const PARTS: [&str; 15] = [
+    "variants", "release", "simulation", "soak-node", "soak-host", "soak-cluster", "soak-delivery", "soak-apps",
+    "ordinary-apps", "nodes", "fuzz", "flux", "helm3", "kubernetes", "upgrade",
+];
+
+/// The stages of one of the [`PARTS`].
+pub(crate) fn part(name: &str) -> Result<Vec<Stage>> {
+    let Some(name) = PARTS.into_iter().find(|part| *part == name) else {
+        bail!("no part is called \"{name}\"\n\nhint: there are {}", PARTS.join(", "));
     };
-    for tier in lanes.iter_mut().flatten() {
+    let (environment, inputs): (&[(&str, &str)], &[&str]) = match name {
+        "release" => (&[("BKO_PART", name)], &[EXECUTABLE, "tests/tools/notices.sh", "tests/tools/release.sh"]),
+        "simulation" => (&[("BKO_REPEAT", "full")], &[]),
+        "fuzz" => (&[], &[]),
+        // `$BKO_PREVIOUS` chooses its test.
+        "upgrade" => (&[], &[EXECUTABLE, "tests/released", "tests/tools/released.sh"]),
+        "flux" => (&[("BKO_PART", name)], &["tests/tools/source-controller", "tests/tools/kustomize-controller"]),
+        _ if name.starts_with("soak-") => (&[("BKO_PART", "soak"), ("BKO_REPEAT", "full")], &[]),
+        _ => (&[("BKO_PART", name)], &[]),
+    };
+    let mut stages = tiers_of(name);
+    for tier in stages.iter_mut().flatten().flatten() {
         tier.environment.extend(environment);
-        tier.deadline = PART_DEADLINE;
+        tier.inputs.extend(inputs);
+        (tier.part, tier.deadline) = (Some(name), PART_DEADLINE);
         // Rust's own harness knows no parts: there, a test of a part is an ignored one.
         if tier.harness == Harness::Libtest {
             tier.arguments.push("--include-ignored");
         }
     }
-    Ok(vec![lanes])
+    Ok(stages)
+}
+
+fn tiers_of(part: &str) -> Vec<Stage> {
+    let lanes = match part {
+        "variants" => {
+            let mut values = Tier { environment: vec![("BKO_REPEAT", "full")], ..tier("it") };
+            values.arguments.push("effects::every_value");
+            return on_kubernetes([lane(["delivery_node"]), [one_host().into(), vec![values]].concat()]);
+        }
+        "kubernetes" => return on_kubernetes([Vec::new(), Vec::new()]),
+        "soak-apps" => return apps_soak(),
+        "release" => vec![lane(["story", "node"]), lane(["local", "it"])],
+        "simulation" => vec![
+            vec![make("simulation", &inputs::of("simulation")), tier("delivery_simulation")],
+            lane(["apps_simulation", "migrations_simulation"]),
+        ],
+        "soak-node" => halves("node", "node-serial").into(),
+        "soak-host" => vec![lane(["local"]), lane(["it"])],
+        "soak-cluster" => halves("cluster", "cluster-serial").into(),
+        "soak-delivery" => vec![lane(["delivery_node"]), lane(["delivery"]), lane(["migrations", "packages"])],
+        "ordinary-apps" => vec![lane(["apps_node"])],
+        "nodes" => vec![three_nodes()],
+        "fuzz" => vec![vec![make("fuzz-briefly", &["benches/gateway", "src/farm", "tests/fuzz"])]],
+        "flux" => vec![lane(["delivery_node"]), lane(["cluster"])],
+        "upgrade" => vec![vec![make("public-functions", &[EXECUTABLE]), tier("node")]],
+        "helm3" => vec![lane(["node"])],
+        _ => Vec::new(),
+    };
+    vec![lanes]
+}
+
+/// Those of `make test`, of `make test-changed` and of all parts.
+pub(crate) fn every_tier() -> Vec<Tier> {
+    let parts = PARTS.into_iter().flat_map(part);
+    [first(), others()].into_iter().chain(parts).flatten().flatten().flatten().collect()
 }
 
 /// Keeps the tiers that are named, or all when none is.
@@ -176,8 +268,8 @@ pub(crate) fn select(stages: &mut [Stage], names: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// The compiled programs that neither `make test` nor the part `nodes` would run.
+/// The compiled programs that nothing would run.
 pub(crate) fn forgotten<'a>(targets: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
-    let planned = [ordinary(), vec![vec![three_nodes()]]].concat();
-    targets.filter(|target| !planned.iter().flatten().flatten().any(|tier| tier.target == *target)).collect()
+    let planned = every_tier();
+    targets.filter(|target| !planned.iter().any(|tier| tier.target == *target)).collect()
 }

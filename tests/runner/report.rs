@@ -2,8 +2,11 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
+
 use crate::flakes::{Flaky, RUNS};
 use crate::output::RECORD;
+use crate::plan::Tier;
 use crate::run::Outcome;
 
 const SLOWEST: usize = 20;
@@ -13,6 +16,17 @@ pub(crate) fn tier(outcome: &Outcome) {
     let Outcome { tier, output, wall, .. } = outcome;
     let verdict = if outcome.has_failed { format!("{}\n{}", verdict(outcome), failures(outcome)) } else { "ok".into() };
     println!("{}: {} tests in {} s: {verdict}", tier.name, output.passed + output.failed, wall.as_secs());
+}
+
+pub(crate) fn skipped(tier: &Tier, passed: Timestamp) {
+    println!("{}: skipped, since it passed with the same inputs on {}", tier.name, passed.strftime("%F at %R UTC"));
+}
+
+/// The time that was used, and the budget if there is one.
+pub(crate) fn spent(cpu: Duration, budget: Option<u64>) -> String {
+    let (used, shown) = (cpu.as_secs(), budget.map(|seconds| seconds.to_string()).unwrap_or_default());
+    let over = if budget.is_some_and(|seconds| used > seconds) { "  over its budget" } else { "" };
+    format!("{used:>9}{shown:>11}{over}").trim_end().to_owned()
 }
 
 /// Of a tier that has failed.
@@ -35,16 +49,17 @@ fn failures(outcome: &Outcome) -> String {
 }
 
 pub(crate) fn summary(outcomes: &[Outcome], flaky: &[Flaky], repeated: &[String], wall: Duration) {
-    let row = |name: &str, tests: usize, wall: Duration, cpu: Duration| {
-        println!("{name:<24}{tests:>6}{:>9}{:>9}", wall.as_secs(), cpu.as_secs());
+    let row = |name: &str, tests: usize, wall: Duration, cpu: Duration, budget: Option<u64>| {
+        println!("{name:<24}{tests:>6}{:>9}{}", wall.as_secs(), spent(cpu, budget));
     };
-    println!("\n{:<24}{:>6}{:>9}{:>9}", "tier", "tests", "wall, s", "CPU, s");
+    println!("\n{:<24}{:>6}{:>9}{:>9}{:>11}", "tier", "tests", "wall, s", "CPU, s", "budget, s");
     for Outcome { tier, output, wall, cpu, .. } in outcomes {
-        row(tier.name, output.passed + output.failed, *wall, *cpu);
+        row(tier.name, output.passed + output.failed, *wall, *cpu, tier.budget());
     }
     let passed: usize = outcomes.iter().map(|outcome| outcome.output.passed).sum();
     let failed: usize = outcomes.iter().map(|outcome| outcome.output.failed).sum();
-    row("in all", passed + failed, wall, outcomes.iter().map(|outcome| outcome.cpu).sum());
+    let budget = outcomes.iter().map(|outcome| outcome.tier.budget()).sum();
+    row("in all", passed + failed, wall, outcomes.iter().map(|outcome| outcome.cpu).sum(), budget);
 
     let mut times: Vec<_> =
         outcomes.iter().flat_map(|it| it.output.times.iter().map(|(test, time)| (*time, it.tier.name, test))).collect();

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{BufRead as _, BufReader};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -17,6 +18,8 @@ use crate::stop::stop;
 pub(crate) struct Runner {
     pub(crate) artifacts: Vec<Artifact>,
     pub(crate) logs: PathBuf,
+    /// Variables that every tier gets.
+    pub(crate) given: Vec<(String, String)>,
     /// How long a tier that is told to stop may clean up.
     pub(crate) grace: Duration,
 }
@@ -37,16 +40,18 @@ pub(crate) struct Outcome {
 impl Runner {
     /// Runs a tier's programs with further arguments. Its log is called `name`.
     pub(crate) fn run(&self, tier: &Tier, name: &str, arguments: &[&str]) -> Result<Outcome> {
-        let programs: Vec<&Artifact> = self.artifacts.iter().filter(|it| it.target == tier.target).collect();
+        let programs: Vec<Command> = match tier.harness {
+            Harness::Make => vec![self.make(tier)?],
+            _ => self.artifacts.iter().filter(|it| it.target == tier.target).map(|it| command(tier, it)).collect(),
+        };
         ensure!(!programs.is_empty(), "the tests \"{}\" are not compiled", tier.target);
         let log = self.logs.join(format!("{name}.log"));
         let written = File::create(&log).with_context(|| format!("creating \"{}\"", log.display()))?;
         let (mut lines, mut line) = (BufReader::new(File::open(&log)?), Vec::new());
         let (begun, mut cpu, mut has_failed, mut output) = (Instant::now(), Duration::ZERO, false, Output::default());
         let mut was_stopped = false;
-        for program in programs {
-            let mut command = command(tier, program);
-            command.args(arguments).env("BKO_LOGS", self.logs.join(name));
+        for mut command in programs {
+            command.args(arguments).env("BKO_LOGS", self.logs.join(name)).envs(self.given.iter().cloned());
             command.stdin(Stdio::null()).stdout(written.try_clone()?).stderr(written.try_clone()?);
             let mut child = command.spawn().with_context(|| format!("starting {command:?}"))?;
             let pid = Pid::from_child(&child);
@@ -70,7 +75,22 @@ impl Runner {
                 break;
             }
         }
+        if tier.harness == Harness::Make {
+            (output.passed, output.failed) = (usize::from(!has_failed), usize::from(has_failed));
+        }
         Ok(Outcome { tier: tier.clone(), has_failed, was_stopped, wall: begun.elapsed(), cpu, output, log })
+    }
+
+    /// The runner is root, and cargo must write as the user who has compiled the tests.
+    fn make(&self, tier: &Tier) -> Result<Command> {
+        let compiled = self.artifacts.first().context("nothing is compiled")?.executable.metadata()?;
+        let mut command = Command::new("setpriv");
+        if compiled.uid() != rustix::process::geteuid().as_raw() {
+            command.args([format!("--reuid={}", compiled.uid()), format!("--regid={}", compiled.gid())]);
+            command.arg("--init-groups");
+        }
+        command.args(["--pdeathsig", "TERM", "make"]).args(&tier.arguments).env_remove("MAKEFLAGS");
+        Ok(command)
     }
 }
 

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod changes;
+
 use std::path::Path;
 use std::time::Duration;
 
@@ -19,7 +21,7 @@ fn runner_of(folder: &Path, script: &str) -> Runner {
     let installed = std::process::Command::new("install").args(["script", "node"]).current_dir(folder).status();
     assert!(installed.unwrap().success());
     let artifact = Artifact { target: "node".to_owned(), executable: folder.join("node"), package: folder.to_owned() };
-    Runner { artifacts: vec![artifact], logs: folder.to_owned(), grace: Duration::from_millis(200) }
+    Runner { artifacts: vec![artifact], logs: folder.to_owned(), given: Vec::new(), grace: Duration::from_millis(200) }
 }
 
 /// Runs a tier whose failing tests have these verdicts, and each of which ends with `again` when it runs alone.
@@ -36,7 +38,7 @@ fn judged(verdicts: &[&str], again: u8) -> (bool, usize, usize) {
         verdicts.len()
     );
     let runner = runner_of(folder.path(), &script);
-    let tier = &plan::stages(Some("helm3")).unwrap()[0][0][0];
+    let tier = &plan::part("helm3").unwrap()[0][0][0];
     let mut outcomes = [runner.run(tier, "node", &[]).unwrap()];
     let flaky = flakes::run_late_tests_again(&runner, &mut outcomes).unwrap();
     let again = std::fs::read_to_string(folder.path().join("again")).unwrap_or_default();
@@ -59,7 +61,7 @@ fn a_tier_that_hangs_is_stopped_with_all_that_it_has_started() {
     let script = "#!/bin/sh\ntrap '' TERM\necho 'bko-record t 1.5 late'; echo 'test result: FAILED. 0 passed; 1 failed;'\n\
                   setsid flock lock sh -c 'touch held; exec sleep 3600' &\nwait\n";
     let runner = runner_of(folder.path(), script);
-    let ordinary = &plan::stages(None).unwrap()[0][0][0];
+    let ordinary = &plan::others()[0][0][0];
     // A busy machine may need more than one try to start the child in time.
     let mut outcomes = [1, 4, 16, 64]
         .into_iter()
@@ -81,7 +83,7 @@ fn a_test_may_be_flaky_once_in_twenty_runs() {
         let history = folder.path().join("history");
         let run = |names: &[&str]| {
             let flaky: Vec<_> = names.iter().map(|name| Flaky { name: (*name).to_owned(), log: "".into() }).collect();
-            flakes::remember(&history, &flaky).unwrap()
+            flakes::remember(&history, &Vec::from_iter(&flaky)).unwrap()
         };
         assert!(run(&["node::a", "node::bb"]).is_empty());
         (0..green_between).for_each(|_| assert!(run(&[]).is_empty()));
@@ -106,9 +108,20 @@ fn each_harness_tells_the_times_of_its_tests() {
 }
 
 #[test]
+fn each_tier_has_a_budget_and_is_told_when_it_is_over() {
+    let tiers: Vec<Tier> = plan::every_tier().into_iter().filter(|tier| tier.part.is_none()).collect();
+    assert!(tiers.iter().all(|tier| tier.budget().is_some()) && tiers.len() == plan::BUDGETS.len());
+    let all: u64 = tiers.iter().filter_map(Tier::budget).sum();
+    assert!(all <= 2 * 31 * 60, "the budgets have {all} s; move variants to a part");
+    let told =
+        |used| report::spent(Duration::from_secs(used), Some(40)).split_whitespace().collect::<Vec<_>>().join(" ");
+    assert_eq!([told(40), told(41)], ["40 40", "41 40 over its budget"]);
+}
+
+#[test]
 fn a_program_or_a_tier_that_the_plan_lacks_is_named() {
     assert_eq!(plan::forgotten(["it", "dashboard", "node"].into_iter()), ["dashboard"]);
-    let mut stages = plan::stages(None).unwrap();
+    let mut stages = plan::others();
     assert!(plan::select(&mut stages, &["nod".to_owned()]).unwrap_err().to_string().contains("\"nod\""));
     plan::select(&mut stages, &["cluster".to_owned()]).unwrap();
     assert_eq!(Vec::from_iter(stages.iter().flatten().flatten().map(|tier| tier.name)), ["cluster-serial", "cluster"]);

@@ -70,7 +70,7 @@ compiled-first:
 tools-first:
 	@$(call TIMED,tools) tests/tools/install.sh test
 test-programs:
-	@mkdir -p $(TARGET_DIR)/logs
+	@mkdir -p $(TARGET_DIR)/logs $(BKO_CACHE)/{passed,flaky}
 	@$(call TIMED,compiling) { \
 	  cargo test --locked --no-run $(PROGRAMS) --message-format=json-render-diagnostics >$(TARGET_DIR)/tests.json && \
 	  cargo build --locked --example runner; }
@@ -82,9 +82,10 @@ check:
 	cargo test --locked --lib --quiet
 
 BEGUN := $(shell date +%s)
-RUNNER = cargo run --locked --quiet --example runner --
+# It only reads, so it needs no root.
+STALE = cargo build --locked --quiet --example runner && $(TARGET_DIR)/debug/examples/runner stale --cache $(BKO_CACHE) $(PART)
 # Processor time is scarcer than memory, and much of it goes to programs written in Go.
-RUN = GOGC=$${GOGC:-300} INSTA_WORKSPACE_ROOT=$(CURDIR) $(RUNNER) run --begun $(BEGUN) \
+RUN = GOGC=$${GOGC:-300} INSTA_WORKSPACE_ROOT=$(CURDIR) cargo run --locked --quiet --example runner -- run --begun $(BEGUN) \
   --artifacts $(TARGET_DIR)/tests.json --cache $(BKO_CACHE) $(if $(FILTER),--filter '$(FILTER)') \
   $(if $(DEADLINE),--deadline $(DEADLINE)) $(if $(filter-out 0,$(ALL)),--all) $(TIER)
 RUN_PART = $(RUN) --logs $(TARGET_DIR)/logs/$(@:part-%=%) --part $(@:part-%=%)
@@ -97,13 +98,13 @@ test-changed: compiled
 	@$(RUN) --logs $(TARGET_DIR)/logs/test --changed
 
 stale:
-	@parts=$$($(RUNNER) stale --cache $(BKO_CACHE) $(PART)) && echo "$${parts:-no part is stale}"
+	@parts=$$($(STALE)) && echo "$${parts:-no part is stale}"
 
 # What fails hides nothing else. A part that has passed is not even prepared.
 test-full:
 	$(if $(filter-out $(PARTS),$(PART)),$(error no part is called $(filter-out $(PARTS),$(PART)); there are $(PARTS)))
 	$(if $(PART),,$(if $(TIER),$(error TIER names a tier of one part; add PART=NAME)))
-	@stale=$$($(RUNNER) stale --cache $(BKO_CACHE) $(PART)) || exit; goals=($(if $(PART),,test test-changed)); \
+	@stale=$$($(STALE)) || exit; goals=($(if $(PART),,test test-changed)); \
 	for part in $(or $(PART),$(PARTS)); do \
 	  if [ -n '$(filter-out 0,$(ALL))$(TIER)$(FILTER)' ] || grep -q "^$$part " <<<"$$stale"; then goals+=("part-$$part"); \
 	  else echo "$$part: skipped, since it passed with the same inputs; ALL=1 runs it all the same"; fi; \

@@ -108,7 +108,8 @@ fn stale(cache: &Path, parts: &[String]) -> Result<()> {
 fn run(options: &Options) -> Result<ExitCode> {
     let begun = Instant::now();
     let (mut stages, memory) = (stages(options)?, memory(options)?);
-    let may_skip = (options.changed || options.part.is_some()) && options.tiers.is_empty() && !options.all;
+    let is_wanted = options.all || options.filter.is_some() || !options.tiers.is_empty();
+    let may_skip = (options.changed || options.part.is_some()) && !is_wanted;
     if let Some(memory) = memory.as_ref().filter(|_| may_skip) {
         for lane in stages.iter_mut().flatten() {
             lane.retain(|tier| memory.passed(tier).inspect(|passed| report::skipped(tier, *passed)).is_none());
@@ -126,7 +127,8 @@ fn run(options: &Options) -> Result<ExitCode> {
     let flaky = flakes::run_late_tests_again(&runner, &mut outcomes)?;
     let repeated = count_flakes(options, &outcomes, &flaky, memory.as_ref())?;
     report::summary(&outcomes, &flaky, &repeated, begun.elapsed());
-    ensure!(outcomes.iter().any(|outcome| outcome.has_failed || outcome.output.passed > 0), "no test has run");
+    let has_run = outcomes.iter().any(|outcome| outcome.has_failed || outcome.output.passed > 0);
+    ensure!(has_run, "no test has run\n\nhint: name its tier with TIER, or its part with `make test-full PART=NAME`");
     if let Some(empty) = outcomes.iter().find(|it| filter.is_empty() && !it.has_failed && it.output.passed == 0) {
         anyhow::bail!("the tier \"{}\" has run no test", empty.tier.name);
     }
@@ -153,13 +155,13 @@ fn stages(options: &Options) -> Result<Vec<Stage>> {
     Ok(stages)
 }
 
-/// None for a run that proves less than its tiers, or something else.
+/// None for a run that proves something else than the plan says.
 fn memory(options: &Options) -> Result<Option<Memory>> {
     if let Some(name) = unusual_variable() {
         println!("{name} is set, so no tier is skipped and no pass is remembered");
         return Ok(None);
     }
-    options.filter.is_none().then(|| Memory::open(Path::new("."), &options.cache, options.begun)).transpose()
+    Memory::open(Path::new("."), &options.cache, options.begun).map(Some)
 }
 
 fn runner(options: &Options) -> Result<Runner> {
@@ -175,7 +177,7 @@ fn runner(options: &Options) -> Result<Runner> {
 fn side_by_side(runner: &Runner, lanes: &Stage, filter: &[&str], memory: Option<&Memory>) -> Result<Vec<Outcome>> {
     let one = |tier: &Tier| -> Result<Outcome> {
         let outcome = runner.run(tier, tier.name, filter).inspect(report::tier)?;
-        remember(memory, &outcome).map(|()| outcome)
+        remember(memory, &outcome, filter.is_empty()).map(|()| outcome)
     };
     std::thread::scope(|scope| {
         let one_by_one = |lane: &[Tier]| lane.iter().map(one).collect::<Result<Vec<Outcome>>>();
@@ -188,12 +190,16 @@ fn side_by_side(runner: &Runner, lanes: &Stage, filter: &[&str], memory: Option<
     })
 }
 
-fn remember(memory: Option<&Memory>, outcome: &Outcome) -> Result<()> {
+/// A few tests can show that a tier fails, and only all that it passes.
+fn remember(memory: Option<&Memory>, outcome: &Outcome, is_whole: bool) -> Result<()> {
     let Some(memory) = memory else { return Ok(()) };
-    if outcome.has_failed || outcome.output.passed == 0 {
+    if outcome.has_failed {
         memory.forget(&outcome.tier)?;
-    } else if !memory.remember(&outcome.tier)? {
-        println!("{}: its inputs have changed meanwhile, so the pass is not remembered", outcome.tier.name);
+    } else if is_whole
+        && outcome.output.passed > 0
+        && let Some(changed) = memory.remember(&outcome.tier)?
+    {
+        println!("{}: {changed} has changed meanwhile, so the pass is not remembered", outcome.tier.name);
     }
     Ok(())
 }
@@ -215,7 +221,7 @@ fn count_flakes(
         }
         let twice = flakes::remember(&folder.join(outcome.tier.name), &flaky)?;
         if twice.is_empty() && !flaky.is_empty() {
-            remember(memory, outcome)?;
+            remember(memory, outcome, options.filter.is_none())?;
         }
         repeated.extend(twice);
     }

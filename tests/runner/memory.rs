@@ -10,15 +10,17 @@ use crate::plan::{self, Tier};
 use crate::tree::Tree;
 
 /// They say where things are, and not what is tested.
-const HARMLESS: [&str; 3] = ["BKO_CACHE", "BKO_COMMIT", "BKO_PREBUILT"];
-/// Beside those that begin with `BKO_`, these change what is tested.
-const CHOOSING: [&str; 7] = ["KUBEBUILDER_ASSETS", "RELEASE", "SEED", "SEEDS", "THEME", "MUTANT", "PART_FUZZ_SECONDS"];
+const HARMLESS: [&str; 2] = ["BKO_CACHE", "BKO_COMMIT"];
+/// A machine may always have them, so they are inputs of every tier.
+const HASHED: [&str; 2] = ["BKO_PREBUILT", "RUSTFLAGS"];
+/// Beside the others that begin with `BKO_`, these change what is tested.
+const CHOOSING: [&str; 8] =
+    ["KUBEBUILDER_ASSETS", "RELEASE", "LAST_RELEASE", "SEED", "SEEDS", "THEME", "MUTANT", "PART_FUZZ_SECONDS"];
 
 /// A variable with which a run proves something else than the plan says.
 pub(crate) fn unusual(mut names: impl Iterator<Item = String>) -> Option<String> {
-    names.find(|name| {
-        CHOOSING.contains(&name.as_str()) || name.starts_with("BKO_") && !HARMLESS.contains(&name.as_str())
-    })
+    let is_usual = |name: &str| !name.starts_with("BKO_") || HARMLESS.contains(&name) || HASHED.contains(&name);
+    names.find(|name| CHOOSING.contains(&name.as_str()) || !is_usual(name))
 }
 
 pub(crate) struct Memory {
@@ -40,15 +42,18 @@ impl Memory {
         self.path(&self.tree, tier).metadata().ok()?.modified().ok()?.try_into().ok()
     }
 
-    /// Keeps a pass, unless an input has changed since compiling began. Returns whether it has.
-    pub(crate) fn remember(&self, tier: &Tier) -> Result<bool> {
+    /// Keeps a pass, unless an input has changed since compiling began. Returns what has changed then.
+    pub(crate) fn remember(&self, tier: &Tier) -> Result<Option<String>> {
         let (now, path) = (read(&self.root)?, self.path(&self.tree, tier));
-        if self.path(&now, tier) != path || now.files_of(&tier.inputs).any(|file| file.modified > self.begun) {
-            return Ok(false);
+        if let Some(edited) = now.files_of(&tier.inputs).find(|file| file.changed > self.begun) {
+            return Ok(Some(edited.path.clone()));
+        }
+        if self.path(&now, tier) != path {
+            return Ok(Some("an input".to_owned()));
         }
         std::fs::create_dir_all(&self.folder)?;
         std::fs::write(&path, "passed\n").with_context(|| format!("writing {path:?}"))?;
-        Ok(true)
+        Ok(None)
     }
 
     /// A failure outweighs an earlier pass with the same inputs.
@@ -59,7 +64,8 @@ impl Memory {
 
     fn path(&self, tree: &Tree, tier: &Tier) -> PathBuf {
         let Tier { name, part, target, arguments, environment, .. } = tier;
-        let mut hash = Sha256::new_with_prefix(format!("{target} {arguments:?} {environment:?}"));
+        let variables = HASHED.map(|name| std::env::var(name).unwrap_or_default());
+        let mut hash = Sha256::new_with_prefix(format!("{target} {arguments:?} {environment:?} {variables:?}"));
         for file in tree.files_of(&tier.inputs) {
             hash = hash.chain_update(&file.path).chain_update([0]).chain_update(file.hash);
         }

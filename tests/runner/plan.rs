@@ -124,12 +124,15 @@ fn apps_soak() -> Vec<Stage> {
     #[rustfmt::skip]
     let (first, second) = (
         ["apps_node-edge", "apps_node-calls", "apps_node-console", "apps_node-access", "apps_node-addons",
-         "apps_node-drains", "apps_node-kept", "apps_node-metrics", "apps_node-monitors"],
+         "apps_node-drains", "apps_node-kept", "apps_node-metrics"],
         ["apps_node-dumps", "apps_node-proofs", "apps_node-wayback", "apps_node-restore", "apps_node-archives"],
     );
     let story = Tier { environment: vec![("BKO_HALF", "shared")], ..tier("apps_node") };
+    let mut first = Vec::from(first.map(alone));
+    // It queries the metrics of every family.
+    first.push(alone("apps_node-monitors").with(&[EXECUTABLE]));
     let second = [second.map(alone).into(), lane(["apps", "apps_builder"])].concat();
-    vec![vec![vec![story]], vec![first.map(alone).into(), second], vec![lane(["api"])]]
+    vec![vec![vec![story]], vec![first, second], vec![lane(["api"])]]
 }
 
 /// The stories on three nodes. Each gets a cluster of its own, since it leaves nodes dead.
@@ -209,6 +212,10 @@ pub(crate) fn part(name: &str) -> Result<Vec<Stage>> {
     let mut stages = tiers_of(name);
     for tier in stages.iter_mut().flatten().flatten() {
         tier.environment.extend(environment);
+        // What `it` says of pages and of the runner, it says in `make test`.
+        if tier.target == "it" {
+            tier.inputs = vec!["tests/it", "tests/released"];
+        }
         tier.inputs.extend(inputs);
         (tier.part, tier.deadline) = (Some(name), PART_DEADLINE);
         // Rust's own harness knows no parts: there, a test of a part is an ignored one.
@@ -260,7 +267,8 @@ pub(crate) fn select(stages: &mut [Stage], names: &[String]) -> Result<()> {
     let all: Vec<&Tier> = stages.iter().flatten().flatten().collect();
     if let Some(unknown) = names.iter().find(|name| !all.iter().any(|tier| is_called(tier, name))) {
         let known: Vec<&str> = all.iter().map(|tier| tier.name).collect();
-        bail!("no tier is called \"{unknown}\"\n\nhint: there are {}", known.join(", "));
+        let (known, rest) = (known.join(", "), "those of a part need `make test-full PART=NAME`");
+        bail!("no tier is called \"{unknown}\"\n\nhint: there are {known}; {rest}");
     }
     for lane in stages.iter_mut().flatten() {
         lane.retain(|tier| names.is_empty() || names.iter().any(|name| is_called(tier, name)));

@@ -90,6 +90,11 @@ impl Runner {
             command.arg("--init-groups");
         }
         command.args(["--pdeathsig", "TERM", "make"]).args(&tier.arguments).env_remove("MAKEFLAGS");
+        // Cargo has set these for the runner. Build scripts watch them, and would compile their crates again.
+        let is_cargos = |name: &String| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
+        for name in std::env::vars_os().flat_map(|(name, _)| name.into_string()).filter(is_cargos) {
+            command.env_remove(name);
+        }
         Ok(command)
     }
 }

@@ -14,8 +14,8 @@ pub(crate) struct File {
     pub(crate) path: String,
     /// Of its content, and of whether it may be run.
     pub(crate) hash: [u8; 32],
-    /// In seconds since the epoch.
-    pub(crate) modified: i64,
+    /// When it was written or moved here, in seconds since the epoch.
+    pub(crate) changed: i64,
     /// The folder of the innermost member that has it.
     member: String,
     is_claimed: bool,
@@ -71,7 +71,7 @@ impl Tree {
         let (content, metadata) = (std::fs::read(root.join(&path))?, root.join(&path).metadata()?);
         let hash = Sha256::new_with_prefix([u8::from(metadata.mode() & 0o100 != 0)]).chain_update(content).finalize();
         let member = self.member_of(&path).to_owned();
-        Ok(File { path, hash: hash.into(), modified: metadata.mtime(), member, is_claimed: false })
+        Ok(File { path, hash: hash.into(), changed: metadata.ctime(), member, is_claimed: false })
     }
 
     fn member_of(&self, path: &str) -> &str {

@@ -27,7 +27,7 @@ pub struct Suite<W: 'static> {
     /// Makes a world, and tells a story in it.
     pub tell: fn(Story<W>) -> LocalBoxFuture<'static, ()>,
     pub storm: Story<W>,
-    /// How many `make test` plays.
+    /// How many its tier plays.
     pub storms: u64,
     /// What they must reach between them.
     pub storm_states: &'static [&'static str],

@@ -91,6 +91,7 @@ prometheus promtool
 openssl openssl
 LIST
     [[ $mode != all && $mode != test ]] || cat <<'LIST'
+procps /bin/kill
 zsh zsh
 fish fish
 groff-base groff
@@ -615,12 +616,12 @@ kubernetes)
     exit
     ;;
 node) debian_packages; programs "${node[@]}" ;;
-apps) debian_packages; programs "${node[@]}"; apps_programs ;;
-test) debian_packages; programs "${node[@]}" oras versitygw; apps_programs; cargo_deny; nodejs ;;
+apps) debian_packages; apps_programs; programs "${node[@]}" ;;
+test) debian_packages; apps_programs; programs "${node[@]}" oras versitygw; cargo_deny; nodejs ;;
 all)
     debian_packages
-    programs "${node[@]}" oras referrers policies distribution gitea cosign helm3 helm4 lifecycle versitygw grpcurl
     apps_programs
+    programs "${node[@]}" oras referrers policies distribution gitea cosign helm3 helm4 lifecycle versitygw grpcurl
     logged "$here/migrators.sh" || fail "goose and golang-migrate could not be built" "see above"
     chdb
     zfs_fuse

@@ -115,15 +115,15 @@ fn a_pass_holds_until_an_input_changes_and_is_not_kept_after_an_edit_under_way()
 
     write("src/delivery/lib.rs", "first");
     assert_eq!(passed(), [false, false], "a new machine");
-    assert!(!open(0).remember(&tiers[0]).unwrap(), "edited since compiling began");
-    assert!(tiers.iter().all(|tier| open(i64::MAX).remember(tier).unwrap()));
+    assert!(open(0).remember(&tiers[0]).unwrap().is_some(), "edited since compiling began");
+    assert!(tiers.iter().all(|tier| open(i64::MAX).remember(tier).unwrap().is_none()));
     assert_eq!(passed(), [true, true]);
     let soak = Tier { part: Some("soak-apps"), ..tiers[0].clone() };
     assert!(open(i64::MAX).passed(&soak).is_none(), "a part has passes of its own");
 
     let under_way = open(i64::MAX);
     write("src/delivery/lib.rs", "second");
-    assert!(!under_way.remember(&tiers[1]).unwrap());
+    assert!(under_way.remember(&tiers[1]).unwrap().is_some());
     assert_eq!(passed(), [true, false]);
     write("src/delivery/lib.rs", "first");
     assert_eq!(passed(), [true, true]);

@@ -6,6 +6,7 @@
 
 mod batch;
 mod down;
+mod ending;
 mod follow;
 mod webhook;
 
@@ -116,6 +117,7 @@ pub async fn level(cluster: &Cluster, applied: &[Applied], policies: &Policies) 
     let waiting: FuturesUnordered<_> =
         left.into_iter().map(|(object, declared)| one_or_warning(cluster, object, declared, policies)).collect();
     waiting.try_collect::<()>().await?;
+    ending::level(cluster, applied).await;
     webhook::level(cluster, applied, policies).await
 }
 

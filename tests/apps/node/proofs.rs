@@ -91,11 +91,13 @@ async fn an_unproved_dump_is_kept(world: &World, before: &str) -> Result<()> {
 async fn a_lost_proof_costs_no_backup(world: &World, before: &str) -> Result<()> {
     let absent = format!("{}/absent:17", world.node.registry_address());
     write("scratch.yaml", json!({"apps": {"addons": {"images": {"scratch": {"17": absent}}}}}).to_string())?;
-    let earlier = world.sh("", "kubectl -n bko-apps get pods -l app.kubernetes.io/name=bko-apps -o name").await?;
+    let leader = async || {
+        let lease = world.get("/apis/coordination.k8s.io/v1/namespaces/bko-apps/leases/bko-apps").await;
+        lease.map(|mut lease| lease["spec"]["holderIdentity"].take())
+    };
+    let earlier = leader().await?;
     addons::install(world, "--values backup.yaml --values scratch.yaml").await?;
-    // A controller leads with its old settings until it has ended.
-    let earlier = Vec::from_iter(earlier.lines()).join(" ");
-    world.sh("", &format!("kubectl -n bko-apps wait --for=delete --timeout=90s {earlier}")).await?;
+    ensure!(leader().await? != earlier, "`init` has ended, and the controller with the old settings leads");
     let said = pg(world, "backup db").await.err().context("it has succeeded")?;
     mentions(&said.to_string(), &["is stored, but not proved", "cannot run", "apps.addons.images.scratch"])?;
     let name = status(world).await?["backups"][0]["name"].take();

@@ -61,7 +61,7 @@ fn unserved(set: &Value, pods: &[Value]) -> Option<Vec<String>> {
 }
 
 /// Of a pod or a node.
-fn is_ready(object: &Value) -> bool {
+pub(super) fn is_ready(object: &Value) -> bool {
     let mut conditions = object["status"]["conditions"].as_array().into_iter().flatten();
     conditions.any(|one| one["type"] == "Ready" && one["status"] == "True")
 }

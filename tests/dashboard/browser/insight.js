@@ -51,8 +51,9 @@ await tell({
   },
 
   async "the build of a deploy is in the history, with its steps and its log"() {
+    // The newest, since the page of a project shows only its latest builds.
     const { id } = await eventually("a build of hello is listed", async () => {
-      for (const row of JSON.parse(await get("/api/farm/builds?status=succeeded")).rows.reverse()) {
+      for (const row of JSON.parse(await get("/api/farm/builds?status=succeeded")).rows) {
         if ((await get(`/ui/builds/${row.id}`)).includes("COPY message.txt")) return row;
       }
     });

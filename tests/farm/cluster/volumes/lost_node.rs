@@ -53,13 +53,18 @@ pub(crate) async fn a_volume_is_given_up_with_its_node_or_by_hand_and_never_else
     let (kept, lost) = tokio::try_join!(strand(&cluster, &rig, KEY, NODE), strand(&cluster, &rig, "pgone", "gone"))?;
     let mend = format!("kubectl taint node {NODE} ");
     rig.says(KEY, "Ready", "NodeLost", &mend).await?;
-    let body = json!({"repo": REPO, "arch": "amd64"}).to_string();
-    let request = hyper::Request::post(format!("http://{}/route", rig.server.api)).body(Full::<Bytes>::from(body))?;
-    let answer = Client::builder(TokioExecutor::new()).build_http().request(request).await?;
+    // A busy API server may not register the build within the route's second, and then the client asks again.
+    let said = eventually("the route has registered its build", async || {
+        let body = Full::<Bytes>::from(json!({"repo": REPO, "arch": "amd64"}).to_string());
+        let request = hyper::Request::post(format!("http://{}/route", rig.server.api)).body(body)?;
+        let (head, text) = Client::builder(TokioExecutor::new()).build_http().request(request).await?.into_parts();
+        let said = format!("{head:?} {:?}", text.collect().await?.to_bytes());
+        ensure!(!said.contains("no answer in time"), "{said}");
+        Ok((head.status, said))
+    });
     // It is 503 once the grace period is over.
-    let (head, text) = answer.into_parts();
-    let said = format!("{head:?} {:?}", text.collect().await?.to_bytes());
-    ensure!(head.status.is_server_error() && said.contains(&mend), "{said}");
+    let (status, said) = said.await?;
+    ensure!(status.is_server_error() && said.contains(&mend), "{said}");
     rig.event("NodeLost", &mend).await?;
 
     rig.event("NodeGone", "node gone was deleted").await?;

@@ -20,7 +20,7 @@ const LOGS: &str = "/api/projects/limits/logs";
 const FOLLOWED: &str = "/api/projects/limits/logs?follow=true";
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
-    vec![test!(bodies_uploads_streams_and_failures_have_limits), test!(a_busy_edge_may_be_slow_to_ask)]
+    vec![test!(bodies_uploads_streams_and_failures_have_limits), test!(a_busy_edge_may_be_slow_to_ask).variant()]
 }
 
 async fn a_busy_edge_may_be_slow_to_ask(cluster: Arc<Cluster>) -> Result<()> {

@@ -19,7 +19,7 @@ const AWAY: (u16, &str) = (503, "DatabaseUnavailable");
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
-        test!(without_the_database_a_rollout_finishes_and_the_audit_catches_up),
+        test!(without_the_database_a_rollout_finishes_and_the_audit_catches_up).variant(),
         test!(two_replicas_start_at_once_on_an_empty_database).variant(),
         test!(a_migration_that_is_killed_is_named_and_run_again).variant(),
         test!(a_killed_console_leaves_no_half_upload_and_no_stream_that_seems_whole).variant(),

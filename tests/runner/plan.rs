@@ -65,10 +65,10 @@ pub(crate) type Stage = Vec<Vec<Tier>>;
 #[rustfmt::skip]
 pub(crate) const BUDGETS: &[(&str, u64)] = &[
     ("story", 150), ("it", 300), (UNIT, 50),
-    ("node", 130), ("node-serial", 180), ("cluster", 300), ("cluster-serial", 190), ("local", 250), ("released", 100),
-    ("delivery_node", 140), ("delivery", 160), ("packages", 140), ("migrations", 80),
-    ("apps_node", 500), ("apps", 330), ("apps_builder", 25), ("apps_registry", 10), ("api", 270),
-    ("simulation", 110), ("mutants", 35), ("delivery_simulation", 40), ("apps_simulation", 100),
+    ("node", 120), ("node-serial", 200), ("cluster", 310), ("cluster-serial", 170), ("local", 270), ("released", 95),
+    ("delivery_node", 155), ("delivery", 135), ("packages", 135), ("migrations", 70),
+    ("apps_node", 500), ("apps", 300), ("apps_builder", 20), ("apps_registry", 10), ("api", 285),
+    ("simulation", 130), ("mutants", 35), ("delivery_simulation", 40), ("apps_simulation", 90),
     ("migrations_simulation", 15), ("sandbox", 15),
 ];
 

@@ -112,7 +112,7 @@ fn each_tier_has_a_budget_and_is_told_when_it_is_over() {
     let tiers: Vec<Tier> = plan::every_tier().into_iter().filter(|tier| tier.part.is_none()).collect();
     assert!(tiers.iter().all(|tier| tier.budget().is_some()) && tiers.len() == plan::BUDGETS.len());
     let all: u64 = tiers.iter().filter_map(Tier::budget).sum();
-    assert!(all <= 2 * 31 * 60, "the budgets have {all} s; move variants to a part");
+    assert!(all <= 2 * 30 * 60, "the budgets have {all} s; move variants to a part");
     let told =
         |used| report::spent(Duration::from_secs(used), Some(40)).split_whitespace().collect::<Vec<_>>().join(" ");
     assert_eq!([told(40), told(41)], ["40 40", "41 40 over its budget"]);

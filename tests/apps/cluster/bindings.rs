@@ -17,7 +17,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(a_deploy_makes_its_add_on_and_waits_for_it),
         test!(releases_follow_bindings_and_credentials).guard(),
-        test!(only_a_request_moves_the_app_to_another_database),
+        test!(only_a_request_moves_the_app_to_another_database).variant(),
         test!(a_binding_that_cannot_hold_says_its_cure).variant(),
     ]
 }

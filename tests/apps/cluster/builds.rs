@@ -24,7 +24,7 @@ pub(crate) static TURN: Mutex<()> = Mutex::const_new(());
 
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
-        test!(the_newest_build_waits_for_its_turn),
+        test!(the_newest_build_waits_for_its_turn).variant(),
         test!(a_failed_build_and_a_root_image_release_nothing).variant(),
         test!(a_git_source_is_built_at_its_head_and_followed_until_a_rollback).guard(),
         test!(an_external_registry_gets_the_image_and_its_new_password_reaches_projects).guard(),

@@ -28,7 +28,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         test!(cuts::a_receiver_that_is_down_or_unsteady_loses_nothing).only_in(Part::Soak),
         test!(cuts::a_request_that_is_cut_off_is_halved_too).only_in(Part::Soak),
         test!(credentials_reach_only_their_receiver).guard(),
-        test!(headers_come_from_a_name_in_either_form_and_another_form_fails_its_drain_alone),
+        test!(headers_come_from_a_name_in_either_form_and_another_form_fails_its_drain_alone).variant(),
         test!(an_address_that_is_not_allowed_is_not_dialled).guard(),
         test!(a_project_of_an_earlier_release_is_told_what_to_run),
         test!(a_killed_forwarder_loses_nothing_and_announces_what_the_node_has_lost).variant().serial(),

@@ -30,7 +30,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
         test!(settings::settings_come_back_and_one_that_cannot_is_named),
         test!(settings::a_record_without_settings_gets_those_of_its_archive).variant(),
         test!(settings::the_schema_of_a_role_is_found_by_a_role_of_another_name).only_in(Part::Soak),
-        test!(unproved::an_unproved_dump_is_kept_and_can_be_restored),
+        test!(unproved::an_unproved_dump_is_kept_and_can_be_restored).variant(),
         test!(unproved::unproved_dumps_expire_nothing_and_count_for_no_proved_one).variant(),
         test!(external::a_pooler_that_shares_connections_is_refused_unharmed).variant(),
         test!(external::a_drivers_url_and_an_authority_of_its_own_will_do),

@@ -14,7 +14,7 @@ pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(the_schema_refuses_what_cannot_be),
         test!(a_project_without_the_role_waits_for_it).variant(),
-        test!(a_refused_write_fails_the_rollout_and_is_told),
+        test!(a_refused_write_fails_the_rollout_and_is_told).variant(),
         test!(an_app_outside_its_namespace_is_told_so),
     ]
 }

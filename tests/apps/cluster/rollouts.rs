@@ -11,11 +11,11 @@ use crate::project::{Project, container_status, text, two_processes};
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(a_quota_in_mid_rollout_returns_every_process).variant(),
-        test!(a_worker_that_crashes_returns_web_too),
+        test!(a_worker_that_crashes_returns_web_too).variant(),
         test!(old_restarts_do_not_fail_an_app_that_is_scaled).variant(),
         test!(a_failing_health_check_is_told_while_waiting_and_in_the_failure).variant(),
         test!(a_failed_release_command_leaves_the_old_values).variant(),
-        test!(a_release_command_that_is_stopped_has_not_succeeded),
+        test!(a_release_command_that_is_stopped_has_not_succeeded).variant(),
         test!(a_newer_release_cancels_one_that_rolls).variant(),
     ]
 }

@@ -1,4 +1,4 @@
-//! What goes. Nothing that serves goes before the desired workload is proven, and no run is cut here.
+//! What goes. Nothing that serves goes before the desired workload is proven, and no run that works is cut here.
 
 use std::cmp::Reverse;
 use std::time::Duration;
@@ -80,9 +80,14 @@ fn workloads(desired: &Desired<'_>, plan: &mut Plan) -> bool {
     }
     for old in live.cron_jobs.iter().filter(|live| settings.schedule.is_none() || !desired.is_here(&live.metadata)) {
         is_alone = false;
+        let is_own = |job: &&Job| is_scheduled(job) && job.metadata.namespace == old.metadata.namespace;
+        for job in live.unfinished().filter(is_own) {
+            if once::is_stuck(desired, job, plan) {
+                plan.delete(Kind::Job, &job.metadata);
+            }
+        }
         // Its Jobs would go with it.
-        let is_busy =
-            live.unfinished().any(|job| is_scheduled(job) && job.metadata.namespace == old.metadata.namespace);
+        let is_busy = live.unfinished().any(|job| is_own(&job));
         if old.spec.suspend == Some(true) && !is_busy {
             plan.delete(Kind::CronJob, &old.metadata);
         }

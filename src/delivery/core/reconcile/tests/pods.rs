@@ -61,6 +61,22 @@ fn a_long_wait_is_an_obstacle_and_makes_way() {
 }
 
 #[test]
+fn a_former_schedule_waits_for_its_run_unless_that_cannot_start() {
+    for (status, wanted) in [(json!({"phase": "Running"}), &[][..]), (waiting("ImagePullBackOff"), &["delete Job"])] {
+        let mut seen = started();
+        report(&mut seen, json!({"conditions": [{"type": "Complete", "status": "True"}]}));
+        let spec = json!({"schedule": "0 2 * * *", "suspend": true, "jobTemplate": {}});
+        seen.live.cron_jobs = vec![parsed(json!({"metadata": {"name": "totals", "namespace": "c0"}, "spec": spec}))];
+        let metadata = json!({"name": "j", "namespace": "c0", "uid": "j", "ownerReferences": [{"kind": "CronJob"}]});
+        seen.live.jobs.push(parsed(json!({"metadata": metadata, "status": {"active": 1}})));
+        seen.live.pods = vec![parsed(json!({"metadata": {"ownerReferences": [{"uid": "j"}]}, "status": status}))];
+        assert_eq!(writes(&decide(&seen)), wanted);
+        seen.live.jobs.pop();
+        assert_eq!(writes(&decide(&seen)), ["delete CronJob"]);
+    }
+}
+
+#[test]
 fn failed_attempts_are_told_with_the_runtimes_words_and_never_the_programs() {
     for (reason, told) in [("StartError", "exit code 128 (StartError: no such file)"), ("Error", "exit code 128")] {
         let mut seen = started();

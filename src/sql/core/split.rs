@@ -17,6 +17,15 @@ pub(crate) enum Piece {
 pub(crate) fn split(dialect: Dialect, text: &str, filled: &[Range<usize>], faults: &mut Vec<Problem>) -> Vec<Piece> {
     let masked = if filled.is_empty() { text.to_owned() } else { bind::mask(dialect, text) };
     let (tokens, unended) = token::leading(dialect, &masked);
+    // Where a file has the escape within $$…$$, all `$${` are masked, and one that opens a quote is missed.
+    let is_missed =
+        |it: &&Token| text[it.range.start..].starts_with("$${") && masked[it.range.clone()].starts_with('z');
+    if let Some(opening) = tokens.iter().find(is_missed) {
+        let message = "this $${ opens a quote, while another in this file is the escape within $$…$$; \
+                       give this quote a tag, as in $json${…}$json$";
+        faults.push(opening.problem("Unsplittable", message));
+        return Vec::new();
+    }
     let (mut rest, mut pieces) = (tokens.as_slice(), Vec::new());
     let code = |token: &Token| token.kind != Kind::Comment && &text[token.range.clone()] != ";";
     while let Some(start) = rest.iter().position(code) {

@@ -88,6 +88,15 @@ fn text_is_rewritten_only_where_its_author_means_that() {
 }
 
 #[test]
+fn a_file_that_opens_a_quote_and_escapes_with_the_same_signs_is_refused() {
+    let text = "DO $$ SELECT '$${A}' $$;\nSELECT $${}$$;\nSELECT $${}$$";
+    let problem = Script::parse(Postgres, text).unwrap_err().to_string();
+    assert!(problem.contains("line 2, column 8: this $${ opens a quote"), "{problem}");
+    let tagged = text.replace("$${}$$", "$json${}$json$");
+    assert_eq!(sent(&tagged), ["DO $$ SELECT '${A}' $$", "SELECT $json${}$json$", "SELECT $json${}$json$"]);
+}
+
+#[test]
 fn a_tool_s_file_without_an_undo_has_variables_only_where_some_are_given() {
     let named = Style { is_foreign: true, ..Style::default() };
     for (head, style) in [("-- +goose Up", Style::default()), ("-- migrate:up", Style::default()), ("--", named)] {

@@ -8,7 +8,7 @@ use axum::Json;
 use axum::extract::Query;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{IntoResponse as _, Response};
-use bko_engine::cli::exit::{Code, Failure};
+use bko_base::error::Failure;
 use serde::de::DeserializeOwned;
 
 use crate::{Caller, Outcome, Problem, Reason};
@@ -62,20 +62,9 @@ impl Call {
     }
 }
 
-/// An operation's failure by its exit code, unless it carries a [`Problem`].
+/// An operation's failure as an endpoint gives it.
 pub fn problem(failure: Failure) -> Problem {
-    let carried = failure.error.as_ref().and_then(|error| error.chain().find_map(|it| it.downcast_ref::<Problem>()));
-    let reason = match failure.code {
-        Code::Usage => Reason::Invalid,
-        Code::Refused | Code::ChangesPending => Reason::Refused,
-        Code::NotReady | Code::Interrupted => Reason::Unavailable,
-        Code::Failed => Reason::Failed,
-    };
-    Problem {
-        error: failure.error.as_ref().map_or_else(|| "it has failed".into(), |error| format!("{error:#}")),
-        reason: carried.map_or(reason, |carried| carried.reason),
-        hint: failure.hint.or_else(|| carried?.hint.clone()),
-    }
+    failure.into_problem()
 }
 
 /// The answer that tells of a problem.

@@ -8,6 +8,7 @@
 //! | | |
 //! |---|---|
 //! | [`dns`], [`names`], [`arch`], [`network`], [`clock`], [`printable`], [`shell`], [`text`], [`fault`] | small types at the borders |
+//! | [`error`] | what went wrong: reason, message, hint and exit code |
 //! | [`quantity`], [`condition`] | amounts and conditions of Kubernetes |
 //! | [`elapsed`], [`table`] | times and columns for people |
 //! | [`yaml`], [`emit`], [`document`] | YAML within limits, with positions |
@@ -23,6 +24,7 @@ pub mod dns;
 pub mod document;
 pub mod elapsed;
 pub mod emit;
+pub mod error;
 pub mod fault;
 pub mod names;
 pub mod network;

@@ -123,7 +123,7 @@ impl Client {
     fn refusal(&self, problem: Problem) -> Failure {
         let hidden = |text: String| self.token.iter().fold(text, |text, token| text.replace(token, "…"));
         let hint = if problem.reason == Reason::Unauthenticated { Some(self.sign_in.clone()) } else { problem.hint };
-        failure(Problem { error: hidden(problem.error), reason: problem.reason, hint: hint.map(hidden) })
+        failure(Problem { error: hidden(problem.error), hint: hint.map(hidden), ..problem })
     }
 
     async fn json<T: DeserializeOwned>(&self, http: RequestBuilder) -> Outcome<T> {

@@ -2,10 +2,9 @@
 
 use std::fmt;
 
-use anyhow::anyhow;
-use bko_api_core::problem::{Problem, Reason};
+use bko_base::error::{Code, Failure, Problem, Reason, not_ready};
+pub(crate) use bko_base::error::{failed, usage};
 use bko_base::printable::{self, clip, printable};
-use bko_engine::cli::exit::{Code, Failure};
 use bko_runtime::http_client::{causes, of_tls};
 use reqwest::StatusCode;
 
@@ -26,16 +25,8 @@ impl fmt::Display for Away {
 
 impl std::error::Error for Away {}
 
-/// A problem with the exit code that the same fault has by kubeconfig.
+/// A problem as a command ends with it.
 pub fn failure(problem: Problem) -> Failure {
-    let code = match problem.reason {
-        Reason::Invalid | Reason::TooLarge => Code::Usage,
-        Reason::Refused | Reason::Outdated => Code::Refused,
-        Reason::Timeout | Reason::TooMany | Reason::Unavailable | Reason::DatabaseUnavailable => Code::NotReady,
-        Reason::Unauthenticated | Reason::Forbidden | Reason::NotFound | Reason::MethodNotAllowed | Reason::Failed => {
-            Code::Failed
-        }
-    };
     let usual = match problem.reason {
         Reason::Forbidden => Some("`bko-install whoami` shows your roles"),
         Reason::Outdated => Some("somebody else has changed it; look at it, and try again"),
@@ -44,12 +35,12 @@ pub fn failure(problem: Problem) -> Failure {
     };
     let shown = |text: &str| clip(&printable(text), LONGEST_MESSAGE);
     let hint = problem.hint.as_deref().or(usual).map(shown);
-    Failure { code, error: Some(Problem { error: shown(&problem.error), hint: hint.clone(), ..problem }.into()), hint }
+    Failure::new(problem.exit_code(), Problem { error: shown(&problem.error), hint, ..problem })
 }
 
 /// The reason that the console has given for a failure, if it has.
 pub fn reason(failure: &Failure) -> Option<Reason> {
-    Some(failure.error.as_ref()?.downcast_ref::<Problem>()?.reason)
+    Some(failure.cause()?.reason)
 }
 
 /// Whether the same request may succeed later: the console or what it needs is away, or a stream was cut.
@@ -58,20 +49,12 @@ pub fn is_temporary(failure: &Failure) -> bool {
         || matches!(reason(failure), Some(Reason::Unavailable | Reason::DatabaseUnavailable))
 }
 
-pub(crate) fn usage(message: impl fmt::Display) -> Failure {
-    Failure::new(Code::Usage, anyhow!("{message}"))
-}
-
-pub(crate) fn failed(message: impl fmt::Display) -> Failure {
-    Failure::new(Code::Failed, anyhow!("{message}"))
-}
-
 pub(crate) fn cut(address: &Address) -> Failure {
     Failure::new(Code::Failed, Away(format!("the answer of {address} was cut off"))).hint("try again")
 }
 
 pub(crate) fn silent(address: &Address) -> Failure {
-    Failure::new(Code::NotReady, anyhow!("{address} does not answer in time"))
+    not_ready(format!("{address} does not answer in time"))
 }
 
 pub(crate) fn unreached(address: &Address, error: &reqwest::Error) -> Failure {

@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 
+use bko_base::error::{self, Problem};
 use bko_base::printable;
 use jiff::Timestamp;
 
@@ -55,16 +56,25 @@ pub struct Failure {
     pub message: String,
     /// No attempt is made before this.
     pub retry_at: Option<Timestamp>,
+    /// The same for the person who gave the certificate, with the hint apart.
+    pub problem: Box<Problem>,
 }
 
 impl Failure {
     pub(crate) fn new(reason: Reason, what: impl Display, hint: impl Display) -> Self {
-        let message = format!("{}; hint: {hint}", printable::line(&what.to_string(), LONGEST_MESSAGE));
-        Self { reason, message, retry_at: None }
+        let what = printable::line(&what.to_string(), LONGEST_MESSAGE);
+        let problem = Problem::new(error::Reason::Invalid, what).hint(hint.to_string());
+        Self { reason, message: problem.line(), retry_at: None, problem: problem.into() }
+    }
+
+    /// The same, said of something.
+    pub(crate) fn of(mut self, subject: &str) -> Self {
+        self.problem.error = format!("{subject}: {}", self.problem.error);
+        Self { message: self.problem.line(), ..self }
     }
 
     /// The same, said of what is in a Secret.
     pub(crate) fn in_secret(self, name: &str) -> Self {
-        Self { message: format!("Secret {name:?}: {}", self.message), ..self }
+        self.of(&format!("Secret {name:?}"))
     }
 }

@@ -120,7 +120,7 @@ impl Record {
             }
             Note::Trying => shown.message = not_after.is_none().then(|| "the certificate is being issued".into()),
             Note::Waiting(message) => shown.message = Some(message.clone()),
-            Note::Failed(Failure { reason, message, retry_at }) => {
+            Note::Failed(Failure { reason, message, retry_at, .. }) => {
                 (shown.reason, shown.message) = (Some(format!("{reason:?}")), Some(message.clone()));
                 shown.retry_at = *retry_at;
                 let is_new_pause = retry_at.is_some() && *retry_at != self.shown.retry_at;

@@ -63,8 +63,7 @@ impl Verdict {
 
     /// Without a verdict on this very dump, it is unproved.
     pub(crate) fn read(job: &Job<'_>, digest: &Digest) -> Self {
-        if let Some(why) = &job.order.lost_proof {
-            let cause = why.split_once("; hint: ").map_or(why.as_str(), |(cause, _)| cause);
+        if let Some(cause) = &job.order.lost_proof {
             return Self::new(digest.clone(), Err(anyhow!("the proof has ended the first Job: {cause}")));
         }
         let found = std::fs::read(job.scratch.join(FILE)).ok().and_then(|text| serde_json::from_slice(&text).ok());

@@ -42,8 +42,9 @@ impl Cause {
         {
             return Self::of_build(app, number, failure);
         }
-        let hint = format!("see what it printed with `bko-install app logs -n 20 -a {app}`");
-        Self { hint: (reason == "CrashLoop" && !message.contains("hint: ")).then_some(hint), ..cause }
+        let own = status.hint.clone().filter(|_| ready(&status.conditions).0 == reason);
+        let logs = format!("see what it printed with `bko-install app logs -n 20 -a {app}`");
+        Self { hint: own.or((reason == "CrashLoop").then_some(logs)), ..cause }
     }
 
     pub(crate) fn of_build(app: &str, number: u32, failure: BuildFailure) -> Self {

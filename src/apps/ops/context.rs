@@ -6,12 +6,11 @@ use std::fmt::{Debug, Display};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::anyhow;
-use bko_api::{Problem, Reason};
 use bko_apps_core::api::{App, Build, READY, Release};
 use bko_apps_core::config::{CONFIG_KEY, CONFIG_MAP, Config, NAMESPACE};
 use bko_apps_core::{project, validate};
-use bko_engine::cli::exit::{Code, Failure};
+use bko_base::error::{Code, Failure, Reason};
+pub(crate) use bko_base::error::{because, failed, refused, usage};
 use bko_engine::cluster::client::plain;
 use futures::future::BoxFuture;
 use k8s_openapi::NamespaceResourceScope;
@@ -225,15 +224,6 @@ pub(super) async fn until<T, F: Future<Output = Outcome<Option<T>>>>(look: impl 
     }
 }
 
-pub(crate) fn failed(message: impl Display) -> Failure {
-    Failure::new(Code::Failed, anyhow!("{message}"))
-}
-
-/// The same as [`failed`] on the command line. The API also gives the reason.
-pub(crate) fn because(reason: Reason, message: impl Display) -> Failure {
-    Failure::new(Code::Failed, Problem::new(reason, message))
-}
-
 pub(super) fn outdated(message: impl Display) -> Failure {
     Failure { code: Code::Refused, ..because(Reason::Outdated, message) }
 }
@@ -241,14 +231,6 @@ pub(super) fn outdated(message: impl Display) -> Failure {
 pub(super) fn no_app(name: &str) -> Failure {
     because(Reason::NotFound, format!("there is no app \"{name}\""))
         .hint(format!("make it with `bko-install app create {name}`"))
-}
-
-pub(crate) fn usage(message: impl Display) -> Failure {
-    Failure { code: Code::Usage, ..failed(message) }
-}
-
-pub(crate) fn refused(message: impl Display) -> Failure {
-    Failure { code: Code::Refused, ..failed(message) }
 }
 
 pub(super) fn not_installed() -> Failure {

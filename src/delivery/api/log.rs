@@ -97,7 +97,7 @@ fn item(event: Result<Event, Failure>, after: Option<Timestamp>) -> Option<Packa
             // The hints of other failures name flags of the command line.
             let hint = failure.hint.clone().filter(|hint| !hint.contains("--"));
             Some(PackageLogItem::Failure {
-                problem: Problem { error: ops::reason(&failure), reason: Reason::Unavailable, hint },
+                problem: Problem { hint, ..Problem::new(Reason::Unavailable, ops::reason(&failure)) },
             })
         }
     }

@@ -2,62 +2,9 @@
 
 use std::process::ExitCode;
 
+pub use bko_base::error::{Code, Failure};
+
 use super::report::{OutputError, complain};
-
-/// Documented exit codes; 0 is success.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-pub enum Code {
-    /// Something failed.
-    Failed = 1,
-    /// The command line, a profile or a value is wrong.
-    Usage = 2,
-    /// `plan`: there are changes.
-    ChangesPending = 3,
-    /// Not ready, or timed out.
-    NotReady = 4,
-    /// A safety brake refused.
-    Refused = 5,
-    /// Interrupted by a signal.
-    Interrupted = 130,
-}
-
-/// A command that did not succeed: its code, and, unless the output already
-/// says it all, an error with a hint.
-#[derive(Debug)]
-pub struct Failure {
-    /// The exit code.
-    pub code: Code,
-    /// What went wrong; printed as `error: …` and its causes.
-    pub error: Option<anyhow::Error>,
-    /// How to mend it; printed as `hint: …`.
-    pub hint: Option<String>,
-}
-
-impl Failure {
-    /// A failure with an error to print.
-    pub fn new(code: Code, error: impl Into<anyhow::Error>) -> Self {
-        Self { code, error: Some(error.into()), hint: None }
-    }
-
-    /// An exit code alone.
-    pub fn silent(code: Code) -> Self {
-        Self { code, error: None, hint: None }
-    }
-
-    /// Adds how to mend it.
-    #[must_use]
-    pub fn hint(mut self, hint: impl Into<String>) -> Self {
-        self.hint = Some(hint.into());
-        self
-    }
-}
-
-impl<E: Into<anyhow::Error>> From<E> for Failure {
-    fn from(error: E) -> Self {
-        Self::new(Code::Failed, error)
-    }
-}
 
 /// Prints what went wrong to standard error and returns the process's exit code. A closed standard
 /// output is not a failure, as for `--help`.

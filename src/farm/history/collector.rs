@@ -175,8 +175,8 @@ impl Collector {
     /// `Invalid` for a wrong question, and else `Unavailable`.
     pub async fn ask<T: DeserializeOwned>(&self, question: Question) -> Result<T, Problem> {
         let store = self.store.borrow().clone()?;
-        let answer = store.answer(question).await.map_err(|error| problem(&error))?;
-        serde_json::from_slice(&answer).map_err(|error| problem(&error.into()))
+        let answer = store.answer(question).await.map_err(|error| error.problem())?;
+        serde_json::from_slice(&answer).map_err(|error| store::Error::from(error).problem())
     }
 
     pub(crate) fn folder(&self) -> &Path {
@@ -206,7 +206,7 @@ impl Collector {
                 Err(store::Error::Full)
             };
             self.set_store(
-                opened.as_ref().cloned().map_err(|error| Problem { reason: Reason::Unavailable, ..problem(error) }),
+                opened.as_ref().cloned().map_err(|error| Problem { reason: Reason::Unavailable, ..error.problem() }),
             );
             match self.count(opened, &mut told) {
                 Some(store) => return store,
@@ -283,14 +283,5 @@ impl Collector {
             }
         };
         done.map_err(failed).ok()
-    }
-}
-
-fn problem(error: &store::Error) -> Problem {
-    let reason = if matches!(error, store::Error::Invalid(_)) { Reason::Invalid } else { Reason::Unavailable };
-    let text = error.to_string();
-    match text.split_once("; hint: ") {
-        Some((what, hint)) => Problem::new(reason, what).hint(hint),
-        None => Problem::new(reason, text),
     }
 }

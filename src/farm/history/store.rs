@@ -75,7 +75,7 @@ impl Store {
         Ok(Self { database, writer, readers: Arc::new(Semaphore::new(READERS)) })
     }
 
-    /// The JSON of the answer. [`Error::Invalid`] is the fault of who asks.
+    /// The JSON of the answer. [`Error::Invalid`] and [`Error::Wrong`] are the fault of who asks.
     pub async fn answer(&self, question: Question) -> Result<Vec<u8>> {
         let (database, turn) = (self.database.clone(), self.readers.clone().acquire_owned().await);
         blocking(move || {

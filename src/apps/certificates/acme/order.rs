@@ -31,7 +31,7 @@ pub(super) async fn run(account: &Account, host: &str, clock: &Clock) -> Result<
         pair.is_valid(clock.now().max(pair.not_before))?;
         Ok(pair)
     });
-    checked.map_err(|failure| Failure { message: format!("the authority's answer: {}", failure.message), ..failure })
+    checked.map_err(|failure| failure.of("the authority's answer"))
 }
 
 fn is(problem: &Problem, kind: &str) -> bool {

@@ -54,7 +54,7 @@ pub(in crate::cli) async fn ask(app: &Backend, deploy: &mut Deploy) -> Outcome {
     }
     // Any other failure comes again, from the deploy itself.
     let Err(failure) = app.check(deploy).await else { return Ok(()) };
-    let wanted = switches::consent::wanted_by(&failure);
+    let wanted = failure.cause().map(|problem| problem.names.clone()).unwrap_or_default();
     let Some(what) = failure.error.as_ref().filter(|_| !wanted.is_empty()) else { return Ok(()) };
     if !terminal::agrees(&format!("warning: {what}\nSwitch to {}?", wanted.join(" and ")))? {
         return Err(failure);

@@ -39,11 +39,12 @@ pub(super) struct State {
     pub(super) phase: AppPhase,
     pub(super) reason: String,
     pub(super) message: String,
+    pub(super) hint: Option<String>,
 }
 
 impl State {
     pub(super) fn new(phase: AppPhase, reason: &str, message: impl Into<String>) -> Self {
-        Self { phase, reason: reason.into(), message: message.into() }
+        Self { phase, reason: reason.into(), message: message.into(), hint: None }
     }
 }
 

@@ -218,10 +218,7 @@ fn at_rest(pass: &mut Pass<'_>, health: Health<'_>, failure: Option<RolloutFailu
         (Some(failure), _) => {
             State::new(AppPhase::Failed, &failure.reason, format!("v{}: {}", failure.release, failure.message))
         }
-        (None, Health::Failing(Finding { problem, hint, .. })) => {
-            let hint = hint.map(|hint| format!("; hint: {hint}")).unwrap_or_default();
-            State::new(AppPhase::Failed, problem.reason, format!("{}{hint}", problem.message))
-        }
+        (None, Health::Failing(Finding { problem, hint, .. })) => State { hint, ..problem.into() },
         (None, Health::Waiting(why)) if is_waking(pass) => {
             State::new(AppPhase::Deploying, "Waking", why.after(&format!("v{live} wakes")))
         }

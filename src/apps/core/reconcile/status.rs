@@ -75,6 +75,7 @@ pub(super) fn writes(app: &App, mut status: AppStatus, state: &State, now: Times
     status.conditions = ready(&status.conditions, holds, &state.reason, &state.message, now);
     status.conditions.extend(of_domains);
     status.phase = Some(state.phase);
+    status.hint = state.hint.as_ref().map(|hint| printable::line(hint, LONGEST_MESSAGE));
     status.observed_generation = app.metadata.generation;
     status.observed_request = app.metadata.annotations.as_ref().and_then(|all| all.get(annotation::REQUEST)).cloned();
     if app.status.as_ref() == Some(&status) {

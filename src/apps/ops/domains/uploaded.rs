@@ -4,6 +4,7 @@ use bko_api::Reason;
 use bko_apps_certificates::Pair;
 use bko_apps_core::api::{App, label};
 use bko_apps_core::edge;
+use bko_base::error::{Code, Failure};
 use bko_base::{dns, printable};
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
@@ -43,10 +44,7 @@ fn check(hosts: &[String], chain: &[u8], key: &[u8]) -> Outcome<Pair> {
     let mut last = Err(usage("no host is named"));
     for host in hosts {
         let pair = bko_apps_certificates::check(chain, key, host, Timestamp::now());
-        last = Ok(pair.map_err(|failure| match failure.message.rsplit_once("; hint: ") {
-            Some((what, hint)) => usage(what).hint(hint),
-            None => usage(&failure),
-        })?);
+        last = Ok(pair.map_err(|failure| Failure::new(Code::Usage, *failure.problem))?);
     }
     last
 }

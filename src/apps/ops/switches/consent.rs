@@ -3,14 +3,12 @@
 use std::collections::BTreeSet;
 
 use bko_apps_core::api::{App, AppPhase, Binding};
-use bko_engine::cli::exit::Failure;
+use bko_base::error::{Code, Failure, Problem, Reason};
 
 use super::{Switch, between, giver, main_variable};
-use crate::ops::context::{Context, Outcome, refused};
+use crate::ops::context::{Context, Outcome};
 use crate::ops::deploy::Deploy;
 use crate::ops::{config, kept};
-
-const FLAG: &str = "--switch-to";
 
 /// What a release with the bindings `new` would switch. `live` has those of the live release, if there is one.
 fn of_deploy<'a>(
@@ -63,20 +61,15 @@ pub(in crate::ops) async fn require(ctx: &Context, deploy: &Deploy) -> Outcome {
 /// `place` is the file that has the bindings.
 fn refusal(place: Option<&str>, switches: &[Switch<'_>]) -> Failure {
     let what = Vec::from_iter(switches.iter().map(Switch::to_string)).join(", and ");
-    let names = BTreeSet::from_iter(switches.iter().map(|switch| format!("{FLAG} {}", switch.to.name)));
-    let flags = Vec::from_iter(names).join(" ");
+    let names = Vec::from_iter(BTreeSet::from_iter(switches.iter().map(|switch| switch.to.name.clone())));
+    let flags = Vec::from_iter(names.iter().map(|name| format!("--switch-to {name}"))).join(" ");
     let (cause, keep) = match place {
         Some(place) => (place, format!("change `bindings` in {place}")),
         None => ("this deploy", "run `bko-install app attach NAME --replace OTHER`".into()),
     };
-    refused(format!("{cause} would move {what}, so the app would use other data"))
-        .hint(format!("to keep the data that it uses now, {keep}; to switch, pass {flags} (in the API, `switchTo`)"))
-}
-
-/// The add-ons that a [`refusal`] wants named. It may have come from a console, which gives only its text.
-pub(crate) fn wanted_by(failure: &Failure) -> Vec<String> {
-    let words = Vec::from_iter(failure.hint.iter().flat_map(|hint| hint.split(' ')));
-    words.windows(2).filter(|pair| pair[0] == FLAG).map(|pair| pair[1].to_owned()).collect()
+    let problem = Problem::new(Reason::Refused, format!("{cause} would move {what}, so the app would use other data"))
+        .hint(format!("to keep the data that it uses now, {keep}; to switch, pass {flags} (in the API, `switchTo`)"));
+    Failure::new(Code::Refused, Problem { names, ..problem })
 }
 
 #[cfg(test)]
@@ -129,7 +122,6 @@ mod tests {
     #[test]
     fn a_refusal_names_the_add_ons_that_it_wants_named() {
         let (old, new) = (bindings("a b:B"), bindings("c d:B"));
-        assert_eq!(wanted_by(&refusal(Some("shpyrd.yaml"), &between(&old, &new))), ["c", "d"]);
-        assert!(wanted_by(&refused("another").hint("pass --confirm db")).is_empty());
+        assert_eq!(refusal(Some("shpyrd.yaml"), &between(&old, &new)).into_problem().names, ["c", "d"]);
     }
 }

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
+use bko_base::error::{Problem, Reason};
 use rusqlite::{ErrorCode, ffi};
 
 pub(super) type Result<T> = std::result::Result<T, Error>;
@@ -13,8 +14,11 @@ pub enum Error {
     /// What it was given makes no sense.
     #[error("{0}")]
     Invalid(String),
+    /// The same, with a hint.
+    #[error("{}", .0.line())]
+    Wrong(Problem),
     /// A later release has written the file.
-    #[error("the history {path:?} has format {found}, which is of a later release; hint: upgrade, or move it away")]
+    #[error("{}", self.problem().line())]
     Newer {
         /// The file.
         path: PathBuf,
@@ -22,7 +26,7 @@ pub enum Error {
         found: i64,
     },
     /// There is no room, and nothing more to drop.
-    #[error("the history's disk is full; hint: give it a larger volume, or free some room there")]
+    #[error("{}", self.problem().line())]
     Full,
     /// The file is damaged.
     #[error("the history's file is corrupt: {0}")]
@@ -30,6 +34,29 @@ pub enum Error {
     /// Anything else.
     #[error("the history's store has failed: {0}")]
     Failed(String),
+}
+
+impl Error {
+    pub(super) fn wrong(what: String, hint: impl Into<String>) -> Self {
+        Self::Wrong(Problem::new(Reason::Invalid, what).hint(hint))
+    }
+
+    /// As the API tells it.
+    pub(crate) fn problem(&self) -> Problem {
+        let unavailable = |what: &str| Problem::new(Reason::Unavailable, what);
+        match self {
+            Self::Invalid(what) => Problem::new(Reason::Invalid, what),
+            Self::Wrong(problem) => problem.clone(),
+            Self::Newer { path, found } => {
+                unavailable(&format!("the history {path:?} has format {found}, which is of a later release"))
+                    .hint("upgrade, or move it away")
+            }
+            Self::Full => {
+                unavailable("the history's disk is full").hint("give it a larger volume, or free some room there")
+            }
+            Self::Corrupt(_) | Self::Failed(_) => unavailable(&self.to_string()),
+        }
+    }
 }
 
 impl From<rusqlite::Error> for Error {

@@ -52,9 +52,7 @@ impl Database {
     pub(super) fn open(folder: PathBuf, bounds: Bounds, clock: Clock) -> Result<Self> {
         if bounds.file_bytes < SMALLEST_FILE {
             let size = bounds.file_bytes;
-            return Err(Error::Invalid(format!(
-                "{size} bytes are too few for the history; hint: give it 1 MiB or more"
-            )));
+            return Err(Error::wrong(format!("{size} bytes are too few for the history"), "give it 1 MiB or more"));
         }
         let (live, connections, full) = (Live::default(), RwLock::default(), AtomicI64::new(sql::UNKNOWN));
         let database = Self { folder, bounds, clock, live, connections, full };

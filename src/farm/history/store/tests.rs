@@ -93,7 +93,7 @@ impl Fixture {
 
     async fn refusal(&self, question: Question) -> String {
         match self.store.answer(question).await {
-            Err(Error::Invalid(why)) => why,
+            Err(error @ (Error::Invalid(_) | Error::Wrong(_))) => error.to_string(),
             other => panic!("{other:?}"),
         }
     }

@@ -157,13 +157,13 @@ fn begin(status: &mut PostgresStatus, request: Option<String>, now: Timestamp) {
 fn advance(pass: &mut Pass<'_>, database: &Postgres, status: &PostgresStatus, jobs: &Jobs, is_up: bool) -> Outcome {
     let Some(DatabaseBackup { name, .. }) = status.backups.first().filter(|_| !pass.config.backup.url.is_empty())
     else {
-        return Outcome::Failed(NO_PLACE.into());
+        return jobs::failed(NO_PLACE);
     };
     // A retention that cannot be read deletes nothing.
     let retention_hours = schedule::retention_hours(&database.spec.backups.clone().unwrap_or_default()).ok();
     let order = Order { name: Some(name.clone()), retention_hours, ..Order::default() };
     let task = jobs::task(pass, (database, status), (jobs::name(pass.metadata, name), pod::BACKUP), pass.name, order);
-    task.map_or_else(Outcome::Failed, |task| jobs.back_up(pass, task, is_up))
+    task.map_or_else(|why| jobs::failed(&why), |task| jobs.back_up(pass, task, is_up))
 }
 
 /// Puts the outcome of the running backup into the status. Returns the Event of its end.
@@ -174,7 +174,7 @@ fn record(status: &mut PostgresStatus, outcome: Outcome, now: Timestamp) -> Opti
             backup.message = Some(how);
             return None;
         }
-        Outcome::Failed(why) => (FAILED, why, Vec::new()),
+        Outcome::Failed(why) => (FAILED, why.line(), Vec::new()),
         Outcome::Good(report) if report.unproved.is_some() => {
             backup.bytes = report.bytes.try_into().ok();
             (UNPROVED, unproved(&report, &backup.name), Vec::new())

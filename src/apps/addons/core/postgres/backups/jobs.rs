@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bko_apps_core::api::{Postgres, PostgresStatus};
 use bko_apps_core::bindings::AddonKind;
+use bko_base::error::{Problem, Reason};
 use bko_base::printable;
 use bko_base::quantity::Quantity;
 use bko_workload::job;
@@ -55,7 +56,7 @@ pub struct Jobs {
 pub(super) enum Outcome {
     Running(String),
     Good(Box<Report>),
-    Failed(String),
+    Failed(Problem),
 }
 
 fn label<'a>(metadata: &'a ObjectMeta, name: &str) -> Option<&'a str> {
@@ -94,7 +95,7 @@ impl Jobs {
         let pods = self.named(pass.metadata, &task.name).map(|first| job::pods(first, &self.pods));
         match outcome {
             Outcome::Failed(why) if pods.is_some_and(|pods| is_at_proof(&pods)) => {
-                task.order.lost_proof = Some(why);
+                task.order.lost_proof = Some(why.error);
                 // It has the first one's turn.
                 create(pass, &Task { name: second, steps: UNPROVED_BACKUP, ..task })
             }
@@ -105,9 +106,7 @@ impl Jobs {
     /// Takes the task a step further.
     pub(super) fn run(&self, pass: &mut Pass<'_>, task: &Task<'_>, is_up: bool) -> Outcome {
         if let Some(refusal) = &self.refusal {
-            return Outcome::Failed(format!(
-                "{refusal}; hint: `bko-install cluster init` restores roles and namespace"
-            ));
+            return Outcome::Failed(problem(refusal).hint("`bko-install cluster init` restores roles and namespace"));
         }
         let Some(job) = self.named(pass.metadata, &task.name) else { return self.start(pass, task, is_up) };
         let outcome = outcome(job, &job::pods(job, &self.pods), pass.now);
@@ -125,7 +124,7 @@ impl Jobs {
         let running = self.all.iter().filter(|job| job::end(job).is_none());
         let own = running.clone().filter(|job| label(&job.metadata, DUMP_OF) == Some(pass.namespace));
         if !is_up {
-            return Outcome::Failed("the database is not ready".into());
+            return failed("the database is not ready");
         } else if running.count() >= AT_ONCE || own.count() >= AT_ONCE / 2 {
             return Outcome::Running("it waits for the backups of other databases".into());
         }
@@ -222,14 +221,20 @@ pub(super) fn task<'a>(
     Ok(Task { name, steps, order, image, scratch_image: scratch_image.unwrap_or(image), room, access })
 }
 
+fn problem(why: &str) -> Problem {
+    Problem::new(Reason::Failed, printable::line(why, LONGEST_MESSAGE))
+}
+
+pub(super) fn failed(why: &str) -> Outcome {
+    Outcome::Failed(problem(why))
+}
+
 fn outcome(job: &Job, pods: &[&Pod], now: Timestamp) -> Outcome {
-    let failed = |why: &str| Outcome::Failed(printable::line(why, LONGEST_MESSAGE));
     let states = || pods.iter().filter_map(|pod| pod.status.as_ref());
     if let Some(evicted) = states().find(|status| status.reason.as_deref() == Some("Evicted")) {
         let why = evicted.message.as_deref().unwrap_or_default();
-        return failed(&format!(
-            "its pod was evicted: {why}; hint: spec.backups.diskSpace gives a Job more disk space"
-        ));
+        let hint = "spec.backups.diskSpace gives a Job more disk space";
+        return Outcome::Failed(problem(&format!("its pod was evicted: {why}")).hint(hint));
     }
     let first = states().flat_map(|status| status.init_container_statuses.iter().flatten());
     let last = states().flat_map(|status| status.container_statuses.iter().flatten());
@@ -252,9 +257,9 @@ fn outcome(job: &Job, pods: &[&Pod], now: Timestamp) -> Outcome {
         Some(trouble) if is_late || trouble.is_fatal() => {
             failed(&format!("its pod cannot run: {}", trouble.describe()))
         }
-        None if is_late && pods.is_empty() => {
-            failed(&format!("its Job got no pod; hint: see `kubectl -n {BACKUP_NAMESPACE} get events`"))
-        }
+        None if is_late && pods.is_empty() => Outcome::Failed(
+            problem("its Job got no pod").hint(format!("see `kubectl -n {BACKUP_NAMESPACE} get events`")),
+        ),
         _ => {
             let step = first.chain(last).find(|step| step.state.as_ref().is_some_and(|state| state.running.is_some()));
             Outcome::Running(step.map_or(STARTING.into(), |step| format!("it is at the step {}", step.name)))

@@ -61,9 +61,10 @@ pub(super) fn keep(
     }
     let name = jobs::name(pass.metadata, "restore");
     let task = jobs::task(pass, (database, status), (name, pod::RESTORE), &recovery.from, order);
-    match task.map_or_else(Outcome::Failed, |task| jobs.run(pass, &task, true)) {
+    match task.map_or_else(|why| super::jobs::failed(&why), |task| jobs.run(pass, &task, true)) {
         Outcome::Running(how) => (restoring(&how), Vec::new()),
-        Outcome::Failed(why) => {
+        Outcome::Failed(problem) => {
+            let why = problem.line();
             let made = jobs.of(pass.metadata).find_map(|job| job.metadata.creation_timestamp.as_ref());
             let is_due = made.is_some_and(|made| pass.now.duration_since(made.0) > PAUSE);
             // The Job has the only copy of the reason until the status shows it.

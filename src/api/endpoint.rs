@@ -51,6 +51,8 @@ pub struct Route {
     pub id: &'static str,
     /// What it does, in a sentence.
     pub summary: &'static str,
+    /// What the audit trail's page calls it, such as "Add a log drain". Every change has one.
+    pub label: Option<&'static str>,
     /// What its caller must be.
     pub need: Need,
     /// The type that the handler gives to [`Call::query`].
@@ -77,7 +79,13 @@ pub struct Endpoint {
 impl Route {
     /// One without a query.
     pub fn new(method: Method, path: &'static str, id: &'static str, need: Need, summary: &'static str) -> Self {
-        Self { method, path, id, summary, need, query: None, is_versioned: false, ends_project: false }
+        Self { method, path, id, summary, label: None, need, query: None, is_versioned: false, ends_project: false }
+    }
+
+    /// Sets [`Self::label`].
+    #[must_use]
+    pub fn audited_as(self, label: &'static str) -> Self {
+        Self { label: Some(label), ..self }
     }
 
     /// Sets [`Self::query`].

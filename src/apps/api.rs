@@ -1,13 +1,13 @@
-//! Apps over HTTP: the console's endpoints, and the [`Backend`] by which a verb works with or without them.
+//! The endpoints of apps, and the [`Backend`] by which every verb calls them: at a console, or in its own process.
 //!
 //! | | |
 //! |---|---|
 //! | [`wire`] | what is sent, and its limits |
 //! | `view` | what the pages of the dashboard show, and how it is worked out |
 //! | `routes` | the endpoints, which call [`crate::ops`] |
-//! | `console` | what they share in a process |
+//! | `console` | what they share in a process: a console, or a command line with a kubeconfig |
 //! | `feed` | an operation's output → NDJSON, as fast as the client reads |
-//! | `backend` | each verb's call, to the operations or to the endpoints |
+//! | `backend` | the client of the endpoints |
 
 mod backend;
 mod console;

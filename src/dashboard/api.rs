@@ -21,6 +21,11 @@ pub trait Api: Send + Sync {
     /// The route of an operation. There is none where its family is off.
     fn route(&self, operation: &str) -> Option<&Route>;
 
+    /// The labels of the operations that have one, by their names.
+    fn labels(&self) -> BTreeMap<&'static str, &'static str> {
+        BTreeMap::new()
+    }
+
     /// Who sends a request. Any method but GET must come from the dashboard's own origin.
     ///
     /// With `Unauthenticated`, the browser is led to `/auth/signin`.

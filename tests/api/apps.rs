@@ -16,6 +16,7 @@ const OUTDATED: (u16, &str) = (412, "Outdated");
 pub(crate) fn tests() -> Vec<Test<Cluster>> {
     vec![
         test!(the_command_line_needs_no_kubeconfig),
+        test!(a_fault_reads_the_same_by_kubeconfig_and_signed_in),
         test!(add_ons_show_no_password_and_only_an_admin_deletes_data).guard(),
         test!(metrics_say_whether_they_are_off_or_down).serial(),
         test!(a_write_on_an_old_version_is_refused),
@@ -66,6 +67,36 @@ async fn the_command_line_needs_no_kubeconfig(cluster: Arc<Cluster>) -> Result<(
     told.push(run("destroy --confirm verbs --delete-data", "").await);
     let members = console.admin.get("/api/projects/verbs/members").await?;
     told.push(column(&members, "id").is_empty().then_some(()).with_context(|| format!("grants are left: {members}")));
+    console.all(told)
+}
+
+/// Each way keeps the exit codes that it was released with.
+async fn a_fault_reads_the_same_by_kubeconfig_and_signed_in(cluster: Arc<Cluster>) -> Result<()> {
+    let (console, terminal) = (&Console::start(&cluster, "faults").await?, Terminal("faults"));
+    let (_project, browser) = (Project::create(&cluster, "faults").await?, console.visitor("dana").await?);
+    console.grant("dana", "platform-admin", "").await?;
+    let (has_succeeded, printed) = console.explained(terminal.login(console, &browser, "approve").await)?;
+    ensure!(has_succeeded, "{printed}");
+    let mut told = Vec::new();
+    for (words, codes, part) in [
+        ("rollback -a faults", [1, 5], "nothing is deployed yet\n\nhint: run"),
+        ("info -a nobody", [1, 1], "there is no app"),
+        ("destroy --delete-data -a nobody", [1, 1], "there is no app"),
+        ("volumes create data --size much -a faults", [2, 2], "want a size"),
+        ("volumes create data --size 1Gi --storage-class a/b -a faults", [2, 2], "storageClass"),
+        ("logs --process a/b -a faults", [2, 2], "want the name of a process type"),
+        ("logs --build 7 -a faults", [1, 1], "no build 7"),
+        ("pg info db -a faults", [1, 1], "db"),
+    ] {
+        let both = async {
+            let own = format!("app {words} --kubeconfig {}", cluster.kubeconfig().display());
+            let by_kubeconfig = terminal.exits(codes[0], &own).await?;
+            let signed_in = terminal.exits(codes[1], &format!("app {words}")).await?;
+            ensure!(by_kubeconfig == signed_in, "`{words}` says\n{by_kubeconfig}and signed in\n{signed_in}");
+            mentions(&signed_in, &[part])
+        };
+        told.push(both.await);
+    }
     console.all(told)
 }
 

@@ -47,6 +47,7 @@ mod mirror;
 mod monitors;
 mod named;
 mod openapi;
+mod operations;
 mod ownership;
 mod pages;
 mod plans;

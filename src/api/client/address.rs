@@ -30,14 +30,17 @@ impl Address {
 
     /// The URL of a path below `/api`. Each segment stays one segment, whatever it holds.
     pub(crate) fn api(&self, segments: &[&str]) -> Result<Url, String> {
-        // These would name another object than the one that was meant.
-        if let Some(odd) = segments.iter().find(|it| ["", ".", ".."].contains(it) || it.contains(char::is_control)) {
-            return Err(format!("{odd:?} is no name"));
-        }
+        check_segments(segments.iter().copied())?;
         let mut url = self.0.clone();
         url.path_segments_mut().map_err(|()| "the address has no path")?.clear().push("api").extend(segments);
         Ok(url)
     }
+}
+
+/// Refuses what would name another object in a path than the one that was meant.
+pub(crate) fn check_segments<'a>(mut segments: impl Iterator<Item = &'a str>) -> Result<(), String> {
+    let odd = segments.find(|it| ["", ".", ".."].contains(it) || it.contains(char::is_control));
+    odd.map_or(Ok(()), |odd| Err(format!("{odd:?} is no name")))
 }
 
 impl FromStr for Address {

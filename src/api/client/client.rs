@@ -195,7 +195,9 @@ impl Request<'_> {
     pub async fn lines<T: DeserializeOwned + Send + 'static>(self) -> Outcome<BoxStream<'static, Outcome<T>>> {
         let client = self.client;
         let response = self.attempts(|http| client.exchange(http, "application/x-ndjson")).await?;
-        Ok(lines::items(client.address.clone(), response.bytes_stream().boxed()).fuse().boxed())
+        let address = client.address.clone();
+        let chunks = response.bytes_stream().map(move |chunk| chunk.map_err(|_| cut(&address)));
+        Ok(lines::items(client.address.clone(), chunks.boxed()).fuse().boxed())
     }
 
     async fn attempts<T, F: Future<Output = Outcome<T>>>(self, attempt: impl Fn(RequestBuilder) -> F) -> Outcome<T> {

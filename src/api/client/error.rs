@@ -49,7 +49,7 @@ pub fn is_temporary(failure: &Failure) -> bool {
         || matches!(reason(failure), Some(Reason::Unavailable | Reason::DatabaseUnavailable))
 }
 
-pub(crate) fn cut(address: &Address) -> Failure {
+pub(crate) fn cut(address: &impl fmt::Display) -> Failure {
     Failure::new(Code::Failed, Away(format!("the answer of {address} was cut off"))).hint("try again")
 }
 
@@ -84,7 +84,7 @@ pub(crate) fn foreign(address: &Address, status: StatusCode, content_type: &str)
 }
 
 /// JSON of another form. The parser's other messages quote values, which may be secret.
-pub(crate) fn unreadable(address: &Address, error: &serde_json::Error) -> Failure {
+pub(crate) fn unreadable(address: &impl fmt::Display, error: &serde_json::Error) -> Failure {
     let why = Some(error.to_string()).filter(|why| why.starts_with("missing field"));
     let why = why.unwrap_or_else(|| format!("it is unexpected at column {}", error.column()));
     failed(format!("cannot read the answer of {address}: {why}"))

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`Address`] | where a credential may be sent |
 //! | [`Client`], [`Request`] | calls, uploads and streams |
+//! | [`Transport`], [`Operation`] | the call of an endpoint, at a console or in this process |
 //! | [`failure`], [`reason`], [`is_temporary`] | what went wrong |
 //! | [`find`] | which console, and as whom |
 //! | [`Verb`], [`VERBS`], [`CLUSTER_VERBS`] | `login`, the verbs about people, `cluster dashboard` and `cluster token` |
@@ -15,6 +16,7 @@ mod address;
 mod client;
 mod error;
 mod lines;
+mod operation;
 mod saved;
 mod verbs;
 
@@ -23,6 +25,7 @@ use bko_engine::cli::exit::Failure;
 pub use address::Address;
 pub use client::{Client, Request};
 pub use error::{failure, is_temporary, reason};
+pub use operation::{Operation, Transport};
 pub use saved::find;
 pub use verbs::{CLUSTER_VERBS, ClusterVerb, Invocation, VERBS, Verb, browse};
 

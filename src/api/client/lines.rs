@@ -4,31 +4,29 @@ use futures::{Stream, StreamExt as _};
 use serde::de::DeserializeOwned;
 
 use crate::Outcome;
-use crate::address::Address;
 use crate::error::{cut, failed, unreadable};
 
 /// In bytes.
 const LONGEST_LINE: usize = 4 << 20;
 
 /// The items, up to the first failure. Empty lines, which keep a connection open, are skipped.
-pub(crate) fn items<T: DeserializeOwned, B: AsRef<[u8]>, E>(
-    address: Address,
-    chunks: impl Stream<Item = Result<B, E>> + Unpin,
+pub(crate) fn items<T: DeserializeOwned, B: AsRef<[u8]>>(
+    address: impl ToString,
+    chunks: impl Stream<Item = Outcome<B>> + Unpin,
 ) -> impl Stream<Item = Outcome<T>> {
-    futures::stream::try_unfold(Lines { address, chunks, buffer: Vec::new(), start: 0 }, async |mut lines| {
-        Ok(lines.next().await?.map(|item| (item, lines)))
-    })
+    let lines = Lines { address: address.to_string(), chunks, buffer: Vec::new(), start: 0 };
+    futures::stream::try_unfold(lines, async |mut lines| Ok(lines.next().await?.map(|item| (item, lines))))
 }
 
 struct Lines<S> {
-    address: Address,
+    address: String,
     chunks: S,
     buffer: Vec<u8>,
     /// What is before it has been read.
     start: usize,
 }
 
-impl<B: AsRef<[u8]>, E, S: Stream<Item = Result<B, E>> + Unpin> Lines<S> {
+impl<B: AsRef<[u8]>, S: Stream<Item = Outcome<B>> + Unpin> Lines<S> {
     async fn next<T: DeserializeOwned>(&mut self) -> Outcome<Option<T>> {
         let mut searched = self.start;
         loop {
@@ -47,9 +45,9 @@ impl<B: AsRef<[u8]>, E, S: Stream<Item = Result<B, E>> + Unpin> Lines<S> {
             self.buffer.drain(..self.start);
             (self.start, searched) = (0, self.buffer.len());
             match self.chunks.next().await {
-                Some(Ok(chunk)) => self.buffer.extend_from_slice(chunk.as_ref()),
+                Some(chunk) => self.buffer.extend_from_slice(chunk?.as_ref()),
                 None if self.buffer.is_empty() => return Ok(None),
-                _ => return Err(cut(&self.address)),
+                None => return Err(cut(&self.address)),
             }
         }
     }
@@ -62,7 +60,7 @@ mod tests {
 
     /// A failure is whether it is temporary.
     async fn read(chunks: &[Result<&str, ()>]) -> Vec<Result<u32, bool>> {
-        let items = items("example.com".parse().unwrap(), futures::stream::iter(chunks.to_vec()));
+        let items = items("a", futures::stream::iter(chunks.iter().map(|chunk| chunk.map_err(|()| cut(&"a")))));
         items.map(|item| item.map_err(|failure| is_temporary(&failure))).collect().await
     }
 

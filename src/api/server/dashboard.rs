@@ -47,6 +47,10 @@ impl Api for Operations {
         self.by_id.get(operation).map(|served| &served.endpoint.route)
     }
 
+    fn labels(&self) -> BTreeMap<&'static str, &'static str> {
+        self.by_id.iter().filter_map(|(id, served)| Some((*id, served.endpoint.route.label?))).collect()
+    }
+
     fn visitor<'a>(&'a self, head: &'a Parts) -> BoxFuture<'a, Outcome<Visitor>> {
         let source = head.extensions.get::<Source>().map_or("", |source| source.0.as_str());
         Box::pin(async move {

@@ -30,6 +30,11 @@ pub(crate) fn all(parts: &[Part]) -> Vec<(&'static str, Endpoint)> {
     own.chain(parts.iter().flat_map(|part| (part.endpoints)().into_iter().map(|it| (part.family, it)))).collect()
 }
 
+/// The routes of a console with these parts, each with its family.
+pub fn routes(parts: &[Part]) -> Vec<(&'static str, bko_api::Route)> {
+    all(parts).into_iter().map(|(family, endpoint)| (family, endpoint.route)).collect()
+}
+
 /// The OpenAPI document of a console with these parts.
 pub fn document(parts: &[Part]) -> Value {
     openapi::document(all(parts).iter().map(|(family, endpoint)| (*family, endpoint)))

@@ -40,5 +40,5 @@ mod trail;
 
 pub use args::{Flags, ROLE};
 pub use dashboard::sections;
-pub use endpoints::document;
+pub use endpoints::{document, routes};
 pub use settings::{Limits, Oidc, Settings};

@@ -1,10 +1,12 @@
-//! What the endpoints of apps share in one console. IO: the watches of all Apps and of their namespaces.
+//! What the endpoints of apps share in one process: a console, or a command line with a kubeconfig.
+//! IO: a console's watches of all Apps and of their namespaces.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, SystemTime};
 
 use bko_api::{Call, Caller, Host, Projects, Reason, Running, problem};
+use bko_api_client::Transport;
 use bko_apps_core::api::{App, label};
 use bko_runtime::lock;
 use bko_runtime::watches::{Cache, Signal, Source};
@@ -17,18 +19,24 @@ use tokio::sync::watch;
 use crate::ops::kept::{self, KeptProject};
 use crate::ops::logs::Listing;
 use crate::ops::snapshot::{Snapshot, Snapshots};
-use crate::ops::{Context, Event, Outcome, because, rights};
+use crate::ops::{Context, Event, Outcome, because, inspect, rights};
 
 /// How long a call waits for a watch's first list.
 const FILL_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) struct Console {
     pub(super) client: Client,
-    apps: Watched<App>,
-    namespaces: Watched<Namespace>,
+    process: Process,
     /// By project, while somebody follows its logs.
     listings: Mutex<BTreeMap<String, Weak<Listing>>>,
     snapshots: Snapshots,
+}
+
+enum Process {
+    /// It has more rights than its callers, and answers lists from its watches.
+    Server { apps: Watched<App>, namespaces: Watched<Namespace> },
+    /// It has its user's rights, which the API server judges. Its app has the user's own sink of events.
+    CommandLine(Option<Context>),
 }
 
 /// A cache, and whether it has had its first list.
@@ -46,7 +54,7 @@ pub(super) fn start(host: Host<'_>) -> anyhow::Result<Running> {
     let of_projects = Source { labels: Some(label::APP.into()), ..Source::of::<Namespace>() };
     let (namespaces, watch_namespaces) = Watched::start(&client, Cache::new(of_projects));
     let (work, creations) = (future::join(watch_apps, watch_namespaces).map(drop), Creations(client.clone()));
-    let console = Console { client, apps, namespaces, listings: Mutex::default(), snapshots: Snapshots::default() };
+    let console = Console::new(client, Process::Server { apps, namespaces });
     let part = Running { work: work.boxed(), projects: Some(Arc::new(creations)), ..Running::new(console) };
     Ok(if host.settings["edge"] == true { bko_apps_console::with_edge(part, host.server, host.registry) } else { part })
 }
@@ -84,14 +92,27 @@ impl Projects for Creations {
 }
 
 impl Console {
-    /// All Apps, as last watched.
-    pub(super) async fn apps(&self) -> Outcome<Vec<Arc<App>>> {
-        Ok(self.apps.filled("apps").await?.all())
+    fn new(client: Client, process: Process) -> Self {
+        Self { client, process, listings: Mutex::default(), snapshots: Snapshots::default() }
     }
 
-    /// The kept projects that a caller may see, as last watched.
+    /// The way to the endpoints for somebody who has a kubeconfig.
+    pub(super) fn in_process(client: Client, app: Option<Context>) -> Transport {
+        Transport::InProcess(Arc::new(Self::new(client, Process::CommandLine(app))))
+    }
+
+    /// All Apps.
+    pub(super) async fn apps(&self) -> Outcome<Vec<Arc<App>>> {
+        Ok(match &self.process {
+            Process::Server { apps, .. } => apps.filled("apps").await?.all(),
+            Process::CommandLine(_) => inspect::apps(self.client.clone()).await?.into_iter().map(Arc::new).collect(),
+        })
+    }
+
+    /// The kept projects that a caller may see.
     pub(super) async fn kept(&self, caller: &Caller) -> Outcome<Vec<KeptProject>> {
-        let (apps, namespaces) = (self.apps.filled("apps").await?, self.namespaces.filled("namespaces").await?.all());
+        let Process::Server { apps, namespaces } = &self.process else { return kept::list(self.client.clone()).await };
+        let (apps, namespaces) = (apps.filled("apps").await?, namespaces.filled("namespaces").await?.all());
         let has_app = |namespace: &str, name: &str| apps.get(namespace, name).is_some();
         Ok(kept::among(namespaces.iter().map(Arc::as_ref), has_app, Some(caller)))
     }
@@ -105,10 +126,21 @@ impl Console {
     }
 }
 
-/// An app, which need not exist, on behalf of the caller.
+/// Who has signed in at the console. There is nobody for a kubeconfig.
+pub(super) fn signed_in(call: &Call) -> Option<&Caller> {
+    let is_server = call.state::<Console>().is_ok_and(|console| matches!(console.process, Process::Server { .. }));
+    is_server.then_some(&call.caller)
+}
+
+/// An app, which need not exist, on behalf of the caller. A command line shows its events as they come, so `events`
+/// gets none there.
 pub(super) fn context(call: &Call, name: &str, events: impl Fn(Event) + Send + Sync + 'static) -> Outcome<Context> {
-    let ctx = Context::new(call.state::<Console>()?.client.clone(), name, events)?;
-    Ok(ctx.acting_as(Some(call.caller.actor().into())).based_on(call.version()))
+    let console = call.state::<Console>()?;
+    if let Process::CommandLine(Some(own)) = &console.process {
+        return Ok(call.version().map_or_else(|| own.clone(), |version| own.based_on(Some(version))));
+    }
+    let ctx = Context::new(console.client.clone(), name, events)?;
+    Ok(ctx.acting_as(signed_in(call).map(|caller| caller.actor().into())).based_on(call.version()))
 }
 
 /// The project of the path, as all who look at it share it. It is at least as new as the watch's App.
@@ -119,13 +151,20 @@ pub(super) async fn snapshot(call: &Call) -> Outcome<Arc<Snapshot>> {
 /// The same, but read anew unless the shared one is good enough.
 pub(super) async fn snapshot_with(call: &Call, is_good: impl Fn(&App) -> bool) -> Outcome<Arc<Snapshot>> {
     let (console, ctx) = (call.state::<Console>()?, context(call, call.parameter("project"), drop)?);
-    let watched = console.apps.cache.get(&ctx.namespace, &ctx.name).and_then(|app| app.resource_version());
+    let watched = match &console.process {
+        Process::Server { apps, .. } => {
+            apps.cache.get(&ctx.namespace, &ctx.name).and_then(|app| app.resource_version())
+        }
+        Process::CommandLine(_) => None,
+    };
     console.snapshots.get(&ctx, |app| app.resource_version() == watched && is_good(app)).await
 }
 
 /// The project of the path, once the console has its rights there.
 pub(super) async fn open(call: &Call, events: impl Fn(Event) + Send + Sync + 'static) -> Outcome<Context> {
     let ctx = context(call, call.parameter("project"), events)?;
-    rights::ensure(&ctx).await?;
+    if signed_in(call).is_some() {
+        rights::ensure(&ctx).await?;
+    }
     Ok(ctx)
 }

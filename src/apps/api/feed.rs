@@ -1,20 +1,20 @@
 //! What an operation reports → an answer of NDJSON. It runs only a few lines ahead of its reader, and ends with it.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 
 use axum::body::Body;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
-use bko_api::problem;
+use bko_api::{Call, problem};
 use futures::{FutureExt as _, StreamExt as _, stream};
 use k8s_openapi::jiff::Timestamp;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::console::signed_in;
 use super::wire::Item;
 use crate::ops::{Outcome, failed};
 
@@ -28,11 +28,17 @@ pub(super) struct Feed {
     items: watch::Sender<VecDeque<Item>>,
     /// Whether the reader wants the lines about the stream itself.
     has_events: bool,
+    /// Whether the reader is in this process. It then gets a problem itself, with the exit code that JSON leaves out.
+    is_in_process: bool,
 }
 
 impl Feed {
-    pub(super) fn new(has_events: bool) -> Self {
-        Self { items: watch::Sender::default(), has_events }
+    pub(super) fn of(call: &Call, has_events: bool) -> Self {
+        Self { is_in_process: signed_in(call).is_none(), ..Self::new(has_events) }
+    }
+
+    fn new(has_events: bool) -> Self {
+        Self { items: watch::Sender::default(), has_events, is_in_process: false }
     }
 
     /// For what is rare, or is followed by [`Self::room`].
@@ -86,11 +92,12 @@ impl Feed {
             let item = feed.pop().or(feed.has_events.then_some(Item::Alive {}));
             match item {
                 Some(Item::End {}) if !feed.has_events => None,
-                Some(Item::End {} | Item::Problem(_)) => Some((line(item.as_ref()), None)),
-                _ => Some((line(item.as_ref()), Some((feed, task)))),
+                Some(Item::Problem(problem)) if feed.is_in_process => Some((Err(problem), None)),
+                Some(Item::End {} | Item::Problem(_)) => Some((Ok(line(item.as_ref())), None)),
+                _ => Some((Ok(line(item.as_ref())), Some((feed, task)))),
             }
         });
-        let body = Body::from_stream(stream::iter(began).chain(lines).map(Ok::<_, Infallible>));
+        let body = Body::from_stream(stream::iter(began.map(Ok)).chain(lines));
         Ok(([(CONTENT_TYPE, "application/x-ndjson")], body).into_response())
     }
 }

@@ -1,7 +1,7 @@
 //! `app volumes`. Shell.
 
 use bko_apps_core::api::{AccessMode, Volume, VolumeSpec};
-use bko_apps_core::{project, quantity};
+use bko_apps_core::project;
 use bko_base::table;
 use clap::Subcommand;
 use kube::ResourceExt as _;
@@ -19,7 +19,7 @@ pub(super) enum VolumeVerb {
         /// Its name
         name: String,
         /// Such as 1Gi
-        #[arg(long, value_parser = size)]
+        #[arg(long)]
         size: String,
         /// Its storage class [default: the cluster's]
         #[arg(long, value_name = "C")]
@@ -36,7 +36,6 @@ pub(super) enum VolumeVerb {
         /// Its name
         name: String,
         /// Such as 5Gi
-        #[arg(value_parser = size)]
         size: String,
         /// Do not wait for the controller
         #[arg(long)]
@@ -47,10 +46,6 @@ pub(super) enum VolumeVerb {
         /// Its name
         name: String,
     },
-}
-
-fn size(text: &str) -> Result<String, &'static str> {
-    quantity::millis(text).filter(|size| *size > 0).map(|_| text.into()).ok_or("want a size, such as 1Gi")
 }
 
 pub(super) async fn run(cli: &Cli, verb: VolumeVerb) -> Outcome {

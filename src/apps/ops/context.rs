@@ -38,7 +38,7 @@ pub type Outcome<T = ()> = Result<T, Failure>;
 /// One app in one cluster, and who acts on it.
 #[derive(Clone)]
 pub struct Context {
-    pub(super) client: Client,
+    pub(crate) client: Client,
     pub(crate) name: String,
     pub(crate) namespace: String,
     /// Whom a release names as its author.
@@ -81,9 +81,13 @@ impl Context {
         Self { version, ..self.clone() }
     }
 
-    /// The same for a reader of events that may be slow: `room` is awaited after each line of a log.
-    pub(crate) fn paced(self, room: impl Fn() -> BoxFuture<'static, ()> + Send + Sync + 'static) -> Self {
-        Self { room: Some(Arc::new(room)), ..self }
+    /// The same for another reader of events, which may be slow: `room` is awaited after each line of a log.
+    pub(crate) fn paced(
+        self,
+        events: impl Fn(Event) + Send + Sync + 'static,
+        room: impl Fn() -> BoxFuture<'static, ()> + Send + Sync + 'static,
+    ) -> Self {
+        Self { events: Arc::new(events), room: Some(Arc::new(room)), ..self }
     }
 
     pub(super) async fn room(&self) -> Outcome {

@@ -31,6 +31,7 @@ impl Visit {
         let (caller, project, rights) = (visitor.caller.clone(), path.get("project").cloned(), Arc::clone(api));
         let allowed =
             move |operation: &str, other: Option<&str>| may(&*rights, &caller, operation, other.or(project.as_deref()));
+        let labelled = Arc::clone(api);
         let all = [
             ("path", Serde(path).into()),
             ("query", Serde(&address.query).into()),
@@ -43,6 +44,7 @@ impl Visit {
             ("assets", address.to(&format!("/assets/{}", catalogue.hash), &Query::new()).into()),
             ("release", bko_base::VERSION.into()),
             ("may", Value::from_function(allowed)),
+            ("labels", Value::from_function(move || Value::from(Serde(labelled.labels())))),
             ("url", url(address.clone())),
             ("here", here(address.clone())),
             ("download", download(address.clone(), Arc::clone(api))),

@@ -40,7 +40,9 @@ fn of_projects() -> Vec<Endpoint> {
             .gives(projects::search),
         get("/api/farm/projects/{key}/insight", "explainFarmProject", "Says why a project is warm, waits or misses.")
             .gives(projects::explain),
-        Route::new(Method::POST, "/api/farm/projects/{key}/acts", "actOnFarmProject", manage, act).takes(acts::act),
+        Route::new(Method::POST, "/api/farm/projects/{key}/acts", "actOnFarmProject", manage, act)
+            .audited_as("Act on a build daemon")
+            .takes(acts::act),
     ]
 }
 

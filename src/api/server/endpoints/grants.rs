@@ -17,8 +17,12 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         Route::new(Method::GET, grants, "listGrants", viewer, "Lists the grants of the platform and of all projects.")
             .with_query::<PageQuery>()
             .gives(list),
-        Route::new(Method::POST, grants, "addGrant", manager, "Grants a role of the platform.").takes(grant),
-        Route::new(Method::DELETE, one_grant, "removeGrant", manager, "Takes any grant back.").gives(revoke),
+        Route::new(Method::POST, grants, "addGrant", manager, "Grants a role of the platform.")
+            .audited_as("Grant a platform role")
+            .takes(grant),
+        Route::new(Method::DELETE, one_grant, "removeGrant", manager, "Takes any grant back.")
+            .audited_as("Take back a role")
+            .gives(revoke),
         Route::new(Method::GET, persons, "listPersonGrants", viewer, "Lists a person's grants, with those by teams.")
             .with_query::<PageQuery>()
             .gives(of_person),
@@ -28,8 +32,12 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         Route::new(Method::GET, members, "listMembers", Need::Project(Right::View), "Lists a project's grants.")
             .with_query::<PageQuery>()
             .gives(list),
-        Route::new(Method::POST, members, "addMember", admin, "Grants a role in a project.").takes(grant),
-        Route::new(Method::DELETE, member, "removeMember", admin, "Takes a grant of a project back.").gives(revoke),
+        Route::new(Method::POST, members, "addMember", admin, "Grants a role in a project.")
+            .audited_as("Grant a project's role")
+            .takes(grant),
+        Route::new(Method::DELETE, member, "removeMember", admin, "Takes a grant of a project back.")
+            .audited_as("Take back a project's role")
+            .gives(revoke),
     ]
 }
 

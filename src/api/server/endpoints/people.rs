@@ -15,11 +15,15 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     vec![
         Route::new(Method::GET, "/api/workspace", "getWorkspace", viewer, "Shows the workspace.").gives(workspace),
         Route::new(Method::GET, all, "listPeople", viewer, "Lists people.").with_query::<PageQuery>().gives(list),
-        Route::new(Method::POST, all, "addPerson", manager, "Adds a person. Only an owner adds an owner.").takes(add),
+        Route::new(Method::POST, all, "addPerson", manager, "Adds a person. Only an owner adds an owner.")
+            .audited_as("Add a person")
+            .takes(add),
         Route::new(Method::GET, one, "getPerson", viewer, "Shows a person, by uuid or email address.").gives(show),
         Route::new(Method::PATCH, one, "changePerson", manager, "Changes a person. Only an owner changes an owner.")
+            .audited_as("Change a person")
             .takes(change),
         Route::new(Method::DELETE, one, "removePerson", manager, "Removes a person with all grants and credentials.")
+            .audited_as("Remove a person")
             .gives(remove),
     ]
 }

@@ -12,10 +12,14 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
     let (viewer, manager) = (Need::Platform(Right::ViewPlatform), Need::Platform(Right::ManagePlatform));
     vec![
         Route::new(Method::GET, all, "listTeams", viewer, "Lists teams.").with_query::<PageQuery>().gives(list),
-        Route::new(Method::POST, all, "addTeam", manager, "Adds a team.").takes(add),
+        Route::new(Method::POST, all, "addTeam", manager, "Adds a team.").audited_as("Add a team").takes(add),
         Route::new(Method::GET, one, "getTeam", viewer, "Shows a team, by its name.").gives(show),
-        Route::new(Method::PATCH, one, "changeTeam", manager, "Changes a team or its members.").takes(change),
-        Route::new(Method::DELETE, one, "removeTeam", manager, "Removes a team with its grants.").gives(remove),
+        Route::new(Method::PATCH, one, "changeTeam", manager, "Changes a team or its members.")
+            .audited_as("Change a team")
+            .takes(change),
+        Route::new(Method::DELETE, one, "removeTeam", manager, "Removes a team with its grants.")
+            .audited_as("Remove a team")
+            .gives(remove),
     ]
 }
 

@@ -15,8 +15,10 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         own(Method::GET, "/api/tokens", "listTokens", "Lists the caller's tokens, and for the admin token all.")
             .with_query::<PageQuery>()
             .gives(list),
-        own(Method::POST, "/api/tokens", "createToken", "Makes a token. Only a session may.").takes(create),
-        own(Method::DELETE, "/api/tokens/{token}", "revokeToken", revokes).gives(revoke),
+        own(Method::POST, "/api/tokens", "createToken", "Makes a token. Only a session may.")
+            .audited_as("Make a token")
+            .takes(create),
+        own(Method::DELETE, "/api/tokens/{token}", "revokeToken", revokes).audited_as("Revoke a token").gives(revoke),
         Route::new(Method::GET, "/api/workspace/tokens", "listAllTokens", manager, "Lists everybody's tokens.")
             .with_query::<PageQuery>()
             .gives(list_all),

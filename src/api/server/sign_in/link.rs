@@ -38,6 +38,7 @@ struct AdminLink {
 pub(super) fn endpoint() -> Endpoint {
     let summary = "Makes a one-time link that signs a browser in with the admin token.";
     Route::new(Method::POST, "/api/admin-link", "createAdminLink", Need::Platform(Right::ManageOwners), summary)
+        .audited_as("Make a sign-in link")
         .gives(create)
 }
 

@@ -71,7 +71,9 @@ async fn check(console: &Console, email: &str, password: &str, counters: &[Count
 pub(super) fn endpoint() -> Endpoint {
     let summary =
         "Changes the caller's own password, and ends all of that person's sessions, and on request the tokens.";
-    Route::new(Method::PUT, "/api/me/password", "changePassword", Need::SignIn, summary).takes(change)
+    Route::new(Method::PUT, "/api/me/password", "changePassword", Need::SignIn, summary)
+        .audited_as("Change one's password")
+        .takes(change)
 }
 
 async fn change(call: Call, change: PasswordChange) -> Outcome<TokenCounts> {

@@ -88,7 +88,9 @@ pub(super) async fn end(console: &Console, session: &str) -> Outcome<()> {
 }
 
 pub(super) fn endpoint() -> Endpoint {
-    Route::new(Method::POST, "/api/logout", "logout", Need::SignIn, "Ends the caller's session.").gives(logout)
+    Route::new(Method::POST, "/api/logout", "logout", Need::SignIn, "Ends the caller's session.")
+        .audited_as("End a session")
+        .gives(logout)
 }
 
 async fn logout(call: Call) -> Outcome<Done> {

@@ -1,31 +1,24 @@
-//! Following a request, and logs. Through the API they go on at another console, and repeat no line. Shell.
+//! Following a request, and logs. They go on at another console, and repeat no line. Shell.
 
 use std::collections::BTreeMap;
-use std::future::ready;
 
 use k8s_openapi::jiff::Timestamp;
 
 use super::Backend;
-use super::remote::Follower;
+use super::follower::Follower;
 use crate::api::wire::{BuildLogQuery, Item, LogsQuery};
-use crate::ops::logs::{self, Entry, Query};
-use crate::ops::{Event, Outcome, Report, Request, Submitted, failed};
+use crate::ops::logs::{Entry, Query};
+use crate::ops::{Event, Outcome, Report, Submitted, failed};
 
 /// As a `tail`: more than a console holds.
 const ALL: u32 = 1_000_000;
 
 impl Backend {
-    /// See [`Request::follow`]. `advice` is kept at what somebody who stops following can do next.
+    /// Reports the progress of a request until it has ended. `advice` is kept at what somebody who stops following can do next.
     pub async fn follow(&self, submitted: &Submitted, advice: &mut String) -> Outcome<Report> {
-        let api = match self {
-            Self::Cluster(ctx) => {
-                return Request::resume(ctx, &submitted.handle)?.follow_advising(|now| *advice = now).await;
-            }
-            Self::Api(api) => api,
-        };
-        *advice = format!("see how far it is with `bko-install app info -a {}`", api.name);
-        let mut follower = Follower::new(api, true);
-        while let Some(item) = follower.next(|| api.read(&["requests", &submitted.handle])).await? {
+        *advice = format!("see how far it is with `bko-install app info -a {}`", self.name());
+        let mut follower = Follower::new(self, true);
+        while let Some(item) = follower.next(|| self.call("followRequest", &[&submitted.handle])).await? {
             match item {
                 Item::Advice(now) => *advice = now,
                 Item::Report(report) => return Ok(*report),
@@ -35,14 +28,10 @@ impl Backend {
         Err(failed("cannot read how the request has ended").hint(advice.clone()))
     }
 
-    /// See [`logs::of_instances`].
+    /// The logs of its instances.
     pub async fn logs(&self, query: &Query, emit: impl Fn(Entry) -> Outcome) -> Outcome {
-        let api = match self {
-            Self::Cluster(ctx) => return logs::of_instances(ctx, query, |entry| ready(emit(entry))).await,
-            Self::Api(api) => api,
-        };
-        let (mut follower, mut position) = (Follower::new(api, false), Position::default());
-        while let Some(item) = follower.next(|| api.read(&["logs"]).query(&position.rest(query))).await? {
+        let (mut follower, mut position) = (Follower::new(self, false), Position::default());
+        while let Some(item) = follower.next(|| Ok(self.call("getLogs", &[])?.query(&position.rest(query)))).await? {
             match item {
                 Item::Began(time) => position.begin(time),
                 Item::Entry(entry) if position.is_new(&entry.pod, entry.time) => emit(entry)?,
@@ -52,7 +41,7 @@ impl Backend {
         Ok(())
     }
 
-    /// See [`logs::of_build`].
+    /// The log of a build, or its last `tail` lines. With `follow`, until the build ends.
     pub async fn build_log(
         &self,
         number: u32,
@@ -60,17 +49,13 @@ impl Backend {
         tail: Option<u32>,
         emit: impl Fn(String) -> Outcome,
     ) -> Outcome {
-        let api = match self {
-            Self::Cluster(ctx) => return logs::of_build(ctx, number, follow, tail, |line| ready(emit(line))).await,
-            Self::Api(api) => api,
-        };
-        let (mut follower, number) = (Follower::new(api, false), number.to_string());
+        let (mut follower, number) = (Follower::new(self, false), number.to_string());
         let (mut query, mut shown, mut come) = (BuildLogQuery { follow, tail, events: true }, 0_u64, 0);
-        while let Some(item) = follower.next(|| api.read(&["builds", &number, "logs"]).query(&query)).await? {
+        while let Some(item) = follower.next(|| Ok(self.call("getBuildLog", &[&number])?.query(&query))).await? {
             match item {
                 // Lines have no time here, so only a log from its start can be counted.
                 Item::Began(_) if tail.is_some() && shown > 0 => {
-                    api.emit(Event::Warning("lines may be missing here; without --tail there are all".into()));
+                    self.emit(Event::Warning("lines may be missing here; without --tail there are all".into()));
                 }
                 Item::Began(_) => come = 0,
                 Item::Output { m } => {

@@ -1,16 +1,50 @@
 //! Add-ons, their backups, and bindings. None of these waits: a client asks for the add-on until it is ready.
 
-use bko_api::{Call, Reason, Right};
+use axum::http::Method;
+use bko_api::{Call, Endpoint, Reason, Right};
 use bko_apps_core::api::DatabaseBackup;
 use bko_apps_core::bindings::AddonKind;
 
 use super::changes::submit;
+use super::{change, read};
 use crate::api::console::open;
 use crate::api::wire::{BackupRequest, Detachment, NewBinding, NewResource, Reported, ResourceDeletion};
 use crate::ops::addons::backups::{self, Restore};
 use crate::ops::addons::spec::{self, Wanted};
 use crate::ops::addons::{self, Resource, deletion};
 use crate::ops::{Order, Outcome, Submitted, because, usage};
+
+pub(super) fn endpoints() -> Vec<Endpoint> {
+    const ALL: &str = "/api/projects/{project}/resources";
+    const ONE: &str = "/api/projects/{project}/resources/{kind}/{name}";
+    const BACKUPS: &str = "/api/projects/{project}/resources/{kind}/{name}/backups";
+    const RESTORE: &str = "/api/projects/{project}/resources/{kind}/{name}/restore";
+    const BINDINGS: &str = "/api/projects/{project}/bindings";
+    const BINDING: &str = "/api/projects/{project}/bindings/{kind}/{name}";
+    vec![
+        read(ALL, "listResources", "Lists databases, key-value stores and buckets.").gives(answers!(list)),
+        change(Method::POST, ALL, "createResource", "Create an add-on", "Makes an add-on.")
+            .takes(answers!(create, body)),
+        read(ONE, "getResource", "Says how an add-on is.").gives(answers!(get)),
+        change(Method::PATCH, ONE, "updateResource", "Change an add-on", "Changes an add-on's settings.")
+            .takes(answers!(update, body)),
+        change(Method::DELETE, ONE, "deleteResource", "Delete an add-on", "Deletes an add-on that is not attached.")
+            .with_query::<ResourceDeletion>()
+            .gives(answers!(delete)),
+        read(BACKUPS, "listDatabaseBackups", "Lists the newest backups of a database.").gives(answers!(backups)),
+        change(Method::POST, BACKUPS, "backUpDatabase", "Back up a database", "Asks for a backup now.")
+            .gives(answers!(back_up)),
+        change(Method::POST, RESTORE, "restoreDatabase", "Restore a database", "Makes a new database of a backup.")
+            .takes(answers!(restore, body)),
+        change(Method::POST, BINDINGS, "attach", "Attach an add-on", "Gives the app an add-on's variables.")
+            .versioned()
+            .takes(answers!(attach, body)),
+        change(Method::DELETE, BINDING, "detach", "Detach an add-on", "Takes an add-on's variables away.")
+            .versioned()
+            .with_query::<Detachment>()
+            .gives(answers!(detach)),
+    ]
+}
 
 /// The add-on of the path.
 fn named(call: &Call) -> Outcome<(AddonKind, &str)> {
@@ -25,26 +59,26 @@ fn database(call: &Call) -> Outcome<&str> {
     }
 }
 
-pub(super) async fn list(call: Call) -> Outcome<Vec<Resource>> {
+async fn list(call: Call) -> Outcome<Vec<Resource>> {
     addons::list(&open(&call, drop).await?).await
 }
 
-pub(super) async fn get(call: Call) -> Outcome<Resource> {
+async fn get(call: Call) -> Outcome<Resource> {
     let (kind, name) = named(&call)?;
     addons::get(&open(&call, drop).await?, kind, name).await
 }
 
-pub(super) async fn create(call: Call, body: NewResource) -> Outcome<Resource> {
+async fn create(call: Call, body: NewResource) -> Outcome<Resource> {
     let NewResource { kind, name, spec, url } = body;
     spec::create(&open(&call, drop).await?, kind, &name, Wanted { spec, url, ..Wanted::default() }).await
 }
 
-pub(super) async fn update(call: Call, body: Wanted) -> Outcome<Resource> {
+async fn update(call: Call, body: Wanted) -> Outcome<Resource> {
     let (kind, name) = named(&call)?;
     spec::update(&open(&call, drop).await?, kind, name, body).await
 }
 
-pub(super) async fn delete(call: Call) -> Outcome<ResourceDeletion> {
+async fn delete(call: Call) -> Outcome<ResourceDeletion> {
     let ((kind, name), asked) = (named(&call)?, call.query::<ResourceDeletion>()?);
     if asked.delete_data && !call.caller.may(Right::Manage, Some(call.parameter("project"))) {
         let failure = because(Reason::Forbidden, "only an admin of the project may delete data");
@@ -53,22 +87,22 @@ pub(super) async fn delete(call: Call) -> Outcome<ResourceDeletion> {
     deletion::delete(&open(&call, drop).await?, kind, name, asked.delete_data).await.map(|()| asked)
 }
 
-pub(super) async fn backups(call: Call) -> Outcome<Vec<DatabaseBackup>> {
+async fn backups(call: Call) -> Outcome<Vec<DatabaseBackup>> {
     let name = database(&call)?;
     addons::listing::backups(&open(&call, drop).await?, name).await
 }
 
-pub(super) async fn back_up(call: Call) -> Outcome<BackupRequest> {
+async fn back_up(call: Call) -> Outcome<BackupRequest> {
     let name = database(&call)?;
     Ok(BackupRequest { request: backups::ask_for(&open(&call, drop).await?, name).await? })
 }
 
-pub(super) async fn restore(call: Call, body: Restore) -> Outcome<Resource> {
+async fn restore(call: Call, body: Restore) -> Outcome<Resource> {
     let name = database(&call)?;
     backups::restore(&open(&call, drop).await?, name, body).await
 }
 
-pub(super) async fn attach(call: Call, body: NewBinding) -> Outcome<Reported<Submitted>> {
+async fn attach(call: Call, body: NewBinding) -> Outcome<Reported<Submitted>> {
     let NewBinding { kind, name, prefix, replace, note } = body;
     let order = match (replace, prefix) {
         (None, prefix) => Order::Attach(kind, name, prefix),
@@ -78,7 +112,7 @@ pub(super) async fn attach(call: Call, body: NewBinding) -> Outcome<Reported<Sub
     submit(&call, order, note).await
 }
 
-pub(super) async fn detach(call: Call) -> Outcome<Reported<Submitted>> {
+async fn detach(call: Call) -> Outcome<Reported<Submitted>> {
     let ((kind, name), Detachment { note }) = (named(&call)?, call.query()?);
     submit(&call, Order::Detach(kind, name.into()), note).await
 }

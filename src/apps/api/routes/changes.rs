@@ -4,21 +4,74 @@ use std::sync::{Arc, Mutex};
 
 use axum::Router;
 use axum::body::Body;
+use axum::http::Method;
 use axum::http::Request;
 use axum::http::header::CONTENT_LENGTH;
-use bko_api::{Call, Reason, Right};
+use bko_api::{Call, Endpoint, Need, Reason, Right, Route};
 use bko_runtime::lock;
 
-use super::{Events, waits};
+use super::{Events, change, read, waits};
 use crate::api::console::open;
 use crate::api::wire::{
     Cancelled, ConfigChange, ConfigVars, Deployment, Redeploy, Reported, Resize, Restart, Rollback, Scale,
-    StoredSource, check_sha256, check_text,
+    StoredSource, Wait, check_sha256, check_text,
 };
 use crate::ops::store::{LARGEST_SOURCE, Sources};
 use crate::ops::{self, Checked, Context, Deploy, Order, Outcome, Settings, Submitted, because, config, usage};
 
 type Answer = Outcome<Reported<Submitted>>;
+
+pub(super) fn endpoints() -> Vec<Endpoint> {
+    const SOURCE: &str = "/api/sources/{project}/{sha256}";
+    const SECRETS: &str = "/api/projects/{project}/secrets";
+    let developer = Need::Project(Right::Change);
+    let post = |path, id, label, summary| change(Method::POST, path, id, label, summary).versioned();
+    let checks = "Checks a deploy before its source is packed, and changes nothing.";
+    let deploys = "Builds a source or takes an image, and releases it.";
+    let sets = "Sets and unsets config vars, in one release.";
+    vec![
+        Route::new(Method::GET, SOURCE, "getSource", developer, "Says whether a project has uploaded an archive.")
+            .gives(answers!(has_source)),
+        change(
+            Method::PUT,
+            SOURCE,
+            "putSource",
+            "Upload a source",
+            "Uploads a tar archive with gzip, of up to 512 MiB.",
+        )
+        .uploads(answers!(upload, body)),
+        Route::new(Method::POST, "/api/projects/{project}/deploy/check", "checkDeploy", developer, checks)
+            .takes(answers!(check, body)),
+        post("/api/projects/{project}/deploy", "deploy", "Deploy", deploys).takes(answers!(deploy, body)),
+        post(
+            "/api/projects/{project}/redeploy",
+            "redeploy",
+            "Deploy again",
+            "Makes a new release of the same content.",
+        )
+        .takes(answers!(redeploy, body)),
+        post("/api/projects/{project}/restart", "restart", "Restart", "Restarts all instances of the live release.")
+            .takes(answers!(restart, body)),
+        post(
+            "/api/projects/{project}/rollback",
+            "rollback",
+            "Roll back",
+            "Releases again what an earlier release ran.",
+        )
+        .takes(answers!(rollback, body)),
+        post("/api/projects/{project}/scale", "scale", "Scale", "Sets numbers of instances.")
+            .takes(answers!(scale, body)),
+        post("/api/projects/{project}/resize", "resize", "Resize instances", "Sets sizes of instances.")
+            .takes(answers!(resize, body)),
+        post("/api/projects/{project}/cancel", "cancel", "Cancel a deploy", "Ends the build or the release under way.")
+            .with_query::<Wait>()
+            .gives(answers!(cancel)),
+        read(SECRETS, "listConfigVars", "Lists the names of config vars.").gives(answers!(config_vars)),
+        change(Method::PUT, SECRETS, "changeConfigVars", "Change config vars", sets)
+            .versioned()
+            .takes(answers!(configure, body)),
+    ]
+}
 
 pub(super) async fn submit(call: &Call, order: Order, note: Option<String>) -> Answer {
     check_text("note", note.as_ref())?;
@@ -37,11 +90,11 @@ pub(super) async fn submit(call: &Call, order: Order, note: Option<String>) -> A
     Ok(events.with(order.submit(&ctx, note).await?))
 }
 
-pub(super) async fn check(call: Call, body: Deployment) -> Outcome<Checked> {
+async fn check(call: Call, body: Deployment) -> Outcome<Checked> {
     permitted(&call, body).await?.check(&open(&call, drop).await?).await
 }
 
-pub(super) async fn deploy(call: Call, mut body: Deployment) -> Answer {
+async fn deploy(call: Call, mut body: Deployment) -> Answer {
     if body.image.as_ref().is_none_or(String::is_empty) && body.git.is_none() && body.blob.is_none() {
         return Err(usage("want one of image, git and blob"));
     }
@@ -68,36 +121,36 @@ async fn permitted(call: &Call, body: Deployment) -> Outcome<Deploy> {
     Ok(deploy)
 }
 
-pub(super) async fn redeploy(call: Call, body: Redeploy) -> Answer {
+async fn redeploy(call: Call, body: Redeploy) -> Answer {
     submit(&call, Order::Redeploy { rebuild: body.rebuild }, body.note).await
 }
 
-pub(super) async fn restart(call: Call, body: Restart) -> Answer {
+async fn restart(call: Call, body: Restart) -> Answer {
     submit(&call, Order::Restart, body.note).await
 }
 
-pub(super) async fn rollback(call: Call, body: Rollback) -> Answer {
+async fn rollback(call: Call, body: Rollback) -> Answer {
     submit(&call, Order::Rollback(body.release), body.note).await
 }
 
-pub(super) async fn scale(call: Call, body: Scale) -> Answer {
+async fn scale(call: Call, body: Scale) -> Answer {
     submit(&call, body.order()?, body.note).await
 }
 
-pub(super) async fn resize(call: Call, body: Resize) -> Answer {
+async fn resize(call: Call, body: Resize) -> Answer {
     submit(&call, body.order()?, body.note).await
 }
 
-pub(super) async fn configure(call: Call, body: ConfigChange) -> Answer {
+async fn configure(call: Call, body: ConfigChange) -> Answer {
     submit(&call, Order::Config { changes: body.changes()?, if_match: call.version() }, body.note).await
 }
 
-pub(super) async fn config_vars(call: Call) -> Outcome<ConfigVars> {
+async fn config_vars(call: Call) -> Outcome<ConfigVars> {
     let (version, names) = config::list(&open(&call, drop).await?).await?;
     Ok(ConfigVars { version, names })
 }
 
-pub(super) async fn cancel(call: Call) -> Outcome<Cancelled> {
+async fn cancel(call: Call) -> Outcome<Cancelled> {
     let wait = waits(&call)?;
     let (build, release) = ops::cancel::cancel(&open(&call, drop).await?, wait).await?;
     Ok(Cancelled { build, release })
@@ -108,7 +161,7 @@ async fn sources(ctx: &Context) -> Outcome<Sources> {
     Sources::of(ctx, &ctx.app().await?).await
 }
 
-pub(super) async fn has_source(call: Call) -> Outcome<StoredSource> {
+async fn has_source(call: Call) -> Outcome<StoredSource> {
     let sha256 = call.parameter("sha256");
     check_sha256(sha256)?;
     let stored = sources(&open(&call, drop).await?).await?.has(sha256).await?;
@@ -116,7 +169,7 @@ pub(super) async fn has_source(call: Call) -> Outcome<StoredSource> {
 }
 
 /// The store checks hash and size, and keeps nothing of an upload that is cut.
-pub(super) async fn upload(call: Call, body: Body) -> Outcome<StoredSource> {
+async fn upload(call: Call, body: Body) -> Outcome<StoredSource> {
     let sha256 = call.parameter("sha256");
     check_sha256(sha256)?;
     let bytes = call.headers.get(CONTENT_LENGTH).and_then(|length| length.to_str().ok()?.parse::<u64>().ok());

@@ -2,22 +2,62 @@
 
 use std::collections::BTreeMap;
 
-use bko_api::{Call, Caller, Right};
+use axum::http::Method;
+use bko_api::{Call, Caller, Endpoint, Need, Right, Route};
 use bko_apps_core::api::{App, Build, ProcessStatus, Release};
 use bko_apps_core::project;
 use kube::ResourceExt as _;
 
-use super::{Events, number, waits};
-use crate::api::console::{Console, context, open};
+use super::{Events, number, read, waits};
+use crate::api::console::{Console, context, open, signed_in};
 use crate::api::wire::{
-    CreatedProject, Destruction, NewProject, Project, ReleaseDetail, Reported, RootConsent, RootEffect, Size, Versioned,
+    CreatedProject, Destruction, NewProject, Project, ReleaseDetail, Reported, RootConsent, RootEffect, Size,
+    Versioned, Wait,
 };
 use crate::ops::inspect::{self, Info};
 use crate::ops::instances::{self, Instances};
 use crate::ops::lifecycle;
 use crate::ops::{Outcome, kept, rights, root, settings, version};
 
-pub(super) async fn list(call: Call) -> Outcome<Vec<Project>> {
+pub(super) fn endpoints() -> Vec<Endpoint> {
+    const ALL: &str = "/api/projects";
+    const ONE: &str = "/api/projects/{project}";
+    let (platform, admin) = (Need::Platform(Right::ManagePlatform), Need::Project(Right::Manage));
+    let destroys = Route::new(Method::DELETE, ONE, "destroyProject", admin, "Deletes a project's app, and its grants.");
+    let root = "Lets a project's images run as root, or not.";
+    vec![
+        Route::new(Method::GET, ALL, "listProjects", Need::SignIn, "Lists the projects that the caller may view.")
+            .gives(answers!(list)),
+        Route::new(Method::POST, ALL, "createProject", platform, "Makes a project, or mends it.")
+            .audited_as("Create an app")
+            .with_query::<Wait>()
+            .takes(answers!(create, body)),
+        read(ONE, "getProject", "Says what a project runs.").gives(answers!(info)),
+        Route { ends_project: true, ..destroys }
+            .audited_as("Destroy an app")
+            .versioned()
+            .with_query::<Destruction>()
+            .gives(answers!(destroy)),
+        Route::new(Method::PUT, "/api/projects/{project}/root", "allowRoot", platform, root)
+            .audited_as("Allow or forbid root")
+            .takes(answers!(allow_root, body)),
+        read("/api/projects/{project}/processes", "listProcesses", "Counts the instances of each process type.")
+            .gives(answers!(processes)),
+        read("/api/projects/{project}/instances", "listInstances", "Lists instances.").gives(answers!(instances)),
+        read("/api/projects/{project}/builds", "listBuilds", "Lists the builds that are kept, the newest first.")
+            .gives(answers!(builds)),
+        read("/api/projects/{project}/builds/{build}", "getBuild", "Gives a build with its steps.")
+            .gives(answers!(build)),
+        read("/api/projects/{project}/releases", "listReleases", "Lists the releases that are kept, the newest first.")
+            .gives(answers!(releases)),
+        read("/api/projects/{project}/releases/{release}", "getRelease", "Gives a release, and what it changed.")
+            .gives(answers!(release)),
+        Route::new(Method::GET, "/api/sizes", "listSizes", Need::SignIn, "Lists the sizes of instances.")
+            .gives(answers!(sizes)),
+    ]
+}
+
+async fn list(call: Call) -> Outcome<Vec<Project>> {
     let apps = call.state::<Console>()?.apps().await?;
     Ok(apps.iter().filter(|app| may_view(&call.caller, app)).map(|app| Project::from(&**app)).collect())
 }
@@ -29,68 +69,75 @@ fn may_view(caller: &Caller, app: &App) -> bool {
     caller.may(Right::View, is_project.then_some(&*name))
 }
 
-pub(super) async fn create(call: Call, body: NewProject) -> Outcome<Reported<CreatedProject>> {
+async fn create(call: Call, body: NewProject) -> Outcome<Reported<CreatedProject>> {
     let (events, wait) = (Events::default(), waits(&call)?);
     let ctx = context(&call, &body.name, events.sink())?;
-    rights::prepare(&ctx).await?;
-    if !body.inherit {
-        kept::require_own(&ctx, &call.caller).await?;
+    if let Some(caller) = signed_in(&call) {
+        rights::prepare(&ctx).await?;
+        if !body.inherit {
+            kept::require_own(&ctx, caller).await?;
+        }
     }
     let created = lifecycle::create(&ctx, wait).await?;
     Ok(events.with(CreatedProject { project: body.name.clone(), created }))
 }
 
-pub(super) async fn info(call: Call) -> Outcome<Versioned<Info>> {
+async fn info(call: Call) -> Outcome<Versioned<Info>> {
     let ctx = open(&call, drop).await?;
     let app = ctx.app().await?;
     let (version, info) = (version::of(&app), inspect::describe(&ctx, app).await?);
     Ok(Versioned { value: Info { live: info.live.map(shown_release), ..info }, version })
 }
 
-pub(super) async fn destroy(call: Call) -> Outcome<Reported<Destruction>> {
+async fn destroy(call: Call) -> Outcome<Reported<Destruction>> {
     let (events, asked) = (Events::default(), call.query::<Destruction>()?);
     let ctx = open(&call, events.sink()).await?;
-    lifecycle::destroy_as(&ctx, Some(&call.caller), asked.delete_data, || Ok(())).await?;
+    lifecycle::destroy_as(&ctx, signed_in(&call), asked.delete_data, || Ok(())).await?;
     Ok(events.with(asked))
 }
 
-pub(super) async fn allow_root(call: Call, body: RootConsent) -> Outcome<RootEffect> {
+async fn allow_root(call: Call, body: RootConsent) -> Outcome<RootEffect> {
     Ok(RootEffect { effect: root::allow(&open(&call, drop).await?, body.allowed).await? })
 }
 
-pub(super) async fn processes(call: Call) -> Outcome<BTreeMap<String, ProcessStatus>> {
+async fn processes(call: Call) -> Outcome<BTreeMap<String, ProcessStatus>> {
     Ok(open(&call, drop).await?.app().await?.status.unwrap_or_default().processes)
 }
 
-pub(super) async fn instances(call: Call) -> Outcome<Instances> {
+async fn instances(call: Call) -> Outcome<Instances> {
     instances::describe(&open(&call, drop).await?).await
 }
 
-pub(super) async fn builds(call: Call) -> Outcome<Vec<Build>> {
-    Ok(inspect::builds(&open(&call, drop).await?).await?.into_iter().map(shown_build).collect())
+async fn builds(call: Call) -> Outcome<Vec<Build>> {
+    Ok(inspect::builds(&open(&call, drop).await?).await?.into_iter().map(|one| for_caller(&call, one)).collect())
 }
 
-pub(super) async fn build(call: Call) -> Outcome<Build> {
+async fn build(call: Call) -> Outcome<Build> {
     let number = number(&call, "build")?;
-    inspect::build(&open(&call, drop).await?, number).await.map(shown_build)
+    inspect::build(&open(&call, drop).await?, number).await.map(|one| for_caller(&call, one))
 }
 
-pub(super) async fn releases(call: Call) -> Outcome<Vec<Release>> {
+async fn releases(call: Call) -> Outcome<Vec<Release>> {
     Ok(inspect::releases(&open(&call, drop).await?).await?.into_iter().map(shown_release).collect())
 }
 
-pub(super) async fn release(call: Call) -> Outcome<ReleaseDetail> {
+async fn release(call: Call) -> Outcome<ReleaseDetail> {
     let number = number(&call, "release")?;
     let (release, types) = inspect::release(&open(&call, drop).await?, number).await?;
     Ok(ReleaseDetail { release: shown_release(release), types })
 }
 
-pub(super) async fn sizes(call: Call) -> Outcome<Vec<Size>> {
+async fn sizes(call: Call) -> Outcome<Vec<Size>> {
     let config = settings(call.state::<Console>()?.client.clone()).await?;
     let sizes = config.sizes.into_iter();
     Ok(sizes
         .map(|(name, of)| Size { default: name == config.default_size, name, cpu: of.cpu, memory: of.memory })
         .collect())
+}
+
+/// A kubeconfig could read all of the Build anyway.
+fn for_caller(call: &Call, build: Build) -> Build {
+    if signed_in(call).is_some() { shown_build(build) } else { build }
 }
 
 /// The query of an archive's address may be a signature, which is not for a viewer. The order repeats the address.

@@ -1,24 +1,56 @@
 //! Hosts, who may open them, and volumes. None of these makes a release.
 
-use bko_api::Call;
+use axum::http::Method;
+use bko_api::{Call, Endpoint, Need, Right, Route};
 use bko_apps_core::api::{self, DomainStatus, Volume, VolumeSpec};
 use bko_apps_core::quantity;
 use bko_base::dns;
 
-use super::{Events, waits};
+use super::{Events, change, read, waits};
 use crate::api::console::open;
 use crate::api::wire::{
     AccessMode, AddedDomains, DeletedVolume, MOST_NAMED, Maintenance, NewDomains, NewVolume, RemovedDomains, Reported,
-    Versioned, VolumeSize,
+    Versioned, VolumeSize, Wait,
 };
 use crate::ops::domains::{self, Certificate};
 use crate::ops::{self, Outcome, usage, version, volumes};
 
-pub(super) async fn domains(call: Call) -> Outcome<Vec<DomainStatus>> {
+pub(super) fn endpoints() -> Vec<Endpoint> {
+    const DOMAINS: &str = "/api/projects/{project}/domains";
+    const DOMAIN: &str = "/api/projects/{project}/domains/{host}";
+    const MAINTENANCE: &str = "/api/projects/{project}/maintenance";
+    const ACCESS: &str = "/api/projects/{project}/access";
+    const VOLUMES: &str = "/api/projects/{project}/volumes";
+    const VOLUME: &str = "/api/projects/{project}/volumes/{volume}";
+    let waiting = |method, path, id, label, summary| change(method, path, id, label, summary).with_query::<Wait>();
+    let write = |method, path, id, label, summary| waiting(method, path, id, label, summary).versioned();
+    let opens = write(Method::PUT, ACCESS, "setAccess", "Set access", "Sets who may open the app.");
+    vec![
+        read(DOMAINS, "listDomains", "Lists hosts, with their DNS and certificates.").gives(answers!(domains)),
+        write(Method::POST, DOMAINS, "addDomains", "Add domains", "Adds hosts, or changes their certificate.")
+            .takes(answers!(add_domains, body)),
+        write(Method::DELETE, DOMAIN, "removeDomains", "Remove domains", "Removes a host, or several with commas.")
+            .gives(answers!(remove_domains)),
+        write(Method::PUT, MAINTENANCE, "setMaintenance", "Set maintenance", "Turns the maintenance page on or off.")
+            .takes(answers!(maintenance, body)),
+        read(ACCESS, "getAccess", "Says who may open the app.").gives(answers!(access)),
+        Route { need: Need::Project(Right::Manage), ..opens }.takes(answers!(set_access, body)),
+        read(VOLUMES, "listVolumes", "Lists volumes.").gives(answers!(volumes)),
+        waiting(Method::POST, VOLUMES, "createVolume", "Create a volume", "Makes a volume.")
+            .takes(answers!(create_volume, body)),
+        write(Method::PUT, VOLUME, "resizeVolume", "Resize a volume", "Lets a volume grow.")
+            .takes(answers!(resize_volume, body)),
+        change(Method::DELETE, VOLUME, "deleteVolume", "Delete a volume", "Deletes a volume that nothing mounts.")
+            .versioned()
+            .gives(answers!(delete_volume)),
+    ]
+}
+
+async fn domains(call: Call) -> Outcome<Vec<DomainStatus>> {
     domains::list(&open(&call, drop).await?).await
 }
 
-pub(super) async fn add_domains(call: Call, body: NewDomains) -> Outcome<Reported<AddedDomains>> {
+async fn add_domains(call: Call, body: NewDomains) -> Outcome<Reported<AddedDomains>> {
     let (events, wait) = (Events::default(), waits(&call)?);
     check_count(&body.hosts)?;
     let certificate = match (body.issuer, body.secret, body.certificate, body.key) {
@@ -35,7 +67,7 @@ pub(super) async fn add_domains(call: Call, body: NewDomains) -> Outcome<Reporte
     Ok(events.with(AddedDomains { domains: domains::add(&ctx, &body.hosts, certificate, wait).await? }))
 }
 
-pub(super) async fn remove_domains(call: Call) -> Outcome<Reported<RemovedDomains>> {
+async fn remove_domains(call: Call) -> Outcome<Reported<RemovedDomains>> {
     let (events, wait) = (Events::default(), waits(&call)?);
     let hosts = Vec::from_iter(call.parameter("host").split(',').map(String::from));
     check_count(&hosts)?;
@@ -47,25 +79,25 @@ fn check_count(hosts: &[String]) -> Outcome {
     if (1..=MOST_NAMED).contains(&hosts.len()) { Ok(()) } else { Err(usage(format!("want 1 to {MOST_NAMED} hosts"))) }
 }
 
-pub(super) async fn maintenance(call: Call, body: Maintenance) -> Outcome<Maintenance> {
+async fn maintenance(call: Call, body: Maintenance) -> Outcome<Maintenance> {
     let wait = waits(&call)?;
     ops::maintenance::set(&open(&call, drop).await?, body.enabled, wait).await.map(|()| body)
 }
 
-pub(super) async fn access(call: Call) -> Outcome<AccessMode> {
+async fn access(call: Call) -> Outcome<AccessMode> {
     Ok(AccessMode { access: ops::access::get(&open(&call, drop).await?).await? })
 }
 
-pub(super) async fn set_access(call: Call, body: AccessMode) -> Outcome<AccessMode> {
+async fn set_access(call: Call, body: AccessMode) -> Outcome<AccessMode> {
     let wait = waits(&call)?;
     ops::access::set(&open(&call, drop).await?, body.access, wait).await.map(|()| body)
 }
 
-pub(super) async fn volumes(call: Call) -> Outcome<Vec<Versioned<Volume>>> {
+async fn volumes(call: Call) -> Outcome<Vec<Versioned<Volume>>> {
     Ok(volumes::list(&open(&call, drop).await?).await?.into_iter().map(shown).collect())
 }
 
-pub(super) async fn create_volume(call: Call, body: NewVolume) -> Outcome<Versioned<Volume>> {
+async fn create_volume(call: Call, body: NewVolume) -> Outcome<Versioned<Volume>> {
     let (NewVolume { name, size, storage_class, shared }, wait) = (body, waits(&call)?);
     check_size(&size)?;
     if storage_class.as_ref().is_some_and(|class| !class.is_empty() && !dns::is_name(class)) {
@@ -76,13 +108,13 @@ pub(super) async fn create_volume(call: Call, body: NewVolume) -> Outcome<Versio
     volumes::create(&open(&call, drop).await?, &name, spec, wait).await.map(shown)
 }
 
-pub(super) async fn resize_volume(call: Call, body: VolumeSize) -> Outcome<Versioned<Volume>> {
+async fn resize_volume(call: Call, body: VolumeSize) -> Outcome<Versioned<Volume>> {
     let wait = waits(&call)?;
     check_size(&body.size)?;
     volumes::resize(&open(&call, drop).await?, call.parameter("volume"), &body.size, wait).await.map(shown)
 }
 
-pub(super) async fn delete_volume(call: Call) -> Outcome<DeletedVolume> {
+async fn delete_volume(call: Call) -> Outcome<DeletedVolume> {
     Ok(DeletedVolume { claim_kept: volumes::delete(&open(&call, drop).await?, call.parameter("volume")).await? })
 }
 

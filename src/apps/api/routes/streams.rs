@@ -4,13 +4,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use axum::response::Response;
-use bko_api::Call;
+use bko_api::{Call, Content, Endpoint, Route, problem};
 use bko_base::dns;
-use futures::FutureExt as _;
+use futures::{FutureExt as _, TryFutureExt as _};
+use schemars::SchemaGenerator;
 
-use super::number;
 use super::projects::shown_release;
-use crate::api::console::{Console, open};
+use super::{number, read};
+use crate::api::console::{Console, open, signed_in};
 use crate::api::feed::{Feed, KEEP_ALIVE};
 use crate::api::wire::{BuildLinesQuery, BuildLogQuery, Item, Line, LogSearch, LogsQuery};
 use crate::ops::logs::{self, Entry, Query, Search};
@@ -18,8 +19,37 @@ use crate::ops::{Context, Outcome, Request, inspect, usage};
 
 /// Lines of each instance, for a caller that does not say.
 const TAIL: u32 = 200;
-/// Bytes of the lines that a log begins with, which are held to be sorted.
+/// Bytes of the lines that a log begins with, which a console holds to sort them.
 const HISTORY: usize = 2 << 20;
+
+pub(super) fn endpoints() -> Vec<Endpoint> {
+    let follows = "Streams the progress of a change, and its report.";
+    let searches = "Streams the lines of instances that have some words.";
+    let numbered = "Streams the numbered lines of a build.";
+    vec![
+        stream(read("/api/projects/{project}/requests/{handle}", "followRequest", follows), request),
+        stream(
+            read("/api/projects/{project}/logs", "getLogs", "Streams the logs of instances.").with_query::<LogsQuery>(),
+            logs,
+        ),
+        stream(read("/api/projects/{project}/logs/search", "searchLogs", searches).with_query::<LogSearch>(), search),
+        stream(
+            read("/api/projects/{project}/builds/{build}/logs", "getBuildLog", "Streams the log of a build.")
+                .with_query::<BuildLogQuery>(),
+            build_log,
+        ),
+        stream(
+            read("/api/projects/{project}/builds/{build}/lines", "getBuildLines", numbered)
+                .with_query::<BuildLinesQuery>(),
+            build_lines,
+        ),
+    ]
+}
+
+fn stream<F: Future<Output = Outcome<Response>> + Send + 'static>(route: Route, handler: fn(Call) -> F) -> Endpoint {
+    let lines = Content::Lines(SchemaGenerator::subschema_for::<Item>);
+    route.with(Content::Nothing, lines, move |call, _| handler(call).map_err(problem).boxed())
+}
 
 /// The project, with its events going into the feed.
 async fn feeding(call: &Call, feed: &Feed) -> Outcome<Context> {
@@ -28,7 +58,7 @@ async fn feeding(call: &Call, feed: &Feed) -> Outcome<Context> {
         let feed = feed.clone();
         async move { feed.room().await }.boxed()
     };
-    let ctx = open(call, move |event| sink.push(Item::Event(event))).await?.paced(room);
+    let ctx = open(call, drop).await?.paced(move |event| sink.push(Item::Event(event)), room);
     ctx.app().await?;
     Ok(ctx)
 }
@@ -38,8 +68,8 @@ fn patience(follows: bool) -> Duration {
     if follows { Duration::ZERO } else { KEEP_ALIVE }
 }
 
-pub(super) async fn request(call: Call) -> Outcome<Response> {
-    let feed = Feed::new(true);
+async fn request(call: Call) -> Outcome<Response> {
+    let feed = Feed::of(&call, true);
     let (mut request, sink) = (Request::resume(&feeding(&call, &feed).await?, call.parameter("handle"))?, feed.clone());
     let work = async move {
         let mut report = request.follow_advising(|advice| sink.push(Item::Advice(advice))).await?;
@@ -50,7 +80,7 @@ pub(super) async fn request(call: Call) -> Outcome<Response> {
     feed.answer(work, patience(true)).await
 }
 
-pub(super) async fn logs(call: Call) -> Outcome<Response> {
+async fn logs(call: Call) -> Outcome<Response> {
     let LogsQuery { process, follow, tail, total, since, events, format: _ } = call.query()?;
     let process = process.filter(|name| !name.is_empty());
     if process.as_ref().is_some_and(|name| !dns::is_label(name)) {
@@ -59,28 +89,28 @@ pub(super) async fn logs(call: Call) -> Outcome<Response> {
     if since.is_some_and(|time| time.as_second() < 0) {
         return Err(usage("since: want a time after 1970"));
     }
-    let feed = Feed::new(events);
+    let feed = Feed::of(&call, events);
     let (ctx, sink) = (feeding(&call, &feed).await?, feed.clone());
     let (tail, listing) =
         (tail.or((total.is_none() && since.is_none()).then_some(TAIL)), call.state::<Console>()?.listing(&ctx.name));
-    let query = Query { process, follow, tail, total, since, room: Some(HISTORY), listing };
+    let query = Query { process, follow, tail, total, since, room: signed_in(&call).map(|_| HISTORY), listing };
     let work = async move { logs::of_instances(&ctx, &query, |entry| sink.send(Item::Entry(entry))).await };
     feed.answer(work, patience(follow)).await
 }
 
-pub(super) async fn build_log(call: Call) -> Outcome<Response> {
+async fn build_log(call: Call) -> Outcome<Response> {
     let (BuildLogQuery { follow, tail, events }, number) = (call.query()?, number(&call, "build")?);
-    let feed = Feed::new(events);
+    let feed = Feed::of(&call, events);
     let (ctx, sink) = (feeding(&call, &feed).await?, feed.clone());
     inspect::build(&ctx, number).await?;
     let work = async move { logs::of_build(&ctx, number, follow, tail, |m| sink.send(Item::Output { m })).await };
     feed.answer(work, patience(follow)).await
 }
 
-pub(super) async fn search(call: Call) -> Outcome<Response> {
+async fn search(call: Call) -> Outcome<Response> {
     let LogSearch { of, q, follow, after } = call.query()?;
     let search = Search::new(of.as_deref(), q.as_deref(), follow, after.as_deref())?;
-    let feed = Feed::new(!follow);
+    let feed = Feed::of(&call, !follow);
     let (ctx, sink) = (feeding(&call, &feed).await?, feed.clone());
     let listing = call.state::<Console>()?.listing(&ctx.name);
     let line = |Entry { time, instance, pod, message }, id| Line {
@@ -94,9 +124,9 @@ pub(super) async fn search(call: Call) -> Outcome<Response> {
     feed.answer(work, patience(follow)).await
 }
 
-pub(super) async fn build_lines(call: Call) -> Outcome<Response> {
+async fn build_lines(call: Call) -> Outcome<Response> {
     let (BuildLinesQuery { follow, after }, number) = (call.query()?, number(&call, "build")?);
-    let feed = Feed::new(false);
+    let feed = Feed::of(&call, false);
     let (ctx, sink) = (feeding(&call, &feed).await?, feed.clone());
     inspect::build(&ctx, number).await?;
     let work = async move {

@@ -1,42 +1,58 @@
 //! What pages ask again and again. All viewers of a project share one snapshot of it.
 
-use bko_api::{Call, Reason};
+use bko_api::{Call, Endpoint, Reason};
 
-use super::number;
+use super::{number, read};
 use crate::api::console::{context, snapshot, snapshot_with};
 use crate::api::view::{Overview, ReleaseChanges, RequestState, RollbackQuery, Timeline, rollback_target};
 use crate::ops::inspect::{no_build, no_release};
 use crate::ops::{Context, Outcome, Request, because, variables};
+
+pub(super) fn endpoints() -> Vec<Endpoint> {
+    vec![
+        read("/api/projects/{project}/overview", "getAppOverview", "Says how an app is, with its releases and builds.")
+            .gives(answers!(overview)),
+        read("/api/projects/{project}/requests/{handle}/state", "getRequestState", "Says how far a change is.")
+            .gives(answers!(request)),
+        read("/api/projects/{project}/builds/{build}/timeline", "getBuildTimeline", "Gives a build's steps in time.")
+            .gives(answers!(timeline)),
+        read("/api/projects/{project}/releases/{release}/changes", "getReleaseChanges", "Says what a release changed.")
+            .gives(answers!(release)),
+        read("/api/projects/{project}/rollback", "checkRollback", "Says what a rollback would change.")
+            .with_query::<RollbackQuery>()
+            .gives(answers!(rollback)),
+    ]
+}
 
 /// The snapshot has let the console into the project.
 fn project(call: &Call) -> Outcome<Context> {
     context(call, call.parameter("project"), drop)
 }
 
-pub(super) async fn overview(call: Call) -> Outcome<Overview> {
+async fn overview(call: Call) -> Outcome<Overview> {
     Ok(Overview::from(&*snapshot(&call).await?))
 }
 
-pub(super) async fn request(call: Call) -> Outcome<RequestState> {
+async fn request(call: Call) -> Outcome<RequestState> {
     let request = Request::resume(&project(&call)?, call.parameter("handle"))?;
     // The watch may not have the request yet, which would look like a later one.
     let now = snapshot_with(&call, |app| request.is_latest(app)).await?;
     Ok(RequestState::new(request.standing(&now).await?, &now))
 }
 
-pub(super) async fn timeline(call: Call) -> Outcome<Timeline> {
+async fn timeline(call: Call) -> Outcome<Timeline> {
     let (number, now) = (number(&call, "build")?, snapshot(&call).await?);
     let build = now.builds.iter().find(|build| build.spec.number == number).ok_or_else(|| no_build(number))?;
     Ok(Timeline::of(build, &now))
 }
 
-pub(super) async fn release(call: Call) -> Outcome<ReleaseChanges> {
+async fn release(call: Call) -> Outcome<ReleaseChanges> {
     let (number, now) = (number(&call, "release")?, snapshot(&call).await?);
     let (from, to) = (now.live_before(number), now.release(Some(number)).ok_or_else(|| no_release(number))?);
     Ok(ReleaseChanges::new(from, to, variables::between(&project(&call)?, from, to).await?, &now))
 }
 
-pub(super) async fn rollback(call: Call) -> Outcome<ReleaseChanges> {
+async fn rollback(call: Call) -> Outcome<ReleaseChanges> {
     let (RollbackQuery { release }, now) = (call.query()?, snapshot(&call).await?);
     let none = || because(Reason::NotFound, "no earlier release was live").hint("name one of those that are kept");
     let number = release.or_else(|| rollback_target(&now)).ok_or_else(none)?;

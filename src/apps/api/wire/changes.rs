@@ -19,7 +19,7 @@ use crate::ops::{Deploy, Order, Outcome, Settings, usage};
 /// Process types or hosts in one request.
 pub(in crate::api) const MOST_NAMED: usize = 100;
 /// Characters of a note, a path, a name of an image and the like.
-const LONGEST_TEXT: usize = 4096;
+pub(in crate::api) const LONGEST_TEXT: usize = 4096;
 const MOST_INSTANCES: i32 = 1000;
 
 /// What to release: one of `image`, `git` and `blob`.
@@ -149,7 +149,7 @@ impl Deployment {
             blob: blob.map(|blob| Archive { sha256: blob.sha256, r#ref: blob.r#ref }),
             sub_path,
             app_path,
-            settings: deploy.settings.as_ref().map(|settings| json!(settings.spec)),
+            settings: deploy.settings.as_ref().map(covered),
             settings_file: deploy.settings.as_ref().map(|settings| settings.place.clone()),
             subject: deploy.subject.as_ref().map(|subject| printable::line(subject, LONGEST_TEXT)),
             note,
@@ -185,6 +185,13 @@ impl Deployment {
         let source = image.is_none().then_some(Source { git, blob, sub_path, app_path });
         Ok(Deploy { image, switch_to, source, settings, subject })
     }
+}
+
+/// The fields that count.
+fn covered(settings: &Settings) -> Value {
+    let mut fields = json!(settings.spec);
+    fields.as_object_mut().into_iter().for_each(|all| all.retain(|key, _| Settings::COVERED.contains(&key.as_str())));
+    fields
 }
 
 /// The kinds pass over unknown fields, which here would be a silent misread.

@@ -1,66 +1,26 @@
-//! One project at a console: its requests, and streams that go on when they are cut. IO: HTTP.
+//! A stream that goes on when its console is replaced, and repeats no event. Shell.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bko_api::Reason;
-use bko_api_client::{Client, Request, failure, is_temporary, reason};
-use bko_apps_core::validate;
+use bko_api_client::{Operation, failure, is_temporary, reason};
 use futures::StreamExt as _;
 use futures::stream::BoxStream;
-use http::Method;
-use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use super::Backend;
 use crate::api::feed::KEEP_ALIVE;
-use crate::api::wire::{Item, Reported};
-use crate::ops::{Event, Outcome, POLL_INTERVAL, because, instant, usage};
+use crate::api::wire::Item;
+use crate::ops::{Event, Outcome, POLL_INTERVAL, because, failed, instant};
 
-/// Longer than an operation waits for the controller, or for an earlier namespace to go.
-pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(420);
 /// How long a stream that was cut is asked for again.
 const PATIENCE: Duration = Duration::from_secs(300);
 
-/// One project at a console.
-#[derive(Clone)]
-pub struct Remote {
-    pub(super) client: Client,
-    pub(super) name: String,
-    events: Arc<dyn Fn(Event) + Send + Sync>,
-}
-
-impl Remote {
-    pub(super) fn new(client: Client, name: &str, events: impl Fn(Event) + Send + Sync + 'static) -> Outcome<Self> {
-        validate::name(name).map_err(usage)?;
-        Ok(Self { client, name: name.into(), events: Arc::new(events) })
-    }
-
-    pub(super) fn emit(&self, event: Event) {
-        (self.events)(event);
-    }
-
-    /// A GET of what is below the project's path.
-    pub(super) fn read(&self, below: &[&str]) -> Request<'_> {
-        self.client.get(&[&["projects", &self.name][..], below].concat())
-    }
-
-    pub(super) fn write(&self, method: Method, below: &[&str]) -> Request<'_> {
-        self.client.request(method, &[&["projects", &self.name][..], below].concat()).timeout(WRITE_TIMEOUT)
-    }
-
-    /// The value of an answer, after its events.
-    pub(super) async fn reported<T: DeserializeOwned>(&self, request: Request<'_>) -> Outcome<T> {
-        let Reported { value, events } = request.send().await?;
-        events.into_iter().for_each(|event| self.emit(event));
-        Ok(value)
-    }
-}
-
 /// The lines of a stream, across as many answers as it takes. Each answer begins with [`Item::Began`].
 pub(super) struct Follower<'a> {
-    api: &'a Remote,
+    api: &'a Backend,
     lines: Option<BoxStream<'static, Outcome<Value>>>,
     /// Whether a console has been heard, so that one that is away is waited for.
     is_known: bool,
@@ -69,12 +29,12 @@ pub(super) struct Follower<'a> {
 }
 
 impl<'a> Follower<'a> {
-    pub(super) fn new(api: &'a Remote, is_known: bool) -> Self {
+    pub(super) fn new(api: &'a Backend, is_known: bool) -> Self {
         Self { api, lines: None, is_known, lost: None, told: Told::default() }
     }
 
     /// The next line that is no event, or none at the end. `request` asks for what is still missing.
-    pub(super) async fn next(&mut self, request: impl Fn() -> Request<'a>) -> Outcome<Option<Item>> {
+    pub(super) async fn next(&mut self, request: impl Fn() -> Outcome<Operation>) -> Outcome<Option<Item>> {
         loop {
             match self.line(&request).await {
                 // A line of a later version.
@@ -90,6 +50,8 @@ impl<'a> Follower<'a> {
                     }
                     return Ok(Some(item));
                 }
+                // Nothing cuts a stream of this process.
+                Err(failure) if matches!(self.api, Backend::Cluster(_)) => return Err(failure),
                 Err(failure) => {
                     // The console may still count the stream that was cut.
                     let may_pass =
@@ -110,14 +72,20 @@ impl<'a> Follower<'a> {
         }
     }
 
-    async fn line(&mut self, request: &impl Fn() -> Request<'a>) -> Outcome<Option<Item>> {
+    async fn line(&mut self, request: &impl Fn() -> Outcome<Operation>) -> Outcome<Option<Item>> {
         let mut lines = match self.lines.take() {
             Some(lines) => lines,
-            None => request().lines().await?,
+            None => request()?.lines().await?,
         };
-        let cut = || because(Reason::Unavailable, format!("the answer of {} was cut off", self.api.client.address()));
-        // A console whose node has died closes nothing.
-        let line = tokio::time::timeout(3 * KEEP_ALIVE, lines.next()).await.ok().flatten().ok_or_else(cut)??;
+        let line = match self.api {
+            Backend::Cluster(_) => lines.next().await.ok_or_else(|| failed("the stream has no end"))?,
+            Backend::Api(api) => {
+                let cut =
+                    || because(Reason::Unavailable, format!("the answer of {} was cut off", api.client.address()));
+                // A console whose node has died closes nothing.
+                tokio::time::timeout(3 * KEEP_ALIVE, lines.next()).await.ok().flatten().ok_or_else(cut)?
+            }
+        }?;
         self.lines = Some(lines);
         Ok(serde_json::from_value(line).ok())
     }

@@ -1,20 +1,16 @@
-//! Add-ons, and waiting for them. Shell.
+//! Waits for add-ons and hosts by asking again and again, so that no call is open for minutes. Shell.
 
 use std::time::Duration;
 
 use bko_api::Reason;
 use bko_api_client::{is_temporary, reason};
-use bko_apps_core::api::DatabaseBackup;
+use bko_apps_core::api::{DatabaseBackup, DomainStatus};
 use bko_apps_core::bindings::AddonKind::{self, Postgres};
-use bko_engine::cli::exit::{Code, Failure};
-use http::Method;
-use serde::de::IgnoredAny;
+use bko_base::error::not_ready;
 
 use super::Backend;
-use crate::api::wire::{BackupRequest, NewResource, ResourceDeletion};
-use crate::ops::addons::backups::{self, Restore};
-use crate::ops::addons::spec::{self, Wanted};
-use crate::ops::addons::{self, Resource, deletion};
+use crate::ops::addons::{self, Resource};
+use crate::ops::domains::{self, is_refused, is_secure, trouble};
 use crate::ops::{Event, Outcome, POLL_INTERVAL, failed, instant};
 
 /// What one look at an add-on has shown.
@@ -26,80 +22,44 @@ enum Look<T> {
 }
 
 impl Backend {
-    /// See [`addons::list`].
-    pub async fn addons(&self) -> Outcome<Vec<Resource>> {
-        match self {
-            Self::Cluster(ctx) => addons::list(ctx).await,
-            Self::Api(api) => api.read(&["resources"]).send().await,
-        }
-    }
-
-    /// See [`addons::get`].
-    pub async fn addon(&self, kind: AddonKind, name: &str) -> Outcome<Resource> {
-        match self {
-            Self::Cluster(ctx) => addons::get(ctx, kind, name).await,
-            Self::Api(api) => api.read(&["resources", &kind.to_string(), name]).send().await,
-        }
-    }
-
-    /// See [`spec::create`].
-    pub async fn create_addon(&self, kind: AddonKind, name: &str, wanted: Wanted) -> Outcome<Resource> {
-        match self {
-            Self::Cluster(ctx) => spec::create(ctx, kind, name, wanted).await,
-            Self::Api(api) => {
-                let body = NewResource { kind, name: name.into(), spec: wanted.spec, url: wanted.url };
-                api.write(Method::POST, &["resources"]).json(&body).send().await
+    /// Waits until the edge serves each of these hosts with a certificate. One that it refuses is taken out again.
+    pub async fn until_secure(&self, hosts: &[String], limit: Duration) -> Outcome<Vec<DomainStatus>> {
+        let (start, mut told) = (instant(), String::new());
+        loop {
+            // Minutes may pass, so a server that is away for a moment ends nothing.
+            let awaited = match self.domains().await {
+                Ok(mut all) => {
+                    all.retain(|one| hosts.contains(&one.host));
+                    if let Some(gone) = hosts.iter().find(|host| all.iter().all(|one| one.host != **host)) {
+                        return Err(failed(format!("{gone} was removed meanwhile")));
+                    }
+                    if let Some(first) = all.iter().find(|one| is_refused(one)) {
+                        let going =
+                            Vec::from_iter(all.iter().filter(|one| is_refused(one)).map(|one| one.host.clone()));
+                        self.remove_domains(&going, false).await?;
+                        return Err(domains::refusal(first));
+                    }
+                    let Some(open) = all.iter().find(|one| !is_secure(one)) else { return Ok(all) };
+                    let said = |one: &DomainStatus| format!("{}: {}", one.host, trouble(one).unwrap_or_default());
+                    // No waiting mends that.
+                    let is_hopeless =
+                        |one: &&DomainStatus| !is_secure(one) && one.reason.as_deref() == Some("NotConfigured");
+                    if let Some(hopeless) = all.iter().find(is_hopeless) {
+                        return Err(not_ready(said(hopeless)));
+                    }
+                    said(open)
+                }
+                Err(failure) => failure.error.map(|error| error.to_string()).unwrap_or_default(),
+            };
+            if start.elapsed() > limit {
+                let why = format!("not served with a certificate after {} s: {awaited}", limit.as_secs());
+                return Err(not_ready(why).hint("the controller keeps trying; see `bko-install app domains list`"));
             }
-        }
-    }
-
-    /// See [`spec::update`].
-    pub async fn update_addon(&self, kind: AddonKind, name: &str, wanted: Wanted) -> Outcome<Resource> {
-        match self {
-            Self::Cluster(ctx) => spec::update(ctx, kind, name, wanted).await,
-            Self::Api(api) => {
-                api.write(Method::PATCH, &["resources", &kind.to_string(), name]).json(&wanted).send().await
+            if awaited != told {
+                self.emit(Event::Step(format!("Waiting for {awaited}")));
+                told = awaited;
             }
-        }
-    }
-
-    /// See [`deletion::delete`].
-    pub async fn delete_addon(&self, kind: AddonKind, name: &str, delete_data: bool) -> Outcome {
-        match self {
-            Self::Cluster(ctx) => deletion::delete(ctx, kind, name, delete_data).await,
-            Self::Api(api) => {
-                let request = api.write(Method::DELETE, &["resources", &kind.to_string(), name]);
-                request.query(&ResourceDeletion { delete_data }).send::<IgnoredAny>().await.map(drop)
-            }
-        }
-    }
-
-    /// See [`addons::listing::backups`].
-    pub async fn backups(&self, name: &str) -> Outcome<Vec<DatabaseBackup>> {
-        match self {
-            Self::Cluster(ctx) => addons::listing::backups(ctx, name).await,
-            Self::Api(api) => api.read(&["resources", "Postgres", name, "backups"]).send().await,
-        }
-    }
-
-    /// See [`backups::ask_for`].
-    pub async fn back_up(&self, name: &str) -> Outcome<String> {
-        match self {
-            Self::Cluster(ctx) => backups::ask_for(ctx, name).await,
-            Self::Api(api) => {
-                let request = api.write(Method::POST, &["resources", "Postgres", name, "backups"]);
-                Ok(request.send::<BackupRequest>().await?.request)
-            }
-        }
-    }
-
-    /// See [`backups::restore`].
-    pub async fn restore(&self, from: &str, restore: Restore) -> Outcome<Resource> {
-        match self {
-            Self::Cluster(ctx) => backups::restore(ctx, from, restore).await,
-            Self::Api(api) => {
-                api.write(Method::POST, &["resources", "Postgres", from, "restore"]).json(&restore).send().await
-            }
+            tokio::time::sleep(4 * POLL_INTERVAL).await;
         }
     }
 
@@ -173,9 +133,9 @@ impl Backend {
                 }
             };
             if since.elapsed() > limit {
-                let failure = failed(format!("{kind} {name} still waits after {} s: {now}", limit.as_secs()));
+                let failure = not_ready(format!("{kind} {name} still waits after {} s: {now}", limit.as_secs()));
                 let hint = format!("the controller goes on; see `bko-install app {} info {name}`", kind.verb());
-                return Err(Failure { code: Code::NotReady, ..failure.hint(hint) });
+                return Err(failure.hint(hint));
             }
             if now != told {
                 self.emit(Event::Step(format!("{kind} {name}: {now}")));

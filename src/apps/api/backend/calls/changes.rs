@@ -1,0 +1,73 @@
+//! The calls that lead to a release. Shell.
+
+use std::fs::File;
+
+use bko_api_client::Operation;
+use bko_base::printable;
+use futures::StreamExt as _;
+use tokio_util::io::ReaderStream;
+
+use crate::api::Backend;
+use crate::api::wire::{
+    Cancelled, ConfigChange, Deployment, Detachment, LONGEST_TEXT, NewBinding, Redeploy, Resize, Restart, Rollback,
+    Scale, StoredSource, Wait,
+};
+use crate::ops::{Checked, Deploy, Order, Outcome, Submitted};
+
+impl Backend {
+    /// Fails as the deploy would, and writes nothing.
+    pub async fn check(&self, deploy: &Deploy) -> Outcome<Checked> {
+        self.deployment("checkDeploy", deploy, None)?.send().await
+    }
+
+    /// Whether the project has uploaded this archive.
+    pub async fn has_source(&self, sha256: &str) -> Outcome<bool> {
+        Ok(self.call("getSource", &[sha256])?.slow().send::<StoredSource>().await?.stored)
+    }
+
+    /// Uploads the rest of a file, which has so many bytes, as it is read.
+    pub async fn upload(&self, sha256: &str, bytes: u64, file: File) -> Outcome {
+        let chunks = ReaderStream::with_capacity(tokio::fs::File::from(file), 256 << 10).boxed();
+        self.call("putSource", &[sha256])?.upload(bytes, chunks).send::<StoredSource>().await.map(drop)
+    }
+
+    /// Writes a request, with a note for its release. An archive at an address of its own needs a kubeconfig.
+    pub async fn submit(&self, order: Order, note: Option<String>) -> Outcome<Submitted> {
+        if let (Self::Cluster(ctx), Order::Deploy(deploy)) = (self, &order)
+            && deploy.source.iter().flat_map(|source| &source.blob).any(|blob| blob.url.is_some())
+        {
+            return order.submit(ctx, note).await;
+        }
+        // A release keeps only its beginning, so a long commit message is no fault.
+        let (note, call) = (note.map(|note| printable::clip(&note, LONGEST_TEXT)), |name| self.call(name, &[]));
+        let call = match order {
+            Order::Deploy(deploy) => self.deployment("deploy", &deploy, note)?,
+            Order::Rollback(release) => call("rollback")?.json(&Rollback { release, note }),
+            Order::Redeploy { rebuild } => call("redeploy")?.json(&Redeploy { rebuild, note }),
+            Order::Restart => call("restart")?.json(&Restart { note }),
+            Order::Scale(counts) => call("scale")?.json(&Scale { processes: counts.into_iter().collect(), note }),
+            Order::Resize(sizes) => call("resize")?.json(&Resize { processes: sizes.into_iter().collect(), note }),
+            Order::Attach(kind, name, prefix) => {
+                call("attach")?.json(&NewBinding { kind, name, prefix, replace: None, note })
+            }
+            Order::Replace { kind, name, old } => {
+                call("attach")?.json(&NewBinding { kind, name, prefix: None, replace: Some(old), note })
+            }
+            Order::Detach(kind, name) => self.call("detach", &[&kind.to_string(), &name])?.query(&Detachment { note }),
+            Order::Config { changes, if_match } => {
+                call("changeConfigVars")?.version(if_match).json(&ConfigChange::new(changes, note))
+            }
+        };
+        self.reported(call).await
+    }
+
+    fn deployment(&self, operation: &str, deploy: &Deploy, note: Option<String>) -> Outcome<Operation> {
+        Ok(self.call(operation, &[])?.json(&Deployment::new(deploy, note)))
+    }
+
+    /// Ends the build and the release that are under way, and returns their numbers.
+    pub async fn cancel(&self, wait: bool) -> Outcome<(Option<u32>, Option<u32>)> {
+        let Cancelled { build, release } = self.call("cancel", &[])?.query(&Wait { wait }).send().await?;
+        Ok((build, release))
+    }
+}

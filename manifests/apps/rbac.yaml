@@ -12,14 +12,14 @@ kind: ClusterRole
 metadata:
   name: bko-apps
 rules:
-  - {apiGroups: [shpyrd.io], resources: [apps], verbs: [get, list, watch]}
+  - {apiGroups: [shpyrd.io], resources: [apps], verbs: [get, list, watch, update]}
   - {apiGroups: [shpyrd.io], resources: [apps/status], verbs: [update]}
   - {apiGroups: [shpyrd.io], resources: [builds], verbs: [list, watch]}
   - {apiGroups: [shpyrd.io], resources: [releases], verbs: [list, watch]}
   - {apiGroups: [shpyrd.io], resources: [volumes], verbs: [list, watch]}
-  - {apiGroups: [shpyrd.io], resources: [postgres], verbs: [get, list, watch, patch]}
-  - {apiGroups: [shpyrd.io], resources: [redis], verbs: [get, list, watch, patch]}
-  - {apiGroups: [shpyrd.io], resources: [objectbuckets], verbs: [get, list, watch, patch]}
+  - {apiGroups: [shpyrd.io], resources: [postgres], verbs: [get, list, watch, create, patch]}
+  - {apiGroups: [shpyrd.io], resources: [redis], verbs: [get, list, watch, create, patch]}
+  - {apiGroups: [shpyrd.io], resources: [objectbuckets], verbs: [get, list, watch, create, patch]}
   - {apiGroups: [shpyrd.io], resources: [postgres/status], verbs: [update]}
   - {apiGroups: [shpyrd.io], resources: [redis/status], verbs: [update]}
   - {apiGroups: [shpyrd.io], resources: [objectbuckets/status], verbs: [update]}

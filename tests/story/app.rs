@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use bko_testkit::{eventually, git, load_balancer};
 use serde_json::json;
 
@@ -43,15 +43,19 @@ async fn sign(world: &World) -> Result<()> {
     mentions(&world.sh("", &format!("curl --fail-with-body -sS --data hello https://{HOST}")).await?, &["row: hello\n"])
 }
 
-/// The commit is only in the repository that is served, so no upload of the checkout can bring it.
+/// The commit is only in the repository that is served, so nothing in the checkout can bring it or its settings.
 async fn deploy_from_git(world: &World) -> Result<()> {
     let script = format!(
         "git clone --quiet {APP} remote; cd remote
-        sed -i 's/row: %s/from Git: %s/' cgi-bin/index.cgi; git commit --quiet --all --message Reword"
+        sed -i 's/row: %s/from Git: %s/' cgi-bin/index.cgi; echo 'allow: [billing]' >>shpyrd.yaml
+        git commit --quiet --all --message Reword"
     );
     world.sh("", &script).await?;
     let url = git::serve(Path::new(HOME).join("remote")).await?;
-    patiently(world, APP, &format!("bko-install app deploy --git {url} --revision main")).await?;
+    patiently(world, APP, &format!("bko-install app deploy --git {url} --revision main --settings-from-source"))
+        .await?;
+    let spec = world.app(APP).await?["spec"].take();
+    ensure!(spec["allow"] == json!(["billing"]), "the App lacks the settings of the commit: {spec}");
     shows(world, "from Git: hello\n").await
 }
 

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use bko_apps_core::api::{Access, BuildFailure, Declared, Exposure};
 use bko_apps_core::job::{FileUse, Order};
 use bko_apps_core::settings_file::{self, NAMES, Outline};
-use bko_base::{printable, text};
+use bko_base::printable;
 
 use crate::report::failure;
+use crate::source_file;
 use crate::tree::{self, Tree};
 
 /// In characters. The report has little room beside a long Procfile.
@@ -16,9 +17,9 @@ const LONGEST_PLACE: usize = 60;
 const MOST_NAMED: usize = 12;
 
 /// A file, by its path from the top of the source.
-struct Found {
+pub(crate) struct Found {
     place: String,
-    outline: Outline,
+    pub(crate) outline: Outline,
 }
 
 /// What the app's files say, if that closes it in any way. `warn` is told of what they say in vain.
@@ -75,16 +76,12 @@ fn folders(order: &Order, tree: &Tree) -> Vec<PathBuf> {
     all
 }
 
-fn in_folder(tree: &Tree, folder: &Path) -> Result<Option<Found>, String> {
+pub(crate) fn in_folder(tree: &Tree, folder: &Path) -> Result<Option<Found>, String> {
     let whole = tree.whole();
     for path in NAMES.map(|name| folder.join(name)) {
-        if tree.root().join(&path).symlink_metadata().is_err() {
-            continue;
-        }
+        let Some(content) = source_file::load(&whole, &path) else { continue };
         let place = path.to_string_lossy().into_owned();
-        let bytes = whole.bytes(&place).map_err(|failure| failure.cause)?;
-        let bytes = bytes.ok_or_else(|| format!("{place} is a folder, or a link to no file of the source"))?;
-        let content = text::of_file(bytes).map_err(|error| format!("cannot read {place}: {error}"))?;
+        let content = content.map_err(|error| format!("cannot read {place}: {error}"))?;
         if let Some(outline) = settings_file::outline(&place, &content).map_err(|fault| fault.to_string())? {
             return Ok(Some(Found { place, outline }));
         }
@@ -96,8 +93,8 @@ fn unread(Found { place, outline }: &Found) -> Option<String> {
     let keys = outline.unread[..outline.unread.len().min(MOST_NAMED)].join(", ");
     (!keys.is_empty()).then(|| {
         format!(
-            "warning: this deploy does not read these settings of {place}: {keys}; the app keeps its own until you run \
-             `bko-install app deploy` in that file's folder"
+            "warning: this deploy does not read these settings of {place}: {keys}; the app keeps its own until a \
+             deploy asks for that file, as `bko-install app deploy` in its folder does"
         )
     })
 }

@@ -27,6 +27,7 @@ mod progress;
 mod push;
 mod report;
 mod run;
+mod source_file;
 mod standby;
 mod tree;
 mod unpack;

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use anyhow::Context as _;
 use bko_apps_core::api::{Blob, BuildFailure, BuildPhase};
-use bko_apps_core::job::{Order, Report};
+use bko_apps_core::job::{FileUse, Order, Report};
 use bko_apps_core::{image, procfile, validate};
 use bko_engine::cli::exit::{Code, Failure};
 
@@ -19,7 +19,7 @@ use crate::log::Log;
 use crate::push::push;
 use crate::report::{self, broken, failure};
 use crate::tree::{self, Tree};
-use crate::{BuildArgs, buildpacks, declared, git, lfs, unpack, user};
+use crate::{BuildArgs, buildpacks, declared, git, lfs, source_file, unpack, user};
 
 /// Builds, and writes the report whatever came of it.
 pub(crate) async fn run(args: &BuildArgs) -> Result<(), Failure> {
@@ -32,13 +32,14 @@ pub(crate) async fn run(args: &BuildArgs) -> Result<(), Failure> {
         log.say(&format!("{reason}{step}{line}: {}", cause.lines().next().unwrap_or_default()));
     }
     let failed = report.failure.is_some();
-    let message = report::message(report, |text| log.clean(text));
+    let file = report.file.take().filter(|_| !failed);
+    let message = report::message(Report { has_file: file.is_some(), ..report }, |text| log.clean(text));
     std::fs::write(&args.report_file, &message)
         .with_context(|| format!("cannot write the report to \"{}\"", args.report_file.display()))?;
     if failed {
         return Err(Failure::silent(Code::Failed));
     }
-    Log::report(&message);
+    Log::report(&report::json(&Report { file, ..serde_json::from_str(&message)? }));
     Ok(())
 }
 
@@ -46,9 +47,18 @@ async fn build(args: &BuildArgs, log: &mut Log, report: &mut Report) -> Result<(
     let order: Order = serde_json::from_str(&args.order)
         .map_err(|error| failure("JobFailed", format!("cannot read what to build: {error}")))?;
     let mut farm = Farm::open(args, &order, log)?;
-    let secrets = secrets(&mut farm)?;
-    let tree = fetch(&mut farm).await?;
-    report.declared = declared::read(&order, &tree, |warning| farm.log.say(warning))?;
+    let whole = fetch(&mut farm).await?;
+    if let Some(folder) = &order.settings_folder {
+        report.file = source_file::read(&whole, folder, |line| farm.log.say(line))?;
+    }
+    if let Some(file) = report.file.as_ref().filter(|file| !file.is_built_by(&order.source, &order.settings)) {
+        // Secrets and the time limit are part of the Job, so only a new one can have the file's.
+        farm.log.say(&format!("{} asks for other build settings, so the next build has those", file.place));
+        return Ok(());
+    }
+    let (secrets, tree) = (secrets(&mut farm)?, open(&farm, whole.root())?);
+    let file_use = if report.file.is_some() { FileUse::Applied } else { order.file_use };
+    report.declared = declared::read(&Order { file_use, ..order.clone() }, &tree, |warning| farm.log.say(warning))?;
     let choice = choose(&order, &tree)?;
     report.strategy = Some(choice.strategy());
     farm.log.phase = BuildPhase::Building;
@@ -125,7 +135,13 @@ async fn fetch(farm: &mut Farm<'_>) -> Result<Tree, BuildFailure> {
         (None, Some(git)) => git::fetch(farm, git, &root).await?,
         _ => return Err(tree::invalid("want one of source.git and source.blob".into())),
     }
-    let tree = Tree::open(&root, source.sub_path.as_deref().unwrap_or_default())?;
+    Tree::open(&root, "")
+}
+
+/// The part of the source that is built.
+fn open(farm: &Farm<'_>, root: &Path) -> Result<Tree, BuildFailure> {
+    let source = &farm.order.source;
+    let tree = Tree::open(root, source.sub_path.as_deref().unwrap_or_default())?;
     // Of an archive, the client has said so.
     if source.git.is_some() {
         lfs::warning(&tree.context()).inspect(|warning| farm.log.say(warning));

@@ -16,7 +16,7 @@ use super::follow::ChangeArgs;
 use super::session::Cli;
 use super::store;
 use crate::api::Backend;
-use crate::ops::{Checked, Deploy, Order, Outcome, instant, usage};
+use crate::ops::{Checked, Deploy, Order, Outcome, Settings, instant, usage};
 use context::Context;
 
 #[derive(Args)]
@@ -42,6 +42,12 @@ pub(super) struct DeployArgs {
     /// A Secret in the app's namespace whose key `token` opens it
     #[arg(long, value_name = "NAME", requires = "git")]
     git_secret: Option<String>,
+    /// Take the settings from the repository's shpyrd.yaml, although this folder has one
+    #[arg(long, requires = "git", conflicts_with = "file")]
+    settings_from_source: bool,
+    /// Keep the app's settings, whatever the repository's shpyrd.yaml says now or later
+    #[arg(long, requires = "git", conflicts_with_all = ["file", "settings_from_source"])]
+    keep_settings: bool,
     /// Let it give the variables of another add-on to this one, instead of being asked
     #[arg(long, value_name = "ADDON")]
     switch_to: Vec<String>,
@@ -75,11 +81,21 @@ pub(super) async fn run(cli: &Cli, args: DeployArgs) -> Outcome {
         cli.say(&format!("warning: {place} is that of \"{name}\", and replaces the settings of \"{}\"", app.name()));
     }
 
+    let settings_from_source = args.git.is_some() && follows_file(&args, file.as_ref(), context.as_ref());
+    if args.git.is_some() {
+        cli.say(match (settings_from_source, &file) {
+            (true, None) => "The settings come from the repository's shpyrd.yaml, also those of each new commit",
+            (true, Some(_)) => "Each new commit brings the settings of its own shpyrd.yaml",
+            (false, _) => "New commits leave the app's settings as they are",
+        });
+    }
     let mut deploy = Deploy {
+        settings_from_source: Some(settings_from_source),
+        may_not_set_access: false,
         image: args.image.clone(),
         switch_to: args.switch_to.clone(),
         source: args.image.is_none().then(|| source(&args, file.as_ref(), context.as_ref())),
-        settings: file.map(File::into_settings),
+        settings: file.map(Settings::from),
         subject: commit.as_ref().map(|commit| commit.subject.clone()),
     };
     super::addons::switch::ask(&app, &mut deploy).await?;
@@ -97,19 +113,30 @@ pub(super) async fn run(cli: &Cli, args: DeployArgs) -> Outcome {
 
 /// Reads the file, and tells which it was.
 fn settings(cli: &Cli, args: &DeployArgs, committed: Option<&Tree>) -> Outcome<Option<File>> {
+    if args.settings_from_source || args.keep_settings {
+        return Ok(None);
+    }
     let (file, notes) = match (&args.file, committed) {
         (Some(path), _) => (Some(file::open(path)?), Vec::new()),
         (None, Some(tree)) => file::find(&args.folder, |name| tree.text(Path::new(name)))?,
         (None, None) => file::find(&args.folder, |name| file::on_disk(&args.folder.join(name)))?,
     };
     notes.iter().for_each(|note| cli.say(note));
-    cli.say(&match &file {
-        Some(file) => format!("Using the settings of {}", file.place),
-        None if committed.is_some() => "No shpyrd.yaml is committed, so the app's settings stay as they are".into(),
-        None => "There is no shpyrd.yaml, so the app's settings stay as they are".into(),
-    });
+    match &file {
+        Some(file) => cli.say(&format!("Using the settings of {}", file.place)),
+        None if args.git.is_some() => {}
+        None if committed.is_some() => cli.say("No shpyrd.yaml is committed, so the app's settings stay as they are"),
+        None => cli.say("There is no shpyrd.yaml, so the app's settings stay as they are"),
+    }
     file.iter().flat_map(|file| &file.warnings).for_each(|warning| cli.say(&format!("warning: {warning}")));
     Ok(file)
+}
+
+/// Whether the repository's file is to count. One on the disk gives way to it only if it is the same file: it lies in
+/// a clone, at the place where a build will look for it.
+fn follows_file(args: &DeployArgs, file: Option<&File>, context: Option<&Context>) -> bool {
+    let is_of_repository = || archive::prefix(&args.folder).is_some_and(|way| way.is_empty() || context.is_some());
+    !args.keep_settings && args.file.is_none() && (file.is_none() || is_of_repository())
 }
 
 /// All but the archive.

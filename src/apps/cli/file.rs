@@ -1,34 +1,16 @@
-//! `shpyrd.yaml`: which file holds the settings. Only [`read`] and [`open`] do IO.
-
-mod keys;
-mod reader;
-mod shpyrd;
+//! Reads `shpyrd.yaml` and other small files from the user's disk. Shell.
 
 use std::io::{self, Read};
 use std::path::Path;
 
-use bko_apps_core::api::AppSpec;
-pub(super) use bko_apps_core::settings_file::NAMES;
-use bko_apps_core::settings_file::{SHARED_NAME, foreign};
+use bko_apps_core::settings_file::{self, SHARED_NAME, foreign};
+pub(super) use bko_apps_core::settings_file::{File, NAMES};
 use bko_base::document;
-use bko_base::fault::Fault;
 
-use crate::ops::{Outcome, Settings, usage};
+use crate::ops::{Outcome, usage};
 
 /// Bytes of a file that a person writes.
 const LONGEST: u64 = 1 << 20;
-
-#[derive(Debug)]
-pub(super) struct File {
-    pub(super) place: String,
-    pub(super) name: Option<String>,
-    pub(super) sub_path: Option<String>,
-    /// `build.context`.
-    pub(super) context: Option<String>,
-    /// What the file has, and nothing obeys.
-    pub(super) warnings: Vec<Fault>,
-    settings: AppSpec,
-}
 
 /// All of a small file in UTF-8 or UTF-16.
 pub(super) fn text(from: impl Read) -> io::Result<String> {
@@ -60,11 +42,9 @@ pub(super) fn on_disk(path: &Path) -> Option<io::Result<String>> {
 /// The file that somebody has named.
 pub(super) fn open(path: &Path) -> Outcome<File> {
     let place = path.display().to_string();
-    keys::parse(&place, &readable(&place, std::fs::File::open(path).and_then(text))?).map_err(usage)
-}
-
-fn readable(place: &str, text: io::Result<String>) -> Outcome<String> {
-    text.map_err(|error| usage(format!("cannot read {place}: {error}")))
+    let text =
+        std::fs::File::open(path).and_then(text).map_err(|error| usage(format!("cannot read {place}: {error}")))?;
+    settings_file::parse(&place, &text).map_err(usage)
 }
 
 /// The file among those that `load` gives by name, and notes about those that are passed over.
@@ -72,24 +52,7 @@ pub(super) fn find(
     folder: &Path,
     load: impl Fn(&str) -> Option<io::Result<String>>,
 ) -> Outcome<(Option<File>, Vec<String>)> {
-    let (mut found, mut notes) = (None::<File>, Vec::new());
-    for (name, text) in NAMES.into_iter().filter_map(|name| Some((name, load(name)?))) {
-        let path = folder.join(name);
-        let place = path.strip_prefix(".").unwrap_or(&path).display().to_string();
-        if let Some(first) = &found {
-            let is_ours = name != SHARED_NAME || text.is_ok_and(|text| foreign(&text).is_none());
-            notes.extend(is_ours.then(|| format!("warning: {place} is not read, since {} comes first", first.place)));
-            continue;
-        }
-        let text = readable(&place, text)?;
-        match (keys::parse(&place, &text), foreign(&text)) {
-            (Err(_), Some(key)) if name == SHARED_NAME => {
-                notes.push(format!("{place} is not read: with the key \"{key}\", it is that of another platform"));
-            }
-            (file, _) => found = Some(file.map_err(usage)?),
-        }
-    }
-    Ok((found, notes))
+    settings_file::find(folder, load).map_err(usage)
 }
 
 /// What `init` writes.
@@ -104,11 +67,31 @@ pub(super) fn template(name: &str) -> String {
     )
 }
 
-impl File {
-    pub(super) fn into_settings(self) -> Settings {
-        Settings { place: self.place, spec: self.settings }
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_init_writes_names_the_app() {
+        for name in ["hello", "true"] {
+            assert_eq!(settings_file::parse("f", &template(name)).unwrap().name.as_deref(), Some(name));
+        }
+    }
+
+    #[test]
+    fn a_file_has_a_limit() {
+        assert_eq!(text(io::repeat(b'#')).unwrap_err().to_string(), "it has more than 1 MiB");
+    }
+
+    #[test]
+    #[expect(clippy::disallowed_methods, reason = "it looks at files")]
+    fn the_app_yaml_of_another_platform_is_not_ours() {
+        let folder = tempfile::tempdir().unwrap();
+        let is_ours = |name: &str, text: &str| {
+            std::fs::write(folder.path().join(name), text).unwrap();
+            super::is_ours(&folder.path().join(name))
+        };
+        assert!(!is_ours("app.yaml", "runtime: python312\n"));
+        assert!(is_ours("app.yaml", "name: shop\n") && is_ours("shpyrd.yaml", "runtime: python312\n"));
     }
 }
-
-#[cfg(test)]
-mod tests;

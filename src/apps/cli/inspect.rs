@@ -126,7 +126,8 @@ pub(super) async fn list(cli: &Cli) -> Outcome {
 pub(super) fn flat(spec: Value, status: Value, phase: Value, created: Value) -> Value {
     let parts = [spec, status, json!({"phase": phase, "createdAt": created})];
     let fields = parts.iter().filter_map(Value::as_object).flatten();
-    let fields = fields.filter(|(key, _)| !matches!(key.as_str(), "basis" | "envHash" | "observedGeneration"));
+    let fields =
+        fields.filter(|(key, _)| !matches!(key.as_str(), "basis" | "envHash" | "sourceFile" | "observedGeneration"));
     fields.map(|(key, value)| (key, value.clone())).collect()
 }
 

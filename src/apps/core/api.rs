@@ -89,6 +89,14 @@ pub mod annotation {
     /// On an App: the SHA-256 of the archive whose deploy has brought its settings from a file. That archive's Build
     /// has it too. As a field of every Build's spec, it would stop each rollback of the platform.
     pub const SETTINGS_OF: &str = "shpyrd.io/settings-of";
+    /// On an App: [`crate::settings_file::source::Following`] in JSON. On a Build that is to read the file: its folder.
+    pub const SETTINGS_FROM_SOURCE: &str = "shpyrd.io/settings-from-source";
+    /// On an App: the hosts that `app domains add` was given, with commas. A deploy keeps those.
+    pub const ADDED_DOMAINS: &str = "shpyrd.io/added-domains";
+    /// On an App: its exposure is that of the app before it, and no `shpyrd.yaml` has named one since.
+    pub const INHERITED_EXPOSURE: &str = "shpyrd.io/inherited-exposure";
+    /// On an App: the bindings of the app before it, in JSON.
+    pub const EARLIER_BINDINGS: &str = "shpyrd.io/earlier-bindings";
     /// On a Postgres: each new value asks for a backup.
     pub const BACKUP_AT: &str = "shpyrd.io/backup-at";
     /// On an add-on, as `true`: its data goes when it is deleted, whatever its `deletionPolicy` says.

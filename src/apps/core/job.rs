@@ -8,6 +8,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::api::{BuildFailure, BuildPhase, BuildSettings, Declared, Source, Step, Strategy};
+use crate::settings_file::source::SourceFile;
 
 /// The container that builds.
 pub const CONTAINER: &str = "build";
@@ -56,6 +57,9 @@ pub struct Order {
     /// What has become of the `shpyrd.yaml` in the source so far.
     #[serde(default)]
     pub file_use: FileUse,
+    /// The folder with the `shpyrd.yaml` whose settings the App is to take, if it is to.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub settings_folder: Option<String>,
 }
 
 /// What has become of the `shpyrd.yaml` in a source before its build.
@@ -100,6 +104,12 @@ pub struct Report {
     pub procfile: BTreeMap<String, String>,
     /// How the source closes the app, if it does.
     pub declared: Option<Declared>,
+    /// Whether the Job has read the settings of the source. If they ask for another build, it has built nothing.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_file: bool,
+    /// Those settings. A termination message has no room for them, so they are only in the printed report.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file: Option<SourceFile>,
     /// The steps that fit.
     pub steps: Vec<Step>,
     /// How many there were.

@@ -13,7 +13,8 @@
 //! | [`image`], [`validate`] | an image's process types; what is wrong with a spec |
 //! | `command`, [`root`] | how a line is started; as whom an image runs |
 //! | [`procfile`] | a Procfile's bytes → process types |
-//! | [`settings_file`] | `shpyrd.yaml` → how open it lets an app be |
+//! | [`settings_file`] | `shpyrd.yaml` → the settings of an App |
+//! | [`switches`] | which variables a change of bindings would move to other data |
 //! | [`render`] | a Release or a Build → Kubernetes objects |
 //! | [`queue`] | which builds may run |
 //! | [`reconcile`] | what was observed → the next writes |
@@ -39,5 +40,6 @@ pub mod render;
 pub mod root;
 pub mod settings_file;
 pub mod stores;
+pub mod switches;
 pub mod validate;
 mod written;

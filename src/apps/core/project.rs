@@ -182,17 +182,18 @@ pub type Rule = (&'static str, &'static str, &'static [&'static str]);
 const WATCH: &[&str] = &["list", "watch"];
 const WRITE: &[&str] = &["create", "update", "delete"];
 
-/// The controller's ClusterRole. It reads no Secret and no pod, and writes nothing but statuses and the finalizers of
-/// add-ons: a namespace that is being deleted loses its Role first.
+/// The controller's ClusterRole. It reads no Secret and no pod. It writes statuses, and the finalizers of add-ons,
+/// since a namespace that is being deleted loses its Role first. It also writes what the `shpyrd.yaml` of a source asks
+/// for, since an upgrade does not renew the Roles of projects.
 pub const CLUSTER: &[Rule] = &[
-    (GROUP, "apps", &["get", "list", "watch"]),
+    (GROUP, "apps", &["get", "list", "watch", "update"]),
     (GROUP, "apps/status", &["update"]),
     (GROUP, "builds", WATCH),
     (GROUP, "releases", WATCH),
     (GROUP, "volumes", WATCH),
-    (GROUP, "postgres", &["get", "list", "watch", "patch"]),
-    (GROUP, "redis", &["get", "list", "watch", "patch"]),
-    (GROUP, "objectbuckets", &["get", "list", "watch", "patch"]),
+    (GROUP, "postgres", &["get", "list", "watch", "create", "patch"]),
+    (GROUP, "redis", &["get", "list", "watch", "create", "patch"]),
+    (GROUP, "objectbuckets", &["get", "list", "watch", "create", "patch"]),
     (GROUP, "postgres/status", &["update"]),
     (GROUP, "redis/status", &["update"]),
     (GROUP, "objectbuckets/status", &["update"]),

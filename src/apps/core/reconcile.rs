@@ -23,6 +23,7 @@ mod rollback;
 mod rollout;
 mod route;
 mod sizes;
+mod source_file;
 mod standby;
 mod status;
 mod stores;

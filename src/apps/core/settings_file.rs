@@ -1,6 +1,14 @@
-//! `shpyrd.yaml`, as far as the platform itself reads it: its names, and how open it lets the app be. Pure.
+//! `shpyrd.yaml`: its names, and how open it lets the app be. Pure.
 //!
-//! The command line reads the whole file. A build's Job reads this much of it, since every source passes there.
+//! The command line reads the file on the user's disk, and a build's Job the one in the source. Both [`find`] it, and
+//! what it says reaches the App through [`apply`]. Of a file whose settings do not count, the Job reads the [`outline`].
+
+mod apply;
+mod find;
+mod keys;
+mod reader;
+mod shpyrd;
+pub mod source;
 
 use bko_base::document::{self, Document};
 use bko_base::fault::Fault;
@@ -9,6 +17,9 @@ use bko_base::value::did_you_mean;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+pub use self::apply::{added_domains, apply, assign_access, check_access};
+pub use self::find::{File, find};
+pub use self::keys::parse;
 use crate::api::{Access, Exposure};
 
 /// The first that is there counts.
@@ -22,6 +33,11 @@ pub const COVERED: [&str; 11] =
 pub const OWN: [&str; 5] = ["name", "project", "app", "subPath", "catalog"];
 /// The keys that close an app.
 const CLOSING: [&str; 2] = ["access", "exposure"];
+
+/// As in Compose files, such a key at the top is only a place for anchors.
+fn is_extension(key: &str) -> bool {
+    key.starts_with("x-")
+}
 
 /// What the platform knows of a file.
 #[derive(Debug, Default, PartialEq)]
@@ -65,7 +81,8 @@ pub fn outline(place: &str, text: &str) -> Result<Option<Outline>, Fault> {
         let name = printable::line(&path.join("."), 80);
         return Err(Fault::at(place, document.line(&path), format!("{name}: {why}")));
     }
-    let is_setting = |key: &str| !CLOSING.contains(&key) && !["name", "project", "app"].contains(&key);
+    let is_setting =
+        |key: &str| !is_extension(key) && !CLOSING.contains(&key) && !["name", "project", "app"].contains(&key);
     let unread = keys.iter().filter(|(key, value)| is_setting(key) && !value.is_null());
     Ok(Some(Outline {
         access: choice(place, &document, "access", "public, authenticated or identified")?,
@@ -90,7 +107,7 @@ fn is_closed(word: &str) -> bool {
 
 /// A key that was meant to close the app, and is misspelt or indented too far.
 fn stray(file: &Value) -> Option<(Vec<&str>, String)> {
-    file.as_object()?.iter().find_map(|(key, value)| {
+    file.as_object()?.iter().filter(|(key, _)| !is_extension(key)).find_map(|(key, value)| {
         if !COVERED.contains(&key.as_str()) && !OWN.contains(&key.as_str()) {
             let near = did_you_mean(&key.to_ascii_lowercase(), COVERED.into_iter());
             if CLOSING.iter().any(|closing| near.contains(&format!("\"{closing}\""))) {

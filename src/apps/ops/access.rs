@@ -3,7 +3,7 @@
 use bko_api::Reason;
 use bko_apps_core::api::{Access, App, annotation};
 use bko_apps_core::config::Config;
-use bko_apps_core::validate;
+use bko_apps_core::{settings_file, validate};
 use kube::ResourceExt as _;
 
 use super::change::{observed, write};
@@ -18,12 +18,6 @@ pub async fn get(ctx: &Context) -> Outcome<Access> {
 /// The access of a new App. It is written there, so that another default later changes no app.
 pub(super) fn of_new_app(config: &Config) -> Option<Access> {
     Some(config.default_access).filter(|access| *access != Access::Public)
-}
-
-/// Before the first release `public` is written out too, since the controller must see that somebody has chosen it.
-pub(super) fn assign(app: &mut App, access: Access) {
-    let is_released = app.status.as_ref().is_some_and(|status| status.latest_release.is_some());
-    app.spec.access = Some(access).filter(|access| *access != Access::Public || !is_released);
 }
 
 /// Notes that the settings for the App's archive come from a file, so that its build does not warn of an unread one.
@@ -43,7 +37,7 @@ pub async fn set(ctx: &Context, access: Access, wait: bool) -> Outcome {
         validate::access(access, &config).map_err(|problem| usage(problem.message))?;
     }
     let edit = |app: &mut App| {
-        assign(app, access);
+        settings_file::assign_access(app, access);
         Ok(())
     };
     let app = write(ctx, &[], &edit).await?;

@@ -117,6 +117,8 @@ impl Change {
         let edit = |app: &mut App| {
             // It speaks of one request.
             app.annotations_mut().remove(annotation::SUBJECT);
+            // A deploy refers to its own stamp.
+            app.annotations_mut().extend(goal.stamp.clone().map(|(key, value)| (key.into(), value)));
             edit(app)
         };
         let app = write(ctx, &marks, &edit).await?;

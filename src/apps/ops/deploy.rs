@@ -1,8 +1,9 @@
 //! A source or an image, and the app's settings, in one update of the App. Shell.
 
-use bko_apps_core::api::{App, AppSpec, Binding, Process, Source, annotation};
+use bko_apps_core::api::{App, AppSpec, Binding, Source, annotation};
 use bko_apps_core::config::Config;
-use bko_apps_core::validate;
+use bko_apps_core::settings_file::source::{Following, app_folder};
+use bko_apps_core::{settings_file, validate};
 use bko_base::printable;
 use kube::ResourceExt as _;
 use schemars::JsonSchema;
@@ -10,7 +11,6 @@ use serde::{Deserialize, Serialize};
 
 use super::change::Change;
 use super::context::{Context, Outcome, usage};
-use super::domains::keep_added;
 use super::event::Event;
 use super::follow::Goal;
 use super::{addons, version};
@@ -24,8 +24,13 @@ pub struct Deploy {
     pub switch_to: Vec<String>,
     /// A repository, or an archive of the source store, to build.
     pub source: Option<Source>,
-    /// Without them, the app keeps its settings and the paths in its source.
+    /// Without them, the `shpyrd.yaml` in the source counts. Without that, the app keeps its settings.
     pub settings: Option<Settings>,
+    /// Whether the file in the source counts. Beside `settings`, it does from the next commit on. Default: only
+    /// without them.
+    pub settings_from_source: Option<bool>,
+    /// Whether the deployer may not set who can open the app, so that no file in the source may either.
+    pub may_not_set_access: bool,
     /// What the list of releases calls it, such as the subject of a commit.
     pub subject: Option<String>,
 }
@@ -64,7 +69,7 @@ impl Deploy {
     pub async fn check(&self, ctx: &Context) -> Outcome<Checked> {
         let (mut app, config) = (ctx.app().await?, ctx.config().await.ok());
         self.apply(&mut app, config.as_ref())?;
-        super::switches::consent::require(ctx, self).await?;
+        super::switches::require_consent(ctx, self).await?;
         let live = ctx.release(app.status.and_then(|status| status.live_release)).await;
         Ok(Checked {
             spec: AppSpec { source: app.spec.source, build: app.spec.build, ..AppSpec::default() },
@@ -91,15 +96,17 @@ impl Deploy {
     /// Edits an App in memory as the deploy would, and checks it if the installation's settings are known.
     pub fn apply(&self, app: &mut App, config: Option<&Config>) -> Outcome {
         let old = app.spec.source.take().unwrap_or_default();
-        self.settings.iter().for_each(|settings| settings.apply(app));
+        let names_no_path = |source: &Source| source.sub_path.is_none() && source.app_path.is_none();
+        self.settings.iter().for_each(|settings| settings_file::apply(&settings.spec, app));
         app.spec.image.clone_from(&self.image);
         app.spec.source = self.source.clone().map(|new| match self.settings {
             // An archive that comes without settings begins at the app, and not at the context that it once had.
-            None if new.git.is_some() || old.app_path.is_none() => {
+            None if names_no_path(&new) && (new.git.is_some() || old.app_path.is_none()) => {
                 Source { sub_path: old.sub_path, app_path: old.app_path, ..new }
             }
             _ => new,
         });
+        self.ask_for_file(app);
         super::access::note_file(app, self.settings.as_ref().is_some_and(|it| it.place != Settings::NO_FILE));
         if let Some(subject) = self.subject.as_ref().filter(|subject| !subject.is_empty()) {
             app.annotations_mut().insert(annotation::SUBJECT.into(), printable::line(subject, 200));
@@ -109,45 +116,33 @@ impl Deploy {
             usage(format!("{place}{} ({})", problem.message, problem.reason))
         })
     }
+
+    /// Tells the controller whether the file in the source counts, and what it may set.
+    fn ask_for_file(&self, app: &mut App) {
+        app.annotations_mut().remove(annotation::SETTINGS_FROM_SOURCE);
+        let counts = self.settings_from_source.unwrap_or(self.settings.is_none());
+        let Some(source) = app.spec.source.as_ref().filter(|_| counts) else { return };
+        let following = Following {
+            deploy: app.annotations().get(annotation::DEPLOYED_AT).cloned().unwrap_or_default(),
+            folder: app_folder(source),
+            may_set_access: !self.may_not_set_access,
+            switch_to: self.switch_to.clone(),
+            from_next_commit: self.settings.is_some(),
+            applied: None,
+        };
+        following.write(app);
+    }
 }
 
 impl Settings {
     /// The place of those that come from no file.
     pub(crate) const NO_FILE: &str = "settings";
     /// The fields of an App's spec that they replace.
-    pub(crate) const COVERED: [&str; 11] = bko_apps_core::settings_file::COVERED;
+    pub(crate) const COVERED: [&str; 11] = settings_file::COVERED;
+}
 
-    /// Replaces what the file covers. What `scale`, `resize`, `attach` and `domains add` set stays, unless the file
-    /// names it.
-    pub(crate) fn apply(&self, app: &mut App) {
-        let mut spec = self.spec.clone();
-        keep_added(app, &mut spec);
-        // A file that is silent about it must not open the app.
-        if let Some(access) = spec.access {
-            super::access::assign(app, access);
-        }
-        if !spec.bindings.is_empty() {
-            app.spec.bindings.clone_from(&spec.bindings);
-        }
-        let AppSpec { build, mut processes, env, globals, rollout, domains, tls, allow, exposure, .. } = spec;
-        let exposure = super::kept::exposure_after(app, exposure);
-        for (name, old) in &app.spec.processes {
-            // A type that only an earlier file defined, or misspelt, goes with that file.
-            let runs = app.status.as_ref().is_some_and(|status| status.processes.contains_key(name));
-            if runs && old.command.is_empty() && (old.replicas.is_some() || old.size.is_some()) {
-                processes.entry(name.clone()).or_default();
-            }
-            let Some(Process { replicas, autoscale, schedule, size, resources, .. }) = processes.get_mut(name) else {
-                continue;
-            };
-            if replicas.is_none() && autoscale.is_none() && schedule.is_none() {
-                *replicas = old.replicas;
-            }
-            if size.is_none() && resources.is_none() {
-                size.clone_from(&old.size);
-            }
-        }
-        app.spec =
-            AppSpec { build, processes, env, globals, rollout, domains, tls, allow, exposure, ..app.spec.clone() };
+impl From<settings_file::File> for Settings {
+    fn from(file: settings_file::File) -> Self {
+        Self { place: file.place, spec: file.settings }
     }
 }

@@ -13,7 +13,6 @@ use bko_engine::cli::exit::Failure;
 use k8s_openapi::jiff::Timestamp;
 
 pub(crate) use self::edit::host;
-pub(super) use self::edit::keep_added;
 pub use self::state::trouble;
 use self::state::{TAKEN, describe, only};
 pub(crate) use self::state::{is_refused, is_secure};

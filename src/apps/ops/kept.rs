@@ -9,9 +9,11 @@ mod record;
 use std::time::Duration;
 
 use bko_api::{Caller, Reason, Right};
+use bko_apps_core::api::annotation::EARLIER_BINDINGS;
 use bko_apps_core::api::{App, label};
 use bko_apps_core::config::Config;
 use bko_apps_core::project;
+use bko_apps_core::switches::earlier_bindings;
 use bko_engine::cli::exit::Failure;
 use k8s_openapi::api::core::v1::Namespace;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -24,8 +26,7 @@ use serde_json::{Value, json};
 
 use self::parts::Found;
 pub use self::parts::{ProjectPart, Remains};
-use self::record::{DESTROYED, EARLIER_BINDINGS, HAD_APP, Protection, Record};
-pub(super) use self::record::{earlier_bindings, exposure_after};
+use self::record::{DESTROYED, HAD_APP, Protection, Record};
 use super::context::{Context, Outcome, ask, because, no_app, refused};
 use super::event::Event;
 use super::{inspect, lifecycle};

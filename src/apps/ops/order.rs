@@ -67,7 +67,7 @@ impl Order {
         let change = match self {
             Self::Deploy(deploy) => {
                 let config = ctx.config().await.ok();
-                switches::consent::require(ctx, &deploy).await?;
+                switches::require_consent(ctx, &deploy).await?;
                 deploy.provide(ctx, config.as_ref()).await?;
                 Change::deploy(*deploy, config)
             }

@@ -1,48 +1,26 @@
-//! A switch puts other data behind a variable that the app already has. Pure.
+//! What the verbs say and refuse about a switch to other data. Shell.
 
-pub(crate) mod consent;
+use bko_apps_core::api::Release;
+use bko_apps_core::switches::{self, between};
+use bko_base::error::{Code, Failure};
 
-use std::fmt::{self, Display, Formatter};
-
-use bko_apps_core::api::{Binding, Release};
-
-use super::context::{Outcome, refused};
+use super::config;
+use super::context::{Context, Outcome, refused};
+use super::deploy::Deploy;
 use super::event::Event;
 
-/// The main variable of a binding, what gives it now, and the add-on that would give it.
-#[derive(Debug, PartialEq)]
-struct Switch<'a> {
-    variable: String,
-    /// None stands for a config var.
-    from: Option<&'a Binding>,
-    to: &'a Binding,
-}
-
-impl Display for Switch<'_> {
-    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        let Self { variable, from, to } = self;
-        let from = from.map_or("the config var".into(), Binding::to_string);
-        write!(f, "{variable} from {from} to {to}")
+/// Refuses a deploy that would switch to an add-on which it does not name.
+pub(super) async fn require_consent(ctx: &Context, deploy: &Deploy) -> Outcome {
+    let app = ctx.app().await?;
+    let file = deploy.settings.as_ref().map(|settings| (settings.place.as_str(), &settings.spec.bindings[..]));
+    if app.spec.bindings.is_empty() && file.is_none_or(|(_, bindings)| bindings.is_empty()) {
+        return Ok(());
     }
-}
-
-/// Every kind's first variable is `PREFIX_URL`, so two bindings that share any variable share this one.
-fn main_variable(binding: &Binding) -> Option<String> {
-    binding.variables().into_iter().next()
-}
-
-fn giver<'a>(bindings: &'a [Binding], variable: &str) -> Option<&'a Binding> {
-    bindings.iter().find(|binding| main_variable(binding).as_deref() == Some(variable))
-}
-
-/// The variables that another add-on gives in `new` than in `old`.
-fn between<'a>(old: &'a [Binding], new: &'a [Binding]) -> Vec<Switch<'a>> {
-    let switch = |to: &'a Binding| {
-        let variable = main_variable(to)?;
-        let from = giver(old, &variable).filter(|from| (&from.kind, &from.name) != (&to.kind, &to.name))?;
-        Some(Switch { variable, from: Some(from), to })
-    };
-    new.iter().filter_map(switch).collect()
+    let live = ctx.release(app.status.as_ref().and_then(|status| status.live_release)).await?;
+    let live = live.as_ref().map(|live| &live.spec.bindings[..]);
+    // Somebody who may deploy need not have the right to read config vars.
+    let config_vars = config::list(ctx).await.map(|(_, names)| names).unwrap_or_default();
+    switches::check(&app, file, live, &config_vars, &deploy.switch_to).map_err(|why| Failure::new(Code::Refused, why))
 }
 
 /// What a new release switches. A rollback does so as a side effect, which its user may not expect.
@@ -65,6 +43,7 @@ pub(crate) fn refuse_failed_code(live: Option<&Release>, latest: Option<&Release
 
 #[cfg(test)]
 mod tests {
+    use bko_apps_core::api::Binding;
     use serde_json::json;
 
     use super::*;

@@ -13,9 +13,9 @@ use crate::internet::PUBLIC;
 use crate::world::{ECHO, HOME, World, all, items, mentions, ready, text, write};
 
 const CONSOLE: &str = "https://shpyrd.apps.example.com";
-const SMALL: &str = "--set prometheus.enabled=false --set apps.buckets.enabled=false --set apps.drains.enabled=false \
+pub(crate) const SMALL: &str = "--set prometheus.enabled=false --set apps.buckets.enabled=false --set apps.drains.enabled=false \
                      --set apps.watchSeconds=0 --set apps.defaultSize=tiny";
-const DOCKERFILE: &str = "FROM docker.io/library/busybox:1.37\nWORKDIR /app\nCOPY index.html ./\nUSER 1000\n\
+pub(crate) const DOCKERFILE: &str = "FROM docker.io/library/busybox:1.37\nWORKDIR /app\nCOPY index.html ./\nUSER 1000\n\
                           CMD [\"httpd\", \"-f\", \"-p\", \"8080\"]\n";
 
 pub(crate) async fn no_app_is_more_open_than_its_file_says(node: Arc<Node>) -> Result<()> {
@@ -48,14 +48,19 @@ pub(crate) async fn no_app_is_more_open_than_its_file_says(node: Arc<Node>) -> R
     all([by_curl.await, by_verbs.await, open.stage("very many cookies", cookies_lock_nobody_out(open)).await])
 }
 
-/// Commits the file, and runs the manual's recipe with the admin token.
+/// The manual's script that deploys the app `shop` with curl.
+pub(crate) fn recipe() -> Result<String> {
+    let page = std::fs::read_to_string("docs/apps/api.md")?;
+    Ok(page.split("```sh\n").nth(1).and_then(|rest| rest.split("```").next()).context("no recipe")?.into())
+}
+
+/// Commits the file, and runs that script with a developer's token.
 async fn curl(app: Project<'_>, file: &str, code: i32) -> Result<String> {
     write(&format!("{}/shpyrd.yaml", app.name), file)?;
-    let page = std::fs::read_to_string("docs/apps/api.md")?;
-    let recipe = page.split("```sh\n").nth(1).and_then(|rest| rest.split("```").next()).context("no recipe")?;
+    let recipe = recipe()?;
     let script = format!(
         "git add Dockerfile index.html shpyrd.yaml; git commit --quiet -m Change
-        export SHPYRD_URL={CONSOLE} SHPYRD_TOKEN=$(cat {HOME}/admin-token)\n{recipe}"
+        export SHPYRD_URL={CONSOLE} SHPYRD_TOKEN=$(cat {HOME}/developer-token)\n{recipe}"
     );
     app.world.exits(code, app.name, &script).await
 }
@@ -90,8 +95,11 @@ async fn a_closed_file_holds_the_release(app: Project<'_>) -> Result<()> {
     write("shop/Dockerfile", DOCKERFILE)?;
     write("shop/index.html", "for staff only\n")?;
     app.world.sh(app.name, "git init --quiet; bko-install app create shop").await?;
+    console::log_in(app.world, "dana", "").await?;
+    console::as_admin(app.world, "bko-install members set dana@example.org developer -a shop").await?;
+    app.world.sh("", &console::without_kubeconfig("dana", "bko-install tokens create ci >developer-token")).await?;
     let printed = curl(app, "access: authenticated\nexposure: internal\nprocesses:\n  web: {size: tiny}\n", 1).await?;
-    mentions(&printed, &["AccessTooOpen", "app access authenticated -a shop", "settings of shpyrd.yaml: processes"])?;
+    mentions(&printed, &["AccessTooOpen", "app access authenticated -a shop", "using the settings of shpyrd.yaml"])?;
     has_no_release(app).await
 }
 
@@ -112,8 +120,10 @@ async fn an_unreadable_file_is_refused(app: Project<'_>) -> Result<()> {
 }
 
 async fn the_next_file_gives_a_route(app: Project<'_>) -> Result<()> {
-    // It does not open the app, either.
-    curl(app, "access: public\n", 0).await?;
+    mentions(&curl(app, "access: public\n", 1).await?, &["AccessForbidden", "only an admin may make it public"])?;
+    has_no_route(app).await?;
+    // A file that is silent about it does not open the app, either.
+    curl(app, "name: shop\n", 0).await?;
     answers(app, 401).await
 }
 

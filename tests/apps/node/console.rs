@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
 use bko_testkit::browser::Browser;
-use bko_testkit::{Node, eventually, in_time, load_balancer};
+use bko_testkit::{Node, eventually, in_time, load_balancer, sign_in};
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -94,6 +94,17 @@ pub(crate) async fn as_admin(world: &World, script: &str) -> Result<String> {
 
 pub(crate) async fn add_person(world: &World, email: &str, flags: &str) -> Result<()> {
     as_admin(world, &format!("echo {PASSWORD} | bko-install people add {email} --password {flags}")).await.map(drop)
+}
+
+/// Adds `WHO@example.org`, and signs in with a browser and in the shells of [`without_kubeconfig`].
+pub(crate) async fn log_in(world: &World, who: &str, flags: &str) -> Result<Browser> {
+    let (email, browser) = (format!("{who}@example.org"), browser(world)?);
+    add_person(world, &email, flags).await?;
+    sign_in::by_password(&browser, &format!("{URL}/auth/signin"), &email, PASSWORD).await?.is(200)?;
+    let command = world.shell("", &without_kubeconfig(who, &format!("exec bko-install login {URL}")))?;
+    let (has_succeeded, printed) = sign_in::login(command, &browser, "approve").await?;
+    ensure!(has_succeeded, "{printed}");
+    Ok(browser)
 }
 
 fn browser(world: &World) -> Result<Browser> {

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result, ensure};
-use bko_testkit::browser::Browser;
 use bko_testkit::receivers::{Https, Mode};
-use bko_testkit::{Node, eventually, sign_in};
+use bko_testkit::{Node, eventually};
 use serde_json::{Value, json};
 
-use crate::console::{self, PASSWORD, URL, add_person, as_admin, without_kubeconfig};
+use crate::console::{self, as_admin, log_in, without_kubeconfig};
 use crate::edge::{Project, traefik};
 use crate::world::{World, all, items, mentions, text, write};
 
@@ -20,7 +19,9 @@ pub(crate) async fn a_new_app_gets_the_data_and_its_protection_and_nothing_else(
     let world = &World::new(node).await?;
     world.stage("init on an empty cluster", world.install()).await?;
     world.stage("the console answers, with its database", console::answers(world)).await?;
-    world.stage("two people sign in", async { tokio::try_join!(log_in(world, FIRST), log_in(world, SECOND)) }).await?;
+    world
+        .stage("two people sign in", async { tokio::try_join!(log_in(world, FIRST, ""), log_in(world, SECOND, "")) })
+        .await?;
     let [shop, blog, wiki] = ["shop", "blog", "wiki"].map(|name| Project { world, name });
     let told = tokio::join!(
         shop.stage("another team gets the name", another_team_gets_the_name(shop)),
@@ -28,16 +29,6 @@ pub(crate) async fn a_new_app_gets_the_data_and_its_protection_and_nothing_else(
         wiki.stage("kubectl deletes the App", kubectl_deletes_the_app(wiki)),
     );
     all(<[_; 3]>::from(told))
-}
-
-async fn log_in(world: &World, who: &str) -> Result<()> {
-    let (email, browser) = (format!("{who}@example.org"), Browser::new(world.internet.visitor()?.build()?));
-    add_person(world, &email, "").await?;
-    sign_in::by_password(&browser, &format!("{URL}/auth/signin"), &email, PASSWORD).await?.is(200)?;
-    let command = world.shell("", &without_kubeconfig(who, &format!("exec bko-install login {URL}")))?;
-    let (has_succeeded, printed) = sign_in::login(command, &browser, "approve").await?;
-    ensure!(has_succeeded, "{printed}");
-    Ok(())
 }
 
 /// Runs `bko-install WORDS` for the app, as a person without a kubeconfig.

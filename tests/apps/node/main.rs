@@ -8,6 +8,7 @@ mod addons;
 mod archives;
 mod calls;
 mod console;
+mod doors;
 mod drains;
 mod dumps;
 mod edge;
@@ -50,6 +51,7 @@ fn main() -> ExitCode {
         test!(edge::every_app_has_an_https_address).guard().serial().only_in(Part::Soak),
         test!(calls::apps_reach_public_addresses_and_nothing_behind_them).guard().serial().only_in(Part::Soak),
         test!(access::no_app_is_more_open_than_its_file_says).limit(limit).guard().serial().only_in(Part::Soak),
+        test!(doors::one_source_gives_one_app_by_every_door).limit(limit).guard().serial().only_in(Part::Soak),
         test!(console::people_sign_in_to_the_console_and_to_apps).guard().serial().only_in(Part::Soak),
         test!(addons::an_app_keeps_its_row_its_counter_and_its_object)
             .limit(limit)

@@ -8,12 +8,13 @@ use axum::http::Method;
 use axum::http::Request;
 use axum::http::header::CONTENT_LENGTH;
 use bko_api::{Call, Endpoint, Need, Reason, Right, Route};
+use bko_apps_core::settings_file;
 use bko_runtime::lock;
 
 use super::{Events, change, read, waits};
 use crate::api::console::open;
 use crate::api::wire::{
-    Cancelled, ConfigChange, ConfigVars, Deployment, Redeploy, Reported, Resize, Restart, Rollback, Scale,
+    Cancelled, ConfigChange, ConfigVars, DeployQuery, Deployment, Redeploy, Reported, Resize, Restart, Rollback, Scale,
     StoredSource, Wait, check_sha256, check_text,
 };
 use crate::ops::store::{LARGEST_SOURCE, Sources};
@@ -41,8 +42,11 @@ pub(super) fn endpoints() -> Vec<Endpoint> {
         )
         .uploads(answers!(upload, body)),
         Route::new(Method::POST, "/api/projects/{project}/deploy/check", "checkDeploy", developer, checks)
+            .with_query::<DeployQuery>()
             .takes(answers!(check, body)),
-        post("/api/projects/{project}/deploy", "deploy", "Deploy", deploys).takes(answers!(deploy, body)),
+        post("/api/projects/{project}/deploy", "deploy", "Deploy", deploys)
+            .with_query::<DeployQuery>()
+            .takes(answers!(deploy, body)),
         post(
             "/api/projects/{project}/redeploy",
             "redeploy",
@@ -104,19 +108,14 @@ async fn deploy(call: Call, mut body: Deployment) -> Answer {
 
 /// Who may not set the access cannot do so by a deploy. A file that only repeats it is taken, and sets nothing.
 async fn permitted(call: &Call, body: Deployment) -> Outcome<Deploy> {
-    let mut deploy = body.read()?;
-    if !call.caller.may(Right::Manage, Some(call.parameter("project")))
+    let DeployQuery { settings_from_source } = call.query()?;
+    let may_not_set_access = !call.caller.may(Right::Manage, Some(call.parameter("project")));
+    let mut deploy = Deploy { settings_from_source, may_not_set_access, ..body.read()? };
+    if may_not_set_access
         && let Some(Settings { place, spec }) = &mut deploy.settings
         && let Some(wanted) = spec.access.take()
     {
-        let present = ops::access::get(&open(call, drop).await?).await?;
-        if wanted != present {
-            let (wanted, present) = (wanted.as_str(), present.as_str());
-            let what = format!("{place}: access: the app is {present}, and only an admin may make it {wanted}");
-            return Err(
-                because(Reason::Forbidden, what).hint(format!("ask one to run `bko-install app access {wanted}`"))
-            );
-        }
+        settings_file::check_access(place, ops::access::get(&open(call, drop).await?).await?, wanted)?;
     }
     Ok(deploy)
 }

@@ -1,6 +1,7 @@
 //! An app at a glance. Pure.
 
 use bko_apps_core::api::{Access, AppPhase, Autoscale, Git, Process, VolumePhase};
+use bko_apps_core::settings_file::source::Following;
 use bko_apps_core::validate::RELEASE;
 use bko_base::printable::printable;
 use kube::ResourceExt as _;
@@ -39,6 +40,8 @@ pub(in crate::api) struct Overview {
     git: Option<Git>,
     /// The folder of the source that is built.
     sub_path: Option<String>,
+    /// Whether the `shpyrd.yaml` of each new commit or build replaces its settings.
+    settings_from_source: bool,
     live: Option<ReleaseSummary>,
     /// Whether there is a build or a release to cancel.
     is_under_way: bool,
@@ -109,6 +112,7 @@ impl From<&Snapshot> for Overview {
             image: spec.image.clone(),
             git: spec.source.as_ref().and_then(|source| source.git.clone()).map(without_credentials),
             sub_path: spec.source.as_ref().and_then(|source| source.sub_path.clone()),
+            settings_from_source: Following::of(&now.app).is_some(),
             live: now.release(status.live_release).map(|live| ReleaseSummary::of(live, now)),
             is_under_way: now.is_under_way(),
             can_restart: status.live_release.is_some() && latest.is_none(),

@@ -32,12 +32,13 @@ pub struct Deployment {
     pub git: Option<Repository>,
     /// An archive to build, which this project has uploaded.
     pub blob: Option<Archive>,
-    /// The folder of the source to build.
+    /// The folder of the source to build. Without `settings`, its `shpyrd.yaml` counts, and may name another.
     pub sub_path: Option<String>,
     /// The app's own folder inside of that one.
     pub app_path: Option<String>,
     /// Replaces all of `build`, `processes`, `env`, `globals`, `rollout`, `domains`, `tls`, `allow` and `exposure`.
-    /// Without it the app keeps them. Its other fields are `access` and `bindings`, which stay unless they are named.
+    /// Without it, the `shpyrd.yaml` in the source does, and without that the app keeps them. Its other fields are
+    /// `access` and `bindings`, which stay unless they are named.
     /// A change of `access` needs the right to manage the project. Bound add-ons that do not exist are made.
     #[schemars(with = "Option<AppSpec>")]
     pub settings: Option<Value>,
@@ -51,6 +52,15 @@ pub struct Deployment {
     pub subject: Option<String>,
     /// A note for the release.
     pub note: Option<String>,
+}
+
+/// Where the settings of a deploy come from. It is no part of the body, which an earlier console would then refuse.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct DeployQuery {
+    /// Whether the `shpyrd.yaml` in the source counts, and that of each new commit. Beside `settings`, it does from the
+    /// next commit on. Default: only without `settings`.
+    pub settings_from_source: Option<bool>,
 }
 
 /// A Git repository.
@@ -183,7 +193,7 @@ impl Deployment {
         let place = printable::line(settings_file.as_deref().unwrap_or(Settings::NO_FILE), LONGEST_TEXT);
         let settings = settings.map(read_settings).transpose()?.map(|spec| Settings { place, spec });
         let source = image.is_none().then_some(Source { git, blob, sub_path, app_path });
-        Ok(Deploy { image, switch_to, source, settings, subject })
+        Ok(Deploy { image, switch_to, source, settings, subject, ..Deploy::default() })
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use bko_apps_core::api::Binding;
 
 use crate::api::Backend;
-use crate::cli::file::{self, File};
+use crate::cli::file;
 use crate::ops::{Order, Settings};
 
 /// What is `said` of an order, and a warning if the app's file in the current folder disagrees with it.
@@ -13,7 +13,7 @@ pub(super) fn after(app: &Backend, order: &Order, said: String) -> String {
     // A faulty file is no reason to fail here. The deploy that reads it says what is wrong.
     let file = file::read(Path::new(".")).ok().flatten();
     let own = file.filter(|file| file.name.as_deref().is_none_or(|name| name == app.name()));
-    match warning(own.map(File::into_settings).as_ref(), order) {
+    match warning(own.map(Settings::from).as_ref(), order) {
         Some(warning) => format!("{said}\nwarning: {warning}"),
         None => said,
     }

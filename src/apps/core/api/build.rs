@@ -81,6 +81,9 @@ pub struct BuildStatus {
     /// Why it failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub failure: Option<BuildFailure>,
+    /// What the `shpyrd.yaml` of its source asks of the App, as JSON, if the App takes its settings from there.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source_file: Option<String>,
     /// Whether its pod stood by before it began.
     #[serde(default, skip_serializing_if = "is_default")]
     pub standby: bool,
@@ -108,7 +111,7 @@ pub enum BuildPhase {
     Succeeded,
     /// It has no image that may run.
     Failed,
-    /// A newer build came while it waited.
+    /// A newer build came while it waited, or its source asks for other build settings.
     Superseded,
 }
 
@@ -123,6 +126,11 @@ impl Build {
     /// Its phase. A new build is queued.
     pub fn phase(&self) -> BuildPhase {
         self.status.as_ref().and_then(|status| status.phase).unwrap_or_default()
+    }
+
+    /// The folder with the `shpyrd.yaml` that it is to read, if it is to.
+    pub fn settings_folder(&self) -> Option<&String> {
+        self.metadata.annotations.as_ref()?.get(super::annotation::SETTINGS_FROM_SOURCE)
     }
 }
 

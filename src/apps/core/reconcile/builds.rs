@@ -20,6 +20,8 @@ use crate::{image, project, render};
 const OVERTIME: i64 = 120;
 /// Seconds in which a new build may wait only because the queue does not show it yet.
 const UNSEEN: i64 = 2;
+/// The kubelet counts the pieces of a long line as lines. A report with settings has up to seven of 8 KiB.
+const REPORT_PIECES: i64 = 12;
 
 /// Records a build that the status does not know yet, so that its number is never used again.
 pub(super) fn count(pass: &mut Pass<'_>) -> Step {
@@ -106,7 +108,9 @@ fn has_turn(pass: &mut Pass<'_>) -> Step<bool> {
 /// Without these its pod would wait until the timeout.
 fn startable(pass: &Pass<'_>, build: &Build) -> Result<(), Problem> {
     let (spec, config) = (&build.spec, environment::config_vars(pass));
-    if let Some(name) = spec.settings.secrets.iter().find(|name| !config.contains_key(*name)) {
+    // A build that reads its settings from the source learns only there which secrets it needs.
+    let mut needed = spec.settings.secrets.iter().filter(|_| build.settings_folder().is_none());
+    if let Some(name) = needed.find(|name| !config.contains_key(*name)) {
         return Err(Problem::new(
             "SecretMissing",
             format!("build.secrets names {name}, which is no config var: set it, and deploy again"),
@@ -172,7 +176,7 @@ fn running(pass: &mut Pass<'_>, build: &Build, status: &mut BuildStatus) -> Step
     let log = pods
         .into_iter()
         .find(|pod| bko_workload::pod::phase(pod) == "Running")
-        .map(|pod| pass.log(pod, 1))
+        .map(|pod| pass.log(pod, if build.settings_folder().is_some() { REPORT_PIECES } else { 1 }))
         .transpose()?;
     if let Some(report) = log.and_then(crate::job::printed_report) {
         return ended(pass, job, Some(report), status, is_overdue);
@@ -189,7 +193,12 @@ fn ended(
 ) -> Step<(BuildPhase, String)> {
     let pods = job::pods(job, pass.pods()?);
     let exit = job::last_exit(&pods, CONTAINER);
-    let report = printed.or_else(|| serde_json::from_str(exit?.message.as_deref()?).ok()).unwrap_or_default();
+    let mut report: Report =
+        printed.or_else(|| serde_json::from_str(exit?.message.as_deref()?).ok()).unwrap_or_default();
+    if report.has_file && report.file.is_none() {
+        let log = pods.first().map(|pod| pass.log(pod, REPORT_PIECES)).transpose()?;
+        report.file = log.and_then(crate::job::printed_report).and_then(|printed| printed.file);
+    }
     (status.strategy, status.steps) = (report.strategy, report.steps);
     (status.total_steps, status.cached_steps) = (report.total_steps, report.cached_steps);
     if let Some(failure) = report.failure {
@@ -201,6 +210,17 @@ fn ended(
         );
         status.failure = Some(failure);
         return Ok((BuildPhase::Failed, message));
+    }
+    status.source_file = report.file.as_ref().map(|file| json!(file).to_string());
+    match (&report.file, &report.digest) {
+        (Some(file), None) => {
+            return Ok((BuildPhase::Superseded, format!("{} asks for other build settings", file.place)));
+        }
+        (None, _) if report.has_file => {
+            let why = "its log, which has the settings of shpyrd.yaml, cannot be read: deploy again";
+            return Ok(fail(status, Problem::new("BuildFailed", why)));
+        }
+        _ => {}
     }
     let Some(digest) = report.digest else {
         let how = exit.map_or("is gone".into(), |exit| {

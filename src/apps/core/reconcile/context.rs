@@ -29,6 +29,8 @@ pub(super) enum Stop {
     Ask(Box<Question>),
     /// The status has a new decision. It is written alone, and nothing follows from it before that has succeeded.
     Commit,
+    /// The App itself changes, by these writes. The next pass begins with what they have made.
+    Change(Vec<Write>),
 }
 
 pub(super) type Step<T = ()> = Result<T, Stop>;

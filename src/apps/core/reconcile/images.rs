@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use super::context::{Pass, State, Step, Stop, ask, hash};
-use super::{Question, Unavailable, Write, openness, support};
+use super::{Question, Unavailable, Write, openness, source_file, support};
 use crate::api::{App, AppPhase, Build, BuildPhase, BuildSpec, Git, Image, Pinned, Source, annotation, label};
 use crate::config::REGISTRY;
 use crate::project::{self, User};
@@ -158,7 +158,7 @@ fn built(pass: &mut Pass<'_>, source: &Source, request: String, released: &str) 
                 basis: request,
                 source: source.clone(),
                 revision,
-                automatic: known.is_some(),
+                automatic: known.is_some() || source_file::repeats_automatic_build(pass),
                 ..BuildSpec::default()
             },
         );
@@ -167,6 +167,10 @@ fn built(pass: &mut Pass<'_>, source: &Source, request: String, released: &str) 
     let Some(build) = latest else { return Ok(Answer::Released) };
     let (number, status) = (build.spec.number, build.status.clone().unwrap_or_default());
     let basis = format!("{request}/{number}");
+    if let Some(state) = source_file::apply(pass, build)? {
+        // The request stays open, so that the deploy goes on once what is in its way has gone.
+        return Ok(Answer::Failed(released.to_owned(), state));
+    }
     let unreleased = status.image.as_ref().filter(|_| released != basis);
     if let Some(Err(problem)) = unreleased.map(|image| openness::check_build(pass, number, image)) {
         // The request stays open, so that closing the app alone lets it go on.
@@ -206,6 +210,9 @@ fn create(pass: &mut Pass<'_>, spec: BuildSpec) -> u32 {
     let mut metadata = render::labelled(pass.metadata(project::build(pass.name, number)), label::BUILD, number);
     if let Some(blob) = spec.source.blob.as_ref().filter(|it| it.sha256 == pass.annotation(annotation::SETTINGS_OF)) {
         metadata.annotations.get_or_insert_default().insert(annotation::SETTINGS_OF.into(), blob.sha256.clone());
+    }
+    if let Some(folder) = source_file::folder(pass, spec.automatic) {
+        metadata.annotations.get_or_insert_default().insert(annotation::SETTINGS_FROM_SOURCE.into(), folder);
     }
     let spec = BuildSpec {
         app: pass.name.into(),

@@ -34,6 +34,7 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Result<
     match run(&mut pass) {
         Ok(()) => Ok(pass.plan),
         Err(Stop::Ask(question)) => Err(question),
+        Err(Stop::Change(writes)) => Ok(Plan { writes, again: None }),
         Err(Stop::Commit) => Ok(Plan { writes: vec![status::write(app, pass.status)], again: None }),
     }
 }

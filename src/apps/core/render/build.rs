@@ -48,6 +48,7 @@ pub(super) fn order(build: &Build, id: &str, config: &Config) -> Order {
             true => FileUse::Applied,
             false => FileUse::Unread,
         },
+        settings_folder: build.settings_folder().cloned(),
     }
 }
 
@@ -78,9 +79,10 @@ fn volumes(build: &Build) -> Vec<(&'static str, Volume)> {
     ];
     let spec = &build.spec;
     let keys: Vec<&str> = spec.settings.secrets.iter().map(String::as_str).collect();
-    all.extend(
-        (!keys.is_empty()).then(|| (job::SECRETS, secret("secrets", &project::config_secret(&spec.app), &keys))),
-    );
+    let mut secrets = secret("secrets", &project::config_secret(&spec.app), &keys);
+    // The file in the source may no longer name one that is missing.
+    secrets.secret.iter_mut().for_each(|source| source.optional = build.settings_folder().map(|_| true));
+    all.extend((!keys.is_empty()).then_some((job::SECRETS, secrets)));
     let git = spec.source.git.as_ref().and_then(|git| git.credentials_secret.as_ref());
     // All its keys, since the pod would not start with a named one that is missing.
     all.extend(git.map(|name| (job::GIT, secret("git", name, &[]))));

@@ -1,16 +1,15 @@
 //! Hosts as people type them, and as an App holds them. Pure.
 
-use bko_apps_core::api::{App, AppSpec, HostCertificate};
+use bko_apps_core::api::annotation::ADDED_DOMAINS as ADDED;
+use bko_apps_core::api::{App, HostCertificate};
 use bko_apps_core::edge;
+pub(super) use bko_apps_core::settings_file::added_domains as added;
 use bko_base::value::did_you_mean;
 use bko_base::{dns, printable};
 use kube::ResourceExt as _;
 
 use super::Certificate;
 use crate::ops::context::{Outcome, usage};
-
-/// The annotation of an App that names, with commas, the hosts that `add` was given. A deploy keeps those.
-const ADDED: &str = "shpyrd.io/added-domains";
 
 /// The hosts without repetitions, if each can be added.
 pub(super) fn further_hosts(texts: &[String], platform: &str) -> Outcome<Vec<String>> {
@@ -73,11 +72,6 @@ pub(crate) fn host(text: &str) -> Outcome<String> {
     Err(usage(format!("\"{shown}\" {fault}")).hint(hint))
 }
 
-pub(super) fn added(app: &App) -> Vec<String> {
-    let listed = app.annotations().get(ADDED).into_iter().flat_map(|hosts| hosts.split(',')).map(String::from);
-    listed.filter(|host| app.spec.domains.contains(host)).collect()
-}
-
 /// Without a certificate, a host keeps the one that it has.
 pub(super) fn add(app: &mut App, hosts: &[String], certificate: Option<&Certificate>) {
     let mut marked = added(app);
@@ -108,18 +102,6 @@ fn mark(app: &mut App, hosts: &[String]) {
         [] => app.annotations_mut().remove(ADDED),
         _ => app.annotations_mut().insert(ADDED.into(), hosts.join(",")),
     };
-}
-
-/// Puts what `add` has given the App into the spec of a deploy. A certificate that the deploy names wins.
-pub(in crate::ops) fn keep_added(app: &App, spec: &mut AppSpec) {
-    for host in added(app) {
-        if !spec.tls.iter().any(|one| one.host == host) {
-            spec.tls.extend(app.spec.tls.iter().find(|one| one.host == host).cloned());
-        }
-        if !spec.domains.contains(&host) {
-            spec.domains.push(host);
-        }
-    }
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //! A developer cannot write a namespace, the cluster's archive holds it, and it needs no database.
 
 use bko_api::{Caller, Right};
+use bko_apps_core::api::annotation::INHERITED_EXPOSURE;
 use bko_apps_core::api::{Access, App, Binding, Exposure};
 use bko_apps_core::config::{Config, RoutingMode};
 use k8s_openapi::api::core::v1::Namespace;
@@ -14,10 +15,6 @@ use serde::{Deserialize, Serialize};
 pub(super) const DESTROYED: &str = "shpyrd.io/destroyed";
 /// On a namespace that has had an App. It tells an App that kubectl deleted from a `create` that was interrupted.
 pub(super) const HAD_APP: &str = "shpyrd.io/had-app";
-/// On an App: its exposure is that of the app before it, and no `shpyrd.yaml` has named one since.
-const INHERITED_EXPOSURE: &str = "shpyrd.io/inherited-exposure";
-/// On an App: the bindings of the app before it, in JSON.
-pub(super) const EARLIER_BINDINGS: &str = "shpyrd.io/earlier-bindings";
 
 /// How an app was when it was destroyed, and who did that.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -35,13 +32,6 @@ pub(super) struct Record {
     /// Which add-on gave which variables. A stale `shpyrd.yaml` must not put the next app on other data unasked.
     #[serde(default)]
     pub(super) bindings: Vec<Binding>,
-}
-
-/// The bindings of the app before this one, until this one has a live release.
-pub(crate) fn earlier_bindings(app: &App) -> Vec<Binding> {
-    let has_run = app.status.as_ref().is_some_and(|status| status.live_release.is_some());
-    let text = app.annotations().get(EARLIER_BINDINGS).filter(|_| !has_run);
-    text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
 }
 
 /// A person's uuid. Of all who can call, only the admin token has none.
@@ -112,17 +102,6 @@ impl Protection {
         let access = format!("{}{}", self.access.as_str(), why(self.access != Access::Public));
         (Some(access), (self.exposure == Exposure::Internal).then(|| format!("internal{}", why(true))))
     }
-}
-
-/// The exposure after a deploy whose settings ask for this one. Only settings that name one change an inherited one.
-pub(crate) fn exposure_after(app: &mut App, asked: Option<Exposure>) -> Option<Exposure> {
-    if asked.is_none() && app.annotations().contains_key(INHERITED_EXPOSURE) {
-        return app.spec.exposure;
-    }
-    if let Some(annotations) = &mut app.metadata.annotations {
-        annotations.remove(INHERITED_EXPOSURE);
-    }
-    asked
 }
 
 #[cfg(test)]

@@ -9,8 +9,8 @@ use tokio_util::io::ReaderStream;
 
 use crate::api::Backend;
 use crate::api::wire::{
-    Cancelled, ConfigChange, Deployment, Detachment, LONGEST_TEXT, NewBinding, Redeploy, Resize, Restart, Rollback,
-    Scale, StoredSource, Wait,
+    Cancelled, ConfigChange, DeployQuery, Deployment, Detachment, LONGEST_TEXT, NewBinding, Redeploy, Resize, Restart,
+    Rollback, Scale, StoredSource, Wait,
 };
 use crate::ops::{Checked, Deploy, Order, Outcome, Submitted};
 
@@ -62,7 +62,8 @@ impl Backend {
     }
 
     fn deployment(&self, operation: &str, deploy: &Deploy, note: Option<String>) -> Outcome<Operation> {
-        Ok(self.call(operation, &[])?.json(&Deployment::new(deploy, note)))
+        let query = DeployQuery { settings_from_source: deploy.settings_from_source };
+        Ok(self.call(operation, &[])?.query(&query).json(&Deployment::new(deploy, note)))
     }
 
     /// Ends the build and the release that are under way, and returns their numbers.

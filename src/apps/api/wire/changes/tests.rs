@@ -14,7 +14,7 @@ fn a_deploy_arrives_as_it_was_sent() {
         source: Some(Source { blob: Some(blob), app_path: Some("web".into()), ..Source::default() }),
         settings: Some(Settings { place: "shpyrd.yaml".into(), spec: serde_json::from_value(settings).unwrap() }),
         subject: Some("Mend the cart".into()),
-        image: None,
+        ..Deploy::default()
     };
     assert_eq!(format!("{:?}", deploy(json!(Deployment::new(&sent, None))).unwrap()), format!("{sent:?}"));
 }

@@ -1,6 +1,6 @@
 //! Faults and warnings about the keys of a file, each with its line. Pure.
 
-use bko_apps_core::validate;
+use crate::validate;
 use bko_base::document::{self, Document};
 use bko_base::fault::Fault;
 use serde_json::Value;

@@ -1,19 +1,22 @@
 //! The text of `shpyrd.yaml` → settings, or a fault with its line. Pure.
 
-use bko_apps_core::api::{App, AppSpec};
-use bko_apps_core::settings_file::OWN;
+use crate::api::{App, AppSpec};
 use bko_base::document;
 use bko_base::fault::Fault;
 use bko_base::value::{did_you_mean, strict};
-use kube::CustomResourceExt as _;
+use kube_core::CustomResourceExt as _;
 use serde_json::{Value, json};
 
 use super::reader::Reader;
-use super::{File, shpyrd};
-use crate::ops::Settings;
+use super::{COVERED, File, OWN, is_extension, shpyrd};
 
-pub(super) fn parse(place: &str, text: &str) -> Result<File, Fault> {
-    let (map, document) = document::parse_mapping(place, text)?;
+/// Reads the whole file at `place`.
+///
+/// # Errors
+/// Its first fault.
+pub fn parse(place: &str, text: &str) -> Result<File, Fault> {
+    let (mut map, document) = document::parse_mapping(place, text)?;
+    map.retain(|key, _| !is_extension(key));
     let (mut raw, mut reader) = (Value::Object(map), Reader { place, text, document, warnings: Vec::new() });
     if let Some((name, _)) = raw["processes"].as_object().into_iter().flatten().find(|(_, process)| process.is_string())
     {
@@ -61,7 +64,7 @@ fn list_variables(env: &mut Value) {
 fn schema() -> Value {
     let crd = json!(App::crd());
     let fields = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"];
-    let mut keys = Settings::COVERED.into_iter().chain(OWN).map(|key| (key, fields[key].clone())).collect::<Value>();
+    let mut keys = COVERED.into_iter().chain(OWN).map(|key| (key, fields[key].clone())).collect::<Value>();
     for key in shpyrd::OF_BUILD.into_iter().chain(["context"]) {
         keys["build"]["properties"][key] = Value::Null;
     }
@@ -101,3 +104,6 @@ fn known(raw: &mut Value, schema: &Value, path: &mut Vec<String>) -> Result<(), 
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests;

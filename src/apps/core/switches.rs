@@ -1,14 +1,56 @@
-//! No deploy switches a variable to other data unasked. Shell.
+//! A switch puts other data behind a variable that the app already has. No deploy does that unasked. Pure.
 
 use std::collections::BTreeSet;
+use std::fmt::{self, Display, Formatter};
 
-use bko_apps_core::api::{App, AppPhase, Binding};
-use bko_base::error::{Code, Failure, Problem, Reason};
+use bko_base::error::{Problem, Reason};
+use kube_core::ResourceExt as _;
 
-use super::{Switch, between, giver, main_variable};
-use crate::ops::context::{Context, Outcome};
-use crate::ops::deploy::Deploy;
-use crate::ops::{config, kept};
+use crate::api::annotation::EARLIER_BINDINGS;
+use crate::api::{App, AppPhase, Binding};
+
+/// The main variable of a binding, what gives it now, and the add-on that would give it.
+#[derive(Debug, PartialEq)]
+pub struct Switch<'a> {
+    variable: String,
+    /// None stands for a config var.
+    from: Option<&'a Binding>,
+    to: &'a Binding,
+}
+
+impl Display for Switch<'_> {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let Self { variable, from, to } = self;
+        let from = from.map_or("the config var".into(), Binding::to_string);
+        write!(f, "{variable} from {from} to {to}")
+    }
+}
+
+/// Every kind's first variable is `PREFIX_URL`, so two bindings that share any variable share this one.
+fn main_variable(binding: &Binding) -> Option<String> {
+    binding.variables().into_iter().next()
+}
+
+fn giver<'a>(bindings: &'a [Binding], variable: &str) -> Option<&'a Binding> {
+    bindings.iter().find(|binding| main_variable(binding).as_deref() == Some(variable))
+}
+
+/// The variables that another add-on gives in `new` than in `old`.
+pub fn between<'a>(old: &'a [Binding], new: &'a [Binding]) -> Vec<Switch<'a>> {
+    let switch = |to: &'a Binding| {
+        let variable = main_variable(to)?;
+        let from = giver(old, &variable).filter(|from| (&from.kind, &from.name) != (&to.kind, &to.name))?;
+        Some(Switch { variable, from: Some(from), to })
+    };
+    new.iter().filter_map(switch).collect()
+}
+
+/// The bindings of the app before this one, until this one has a live release.
+pub fn earlier_bindings(app: &App) -> Vec<Binding> {
+    let has_run = app.status.as_ref().is_some_and(|status| status.live_release.is_some());
+    let text = app.annotations().get(EARLIER_BINDINGS).filter(|_| !has_run);
+    text.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
+}
 
 /// What a release with the bindings `new` would switch. `live` has those of the live release, if there is one.
 fn of_deploy<'a>(
@@ -38,28 +80,31 @@ fn of_deploy<'a>(
     all
 }
 
-/// Refuses a deploy that would switch to an add-on which it does not name.
-pub(in crate::ops) async fn require(ctx: &Context, deploy: &Deploy) -> Outcome {
-    let app = ctx.app().await?;
-    let file = deploy.settings.as_ref().filter(|settings| !settings.spec.bindings.is_empty());
-    let new = file.map_or(&app.spec.bindings, |settings| &settings.spec.bindings);
-    if new.is_empty() {
-        return Ok(());
-    }
-    let live = ctx.release(app.status.as_ref().and_then(|status| status.live_release)).await?;
-    // Somebody who may deploy need not have the right to read config vars.
-    let config_vars = config::list(ctx).await.map(|(_, names)| names).unwrap_or_default();
-    let earlier = kept::earlier_bindings(&app);
-    let mut switches = of_deploy(&app, live.as_ref().map(|live| &live.spec.bindings[..]), &config_vars, new);
+/// Whether a deploy may release the bindings of a file, given with its place, or else the App's own. `live` has the
+/// bindings of the live release, and `switch_to` the add-ons that the deployer has agreed to.
+///
+/// # Errors
+/// It would switch to another add-on.
+pub fn check(
+    app: &App,
+    file: Option<(&str, &[Binding])>,
+    live: Option<&[Binding]>,
+    config_vars: &[String],
+    switch_to: &[String],
+) -> Result<(), Problem> {
+    // A file without bindings changes none.
+    let (place, new) = file.filter(|(_, bindings)| !bindings.is_empty()).unzip();
+    let (new, earlier) = (new.unwrap_or(&app.spec.bindings), earlier_bindings(app));
+    let mut switches = of_deploy(app, live, config_vars, new);
     // An app that was destroyed and made again has no binding yet, and the same data.
     let is_unbound = |switch: &Switch<'_>| giver(&app.spec.bindings, &switch.variable).is_none();
     switches.extend(between(&earlier, new).into_iter().filter(is_unbound));
-    switches.retain(|switch| !deploy.switch_to.contains(&switch.to.name));
-    if switches.is_empty() { Ok(()) } else { Err(refusal(file.map(|settings| settings.place.as_str()), &switches)) }
+    switches.retain(|switch| !switch_to.contains(&switch.to.name));
+    if switches.is_empty() { Ok(()) } else { Err(refusal(place, &switches)) }
 }
 
 /// `place` is the file that has the bindings.
-fn refusal(place: Option<&str>, switches: &[Switch<'_>]) -> Failure {
+fn refusal(place: Option<&str>, switches: &[Switch<'_>]) -> Problem {
     let what = Vec::from_iter(switches.iter().map(Switch::to_string)).join(", and ");
     let names = Vec::from_iter(BTreeSet::from_iter(switches.iter().map(|switch| switch.to.name.clone())));
     let flags = Vec::from_iter(names.iter().map(|name| format!("--switch-to {name}"))).join(" ");
@@ -69,7 +114,7 @@ fn refusal(place: Option<&str>, switches: &[Switch<'_>]) -> Failure {
     };
     let problem = Problem::new(Reason::Refused, format!("{cause} would move {what}, so the app would use other data"))
         .hint(format!("to keep the data that it uses now, {keep}; to switch, pass {flags} (in the API, `switchTo`)"));
-    Failure::new(Code::Refused, Problem { names, ..problem })
+    Problem { names, ..problem }
 }
 
 #[cfg(test)]
@@ -122,6 +167,6 @@ mod tests {
     #[test]
     fn a_refusal_names_the_add_ons_that_it_wants_named() {
         let (old, new) = (bindings("a b:B"), bindings("c d:B"));
-        assert_eq!(refusal(Some("shpyrd.yaml"), &between(&old, &new)).into_problem().names, ["c", "d"]);
+        assert_eq!(refusal(Some("shpyrd.yaml"), &between(&old, &new)).names, ["c", "d"]);
     }
 }

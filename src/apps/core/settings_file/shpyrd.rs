@@ -1,7 +1,7 @@
 //! Keys and forms that people write, and that an App does not have → those of an App, or a warning. Pure.
 
-use bko_apps_core::api::AppSpec;
-use bko_apps_core::{command, procfile, validate};
+use crate::api::AppSpec;
+use crate::{command, procfile, validate};
 use bko_base::fault::Fault;
 use serde_json::{Value, json};
 

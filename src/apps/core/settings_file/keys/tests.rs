@@ -1,8 +1,10 @@
-use bko_apps_core::api::App;
+use std::path::Path;
+
+use crate::api::App;
 use serde_json::{Value, json};
 
-use super::keys::parse;
-use super::*;
+use crate::settings_file::{File, apply, find, outline, parse};
+use bko_base::fault::Fault;
 
 #[test]
 fn faults_have_a_line_and_a_suggestion() {
@@ -53,9 +55,6 @@ fn maps_defaults_and_empty_keys_are_read() {
     let env = json!([{"name": "A", "value": "1"}, {"name": "B"}]);
     let want = json!({"build": {"env": [{"name": "C", "value": "c"}]}, "processes": {"worker": {}}, "env": env});
     assert_eq!(json!(parse("f", text).unwrap().settings), want);
-    for name in ["hello", "true"] {
-        assert_eq!(parse("f", &template(name)).unwrap().name.as_deref(), Some(name));
-    }
 }
 
 #[test]
@@ -80,7 +79,7 @@ fn the_file_replaces_settings_but_keeps_scale_and_size() {
         "status": {"processes": {"web": {}, "worker": {}, "clock": {}}},
     }))
     .unwrap();
-    parse("f", "processes: {web: {size: tiny}}").unwrap().into_settings().apply(&mut app);
+    apply(&parse("f", "processes: {web: {size: tiny}}").unwrap().settings, &mut app);
     let processes = json!({"web": {"replicas": 3, "size": "tiny"}, "worker": {"replicas": 2}});
     assert_eq!(json!(app.spec), json!({"id": "i", "processes": processes}));
 }
@@ -97,7 +96,7 @@ fn only_a_file_that_names_the_access_changes_it() {
             json!({"metadata": {}, "spec": {"access": "authenticated"}, "status": {"latestRelease": 1}}),
         )
         .unwrap();
-        parse("f", text).unwrap().into_settings().apply(&mut app);
+        apply(&parse("f", text).unwrap().settings, &mut app);
         assert_eq!(json!(app.spec.access), want, "{text}");
     }
     assert!(parse("f", "access: private").is_err());
@@ -105,10 +104,10 @@ fn only_a_file_that_names_the_access_changes_it() {
 
 /// Files in the shapes that users of shpyrd write.
 const EXAMPLES: [(&str, &str); 4] = [
-    ("service", include_str!("examples/service.yaml")),
-    ("static", include_str!("examples/static.yaml")),
-    ("catalog", include_str!("examples/catalog.yaml")),
-    ("workers", include_str!("examples/workers.yaml")),
+    ("service", include_str!("../examples/service.yaml")),
+    ("static", include_str!("../examples/static.yaml")),
+    ("catalog", include_str!("../examples/catalog.yaml")),
+    ("workers", include_str!("../examples/workers.yaml")),
 ];
 
 /// The name, the settings, and the line and key of each warning.
@@ -155,18 +154,17 @@ fn a_file_is_the_same_however_it_was_saved() {
         let windows = format!("\u{feff}{}", plain.replace('\n', "\r\n"));
         let wide = |bytes: fn(u16) -> [u8; 2]| windows.encode_utf16().flat_map(bytes).collect::<Vec<_>>();
         for bytes in [windows.clone().into_bytes(), wide(u16::to_le_bytes), wide(u16::to_be_bytes)] {
-            let file = parse(name, &text(&*bytes).unwrap()).unwrap();
+            let file = parse(name, &bko_base::text::of_file(bytes).unwrap()).unwrap();
             assert_eq!(understood(&file), understood(&parse(name, plain).unwrap()));
         }
     }
-    assert_eq!(text(io::repeat(b'#')).unwrap_err().to_string(), "it has more than 1 MiB");
 }
 
 #[test]
 fn what_is_passed_over_is_told() {
     let found = |files: &[(&str, &str)]| {
         let load = |name: &str| files.iter().find(|file| file.0 == name).map(|file| Ok(file.1.to_owned()));
-        let found = find(Path::new("."), load).map_err(|failure| failure.error.unwrap().to_string());
+        let found = find(Path::new("."), load);
         found.map(|(file, notes)| (file.map(|file| file.place).unwrap_or_default(), notes.join("\n")))
     };
     for (text, key) in [("runtime: custom\nenv: flex", "runtime"), ("apiVersion: {{ .v }}\n---\nkind: a", "apiVersion")]
@@ -184,13 +182,9 @@ fn what_is_passed_over_is_told() {
 }
 
 #[test]
-#[expect(clippy::disallowed_methods, reason = "it looks at files")]
-fn the_app_yaml_of_another_platform_is_not_ours() {
-    let folder = tempfile::tempdir().unwrap();
-    let is_ours = |name: &str, text: &str| {
-        std::fs::write(folder.path().join(name), text).unwrap();
-        super::is_ours(&folder.path().join(name))
-    };
-    assert!(!is_ours("app.yaml", "runtime: python312\n"));
-    assert!(is_ours("app.yaml", "name: shop\n") && is_ours("shpyrd.yaml", "runtime: python312\n"));
+fn keys_that_begin_with_x_hold_anchors() {
+    let text = "x-closed: &closed {access: authenticated}\nx-small: &small {size: tiny}\n<<: *closed\nprocesses: {web: *small}";
+    let want = json!({"processes": {"web": {"size": "tiny"}}, "access": "authenticated"});
+    assert_eq!(json!(parse("f", text).unwrap().settings), want);
+    assert_eq!(outline("f", text).unwrap().unwrap().unread, ["processes"]);
 }

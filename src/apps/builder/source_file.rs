@@ -1,0 +1,73 @@
+//! Reads the settings of an App that takes them from the `shpyrd.yaml` in its source. IO: reads that file.
+
+use std::io;
+use std::path::Path;
+
+use bko_apps_core::api::BuildFailure;
+use bko_apps_core::settings_file::source::{SourceFile, join};
+use bko_apps_core::settings_file::{self, NAMES};
+use bko_base::text;
+
+use crate::declared;
+use crate::tree::{Tree, invalid};
+
+/// The file in `folder`, or else the nearest one above whose `subPath` names that folder. `say` gets what the command
+/// line would print of it.
+pub(crate) fn read(whole: &Tree, folder: &str, say: impl Fn(&str)) -> Result<Option<SourceFile>, BuildFailure> {
+    let names_folder = |above: &Path| {
+        let way = declared::in_folder(whole, above).ok().flatten().and_then(|found| found.outline.sub_path);
+        way.and_then(|way| join(&above.to_string_lossy(), &way)).as_deref() == Some(folder)
+    };
+    let own = Path::new(folder);
+    for folder in own.ancestors().filter(|above| *above == own || names_folder(above)) {
+        let (file, notes) = settings_file::find(folder, |name| load(whole, &folder.join(name))).map_err(invalid)?;
+        notes.iter().for_each(|note| say(note));
+        if let Some(file) = file {
+            say(&format!("using the settings of {}", file.place));
+            file.warnings.iter().for_each(|warning| say(&format!("warning: {warning}")));
+            return SourceFile::new(&folder.to_string_lossy(), file).map(Some).map_err(invalid);
+        }
+    }
+    say(&format!("the source has no {}, so the app's settings stay as they are", own.join(NAMES[0]).display()));
+    Ok(None)
+}
+
+/// None if nothing has that name.
+pub(crate) fn load(whole: &Tree, path: &Path) -> Option<io::Result<String>> {
+    whole.root().join(path).symlink_metadata().ok()?;
+    Some(match whole.bytes(&path.to_string_lossy()) {
+        Ok(Some(bytes)) => text::of_file(bytes),
+        Ok(None) => Err(io::Error::other("it is a folder, or a link to no file of the source")),
+        Err(failure) => Err(io::Error::other(failure.cause)),
+    })
+}
+
+#[cfg(test)]
+#[expect(clippy::disallowed_methods, reason = "makes a source")]
+mod tests {
+    use super::*;
+
+    fn place(files: &[(&str, &str)], folder: &str) -> Result<Option<String>, String> {
+        let root = tempfile::tempdir().unwrap();
+        std::fs::create_dir(root.path().join("web")).unwrap();
+        files.iter().for_each(|(name, text)| std::fs::write(root.path().join(name), text).unwrap());
+        let found = read(&Tree::open(root.path(), "").unwrap(), folder, |_| ());
+        found.map(|file| file.map(|file| file.place)).map_err(|failure| failure.cause)
+    }
+
+    #[test]
+    fn a_file_above_counts_only_if_it_names_the_folder() {
+        let (own, pointing) = (("web/app.yaml", "name: web"), ("shpyrd.yaml", "subPath: ./web"));
+        assert_eq!(place(&[own, pointing], "web"), Ok(Some("web/app.yaml".into())));
+        assert_eq!(place(&[("web/app.yaml", "runtime: go122"), pointing], "web"), Ok(Some("shpyrd.yaml".into())));
+        assert_eq!(place(&[("shpyrd.yaml", "name: other")], "web"), Ok(None));
+        assert_eq!(place(&[("shpyrd.yaml", "a: [")], "web"), Ok(None));
+        assert_eq!(place(&[own], ""), Ok(None));
+    }
+
+    #[test]
+    fn a_fault_is_told_as_the_command_line_tells_it() {
+        let want = "shpyrd.yaml:2: proceses: unknown key; did you mean \"processes\"?";
+        assert_eq!(place(&[("shpyrd.yaml", "subPath: web\nproceses: {}")], "web"), Err(want.into()));
+    }
+}

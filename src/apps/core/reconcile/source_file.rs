@@ -1,0 +1,86 @@
+//! The `shpyrd.yaml` that a build has read → the App. It is the only write of an App's spec by the controller, and
+//! happens only where a deploy has asked for it.
+
+use bko_base::error;
+use serde_json::json;
+
+use super::context::{Pass, State, Step, Stop, ask};
+use super::{Question, Write, environment};
+use crate::api::{API_VERSION, App, AppPhase, Build, label};
+use crate::settings_file::source::{Following, SourceFile};
+use crate::{settings_file, switches, validate};
+
+/// The folder in which a new build is to read the file, if it is to.
+pub(super) fn folder(pass: &Pass<'_>, is_automatic: bool) -> Option<String> {
+    Following::of(pass.app).filter(|following| is_automatic || !following.from_next_commit).map(|it| it.folder)
+}
+
+/// Whether a new build only repeats that of a new commit, with the build settings which that commit has brought.
+pub(super) fn repeats_automatic_build(pass: &Pass<'_>) -> bool {
+    let (last, applied) = (pass.builds.last(), Following::of(pass.app).and_then(|following| following.applied));
+    let has_image = |build: &Build| build.status.as_ref().is_some_and(|status| status.image.is_some());
+    last.is_some_and(|last| last.spec.automatic && applied == Some(last.spec.number) && !has_image(last))
+}
+
+/// Writes the file of the latest build into the App, once. Returns why it may not.
+pub(super) fn apply(pass: &Pass<'_>, build: &Build) -> Step<Option<State>> {
+    let number = build.spec.number;
+    let text = build.status.as_ref().filter(|_| build.phase().has_ended()).and_then(|it| it.source_file.as_deref());
+    let file = text.and_then(|text| serde_json::from_str::<SourceFile>(text).ok());
+    let following = Following::of(pass.app).filter(|following| following.applied != Some(number));
+    let Some((file, following)) = file.zip(following) else { return Ok(None) };
+    let folder = file.folder.clone();
+    let mut app = match changed(pass, file, &following, build.spec.automatic) {
+        Ok(app) => app,
+        Err(state) => return Ok(Some(State { message: format!("build {number}: {}", state.message), ..state })),
+    };
+    Following { folder, from_next_commit: false, applied: Some(number), ..following }.write(&mut app);
+    // The add-ons come first, since a pass that is cut after the App's write does not get here again.
+    let mut writes = missing_addons(pass, &app)?;
+    writes.push(Write::Update(json!(app)));
+    Err(Stop::Change(writes))
+}
+
+/// The App with the file's settings, after the checks that a deploy with these settings would meet.
+fn changed(pass: &Pass<'_>, mut file: SourceFile, following: &Following, is_automatic: bool) -> Result<App, State> {
+    let refusal = |reason, problem: error::Problem| State {
+        hint: problem.hint,
+        ..State::new(AppPhase::Failed, reason, problem.error)
+    };
+    let (mut app, present) = (pass.app.clone(), pass.app.spec.access.unwrap_or_default());
+    // A stricter access holds the image back by itself, until an admin has closed the app.
+    let forbidden = file.settings.access.take_if(|_| !following.may_set_access);
+    if let Some(wanted) = forbidden.filter(|wanted| !present.is_more_open_than(*wanted)) {
+        settings_file::check_access(&file.place, present, wanted).map_err(|why| refusal("AccessForbidden", why))?;
+    }
+    let live = pass.release(pass.status.live_release).map(|live| &live.spec.bindings[..]);
+    let config_vars = Vec::from_iter(environment::config_vars(pass).into_keys());
+    let agreed = if is_automatic { &[][..] } else { &following.switch_to };
+    switches::check(&app, Some((&file.place, &file.settings.bindings)), live, &config_vars, agreed)
+        .map_err(|why| refusal("SwitchRefused", why))?;
+    settings_file::apply(&file.settings, &mut app);
+    if let Some(source) = &mut app.spec.source {
+        (source.sub_path, source.app_path) = (file.sub_path, file.app_path);
+    }
+    let invalid =
+        |why: validate::Problem| State::new(AppPhase::Failed, why.reason, format!("{}: {}", file.place, why.message));
+    validate::spec(&app.spec, pass.config).map_err(invalid)?;
+    Ok(app)
+}
+
+/// Makes the add-ons that the App binds and the project lacks, as a deploy with settings does.
+fn missing_addons(pass: &Pass<'_>, app: &App) -> Step<Vec<Write>> {
+    let mut writes = Vec::new();
+    for (kind, name) in app.spec.bindings.iter().filter_map(|binding| Some((binding.addon_kind()?, &binding.name))) {
+        let all = pass.observed.answers.addons.as_ref().map_or_else(|| ask(Question::Addons), Ok)?;
+        let exists = all.get(&kind).into_iter().flatten().any(|addon| addon.metadata.name.as_ref() == Some(name));
+        let metadata = json!({"name": name, "namespace": app.metadata.namespace, "labels": {label::APP: pass.name}});
+        let addon = json!({"apiVersion": API_VERSION, "kind": kind, "metadata": metadata, "spec": json!({"TEMP": 1})});
+        let write = Write::Create(addon);
+        // One add-on may be bound under two prefixes.
+        if !exists && !writes.contains(&write) {
+            writes.push(write);
+        }
+    }
+    Ok(writes)
+}

@@ -1,0 +1,164 @@
+//! An App that takes its settings from the `shpyrd.yaml` in its source. Pure.
+//!
+//! The deploy leaves a [`Following`] on the App. Each build's Job then reads the file, and reports it as a
+//! [`SourceFile`]. The controller applies that to the App before it releases the image.
+
+use std::path::{Component, Path};
+
+use kube_core::ResourceExt as _;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::File;
+use crate::api::annotation::{DEPLOYED_AT, SETTINGS_FROM_SOURCE};
+use crate::api::{App, AppSpec, BuildSettings, Source};
+
+/// Of the settings as JSON, in bytes. They travel in the log of the Job.
+pub const LARGEST: usize = 48 << 10;
+
+/// Who has asked for the file, and how far that has got.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Following {
+    /// The `shpyrd.io/deployed-at` of the deploy that has asked. A later deploy by a client that knows nothing of this
+    /// annotation thereby ends it.
+    pub deploy: String,
+    /// Where the file is looked for, from the top of the source.
+    pub folder: String,
+    /// Whether the deployer may set who can open the app.
+    pub may_set_access: bool,
+    /// The add-ons that the deployer has agreed to switch to. That holds for no later commit.
+    pub switch_to: Vec<String>,
+    /// Whether the deploy has brought settings of its own, so that only a later commit's file counts.
+    pub from_next_commit: bool,
+    /// The last build whose file is in the App.
+    pub applied: Option<u32>,
+}
+
+impl Following {
+    /// None for an App that keeps its own settings.
+    pub fn of(app: &App) -> Option<Self> {
+        let own: Self = serde_json::from_str(app.annotations().get(SETTINGS_FROM_SOURCE)?).ok()?;
+        (app.spec.source.is_some() && app.annotations().get(DEPLOYED_AT) == Some(&own.deploy)).then_some(own)
+    }
+
+    /// Puts it on an App.
+    pub fn write(&self, app: &mut App) {
+        app.annotations_mut().insert(SETTINGS_FROM_SOURCE.into(), json!(self).to_string());
+    }
+}
+
+/// The folder of the app in a source, from its top.
+pub fn app_folder(source: &Source) -> String {
+    let [sub_path, app_path] = [&source.sub_path, &source.app_path].map(|path| path.as_deref().unwrap_or_default());
+    join(sub_path, app_path).unwrap_or_default()
+}
+
+/// Both as one path without `.` and `..`. None if that is absolute, or leads above the top.
+pub fn join(folder: &str, way: &str) -> Option<String> {
+    let mut parts = Vec::new();
+    for part in Path::new(folder).components().chain(Path::new(way).components()) {
+        match part {
+            Component::Normal(name) => parts.push(name.to_str()?),
+            Component::ParentDir => drop(parts.pop()?),
+            Component::CurDir => {}
+            Component::RootDir | Component::Prefix(_) => return None,
+        }
+    }
+    Some(parts.join("/"))
+}
+
+/// What a file in a source asks of its App.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize, Serialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct SourceFile {
+    /// Its path from the top of the source.
+    pub place: String,
+    /// The folder that it lies in.
+    pub folder: String,
+    /// The App's `source.subPath`.
+    pub sub_path: Option<String>,
+    /// Its `source.appPath`.
+    pub app_path: Option<String>,
+    /// The fields that the file covers.
+    pub settings: AppSpec,
+}
+
+impl SourceFile {
+    /// With the paths that `app deploy` in the file's `folder` would build.
+    ///
+    /// # Errors
+    /// A path leads out of the source, or the settings are too large.
+    pub fn new(folder: &str, File { place, sub_path, context, settings, .. }: File) -> Result<Self, String> {
+        if json!(settings).to_string().len() > LARGEST {
+            let most = LARGEST >> 10;
+            return Err(format!("{place} has more than {most} KiB of settings; keep long values in config vars"));
+        }
+        let outside = |key: &str, way: &str| format!("{place}: {key}: \"{way}\" leads out of the source");
+        let (top, own) = match (sub_path, context) {
+            (Some(way), _) if folder.is_empty() => (way, ""),
+            (Some(way), _) => (join(folder, &way).ok_or_else(|| outside("subPath", &way))?, ""),
+            (None, Some(way)) => {
+                let top = join(folder, &way).ok_or_else(|| outside("build.context", &way))?;
+                let own = Path::new(folder).strip_prefix(&top).ok().and_then(Path::to_str);
+                (top, own.ok_or_else(|| format!("{place}: build.context: \"{way}\" is not above the app's folder"))?)
+            }
+            (None, None) => (folder.into(), ""),
+        };
+        let [sub_path, app_path] = [top, own.into()].map(|path| Some(path).filter(|path| !path.is_empty()));
+        Ok(Self { place, folder: folder.into(), sub_path, app_path, settings })
+    }
+
+    /// Whether a build of this source with these settings makes the image that the file asks for.
+    pub fn is_built_by(&self, source: &Source, settings: &BuildSettings) -> bool {
+        let own = &self.settings.build;
+        // A Build has an architecture also where its App names none.
+        let arch = if own.arch.is_empty() { &settings.arch } else { &own.arch };
+        (&self.sub_path, &self.app_path) == (&source.sub_path, &source.app_path)
+            && *settings == BuildSettings { arch: arch.clone(), ..own.clone() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::settings_file::parse;
+
+    fn read(folder: &str, text: &str) -> Result<SourceFile, String> {
+        SourceFile::new(folder, parse("f", text).unwrap())
+    }
+
+    #[test]
+    fn paths_are_seen_from_the_folder_of_the_file() {
+        for (folder, text, want) in [
+            ("", "name: a", [None, None]),
+            ("", "subPath: web", [Some("web"), None]),
+            ("apps/web", "name: a", [Some("apps/web"), None]),
+            ("apps/web", "subPath: ./site/", [Some("apps/web/site"), None]),
+            ("apps/web", "build: {context: ../..}", [None, Some("apps/web")]),
+            ("apps/web", "build: {context: ..}", [Some("apps"), Some("web")]),
+            ("apps/web", "build: {context: .}", [Some("apps/web"), None]),
+        ] {
+            let file = read(folder, text).unwrap();
+            assert_eq!([file.sub_path.as_deref(), file.app_path.as_deref()], want, "{folder}: {text}");
+        }
+        for (text, want) in [
+            ("build: {context: ../..}", "leads out"),
+            ("build: {context: /}", "leads out"),
+            ("build: {context: src}", "is not above"),
+            ("subPath: ../../other", "leads out"),
+            (&format!("env: {{A: {}}}", "a".repeat(LARGEST)), "more than 48 KiB"),
+        ] {
+            assert!(read("web", text).unwrap_err().contains(want), "{want}");
+        }
+    }
+
+    #[test]
+    fn only_paths_and_build_settings_need_another_build() {
+        let settings = BuildSettings { arch: vec!["amd64".into()], ..BuildSettings::default() };
+        let is_built = |text| read("", text).unwrap().is_built_by(&Source::default(), &settings);
+        let texts =
+            ["env: {A: b}", "build: {arch: [amd64]}", "build: {arch: [arm64]}", "build: {target: a}", "subPath: a"];
+        assert_eq!(texts.map(is_built), [true, true, false, false, false]);
+    }
+}

@@ -1,69 +1,42 @@
-//! Lists of networks, as flags and files give them. Pure; no IO.
+//! Networks: lists of them as flags and files give them, and the [named ranges](ranges). Pure; no IO.
+
+pub mod ranges;
 
 use std::net::IpAddr;
 use std::str::FromStr;
 
+pub use ipnet::{IpNet, Ipv4Net};
+
 /// Any number of networks; none by default.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Networks(Vec<Network>);
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Network {
-    address: IpAddr,
-    prefix: u8,
-}
+pub struct Networks(Vec<IpNet>);
 
 /// Not an address, nor `address/prefix`.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error("\"{0}\" is not a network: want an address such as 10.0.0.1, or address/prefix such as 10.0.0.0/8")]
 pub struct ParseNetwork(String);
 
-/// Digits alone: no sign.
-fn whole(text: &str) -> Option<u8> {
-    text.bytes().all(|b| b.is_ascii_digit()).then(|| text.parse().ok()).flatten()
+/// An address, or `address/prefix`. The parser of `ipnet` would take `010.0.0.1`, which other programs read as octal.
+fn parse(text: &str) -> Option<IpNet> {
+    let Some((address, prefix)) = text.split_once('/') else { return text.parse::<IpAddr>().ok().map(IpNet::from) };
+    let prefix = prefix.parse().ok().filter(|_| !prefix.starts_with('+'))?;
+    IpNet::new(address.parse().ok()?, prefix).ok()
+}
+
+/// Reads `address/prefix`, as Kubernetes wants it.
+pub fn cidr(text: &str) -> Option<IpNet> {
+    let (_, prefix) = text.split_once('/')?;
+    parse(text).filter(|_| prefix == "0" || !prefix.starts_with('0'))
 }
 
 /// Whether a text is one network.
 pub fn is_network(text: &str) -> bool {
-    text.parse::<Network>().is_ok()
+    parse(text).is_some()
 }
 
 /// Whether a text is `address/prefix`, as Kubernetes wants it.
 pub fn is_cidr(text: &str) -> bool {
-    let padded = |prefix: &str| prefix.len() > 1 && prefix.starts_with('0');
-    text.split_once('/').is_some_and(|(_, prefix)| !padded(prefix)) && is_network(text)
-}
-
-impl FromStr for Network {
-    type Err = ParseNetwork;
-
-    fn from_str(s: &str) -> Result<Self, Self::Err> {
-        let parse = || {
-            let (address, prefix) = match s.split_once('/') {
-                Some((address, prefix)) => (address, Some(prefix)),
-                None => (s, None),
-            };
-            let address: IpAddr = address.parse().ok()?;
-            let most = if address.is_ipv4() { 32 } else { 128 };
-            let prefix = prefix.map_or(Some(most), whole)?;
-            (prefix <= most).then_some(Self { address, prefix })
-        };
-        parse().ok_or_else(|| ParseNetwork(s.to_owned()))
-    }
-}
-
-impl Network {
-    fn contains(self, address: IpAddr) -> bool {
-        match (self.address, address) {
-            (IpAddr::V4(a), IpAddr::V4(b)) => {
-                (a.to_bits() ^ b.to_bits()).checked_shr(32 - u32::from(self.prefix)).unwrap_or(0) == 0
-            }
-            (IpAddr::V6(a), IpAddr::V6(b)) => {
-                (a.to_bits() ^ b.to_bits()).checked_shr(128 - u32::from(self.prefix)).unwrap_or(0) == 0
-            }
-            _ => false,
-        }
-    }
+    cidr(text).is_some()
 }
 
 /// A list separated by commas; blank is empty.
@@ -71,15 +44,15 @@ impl FromStr for Networks {
     type Err = ParseNetwork;
 
     fn from_str(s: &str) -> Result<Self, Self::Err> {
-        s.split(',').map(str::trim).filter(|s| !s.is_empty()).map(str::parse).collect::<Result<_, _>>().map(Self)
+        let items = s.split(',').map(str::trim).filter(|item| !item.is_empty());
+        items.map(|item| parse(item).ok_or_else(|| ParseNetwork(item.to_owned()))).collect::<Result<_, _>>().map(Self)
     }
 }
 
 impl Networks {
     /// Whether an address lies in one of them.
     pub fn contains(&self, address: IpAddr) -> bool {
-        let address = address.to_canonical();
-        self.0.iter().any(|network| network.contains(address))
+        ranges::contain(&self.0, address)
     }
 }
 
@@ -113,7 +86,7 @@ mod tests {
 
     #[test]
     fn what_is_no_network_is_named() {
-        for bad in ["10.0.0.0/33", "::/129", "10.0.0/8", "host", "10.0.0.0/", "/8", "10.0.0.0/-1", "10.0.0.0/+8"] {
+        for bad in ["10.0.0.0/33", "::/129", "10.0.0/8", "host", "10.0.0.0/", "/8", "10.0.0.0/-1", "10.0.0.0/+8", "010.0.0.0/8"] {
             assert_eq!(bad.parse::<Networks>(), Err(ParseNetwork(bad.to_owned())));
         }
     }

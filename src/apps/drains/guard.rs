@@ -3,23 +3,12 @@
 //! A name is resolved once for each connection, and only addresses that were judged are dialled.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{LazyLock, Mutex};
+use std::sync::Mutex;
 
-use bko_base::network::Networks;
+use bko_base::network::{Networks, ranges};
 use bko_runtime::lock;
 
 use crate::ledger::Trouble;
-
-/// IPv6 outside of 2000::/3 is loopback, link-local, unique local, mapped or translated.
-static UNICAST: LazyLock<Networks> = LazyLock::new(|| "0.0.0.0/0, 2000::/3".parse().unwrap_or_default());
-/// What of that is not the internet. 168.63.129.16 is Azure's host, and 2002::/16 embeds IPv4 addresses.
-static SPECIAL: LazyLock<Networks> = LazyLock::new(|| {
-    "0.0.0.0/8, 10.0.0.0/8, 100.64.0.0/10, 127.0.0.0/8, 168.63.129.16, 169.254.0.0/16, 172.16.0.0/12, 192.0.0.0/24, \
-     192.0.2.0/24, 192.88.99.0/24, 192.168.0.0/16, 198.18.0.0/15, 198.51.100.0/24, 203.0.113.0/24, 224.0.0.0/3, \
-     2001::/23, 2001:db8::/32, 2002::/16, 3fff::/20"
-        .parse()
-        .unwrap_or_default()
-});
 
 pub(crate) struct Guard {
     allowed: Networks,
@@ -38,9 +27,8 @@ impl Guard {
     }
 
     fn permits(&self, address: IpAddr) -> bool {
-        let is_public = address == address.to_canonical() && UNICAST.contains(address) && !SPECIAL.contains(address);
         let is_in_cluster = self.named.contains(address) || lock(&self.found).contains(address);
-        self.allowed.contains(address) || (is_public && !is_in_cluster)
+        self.allowed.contains(address) || (ranges::is_public(address) && !is_in_cluster)
     }
 
     /// Those of a host's addresses that may be dialled; at least one.

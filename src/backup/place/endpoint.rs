@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use bko_base::network::ranges;
 use anyhow::{Context as _, ensure};
 use bko_base::printable;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
@@ -78,15 +79,7 @@ pub(super) fn address(url: &Url) -> Option<IpAddr> {
 const METADATA: &str = "a link-local address or a cloud's metadata service; hint: give the S3 server's own address";
 
 fn is_metadata(address: IpAddr) -> bool {
-    match address.to_canonical() {
-        IpAddr::V4(address) => {
-            address.is_link_local()
-                || matches!(address.octets(), [168, 63, 129, 16] | [100, 100, 100, 200] | [192, 0, 0, 192])
-        }
-        IpAddr::V6(address) => {
-            address.is_unicast_link_local() || matches!(address.segments(), [0xfd00, 0xec2, ..] | [0xfd20, 0xce, ..])
-        }
-    }
+    ranges::contain(ranges::METADATA, address)
 }
 
 /// Refuses a name that leads to a metadata service.

@@ -1,14 +1,12 @@
 //! Kubernetes' rules for an egress rule of a NetworkPolicy. Pure.
 
-use std::net::IpAddr;
-
 use k8s_openapi::api::networking::v1::NetworkPolicyEgressRule;
 use serde_json::Value;
 
 use super::labels::{items, selector, text};
 use super::strict;
 use crate::dns;
-use crate::network::is_cidr;
+use crate::network::{cidr, is_cidr};
 
 /// The first thing that an API server would refuse.
 pub(super) fn check(rule: &Value) -> Result<(), String> {
@@ -57,16 +55,5 @@ pub(super) fn peer(item: &Value) -> Result<(), String> {
 }
 
 fn is_part_of(part: &str, whole: &str) -> bool {
-    // Whether it is IPv4, its bits from the left, and how many of them count.
-    let read = |network: &str| {
-        let (address, length) = network.split_once('/')?;
-        let (is_v4, bits) = match address.parse().ok()? {
-            IpAddr::V4(address) => (true, u128::from(address.to_bits()) << 96),
-            IpAddr::V6(address) => (false, address.to_bits()),
-        };
-        Some((is_v4, bits, length.parse::<u32>().ok()?))
-    };
-    read(part).zip(read(whole)).is_some_and(|(part, whole)| {
-        part.0 == whole.0 && part.2 > whole.2 && (part.1 ^ whole.1).leading_zeros() >= whole.2
-    })
+    cidr(part).zip(cidr(whole)).is_some_and(|(part, whole)| whole.contains(&part) && part.prefix_len() > whole.prefix_len())
 }

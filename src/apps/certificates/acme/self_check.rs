@@ -6,6 +6,7 @@ use std::error::Error;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+use bko_base::network::ranges;
 use bko_dns::Resolver;
 use bko_runtime::http_client::{self, Proxy, USER_AGENT, tls};
 use http::StatusCode;
@@ -54,10 +55,7 @@ async fn ask(host: &str, thumbprint: &str, resolvers: &[String]) -> Result<(), B
 
 /// A project chooses its DNS, and must not make the controller call a cloud's metadata service.
 fn is_routed(address: IpAddr) -> bool {
-    match address.to_canonical() {
-        IpAddr::V4(address) => !address.is_link_local() && !address.is_unspecified(),
-        IpAddr::V6(address) => !address.is_unicast_link_local() && !address.is_unspecified(),
-    }
+    !ranges::contain(ranges::METADATA, address) && !address.to_canonical().is_unspecified()
 }
 
 #[cfg(test)]
@@ -65,8 +63,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_of_the_link_are_not_called() {
-        let routed = ["192.0.2.1", "2001:db8::1", "169.254.0.1", "::ffff:169.254.0.1", "fe80::1", "0.0.0.0"];
+    fn metadata_services_are_not_called() {
+        let routed = ["192.0.2.1", "2001:db8::1", "169.254.0.1", "::ffff:169.254.0.1", "168.63.129.16", "0.0.0.0"];
         assert_eq!(routed.map(|text| is_routed(text.parse().unwrap())), [true, true, false, false, false, false]);
     }
 }

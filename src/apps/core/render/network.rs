@@ -1,5 +1,6 @@
 //! Who reaches a project, and whom it reaches.
 
+use bko_base::network::{IpNet, ranges};
 use k8s_openapi::api::core::v1::{Service, ServicePort, ServiceSpec};
 use k8s_openapi::api::networking::v1::{
     IPBlock, NetworkPolicy, NetworkPolicyEgressRule, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort,
@@ -15,23 +16,6 @@ use crate::api::{App, Exposure, Protocol, label};
 use crate::config::{Config, NAMESPACE, Routing, RoutingMode};
 use crate::validate::WEB;
 use crate::{edge, project, validate};
-
-/// The internet is all but the cluster and the metadata services of clouds. NAT64 leads to every IPv4 address.
-const INTERNET: [(&str, &[&str]); 2] = [
-    (
-        "0.0.0.0/0",
-        &[
-            "10.0.0.0/8",
-            "100.64.0.0/10",
-            "169.254.0.0/16",
-            "168.63.129.16/32",
-            "172.16.0.0/12",
-            "192.0.0.0/24",
-            "192.168.0.0/16",
-        ],
-    ),
-    ("::/0", &["64:ff9b::/96", "64:ff9b:1::/48", "fc00::/7", "fe80::/10"]),
-];
 
 pub(crate) fn service(metadata: ObjectMeta, app: &str, name: &str, port: i32, protocol: Option<Protocol>) -> Service {
     let port = ServicePort {
@@ -103,11 +87,12 @@ fn tcp(port: u16) -> NetworkPolicyPort {
 
 /// In IPv6 a cluster often has public addresses, which only its administrator knows.
 fn internet(config: &Config) -> Vec<NetworkPolicyPeer> {
-    let without_closed = |(all, private): (&str, &[&str])| {
-        let closed = config.closed_networks.iter().filter(|network| network.contains(':') == all.contains(':'));
-        block(all, &Vec::from_iter(private.iter().copied().chain(closed.map(String::as_str))))
+    let closed = Vec::from_iter(ranges::internal().iter().map(IpNet::to_string).chain(config.closed_networks.clone()));
+    let without_closed = |all: &str| {
+        let of_family = closed.iter().filter(|network| network.contains(':') == all.contains(':'));
+        block(all, &Vec::from_iter(of_family.map(String::as_str)))
     };
-    INTERNET.map(without_closed).into()
+    ["0.0.0.0/0", "::/0"].map(without_closed).into()
 }
 
 /// Lets the edge, or a load balancer that is no pod, reach `web`.
@@ -250,11 +235,9 @@ mod tests {
     fn a_closed_network_is_no_part_of_the_internet_of_its_family() {
         let config: Config = r#"{"closedNetworks": ["2001:db8::/56", "192.0.2.0/24"]}"#.parse().unwrap();
         let all = json!(policies(&App::new("shop", Default::default()), "shop", &config)[0]);
-        let added = |family: usize| {
-            all["spec"]["egress"][2]["to"][family]["ipBlock"]["except"].as_array().unwrap()[INTERNET[family].1.len()..]
-                .to_vec()
-        };
-        assert_eq!([added(0), added(1)], [["192.0.2.0/24"], ["2001:db8::/56"]]);
+        let except = |family: usize| all["spec"]["egress"][2]["to"][family]["ipBlock"]["except"].to_string();
+        assert!(except(0).ends_with(r#""198.18.0.0/15","192.0.2.0/24"]"#), "{}", except(0));
+        assert!(except(1).ends_with(r#""fe80::/10","2001:db8::/56"]"#), "{}", except(1));
     }
 
     #[test]

@@ -3,8 +3,9 @@
 //! In: the address, and the cluster's ServiceCIDRs and Services. Out: a finding. IO: none.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::net::IpAddr;
 
+use bko_base::network::{IpNet, cidr};
 use bko_apps_core::config::NAMESPACE;
 use bko_core::preflight::requirements::{Listed, Observed};
 use bko_core::preflight::{Check, Finding};
@@ -25,8 +26,8 @@ pub fn judge(address: IpAddr, observed: &Observed) -> Finding {
     let taken: BTreeMap<IpAddr, String> = services.into_iter().flatten().flat_map(addresses).collect();
     let listed = items(observed.list(RANGES)).into_iter().flatten();
     let usable = listed.filter(|range| range["metadata"]["deletionTimestamp"].is_null());
-    let ranges: Vec<Range<'_>> =
-        usable.flat_map(|range| texts(&range["spec"]["cidrs"])).filter_map(Range::parse).collect();
+    let ranges: Vec<Range> =
+        usable.flat_map(|range| texts(&range["spec"]["cidrs"])).filter_map(cidr).map(Range).collect();
     let ours = format!("{NAMESPACE}/{SERVICE}");
     let hint = || {
         let own = taken.iter().find(|(_, holder)| **holder == ours).map(|(address, _)| *address);
@@ -45,7 +46,7 @@ pub fn judge(address: IpAddr, observed: &Observed) -> Finding {
             "if the API server refuses it, set apps.registry.clusterIP to a free address of the range that it names",
         ),
         None if !ranges.iter().any(|range| range.holds(address)) => {
-            let known: Vec<&str> = ranges.iter().map(|range| range.text).collect();
+            let known: Vec<String> = ranges.iter().map(|range| range.0.to_string()).collect();
             let message = format!("the registry's address {address} is outside the Service range {}", known.join(", "));
             ADDRESS.fail(message, hint())
         }
@@ -73,45 +74,17 @@ fn addresses(service: &Value) -> impl Iterator<Item = (IpAddr, String)> {
 }
 
 /// A Service range.
-struct Range<'a> {
-    text: &'a str,
-    is_ipv4: bool,
-    first: u128,
-    size: u128,
-}
+struct Range(IpNet);
 
-impl<'a> Range<'a> {
-    fn parse(text: &'a str) -> Option<Self> {
-        let (address, prefix) = text.split_once('/')?;
-        let address: IpAddr = address.parse().ok()?;
-        let width: u32 = if address.is_ipv4() { 32 } else { 128 };
-        let size = 1u128.checked_shl(width.checked_sub(prefix.parse().ok()?)?)?;
-        Some(Self { text, is_ipv4: address.is_ipv4(), first: bits(address) & !(size - 1), size })
-    }
-
+impl Range {
     /// No Service gets the network's own address, or IPv4's last.
     fn holds(&self, address: IpAddr) -> bool {
-        let offset = bits(address).checked_sub(self.first).filter(|_| address.is_ipv4() == self.is_ipv4);
-        offset.is_some_and(|offset| offset > 0 && offset < self.size - u128::from(self.is_ipv4))
+        self.0.contains(&address) && address != self.0.network() && (address.is_ipv6() || address != self.0.broadcast())
     }
 
     /// Low addresses, which Kubernetes hands out last. The first ten are by custom the cluster's own.
     fn candidates(&self) -> impl Iterator<Item = IpAddr> {
-        let at = |offset: u128| {
-            let bits = self.first.checked_add(offset)?;
-            if self.is_ipv4 {
-                u32::try_from(bits).ok().map(|bits| Ipv4Addr::from_bits(bits).into())
-            } else {
-                Some(Ipv6Addr::from_bits(bits).into())
-            }
-        };
-        (50..256).chain(11..50).filter_map(at).filter(|address| self.holds(*address))
-    }
-}
-
-fn bits(address: IpAddr) -> u128 {
-    match address {
-        IpAddr::V4(address) => address.to_bits().into(),
-        IpAddr::V6(address) => address.to_bits(),
+        let low = || self.0.hosts().filter(|address| self.holds(*address)).take(255);
+        low().skip(49).chain(low().take(49).skip(10))
     }
 }

@@ -5,51 +5,45 @@ use std::fmt;
 use std::net::Ipv4Addr;
 use std::str::FromStr;
 
+use bko_base::network::ranges::{METADATA, MULTICAST, PRIVATE};
+use bko_base::network::{IpNet, Ipv4Net, cidr};
 use serde_json::{Value, json};
 
-use crate::steps::closed::METADATA;
-
-/// What is not on the internet: RFC 1918, carrier-grade NAT, protocol assignments, and benchmarking.
-const PRIVATE: [&str; 6] =
-    ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10", "192.0.0.0/24", "198.18.0.0/15"];
+use crate::steps::closed::ipv4;
 
 /// A range of IPv4 addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Subnet {
-    first: u32,
-    length: u8,
-}
+pub struct Subnet(Ipv4Net);
 
 impl Subnet {
     /// The subnet of a bridge, from its `ipv4.address`.
     pub(super) fn of_bridge(text: &str) -> Option<Self> {
-        let (address, length) = text.split_once('/')?;
-        let length = length.parse().ok().filter(|length| (8..=29).contains(length))?;
-        Some(Self { first: address.parse::<Ipv4Addr>().ok()?.to_bits() & (u32::MAX << (32 - length)), length })
+        let IpNet::V4(subnet) = cidr(text)? else { return None };
+        (8..=29).contains(&subnet.prefix_len()).then(|| Self(subnet.trunc()))
     }
 
     pub(super) fn half(self, is_second: bool) -> Self {
-        let length = self.length + 1;
-        Self { first: self.first | (u32::from(is_second) << (32 - length)), length }
+        let within = if is_second { self.0.broadcast() } else { self.0.network() };
+        Self(Ipv4Net::new_assert(within, self.0.prefix_len() + 1).trunc())
     }
 
     /// This host's address on the bridge.
     pub(super) fn gateway(self) -> Ipv4Addr {
-        (self.first + 1).into()
+        (self.0.network().to_bits() + 1).into()
     }
 
     pub(super) fn broadcast(self) -> Ipv4Addr {
-        (self.first | (u32::MAX >> self.length)).into()
+        self.0.broadcast()
     }
 
     /// An address with the length of this subnet.
     pub(super) fn with_length(self, address: Ipv4Addr) -> String {
-        format!("{address}/{}", self.length)
+        format!("{address}/{}", self.0.prefix_len())
     }
 
     /// The lowest address that an instance can have.
     pub(super) fn free(self, is_taken: impl Fn(Ipv4Addr) -> bool) -> Option<Ipv4Addr> {
-        (self.first + 2..self.broadcast().to_bits()).map(Ipv4Addr::from).find(|address| !is_taken(*address))
+        self.0.hosts().skip(1).find(|address| !is_taken(*address))
     }
 }
 
@@ -57,7 +51,7 @@ impl FromStr for Subnet {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        match Self::of_bridge(text).filter(|subnet| subnet.length <= 28) {
+        match Self::of_bridge(text).filter(|subnet| subnet.0.prefix_len() <= 28) {
             Some(subnet) if subnet.to_string() == text => Ok(subnet),
             Some(subnet) => Err(format!("want the first address of the subnet, as in {subnet}")),
             None => Err("want an IPv4 subnet from /8 to /28, such as 10.99.0.0/23".to_owned()),
@@ -67,7 +61,7 @@ impl FromStr for Subnet {
 
 impl fmt::Display for Subnet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.with_length(self.first.into()))
+        self.0.fmt(f)
     }
 }
 
@@ -80,11 +74,11 @@ pub(super) fn hardware_address(address: Ipv4Addr) -> String {
 /// The rules of a bridge's ACL. What no rule names may leave the bridge, and may not enter it. Incus itself lets DNS
 /// and DHCP through to this host, whose addresses are `host`.
 pub(super) fn rules(subnet: Subnet, host: &BTreeSet<Ipv4Addr>, closes_private: bool) -> Value {
-    let mut closed = vec![("other daemons", subnet.to_string()), ("multicast", "224.0.0.0/3".to_owned())];
+    let mut closed = vec![("other daemons", subnet.to_string()), ("multicast", MULTICAST.to_string())];
     closed.push(("IPv6", "::/0".to_owned()));
-    closed.extend(METADATA.map(|(address, length)| ("cloud metadata", format!("{address}/{length}"))));
+    closed.extend(ipv4(METADATA).map(|range| ("cloud metadata", range.to_string())));
     closed.extend(host.iter().map(|address| ("this host", format!("{address}/32"))));
-    closed.extend(PRIVATE.iter().filter(|_| closes_private).map(|range| ("private", (*range).to_owned())));
+    closed.extend(ipv4(PRIVATE).filter(|_| closes_private).map(|range| ("private", range.to_string())));
     // One rule for each: nftables refuses a set whose ranges overlap.
     let reject = |(what, to)| json!({"action": "reject", "state": "enabled", "destination": to, "description": what});
     let from = format!("{}/32", subnet.gateway());

@@ -3,16 +3,10 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
-use super::netlink::{Kind, Route};
+use bko_base::network::ranges::{self, METADATA};
+use bko_base::network::{IpNet, Ipv4Net};
 
-/// Cloud addresses that give any caller the host's credentials: link-local ones (metadata of most
-/// clouds), the agent of Azure, metadata of Alibaba, of Oracle.
-pub(crate) const METADATA: [(Ipv4Addr, u8); 4] = [
-    (Ipv4Addr::new(169, 254, 0, 0), 16),
-    (Ipv4Addr::new(168, 63, 129, 16), 32),
-    (Ipv4Addr::new(100, 100, 100, 200), 32),
-    (Ipv4Addr::new(192, 0, 0, 192), 32),
-];
+use super::netlink::{Kind, Route};
 
 /// The blocked routes, and the name servers that are relayed instead.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -27,11 +21,11 @@ pub struct Closed {
 /// lists this host's name servers: BuildKit reads that, too, and must have an answer.
 pub fn close(fib_trie: &str, resolv_conf: &str) -> Closed {
     let own = addresses(fib_trie);
-    let prohibited = METADATA.into_iter().chain(own.iter().map(|address| (*address, 32)));
-    let mut routes: Vec<_> = prohibited.map(|(to, length)| Route { to, length, kind: Kind::Prohibit }).collect();
+    let prohibited = ipv4(METADATA).chain(own.iter().copied().map(Ipv4Net::from));
+    let mut routes: Vec<_> = prohibited.map(|range| Route { to: range.addr(), length: range.prefix_len(), kind: Kind::Prohibit }).collect();
     let (mut nameservers, mut local) = (Vec::new(), Vec::new());
     for nameserver in resolv_conf.lines().filter_map(nameserver) {
-        let is_closed = |address: &Ipv4Addr| own.contains(address) || METADATA.iter().any(|net| within(*address, *net));
+        let is_closed = |address: &Ipv4Addr| own.contains(address) || ranges::contain(METADATA, (*address).into());
         match nameserver {
             address if address.is_loopback() => nameservers.push(address),
             IpAddr::V4(address) if is_closed(&address) => {
@@ -47,8 +41,9 @@ pub fn close(fib_trie: &str, resolv_conf: &str) -> Closed {
     Closed { routes, nameservers }
 }
 
-fn within(address: Ipv4Addr, (net, length): (Ipv4Addr, u8)) -> bool {
-    (address.to_bits() ^ net.to_bits()).checked_shr(32 - u32::from(length)).unwrap_or(0) == 0
+/// A daemon's network has no IPv6.
+pub(crate) fn ipv4(ranges: &[IpNet]) -> impl Iterator<Item = Ipv4Net> {
+    ranges.iter().filter_map(|range| if let IpNet::V4(range) = range { Some(*range) } else { None })
 }
 
 /// This host's own addresses but loopback ones: a line with the address, then one that says what it is.

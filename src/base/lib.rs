@@ -9,6 +9,7 @@
 //! |---|---|
 //! | [`dns`], [`names`], [`arch`], [`network`], [`clock`], [`printable`], [`shell`], [`text`], [`fault`] | small types at the borders |
 //! | [`error`] | what went wrong: reason, message, hint and exit code |
+//! | [`mask`] | hides secrets in text |
 //! | [`quantity`], [`condition`] | amounts and conditions of Kubernetes |
 //! | [`elapsed`], [`table`] | times and columns for people |
 //! | [`yaml`], [`emit`], [`document`] | YAML within limits, with positions |
@@ -26,6 +27,7 @@ pub mod elapsed;
 pub mod emit;
 pub mod error;
 pub mod fault;
+pub mod mask;
 pub mod names;
 pub mod network;
 pub mod object;

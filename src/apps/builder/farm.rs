@@ -94,6 +94,7 @@ impl<'a> Farm<'a> {
     /// Furnishes the work folder.
     pub(crate) fn open(args: &'a BuildArgs, order: &'a Order, log: &'a mut Log) -> Result<Self, BuildFailure> {
         let stops = Stops::listen().map_err(|error| broken("listen for signals", &error))?;
+        log.hide_secrets_of(order);
         let farm = Self { args, order, log, quiet: false, notices: BTreeSet::new(), stops };
         let pull = args.pull_dir.join(".dockerconfigjson");
         let pull = if pull.exists() { read(&pull)? } else { "{}".into() };

@@ -1,44 +1,45 @@
 //! The Job's log. IO: writes to standard output.
 
+use std::collections::BTreeMap;
 use std::io::Write as _;
+use std::sync::Mutex;
 
 use bko_apps_core::api::BuildPhase;
-use bko_apps_core::job;
+use bko_apps_core::job::{self, Order};
+use bko_base::mask::{Before, Masker, variables};
 use bko_base::printable::printable;
-
-/// Shorter values, such as `true`, would hide much that is no secret.
-const SHORTEST_SECRET: usize = 6;
+use bko_runtime::lock;
 
 /// Prints lines, each with the prefix of the phase.
-#[derive(Debug)]
 pub(crate) struct Log {
     pub(crate) phase: BuildPhase,
-    /// The longest first, since one may contain another.
-    secrets: Vec<String>,
+    masker: Masker,
+    /// By the `#N` of a step. Steps print at the same time, and a secret may span several lines of one.
+    steps: Mutex<BTreeMap<String, Before>>,
 }
 
 impl Log {
     pub(crate) fn new() -> Self {
-        Self { phase: BuildPhase::Fetching, secrets: Vec::new() }
+        Self { phase: BuildPhase::Fetching, masker: Masker::new([]), steps: Mutex::default() }
     }
 
-    /// From now on no line of this value is shown.
+    /// From now on no part of this value is shown.
     pub(crate) fn hide(&mut self, value: &str) {
-        let lines = value.lines().map(str::trim).filter(|line| line.len() >= SHORTEST_SECRET);
-        self.secrets.extend(lines.map(str::to_owned));
-        self.secrets.sort_by_key(|secret| std::cmp::Reverse(secret.len()));
+        if variables::can_be_secret(value.trim()) {
+            self.masker.hide(&plain(value));
+        }
+    }
+
+    /// Hides what the farm's history hides of the same build: the secrets among its arguments, and in its source's URL.
+    pub(crate) fn hide_secrets_of(&mut self, order: &Order) {
+        let of_arguments = order.variables().flat_map(|(name, value)| variables::secrets(name, value));
+        let texts = order.variables().map(|(_, value)| value).chain(order.source.git.iter().map(|git| git.url.as_str()));
+        of_arguments.chain(texts.flat_map(variables::secrets_of_urls)).for_each(|secret| self.masker.hide(secret));
     }
 
     /// The text without secrets, colours and control characters.
     pub(crate) fn clean(&self, text: &str) -> String {
-        let text = self.secrets.iter().fold(text.to_owned(), |text, secret| text.replace(secret, "***"));
-        let mut parts = text.split("\x1b[");
-        let mut plain = parts.next().unwrap_or_default().to_owned();
-        for part in parts {
-            plain.extend(part.chars().skip_while(|c| (' '..='?').contains(c)).skip(1));
-        }
-        plain.retain(|c| !c.is_control() || c == '\n' || c == '\t');
-        printable(&plain)
+        printable(&self.masker.text(&plain(text)))
     }
 
     pub(crate) fn say(&self, text: &str) {
@@ -52,8 +53,27 @@ impl Log {
     }
 
     fn lines(&self, text: &str) -> String {
-        self.clean(text).lines().flat_map(|line| [job::prefix(self.phase), line, "\n"]).collect()
+        let clean = match text.split_once(' ').filter(|(step, output)| step.starts_with('#') && !output.contains('\n')) {
+            Some((step, output)) if step[1..].parse::<usize>().is_ok() => {
+                let mut steps = lock(&self.steps);
+                let masked = self.masker.line(steps.entry(step.to_owned()).or_default(), &plain(output), usize::MAX);
+                format!("{step} {}", printable(&masked))
+            }
+            _ => self.clean(text),
+        };
+        clean.lines().flat_map(|line| [job::prefix(self.phase), line, "\n"]).collect()
     }
+}
+
+/// Colours go before masking, since one may stand in the middle of a secret.
+fn plain(text: &str) -> String {
+    let mut parts = text.split("\x1b[");
+    let mut plain = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        plain.extend(part.chars().skip_while(|c| (' '..='?').contains(c)).skip(1));
+    }
+    plain.retain(|c| !c.is_control() || c == '\n' || c == '\t');
+    plain
 }
 
 #[cfg(test)]
@@ -66,5 +86,28 @@ mod tests {
         log.hide("hunter2-first\nhunter2-second\non\n");
         let text = log.lines("\x1b[1;31mred\x1b[0m\x07 on\r\npush  | hunter2-second");
         assert_eq!(text, "fetch | red on\nfetch | push  | ***\n");
+    }
+
+    #[test]
+    fn what_the_farm_hides_of_a_build_is_hidden_here() {
+        let env = [("NPM_TOKEN", "correct-horse-battery"), ("PIN", "4711"), ("PORT", "8080"), ("FLAVOUR", "production")];
+        let mut order = Order::default();
+        order.settings.env = serde_json::from_value(env.map(|(name, value)| serde_json::json!({"name": name, "value": value})).into_iter().collect()).unwrap();
+        let mut log = Log::new();
+        log.hide_secrets_of(&order);
+        log.hide("true\n");
+        for (line, want) in [
+            ("#1 production 8080 true 4711", "#1 production 8080 true ***"),
+            ("#1 Y29ycmVjdC1ob3JzZS1iYXR0ZXJ5", "#1 ***"),
+            ("#1 wrapped: correct-h", "#1 wrapped: ***"),
+            ("#2 another step", "#2 another step"),
+            ("#1 orse-", "#1 ***"),
+            ("#1 battery.", "#1 ***."),
+            ("#2 -----BEGIN PRIVATE KEY-----", "#2 ***"),
+            ("#2 MIIEvQ", "#2 ***"),
+            ("fetching https://me:hunter2@example.org", "fetching https://***@example.org"),
+        ] {
+            assert_eq!(log.lines(line), format!("fetch | {want}\n"));
+        }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::mask::Masker;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::json;
@@ -13,9 +14,6 @@ use crate::validate::{self, Problem};
 use crate::{project, render};
 
 pub(super) type Variables = BTreeMap<String, ByteString>;
-
-/// Shorter values are too common in a log to be hidden.
-const SHORTEST_HIDDEN: usize = 6;
 
 #[derive(Clone)]
 pub(super) struct Environment {
@@ -142,15 +140,15 @@ impl Environment {
         Secret { metadata, immutable: Some(true), data: Some(self.all.clone()), ..Secret::default() }
     }
 
-    /// A log without the values of config vars, and without the passwords of add-ons.
-    pub(super) fn hide(&self, log: &str) -> String {
+    /// Hides the values of config vars, and the passwords of add-ons.
+    pub(super) fn masker(&self) -> Masker {
         let has_password =
             |name: &str| ["_URL", "_PASSWORD", "_SECRET_ACCESS_KEY"].iter().any(|end| name.ends_with(end));
         let names = self.config.iter().chain(self.bound.iter().filter(|name| has_password(name)));
-        let values = names.filter_map(|name| str::from_utf8(&self.all.get(name)?.0).ok());
-        let mut lines: Vec<&str> = values.flat_map(str::lines).collect();
-        lines.retain(|line| line.len() >= SHORTEST_HIDDEN);
-        lines.sort_by_key(|line| std::cmp::Reverse(line.len()));
-        lines.into_iter().fold(log.to_owned(), |log, value| log.replace(value, "***"))
+        let mut masker = Masker::new([]);
+        for (name, value) in names.filter_map(|name| Some((name, str::from_utf8(&self.all.get(name)?.0).ok()?))) {
+            masker.hide_variable(name, value);
+        }
+        masker
     }
 }

@@ -7,7 +7,6 @@
 //! |---|---|
 //! | `draft` | one build, from its begin to its end |
 //! | `options`, `arguments` | what its client has asked for, and which of that is secret |
-//! | `mask` | hides secrets in text |
 //! | `log` | turns output into lines |
 //! | `steps` | turns the verdicts of [`bko_farm_core::insight`] into steps |
 //! | `failure`, `provenance` | what BuildKit keeps of a build that has ended |
@@ -16,7 +15,6 @@ mod arguments;
 mod draft;
 mod failure;
 mod log;
-mod mask;
 mod options;
 mod provenance;
 mod steps;

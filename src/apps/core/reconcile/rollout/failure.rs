@@ -20,8 +20,8 @@ const NO_LOG: &str = "unable to retrieve container logs";
 
 /// A program's words without colours and config vars. There are none if it is not known what to hide.
 pub(super) fn clean(pass: &Pass<'_>, release: &Release, text: &str) -> Option<String> {
-    let environment = Environment::find(pass, &release.spec.env_hash)?;
-    Some(plain(text, &|text| environment.hide(text)))
+    let masker = Environment::find(pass, &release.spec.env_hash)?.masker();
+    Some(plain(text, &|text| masker.text(text)))
 }
 
 /// A value is hidden twice, since it may hold an escape sequence, or have one put into its middle.

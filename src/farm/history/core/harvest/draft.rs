@@ -1,5 +1,6 @@
 //! One build from its begin to its end. Pure.
 
+use bko_base::mask::{Masker, head};
 use bko_farm_core::insight::{self, Appraisal, Stream, Timings, Vertex};
 use bko_farm_core::observation::Build;
 use jiff::{SignedDuration, Timestamp};
@@ -8,7 +9,6 @@ use serde::{Deserialize, Serialize};
 use super::arguments::Fingerprints;
 use super::failure::Fault;
 use super::log::{Log, Tally};
-use super::mask::{Masker, head};
 use super::options::Options;
 use super::provenance::Provenance;
 use super::steps::{Moment, Names};

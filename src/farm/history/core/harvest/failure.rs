@@ -1,10 +1,10 @@
 //! Why a build failed, with the lines of its Dockerfile. Pure.
 
+use bko_base::mask::{Masker, head};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
 
-use super::mask::{Masker, head};
 use crate::report::{Failure, SourceLine, State, Status, Step};
 
 /// The bytes that are kept of the begin of a long message, and of its end, which has the cause.

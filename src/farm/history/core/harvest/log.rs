@@ -2,7 +2,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::mask::{Before, Masker, head};
+use bko_base::mask::{Before, Masker, head};
+
 use crate::report::Line;
 
 /// A longer line is cut.

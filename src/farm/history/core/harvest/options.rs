@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use bko_base::mask::{Masker, variables};
 use jiff::Timestamp;
 
-use super::arguments::{self, Fingerprints};
-use super::mask::Masker;
+use super::arguments::Fingerprints;
 use crate::report::{Argument, Warning};
 
 /// The most arguments and platforms that are named.
@@ -26,8 +26,8 @@ impl FromIterator<(String, String)> for Options {
 
 impl Options {
     pub(super) fn masker(&self) -> Masker {
-        let given = self.build_arguments().flat_map(|(name, value)| arguments::secrets(name, value));
-        let secrets = given.chain(self.0.values().flat_map(|value| arguments::secrets_of_urls(value)));
+        let given = self.build_arguments().flat_map(|(name, value)| variables::secrets(name, value));
+        let secrets = given.chain(self.0.values().flat_map(|value| variables::secrets_of_urls(value)));
         // Its commit is shown anyway, and is often the tag of its image.
         let commit = self.commit().unwrap_or_default();
         Masker::new(secrets.filter(|secret| !commit.starts_with(secret)))
@@ -52,7 +52,7 @@ impl Options {
             ),
             line: None,
         };
-        self.build_arguments().filter(|(name, value)| arguments::is_leak(name, value)).take(10).map(warning).collect()
+        self.build_arguments().filter(|(name, value)| variables::is_credential(name, value)).take(10).map(warning).collect()
     }
 
     pub(super) fn commit(&self) -> Option<String> {

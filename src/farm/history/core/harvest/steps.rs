@@ -2,9 +2,9 @@
 
 use std::collections::HashMap;
 
+use bko_base::mask::{Masker, head};
 use bko_farm_core::insight::{self, Verdict, Vertex};
 
-use super::mask::{Masker, head};
 use super::provenance::Provenance;
 use crate::report::{Kind, State, Step};
 

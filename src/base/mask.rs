@@ -1,6 +1,8 @@
-//! Hides secrets in text: the values that a build was given, and whatever has the form of a credential. Pure.
+//! Hides secrets in text: the values that a program was given, and whatever has the form of a credential. Pure.
 //!
 //! A value is known by its pieces. So it is hidden also where it is quoted, coloured, wrapped or cut.
+
+pub mod variables;
 
 use std::collections::{BTreeSet, HashSet};
 use std::ops::Range;
@@ -13,7 +15,10 @@ use regex::bytes::Regex;
 const MASK: &str = "***";
 
 /// A shorter value is no secret, and would hide too much.
-pub(super) const SHORTEST: usize = 4;
+const SHORTEST: usize = 4;
+
+/// Shorter settings, such as `true` and `8080`, are too common in a log.
+const SHORTEST_SETTING: usize = 6;
 
 /// Any so many consecutive bytes of a value are hidden.
 const PIECE: usize = 12;
@@ -51,41 +56,54 @@ const FORMS: [&str; 12] = [
 static FORM: LazyLock<Regex> =
     LazyLock::new(|| Regex::new(&format!("(?-u){}", FORMS.join("|"))).expect("the forms are valid"));
 
-/// What is hidden in the text of one build.
-pub(super) struct Masker {
+/// What is hidden in the output of one program. It has no `Debug`, because it holds secrets.
+pub struct Masker {
     pieces: HashSet<u128>,
     lengths: BTreeSet<usize>,
     /// For each pair of bytes, whether a piece begins with it.
     pairs: Vec<bool>,
     beginnings: HashSet<u128>,
+    /// Values of which a part is no secret.
+    whole: Vec<String>,
 }
 
 /// What the earlier lines of a text mean for the next.
 #[derive(Default)]
-pub(super) struct Before {
+pub struct Before {
     end: Vec<u8>,
     pem_lines: u8,
 }
 
 impl Masker {
-    pub(super) fn new<'a>(values: impl IntoIterator<Item = &'a str>) -> Self {
-        let (pieces, lengths, beginnings) = Default::default();
-        let mut masker = Self { pieces, lengths, pairs: vec![false; 1 << 16], beginnings };
-        for value in values {
-            for line in value.split(['\n', '\r']).map(|line| line.trim().as_bytes()) {
-                masker.add(line);
-                if !masker.is_overwhelmed() {
-                    masker.beginnings.extend((BEGINNING..line.len().min(PIECE)).map(|length| packed(&line[..length])));
-                }
-            }
-            // Base64 depends on where in a longer text the value begins, and its end on what follows.
-            for rest in (0..3).filter_map(|skip| value.as_bytes().get(skip..)) {
-                if (BEGINNING..=ENCODED).contains(&rest.len()) {
-                    masker.add(STANDARD_NO_PAD.encode(&rest[..rest.len() / 3 * 3]).as_bytes());
-                }
+    /// Hides these secrets, and whatever has the form of a credential.
+    pub fn new<'a>(secrets: impl IntoIterator<Item = &'a str>) -> Self {
+        let (pieces, lengths, beginnings, whole) = Default::default();
+        let mut masker = Self { pieces, lengths, pairs: vec![false; 1 << 16], beginnings, whole };
+        secrets.into_iter().for_each(|secret| masker.hide(secret));
+        masker
+    }
+
+    /// Hides one more secret, also in pieces and in Base64.
+    pub fn hide(&mut self, secret: &str) {
+        for line in secret.split(['\n', '\r']).map(|line| line.trim().as_bytes()) {
+            self.add(line);
+            if !self.is_overwhelmed() {
+                self.beginnings.extend((BEGINNING..line.len().min(PIECE)).map(|length| packed(&line[..length])));
             }
         }
-        masker
+        // Base64 depends on where in a longer text the value begins, and its end on what follows.
+        for rest in (0..3).filter_map(|skip| secret.as_bytes().get(skip..)) {
+            if (BEGINNING..=ENCODED).contains(&rest.len()) {
+                self.add(STANDARD_NO_PAD.encode(&rest[..rest.len() / 3 * 3]).as_bytes());
+            }
+        }
+    }
+
+    /// Hides the value of a variable that is confidential, but may be a mere setting. Only its [secrets](variables::secrets)
+    /// are hidden in pieces, so an error can still name the host of a database's URL.
+    pub fn hide_variable(&mut self, name: &str, value: &str) {
+        variables::secrets(name, value).into_iter().for_each(|secret| self.hide(secret));
+        self.whole.extend(value.lines().filter(|line| line.len() >= SHORTEST_SETTING).map(str::to_owned));
     }
 
     fn add(&mut self, text: &[u8]) {
@@ -104,14 +122,14 @@ impl Masker {
     }
 
     /// A whole text. It keeps its lines.
-    pub(super) fn text(&self, text: &str) -> String {
+    pub fn text(&self, text: &str) -> String {
         let mut before = Before::default();
         let lines = text.split('\n').map(|line| shown(line, &self.hidden(&mut before, line, false)));
         lines.collect::<Vec<_>>().join("\n")
     }
 
     /// A text that is cut to so many bytes after it was masked.
-    pub(super) fn short(&self, text: &str, bytes: usize) -> String {
+    pub fn short(&self, text: &str, bytes: usize) -> String {
         let masked = self.text(text);
         if masked.len() <= bytes {
             masked
@@ -121,7 +139,7 @@ impl Masker {
     }
 
     /// The first `bytes` of the next line of a log. What follows them only helps to recognise a secret.
-    pub(super) fn line(&self, before: &mut Before, line: &str, bytes: usize) -> String {
+    pub fn line(&self, before: &mut Before, line: &str, bytes: usize) -> String {
         let kept = head(line, bytes);
         shown(kept, &self.hidden(before, line, true)[..kept.len()])
     }
@@ -134,7 +152,8 @@ impl Masker {
             hidden[found].fill(true);
         }
         hidden.drain(..before.end.len());
-        for found in forms(line).chain(before.pem(line)) {
+        let whole = self.whole.iter().flat_map(|value| line.match_indices(value).map(|(at, value)| at..at + value.len()));
+        for found in forms(line).chain(before.pem(line)).chain(whole) {
             hidden[found].fill(true);
         }
         before.end = joined[joined.len().saturating_sub(PIECE - 1)..].to_vec();
@@ -176,7 +195,7 @@ impl Before {
 const PEM_BEGIN: &str = "-----BEGIN ";
 
 /// Whether a text holds something in the form of a credential.
-pub(super) fn has_credential(text: &str) -> bool {
+fn has_credential(text: &str) -> bool {
     text.contains("PRIVATE KEY-----") || forms(text).next().is_some()
 }
 
@@ -203,7 +222,7 @@ fn shown(text: &str, hidden: &[bool]) -> String {
 }
 
 /// At most so many first bytes.
-pub(super) fn head(text: &str, bytes: usize) -> &str {
+pub fn head(text: &str, bytes: usize) -> &str {
     &text[..(0..=bytes.min(text.len())).rfind(|at| text.is_char_boundary(*at)).unwrap_or(0)]
 }
 
@@ -252,6 +271,21 @@ mod tests {
         assert_eq!(lines(&masker, &["is correct", "-horse-", "battery."]), ["is ***", "***", "***."]);
         assert_eq!(masker.line(&mut Before::default(), "is correct-horse-battery", 6), "is ***");
         assert_eq!(masker.short("is correct-horse-battery, and more", 10), "is ***,…");
+    }
+
+    #[test]
+    fn a_setting_is_hidden_only_whole_and_its_secrets_also_in_pieces() {
+        let (mut masker, url) = (Masker::new([]), format!("postgres://app:{SECRET}@orders.example.org/shop"));
+        for (name, value) in [("DATABASE_URL", &*url), ("PORT", "8080"), ("USE_AUTH", "true"), ("PIN", "4711"), ("THEME", "yellow")] {
+            masker.hide_variable(name, value);
+        }
+        for (text, want) in [
+            (&*format!("cannot open {url}"), "cannot open ***"),
+            ("orders.example.org:8080 refuses correct-horse: true", "orders.example.org:8080 refuses ***: true"),
+            ("4711 is yellow", "*** is ***"),
+        ] {
+            assert_eq!(masker.text(text), want);
+        }
     }
 
     #[test]

@@ -8,6 +8,7 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use bko_runtime::backoff::Backoff;
 use bko_identity_core::claims::Claims;
 use bko_identity_core::keys::KeySet;
 use bko_identity_core::token::Token;
@@ -144,7 +145,7 @@ impl Verifier {
             self.publish(looked);
             let pause = match failures {
                 0 => timing.refresh,
-                n => timing.retry.saturating_mul(1 << (n - 1).min(16)).min(timing.retry_most),
+                n => Backoff::new(timing.retry, timing.retry_most).pause(n - 1),
             };
             self.wait_until_due(Instant::now() + pause, began + timing.ask_again).await;
         }

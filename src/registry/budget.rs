@@ -5,6 +5,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bko_runtime::backoff::Backoff;
 use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -59,7 +60,8 @@ impl Backoff {
     pub(crate) async fn after(&mut self, error: Error) -> Result<(), Error> {
         // Jitter parts clients that failed together.
         let jitter = Duration::from_millis(RandomState::new().hash_one(0) % 125);
-        let pause = ((FIRST_PAUSE + jitter) * (1 << self.failed.min(6))).max(error.retry_after().unwrap_or_default());
+        let first = FIRST_PAUSE + jitter;
+        let pause = Backoff::new(first, first * 64).pause(self.failed).max(error.retry_after().unwrap_or_default());
         self.failed += 1;
         if !error.is_brief() || self.failed >= self.attempts || pause > LONGEST_PAUSE {
             return Err(error);

@@ -8,6 +8,7 @@
 //! | [`server`], [`flags`], [`admin`], [`shutdown`] | the shell: its flags, probes and end |
 //! | [`election`], [`lease`], [`cluster_time`] | who leads, and one clock for all replicas |
 //! | [`watches`], [`queue`] | caches, and the loop that runs passes |
+//! | [`backoff`] | pauses between attempts |
 //! | [`requests`], [`events`], [`reason`] | what a pass reads and writes, and why that failed |
 //! | [`mod@http`], [`accept`], [`crowd`], [`listen`], [`source`], [`tls`], [`internal`] | serving connections |
 //! | [`http_client`] | making them |
@@ -16,6 +17,7 @@
 
 pub mod accept;
 pub mod admin;
+pub mod backoff;
 pub mod cluster_time;
 pub mod crowd;
 pub mod descriptors;

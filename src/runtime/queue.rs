@@ -16,8 +16,9 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-const FIRST_RETRY: Duration = Duration::from_millis(200);
-const LONGEST_RETRY: Duration = Duration::from_secs(60);
+use crate::backoff::Backoff;
+
+const RETRIES: Backoff = Backoff::new(Duration::from_millis(200), Duration::from_secs(60));
 
 /// Names an object of a known kind.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -124,7 +125,7 @@ struct State {
     background: VecDeque<Key>,
     timers: BTreeSet<(Instant, Key)>,
     timer_of: BTreeMap<Key, Instant>,
-    pauses: BTreeMap<Key, Duration>,
+    pauses: BTreeMap<Key, Backoff>,
 }
 
 impl State {
@@ -164,11 +165,11 @@ impl State {
 
     fn end(&mut self, key: Key, next: Next, now: Instant) {
         self.running.remove(&key);
-        let retry = self.pauses.remove(&key).map_or(FIRST_RETRY, |last| (last * 2).min(LONGEST_RETRY));
+        let backoff = self.pauses.remove(&key).unwrap_or(RETRIES);
         let pause = match next {
             Next::Done => None,
             Next::After(pause) => Some(pause),
-            Next::Retry => Some(*self.pauses.entry(key.clone()).or_insert(retry)),
+            Next::Retry => Some(self.pauses.entry(key.clone()).or_insert(backoff).next_pause()),
         };
         if self.wanted.contains(&key) {
             self.order.push_back(key);

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bko_runtime::backoff::Backoff;
 use bko_apps_core::api::BuildFailure;
 use bko_base::printable::clip;
 
@@ -83,7 +84,7 @@ pub(crate) fn may_pass(failure: &BuildFailure, failures: usize) -> bool {
 /// The pause after so many failures, the first of which was `since` ago. None when patience is over.
 pub(crate) fn pause(failures: u32, since: Duration, patience: Duration) -> Option<Duration> {
     let left = patience.checked_sub(since).filter(|left| !left.is_zero())?;
-    Some(Duration::from_secs(1 << failures.saturating_sub(1).min(4)).min(left))
+    Some(Backoff::new(Duration::from_secs(1), Duration::from_secs(16)).pause(failures.saturating_sub(1)).min(left))
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use bko_runtime::backoff::Backoff;
 use bko_apps_core::edge::{self, CertificateRequest, Edge};
 use bko_base::clock::Clock;
 use bko_runtime::lock;
@@ -128,14 +129,14 @@ impl Client {
                 self.queue.add(Key::new("", &request.name));
             }
         };
-        let mut pause = FIRST_RECHECK;
+        let mut backoff = Backoff::new(FIRST_RECHECK, LONGEST_RECHECK);
         while let Err(failure) = self.prepare(&request.host).await {
+            let pause = backoff.next_pause();
             // The first miss may be that of a console that has not heard of the account yet.
             if pause > FIRST_RECHECK {
                 tell(Err(failure));
             }
             tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(LONGEST_RECHECK);
         }
         let _place = self.orders.acquire().await;
         let ordered = order::run(&self.account, &request.host, &self.clock).await;

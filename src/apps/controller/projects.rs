@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::time::Duration;
 
+use bko_runtime::backoff::Backoff;
 use bko_apps_core::api::App;
 use bko_apps_core::reconcile::{Question, Unavailable};
 use bko_runtime::lock;
@@ -13,8 +14,7 @@ use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
 const HEAD_FAILED: Duration = Duration::from_secs(30);
-const FIRST_REST: Duration = Duration::from_secs(1);
-const LONGEST_REST: Duration = Duration::from_secs(30);
+const AFTER_REFUSAL: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
 /// No cache lags for so long. An object that is in the way for longer is somebody else's.
 const LAG: Duration = Duration::from_secs(20);
 
@@ -38,7 +38,7 @@ struct Memory {
 /// A pause after a refusal. The queue's own would be cut short by the watch that tells of the new status.
 struct Rest {
     request: Request,
-    length: Duration,
+    backoff: Backoff,
     until: Instant,
 }
 
@@ -103,8 +103,9 @@ impl Projects {
     pub(crate) fn rest(&self, key: &Key, app: &App) -> Duration {
         self.with(key, |memory| {
             let last = memory.rest.take().filter(|rest| rest.request == request(app));
-            let length = last.map_or(FIRST_REST, |rest| (rest.length * 2).min(LONGEST_REST));
-            memory.rest = Some(Rest { request: request(app), length, until: Instant::now() + length });
+            let mut backoff = last.map_or(AFTER_REFUSAL, |rest| rest.backoff);
+            let length = backoff.next_pause();
+            memory.rest = Some(Rest { request: request(app), backoff, until: Instant::now() + length });
             length
         })
     }

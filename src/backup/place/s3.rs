@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use bko_runtime::backoff::Backoff;
 use anyhow::{Context as _, anyhow, bail, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bko_runtime::http_client::{self, Proxy};
@@ -22,6 +23,7 @@ use super::{Listing, Object};
 use crate::download::Chunks;
 
 const ATTEMPTS: u32 = 6;
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(4));
 /// How long a server may be silent.
 const SILENCE: Duration = Duration::from_secs(60);
 /// A slower upload, in bytes a second, counts as silence.
@@ -218,7 +220,7 @@ async fn repeat<T, F: Future<Output = anyhow::Result<T>>>(attempt: impl Fn() -> 
         if is_final || made == ATTEMPTS {
             return Err(error);
         }
-        sleep(Duration::from_millis(125 << made)).await;
+        sleep(BACKOFF.pause(made - 1)).await;
     }
 }
 

@@ -2,13 +2,15 @@
 
 use std::time::Duration;
 
+use bko_runtime::backoff::Backoff;
+
 const FIRST: Duration = Duration::from_millis(100);
 const LONGEST: Duration = Duration::from_secs(5);
 
 /// The pause before attempt `attempt` (the first repetition is 1): doubles up
 /// to five seconds, half of it random, and never less than the server asked for.
 pub(super) fn pause(attempt: u32, asked: Option<Duration>) -> Duration {
-    let whole = FIRST.saturating_mul(1 << attempt.saturating_sub(1).min(16)).min(LONGEST);
+    let whole = Backoff::new(FIRST, LONGEST).pause(attempt.saturating_sub(1));
     let half = whole / 2;
     (half + half.mul_f64(random_fraction())).max(asked.unwrap_or_default())
 }

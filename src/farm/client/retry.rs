@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use bko_runtime::backoff::Backoff;
+
 use super::api::ApiError;
 
 /// How long to retry without any answer. A wrong address should fail sooner than the wait for a
@@ -54,7 +56,7 @@ impl RetryState {
             _ => return Next::GiveUp,
         };
         self.failures += 1;
-        let backoff = Duration::from_millis(500).saturating_mul(1 << self.failures.min(6)).min(LONGEST);
+        let backoff = Backoff::new(Duration::from_millis(500), LONGEST).pause(self.failures);
         let left = self.budget.saturating_sub(elapsed);
         // If the server asks for a longer delay than is left, retry at the last moment.
         match asked.unwrap_or(backoff) {

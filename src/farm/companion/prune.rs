@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use bko_runtime::backoff::Backoff;
+
 /// What the cache's volume holds, as the file system says.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Volume {
@@ -125,8 +127,7 @@ fn share(bytes: u64, share: f64) -> u64 {
 /// releases what a build has used some time after its end, and a prune before that frees little.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
-    longest: Duration,
-    next: Duration,
+    backoff: Backoff,
     waited: Duration,
 }
 
@@ -137,13 +138,12 @@ impl Pace {
 
     /// The pace when the volume has just become short of room.
     pub fn new(longest: Duration) -> Self {
-        Self { longest, next: Self::FIRST, waited: Duration::ZERO }
+        Self { backoff: Backoff::new(Self::FIRST, longest), waited: Duration::ZERO }
     }
 
     /// The pause after one more prune: twice the last, up to the longest.
     pub fn pause(&mut self) -> Duration {
-        let pause = self.next.min(self.longest);
-        self.next = pause.saturating_mul(2);
+        let pause = self.backoff.next_pause();
         // No prune comes sooner than the next sample, however short the pause.
         self.waited = self.waited.saturating_add(pause.max(Self::FIRST));
         pause

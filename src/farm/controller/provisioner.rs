@@ -7,6 +7,7 @@ use std::collections::hash_map::Entry;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use bko_runtime::backoff::Backoff;
 use async_trait::async_trait;
 use bko_core::certificate::derived::ClientPair;
 use bko_farm_core::api::{BuildProject, BuildProjectSpec};
@@ -169,7 +170,7 @@ impl Farm {
         if let Some(there) = self.view.project(key.as_str()) {
             return Ok(there);
         }
-        let mut pause = Duration::from_millis(25);
+        let mut backoff = Backoff::new(Duration::from_millis(25), Duration::from_secs(1));
         loop {
             let error = match self.view.learn(self.api.create(&post_params(), &object)).await {
                 Ok(created) => return Ok(Arc::new(created)),
@@ -181,11 +182,11 @@ impl Farm {
             if !passes(&error) {
                 return Err(ProvisionError::Refused(refusal(&error)));
             }
+            let pause = backoff.next_pause();
             if Instant::now() + pause > deadline {
                 return Err(ProvisionError::Unavailable { message: describe(&error), retry_after: RETRY_AFTER });
             }
             tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(Duration::from_secs(1));
         }
     }
 

@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use bko_runtime::backoff::Backoff;
 use bko_farm_core::api::BuildProject;
 use bko_farm_core::settings::Settings;
 use bko_farm_core::status_ops::{self, Operation, Outcome};
@@ -54,8 +55,7 @@ pub struct Writer {
 const CROWD: usize = 16;
 const GATHER: Duration = Duration::from_millis(10);
 
-const BACKOFF_FIRST: Duration = Duration::from_millis(25);
-const BACKOFF_LAST: Duration = Duration::from_secs(1);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(25), Duration::from_secs(1));
 
 impl Writer {
     /// A writer for the projects of one namespace.
@@ -121,7 +121,7 @@ impl Writer {
     async fn commit(&self, key: &str, mut batch: Vec<QueuedOperation>) {
         let mut known = self.view.project(key);
         let mut fresh = false;
-        let mut backoff = BACKOFF_FIRST;
+        let mut backoff = BACKOFF;
         loop {
             let Some(project) = &known else {
                 if fresh {
@@ -170,7 +170,7 @@ impl Writer {
         &self,
         key: &str,
         batch: &mut Vec<QueuedOperation>,
-        backoff: &mut Duration,
+        backoff: &mut Backoff,
     ) -> Option<Option<Arc<BuildProject>>> {
         loop {
             match self.view.learn(self.api.get_opt(key)).await {
@@ -209,9 +209,8 @@ fn answer_all(batch: Vec<QueuedOperation>, answer: &StatusWriteResult) {
 }
 
 /// Waits a little, and answers those whose budget is used up.
-async fn wait(batch: Vec<QueuedOperation>, error: &kube::Error, backoff: &mut Duration) -> Vec<QueuedOperation> {
-    tokio::time::sleep(*backoff).await;
-    *backoff = (*backoff * 2).min(BACKOFF_LAST);
+async fn wait(batch: Vec<QueuedOperation>, error: &kube::Error, backoff: &mut Backoff) -> Vec<QueuedOperation> {
+    tokio::time::sleep(backoff.next_pause()).await;
     let now = Instant::now();
     let (late, left): (Vec<_>, Vec<_>) = batch.into_iter().partition(|entry| entry.deadline <= now);
     answer_all(late, &Err(WriteError::Unavailable(describe(error))));

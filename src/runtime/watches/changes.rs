@@ -10,8 +10,10 @@ use kube::core::{ApiResource, DynamicObject, ObjectMeta, PartialObjectMeta};
 use kube::{Api, Client};
 use tokio::time::sleep;
 
+use crate::backoff::Backoff;
+
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+const BACKOFF: Backoff = Backoff::new(FIRST_PAUSE, Duration::from_secs(30));
 
 type Objects = Api<PartialObjectMeta<DynamicObject>>;
 
@@ -23,12 +25,12 @@ pub async fn changes(
     mut version: String,
     changed: impl Fn(Option<&ObjectMeta>),
 ) {
-    let (objects, mut pause) = (Objects::namespaced_with(client, &namespace, &resource), FIRST_PAUSE);
+    let (objects, mut backoff) = (Objects::namespaced_with(client, &namespace, &resource), BACKOFF);
     loop {
         // The API server ends a watch every few minutes. One that shuts down, or a proxy, may end each at once.
         let earliest_restart = sleep(FIRST_PAUSE);
         let Err(code) = follow(&objects, &mut version, &changed).await else {
-            pause = FIRST_PAUSE;
+            backoff = BACKOFF;
             earliest_restart.await;
             continue;
         };
@@ -41,8 +43,7 @@ pub async fn changes(
                 "watch failed, trying again"
             );
         }
-        sleep(pause).await;
-        pause = (pause * 2).min(LONGEST_PAUSE);
+        sleep(backoff.next_pause()).await;
         let list = objects.list(&ListParams::default().limit(1)).await;
         if let Some(now) = list.ok().and_then(|list| list.metadata.resource_version) {
             version = now;

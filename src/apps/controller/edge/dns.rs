@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use bko_runtime::backoff::Backoff;
 use bko_apps_core::api::{DnsState, DomainStatus};
 use bko_apps_core::edge::{HostRecords, proof_name};
 use bko_apps_core::project;
@@ -19,7 +20,7 @@ use crate::environment::Environment;
 /// Hosts that are looked up at once.
 const LOOKUPS: usize = 16;
 /// Between two looks at a host that is not ok: at first, and at most.
-const WHILE_BAD: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(60));
+const WHILE_BAD: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_secs(60));
 /// After so many looks that pause grows. Somebody who has just added a host is waiting.
 const LOOKS_PER_STEP: u32 = 12;
 const WHILE_OK: Duration = Duration::from_secs(300);
@@ -66,7 +67,7 @@ impl Host {
         if self.is_ok && self.records.is_some() {
             WHILE_OK
         } else {
-            (WHILE_BAD.0 * 2_u32.pow(steps.min(4))).min(WHILE_BAD.1)
+            WHILE_BAD.pause(steps)
         }
     }
 }
@@ -150,7 +151,7 @@ mod tests {
         host.is_ok = true;
         assert_eq!(host.pause(false), WHILE_OK);
         host.is_ok = false;
-        assert_eq!(host.pause(false), WHILE_BAD.0);
+        assert_eq!(host.pause(false), WHILE_BAD.pause(0));
     }
 
     #[test]

@@ -5,6 +5,7 @@ use std::hash::{DefaultHasher, Hasher as _};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bko_runtime::backoff::Backoff;
 use bko_farm_core::key::ProjectKey;
 use bko_farm_history_core::answer::Found;
 use bko_farm_history_core::feed::{Feed, Offer};
@@ -129,7 +130,7 @@ impl Puller {
                 Ok(_) => QUIET,
                 Err(error) => {
                     self.failed(&error, failures);
-                    QUIET.min(BUSY * (1 << failures.min(LOGGED)))
+                    Backoff::new(BUSY, QUIET).pause(failures)
                 }
             };
             sleep(BUSY).await;

@@ -6,6 +6,7 @@ use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use bko_runtime::backoff::Backoff;
 use bko_farm_core::health::{DaemonFault, DaemonState};
 use tokio::time::{sleep, timeout};
 
@@ -29,7 +30,7 @@ pub(super) const START: Duration = Duration::from_secs(60);
 const LOOK: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(200));
 
 /// The first and the longest pause after a failed start.
-const BACKOFF: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 
 impl Supervisor {
     pub(super) async fn start(&mut self, record: &StoredProject, turn: Option<Turn>) -> Result<Next, WriteError> {
@@ -67,7 +68,7 @@ impl Supervisor {
 
     /// Reports a failed start, and waits before the next try.
     async fn failed(&mut self, record: &StoredProject, why: &str) -> Result<Next, WriteError> {
-        let pause = BACKOFF.0.saturating_mul(1 << self.failures.min(6)).min(BACKOFF.1);
+        let pause = BACKOFF.pause(self.failures);
         self.failures += 1;
         self.not_before = Some(instant() + pause);
         let why = explained(why, self.core.common.port);
